@@ -31,11 +31,23 @@ var variableName = regexp.MustCompile(`^(_?[A-Za-z0-9]\w*)$`)
 // adHocFilter matches "label|operator|value", the form that Grafana uses in URLs.
 var adHocFilter = regexp.MustCompile(`^[^|]+\|(=|!=|=~|!~)\|`)
 
+var relativeTime = regexp.MustCompile(`^now(-[1-9]\d{0,3}[smhdwMy](/[smhdwMy])?|/[smhdwMy])$`)
+
+// ValidFrom reports whether a relative time can be the start of a dashboard's or panel's time range.
+func ValidFrom(from string) bool { return relativeTime.MatchString(from) }
+
+func checkFrom(f *faults, from *string) {
+	if *from != "" && !ValidFrom(*from) {
+		f.of(from, "from: %.60q is not a relative time: use one such as now-6M, now/d or now-1w/w", *from)
+	}
+}
+
 // check finds what is wrong beyond keys and kinds of values.
 func (d *Dashboard) check(f *faults) {
 	if d.Title == "" {
 		f.of(d, `title is missing: add "title: ..."`)
 	}
+	checkFrom(f, &d.From)
 	checkLinks(f, d.Links)
 	d.checkAnnotations(f)
 	known := map[string]bool{}
@@ -123,6 +135,7 @@ func (p *Panel) check(f *faults) {
 	checkWord(f, "calculation", &p.Calculation, append(reducers, "name")...)
 	checkWord(f, "legend", &p.Legend, "bottom", "right", "none")
 	p.checkPlace(f)
+	checkFrom(f, &p.From)
 	p.Looks.check(f)
 	checkLinks(f, p.Links)
 	if p.Type == "text" && len(p.Queries) > 0 || p.Type != "text" && p.Text != "" {

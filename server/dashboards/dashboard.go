@@ -12,6 +12,7 @@ type Dashboard struct {
 	Description string         `yaml:"description,omitempty" json:"description,omitempty"`
 	Tags        []string       `yaml:"tags,omitempty,flow" json:"tags,omitempty"`
 	Range       model.Duration `yaml:"range,omitempty" json:"range,omitempty"`
+	From        string         `yaml:"from,omitempty" json:"from,omitempty"`
 	Interval    model.Duration `yaml:"interval,omitempty" json:"interval,omitempty"`
 	Links       []Link         `yaml:"links,omitempty" json:"links,omitempty"`
 	Variables   []Variable     `yaml:"variables,omitempty" json:"variables,omitempty"`
@@ -69,6 +70,7 @@ type Panel struct {
 	Label           string           `yaml:"label,omitempty" json:"label,omitempty"`
 	NoSparkline     bool             `yaml:"noSparkline,omitempty" json:"noSparkline,omitempty"`
 	Range           model.Duration   `yaml:"range,omitempty" json:"range,omitempty"`
+	From            string           `yaml:"from,omitempty" json:"from,omitempty"`
 	MinStep         string           `yaml:"minStep,omitempty" json:"minStep,omitempty"`
 	MaxPoints       int              `yaml:"maxPoints,omitempty" json:"maxPoints,omitempty"`
 	StepFactor      int              `yaml:"stepFactor,omitempty" json:"stepFactor,omitempty"`

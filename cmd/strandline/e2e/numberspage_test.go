@@ -32,6 +32,7 @@ rows:
   - {title: Total, type: number, calculation: sum, range: 1h, minStep: 1m, queries: [{expr: vector(1)}]}
   - {title: Instant total, type: number, calculation: sum, queries: [{expr: vector(21), instant: true}]}
   - {title: Short steps, type: number, calculation: max, range: 1h, minStep: 30s, queries: [{expr: spike}]}
+  - {title: Today, type: number, calculation: first, unit: date, from: now/d, queries: [{expr: vector(time())}]}
   - {title: Clock, type: graph, range: 15m, queries: [{expr: clock}]}
   - {title: Narrow, type: number, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
   - {title: Narrow bars, type: bar, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
@@ -41,6 +42,12 @@ rows:
 
 const backtrackingDashboard = `title: Backtracking
 variables: [{name: v, query: vector(1), grafanaRegex: '/^(.|.|.|.|.|.)*!/'}]
+`
+
+const anchoredDashboard = `title: Anchored
+from: now-2m/m
+interval: 1s
+rows: [{panels: [{type: graph, width: 24, legendValues: [first, last], queries: [{expr: vector(time())}]}]}]
 `
 
 const panelRegexDashboard = `title: Panel regexes
@@ -93,11 +100,12 @@ func (p *tab) checkTimeRanges() {
 		p.await("the closed time picker", `!document.querySelector('.popover')`)
 		await(p.t, "the range from "+from, func() error {
 			got, err := strconv.ParseFloat(p.read(rangeInSeconds), 64)
-			if want := before.Sub(start(before)).Seconds(); err != nil || got < want-5 || got > want+5+time.Since(before).Seconds() {
+			if want := before.Sub(start(before)).Seconds(); err != nil || got < want-305 || got > want+10+time.Since(before).Seconds() { // it grows every 5 minutes
 				return fmt.Errorf("the range is %v seconds, want %v", got, want)
 			}
 			return nil
 		})
+		require.Equal(p.t, from, p.read(urlParam("from")))
 	}
 }
 
@@ -105,9 +113,9 @@ func (p *tab) checkTimeRanges() {
 func TestPageNumbers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "numbers.yaml"), []byte(numbersDashboard), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "backtracking.yaml"), []byte(backtrackingDashboard), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "regexes.yaml"), []byte(panelRegexDashboard), 0o600))
+	for id, text := range map[string]string{"numbers": numbersDashboard, "backtracking": backtrackingDashboard, "regexes": panelRegexDashboard, "anchored": anchoredDashboard} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, id+".yaml"), []byte(text), 0o600))
+	}
 	s := serve(t, t.TempDir(), "--dashboards", dir)
 	var w gaugeWriter
 	for ago := 48 * time.Hour; ago > 0; ago -= 5 * time.Minute {
@@ -152,7 +160,7 @@ func TestPageNumbers(t *testing.T) {
 	for _, want := range [][2]string{{"Availability", `99\.989 %`}, {"Expiry", `2027-12-28`}, {"Port", `8443`},
 		{"Workers", `worker-a\s+UP\s+worker-b\s+DOWN\s+ended \d+m ago`}, {"Old", `1\s+ended \d+m ago`}, {"Peaks", `9000`}, {"Daily", `\d 00:00:00`},
 		{"Total", `Total: calculated from one point every 1m\.\s+60$`}, {"Instant total", `\b21$`}, {"Short steps", `777`},
-		{"Table of b", `22,500,000,123`}, {"Narrow", `checkout-worker-a`},
+		{"Today", `\d 00:00:00`}, {"Table of b", `22,500,000,123`}, {"Narrow", `checkout-worker-a`},
 		{"Narrow bars", `worker-a`}, {"Narrow timeline", `worker-a`}, {"Narrow graph", `worker-a`}} {
 		p.await(want[0], fmt.Sprintf("/%s/.test(%s)", want[1], panelText(want[0])))
 	}
@@ -201,6 +209,13 @@ func TestPageNumbers(t *testing.T) {
 	p.open(s.base + "/graph?g0.expr=clock&from=now-1y&to=now%2B1M")
 	p.await("the current value", fmt.Sprintf(`%s >= %d && %[1]s <= Date.now() / 1000 + 5`, last, opened-5))
 	require.Empty(t, p.read(`faults.join()`))
+
+	// The default range starts at a full minute. Its first point stays there while the last one advances.
+	p.open(s.base + "/dashboards?id=anchored")
+	const growth = `(([first, last]) => first % 60 === 0 && last - first)([...document.querySelectorAll('.key td')].map(td => Number(td.title)))`
+	p.await("the start of the range", growth+` > 60`)
+	length := p.read(`String(` + growth + `)`)
+	p.await("a range of another length", fmt.Sprintf(`%s > 0 && %[1]s !== %s`, growth, length))
 
 	p.open(s.base + "/dashboards?id=backtracking")
 	p.awaitText("main", "variable v: the regex did not finish")

@@ -132,7 +132,10 @@ func (c *converter) dashboard(d object) {
 		out.Title = "Imported"
 	}
 	c.out.ID = idOf(textAt(d, "uid"), out.Title)
-	out.Range = c.timeRange(d)
+	from := textAt(d, "time", "from") + textAt(d, "timeSettings", "from")
+	if out.Range, out.From = timeRange(from); from != "" && out.Range == 0 && out.From == "" {
+		c.note("", "the time range starting at %q is not imported: the default time range is the last hour", from)
+	}
 	c.reportOptions("dashboard", "dashboard options", d)
 	c.variables(variablesOf(d))
 	c.dashboardLinks(d)
@@ -142,10 +145,7 @@ func (c *converter) dashboard(d object) {
 	}
 }
 
-var (
-	notInID  = regexp.MustCompile(`[^A-Za-z0-9]+`)
-	relative = regexp.MustCompile(`^now-(\d+[smhdwy])$`)
-)
+var notInID = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
 // idOf proposes an id: the one that links of other dashboards have, or the title.
 func idOf(uid, title string) string {
@@ -159,18 +159,13 @@ func idOf(uid, title string) string {
 	return uid
 }
 
-func (c *converter) timeRange(d object) model.Duration {
-	from := textAt(d, "time", "from") + textAt(d, "timeSettings", "from")
-	if m := relative.FindStringSubmatch(from); m != nil {
-		r, err := model.ParseDuration(m[1])
-		if err == nil {
-			return r
-		}
+// timeRange converts the start of a time range to a duration or, if it depends on the calendar, to a relative time.
+// Both results are zero if it is neither.
+func timeRange(from string) (model.Duration, string) {
+	if d := interval(strings.TrimPrefix(from, "now-")); d > 0 || !dashboards.ValidFrom(from) {
+		return d, ""
 	}
-	if from != "" && from != "now-1h" {
-		c.note("", "the time range starting at %q is not imported: the default time range is the last hour", from)
-	}
-	return 0
+	return 0, from
 }
 
 func (c *converter) dashboardLinks(d object) {

@@ -2,6 +2,7 @@ package grafana
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"regexp"
 	"strconv"
@@ -52,13 +53,10 @@ func (x *exporter) dashboard(id string) object {
 	for i := range x.d.Variables {
 		variables = append(variables, x.variable(&x.d.Variables[i]))
 	}
-	from := span(x.d.Range)
-	if from == "" {
-		from = "1h"
-	}
+	from := cmp.Or(x.d.From, "now-"+cmp.Or(span(x.d.Range), "1h"))
 	out := object{"title": x.d.Title, "description": x.d.Description, "tags": append([]string{}, x.d.Tags...), "id": nil, "version": 0,
 		"schemaVersion": schema, "editable": true, "graphTooltip": 1, "refresh": "30s", "timezone": "browser",
-		"time": object{"from": "now-" + from, "to": "now"}, "timepicker": object{}, "annotations": object{"list": x.annotations()},
+		"time": object{"from": from, "to": "now"}, "timepicker": object{}, "annotations": object{"list": x.annotations()},
 		"links": x.dashboardLinks(), "templating": object{"list": variables}, "panels": x.rows()}
 	put(out, uid(id), "uid")
 	return out

@@ -52,7 +52,9 @@ func normal(t *testing.T, d *dashboards.Dashboard) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d.Range == 0 {
+	if d.From != "" {
+		d.Range = 0
+	} else if d.Range == 0 {
 		d.Range = model.Duration(3600e9)
 	}
 	for i := range d.Variables {

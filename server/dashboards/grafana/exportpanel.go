@@ -31,7 +31,7 @@ func (x *exporter) panel(p *dashboards.Panel) object {
 	}
 	out["datasource"] = x.asked()
 	put(out, p.MinStep, "interval")
-	put(out, span(p.Range), "timeFrom")
+	put(out, cmp.Or(p.From, span(p.Range)), "timeFrom")
 	if p.MaxPoints > 0 {
 		out["maxDataPoints"] = p.MaxPoints
 	}

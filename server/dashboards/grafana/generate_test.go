@@ -35,6 +35,9 @@ func some[T any](g generator, most int, make func(i int) T) []T {
 func (g generator) dashboard() *dashboards.Dashboard {
 	d := &dashboards.Dashboard{Title: "x: \"é\" <b> & c", Description: one(g, "what", "two\nlines"), Tags: some(g, 2, func(i int) string { return fmt.Sprint("tag ", i) }),
 		Range: g.duration(), Interval: g.duration(), Links: some(g, 2, g.link)}
+	if d.Range == 0 {
+		d.From = one(g, "now-6M", "now/d")
+	}
 	for i, v := range g.variables() {
 		if v.Name = fmt.Sprint("v", i); g.IntN(4) > 0 {
 			d.Variables = append(d.Variables, v)

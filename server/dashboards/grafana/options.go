@@ -168,7 +168,11 @@ func (c *converter) timeOptions(out *dashboards.Panel, p object, name string) {
 		c.note(name, differentSteps)
 	}
 	from := textAt(p, "timeFrom")
-	if out.Range = interval(strings.TrimPrefix(from, "now-")); from != "" && out.Range == 0 {
+	start := from
+	if !strings.HasPrefix(from, "now") {
+		start = "now-" + from
+	}
+	if out.Range, out.From = timeRange(start); from != "" && out.Range == 0 && out.From == "" {
 		c.note(name, "the panel's relative time of %s is omitted: it uses the dashboard's time range", from)
 	}
 	if shift := textAt(p, "timeShift"); shift != "" {

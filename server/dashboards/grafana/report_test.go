@@ -24,6 +24,8 @@ func convertPanel(t *testing.T, fields string) (panel, notes string) {
 func TestOptionsApplied(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"interval": "2m", "maxDataPoints": 50, "timeFrom": "24h"`: `"range":"1d","minStep":"2m","maxPoints":50`,
+		`"timeFrom": "now/d"`:                                                `"from":"now/d"`,
+		`"timeFrom": "1M/M"`:                                                 `"from":"now-1M/M"`,
 		`"interval": "${step}"`:                                              `"minStep":"$step"`,
 		`"targets": [{"expr": "up", "interval": "$step"}]`:                   `"intervalVariable":"step"`,
 		`"targets": [{"expr": "rate(up[$window])", "intervalFactor": 2}]`:    `"stepFactor":2`,

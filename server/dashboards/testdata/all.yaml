@@ -2,6 +2,7 @@ title: Everything
 description: Every key has a value here.
 tags: [a, b c]
 range: 6h
+from: now-6M
 interval: 30s
 links:
 - title: Docs
@@ -127,6 +128,7 @@ rows:
     calculation: max
     label: version
     noSparkline: true
+    from: now/d
     stepFactor: 2
     queries:
     - expr: up

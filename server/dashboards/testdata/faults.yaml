@@ -209,3 +209,7 @@ rows:
 # f.yaml:26: panel "": queries are missing: add "queries:" followed by "- expr: ..."
 # f.yaml:27: panel "": queries are missing: add "queries:" followed by "- expr: ..."
 # f.yaml:27: panel "": transformations require a table: remove them, or set "type: table"
+---
+title: x
+from: today
+# f.yaml:2: from: "today" is not a relative time: use one such as now-6M, now/d or now-1w/w

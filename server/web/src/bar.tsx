@@ -7,7 +7,7 @@ import { time } from './format'
 import { nameOf, places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
 import { useSession } from './session'
-import type { Span } from './span'
+import { pausedAt, type Span } from './span'
 import { TimePicker, ZonePicker } from './timepicker'
 
 /** The time that a view shows, and how to change it. */
@@ -63,7 +63,7 @@ function LiveStatus({ span, newest, go }: Time): JSX.Element | null {
   let word: string = state.is
   if (state.is === 'denied') word = 'signed out'
   if (state.is === 'reconnecting') word = `reconnecting in ${Math.max(0, Math.ceil((state.at - Date.now()) / 1000))} s${newest > 0 ? `, stale since ${time(newest)}` : ''}`
-  return <button class={`state ${state.is.replace(' ', '-')}`} title="Pause live updates and fix the time range in the URL" onClick={() => go({ ...span, end: Math.floor(newest > 0 ? newest : serverNow()) })}>
+  return <button class={`state ${state.is.replace(' ', '-')}`} title="Pause live updates and fix the time range in the URL" onClick={() => go(pausedAt(span, Math.floor(newest > 0 ? newest : serverNow())))}>
     <span class="dot" />{word}
   </button>
 }

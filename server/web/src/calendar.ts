@@ -1,4 +1,4 @@
-import { shifted, utcOffset } from './format'
+import { maxDate, seconds, shifted, utcOffset } from './format'
 
 export const day = 86400
 
@@ -12,7 +12,7 @@ export function fromWallClock(wall: number, near: number): number {
 }
 
 /** Moves a time by calendar months. It keeps the time of day, and the day of the month if that exists. */
-export function addMonths(t: number, months: number): number {
+function addMonths(t: number, months: number): number {
   const wall = shifted(t)
   const lastDay = new Date(Date.UTC(wall.getUTCFullYear(), wall.getUTCMonth() + months + 1, 0)).getUTCDate()
   return fromWallClock(wall.setUTCMonth(wall.getUTCMonth() + months, Math.min(wall.getUTCDate(), lastDay)) / 1000, t)
@@ -22,11 +22,25 @@ const lengths: Record<string, number> = { s: 1, m: 60, h: 3600, d: day, w: 7 * d
 const firstMonday = 4 * day // 1970-01-05
 
 /** Returns the start of the second, minute, hour, day, week, month (M) or year that contains a time, or of the next one. */
-export function startOf(t: number, unit: string, next: boolean): number {
+function startOf(t: number, unit: string, next: boolean): number {
   const wall = shifted(t)
   const [length, more] = [lengths[unit], Number(next)]
   if (length !== undefined) return fromWallClock((Math.floor((wall.getTime() / 1000 - firstMonday) / length) + more) * length + firstMonday, t)
   return fromWallClock(Date.UTC(wall.getUTCFullYear(), unit === 'M' ? wall.getUTCMonth() + more : 12 * more) / 1000, t)
+}
+
+/** Parses Grafana's relative times, such as now-6h, now-6M and now-1w/w. Rounding goes up at the end of a range. */
+export function parseRelative(text: string, now: number, roundUp: boolean): number | null {
+  const operations = /^now((?:[+-]\w+|\/[smhdwMy])*)$/.exec(text.replace(/\s/g, ''))?.[1]
+  if (operations === undefined) return null
+  let t = now
+  for (const [, operator, operand = ''] of operations.matchAll(/([-+/])(\w+)/g)) {
+    const sign = operator === '-' ? -1 : 1
+    if (operator === '/') t = startOf(t, operand, roundUp)
+    else t = /^\d{1,5}M$/.test(operand) ? addMonths(t, sign * parseInt(operand)) : t + sign * (seconds(operand) ?? NaN)
+    if (!(t > 0 && t < maxDate)) return null
+  }
+  return t
 }
 
 /** Returns the multiples of a step in a time range. With localDays, the step is whole days, and the times are midnights in the selected time zone. */

@@ -27,7 +27,7 @@ import { Query } from './query'
 import { QueryHistory, remember } from './queryhistory'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
-import { chosenStep, zoomed } from './span'
+import { chosenStep, useGrowth, zoomed } from './span'
 import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
 import { Legend, Nearest, Values } from './tables'
@@ -47,7 +47,8 @@ const tabs = [['graph', 'Graph'], ['table', 'Table'], ['values', 'Values'], ['he
 /** Queries, their graph or values, and the legend. */
 export function Explore(): JSX.Element {
   const url = useAddress()
-  const view = useMemo(() => parseView(url.searchParams), [url])
+  const growth = useGrowth(url.searchParams.get('from'))
+  const view = useMemo(() => parseView(url.searchParams), [url, growth])
   useLayoutEffect(() => { // an alert's link becomes what it stands for
     const since = Number(url.searchParams.get('since') ?? NaN)
     if (since > 0) show(openIncident(view, since, serverNow()), 'replace')

@@ -8,7 +8,7 @@ import { assemble, Result, type Frame, type Labels, type Matrix } from './result
 import { errorMessage, truncationWarning } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
-import { stepOf, type Span } from './span'
+import { spanStart, stepOf, type Span } from './span'
 
 /** One query, and how it fares. */
 export interface Pane {
@@ -120,7 +120,7 @@ export class Queries {
     this.step = step
     const old = this.panes
     this.panes = queries.map((query, i) => {
-      const key = JSON.stringify([query, span.range, span.end, step, this.options])
+      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, span.end, step, this.options])
       const kept = old[i]
       return kept?.key === key ? kept : this.start(query, key)
     })
@@ -152,7 +152,7 @@ export class Queries {
       this.draw()
     }, () => undefined) // numbers will do
     const abort = new AbortController()
-    const { range, end } = this.span
+    const { range, end, from } = this.span
     const selector = this.options.extremes ? plainSelector(query) : null
     pane.watch = () => {
       const now = Math.floor(serverNow()) - 1
@@ -168,11 +168,11 @@ export class Queries {
     }
     if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays) { // live queries align their steps in UTC
       pane.stop = () => abort.abort()
-      void this.poll(pane, range, abort.signal)
+      void this.poll(pane, abort.signal)
       return pane
     }
     const unsubscribe = this.session.live.subscribe({
-      query, range, result: pane.result, on: {
+      query, range: from ? Math.ceil(serverNow() - from.time) + this.step : range, result: pane.result, on: {
         data: annotations => {
           pane.liveWarnings = [...new Set([...pane.liveWarnings, ...annotations])]
           this.came(pane)
@@ -183,7 +183,7 @@ export class Queries {
         },
         full: () => {
           unsubscribe()
-          void this.poll(pane, range, abort.signal)
+          void this.poll(pane, abort.signal)
         },
         missing: (from, to) => void this.fetch(pane, from, to, abort.signal),
       },
@@ -271,13 +271,14 @@ export class Queries {
 
   /** Loads the extremes of a selector: once if the time range is fixed, and otherwise periodically. */
   private async watchExtremes({ result }: Pane, selector: string, signal: AbortSignal): Promise<void> {
-    const { range, end } = this.span
+    const { span } = this
+    const { end } = span
     const extremes = new Extremes(this.session.server, selector, result.step)
     for (let failures = 0; !signal.aborted;) {
       const begun = performance.now()
       const to = end ?? Math.floor(serverNow()) - 1
       // After a failure, the views state that their figures are sampled.
-      result.extremes = await extremes.load(to - range, to, signal).then(() => extremes, () => null)
+      result.extremes = await extremes.load(spanStart(span, to), to, signal).then(() => extremes, () => null)
       failures = result.extremes ? 0 : failures + 1
       this.draw()
       if (end !== null) return
@@ -287,7 +288,8 @@ export class Queries {
   }
 
   /** Asks again and again for a live query that the server does not follow. */
-  private async poll(pane: Pane, range: number, signal: AbortSignal): Promise<void> {
+  private async poll(pane: Pane, signal: AbortSignal): Promise<void> {
+    const { span } = this
     const { result } = pane
     const wholeRange = dependsOnRange(pane.query)
     const { localDays } = this.options
@@ -295,10 +297,10 @@ export class Queries {
       this.session.polls(1)
       signal.addEventListener('abort', () => this.session.polls(-1))
     }
-    result.begun = serverNow() - range
+    result.begun = spanStart(span, serverNow())
     while (!signal.aborted) {
       const now = serverNow() - 1 // a step is closed a little after its time
-      if (!document.hidden) await this.fetch(pane, wholeRange ? now - range : Math.max(now - range, result.newest + 1), now, signal)
+      if (!document.hidden) await this.fetch(pane, Math.max(spanStart(span, now), wholeRange ? 0 : result.newest + 1), now, signal)
       await sleep(1000 * Math.max(leastWait, localDays && !wholeRange ? maxFreshStep : result.step), signal)
     }
   }
@@ -327,7 +329,7 @@ export class Queries {
     }
     // A backfill begins with what is oldest: the window is that of now from the start.
     const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, Math.min(p.result.begun + range, serverNow()))))
-    const start = to - range
+    const start = spanStart(this.span, to)
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
     if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)

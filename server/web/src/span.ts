@@ -1,3 +1,5 @@
+import { useEffect, useState } from 'preact/hooks'
+import { parseRelative } from './calendar'
 import { serverNow } from './clock'
 import { duration, seconds } from './format'
 
@@ -5,7 +7,20 @@ import { duration, seconds } from './format'
 export interface Span {
   range: number
   end: number | null // Unix time; null: now, and live
+  from?: Anchor | undefined // of a live span that grows instead of sliding
 }
+
+/** A start that is rounded to the calendar, such as now/d, with the Unix time and the range that it currently stands for. */
+interface Anchor { text: string, time: number, range: number }
+
+/** Returns the start of a span that ends at a time. */
+export const spanStart = (span: Span, end: number): number => span.from?.time ?? end - span.range
+
+/** Returns the value of the from parameter. A span that was copied with another range or end has none. */
+export const fromParameter = ({ range, end, from }: Span): string | undefined => end === null && from?.range === range ? from.text : undefined
+
+/** Fixes the end of a live span. */
+export const pausedAt = (span: Span, end: number): Span => ({ range: bounded(end - spanStart(span, end)), end })
 
 export const leastRange = 10
 const mostRange = 10 * 365 * 86400
@@ -13,18 +28,55 @@ const mostRange = 10 * 365 * 86400
 /** Keeps a range within what can be shown. */
 export const bounded = (range: number): number => Math.min(Math.max(range, leastRange), mostRange)
 
-/** Reads the span of an address: range=1h, and end as Unix time if it is fixed. */
+const [minGrowth, maxGrowth] = [5, 300] // seconds
+
+/**
+ * Returns the live span that starts at a relative time, or null if that is not a time in the past. If the start is rounded,
+ * the range grows once per step, because the queries that use $__range then run again.
+ */
+export function spanFrom(text: string | null | undefined, now = Math.floor(serverNow())): Span | null {
+  const time = parseRelative(text ?? '', now, false)
+  if (!text || time === null || time > now) return null
+  const elapsed = { range: bounded(now - time), end: null }
+  if (!text.includes('/') || elapsed.range === mostRange) return elapsed
+  const growth = Math.min(Math.max(stepOf(elapsed), minGrowth), maxGrowth)
+  const range = bounded(elapsed.range - elapsed.range % growth)
+  return { range, end: null, from: { text, time, range } }
+}
+
+/** Renders a component again when the result of spanFrom changes, and returns a value that changes with it. */
+export function useGrowth(from: string | null | undefined): string {
+  const [state, set] = useState('')
+  useEffect(() => {
+    if (!from) return undefined
+    const timer = setInterval(() => document.hidden || set(JSON.stringify(spanFrom(from))), 1000)
+    return () => clearInterval(timer)
+  }, [from])
+  return state
+}
+
+/** Reads the span of an address: from=now/d, or range=1h and end as Unix time if it is fixed. */
 export function parseSpan(p: URLSearchParams, range = 900): Span {
+  const anchored = anchoredSpan(p)
+  if (anchored) return anchored
   const end = Number(p.get('end') ?? NaN)
   return { range: bounded(seconds(p.get('range') ?? '') ?? range), end: Number.isFinite(end) && end > 0 ? end : null }
 }
 
+/** Returns the span of an address that is live and has a from parameter. */
+export const anchoredSpan = (p: URLSearchParams): Span | null => (p.get('to') ?? 'now') === 'now' ? spanFrom(p.get('from')) : null
+
 /** Writes a span into the parameters of an address. */
-export function putSpan(p: URLSearchParams, { range, end }: Span): void {
-  for (const name of ['from', 'to']) p.delete(name) // of a link in Grafana's format
-  p.set('range', duration(range))
-  if (end === null) p.delete('end')
-  else p.set('end', String(end))
+export function putSpan(p: URLSearchParams, span: Span): void {
+  const from = fromParameter(span)
+  for (const name of ['from', 'to']) p.delete(name)
+  if (from === undefined) p.set('range', duration(span.range))
+  else {
+    p.delete('range')
+    p.set('from', from)
+  }
+  if (span.end === null) p.delete('end')
+  else p.set('end', String(span.end))
 }
 
 /** The span that a selection in a graph leads to: live if it reaches to now. */

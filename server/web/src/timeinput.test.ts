@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { runsOf, stepTimes } from './calendar'
 import { prefer } from './preferences'
+import { pausedAt, putSpan, spanFrom, spanStart, type Span } from './span'
 import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
 
 const unix = (iso: string): number => Date.parse(iso) / 1000
@@ -55,7 +56,23 @@ test('shifting and zooming stop at the current time', () => {
 test.each([
   ['now-6M', '2026-06-01T11:00:00Z'], ['now/w', '2026-11-29T23:00:00Z'], ['now/M', '2026-11-30T23:00:00Z'], ['now-1M/M', '2026-10-31T23:00:00Z'], ['now/y', '2025-12-31T23:00:00Z'],
 ])('%s is %s', (text, iso) => {
-  expect(parseRange(text, 'now', live, now)).toEqual({ range: now - unix(iso), end: null })
+  expect(parseRange(text, 'now', live, now)).toMatchObject({ range: now - unix(iso), end: null })
+})
+
+test('a rounded start stays in place until its period ends', () => {
+  const midnight = unix('2026-11-30T23:00:00Z')
+  const startAfter = (seconds: number): number => spanStart(spanFrom('now/d', midnight + seconds) ?? live, midnight + seconds) - midnight
+  expect([0, 3, 4321, 86399, 86401].map(startAfter)).toEqual([0, 0, 0, 0, 86400])
+})
+
+test('a rounded start is kept in the address until the range or the end changes', () => {
+  const today = spanFrom('now/d', now + 7) ?? live
+  const address = (span: Span): string => {
+    const p = new URLSearchParams('range=5m&from=now/w')
+    putSpan(p, span)
+    return decodeURIComponent(p.toString())
+  }
+  expect([today, { ...today, range: 900 }, pausedAt(today, now + 7)].map(address)).toEqual(['from=now/d', 'range=15m', `range=13h7s&end=${now + 7}`])
 })
 
 test('daily steps stay at local midnight when daylight saving time ends', () => {

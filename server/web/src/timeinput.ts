@@ -1,23 +1,9 @@
-import { addMonths, fromWallClock, startOf } from './calendar'
-import { duration, maxDate, seconds, shifted } from './format'
-import { bounded, leastRange, type Span } from './span'
+import { fromWallClock, parseRelative } from './calendar'
+import { duration, shifted } from './format'
+import { bounded, leastRange, spanFrom, type Span } from './span'
 
 /** Formats a time in the selected time zone, as the time picker accepts it. */
 export const formatTime = (t: number): string => shifted(t).toISOString().slice(0, 19).replace('T', ' ')
-
-/** Parses Grafana's relative times, such as now-6h, now-6M and now-1w/w. Rounding goes up at the end of a range. */
-function parseRelative(text: string, now: number, roundUp: boolean): number | null {
-  const operations = /^now((?:[+-]\w+|\/[smhdwMy])*)$/.exec(text.replace(/\s/g, ''))?.[1]
-  if (operations === undefined) return null
-  let t = now
-  for (const [, operator, operand = ''] of operations.matchAll(/([-+/])(\w+)/g)) {
-    const sign = operator === '-' ? -1 : 1
-    if (operator === '/') t = startOf(t, operand, roundUp)
-    else t = /^\d{1,5}M$/.test(operand) ? addMonths(t, sign * parseInt(operand)) : t + sign * (seconds(operand) ?? NaN)
-    if (!(t > 0 && t < maxDate)) return null
-  }
-  return t
-}
 
 const dated = /^(\d{4})[-/](\d\d)[-/](\d\d)(?:[ T]+(\d?\d:\d\d(?::\d\d)?)(?:[.,]\d+)?)? ?(Z|UTC|GMT|[+-]\d\d:?\d\d)?(?: [A-Z]{3,5})?$/i
 
@@ -36,11 +22,13 @@ function parseAbsolute(text: string, near: number): number {
 }
 
 /** Returns the texts of the From and To fields for a span. */
-export const formatRange = ({ range, end }: Span): [string, string] =>
-  end === null ? [`now-${duration(range)}`, 'now'] : [formatTime(end - range), formatTime(end)]
+export const formatRange = ({ range, end, from }: Span): [string, string] =>
+  end === null ? [from?.text ?? `now-${duration(range)}`, 'now'] : [formatTime(end - range), formatTime(end)]
 
 /** Parses the From and To fields, which were opened for the span `old`. It returns the new span or an error message. */
 export function parseRange(from: string, to: string, old: Span, now: number): Span | string {
+  const live = to.trim() === 'now' && spanFrom(from.trim(), now)
+  if (live && live.from) return live
   const parse = (text: string, near: number, roundUp: boolean): number => {
     const bare = text.trim().replace(/^["']|["']$/g, '')
     return parseRelative(bare, now, roundUp) ?? parseAbsolute(bare, near)

@@ -11,7 +11,7 @@ export function linkedSpan(p: URLSearchParams, now: number): Span | string | nul
 export function withOwnTimes(url: URL, isExplore: boolean, now: number): string | null {
   const p = new URLSearchParams(url.search)
   const span = linkedSpan(p, now)
-  if (span === null || typeof span === 'string') return null
+  if (span === null || typeof span === 'string' || span.from) return null
   if (isExplore) return linkTo({ ...parseView(p), ...span })
   putSpan(p, span)
   return `${url.pathname.slice(1)}?${p.toString()}`

@@ -1,6 +1,6 @@
 import { duration, seconds } from './format'
 import type { Picked } from './picked'
-import { bounded, type Span } from './span'
+import { anchoredSpan, bounded, fromParameter, type Span } from './span'
 
 /** What Explore shows, and all that a link to it holds. */
 export interface View extends Span {
@@ -37,6 +37,7 @@ export function parseView(p: URLSearchParams): View {
     changes: p.get('changes') === '1',
     range: bounded(range),
     end,
+    ...anchoredSpan(p),
     show: tab === '1' || tab === 'table' ? 'table' : tab === 'heatmap' || tab === 'values' ? tab : 'graph',
     step: Math.ceil(seconds(p.get('g0.res_step') ?? p.get('g0.step_input') ?? '') ?? 0) || null,
     exemplars: p.get('g0.show_exemplars') === '1',
@@ -46,7 +47,8 @@ export function parseView(p: URLSearchParams): View {
 
 /** The address of a view, which Prometheus' page understands too. */
 export function linkTo(v: View): string {
-  if (v.queries.every(q => q === '') && v.end === null && v.range === 900 && v.show === 'graph') return ''
+  const from = fromParameter(v)
+  if (v.queries.every(q => q === '') && !from && v.end === null && v.range === 900 && v.show === 'graph') return ''
   const p = new URLSearchParams()
   v.queries.forEach((q, i) => {
     p.set(`g${i}.expr`, q)
@@ -62,6 +64,7 @@ export function linkTo(v: View): string {
   v.limits.forEach((l, i) => {
     if (l !== null) p.set(`g${i}.limit`, String(l))
   })
+  if (from) p.set('from', from)
   if (v.picked !== '') p.set('series', v.picked)
   if (v.events) p.set('events', '1')
   if (v.changes) p.set('changes', '1')

@@ -1,5 +1,4 @@
 # today_1
-# : the time range starting at "now/d" is not imported: the default time range is the last hour
 # Requests: query E is omitted: its data source is __expr__
 # Requests: overrides for fields matched byType "number" are omitted
 # Requests: the series that were hidden by clicking the legend are shown
@@ -10,6 +9,7 @@
 # Logs: the panel is omitted: it has no PromQL query
 # Requests: options not applied: query.expression=$A*2, query.type=math, override.custom.lineStyle.fill=dash
 title: Today
+from: now/d
 variables:
 - name: prefix
   constant: shop

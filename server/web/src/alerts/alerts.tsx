@@ -5,6 +5,7 @@ import { Problems, useOverview, useSilences } from '../cluster/health'
 import { Page } from '../page'
 import type { Polled } from '../polled'
 import { useSession } from '../session'
+import { useGrowth } from '../span'
 import { Active } from './active'
 import { Objectives } from './objectives'
 import { SilenceList } from './silencelist'
@@ -18,6 +19,7 @@ const ServerProblems = ({ silences }: { silences: Polled<Silences> }): JSX.Eleme
 /** Alerts, and what they come from. */
 export function Alerts(): JSX.Element {
   const view = parseView(useAddress())
+  useGrowth(view.from?.text)
   const show = showFrom(view)
   const silences = useSilences()
   const { scoped } = useSession()

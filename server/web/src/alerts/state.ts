@@ -30,7 +30,7 @@ export function linkTo(v: View): string {
   if (v.tab !== 'alerts') p.set('show', v.tab)
   for (const name of ['search', 'state', 'group', 'open'] as const) if (v[name] !== '') p.set(name, v[name])
   for (const w of v.within) p.append('within', w)
-  if (v.range !== day || v.end !== null) putSpan(p, v)
+  if (v.range !== day || v.end !== null || v.from) putSpan(p, v)
   return p.size === 0 ? 'alerts' : `alerts?${p.toString()}`
 }
 

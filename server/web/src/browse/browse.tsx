@@ -5,7 +5,7 @@ import { Page } from '../page'
 import { usePolled } from '../polled'
 import { errorMessage, searchWords } from '../server'
 import { useSession } from '../session'
-import { parseSpan, type Span } from '../span'
+import { parseSpan, useGrowth, type Span } from '../span'
 import { Cardinality } from './cardinality'
 import { Costs } from './costs'
 import { DropList, DropPreview, noPreview, type Drop } from './drops'
@@ -28,6 +28,7 @@ export function Browse(): JSX.Element {
   const { scoped } = useSession()
   const costs = show === 'cost' && !scoped
   const drops = usePolled<Drop[]>(costs || cardinality && !scoped ? 'status/drops' : '', {}, 10_000)
+  useGrowth(p.get('from'))
   const span = parseSpan(p, 86400)
   useEffect(() => {
     document.title = `${cardinality ? 'Cardinality' : costs ? 'Cost and use' : metric || 'Metrics'} – Strandline`

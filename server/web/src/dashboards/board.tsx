@@ -6,7 +6,7 @@ import { defaultInterval } from '../interval'
 import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { parseSpan, putSpan, stepOf, zoomed, type Span } from '../span'
+import { parseSpan, putSpan, spanFrom, stepOf, useGrowth, zoomed, type Span } from '../span'
 import { AnnotationControls, Markers, useAnnotations } from './annotations'
 import { dependents, maxValues } from './choices'
 import { Controls } from './controls'
@@ -52,7 +52,9 @@ export function BoardView({ id }: { id: string }): JSX.Element {
 /** What of the address a dashboard reads, and how it is changed. */
 function useView(dashboard: Dashboard): { p: URLSearchParams, span: Span, link: (change: (p: URLSearchParams) => void) => string, show: (change: (p: URLSearchParams) => void, way?: Way) => void } {
   const p = useAddress().searchParams
-  const span = parseSpan(p, secondsOr(dashboard.range, 3600))
+  const fallback = spanFrom(dashboard.from) ?? { range: secondsOr(dashboard.range, 3600), end: null }
+  const span = ['range', 'end', 'from'].some(name => p.has(name)) ? parseSpan(p, fallback.range) : fallback
+  useGrowth(span.from?.text)
   const link = (change: (p: URLSearchParams) => void): string => {
     const next = new URLSearchParams(p)
     change(next)
@@ -75,7 +77,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
   }, [dashboard])
 
   const move = (to: Span, way?: Way): void => show(q => putSpan(q, to), way)
-  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 0) }, [scope, span.range, span.end, dashboard])
+  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 0) }, [scope, span.range, span.end, span.from?.time, dashboard])
   const now = useNow(dashboard.links ?? [], span.end === null, 0)
   const withBuiltIns = useMemo(() => scope && withTimes(scope, span, stepOf(span), defaultInterval, now), [scope, span.range, span.end, now])
   const names = useMemo(() => [...withBuiltIns ?? []].flatMap(([name, v]) => v.filters ? [] : [name]), [withBuiltIns])

@@ -40,6 +40,12 @@ export function put<T extends object, K extends keyof T>(to: T, name: K, value: 
   else to[name] = value
 }
 
+/** Sets the time range of a dashboard or panel to a duration, or to a start such as now/d. */
+export function putRange(to: Pick<Panel, 'range' | 'from'>, text: string): void {
+  put(to, 'from', text.startsWith('n') ? text : '')
+  put(to, 'range', text.startsWith('n') ? '' : text)
+}
+
 const within = (n: number, least: number, most: number): number => Math.min(Math.max(n, least), most)
 
 /** Moves a panel or changes its size by columns and lines; the others make room. */

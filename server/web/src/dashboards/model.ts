@@ -4,6 +4,7 @@ export interface Dashboard {
   description?: string
   tags?: string[]
   range?: string
+  from?: string
   interval?: string
   links?: Link[]
   variables?: Variable[]
@@ -57,6 +58,7 @@ export interface Panel extends Looks {
   label?: string
   noSparkline?: boolean
   range?: string
+  from?: string
   minStep?: string
   maxPoints?: number
   stepFactor?: number

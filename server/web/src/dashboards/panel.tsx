@@ -82,14 +82,14 @@ export function PanelView(props: Props): JSX.Element {
   const { panel: displayed, errors } = useRegexes(panel)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
-  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
+  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), ...board.span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.reportNewest(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
     style={{ gridColumn: `${place.left + 1} / span ${place.width}`, gridRow: `${place.top + 1} / span ${place.height}` }}>
     <header>
       <h3 title={title}>{title}</h3>
-      {panel.range && board.span.end === null && <span class="name">Last {panel.range}</span>}
+      {(panel.from ?? panel.range) && board.span.end === null && <span class="name">{panel.from ? `Since ${panel.from}` : `Last ${panel.range ?? ''}`}</span>}
       {panel.links && <span class="links"><Links links={panel.links} scope={scope} /></span>}
       <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={interpolate(panel.description ?? '', scope)} />}</Menu>}
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>

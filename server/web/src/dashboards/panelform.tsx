@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { Editor } from '../editor'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
-import { placeholderQuery, put } from './drafts'
+import { placeholderQuery, put, putRange } from './drafts'
 import { Check, Field, Pick } from './fields'
 import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
 import { sizeOf } from './place'
@@ -39,10 +39,10 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
       {hasData ? <>
         <h2>Queries</h2>
         <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => f(p.queries ??= []))} />
-        <Section name="Query options" open={(panel.minStep ?? panel.maxPoints ?? panel.range) !== undefined}>
+        <Section name="Query options" open={(panel.minStep ?? panel.maxPoints ?? panel.range ?? panel.from) !== undefined}>
           <Field label="Min interval" placeholder="Automatic, or such as 1m" value={panel.minStep} set={set('minStep')} />
           <Field label="Max data points" type="number" placeholder="Panel width" value={panel.maxPoints} set={numeric('maxPoints')} />
-          <Field label="Relative time" placeholder="Dashboard range, or such as 24h" value={panel.range} set={set('range')} />
+          <Field label="Relative time" placeholder="Dashboard range, 24h or now/d" value={panel.from ?? panel.range} set={text => change(p => putRange(p, text))} />
         </Section>
       </> : <label><span class="what">Text (Markdown)</span><textarea rows={8} value={panel.text ?? ''} onChange={e => set('text')(e.currentTarget.value)} /></label>}
     </div>

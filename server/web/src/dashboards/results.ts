@@ -2,6 +2,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { defaultInterval } from '../interval'
 import { Queries } from '../queries'
 import { useSession } from '../session'
+import { useGrowth } from '../span'
 import { showsExtremes } from './looks'
 import type { Panel } from './model'
 import { useNow } from './now'
@@ -21,10 +22,11 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   useEffect(() => () => queries.close(), [queries])
 
   const detected = useScrapeInterval((panel.queries ?? []).filter(q => !q.hidden).map(q => q.expr), board, near)
+  useGrowth(near ? panel.from : undefined)
   const active = near && detected !== null
   const { span, step, interval } = timingOf(panel, board.span, detected ?? defaultInterval, pixels, board.scope)
   const to = useNow(panel, near && span.end === null, instant(panel) ? interval : step)
-  const scope = useMemo(() => withTimes(board.scope, span, step, interval, to), [board.scope, span.range, span.end, step, interval, to])
+  const scope = useMemo(() => withTimes(board.scope, span, step, interval, to), [board.scope, span.range, span.end, span.from?.time, step, interval, to])
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
@@ -32,6 +34,6 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   useLayoutEffect(() => {
     if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every, options)
     else queries.show([], span, every)
-  }, [queries, active, now, options.localDays, options.extremes, every, span.range, span.end, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
+  }, [queries, active, now, options.localDays, options.extremes, every, span.range, span.end, span.from?.time, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
   return { queries, scope }
 }

@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
@@ -15,7 +15,9 @@ export function useScope(variables: Variable[], chosen: (name: string) => string
   const session = useSession()
   const [scope, setScope] = useState<Scope | null>(null)
   const [error, setError] = useState('')
-  const key = JSON.stringify([variables, variables.map(v => chosen(v.name)), span.end, span.range])
+  const key = JSON.stringify([variables, variables.map(v => chosen(v.name)), span.end, span.from?.time ?? span.range])
+  const current = useRef(span) // its range can grow
+  current.current = span
   useEffect(() => {
     const abort = new AbortController()
     let timer = 0
@@ -24,7 +26,7 @@ export function useScope(variables: Variable[], chosen: (name: string) => string
       const started = performance.now()
       try {
         if (!last || !document.hidden) {
-          const next = await scopeOf(session.server, variables, chosen, span, abort.signal, last)
+          const next = await scopeOf(session.server, variables, chosen, current.current, abort.signal, last)
           if (abort.signal.aborted) return
           if (!last || JSON.stringify([...next]) !== JSON.stringify([...last])) setScope(next)
           last = next

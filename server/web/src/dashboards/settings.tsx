@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { list, put } from './drafts'
+import { list, put, putRange } from './drafts'
 import { Check, Field, Pick } from './fields'
 import { colours, type Annotation, type Dashboard, type Variable } from './model'
 
@@ -7,11 +7,11 @@ interface Props { dashboard: Dashboard, change: (f: (d: Dashboard) => void) => v
 
 /** The editor for the settings and variables of a dashboard. */
 export function Settings({ dashboard, change }: Props): JSX.Element {
-  const set = (name: 'description' | 'range' | 'interval') => (text: string): void => change(d => put(d, name, text))
+  const set = (name: 'description' | 'interval') => (text: string): void => change(d => put(d, name, text))
   return <form class="edit" aria-label="Dashboard" onSubmit={e => e.preventDefault()}>
     <div class="fields">
       <Field label="Tags" placeholder="a, b" value={dashboard.tags?.join(', ')} set={text => change(d => put(d, 'tags', list(text)))} />
-      <Field label="Default time range" size={5} placeholder="1h" value={dashboard.range} set={set('range')} />
+      <Field label="Default time range" size={10} placeholder="1h, or now/d" value={dashboard.from ?? dashboard.range} set={text => change(d => putRange(d, text))} />
       <Field label="Scrape interval" size={5} placeholder="Auto" value={dashboard.interval} set={set('interval')} />
       <Field label="Description" size={48} value={dashboard.description} set={set('description')} />
     </div>

@@ -2,7 +2,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { serverNow } from '../clock'
-import { putSpan, type Span } from '../span'
+import { pausedAt, putSpan, type Span } from '../span'
 import { Check } from './fields'
 import { Menu } from './menu'
 
@@ -21,7 +21,7 @@ function ShareLink({ span, newest }: { span: Span, newest: () => number }): JSX.
   const [copied, setCopied] = useState({ url: '', text: '' })
   const field = useRef<HTMLInputElement>(null)
   const p = new URLSearchParams(location.search)
-  if (end !== null) putSpan(p, { ...span, end })
+  if (end !== null) putSpan(p, pausedAt(span, end))
   const url = `${location.origin}${base}dashboards?${p.toString()}`
   const copy = async (): Promise<void> => {
     field.current?.select()

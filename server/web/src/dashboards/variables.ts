@@ -1,5 +1,5 @@
 import { duration, seconds } from '../format'
-import type { Span } from '../span'
+import { spanStart, type Span } from '../span'
 import { widenAll, withFilters, type Origin } from './selectors'
 
 /** What a variable stands for. */
@@ -106,7 +106,7 @@ export function withTimes(scope: Scope, span: Span, step: number, interval: numb
   const more: Record<string, string> = {
     interval: duration(step), rate_interval: rate, range: duration(span.range),
     interval_ms: String(step * 1000), range_s: String(span.range), range_ms: String(span.range * 1000),
-    from: String(Math.round((to - span.range) * 1000)), to: String(Math.round(to * 1000)),
+    from: String(Math.round(spanStart(span, to) * 1000)), to: String(Math.round(to * 1000)),
   }
   for (const [name, value] of Object.entries(more)) all.set(`__${name}`, one(value))
   return all
