@@ -12,6 +12,8 @@ import { queryOf, withTimes, type Scope } from './variables'
 
 const instant = (p: Panel): boolean => p.type === 'table' || (p.queries ?? []).every(q => q.instant)
 
+const maxStepWithoutBand = 60 // seconds; bands would add queries and redraws to most small panels of an hour
+
 const drawsBars = (p: Panel): boolean => p.type === 'graph' && [p, ...p.overrides ?? []].some(looks => looks.draw === 'bars')
 
 /** The results of a panel's queries: live, or of a time that is past. They are asked for while the panel is near the screen. */
@@ -30,7 +32,7 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
-  const options = { instant: now, localDays: drawsBars(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' || showsExtremes(panel)) }
+  const options = { instant: now, localDays: drawsBars(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' && every > maxStepWithoutBand || showsExtremes(panel)) }
   useLayoutEffect(() => {
     if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every, options)
     else queries.show([], span, every)
