@@ -52,6 +52,20 @@ func TestSeriesBytes(t *testing.T) {
 	f.stores(largeSeries(200, 260), 60, "") // the idle series were evicted
 }
 
+// TestLargeTargetFillsSeriesBytes writes more series than fit in one batch. Like those of cAdvisor, they share long labels.
+func TestLargeTargetFillsSeriesBytes(t *testing.T) {
+	const limit = 2_000_000
+	f, b := newFixture(t, Options{SeriesBytes: limit}), &model.Batch{}
+	for i := range 12_000 {
+		id := fmt.Sprintf("%0200d", i/50)
+		b.Add(labels.FromStrings("__name__", fmt.Sprint("container_", i%50), "id", id, "name", id[136:], "pod", id[160:],
+			"image", strings.Repeat("i", 80), "instance", "10.0.0.1:10250", "job", "kubelet", "namespace", "shop"), start, 1)
+	}
+	res := f.append(b)
+	require.ErrorIs(t, res.Err(), limiter.ErrMemory)
+	require.InEpsilon(t, limit, f.limiter.Usage().Bytes, 0.1)
+}
+
 // TestLoweredSeriesLimits reopens a directory that has more series than the new limit, as after an upgrade.
 func TestLoweredSeriesLimits(t *testing.T) {
 	for message, lower := range map[string]func(*Options){

@@ -66,7 +66,7 @@ func TestAdmitReservesSeries(t *testing.T) {
 
 func TestRejectOverMemory(t *testing.T) {
 	l := newLimiter(t)
-	l.SeriesBytes = l.Usage().Bytes + 2*SeriesCost(seriesKey(1))
+	l.SeriesBytes = l.Usage().Bytes + 700
 	require.Empty(t, l.RejectOverMemory(write(1, 2), nil))
 	rejected := l.RejectOverMemory(write(1, 2, 1, 3), nil)
 	require.Len(t, rejected, 1)

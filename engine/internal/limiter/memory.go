@@ -13,14 +13,43 @@ import (
 // checked against engine.Options.SeriesBytes before they are logged: by the node that receives a write, and
 // in a cluster also by the leader of the shard.
 
-// seriesOverhead is an estimate of the bytes that a new series needs in addition to its labels.
-const seriesOverhead = 256
+// Estimates of memory, in bytes. See shard.Memory.
+const (
+	seriesOverhead   = 256 // of a series with a typical number of labels, without their text
+	bareSeriesBytes  = 128
+	labelUseBytes    = 8  // for each series that has a label
+	shardLabelBytes  = 96 // for each shard that has a label
+	symbolEntryBytes = 24 // for each distinct label, in addition to its text
+)
 
 // ErrMemory rejects a new series that exceeds SeriesBytes.
 var ErrMemory = fmt.Errorf("%w: not enough memory for new series (drop labels at the sender, or raise the memory limit)", model.ErrSeriesLimit)
 
-// SeriesCost estimates the memory of a new series.
+// SeriesCost quickly estimates the memory of a new series, as if it shared no label with another one.
 func SeriesCost(key []byte) int64 { return seriesOverhead + int64(len(key)) }
+
+// sharedLabels estimates the memory of new series that share labels, as those of one target do. It maps
+// the hash of each label to the last shard that was charged for it.
+type sharedLabels map[uint64]int
+
+// add returns the cost of one more series. The series of a shard must be added consecutively.
+func (s sharedLabels) add(shard int, key []byte) int64 {
+	cost := bareSeriesBytes
+	for len(key) > 0 {
+		_, _, rest, _ := model.NextKeyLabel(key)
+		label := key[:len(key)-len(rest)]
+		hash := model.HashKey(label)
+		last, known := s[hash]
+		if !known {
+			cost += symbolEntryBytes + len(label)
+		}
+		if !known || last != shard {
+			cost, s[hash] = cost+shardLabelBytes, shard
+		}
+		cost, key = cost+labelUseBytes, rest
+	}
+	return int64(cost)
+}
 
 // Usage is what counts against MaxSeries and SeriesBytes.
 type Usage struct {
@@ -84,17 +113,21 @@ func (l *Limiter) RejectOverMemory(ops []shard.Op, rejected map[int]error) map[i
 	noMemory := fmt.Errorf("%w: series use %d bytes, and their share of the memory limit is %d; samples of active series are still accepted",
 		ErrMemory, l.SeriesBytes-free, l.SeriesBytes)
 	admitted := map[uint64]bool{} // a batch can repeat a series
+	labels := sharedLabels{}
 	for k := range ops {
 		if !l.Shards.Holds(k) { // all its series look new, and they use the memory of other nodes
 			continue
 		}
 		for it := range ops[k].New {
-			switch {
-			case admitted[it.Hash], rejected[it.Series] != nil, l.Shards.All()[k].Knows(it):
-			case SeriesCost(it.Key) <= free:
-				free -= SeriesCost(it.Key)
+			if admitted[it.Hash] || rejected[it.Series] != nil || l.Shards.All()[k].Knows(it) {
+				continue
+			}
+			if free >= 0 {
+				free -= labels.add(k, it.Key)
+			}
+			if free >= 0 {
 				admitted[it.Hash] = true
-			default:
+			} else {
 				rejected[it.Series] = noMemory
 			}
 		}
