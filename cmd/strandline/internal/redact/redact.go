@@ -23,13 +23,12 @@ var (
 	// urlParts matches the errors of url.Parse that quote a part of the URL, such as the start of a password.
 	urlParts = regexp.MustCompile(`(invalid (?:port|URL escape) )"(?:[^"\\]|\\.)*"`)
 	ordinary = regexp.MustCompile(`^[\w./:-]*=[\w./:-]*$|^/[\w./=-]*$` + // one pair such as env=prod, or a path
-		`|^[^?=@]*\{ *\w+ *(=~?|!=|!~) *\\*["']|^[^?=@]* [<>!=]= ` + // PromQL with a selector or a comparison
-		`|^[^=@/]*$`) // a question or a regular expression
+		`|^[^?=@]*\{ *\w+ *(=~?|!=|!~) *\\*["']|^[^?=@]* [<>!=]= `) // PromQL with a selector or a comparison
 )
 
 // IsOrdinary reports whether s is unlikely to be a URL or connection string, although Value may change it.
 // It is for text that rarely has secrets, such as messages and series labels.
-func IsOrdinary(s string) bool { return ordinary.MatchString(s) }
+func IsOrdinary(s string) bool { return !strings.ContainsAny(s, "=@/") || ordinary.MatchString(s) }
 
 // IsPublicParam reports whether a URL parameter selects what an exporter probes or returns.
 func IsPublicParam(name string) bool { return name == "module" || name == "target" || name == "format" }
@@ -44,6 +43,9 @@ func Param(name, value string) string {
 
 // Value redacts a string that may be one URL or connection string. It need not be valid.
 func Value(s string) string {
+	if !strings.ContainsAny(s, "@%?=") { // most labels; the regular expressions would dominate a listing of targets
+		return s
+	}
 	prefix := schemePrefix.FindString(s)
 	s = s[len(prefix):]
 	if m := userInfo.FindStringSubmatch(s); m != nil && (prefix != "" || userAndPassword.MatchString(m[0])) {
