@@ -147,6 +147,11 @@ func (e *encoder) reflect(v any) error {
 	return err
 }
 
+// reflectList is reflect for a long list, whose memory is charged as it grows.
+func reflectList[T any](e *encoder, list []T) error {
+	return e.list(len(list), func(i int) error { return e.reflect(&list[i]) })
+}
+
 // readable is reflect without escapes for HTML, as in ">=": for what no user has written.
 func (e *encoder) readable(v any) error {
 	var b bytes.Buffer
@@ -178,7 +183,13 @@ func (e *encoder) list(n int, each func(i int) error) error {
 			return err
 		}
 		if i == 0 && e.flush == nil {
-			e.buf = slices.Grow(e.buf, min((len(e.buf)-from+1)*(n-1)*9/8, roomAhead))
+			room := min((len(e.buf)-from+1)*(n-1)*9/8, roomAhead)
+			if room > pooledBytesMax { // charged first, so that a read that waits for memory does not hold it already
+				if err := e.memory.GrowTo(len(e.buf) + room); err != nil {
+					return err
+				}
+			}
+			e.buf = slices.Grow(e.buf, room)
 		}
 		if err := e.check(); err != nil {
 			return err

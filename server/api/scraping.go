@@ -19,7 +19,7 @@ import (
 const maxTargetMetadata = 250_000
 
 // Scraper provides the data of the targets and scrape_pools endpoints. Its results must not contain
-// credentials. It is called concurrently.
+// credentials. It is called concurrently, and callers must not modify the lists that it returns.
 type Scraper interface {
 	// Pools returns the sorted names of the scrape jobs.
 	Pools() []string
@@ -46,6 +46,20 @@ type Targets struct {
 	DroppedCounts map[string]int  `json:"droppedTargetCounts"`
 	// Warnings explain why targets may be missing. They become the warnings of the response.
 	Warnings []string `json:"-"`
+}
+
+func (t *Targets) encode(e *encoder) (err error) {
+	e.raw(`{"activeTargets":`)
+	if err = reflectList(e, t.Active); err == nil {
+		e.raw(`,"droppedTargets":`)
+		err = reflectList(e, t.Dropped)
+	}
+	if err == nil {
+		e.raw(`,"droppedTargetCounts":`)
+		err = e.reflect(t.DroppedCounts)
+	}
+	e.raw(`}`)
+	return err
 }
 
 // Target is a target that is being scraped. All fields except Node are those of Prometheus.
@@ -146,10 +160,10 @@ func (a *API) targets(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if out.Active, out.Dropped = nonNil(out.Active), nonNil(out.Dropped); !q.Dropped {
+	if !q.Dropped {
 		out.DroppedCounts = nil
 	}
-	ans := reflected(out)
+	ans := &answer{data: out.encode}
 	for _, warning := range out.Warnings {
 		ans.notes.Add(errors.New(warning))
 	}
@@ -179,7 +193,7 @@ func (a *API) targetMetadata(ctx context.Context, f *form) (_ *answer, err error
 	if len(list) > maxTargetMetadata {
 		return nil, errTooMuchMetadata()
 	}
-	return reflected(nonNil(list)), nil
+	return &answer{data: func(e *encoder) error { return reflectList(e, list) }}, nil
 }
 
 func errTooMuchMetadata() error {

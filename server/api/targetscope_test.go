@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -75,4 +76,12 @@ func TestScopeSeesNoNotifications(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, calls)
 	}
+}
+
+func TestTargetsAreChargedBeforeTheyAreEncoded(t *testing.T) {
+	_, read := budget.New(budget.Options{Bytes: 1 << 20}).Hold(t.Context(), budget.Request{})
+	defer read.Close()
+	e := &encoder{max: 1 << 30, memory: budget.Meter{Read: read}}
+	require.True(t, budget.Exhausted((&Targets{Active: make([]Target, 10_000)}).encode(e)))
+	require.Less(t, cap(e.buf), 1<<20)
 }

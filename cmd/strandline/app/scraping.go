@@ -30,7 +30,7 @@ func Warnings(c *config.Config) []string {
 // newScraper returns a scraper that has no jobs until services.apply sets them.
 func newScraper(env *environment, front *frontend, store *storage, q *query.Engine, assignment *assign.Member) *scraper.Scraper {
 	o := scraper.Options{Appender: front.ingest, Storage: q.Queryable(), Node: env.cfg.ClusterNode,
-		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Logger: env.log, Registerer: env.reg}
+		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{assignment.Work(assign.Targets), store.cluster}
 	}

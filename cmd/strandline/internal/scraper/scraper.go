@@ -17,9 +17,11 @@ import (
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -59,8 +61,9 @@ type Options struct {
 	Cluster     Cluster           // nil in standalone mode
 	Node        string            // name of this node in the cluster
 	UserAgent   string
-	MemoryBytes int64        // for all targets and their writes; 0 means no limit
-	Logger      *slog.Logger // receives the URLs of targets; see redact.Logs
+	MemoryBytes int64          // for all targets and their writes; 0 means no limit
+	Budget      *budget.Budget // for the listings that other nodes request
+	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
 	Registerer  prometheus.Registerer
 }
 
@@ -79,6 +82,7 @@ type Scraper struct {
 	seed               maphash.Seed
 	writeWarnings      rate.Sometimes
 	inheritWarnings    rate.Sometimes
+	listings           singleflight.Group // see share
 	failures           discoveryFailures
 	sdMetrics          func() (*discovery.SDMetrics, error) // registers them on the first call
 

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -25,6 +26,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func TestMain(m *testing.M) {
@@ -212,6 +214,64 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 	leader.Store(n3)
 	n1.Close()
 	require.NotContains(t, slices.Concat(r1.take(), r2.take()), "up stale")
+}
+
+func TestListingsAreCharged(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "# TYPE m gauge\nm 1\n") })
+	config := fmt.Sprintf(`scrape_configs: [{job_name: a, scrape_interval: 200ms, static_configs: [{targets: [%q, dropped], labels: {long: %s}}],
+  relabel_configs: [{source_labels: [__address__], regex: dropped, action: drop}]}]`, addr, strings.Repeat("x", 300_000))
+	var leader atomic.Pointer[Scraper]
+	memory := budget.New(budget.Options{Bytes: 8 << 20, Wait: time.Millisecond})
+	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}, Budget: memory}, config)
+	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, config)
+	leader.Store(n1)
+	eventually(t, func(c *assert.CollectT) {
+		list, _ := n2.TargetMetadata(t.Context(), api.TargetMetadataQuery{Limit: 1})
+		require.Len(c, list, 1)
+	})
+	for _, s := range []*Scraper{n1, n2} {
+		ctx, read := budget.New(budget.Options{Bytes: 200_000}).Hold(t.Context(), budget.Request{})
+		for _, q := range []api.TargetQuery{{Active: true}, {Dropped: true}} {
+			_, err := s.Targets(ctx, q)
+			require.ErrorIs(t, err, model.ErrLimit)
+		}
+		_, err := s.TargetMetadata(ctx, api.TargetMetadataQuery{Limit: 1})
+		require.ErrorIs(t, err, model.ErrLimit)
+		read.Close()
+	}
+
+	for _, class := range []budget.Class{budget.Client, budget.Rule} {
+		_, read := memory.Hold(t.Context(), budget.Request{Class: class})
+		defer read.Close()
+		require.NoError(t, read.Reserve(15<<18))
+	}
+	_, err := n2.Targets(t.Context(), api.TargetQuery{Active: true})
+	require.ErrorIs(t, err, model.ErrOverloaded, "the leader has no memory")
+}
+
+func TestConcurrentListingsAreShared(t *testing.T) {
+	for first, want := range map[error]int32{nil: 1, context.Canceled: 10} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls, failures atomic.Int32
+			var wg sync.WaitGroup
+			s := &Scraper{}
+			for range 10 {
+				wg.Go(func() {
+					if _, err := onLeader(t.Context(), s, pathTargets, 0, func(context.Context, int) (int, error) {
+						if time.Sleep(time.Second); calls.Add(1) == 1 {
+							return 0, first
+						}
+						return 0, nil
+					}); err != nil {
+						failures.Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			require.Equal(t, want, calls.Load())
+			require.LessOrEqual(t, failures.Load(), int32(1))
+		})
+	}
 }
 
 func TestTargetsIncludeConfigWarnings(t *testing.T) {

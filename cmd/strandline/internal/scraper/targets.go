@@ -19,7 +19,11 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
+
+// The approximate size of the entries of a listing without their labels and texts, in memory and as JSON.
+const targetBytes, entryBytes = 512, 96
 
 var _ api.Scraper = (*Scraper)(nil)
 
@@ -36,7 +40,7 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 		return nil, err
 	}
 	if report.Warnings = report.Problems; s.o.Cluster != nil {
-		report.Warnings = append(report.Warnings, s.o.Cluster.ConfigWarnings()...)
+		report.Warnings = slices.Concat(report.Warnings, s.o.Cluster.ConfigWarnings())
 	}
 	return &report.Targets, nil
 }
@@ -103,7 +107,7 @@ func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([
 	return out, err
 }
 
-func (s *Scraper) localTargets(_ context.Context, q api.TargetQuery) (targetReport, error) {
+func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetReport, error) {
 	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
 	for _, n := range s.failures.list(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
@@ -111,13 +115,17 @@ func (s *Scraper) localTargets(_ context.Context, q api.TargetQuery) (targetRepo
 	if t == nil {
 		return out, nil
 	}
-	b := labels.NewBuilder(labels.EmptyLabels())
+	b, memory := labels.NewBuilder(labels.EmptyLabels()), budget.Meter{Read: budget.Of(ctx)}
 	if q.Active {
 		units := map[uint64]bool{}
 		for pool, targets := range s.manager.TargetsActive() {
 			for _, target := range targets {
 				if units[unitOf(target)] = true; q.Pool == "" || q.Pool == pool {
-					out.Active = append(out.Active, s.describe(t, pool, target, b))
+					d := s.describe(t, pool, target, b)
+					if err := memory.Add(targetBytes + int(d.DiscoveredLabels.ByteSize()+d.Labels.ByteSize()) + len(d.ScrapeURL) + len(d.LastError)); err != nil {
+						return out, err
+					}
+					out.Active = append(out.Active, d)
 				}
 			}
 		}
@@ -129,7 +137,11 @@ func (s *Scraper) localTargets(_ context.Context, q api.TargetQuery) (targetRepo
 		for _, pool := range slices.Sorted(maps.Keys(dropped)) {
 			if q.Pool == "" || q.Pool == pool {
 				for _, target := range dropped[pool] {
-					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), labels.EmptyLabels(), s.rulesOf(pool)), ScrapePool: pool})
+					ls := redactLabels(target.DiscoveredLabels(b), labels.EmptyLabels(), s.rulesOf(pool))
+					if err := memory.Add(entryBytes + int(ls.ByteSize())); err != nil {
+						return out, err
+					}
+					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: ls, ScrapePool: pool})
 				}
 			}
 		}
@@ -152,7 +164,7 @@ func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *label
 	return out
 }
 
-func (s *Scraper) localMetadata(_ context.Context, q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
+func (s *Scraper) localMetadata(ctx context.Context, q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
 	var matchers []*labels.Matcher
 	for _, m := range q.Matchers { // compiled again, because a forwarded matcher has only its exported fields
 		if m == nil || m.Type < labels.MatchEqual || m.Type > labels.MatchNotRegexp {
@@ -168,6 +180,7 @@ func (s *Scraper) localMetadata(_ context.Context, q api.TargetMetadataQuery) (o
 		return nil, nil
 	}
 	b, active := labels.NewBuilder(labels.EmptyLabels()), s.manager.TargetsActive()
+	memory := budget.Meter{Read: budget.Of(ctx)}
 	for _, pool := range slices.Sorted(maps.Keys(active)) {
 		for _, target := range active[pool] {
 			if len(out) >= q.Limit {
@@ -187,6 +200,9 @@ func (s *Scraper) localMetadata(_ context.Context, q api.TargetMetadataQuery) (o
 				list = append(list, m)
 			}
 			for _, m := range list {
+				if err := memory.Add(entryBytes + int(ls.ByteSize()) + len(m.MetricFamily) + len(m.Help)); err != nil {
+					return nil, err
+				}
 				out = append(out, api.TargetMetadata{Target: ls, Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
 			}
 		}
