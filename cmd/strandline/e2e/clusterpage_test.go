@@ -117,6 +117,21 @@ func TestPageQuotas(t *testing.T) {
 	p.await("word of the series", `document.querySelector('.problems').innerText.includes('team is near its max-series') && `+limits+`.rows[0].innerText.includes('90 %')`)
 }
 
+// TestPageSeriesMemory writes series that use far more of the memory limit than of max-series.
+func TestPageSeriesMemory(t *testing.T) {
+	t.Parallel()
+	addr := freeAddr(t)
+	start(t, "env", "GOMEMLIMIT=256MiB", program, "serve", "--data", t.TempDir(), "--listen", addr)
+	await(t, "the server", func() error {
+		_, err := instant(t.Context(), "http://"+addr, "vector(1)", 0)
+		return err
+	})
+	p := newTab(t)
+	p.open("http://" + addr + "/cluster")
+	p.read(`fetch('api/v1/import', { method: 'POST', body: Array.from({ length: 500 }, (_, i) => 'm{a="' + 'x'.repeat(10000) + i + '"} 1\n').join('') }).then(() => location.reload()); 0`)
+	p.await("5 of 45 MB", `/Memory for series\s+1[123]\s%/.test(document.body.innerText)`)
+}
+
 // TestPageMove: a new replica that fetches its blocks is no trouble; the page pauses its move, and
 // undoes it.
 func TestPageMove(t *testing.T) {

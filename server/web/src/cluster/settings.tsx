@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { plural } from '../format'
+import { plural, short } from '../format'
 import { entriesOf } from '../manual'
 import { usePolled } from '../polled'
 import { useOwn } from './status'
@@ -13,17 +13,24 @@ const limits = [
   ['live-max-queries', 'strandline_live_queries', 'Live queries'],
   ['alert-max-subscriptions', 'strandline_alert_subscriptions', 'Alert subscriptions'],
 ] as const
+const usedRatio = 'strandline_series_limit_used_ratio'
 
 /** Shows the usage of the server-wide limits, and the configuration in effect. */
 export function LimitsAndSettings({ settings, search, find }: { settings: Settings, search: string, find: (search: string) => void }): JSX.Element {
-  const own = useOwn(limits.map(l => l[1]))
+  const own = useOwn([usedRatio, ...limits.map(l => l[1])])
+  const memory = own(usedRatio, 'memory limit') // usually reached before max-series
   const [open, toggle] = useState(search !== '')
   const manual = usePolled<{ name: string, text: string }[]>(open ? 'manual' : '', {}, 0).data
   const help = useMemo(() => new Map((manual ?? []).filter(p => p.name === 'configuration').flatMap(p => entriesOf({ ...p, title: '' })).map(e => [e.name, e.text])), [manual])
   const names = Object.keys(settings).sort().filter(n => [n, settings[n], help.get(n)].some(text => text?.includes(search.trim())))
   return <section>
     <h2>Limits</h2>
-    <table><tbody>{limits.map(([name, gauge, label]) => {
+    <table><tbody>{memory > 0 && <tr>
+      <th scope="row">Memory for series</th>
+      <td><meter high={0.8} value={memory} aria-hidden="true" /></td>
+      <td>{short(memory, 'ratio', 0)} used</td>
+      <td class="word">memory limit</td>
+    </tr>}{limits.map(([name, gauge, label]) => {
       const limit = Number(settings[name])
       return <tr key={name}>
         <th scope="row">{label}</th>

@@ -76,10 +76,11 @@ export const leaderOf = (s: Shard): string => s.leader.split('@')[0] ?? ''
 /** A metric as /api/v1/status/self_metrics tells it. */
 export interface Family { name: string, metric?: { label?: { name: string, value: string }[], gauge?: { value?: number }, counter?: { value?: number } }[] }
 
-/** Gauges of the server that answers, each summed up: they are there when nothing can be stored. */
-export function useOwn(names: string[]): (name: string) => number {
+/** Returns the sum of a gauge of this server, or of its series with a label value. It also works when nothing can be stored. */
+export function useOwn(names: string[]): (name: string, labelValue?: string) => number {
   const { data } = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
-  return name => (data?.find(f => f.name === name)?.metric ?? []).reduce((sum, m) => sum + (m.gauge?.value ?? 0), 0)
+  return (name, labelValue) => (data?.find(f => f.name === name)?.metric ?? [])
+    .filter(m => labelValue === undefined || m.label?.some(l => l.value === labelValue)).reduce((sum, m) => sum + (m.gauge?.value ?? 0), 0)
 }
 
 export interface Vector { result: { metric: Labels, value: [number, string] }[] }
