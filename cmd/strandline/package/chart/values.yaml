@@ -13,7 +13,7 @@ image:
   pullSecrets: []
 
 # The server divides its memory limit between series, scraping and queries. The minimum is 512Mi.
-# Three pods with 2Gi can monitor about 1,500 pods.
+# Three pods with 2Gi hold about 750,000 series, enough to monitor 1,500 pods. With 512Mi, they hold only 60,000.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
