@@ -1,0 +1,1 @@
+{let e=({regex:e,inputs:t,template:n})=>t.map(t=>{let r=n===void 0?t:t.replace(e,n);return e.lastIndex=0,(e.global?[...t.matchAll(e)]:[e.exec(t)].filter(e=>e!==null)).map(e=>({captures:[...e],groups:{...e.groups},replaced:r}))});onmessage=({data:t})=>{postMessage(null),postMessage(e(t))}}

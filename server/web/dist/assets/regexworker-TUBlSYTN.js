@@ -1,1 +1,0 @@
-{let e=({regex:e,inputs:t})=>t.map(t=>(e.lastIndex=0,(e.global?[...t.matchAll(e)]:[e.exec(t)].filter(e=>e!==null)).map(e=>({captures:[...e],groups:{...e.groups}}))));onmessage=({data:t})=>{postMessage(null),postMessage(e(t))}}

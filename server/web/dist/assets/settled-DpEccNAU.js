@@ -1,1 +1,0 @@
-import{ln as e,un as t}from"./index-DOBUyKlV.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
