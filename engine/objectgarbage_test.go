@@ -233,7 +233,7 @@ func TestDelayContinuesWhileANodeIsDown(t *testing.T) {
 	h.restart()
 	h.dropEverything()
 	replicas := &replicaUses{Committer: h.db.committer, uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
-	h.db.setCommitter(replicas)
+	h.db.replaceCommitter(replicas)
 	for day := range replicator.TierHoldPasses + 1 {
 		if replicas.err = nil; day%10 == 9 || day == replicator.TierHoldPasses {
 			replicas.err = errors.New("node n3 is down")
@@ -302,7 +302,7 @@ func TestShorterKeepRequiresAllNodes(t *testing.T) {
 	h.opts.Objects.BackupKeep = short
 	h.restart()
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.setCommitter(replicas)
+	h.db.replaceCommitter(replicas)
 	for _, replicas.uses = range [][]ObjectUse{nil, keeps(short, 0), keeps(short, 2*short), keeps(short, long)} {
 		require.NoError(t, collect(), "%v", replicas.uses)
 	}

@@ -331,7 +331,7 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 		return ObjectUse{ObjectUse: shard.ObjectUse{Keys: keys, Closed: closed}}
 	}
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.setCommitter(replicas)
+	h.db.replaceCommitter(replicas)
 	for i, step := range []struct {
 		uses []ObjectUse
 		err  error

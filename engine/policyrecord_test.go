@@ -158,10 +158,10 @@ func TestStaleLeaderDeletesNothing(t *testing.T) {
 	w := newRuleWorld(t, 10*oneDay, keepRule("a", 5*oneDay))
 	w.fill(10)
 	local := w.committer.(*localLog)
-	w.setCommitter(staleLeader{local})
+	w.replaceCommitter(staleLeader{local})
 	w.after(13 * time.Hour)
 	w.has(5, 10, 10)
-	w.setCommitter(local)
+	w.replaceCommitter(local)
 	w.afterGracePeriod()
 	w.has(4, 9, 9)
 }
@@ -303,7 +303,7 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 		id := w.retention.Report().Settings
 		peer := &withPeer{localLog: w.committer.(*localLog)}
 		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
-		w.setCommitter(peer)
+		w.replaceCommitter(peer)
 		*w.retention.Report() = RetentionReport{Settings: id, New: true}
 		w.after(time.Minute)
 		require.Regexp(t, "^No retention policy is recorded yet.*: n2.$", w.warnings())
@@ -323,7 +323,7 @@ func TestGracePeriodWhileNodeIsDown(t *testing.T) {
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
 	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
-	w.setCommitter(peer)
+	w.replaceCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
 	want := Withheld{Until: start.Add(retention.GraceDuration).Local(), Samples: 60}
 	require.Equal(t, &want, w.Stats().Withheld)
@@ -347,7 +347,7 @@ func TestOverdueExpiryWhileNodeIsDown(t *testing.T) {
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
 	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
-	w.setCommitter(peer)
+	w.replaceCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
 	peer.report = nil
 	w.after(5 * oneDay)
@@ -450,7 +450,7 @@ func TestUnknownBackupKeepWarns(t *testing.T) {
 	h := newHistory(t, 3, ObjectOptions{BackupKeep: time.Hour})
 	h.workForADay()
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.setCommitter(replicas)
+	h.db.replaceCommitter(replicas)
 	for _, other := range []time.Duration{0, time.Hour} {
 		replicas.uses = keeps(time.Hour, other)
 		h.nextDay()

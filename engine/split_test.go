@@ -175,7 +175,7 @@ func TestSplitOvertakesOperations(t *testing.T) {
 			f.append(scrape(0))
 			f.stop() // the test replaces the committer
 			f.wg.Wait()
-			f.setCommitter(&splitBeforeCommit{localLog: f.committer.(*localLog)})
+			f.replaceCommitter(&splitBeforeCommit{localLog: f.committer.(*localLog)})
 			c.do(f)
 			samples := 0
 			for _, x := range f.read() {
