@@ -102,7 +102,9 @@ func New(a Appender, o *Options) (*Handler, error) {
 	if h.dropper, err = relabeler.New(h.o.Logger, nil); err != nil {
 		return nil, err
 	}
-	h.relabeler.ConfirmDrops, h.dropper.ConfirmDrops = h.o.ConfirmDrops, h.o.ConfirmDrops
+	if c := h.o.DropConfirmer; c != nil {
+		h.relabeler.ConfirmDrops, h.dropper.ConfirmDrops = c.Confirm, c.Confirm
+	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites, h.senders = newOverwrites(h.o.Logger, h.metrics.overwritten), newOverwrites(h.o.Logger, nil)
 	h.slots, h.failures = make(chan struct{}, h.o.MaxConcurrent), rejectlog.New(h.o.Logger)

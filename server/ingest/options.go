@@ -31,9 +31,15 @@ type Options struct {
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
 	AwaitDrops bool
-	// ConfirmDrops is called before a batch that a drop changes is stored. It may call SetDrops, and its error
-	// fails the write. Optional.
-	ConfirmDrops func(context.Context) error
+	// DropConfirmer is optional.
+	DropConfirmer DropConfirmer
+}
+
+// DropConfirmer checks that the drops are still in effect.
+type DropConfirmer interface {
+	// Confirm is called before a batch that a drop changes is stored. It may call Handler.SetDrops, and its
+	// error fails the write.
+	Confirm(context.Context) error
 }
 
 // EnsureDefaults fills in what is zero.
