@@ -262,12 +262,15 @@ RACE_PACKAGES := ./wal ./cluster/rpc ./shard ./engine ./cluster
 RACE_TESTS := TestGroupCommit TestStreamsShareFsync TestWritingWhileDropping TestReadRangesDuringTruncation TestReadersBesideWrites \
 	TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce TestCloseUnderWrites $(SIMULATIONS)
 RACE := CGO_ENABLED=1 $(LAZY_GC)
+# The race detector can crash when two threads run timers of the same synctest bubble (go.dev/issue/78156),
+# and the cluster tests have many timers.
+RACE_CLUSTER := -race -cpu 1 ./cluster
 
 test-race: ## run the most concurrent tests with the race detector; requires a C compiler
 	$(RACE) nice go list -race -export -test -tags invariants $(RACE_PACKAGES) >/dev/null
 	$(RACE) $(GO_TEST) -race ./cluster/rpc
 	$(RACE) $(GO_TEST) -race -short ./wal ./shard ./engine -run $(call only,$(RACE_TESTS))
-	$(RACE) $(GO_TEST) -race ./cluster -run $(call only,$(RACE_TESTS)) -seeds 5 -move-seeds 2 -recovery-seeds 1
+	$(RACE) $(GO_TEST) $(RACE_CLUSTER) -run $(call only,$(RACE_TESTS)) -seeds 5 -move-seeds 2 -recovery-seeds 1
 
 # The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
 # runs each only if its own directory has uncommitted changes. It never runs the end-to-end tests.
@@ -290,7 +293,8 @@ go-check: api-check
 
 # The end-to-end tests build the binary with the detector too; -count=1 as in test.
 race: ## run all tests under the race detector
-	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m ./...
+	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m $(addprefix ./,$(filter-out cluster,$(TESTED)))
+	CGO_ENABLED=1 go test -count=1 -tags invariants -timeout 3h -parallel 4 $(RACE_CLUSTER)
 
 # A failing input is saved below the package's testdata/fuzz. Commit it: make test runs those inputs.
 fuzz: ## fuzz every target with random input for FUZZTIME (default 60s)
