@@ -37,13 +37,17 @@ func (c *trio) missChanges(name string, restart bool) (others []string) {
 	return others
 }
 
-// awaitOutdated waits until n4 is connected to a node whose replicas are not current, while the others are.
+// awaitOutdated waits until n4 is connected to a node whose replicas are not current, while the others are. The
+// staleness of a read includes the local metadata, so that of n4 must be current too.
 func (c *trio) awaitOutdated(name string) {
 	c.t.Helper()
 	n := c.nodes["n4"].node
 	c.await("outdated replicas on "+name, func() error {
 		if _, err := n.hello(c.ctx, name); err != nil {
 			return err
+		}
+		if age := n.Staleness(); age > n.opts.livenessTimeout() {
+			return fmt.Errorf("the metadata on n4 is %v old", age)
 		}
 		for _, holder := range []string{"n1", "n2", "n3"} {
 			for s := range uint64(n.replicas.Len()) {
