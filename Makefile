@@ -11,6 +11,7 @@ PROMTOOL := github.com/prometheus/prometheus/cmd/promtool@v0.316.0
 VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
+MINIO := 2025.01.20.14.49.07
 KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -114,7 +115,7 @@ LAZY_GC := GOGC=400
 QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
 
 # A tool that cannot be installed is not an error here. Its tests are skipped, or fail if CI is true.
-setup: ## install Prometheus and two S3 servers for the tests; as root, also install the other test tools
+setup: ## install Prometheus and three S3 servers for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
 	@$(MAKE) $(QUEUE) setup-packages setup-servers
 
@@ -129,7 +130,7 @@ setup-packages:
 
 # Prometheus is built with Kubernetes discovery only, because the cloud SDKs are slow to compile. For the same
 # reason, versitygw and Prometheus' Kubernetes client are not optimized, and rclone comes from conda-forge if
-# possible. Debian's version has no S3 server.
+# possible. Debian's version has no S3 server. MinIO requires conda-forge.
 UNOPTIMIZED := -N -l -dwarf=false
 
 setup-servers:
@@ -140,6 +141,8 @@ setup-servers:
 	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w github.com/rclone/rclone@v$(RCLONE) || true
+	@[ -x $(CACHE)/bin/minio ] || { command -v micromamba >/dev/null && \
+		micromamba create -qy -p $(CACHE)/minio -c conda-forge minio-server=$(MINIO) && ln -sf ../minio/bin/minio $(CACHE)/bin/; } || true
 
 # -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
@@ -217,7 +220,7 @@ lane/%:
 test-integration: setup compile-tests ## run the browser, peer, fault, upgrade, Kubernetes, long and race tests; installs their tools
 	@$(MAKE) $(QUEUE) $(RELEASES)
 	@$(MAKE) $(QUEUE) lane/waiting lane/computing lane/kubernetes
-	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
+	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
 test-faults: setup ## test processes under kills, power cuts, partitions and overload

@@ -20,7 +20,7 @@ import (
 const (
 	Versitygw = "versitygw"
 	Rclone    = "rclone" // ignores conditions, and responds to a range request with status 200
-	MinIO     = "minio"  // supports encryption; make setup does not install it
+	MinIO     = "minio"  // supports encryption
 )
 
 // KMSKeyID is the key with which MinIO supports SSE-KMS.

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -23,9 +22,6 @@ import (
 )
 
 func startServer(t *testing.T, program string) *s3test.Server {
-	if _, err := exec.LookPath(program); err != nil && program == s3test.MinIO {
-		t.Skip(err) // optional, even in CI
-	}
 	server := s3test.New(t, program)
 	for _, v := range server.Env() {
 		name, value, _ := strings.Cut(v, "=")
