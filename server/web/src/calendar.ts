@@ -48,7 +48,9 @@ export function stepTimes(from: number, to: number, step: number, localDays = fa
   if (localDays) return stepTimes(from - day, to + day, step).map(wall => fromWallClock(wall, wall - day)).filter(t => t >= from && t <= to)
   const first = Math.ceil(Math.round(from * 1000) / Math.round(step * 1000))
   const count = Math.floor(Math.round(to * 1000) / Math.round(step * 1000)) - first + 1
-  return Array.from({ length: Math.max(0, count) }, (_, i) => (first + i) * step)
+  const times: number[] = []
+  for (let i = 0; i < count; i++) times.push((first + i) * step) // Array.from is many times slower, and this runs for every live point
+  return times
 }
 
 /** Splits times into runs that are one step apart, so that a range query can evaluate each. A change of the UTC offset starts a new run. */

@@ -182,7 +182,7 @@ export interface Frame {
   step: number
   times: number[]
   rows: Row[]
-  histograms: Bucket[][] // of native ones, added up, at each time
+  histograms: Bucket[][] // the sum of the native histograms at each time; empty without any
 }
 
 /** Copies the steps of a result at some times into one array per series. */
@@ -226,7 +226,7 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   const latest = Math.min(...results.flatMap(r => r?.latest ?? []))
   const partial = latest <= end && latest > (steps.at(-1) ?? start)
   const times = partial ? [...steps, latest] : steps
-  const histograms: Bucket[][] = times.map(() => [])
+  const histograms: Bucket[][] = results.some(r => r?.histograms) ? times.map(() => []) : []
   const rows = results.flatMap((r, query) => {
     if (!r) return []
     const found = new Map<string, Row>()
@@ -254,7 +254,8 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
 /** Sets the minimum, maximum and average value of a row. The minimum and maximum include its band. */
 export function summarize(r: Row): void {
   let n = 0, sum = 0, min = Infinity, max = -Infinity
-  for (const v of r.values) {
+  for (let i = 0, { values } = r; i < values.length; i++) { // faster than an iterator
+    const v = values[i] ?? null
     if (v === null || Number.isNaN(v)) continue
     if (v < min) min = v
     if (v > max) max = v
