@@ -3,12 +3,14 @@ package alertmanager
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -16,8 +18,10 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -30,7 +34,7 @@ const (
 // is safe for concurrent use.
 type SilenceAPI struct {
 	// Alerts, if set before the first request, returns the labels of all pending and firing alerts. They are
-	// needed to match silences if alerts are relabeled.
+	// needed to match silences that have a regex, and all silences if alerts are relabeled.
 	Alerts func() []labels.Labels
 
 	sender         *Sender
@@ -71,8 +75,7 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 	case !hasID && rc.IsPost():
 		a.create(rc)
 	case !hasID && rc.IsGet():
-		sources, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(a.activeAlerts()), nil })
-		succeed(rc, fasthttp.StatusOK, silenceList{filterSilences(sources.([]silenceSource), a.withinScope(scope.Of(rc))), a.externalLabels()})
+		a.list(rc)
 	default:
 		allow := "GET, POST, OPTIONS"
 		if hasID {
@@ -82,6 +85,16 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 		rc.Response.Header.Set("Allow", allow)
 	}
 	return true
+}
+
+func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
+	all, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(sync.OnceValue(a.activeAlerts)), nil })
+	sources := filterSilences(all.([]silenceSource), a.withinScope(scope.Of(rc)))
+	if err := budget.Of(api.Context(context.Background(), rc)).Reserve(matchedBytes(sources)); err != nil {
+		api.Fail(rc, err)
+		return
+	}
+	succeed(rc, fasthttp.StatusOK, silenceList{sources, a.externalLabels()})
 }
 
 func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
@@ -96,11 +109,13 @@ func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "invalid silence: "+err.Error())
 		return
 	}
-	ids, err := a.sender.createSilence(one, a.activeAlerts())
+	ids, errs := a.sender.createSilence(one, sync.OnceValue(a.activeAlerts))
 	a.listing.Forget("")
-	switch {
+	switch err := errors.Join(errs...); {
 	case err == nil:
 		succeed(rc, fasthttp.StatusCreated, changedSilences{ids})
+	case len(ids) == 0 && !slices.ContainsFunc(errs, func(err error) bool { return !errors.As(err, new(rejectedError)) }):
+		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "invalid silence: "+err.Error())
 	case len(ids) == 0:
 		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", "failed to create the silence: "+err.Error())
 	default:

@@ -67,6 +67,43 @@ func TestPartiallyCreatedSilenceIsAnError(t *testing.T) {
 	require.Contains(t, body, "disk full")
 }
 
+func TestRejectedSilenceIsAClientError(t *testing.T) {
+	failing := func(code int) string {
+		return serveFunc(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "invalid label name", code) })
+	}
+	for want, cases := range map[int][][]string{
+		http.StatusBadRequest: {{failing(400)}, {failing(400), failing(422)}},
+		http.StatusBadGateway: {{failing(401)}, {failing(400), failing(500)}, {failing(400), member(t, "", "1")}},
+	} {
+		for _, urls := range cases {
+			code, body := callSilences(t, "POST", "", validSilence, urls...)
+			require.Equal(t, want, code, body)
+			require.Contains(t, body, "invalid label name")
+		}
+	}
+}
+
+func TestServerMatchesRegexSilences(t *testing.T) {
+	for pattern, want := range map[string]string{
+		`[[:alpha:]]+-1`: `"alerts":[{"pod":"web-1"}]`,
+		`w(?i)EB.*`:      `"alerts":[{"pod":"web-1"}]`,
+		`(a+)+b`:         `"comment":""}`,
+		`web`:            `"comment":""}`,
+	} {
+		s := open(t, &alertmanager.Options{URLs: []string{serveFunc(t, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `[{"status": {"state": "active"}, "matchers": [{"name": "pod", "value": %q, "isRegex": true}, {"name": "region", "value": "eu"}]}]`, pattern)
+		})}})
+		api := alertmanager.NewSilenceAPI(s, func() labels.Labels { return labels.FromStrings("region", "eu") })
+		api.Alerts = func() []labels.Labels {
+			return []labels.Labels{labels.FromStrings("pod", "web-1"), labels.FromStrings("pod", strings.Repeat("a", 100))}
+		}
+		var rc fasthttp.RequestCtx
+		rc.Request.SetRequestURI("/api/v1/silences")
+		api.Handle(&rc)
+		require.Contains(t, string(rc.Response.Body()), want, pattern)
+	}
+}
+
 func TestSilenceRequestsFollowNoRedirects(t *testing.T) {
 	var requests atomic.Int32
 	other := serveFunc(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
@@ -16,9 +17,9 @@ import (
 // activeAlert has the labels of an alert without and with the external labels.
 type activeAlert struct{ own, all labels.Labels }
 
-// activeAlerts returns nil if no Alertmanager needs the alerts, because in a cluster all nodes must be queried.
+// activeAlerts must be called only if the alerts are needed, because in a cluster it queries all nodes.
 func (a *SilenceAPI) activeAlerts() (list []activeAlert) {
-	if a.Alerts == nil || !slices.ContainsFunc(a.sender.targets(), func(t *target) bool { return len(t.group.Load().Relabel) > 0 }) {
+	if a.Alerts == nil {
 		return nil
 	}
 	external := a.externalLabels()
@@ -61,29 +62,45 @@ func selector(matchers []matcher) func(labels.Labels) bool {
 	}
 }
 
-// findAlerts sets the Alerts of each silence if the Alertmanager receives relabeled alerts.
-func (s *silenceSource) findAlerts(alerts []activeAlert) {
+// findAlerts sets the Alerts of the silences that a browser cannot match: it does not know the labels after
+// relabeling, and its regexes have another syntax and can take exponential time.
+func (s *silenceSource) findAlerts(alerts func() []activeAlert) {
 	g := s.target.group.Load()
-	if s.Relabeled = len(g.Relabel) > 0; !s.Relabeled || len(s.Silences) == 0 {
-		return
-	}
-	sent := make([]labels.Labels, len(alerts))
-	for i, a := range alerts {
-		sent[i] = g.rewrite(a.all)
-	}
-	for i := range s.Silences {
-		matches := selector(s.Silences[i].Matchers)
-		for j, a := range alerts {
-			if matches(sent[j]) {
+	s.Relabeled = len(g.Relabel) > 0
+	sent := sync.OnceValue(func() (list []labels.Labels) {
+		for _, a := range alerts() {
+			list = append(list, g.rewrite(a.all))
+		}
+		return list
+	})
+	for i, one := range s.Silences {
+		if !s.Relabeled && !slices.ContainsFunc(one.Matchers, func(m matcher) bool { return m.IsRegex }) {
+			continue
+		}
+		matches := selector(one.Matchers)
+		for j, a := range alerts() {
+			if matches(sent()[j]) {
 				s.Silences[i].Alerts = append(s.Silences[i].Alerts, a.own)
 			}
 		}
 	}
 }
 
+// matchedBytes estimates the memory for encoding the Alerts of all silences.
+func matchedBytes(sources []silenceSource) (n int64) {
+	for _, source := range sources {
+		for _, one := range source.Silences {
+			for _, alert := range one.Alerts {
+				n += 4 * int64(alert.ByteSize())
+			}
+		}
+	}
+	return n
+}
+
 // translate converts equality matchers, so that they select the same alerts after relabeling. The result can
 // depend on labels that have no matcher, so it uses the values that the matching alerts get.
-func (g *Group) translate(matchers []matcher, alerts []activeAlert) (out []matcher) {
+func (g *Group) translate(matchers []matcher, active func() []activeAlert) (out []matcher) {
 	if len(g.Relabel) == 0 {
 		return matchers
 	}
@@ -92,7 +109,8 @@ func (g *Group) translate(matchers []matcher, alerts []activeAlert) (out []match
 		given[m.Name] = m.Value
 	}
 	matches := selector(matchers)
-	if alerts = slices.DeleteFunc(slices.Clone(alerts), func(a activeAlert) bool { return !matches(a.all) }); len(alerts) == 0 {
+	alerts := slices.DeleteFunc(slices.Clone(active()), func(a activeAlert) bool { return !matches(a.all) })
+	if len(alerts) == 0 {
 		alerts = []activeAlert{{all: labels.FromMap(given)}}
 	}
 	sent, names := make([]labels.Labels, len(alerts)), maps.Clone(given)

@@ -26,6 +26,9 @@ const (
 // errNoSilence means that no Alertmanager has an active silence with the requested ID.
 var errNoSilence = errors.New("silence not found or already expired")
 
+// rejectedError means that a request is invalid for an Alertmanager, so repeating it cannot help.
+type rejectedError struct{ error }
+
 // matcher is a label matcher in the Alertmanager API.
 type matcher struct {
 	Name    string `json:"name"`
@@ -42,7 +45,7 @@ type silence struct {
 	EndsAt    time.Time `json:"endsAt"`
 	CreatedBy string    `json:"createdBy"`
 	Comment   string    `json:"comment"`
-	// Alerts is not part of that API. If the source is Relabeled, it has the active alerts that match.
+	// Alerts is not part of that API. It has the active alerts that match, if the source is Relabeled or a matcher is a regex.
 	Alerts []labels.Labels `json:"alerts,omitempty"`
 }
 
@@ -75,7 +78,11 @@ func (t *target) call(method, endpoint string, body []byte, out any) error {
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize)) // the status is enough if this fails
-		return fmt.Errorf("server returned HTTP status %s: %s", resp.Status, bytes.TrimSpace(text))
+		err := fmt.Errorf("server returned HTTP status %s: %s", resp.Status, bytes.TrimSpace(text))
+		if resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusUnprocessableEntity {
+			return rejectedError{err}
+		}
+		return err
 	}
 	if out == nil {
 		return nil
@@ -87,7 +94,7 @@ func (t *target) call(method, endpoint string, body []byte, out any) error {
 }
 
 // silences requests the active silences from all Alertmanagers concurrently.
-func (s *Sender) silences(alerts []activeAlert) []silenceSource {
+func (s *Sender) silences(alerts func() []activeAlert) []silenceSource {
 	targets := s.distinctTargets()
 	sources := make([]silenceSource, len(targets))
 	var wg sync.WaitGroup
@@ -135,10 +142,9 @@ func (t *target) silences() silenceSource {
 }
 
 // createSilence creates a silence once per Alertmanager cluster, because the members of a cluster
-// replicate silences and standalone Alertmanagers do not. It returns the new IDs, even with an error.
-func (s *Sender) createSilence(one silence, alerts []activeAlert) (ids []string, err error) {
+// replicate silences and standalone Alertmanagers do not. It returns the new IDs and the failures.
+func (s *Sender) createSilence(one silence, alerts func() []activeAlert) (ids []string, errs []error) {
 	targets := s.distinctTargets()
-	var errs []error
 	covered := map[string]bool{} // by cluster member name
 	for _, t := range targets {
 		var status struct {
@@ -161,12 +167,12 @@ func (s *Sender) createSilence(one silence, alerts []activeAlert) (ids []string,
 			covered[peer.Name] = true
 		}
 	}
-	return ids, errors.Join(errs...)
+	return ids, errs
 }
 
-func (t *target) createSilence(one silence, alerts []activeAlert) (id string, err error) {
+func (t *target) createSilence(one silence, alerts func() []activeAlert) (id string, err error) {
 	if one.Matchers = t.group.Load().translate(one.Matchers, alerts); len(one.Matchers) == 0 {
-		return "", errors.New("alert_relabel_configs removes all labels of the silence; select other labels")
+		return "", rejectedError{errors.New("alert_relabel_configs removes all labels of the silence; select other labels")}
 	}
 	body, err := json.Marshal(one)
 	if err != nil {
@@ -181,7 +187,7 @@ func (t *target) createSilence(one silence, alerts []activeAlert) (id string, er
 func (s *Sender) expireSilence(id string, visible func(silence) bool) error {
 	var errs []error
 	found := false
-	for _, source := range s.silences(nil) {
+	for _, source := range s.silences(func() []activeAlert { return nil }) {
 		if source.Error != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", source.URL, source.Error))
 		}

@@ -25,10 +25,8 @@ function parseAbsolute(text: string, near: number): number {
 export const formatRange = ({ range, end, from }: Span): [string, string] =>
   end === null ? [from?.text ?? `now-${duration(range)}`, 'now'] : [formatTime(end - range), formatTime(end)]
 
-/** Parses the From and To fields, which were opened for the span `old`. It returns the new span or an error message. */
-export function parseRange(from: string, to: string, old: Span, now: number): Span | string {
-  const live = to.trim() === 'now' && spanFrom(from.trim(), now)
-  if (live && live.from) return live
+/** Parses the From and To fields, which were opened for the span `old`. It returns two Unix times or an error message. */
+export function parseTimes(from: string, to: string, old: Span, now: number): [number, number] | string {
   const parse = (text: string, near: number, roundUp: boolean): number => {
     const bare = text.trim().replace(/^["']|["']$/g, '')
     return parseRelative(bare, now, roundUp) ?? parseAbsolute(bare, near)
@@ -36,8 +34,15 @@ export function parseRange(from: string, to: string, old: Span, now: number): Sp
   const oldEnd = old.end ?? now
   const [start, end] = [parse(from, oldEnd - old.range, false), parse(to, oldEnd, true)]
   if (!(start > 0 && end > 0)) return `${start > 0 ? 'To' : 'From'} is not a valid time. Enter a time such as now-6h, ${formatTime(now)} or a Unix timestamp.`
-  if (end - start < leastRange) return `From must be at least ${leastRange} seconds before To.`
-  return { range: bounded(end - start), end: to.trim() === 'now' ? null : end }
+  return end - start < leastRange ? `From must be at least ${leastRange} seconds before To.` : [start, end]
+}
+
+/** Like parseTimes, but returns a span, whose range is limited. */
+export function parseRange(from: string, to: string, old: Span, now: number): Span | string {
+  const live = to.trim() === 'now' && spanFrom(from.trim(), now)
+  if (live && live.from) return live
+  const times = parseTimes(from, to, old, now)
+  return typeof times === 'string' ? times : { range: bounded(times[1] - times[0]), end: to.trim() === 'now' ? null : times[1] }
 }
 
 /** Moves a span by a fraction of its range. It becomes live when it reaches the current time. */

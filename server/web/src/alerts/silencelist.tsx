@@ -1,12 +1,11 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { serverNow } from '../clock'
-import { duration, time } from '../format'
+import { time } from '../format'
 import { PollStatus, type Polled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { parseRange } from '../timeinput'
-import { matcherText, parseLabels, type Silences } from './silences'
+import { matcherText, parseLabels, parsePeriod, type Silences } from './silences'
 
 /** Lists active and planned silences, and lets an editor create or expire one. */
 export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
@@ -22,14 +21,11 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
     e.preventDefault()
     const form = e.currentTarget as HTMLFormElement
     const text = (name: string): string => (new FormData(form).get(name) as string).trim()
-    const now = Math.floor(serverNow())
-    const span = parseRange(text('from'), text('to'), { range: 0, end: null }, now)
+    const period = parsePeriod(text('from'), text('to'), Math.floor(serverNow()))
     const labels = parseLabels(text('labels'))
-    if (typeof span === 'string') fail(span)
+    if (typeof period === 'string') fail(period)
     else if (!labels) fail('Enter each label once, as name=value, such as: job=node instance=db-1')
-    else run(session.server.change('POST', 'silences', {
-      labels, startsAt: new Date(((span.end ?? now) - span.range) * 1000).toISOString(), duration: duration(span.range), createdBy: 'anonymous', comment: text('comment'),
-    }).then(() => form.reset()))
+    else run(session.server.change('POST', 'silences', { labels, ...period, createdBy: 'anonymous', comment: text('comment') }).then(() => form.reset()))
   }
   return <>
     <PollStatus on={silences} />

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Labels } from '../result'
-import { parseLabels, silencer, type Matcher, type Silences } from './silences'
+import { parseLabels, parsePeriod, silencer, type Matcher, type Silences } from './silences'
 
 const source = (...matchers: Matcher[]): Silences['alertmanagers'][number] =>
   ({ url: '', unreachable: false, silences: matchers.length === 0 ? [] : [{ id: '1', matchers, endsAt: '', createdBy: '', comment: '' }] })
@@ -8,17 +8,12 @@ const find = (...alertmanagers: Silences['alertmanagers']): ReturnType<ReturnTyp
   silencer({ alertmanagers, externalLabels: { region: 'eu', pod: 'external' } })({ pod: 'web-1' })
 
 test.each([
-  ['pod', 'web-1', false, true, true],
-  ['pod', 'web-1', false, false, false],
-  ['pod', 'web', true, true, false],
-  ['pod', 'db|web-.*', true, true, true],
-  ['pod', '(?i)WEB-1', true, true, true],
-  ['pod', 'db.*', true, false, true],
-  ['pod', '(', true, false, false],
-  ['region', 'eu', false, true, true],
-  ['missing', '', false, true, true],
-])('matcher %s %s (regex %s, equal %s) matches: %s', (name, value, isRegex, isEqual, want) => {
-  expect(find(source({ name, value, isRegex, isEqual })).by.length > 0).toBe(want)
+  ['pod', 'web-1', true, true],
+  ['pod', 'web-1', false, false],
+  ['region', 'eu', true, true],
+  ['missing', '', true, true],
+])('matcher %s %s (equal %s) matches: %s', (name, value, isEqual, want) => {
+  expect(find(source({ name, value, isRegex: false, isEqual })).by.length > 0).toBe(want)
 })
 
 test('an alert is partly silenced if an Alertmanager lacks the silence', () => {
@@ -36,7 +31,20 @@ test('the server decides which alerts match if they are relabeled', () => {
   expect(find(relabeled('web-1')).by).toHaveLength(0)
 })
 
+test('the server decides which alerts match a regex', () => {
+  const s = source({ name: 'pod', value: 'web-.*', isRegex: true })
+  expect(find(s).by).toHaveLength(0)
+  expect(find({ ...s, silences: s.silences.map(one => ({ ...one, alerts: [{ pod: 'web-1' }] })) }).by).toHaveLength(1)
+})
+
+test('a silence starts and ends at the entered times', () => {
+  const now = 1_800_000_000
+  expect(parsePeriod('now+1h', 'now+3h', now)).toEqual({ startsAt: '2027-01-15T09:00:00.000Z', duration: '2h' })
+  expect(parsePeriod('now', '2099-01-01 00:00Z', now)).toEqual({ startsAt: '2027-01-15T08:00:00.000Z', duration: '26283d16h' })
+  expect(parsePeriod('now+1h', 'now', now)).toContain('From must be')
+})
+
 test('labels are pairs or a selector', () => {
   for (const text of ['job=node path="/a, b"', '{job="node", path="/a, b"}']) expect(parseLabels(text)).toEqual({ job: 'node', path: '/a, b' })
-  for (const text of ['up{job="a"}', 'job==a', "job='a'", 'job="a', 'job=~a', 'job!=a', 'job=a job=b', 'job', 'path="C:\\\\"']) expect(parseLabels(text), text).toBeNull()
+  for (const text of ['up{job="a"}', 'job==a', "job='a'", 'job="a', 'job=~a', 'job!=a', 'job~=a', 'code>=500', 'job=a job=b', 'job', 'path="C:\\\\"']) expect(parseLabels(text), text).toBeNull()
 })

@@ -1,4 +1,6 @@
+import { duration } from '../format'
 import type { Labels } from '../result'
+import { parseTimes } from '../timeinput'
 import { idOf } from './rules'
 
 export interface Matcher { name: string, value: string, isRegex: boolean, isEqual?: boolean }
@@ -10,35 +12,20 @@ export interface Silences {
   externalLabels: Labels
 }
 
-/** Compiles an anchored RE2 pattern. A pattern that JavaScript does not support gives null. */
-function compile(pattern: string): RegExp | null {
-  const [, flags = '', rest = ''] = /^(?:\(\?([is]+)\))?(.*)$/s.exec(pattern) ?? []
-  try {
-    return new RegExp(`^(?:${rest})$`, flags)
-  } catch {
-    return null
-  }
-}
-
-function predicate({ name, value, isRegex, isEqual = true }: Matcher): (labels: Labels) => boolean {
-  if (!isRegex) return labels => ((labels[name] ?? '') === value) === isEqual
-  const pattern = compile(value)
-  return labels => pattern?.test(labels[name] ?? '') === isEqual
-}
-
 /** The silences that match an alert. partial means that some Alertmanager still sends notifications for it. */
 export interface Silenced { by: Silence[], partial: boolean }
 
 /** Returns a function that finds the silences of an alert. */
 export function silencer(all: Silences | null): (labels: Labels) => Silenced {
   const sources = (all?.alertmanagers ?? []).filter(m => m.error === undefined).map(m => m.silences.map(silence => {
-    // Only the server knows the labels of an alert after relabeling.
-    const ids = m.relabeled ? new Set(silence.alerts?.map(idOf)) : null
-    return { silence, ids, tests: silence.matchers.map(predicate) }
+    // Only the server knows the labels after relabeling, and can run an RE2 pattern in linear time.
+    return { silence, ids: m.relabeled === true || silence.matchers.some(x => x.isRegex) ? new Set(silence.alerts?.map(idOf)) : null }
   }))
   return own => {
     const labels = { ...all?.externalLabels, ...own }
-    const found = sources.map(list => list.filter(s => s.ids?.has(idOf(own)) ?? s.tests.every(matches => matches(labels))).map(s => s.silence))
+    const id = idOf(own)
+    const matches = ({ name, value, isEqual = true }: Matcher): boolean => ((labels[name] ?? '') === value) === isEqual
+    const found = sources.map(list => list.filter(s => s.ids?.has(id) ?? s.silence.matchers.every(matches)).map(s => s.silence))
     const by = [...new Map(found.flat().map(s => [s.id, s])).values()]
     return { by, partial: by.length > 0 && found.some(list => list.length === 0) }
   }
@@ -49,7 +36,13 @@ export const matcherText = ({ name, value, isRegex, isEqual = true }: Matcher): 
 
 /** Parses name=value pairs, or a selector with equality matchers. Anything else gives null, because its silence would match nothing. */
 export function parseLabels(text: string): Labels | null {
-  const pairs = (text.replace(/^\{(.*)\}$/, '$1').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!"'{}]+)=(?:"([^"\\]*)"|(?![~='`])([^"{}]*))$/.exec(p))
+  const pairs = (text.replace(/^\{(.*)\}$/, '$1').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!~<>"'{}]+)=(?:"([^"\\]*)"|(?![~='`])([^"{}]*))$/.exec(p))
   const labels = Object.fromEntries(pairs.map(p => [p?.[1] ?? '', p?.[2] ?? p?.[3] ?? '']))
   return '' in labels || Object.keys(labels).length < pairs.length ? null : labels
+}
+
+/** Converts the From and To fields to those of the API, or returns an error message. */
+export function parsePeriod(from: string, to: string, now: number): { startsAt: string, duration: string } | string {
+  const times = parseTimes(from, to, { range: 0, end: null }, now)
+  return typeof times === 'string' ? times : { startsAt: new Date(times[0] * 1000).toISOString(), duration: duration(times[1] - times[0]) }
 }
