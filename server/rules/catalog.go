@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
@@ -28,9 +27,6 @@ const (
 	documentPrefix = "stored/"
 	historyPrefix  = "stored-versions/"
 )
-
-// minStoredInterval keeps a stored group from occupying a CPU with a cheap query.
-const minStoredInterval = time.Second
 
 // Kind is a type of stored document that becomes rule groups.
 type Kind struct {
@@ -246,10 +242,7 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 
 // validateGroup returns the first error in a stored group.
 func validateGroup(g *rulefmt.RuleGroup, p parser.Parser) error {
-	if g.Interval != 0 && time.Duration(g.Interval) < minStoredInterval {
-		return fmt.Errorf("interval is %s, and the minimum is %s", g.Interval, minStoredInterval)
-	}
-	if err := checkExpressions(g.Rules); err != nil {
+	if err := checkGroupCost(g); err != nil {
 		return err
 	}
 	for i, r := range g.Rules {

@@ -70,6 +70,7 @@ func TestOnlyUntrustedRulesHaveLimits(t *testing.T) {
 		"more than 1000 keys":   `rules: [{alert: A, expr: up, annotations: {` + keys + `}}]`,
 		"aliases expand":        `rules: [&r {alert: A, expr: up, annotations: {a: ` + large + `}}` + strings.Repeat(", *r", 50) + `]`,
 		"too large from rule 2": `rules: [` + strings.Repeat(`{record: r, expr: "up{`+strings.Repeat("a='', ", 13_000)+`}"}, `, 2) + `]`,
+		"the minimum is 1s":     `interval: 999ms, rules: [{record: r, expr: up}]`,
 		"copied to each rule":   `labels: {a: ` + large + `}, rules: [` + strings.Repeat("{record: r, expr: up}, ", 100) + `]`,
 	} {
 		file := []byte("groups: [{name: g, " + group + "}]")

@@ -116,7 +116,7 @@ func ParseUntrusted(file string, data []byte, p parser.Parser, d Defaults) ([]Gr
 	return groups, err
 }
 
-// checkCost rejects a rule file that needs too much time or memory to parse. It does not report other errors.
+// checkCost rejects a rule file that needs too much time or memory. It does not report other errors.
 func checkCost(data []byte) error {
 	if err := checkShape(data); err != nil {
 		return err
@@ -130,17 +130,23 @@ func checkCost(data []byte) error {
 		}
 		if copied > maxTeamBytes {
 			return fmt.Errorf("group %.100q: the labels of the groups exceed %d MiB when they are copied to each rule", g.Name, maxTeamBytes>>20)
-		} else if err := checkExpressions(g.Rules); err != nil {
+		} else if err := checkGroupCost(&g); err != nil {
 			return fmt.Errorf("group %.100q: %w", g.Name, err)
 		}
 	}
 	return nil
 }
 
-// checkExpressions rejects the rules of a group if their expressions together take too long to parse.
-func checkExpressions(rules []rulefmt.Rule) error {
+// minUntrustedInterval keeps an untrusted group from occupying a CPU with a cheap query.
+const minUntrustedInterval = time.Second
+
+// checkGroupCost rejects a group if its interval is too short, or its expressions together take too long to parse.
+func checkGroupCost(g *rulefmt.RuleGroup) error {
+	if g.Interval != 0 && time.Duration(g.Interval) < minUntrustedInterval {
+		return fmt.Errorf("interval is %s, and the minimum is %s", g.Interval, minUntrustedInterval)
+	}
 	var expressions query.ParseBudget
-	for i, r := range rules {
+	for i, r := range g.Rules {
 		if err := expressions.Charge(r.Expr); err != nil {
 			return fmt.Errorf("the group is too large from rule %d on: %w", i+1, err)
 		}

@@ -337,8 +337,8 @@ func TestLateGroupIsRestored(t *testing.T) {
 	}
 }
 
-// TestNewAlertAfterRestart: one that had resolved before a restart, and fires anew after it, is sent
-// at once.
+// TestNewAlertAfterRestart checks that an alert is sent immediately if it had resolved before a restart and fires
+// again after it.
 func TestNewAlertAfterRestart(t *testing.T) {
 	inBubble(t, func(p *process) {
 		const file = "groups:\n- name: g\n  rules:\n  - alert: Now\n    expr: up == 0\n"

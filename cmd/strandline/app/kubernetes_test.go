@@ -90,7 +90,7 @@ func TestKubernetesObjects(t *testing.T) {
 	f := startFixture(t, cluster.flags...)
 	cluster.send("ADDED", "Probe", "site", fmt.Sprintf(
 		"interval: 200ms, prober: {url: %q}, bearerTokenSecret: {name: login, key: token}, targets: {staticConfig: {static: [a]}}", exporter.Listener.Addr()))
-	cluster.send("ADDED", "PrometheusRule", "good", "groups: [{name: g, interval: 200ms, rules: [{record: copied, expr: probe_success}]}]")
+	cluster.send("ADDED", "PrometheusRule", "good", "groups: [{name: g, interval: 1s, rules: [{record: copied, expr: probe_success}]}]")
 	cluster.send("ADDED", "PrometheusRule", "bad", "groups: [{name: g, rules: [{record: r, expr: 'sum('}]}]")
 
 	// Invalid objects and a failing watch affect neither the other objects nor the files.
@@ -110,7 +110,7 @@ func TestKubernetesObjects(t *testing.T) {
 	_, text = f.request("GET", "/api/v1/scrape_pools", "")
 	require.Contains(t, text, `["probe/shop/site","test"]`, "a reload keeps the objects")
 
-	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, interval: 200ms, rules: [{record: repaired, expr: 7}]}]")
+	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, interval: 1s, rules: [{record: repaired, expr: 7}]}]")
 	cluster.send("DELETED", "Probe", "site", "")
 	f.await("/api/v1/query?query=repaired", `"7"`)
 	f.await("/api/v1/scrape_pools", `["test"]`)
@@ -119,6 +119,9 @@ func TestKubernetesObjects(t *testing.T) {
 	large := `{record: r, expr: "up{` + strings.Repeat("a='', ", 13_000) + `}"}`
 	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, rules: ["+large+", "+large+"]}]")
 	f.await("/api/v1/kubernetes/objects", `"name":"bad","error":"group \"g\": the group is too large from rule 2 on`)
+	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, interval: 1ms, rules: [{record: r, expr: up}]}]")
+	f.await("/api/v1/kubernetes/objects", `"name":"bad","error":"group \"g\": interval is 1ms, and the minimum is 1s"`)
+	f.await("/api/v1/rules", `"name":"copied"`)
 }
 
 func TestKubernetesDiscoveryInFile(t *testing.T) {
