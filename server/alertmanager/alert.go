@@ -13,4 +13,6 @@ type Alert struct {
 	StartsAt     time.Time     `json:"startsAt,omitzero"`
 	EndsAt       time.Time     `json:"endsAt,omitzero"`
 	GeneratorURL string        `json:"generatorURL,omitempty"`
+	// Owner identifies the author of an untrusted rule, whose alerts count against Options.QueueBytes. It is not sent.
+	Owner string `json:"-"`
 }

@@ -80,7 +80,7 @@ func (s *Sender) Set(groups []Group) {
 
 func (s *Sender) startTargetLocked(url string) *target {
 	t := &target{s: s, url: url, work: make(chan struct{}, 1), closing: make(chan struct{})}
-	t.mu.latest = map[string]*queuedAlert{}
+	t.mu.latest, t.mu.owned = map[string]*queuedAlert{}, map[string]int64{}
 	s.mu.running[url]++
 	s.metrics.add(url)
 	ctx, cancel := context.WithCancel(context.Background())

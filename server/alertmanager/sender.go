@@ -44,6 +44,7 @@ type Options struct {
 	// User and PasswordFile are for basic authentication; the file is read for each request.
 	User, PasswordFile string
 	QueueLength        int           // queue length above which outdated alerts are dropped; default 10,000
+	QueueBytes         int64         // memory of the alerts with an Owner in one queue; default: no limit
 	BatchSize          int           // most alerts of one request; default 256
 	Timeout            time.Duration // of one request; default 10s
 	// Attempts is how often a batch is tried; default 3. Alerts that fire are told again anyway.
@@ -90,7 +91,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("%w: %w", ErrBadOptions, err))
 		}
 	}
-	if o.QueueLength < 0 || o.BatchSize < 0 || o.Attempts < 0 || o.Timeout < 0 || o.Backoff < 0 || o.DrainTime < 0 {
+	if o.QueueLength < 0 || o.QueueBytes < 0 || o.BatchSize < 0 || o.Attempts < 0 || o.Timeout < 0 || o.Backoff < 0 || o.DrainTime < 0 {
 		errs = append(errs, fmt.Errorf("%w: numeric options must not be negative", ErrBadOptions))
 	}
 	return errors.Join(errs...)
@@ -168,6 +169,11 @@ type queuedAlert struct {
 	updated time.Time
 }
 
+// bytes estimates the memory of a queued alert.
+func (a *queuedAlert) bytes() int64 {
+	return int64(256 + 2*len(a.key) + int(a.Annotations.ByteSize()) + len(a.GeneratorURL))
+}
+
 // redirected follows what keeps the method and the body: the others would make a GET of it.
 func redirected(req *http.Request, via []*http.Request) error {
 	code := req.Response.StatusCode
@@ -208,12 +214,54 @@ type target struct {
 		sync.Mutex
 		queue     []string
 		latest    map[string]*queuedAlert // for each key in queue
+		owned     map[string]int64        // bytes in latest, by Alert.Owner
 		nextSweep time.Time
 	}
 }
 
-// add queues alerts. It never drops one that is firing or was updated recently. Above QueueLength, the
-// queue is therefore proportional to the alerts that the caller holds in memory itself.
+// putLocked replaces an entry of latest, or deletes it if a is nil.
+func (t *target) putLocked(key string, a *queuedAlert) {
+	if old := t.mu.latest[key]; old != nil && old.Owner != "" {
+		if t.mu.owned[old.Owner] -= old.bytes(); t.mu.owned[old.Owner] == 0 {
+			delete(t.mu.owned, old.Owner)
+		}
+	}
+	if a == nil {
+		delete(t.mu.latest, key)
+	} else if t.mu.latest[key] = a; a.Owner != "" {
+		t.mu.owned[a.Owner] += a.bytes()
+	}
+}
+
+// trimLocked enforces QueueBytes, which rules that flap or are replaced could exceed without limit. It
+// drops a quarter of the alerts of the largest owner at a time, starting with those that have ended.
+func (t *target) trimLocked(now time.Time) (dropped int) {
+	for t.s.o.QueueBytes > 0 {
+		total, largest := int64(0), ""
+		for owner, n := range t.mu.owned {
+			if total += n; n > t.mu.owned[largest] {
+				largest = owner
+			}
+		}
+		if total <= t.s.o.QueueBytes {
+			break
+		}
+		keep := t.mu.owned[largest] / 4 * 3
+		for _, firing := range []bool{false, true} {
+			t.mu.queue = slices.DeleteFunc(t.mu.queue, func(key string) bool {
+				if a := t.mu.latest[key]; a.Owner != largest || a.EndsAt.After(now) != firing || t.mu.owned[largest] <= keep {
+					return false
+				}
+				t.putLocked(key, nil)
+				dropped++
+				return true
+			})
+		}
+	}
+	return dropped
+}
+
+// add queues alerts. Except for QueueBytes, it never drops one that is firing or was updated recently.
 func (t *target) add(alerts []*queuedAlert, now time.Time) {
 	t.mu.Lock()
 	before := len(t.mu.queue)
@@ -221,9 +269,9 @@ func (t *target) add(alerts []*queuedAlert, now time.Time) {
 		if t.mu.latest[a.key] == nil {
 			t.mu.queue = append(t.mu.queue, a.key)
 		}
-		t.mu.latest[a.key] = a
+		t.putLocked(a.key, a)
 	}
-	dropped := 0
+	trimmed, dropped := t.trimLocked(now), 0
 	if excess := len(t.mu.queue) - t.s.o.QueueLength; excess > 0 && now.After(t.mu.nextSweep) {
 		const staleAfter = 5 * time.Minute // longer than the default interval between resends
 		t.mu.nextSweep = now.Add(time.Minute)
@@ -231,13 +279,17 @@ func (t *target) add(alerts []*queuedAlert, now time.Time) {
 			if a := t.mu.latest[key]; dropped == excess || a.EndsAt.After(now) || now.Sub(a.updated) < staleAfter {
 				return false
 			}
-			delete(t.mu.latest, key)
+			t.putLocked(key, nil)
 			dropped++
 			return true
 		})
 	}
 	t.s.metrics.queue.WithLabelValues(t.url).Add(float64(len(t.mu.queue) - before))
 	t.mu.Unlock()
+	if trimmed > 0 {
+		t.s.metrics.dropped.WithLabelValues(t.url).Add(float64(trimmed))
+		t.s.o.Logger.Warn("alert queue is full; dropped alerts of stored or Kubernetes rules", "alertmanager", t.url, "count", trimmed)
+	}
 	if dropped > 0 {
 		t.s.metrics.dropped.WithLabelValues(t.url).Add(float64(dropped))
 		t.s.o.Logger.Warn("alert queue is full; dropped alerts that have ended", "alertmanager", t.url, "count", dropped)
@@ -256,7 +308,7 @@ func (t *target) next() []Alert {
 	batch := make([]Alert, n)
 	for i, key := range t.mu.queue[:n] {
 		batch[i] = t.mu.latest[key].Alert
-		delete(t.mu.latest, key)
+		t.putLocked(key, nil)
 	}
 	if t.mu.queue = t.mu.queue[n:]; len(t.mu.queue) == 0 { // Release the memory of a burst.
 		t.mu.queue, t.mu.latest = nil, map[string]*queuedAlert{}

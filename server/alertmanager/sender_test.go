@@ -233,6 +233,39 @@ func TestQueueKeepsLatestStateAndDropsOnlyEndedAlerts(t *testing.T) {
 	require.Equal(t, 4.0, counter(t, reg, "strandline_alertmanager_dropped_total"))
 }
 
+func TestQueueDropsAlertsOfTheLargestOwner(t *testing.T) {
+	f, began, release := stalledFake(t)
+	reg, now := prometheus.NewRegistry(), clock.NewManual(time.Unix(1_700_000_000, 0))
+	s := open(t, &alertmanager.Options{URLs: []string{f.URL + "/am"}, QueueBytes: 100_000, BatchSize: 1000, Timeout: time.Hour, Clock: now, Registerer: reg})
+	s.Send(alerts(1))
+	<-began
+	send := func(name, owner string, n int, end time.Duration) {
+		now.Advance(time.Second)
+		list := make([]alertmanager.Alert, n)
+		for i := range list {
+			list[i] = alertmanager.Alert{Labels: labels.FromStrings("name", name, "i", fmt.Sprint(i)), Owner: owner,
+				Annotations: labels.FromStrings("text", strings.Repeat("x", 700)), StartsAt: now.Now(), EndsAt: now.Now().Add(end)}
+		}
+		s.Send(list)
+	}
+	send("file", "", 200, 0)
+	send("other", "b", 10, 0)
+	send("firing", "a", 10, time.Hour)
+	for range 20 {
+		send("flapping", "a", 30, 0)
+	}
+	release()
+
+	<-f.got
+	got := map[string]int{}
+	for _, a := range <-f.got {
+		got[a.Labels["name"]]++
+	}
+	require.InDelta(t, 65, got["flapping"], 15)
+	require.Equal(t, map[string]int{"file": 200, "other": 10, "firing": 10, "flapping": got["flapping"]}, got)
+	require.EqualValues(t, 600-got["flapping"], counter(t, reg, "strandline_alertmanager_dropped_total"))
+}
+
 func counter(t *testing.T, reg *prometheus.Registry, name string) float64 {
 	t.Helper()
 	all, err := reg.Gather()

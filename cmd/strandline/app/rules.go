@@ -87,7 +87,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		}
 	}()
 	c := env.cfg
-	r.sender, err = alertmanager.New(&alertmanager.Options{Logger: env.log, Registerer: env.reg})
+	r.sender, err = alertmanager.New(&alertmanager.Options{QueueBytes: env.memory().ruleState, Logger: env.log, Registerer: env.reg})
 	if err != nil {
 		return nil, err
 	}
