@@ -69,11 +69,11 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		return true
 	}
 	key := fmt.Sprintf("%q %q %q %q", rc.Path(), rc.URI().QueryString(), scope.Of(rc).String(), auth.Of(rc).Team)
-	body, err, _ := a.responses.Do(key, func() (any, error) {
+	body, err := a.share(key, func() (any, error) {
 		if listsAlerts { // The server charges the response only when it is complete.
 			read, size := budget.Of(api.Context(context.Background(), rc)), a.m.alertBytes()
 			if err := read.Reserve(size); err != nil {
-				return nil, err
+				return nil, readError{err}
 			}
 			defer read.Release(size)
 		}
@@ -87,9 +87,9 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		}
 		return json.Marshal(ok)
 	})
-	switch {
-	case budget.Exhausted(err):
-		api.Fail(rc, err)
+	switch failed, isRead := err.(readError); {
+	case isRead:
+		api.Fail(rc, failed.error)
 	case body == nil: // unlike the nil slice from json.Marshal
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 	case err != nil:
@@ -99,6 +99,21 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		rc.Response.SetBodyRaw(body.([]byte))
 	}
 	return true
+}
+
+// readError is the failure of one request's read, such as its eviction.
+type readError struct{ error }
+
+// share returns the result of build, or that of a concurrent call with the same key. It does not share a
+// readError, because the server restarts only the request whose read has failed.
+func (a *API) share(key string, build func() (any, error)) (any, error) {
+	for {
+		own := false
+		body, err, _ := a.responses.Do(key, func() (any, error) { own = true; return build() })
+		if _, isRead := err.(readError); own || !isRead {
+			return body, err
+		}
+	}
 }
 
 // Schemas returns the response types of an API, for api.Options.Schemas.
