@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -69,8 +70,8 @@ func (a *Alert) due(ts time.Time, resend time.Duration) bool {
 type Alerts struct {
 	spec *Spec
 	env  *Environment
-	// charge limits the alerts. linkBytes is the length of their generator URL, and omitted is the number of
-	// alerts that the last evaluation could not add or update.
+	// charge limits the alerts. linkBytes is the length of their generator URL, or 0 until chargeLinks succeeds.
+	// omitted is the number of alerts that the last evaluation could not add or update.
 	charge             *stateCharge
 	linkBytes, omitted int
 	mu                 struct {
@@ -119,10 +120,19 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	defer r.mu.Unlock()
 	r.mu.silent = r.mu.silent && len(r.mu.inherited) == 0
 	r.omitted = 0
-	for key, a := range now {
-		if old := r.mu.active[key]; !r.charge.grow(r.bytes(a) - r.bytes(old)) {
-			r.omitted++ // the other alerts continue, and those that end make space
-		} else if old != nil && old.State != Inactive {
+	for _, key := range slices.Sorted(maps.Keys(now)) { // so that the same alerts fit after a restart
+		a, old := now[key], r.mu.active[key]
+		if !r.charge.grow(r.bytes(a) - r.bytes(old)) {
+			r.omitted++
+			if old != nil {
+				a.Annotations = old.Annotations
+			} else if p, sent := r.mu.prior[key]; sent && p.ResolvedAt.IsZero() { // settle would send it as resolved
+				a.Annotations = p.Annotations
+			} else {
+				continue // the other alerts continue, and those that end make space
+			}
+		}
+		if old != nil && old.State != Inactive {
 			old.Value, old.Annotations = a.Value, a.Annotations
 		} else {
 			if since, ok := r.mu.inherited[key]; ok {
@@ -175,7 +185,7 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 		}
 		list[i] = &Alert{State: Pending, Labels: lb.Labels(), Value: s.F, ActiveAt: ts}
 		// The alert, its notification and its two series.
-		if err := memory.Add(3 * outputBytes(promql.Sample{Metric: list[i].Labels})); err != nil {
+		if err := memory.Add(3*outputBytes(promql.Sample{Metric: list[i].Labels}) + 8*r.templateBytes(list[i])); err != nil {
 			return nil, err
 		}
 		key := labelKey(list[i].Labels)

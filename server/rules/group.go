@@ -30,6 +30,11 @@ type group struct {
 	log   *slog.Logger
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
+	staleCharge *stateCharge
+	// retired is set when a group of a cluster stops. It ends when its state is no longer needed.
+	retired context.Context
+	discard context.CancelFunc
+
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
 	grant       uint64        // under which the group runs; 0 if it does not
@@ -112,6 +117,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
 	defer read.Close()
 	defer r.updateCharge()
+	g.chargeLinks(r)
 	var v promql.Vector
 	start := g.o.Clock.Now()
 	if r.alerts == nil {
@@ -143,11 +149,17 @@ func (g *group) notify(r *rule, ts time.Time) {
 	if len(due) == 0 {
 		return
 	}
-	link := g.link(r)
+	expr, owner := r.spec.Query, ""
+	if r.charge != nil {
+		if owner = r.charge.owner; r.alerts.linkBytes == 0 {
+			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
+		}
+	}
+	link := g.link(expr)
 	out := make([]alertmanager.Alert, 0, len(due))
 	external := g.o.ExternalLabels()
 	for _, a := range due {
-		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil}
+		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil, Owner: owner}
 		// The web UI graphs the alert's own series around the time when it started firing.
 		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
 		if !a.ResolvedAt.IsZero() {
@@ -158,9 +170,9 @@ func (g *group) notify(r *rule, ts time.Time) {
 	g.o.Notifier.Send(out)
 }
 
-// link returns the URL of a rule's expression in the web UI.
-func (g *group) link(r *rule) string {
-	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(r.spec.Query)
+// link returns the URL of an expression in the web UI.
+func (g *group) link(expr string) string {
+	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
 }
 
 // seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
@@ -189,6 +201,7 @@ func (g *group) markGone(ctx context.Context, ts time.Time, written map[string]s
 		return
 	}
 	g.stale = nil
+	g.staleCharge.set(0)
 }
 
 // inherit takes over what the same group knew before a reload. Rules are the same if

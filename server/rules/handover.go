@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"time"
@@ -66,13 +65,27 @@ func (m *Manager) release(r *running) bool {
 		return false
 	}
 	m.metrics.stopped(r.spec.Key())
+	r.retired, r.discard = context.WithCancel(m.ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.released[r.spec.Key()] = r.group
 	return true
 }
 
-// maintain reports the costs of the groups, and discards the state that no node will fetch.
+// expireReleased discards the state of a released group when it is outdated, or this node has resumed the group.
+func (m *Manager) expireReleased(g *group) {
+	defer g.discard()
+	if g.wait(g.retired, g.next.Add(handoverTime+g.spec.Interval)); m.ctx.Err() != nil {
+		return // other nodes fetch the state during a shutdown
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.mu.released[g.spec.Key()] == g {
+		delete(m.mu.released, g.spec.Key())
+	}
+}
+
+// maintain reports the costs of the groups.
 func (m *Manager) maintain() {
 	for clock.Sleep(m.ctx, m.o.Clock, costInterval) {
 		costs := map[uint64]float64{}
@@ -82,9 +95,6 @@ func (m *Manager) maintain() {
 			g.mu.Unlock()
 		}
 		m.o.Cluster.SetCosts(costs)
-		m.mu.Lock()
-		maps.DeleteFunc(m.mu.released, func(_ string, g *group) bool { return m.o.Clock.Now().Sub(g.next) > handoverTime+g.spec.Interval })
-		m.mu.Unlock()
 	}
 }
 
@@ -175,7 +185,9 @@ func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 	if ctx.Err() != nil || age > handoverTime+g.spec.Interval || age >= g.spec.Interval && g.sentSince(latest) {
 		return false
 	}
-	g.resume(latest)
+	if g.resume(latest); own != nil {
+		own.discard() // or each edit would keep and charge another copy
+	}
 	return true
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
@@ -51,7 +52,7 @@ func New(o *Options) (*Manager, error) {
 		return nil, err
 	}
 	if opts.StateBytes > 0 {
-		m.pool = &statePool{free: opts.StateBytes, owners: map[string]int64{}}
+		m.pool = &statePool{size: opts.StateBytes, free: opts.StateBytes, owners: map[string]int64{}}
 	}
 	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -186,36 +187,42 @@ func (r *running) end() {
 	}
 }
 
-// retire marks the series of groups that are no more as stale at their end. Another rule may write
-// them on, perhaps the same under a new name. It is given two intervals to do so, and then they are
-// not marked.
+// retire keeps the state of stopped groups charged until their series are marked as stale, and no node can fetch it.
 func (m *Manager) retire(gone []*running) {
 	end := m.o.Clock.Now()
 	for _, r := range gone {
-		series := slices.Clone(r.stale)
-		for _, x := range r.rules {
-			series = append(series, x.series()...)
-		}
-		if len(series) == 0 || r.stop == nil {
+		if r.stop == nil {
 			continue
 		}
 		release := r.holdState()
 		m.done.Go(func() {
 			defer release()
-			if !r.wait(m.ctx, end.Add(2*r.spec.Interval)) {
-				return
-			}
-			if m.o.Cluster != nil {
-				if removed, err := m.o.Cluster.Confirm(m.ctx, r.spec.unit(), r.grant); err != nil || !removed {
-					return
-				}
-			}
-			t := end.Add(-r.spec.Offset).UnixMilli()
-			series := slices.DeleteFunc(series, func(ls labels.Labels) bool { return m.writtenSince(ls, t) })
-			if err := mark(m.ctx, m.o.Appender, series, t); err != nil {
-				r.log.Warn("failed to store stale markers for a removed rule group", "err", err)
+			if m.markRemoved(cmp.Or(r.retired, m.ctx), r.group, end); r.retired != nil {
+				m.expireReleased(r.group)
 			}
 		})
+	}
+}
+
+// markRemoved marks the series of a removed group as stale at its end. It skips those that another rule,
+// such as the same one in a renamed group, writes within two intervals.
+func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
+	series := slices.Clone(g.stale)
+	for _, r := range g.rules {
+		series = append(series, r.series()...)
+	}
+	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval)) {
+		return
+	}
+	if m.o.Cluster != nil {
+		if removed, err := m.o.Cluster.Confirm(ctx, g.spec.unit(), g.grant); err != nil || !removed {
+			return
+		}
+	}
+	t := end.Add(-g.spec.Offset).UnixMilli()
+	series = slices.DeleteFunc(series, func(ls labels.Labels) bool { return m.writtenSince(ls, t) })
+	if err := mark(m.ctx, m.o.Appender, series, t); err != nil {
+		g.log.Warn("failed to store stale markers for a removed rule group", "err", err)
 	}
 }
 

@@ -16,8 +16,10 @@ const smallState = 64 << 10
 // they must mark as stale. It is separate from the read budget, because that memory cannot be freed by
 // canceling a read. It is safe for concurrent use.
 type statePool struct {
+	size   int64
 	mu     sync.Mutex
 	free   int64 // negative if groups have arrived with more state than fits
+	large  int64 // the sum of the charges above smallState
 	owners map[string]int64
 }
 
@@ -37,15 +39,30 @@ func (g *group) limitState(pool *statePool) {
 	if g.spec.Origin != nil {
 		owner = documentPrefix + g.spec.Origin.Team
 	}
+	g.staleCharge = &stateCharge{pool: pool, owner: owner}
 	for _, r := range g.rules {
 		if r.charge = (&stateCharge{pool: pool, owner: owner}); r.alerts != nil {
-			r.alerts.charge, r.alerts.linkBytes = r.charge, len(g.link(r))
+			r.alerts.charge = r.charge
 		}
+	}
+}
+
+// chargeLinks charges a rule for the copy of its expression in each notification. That can fail if the alerts
+// are older than the rule, as after an edit. Until it succeeds, notifications link to ALERTS instead.
+func (g *group) chargeLinks(r *rule) {
+	if r.charge == nil || r.alerts == nil || r.alerts.linkBytes > 0 {
+		return
+	}
+	r.alerts.mu.Lock()
+	defer r.alerts.mu.Unlock()
+	if n := len(g.link(r.spec.Query)); r.charge.grow(int64(n * (len(r.alerts.mu.active) + len(r.alerts.mu.prior)))) {
+		r.alerts.linkBytes = n
 	}
 }
 
 // grow charges n more bytes if they fit. One rule can use half of the pool, the large rules of an owner two
 // thirds, and an owner seven eighths, so that neither can take the memory of small rules and other owners.
+// Small rules have a quarter of the pool even if large ones have filled it, as after the failure of another node.
 func (c *stateCharge) grow(n int64) bool {
 	if c == nil || n <= 0 {
 		return true
@@ -53,6 +70,9 @@ func (c *stateCharge) grow(n int64) bool {
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()
 	rule, owner, free := c.bytes.Load()+n, c.pool.owners[c.owner]+n, c.pool.free-n
+	if rule <= smallState {
+		free += max(0, c.pool.large-c.pool.size/4*3)
+	}
 	if owner/7 > free || rule > smallState && (owner+rule)/2 > free {
 		return false
 	}
@@ -70,7 +90,14 @@ func (c *stateCharge) set(n int64) {
 }
 
 func (c *stateCharge) setLocked(n int64) {
-	change := n - c.bytes.Swap(n)
+	old := c.bytes.Swap(n)
+	if old > smallState {
+		c.pool.large -= old
+	}
+	if n > smallState {
+		c.pool.large += n
+	}
+	change := n - old
 	c.pool.free -= change
 	if c.pool.owners[c.owner] += change; c.pool.owners[c.owner] == 0 {
 		delete(c.pool.owners, c.owner)
@@ -82,7 +109,13 @@ func (g *group) holdState() (release func()) {
 	for _, r := range g.rules {
 		r.updateCharge()
 	}
+	var stale int64
+	for _, ls := range g.stale {
+		stale += seriesBytes(ls)
+	}
+	g.staleCharge.set(stale)
 	return func() {
+		g.staleCharge.set(0)
 		for _, r := range g.rules {
 			r.charge.set(0)
 		}
@@ -94,19 +127,18 @@ func (r *rule) updateCharge() {
 	if r.charge == nil {
 		return
 	}
-	var n int64
-	if r.alerts == nil {
-		for _, ls := range r.wrote {
-			n += seriesBytes(ls)
-		}
-	} else {
+	var series, alerts int64
+	for _, ls := range r.wrote {
+		series += seriesBytes(ls)
+	}
+	if r.alerts != nil {
 		r.alerts.mu.Lock()
 		for _, a := range r.alerts.mu.active {
-			n += r.alerts.bytes(a)
+			alerts += r.alerts.bytes(a)
 		}
 		r.alerts.mu.Unlock()
 	}
-	r.charge.set(n)
+	r.charge.set(max(series, alerts)) // alerts include their series, which remain if the group's limit is exceeded
 }
 
 // alertBytes returns the memory that is charged for the alerts of all groups.
@@ -130,7 +162,18 @@ func (r *Alerts) bytes(a *Alert) int64 {
 	if a == nil || r.charge == nil {
 		return 0
 	}
-	return int64(800 + r.linkBytes + 10*jsonBytes(a.Labels) + 3*jsonBytes(a.Annotations))
+	return int64(800 + r.linkBytes + 10*jsonBytes(a.Labels) + 3*jsonBytes(a.Annotations) + 4*r.templateBytes(a))
+}
+
+// templateBytes returns the size of the rule's labels that have expanded to nothing for an alert. As in
+// Prometheus, its two series have the text of these templates.
+func (r *Alerts) templateBytes(a *Alert) (n int) {
+	r.spec.Labels.Range(func(l labels.Label) {
+		if !a.Labels.Has(l.Name) {
+			n += len(l.Name) + len(l.Value)
+		}
+	})
+	return n
 }
 
 // jsonBytes estimates the size of labels as JSON, in which some characters need six bytes.
