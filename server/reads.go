@@ -67,8 +67,18 @@ func (r route) restartable() bool {
 // attemptRead sets the response, and returns the read. previous is the read of the attempt that has failed,
 // or nil. The timeout applies to the queue, and after a restart to the handler too.
 func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, previous *budget.Read, timeout time.Duration) *budget.Read {
+	// A listing is built before it is charged, so only a few may run. Restarts already run one at a time.
+	if r.admission == api.QueuedSeparately && previous == nil {
+		select {
+		case s.listings <- struct{}{}:
+			defer func() { <-s.listings }()
+		case <-time.After(timeout):
+			api.Fail(rc, errQueueTimeout)
+			return nil
+		}
+	}
 	req := budget.Request{Client: quota.Client(rc), What: describe(rc)}
-	if r.admission == api.Unqueued { // so that a client can inspect a server that it has saturated
+	if r.admission == api.Unqueued || r.admission == api.QueuedSeparately { // so that a client can inspect a server that it has saturated
 		req.Client += " (status)"
 	}
 	// A streamed response uses ctx after this function returns. It has no parent, so it need not be canceled.

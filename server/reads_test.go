@@ -223,6 +223,7 @@ func TestReadRestartsWithoutMemory(t *testing.T) {
 	}{
 		{"queued", "/api/v1/series", 0, 3, 200},
 		{"queued by its handler", "/api/v1/query", 0, 3, 200},
+		{"listing", "/api/v1/alerts", 0, 3, 200},
 		{"timeout parameter", "/api/v1/query", time.Nanosecond, 1, 503},
 		{"admin", "/api/v1/admin/tsdb/delete_series", 0, 1, 503},
 		{"unlisted", "/api/v1/custom", 0, 1, 503},

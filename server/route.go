@@ -184,15 +184,6 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 	case s.mounted.Load() == nil && r.needsMount(path) && s.unmounted(ctx, path, r):
 	case r.role == auth.Write || r.role == "":
 		s.dispatch(ctx, path, r)
-	case r.admission == api.QueuedSeparately: // A response is built before it is charged, so only a few may run.
-		select {
-		case s.listings <- struct{}{}:
-			defer func() { <-s.listings }()
-			r.admission = api.Unqueued
-			s.serveRead(ctx, path, r)
-		case <-time.After(s.o.QueueTimeout):
-			api.Fail(ctx, errQueueTimeout)
-		}
 	default:
 		s.serveRead(ctx, path, r)
 	}

@@ -56,7 +56,8 @@ const (
 	QueuedByHandler
 	// Unqueued is for administration, and for cheap routes that must work while the queue is full.
 	Unqueued
-	// QueuedSeparately is for routes that read no samples. They wait only for each other.
+	// QueuedSeparately is for routes that read no samples. They wait only for each other, unless they
+	// must restart for lack of memory.
 	QueuedSeparately
 )
 

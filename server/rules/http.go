@@ -319,6 +319,9 @@ func (a *API) rules(request context.Context, args *fasthttp.Args) (any, []string
 	stripAlerts := scope.Of(request) != nil && f.bare
 	if stripAlerts { // they determine which rules are visible, and their state
 		f.bare = false
+		withAlerts := new(fasthttp.Args) // a restart of the request needs the original
+		args.CopyTo(withAlerts)
+		args = withAlerts
 		args.Del("exclude_alerts")
 	}
 	reports, warnings := a.reports(pathRules, &f, args.String())

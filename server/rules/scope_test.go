@@ -31,7 +31,9 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 			var rc fasthttp.RequestCtx
 			rc.SetUserValue(scope.Key{}, s)
 			rc.Request.SetRequestURI(uri)
-			require.True(p.t, c.nodes[node].api.Handle(&rc))
+			for range 2 { // as when the server restarts a request
+				require.True(p.t, c.nodes[node].api.Handle(&rc))
+			}
 			require.NotRegexp(p.t, "(?i)secret|other", string(rc.Response.Body()))
 			var res struct {
 				Warnings []string
