@@ -147,6 +147,19 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	awaitAlerts("silenced=false", 2)
 	p.click(".silence button", "Expire silence")
 	p.awaitText("main", "No active or planned silences")
+
+	// JavaScript has no POSIX classes, so only the server can match this regex.
+	res, err := http.Post(managerURL+"/api/v2/silences", "application/json", strings.NewReader(`{"createdBy": "ann", "comment": "regex",
+		"matchers": [{"name": "pod", "value": "a|[[:digit:]]", "isRegex": true}, {"name": "severity", "value": "[[:lower:]]+", "isRegex": true}],
+		"startsAt": "2020-01-01T00:00:00Z", "endsAt": "2099-01-01T00:00:00Z"}`))
+	require.NoError(p.t, err)
+	require.NoError(p.t, res.Body.Close())
+	awaitAlerts("active=false", 1)
+	p.open(s.base + "/alerts")
+	p.awaitText(".choice", "silenced 1")
+	p.click(".row", "pod=a")
+	p.click(".details button", "Expire silence")
+	awaitAlerts("silenced=false", 2)
 }
 
 func checkAlertHistoryAndLink(p *tab, s *strandline, started time.Time) {
