@@ -30,6 +30,7 @@ type backfillFlags struct {
 	queryFlags
 	request    rules.BackfillRequest
 	start, end string
+	team       string
 }
 
 func newBackfill() *cobra.Command {
@@ -49,6 +50,8 @@ unless the result is complete. Interrupting the command cancels the backfill.`,
 	fl.StringVar(&f.request.Group, "group", "", "name of the rule group")
 	fl.StringVar(&f.request.File, "file", "", "rule file or namespace, if the name is not unique")
 	fl.StringVar(&f.request.SLO, "slo", "", "name of the SLO")
+	fl.StringVar(&f.team, "team", "", `team of the rule or SLO, if the name is not unique; "" selects those without a team`)
+	fl.StringToStringVar(&f.request.Labels, "label", nil, "label of the rule or SLO as name=value, if the name is not unique; can be repeated")
 	fl.StringVar(&f.start, "start", "30d", "start time, as a duration before now, RFC 3339 or Unix seconds")
 	fl.StringVar(&f.end, "end", "0s", "end time, in the same formats")
 	cmd.MarkFlagsOneRequired("rule", "group", "slo")
@@ -89,6 +92,9 @@ func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
 	}
 	if f.request.End, err = parseTimeOrAge(f.end); err != nil {
 		return fmt.Errorf("--end: %w", err)
+	}
+	if cmd.Flags().Changed("team") {
+		f.request.Team = &f.team
 	}
 	body, err := json.Marshal(f.request)
 	if err != nil {

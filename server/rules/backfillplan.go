@@ -3,7 +3,9 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -76,15 +78,14 @@ func planBackfill(req *BackfillRequest, groups, excluded []*backfillGroup, q *qu
 		return all
 	}
 	p.candidates, p.excluded = recordingRules(groups), recordingRules(excluded)
-	for _, r := range p.candidates {
-		if req.selects(r.group.spec, r.spec) {
-			if err := p.visit(r); err != nil {
-				return nil, err
-			}
-		}
+	selected, err := req.choose(p.candidates)
+	if err != nil {
+		return nil, err
 	}
-	if len(p.sorted) == 0 {
-		return nil, errNoBackfillRule
+	for _, r := range selected {
+		if err := p.visit(r); err != nil {
+			return nil, err
+		}
 	}
 	p.extendInputs()
 	for _, g := range groups {
@@ -96,6 +97,49 @@ func planBackfill(req *BackfillRequest, groups, excluded []*backfillGroup, q *qu
 		return nil, fmt.Errorf("the backfill requires %d evaluations, and the maximum is %d; choose a shorter time range", p.evaluations, maxBackfillEvaluations)
 	}
 	return &p.backfillPlan, nil
+}
+
+// choose returns the rules that the request selects, and sets its Team. It fails if they belong to several teams or SLOs.
+func (req *BackfillRequest) choose(rules []*backfillRule) ([]*backfillRule, error) {
+	rules = slices.DeleteFunc(slices.Clone(rules), func(r *backfillRule) bool { return !req.selects(r) })
+	if len(rules) == 0 {
+		return nil, errNoBackfillRule
+	}
+	choices := map[string]bool{}
+	for _, r := range rules {
+		choice := fmt.Sprintf("--team %q", r.group.team())
+		if req.SLO != "" {
+			r.outputLabels().MatchLabels(false, commonmodel.MetricNameLabel, "slo", SLOTeamLabel).Range(func(l labels.Label) {
+				choice += fmt.Sprintf(" --label %q", l.Name+"="+l.Value)
+			})
+		}
+		choices[choice] = true
+	}
+	if len(choices) > 1 {
+		return nil, fmt.Errorf("the name is ambiguous; add one of these options, or the fields team and labels in the API: %.2000s",
+			strings.Join(slices.Sorted(maps.Keys(choices)), "; "))
+	}
+	req.Team = new(rules[0].group.team())
+	return rules, nil
+}
+
+func (req *BackfillRequest) selects(r *backfillRule) bool {
+	g, ls := r.group, r.outputLabels()
+	for name, value := range req.Labels {
+		if ls.Get(name) != value {
+			return false
+		}
+	}
+	matches := func(want, have string) bool { return want == "" || want == have }
+	return matches(req.Rule, r.spec.Name) && matches(req.Group, g.spec.Name) && matches(req.File, g.spec.File) &&
+		(req.SLO == "" || g.isSLO() && ls.Get("slo") == req.SLO) && (req.Team == nil || *req.Team == g.team())
+}
+
+func (g *backfillGroup) team() string { return cmp.Or(g.spec.Origin, &Origin{}).Team }
+
+// isSLO reports whether the group was generated for an SLO. A namespace of stored groups can also be named SLOFile.
+func (g *backfillGroup) isSLO() bool {
+	return g.spec.File == SLOFile && (g.spec.Origin == nil || g.spec.Origin.Kind != groupKind)
 }
 
 // planner finds the dependencies between rules.

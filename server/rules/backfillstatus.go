@@ -31,12 +31,16 @@ const (
 
 // BackfillRequest selects recording rules and a time range. Empty fields match all rules.
 type BackfillRequest struct {
-	Rule  string    `json:"rule,omitempty"` // the recorded metric
-	Group string    `json:"group,omitempty"`
-	File  string    `json:"file,omitempty"` // or namespace, as in /api/v1/rules
-	SLO   string    `json:"slo,omitempty"`
-	Start time.Time `json:"start"`
-	End   time.Time `json:"end,omitzero"` // default and maximum: now
+	Rule  string `json:"rule,omitempty"` // the recorded metric
+	Group string `json:"group,omitempty"`
+	File  string `json:"file,omitempty"` // or namespace, as in /api/v1/rules
+	SLO   string `json:"slo,omitempty"`
+	// Team is required if the rules of several teams match. "" selects the rules that have no team.
+	Team *string `json:"team,omitempty"`
+	// Labels must be labels of the rule. They distinguish SLOs of one team that have the same name.
+	Labels map[string]string `json:"labels,omitempty"`
+	Start  time.Time         `json:"start"`
+	End    time.Time         `json:"end,omitzero"` // default and maximum: now
 }
 
 const (
@@ -45,12 +49,6 @@ const (
 	// SLOTeamLabel is the label with the team of a stored SLO. It gives each team its own names.
 	SLOTeamLabel = "slo_team"
 )
-
-func (r *BackfillRequest) selects(g *GroupSpec, s *Spec) bool {
-	matches := func(want, have string) bool { return want == "" || want == have }
-	return matches(r.Rule, s.Name) && matches(r.Group, g.Name) && matches(r.File, g.File) &&
-		(r.SLO == "" || g.File == SLOFile && s.Labels.Get("slo") == r.SLO)
-}
 
 // Backfill is the status of a backfill.
 type Backfill struct {

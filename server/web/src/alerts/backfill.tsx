@@ -4,11 +4,12 @@ import { serverNow } from '../clock'
 import { plural, seconds, time } from '../format'
 import { State } from '../parts'
 import { usePolled } from '../polled'
+import type { Labels } from '../result'
 import { errorMessage, type Server } from '../server'
 import { useSession } from '../session'
 
 /** Selects the rules of a backfill. */
-export interface BackfillTarget { slo?: string, rule?: string, group?: string, file?: string }
+export interface BackfillTarget { slo?: string, rule?: string, group?: string, file?: string, team?: string, labels?: Labels }
 
 /** A backfill in /api/v1/backfills. */
 export interface Backfill {
@@ -28,6 +29,11 @@ const states = { running: 'pending', succeeded: 'ok', partial: 'ticket', failed:
 export const startBackfill = (server: Server, target: BackfillTarget, range: number): Promise<unknown> =>
   server.change('POST', 'backfills', { ...target, start: new Date((serverNow() - range) * 1000).toISOString() })
 
+/** Reports whether a request is for a target. It can omit the fields that only distinguish targets with the same name. */
+const selects = (request: BackfillTarget, target: BackfillTarget): boolean =>
+  request.slo === target.slo && request.rule === target.rule && (['group', 'file', 'team'] as const).every(key => (request[key] ?? target[key]) === target[key]) &&
+  Object.entries(request.labels ?? {}).every(([name, value]) => !target.labels || (target.labels[name] ?? '') === value)
+
 export interface Backfills { latest: (target: BackfillTarget) => Backfill | undefined, again: () => void }
 
 /** Polls the backfills, more often while one is running. */
@@ -36,7 +42,7 @@ export function useBackfills(): Backfills {
   const { data, again } = usePolled<{ backfills: Backfill[] }>(useSession().mayStore ? 'backfills' : '', {}, interval)
   const list = data?.backfills ?? []
   useEffect(() => setInterval(list.some(b => b.state === 'running') ? 1000 : 10_000), [data])
-  return { again, latest: target => list.find(b => b.request.slo === target.slo && b.request.rule === target.rule && (b.request.group ?? target.group) === target.group) }
+  return { again, latest: target => list.find(b => selects(b.request, target)) }
 }
 
 /** Shows the progress or the outcome of the latest backfill of a target. */

@@ -8,7 +8,7 @@ import { PollStatus, usePolled } from '../polled'
 import { graphOf, Marks } from '../parts'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { BackfillStatus, startBackfill, useBackfills } from './backfill'
+import { BackfillStatus, startBackfill, useBackfills, type BackfillTarget } from './backfill'
 import { RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 
@@ -16,6 +16,7 @@ const windows = ['5m', '1h', '6h', '1d', '3d']
 
 // SLOs of different teams can have the same name. Other labels are omitted, so that editing them does not hide the history.
 const seriesOf = (metric: string, o: Objective): string => `${metric}{${matcher('slo', '=', o.name)},${matcher('slo_team', '=', o.labels.slo_team ?? '')}}`
+const targetOf = (o: Objective): BackfillTarget => ({ slo: o.name, team: o.stored?.team ?? '', labels: o.labels })
 const keyOf = (o: Objective | null): string => JSON.stringify([o?.name, o?.stored])
 
 /** Lists the SLOs with their remaining error budgets and burn rates. */
@@ -32,7 +33,7 @@ export function Objectives(): JSX.Element {
     polled.again()
     backfills.again()
   }
-  const backfill = (o: Objective): void => void startBackfill(session.server, { slo: o.name }, seconds(o.window) ?? 0).then(() => refresh(), (e: unknown) => fail(errorMessage(e)))
+  const backfill = (o: Objective): void => void startBackfill(session.server, targetOf(o), seconds(o.window) ?? 0).then(() => refresh(), (e: unknown) => fail(errorMessage(e)))
   return <>
     <PollStatus on={polled} />
     {editing && <SLOEditor key={keyOf(editing.of)} of={editing.of} done={error => { edit(null); refresh(error) }} />}
@@ -47,13 +48,13 @@ export function Objectives(): JSX.Element {
       </tr></thead>
       <tbody>{list.map(o => <tr key={keyOf(o)}>
         <td class="word"><SLOState of={o} /></td>
-        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} /><SLOProblems of={o} /><BackfillStatus target={{ slo: o.name }} backfills={backfills} /></th>
+        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} /><SLOProblems of={o} /><BackfillStatus target={targetOf(o)} backfills={backfills} /></th>
         <td class="wide" title={exact(o.ratio)}>{successRate(o)}</td>
         <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), seconds(o.window) ?? 0)} /></td>
         {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
         {session.mayStore && <td class="word">{mayChange(o) && <>
           {o.stored && !o.stored.tenant && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => edit({ of: o })}>Edit</button>}
-          <button class="quiet" disabled={backfills.latest({ slo: o.name })?.state === 'running'} title={`Evaluate ${o.name} over the last ${o.window}. Stored results are kept.`} onClick={() => backfill(o)}>Backfill</button>
+          <button class="quiet" disabled={backfills.latest(targetOf(o))?.state === 'running'} title={`Evaluate ${o.name} over the last ${o.window}. Stored results are kept.`} onClick={() => backfill(o)}>Backfill</button>
         </>}</td>}
       </tr>)}</tbody>
     </table></div>}

@@ -30,7 +30,7 @@ export function SLOEditor({ of, done }: { of: Objective | null, done: Done }): J
 }
 
 function Form({ stored: { name, version, definition: d }, params, done }: { stored: StoredSLO, params: Record<string, string>, done: Done }): JSX.Element {
-  const { server } = useSession()
+  const { server, team } = useSession()
   const isNew = version === '0'
   const [form, set] = useState({
     name, target: String(d.target), window: d.window ?? '30d', kind: d.error_ratio ? 'ratio' : 'counters', good: d.good ?? '', total: d.total ?? '', error_ratio: d.error_ratio ?? '',
@@ -55,9 +55,9 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       fail('Enter labels as name=value, separated by commas.')
       return
     }
-    const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2]]))
+    const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     server.change('PUT', path, { ...draft, labels })
-      .then(() => backfill ? startBackfill(server, { slo }, seconds(draft.window) ?? 0).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
+      .then(() => backfill ? startBackfill(server, { slo, team: params.team ?? team, labels }, seconds(draft.window) ?? 0).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
   }
 
   return <form ref={element} class="subscribe slo-form" aria-label={isNew ? 'New SLO' : `Edit SLO ${name}`} onSubmit={submit}>
