@@ -98,7 +98,7 @@ func (r *backfillRun) run(ctx context.Context) {
 	r.checkInputs() // retention has advanced in the meantime
 
 	s := &r.mu.status // no other goroutine is left
-	r.checkOutdated(s.Request.End)
+	r.checkOutdated(&s.Request)
 	switch {
 	case err != nil:
 		s.State, s.Error = BackfillFailed, fmt.Sprintf("%.2000v", err)

@@ -211,8 +211,8 @@ func (b *backfillBatch) evaluate(ctx context.Context, r *backfillRule, state *ru
 		}
 	}
 	if list := slices.Concat(downsampled.warnings, downsampled.infos); len(list) > 0 {
-		r.estimated = true
-		b.warn("downsampled", fmt.Sprintf("%s read downsampled data, so some results are estimates: %s", r.spec.Name, list[0]))
+		r.exactFrom = b.timeOf(b.steps)
+		b.warn("downsampled", fmt.Sprintf("%s read downsampled data, so some results are estimates, and stored results of that time were not checked: %s", r.spec.Name, list[0]))
 	}
 	return b.flush(ctx)
 }

@@ -1,13 +1,9 @@
 package rules
 
 import (
-	"fmt"
 	"math"
 	"slices"
-	"time"
 
-	commonmodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 )
@@ -29,13 +25,19 @@ type storedResult struct {
 	compared bool
 }
 
-// storedResults returns the samples of a series that can be compared with the results of r. Their times are sorted,
-// and relative to step -1.
-func (b *backfillBatch) storedResults(r *backfillRule, samples []promql.FPoint, lookback int64) (list []storedResult) {
-	interval, from := b.group.spec.Interval.Milliseconds(), r.from.UnixMilli()
+// recomputableFrom returns the time in milliseconds from which the backfill stores results of r whose input has not expired.
+func (b *Backfills) recomputableFrom(r *backfillRule) int64 {
+	from := r.from.UnixMilli()
 	for _, selector := range r.selectors {
 		from = max(from, b.ExpiredBefore(selector)+r.back.Milliseconds())
 	}
+	return from
+}
+
+// storedResults returns the samples of a series that can be compared with the results of r. Their times are sorted,
+// and relative to step -1.
+func (b *backfillBatch) storedResults(r *backfillRule, samples []promql.FPoint, lookback int64) (list []storedResult) {
+	interval, from := b.group.spec.Interval.Milliseconds(), b.recomputableFrom(r)
 	for i, p := range samples {
 		step, onStep, reach := int((p.T+interval/2)/interval)-1, p.T%interval == 0, interval
 		if !onStep {
@@ -98,32 +100,12 @@ func (b *backfillBatch) findObsolete() {
 }
 
 func (b *backfillBatch) reportOutdated(r *backfillRule, step int) {
-	if r.outdated.IsZero() {
+	if !r.differs() {
 		r.outdated = b.timeOf(step)
 	}
 }
 
-// checkOutdated warns about the rules whose stored results differ, and names the samples to delete.
-func (r *backfillRun) checkOutdated(end time.Time) {
-	var outdated []*backfillRule
-	for _, g := range r.plan.groups {
-		for _, x := range g.rules {
-			if !x.outdated.IsZero() && (!x.estimated || x.blocked) { // estimates cannot replace exact results
-				outdated = append(outdated, x)
-			}
-		}
-	}
-	// The rules of an SLO share one warning, which must cover all of them.
-	slices.SortStableFunc(outdated, func(x, y *backfillRule) int { return x.from.Compare(y.from) })
-	for _, x := range outdated {
-		ls := x.outputLabels()
-		selector := ls.String()
-		if x.group.spec.File == SLOFile && ls.Has("slo") {
-			selector = labels.NewBuilder(ls).Del(commonmodel.MetricNameLabel, SLOTeamLabel).Labels().String()
-			selector = fmt.Sprintf(`{__name__=~"slo:.+", %s=%q, %s`, SLOTeamLabel, ls.Get(SLOTeamLabel), selector[1:])
-		}
-		r.warn(selector, fmt.Sprintf("stored results of %s differ from the current rule, for example at %s, and were kept; the rule or its input has changed since they were recorded. "+
-			"To replace them, ask an admin to delete %s from %s to %s with strandline delete, and then start the backfill again",
-			x.spec.Name, x.outdated.UTC().Format(time.RFC3339), selector, x.from.UTC().Format(time.RFC3339), end.Format(time.RFC3339)))
-	}
+// differs reports whether stored results differ from the rule. A difference from an estimate usually proves nothing.
+func (r *backfillRule) differs() bool {
+	return !r.outdated.IsZero() && (r.blocked || !r.outdated.Before(r.exactFrom))
 }

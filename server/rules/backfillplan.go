@@ -23,6 +23,7 @@ const maxBackfillEvaluations = 100_000_000
 // backfillPlan has the rules of a backfill and the position of each group.
 type backfillPlan struct {
 	groups []*backfillGroup
+	sorted []*backfillRule // inputs first, except within a cycle
 	// interleaved means that the result depends on the order of live evaluation, as when a rule reads its
 	// own output. Groups are then evaluated one slot at a time, in that order.
 	interleaved bool
@@ -56,10 +57,12 @@ type backfillRule struct {
 	runsFirst   bool // live evaluation runs it before an input, so it differs once that input is stored
 	planned     bool
 
-	filled, estimated bool      // the backfill has written samples; it has read downsampled data
-	outdated          time.Time // of a stored result that differs from the current rule
-	differingSteps    int       // consecutive
-	blocked           bool      // nothing more is written, because it would alternate with outdated results
+	filled         bool          // the backfill has written samples
+	exactFrom      time.Time     // the end of the last batch that has read downsampled data
+	outdated       time.Time     // of a stored result that differs from the current rule
+	outdatedInput  *backfillRule // an input that has outdated results
+	differingSteps int           // consecutive
+	blocked        bool          // nothing more is written, because it would alternate with outdated results
 }
 
 // planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
@@ -149,7 +152,6 @@ type planner struct {
 	start      time.Time
 	candidates []*backfillRule
 	excluded   []*backfillRule
-	sorted     []*backfillRule // inputs first, except within a cycle
 }
 
 func (p *planner) visit(r *backfillRule) error {
@@ -197,7 +199,8 @@ func (p *planner) extendInputs() {
 		extended[r] = true
 		needed := time.UnixMilli(max(0, r.from.Add(-r.group.spec.Interval).Add(-r.back).UnixMilli()))
 		for _, input := range r.inputs {
-			if !extended[input] && needed.Before(input.from) {
+			// Within a group of an SLO, a rule reads only the results of the same slot.
+			if !extended[input] && !(input.group == r.group && r.group.isSLO()) && needed.Before(input.from) {
 				input.from = needed
 			}
 		}

@@ -1,0 +1,90 @@
+package rules
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+var advisedDeletion = regexp.MustCompile(`delete (\{.*\} from \S+ to \S+)`)
+
+func deletionsOf(s Backfill) (list []string) {
+	for _, text := range s.Warnings {
+		if m := advisedDeletion.FindStringSubmatch(text); m != nil {
+			list = append(list, m[1])
+		}
+	}
+	return list
+}
+
+func TestBackfillReportsResultsComputedFromOutdatedInput(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule, req.Start = "r:a", req.Start.Add(time.Minute)
+		h.storeRules("[{record: r:a, expr: vector(1)}]")
+		h.backfill(req)
+		h.storeRules("[{record: r:a, expr: vector(2)}, {record: r:b, expr: r:a}, {record: r:other, expr: vector(1)}, {record: r:c, expr: r:b + r:other}]")
+		req.Rule, req.Start = "r:c", req.Start.Add(19*time.Minute)
+		status := h.backfill(req)
+		require.Equal(h.t, []string{
+			`{__name__="r:a"} from 2000-01-01T00:09:40.002Z to 2000-01-01T00:30:00Z`,
+			`{__name__="r:b"} from 2000-01-01T00:14:50.001Z to 2000-01-01T00:30:00Z`,
+			`{__name__="r:c"} from 2000-01-01T00:20:00Z to 2000-01-01T00:30:00Z`,
+		}, deletionsOf(status))
+		require.Contains(h.t, status.Warnings[2], "r:c was computed from outdated results of r:b")
+		require.Contains(h.t, status.Warnings[0], "--start 2000-01-01T00:20:00Z")
+	})
+}
+
+func TestBackfillAdvisesDeletingOnlyOutdatedResultsOfSLO(t *testing.T) {
+	for name, c := range map[string]struct{ errors, budget, selector string }{
+		"events": {"vector(2)", "1", `__name__=~"slo:errors|slo:burn"`},
+		"target": {"vector(1)", "2", `__name__="slo:burn"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHistory(t, nil, func(h *history, req BackfillRequest) {
+				req.Rule, req.SLO = "", "a"
+				h.catalog.SetConfigured([]GroupSpec{h.sloGroup(nil, `env: "dev"`, "vector(1)", "1")})
+				h.backfill(req)
+				h.catalog.SetConfigured([]GroupSpec{h.sloGroup(nil, `env: "dev"`, c.errors, c.budget)})
+				req.Start = req.Start.Add(20*time.Minute + 500*time.Millisecond)
+				require.Equal(h.t, []string{"{" + c.selector + `,env="dev",slo="a",slo_team=""} from 2000-01-01T00:20:00.5Z to 2000-01-01T00:30:00Z`},
+					deletionsOf(h.backfill(req)))
+			})
+		})
+	}
+}
+
+func TestBackfillDoesNotAdviseDeletingResultsOfExpiredInputOrOtherScopes(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		var err error
+		h.scope, err = scope.Parse([]string{`{job=~"1|2"}`})
+		require.NoError(h.t, err)
+		var status Backfill
+		for _, expr := range []string{"load", "2 * load"} {
+			groups := h.parse("groups: [{name: g, rules: [{record: r:load, expr: " + expr + "}]}]")
+			groups[0].Origin = &Origin{Owner: &auth.Owner{Scope: h.scope.String()}}
+			h.catalog.SetConfigured(groups)
+			status = h.backfill(req)
+			h.cutoff = req.Start.Add(10*time.Minute).UnixMilli() + 1
+		}
+		require.Equal(h.t, []string{`{__name__="r:load",job=~"1|2"} from 2000-01-01T00:15:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(status))
+	})
+}
+
+func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
+	start := time.Unix(0, 0)
+	g := &backfillGroup{spec: &GroupSpec{Interval: time.Minute}}
+	r, b := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: g, from: start}, &backfillBatch{group: g, start: start}
+	b.reportOutdated(r, 1)
+	r.exactFrom = b.timeOf(10)
+	require.False(t, r.differs())
+	b.reportOutdated(r, 12)
+	run := &backfillRun{plan: &backfillPlan{sorted: []*backfillRule{r}}}
+	run.checkOutdated(&BackfillRequest{Start: start, End: b.timeOf(20)})
+	require.Equal(t, []string{`{__name__="r:x"} from 1970-01-01T00:10:00Z to 1970-01-01T00:20:00Z`}, deletionsOf(run.mu.status))
+}
