@@ -145,7 +145,7 @@ func (a *API) previewDrop(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	names = slices.DeleteFunc(slices.Clone(names), relabeler.IsAlertState)
+	names = slices.DeleteFunc(slices.Clone(names), d.Exempts)
 	p := &dropPreview{Metrics: len(names), References: []dropReference{}, RaisesFeatureLevel: raisesLevel}
 	costs, warnings, err := a.costsOf(ctx, names, time.Time{}, func(r *Reference) {
 		p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})

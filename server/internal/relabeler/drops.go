@@ -1,6 +1,10 @@
 package relabeler
 
-import "github.com/prometheus/prometheus/model/labels"
+import (
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+)
 
 // Drop removes a metric or a label from new samples. Without Label, it drops the metric. Without Metric, it
 // drops the label from all metrics.
@@ -16,6 +20,12 @@ type Drops map[Drop]bool
 // the state is restored by its labels.
 func IsAlertState(metric string) bool { return metric == "ALERTS" || metric == "ALERTS_FOR_STATE" }
 
+// Exempts reports whether a metric is excluded from the drop. A label is not dropped from the series of SLOs unless
+// the drop names the metric, because their alerts select them by all labels and would never fire.
+func (d Drop) Exempts(metric string) bool {
+	return IsAlertState(metric) || d.Metric == "" && strings.HasPrefix(metric, "slo:")
+}
+
 // Apply returns the labels of a series after the drops. They are empty if the series is dropped.
 func (d Drops) Apply(ls labels.Labels) labels.Labels {
 	metric := ls.Get(nameLabel)
@@ -26,7 +36,7 @@ func (d Drops) Apply(ls labels.Labels) labels.Labels {
 	}
 	var names []string
 	ls.Range(func(l labels.Label) {
-		if d[Drop{Label: l.Name}] || d[Drop{Metric: metric, Label: l.Name}] {
+		if all := (Drop{Label: l.Name}); d[all] && !all.Exempts(metric) || d[Drop{Metric: metric, Label: l.Name}] {
 			names = append(names, l.Name)
 		}
 	})

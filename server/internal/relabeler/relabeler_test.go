@@ -388,6 +388,12 @@ func TestDrops(t *testing.T) {
 	require.Nil(t, f.rules.Load(), "without rules and drops, batches pass through")
 }
 
+func TestLabelDropForAllMetricsKeepsLabelsOfSLOs(t *testing.T) {
+	series := labels.FromStrings(nameLabel, "slo:burn_rate:ratio_rate5m", "env", "prod")
+	require.Equal(t, series, Drops{{Label: "env"}: true}.Apply(series))
+	require.False(t, Drops{{Metric: series.Get(nameLabel), Label: "env"}: true}.Apply(series).Has("env"))
+}
+
 func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
 	byDrop, stale := newFixture(t, "[]"), math.Float64frombits(value.StaleNaN)
 	byDrop.SetDrops(Drops{{Metric: "m", Label: "id"}: true})
