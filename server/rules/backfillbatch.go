@@ -125,7 +125,10 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 	for _, r := range b.group.rules {
 		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
 		known := r.outputLabels()
-		if key := model.AppendKey(nil, known); !bytes.Equal(key, b.StoredKey(key)) {
+		key := model.AppendKey(nil, known)
+		if stored := b.StoredKey(key); stored == nil {
+			b.warn("dropped", "the results of "+r.spec.Name+" are not stored because the metric is dropped; undo the drop, and repeat the backfill")
+		} else if !bytes.Equal(key, stored) {
 			known = known.MatchLabels(true, commonmodel.MetricNameLabel)
 		}
 		known.Range(func(l labels.Label) {

@@ -36,6 +36,8 @@ func TestBackfillAppliesDrops(t *testing.T) {
 	require.Contains(t, backfill(2*time.Hour, time.Hour), `"samplesWritten":60,`)
 	require.Contains(t, w.expect("", 200, "GET", "/api/v1/series?match[]=one", ""), `[{"__name__":"one"}]`)
 	require.Contains(t, backfill(100*time.Minute, 80*time.Minute), `"samplesWritten":0,"samplesKept":20`)
+	w.expect("", 200, "POST", "/api/v1/admin/drops?metric=one", "")
+	require.Contains(t, backfill(4*time.Hour, 3*time.Hour), `"state":"partial","warnings":["the results of one are not stored because the metric is dropped`)
 }
 
 func TestExpiredBefore(t *testing.T) {
