@@ -88,7 +88,7 @@ func measuresCardinality(parent parser.Node, s *parser.VectorSelector) bool {
 	if !ok || count.Op != parser.COUNT {
 		return false
 	}
-	byMetric := slices.Contains(count.Grouping, commonmodel.MetricNameLabel)
+	byMetric := !count.Without && slices.Contains(count.Grouping, commonmodel.MetricNameLabel)
 	return !slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool {
 		if m.Name != commonmodel.MetricNameLabel {
 			return !byMetric

@@ -96,12 +96,13 @@ func TestIndirectUseOfMetrics(t *testing.T) {
 	flags := testFlags(t.TempDir(), "self-scrape-interval", "0", "promql-features", "promql-experimental-functions")
 	addr, _ := runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) { return config.Load(nil, flags) }})
 	f := &fixture{t: t, url: "http://" + addr}
-	f.request("POST", "/api/v1/import", "idle{job=\"a\"} 1\npaused 1\nin_template 1\ntarget_info 1\nwith_exemplars 1\nsearched 1\ncounted 1\nin_slo 1\n")
+	f.request("POST", "/api/v1/import", "idle{job=\"a\"} 1\npaused 1\nin_template 1\ntarget_info 1\nwith_exemplars 1\nsearched 1\ncounted 1\nin_slo 1\nby_job{job=\"b\"} 1\n")
 	res, text := f.request("POST", "/config/v1/rules/shop", `{name: g, rules: [{alert: A, expr: paused > 5, paused: true},
   {alert: B, expr: missing > 5, annotations: {summary: 'idle', value: '{{ query "sum(in_template)" | first | value }}'}}]}`)
 	require.Equal(t, 202, res.StatusCode, text)
 	for _, read := range []string{"query?query=info(missing)", "query_exemplars?query=with_exemplars", "search/label_names?match[]=searched", `query?query=count({__name__=~"cou.*"})`,
-		"query?query=count({__name__=~" + url.QueryEscape(`".+"`) + "})", `query?query=topk(3,count+by(__name__)({job="a"}))`} {
+		"query?query=count({__name__=~" + url.QueryEscape(`".+"`) + "})", `query?query=topk(3,count+by(__name__)({job="a"}))`,
+		`query?query=count+without(__name__)({job="b"})`} {
 		res, text := f.request("GET", "/api/v1/"+read, "")
 		require.Equal(t, 200, res.StatusCode, text)
 	}
