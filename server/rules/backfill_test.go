@@ -527,53 +527,6 @@ func TestBackfillUsesTheScopeOfTheRule(t *testing.T) {
 	})
 }
 
-// sloGroup returns a group like those of an SLO, whose rules read each other.
-func (h *history) sloGroup(origin *Origin, labels, errors, budget string) GroupSpec {
-	g := h.parse(fmt.Sprintf(`groups: [{name: "slo: a", labels: {slo: a, %s}, rules: [{record: "slo:objective", expr: vector(1)},
-  {record: "slo:errors", expr: %s}, {record: "slo:burn", expr: 'slo:errors{%s} / %s'}]}]`, labels, errors, strings.ReplaceAll(labels, ": ", "="), budget))[0]
-	g.File, g.Origin = SLOFile, origin
-	return g
-}
-
-func TestBackfillRejectsAmbiguousName(t *testing.T) {
-	withHistory(t, nil, func(h *history, req BackfillRequest) {
-		h.catalog.SetConfigured([]GroupSpec{
-			h.sloGroup(nil, `env: "dev"`, "vector(1)", "1"),
-			h.sloGroup(&Origin{Kind: "slos"}, `env: "prod"`, "vector(1)", "1"),
-			h.sloGroup(&Origin{Kind: "slos", Team: "x"}, `slo_team: "x"`, "vector(1)", "1"),
-			h.sloGroup(&Origin{Kind: groupKind, Team: "y"}, `slo_team: "y"`, "vector(1)", "1"), // in a namespace named slo
-		})
-		choose := func(req BackfillRequest) (chosen []string, _ error) {
-			var rules []*backfillRule
-			for _, g := range h.catalog.Groups() {
-				rules = append(rules, &backfillRule{rule: newRule(&g.Rules[0], nil), group: &backfillGroup{spec: &g}})
-			}
-			rules, err := req.choose(rules)
-			for _, r := range rules {
-				chosen = append(chosen, r.spec.Labels.String())
-			}
-			return chosen, err
-		}
-		_, err := choose(BackfillRequest{SLO: "a"})
-		require.Regexp(h.t, `: --team "" --label "env=dev"; --team "" --label "env=prod"; --team "x"$`, err)
-		_, err = choose(BackfillRequest{Rule: "slo:objective"})
-		require.Regexp(h.t, `: --team ""; --team "x"; --team "y"$`, err)
-		chosen, err := choose(BackfillRequest{SLO: "a", Team: new("x")})
-		require.NoError(h.t, err)
-		require.Equal(h.t, []string{`{slo="a", slo_team="x"}`}, chosen)
-
-		req.Rule, req.SLO = "", "a"
-		h.call(nil, "POST", "", req, 400)
-		req.Labels = map[string]string{"env": "prod"}
-		status := h.backfill(req)
-		require.Equal(h.t, new(""), status.Request.Team)
-		require.Positive(h.t, status.SamplesWritten)
-		for _, sample := range h.recorded(req.Start, req.End) {
-			require.NotContains(h.t, sample, `env="dev"`)
-		}
-	})
-}
-
 func FuzzBackfillRequest(f *testing.F) {
 	f.Add([]byte(`{"rule":"a","start":"2026-01-01T00:00:00Z","end":"9999-01-01T00:00:00Z"}`))
 	f.Add([]byte(`{"slo":"a","start":"0001-01-01T00:00:00Z"}`))

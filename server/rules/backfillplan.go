@@ -197,10 +197,12 @@ func (p *planner) extendInputs() {
 	extended := map[*backfillRule]bool{} // as inputs, these close a cycle
 	for _, r := range slices.Backward(p.sorted) {
 		extended[r] = true
-		needed := time.UnixMilli(max(0, r.from.Add(-r.group.spec.Interval).Add(-r.back).UnixMilli()))
 		for _, input := range r.inputs {
-			// Within a group of an SLO, a rule reads only the results of the same slot.
-			if !extended[input] && !(input.group == r.group && r.group.isSLO()) && needed.Before(input.from) {
+			needed := time.UnixMilli(max(0, r.from.Add(-r.group.spec.Interval).Add(-r.back).UnixMilli()))
+			if input.group == r.group && r.group.isSLO() { // The rule reads only the results of the same slot.
+				needed = r.from
+			}
+			if !extended[input] && needed.Before(input.from) {
 				input.from = needed
 			}
 		}
@@ -251,7 +253,8 @@ func (r *backfillRule) mayWrite(selector []*labels.Matcher) bool {
 			return !m.Matches(r.spec.Name)
 		}
 		value := cmp.Or(r.spec.Labels.Get(m.Name), r.group.scope.Fixed().Get(m.Name))
-		return value != "" && !m.Matches(value)
+		known := value != "" || m.Name == SLOTeamLabel && r.group.isSLO() // Other labels can come from the query.
+		return known && !m.Matches(value)
 	})
 }
 
