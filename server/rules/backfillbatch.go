@@ -161,7 +161,8 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 			}
 			slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
 			s.markStored(samples, interval, lookback)
-			if s.rule == nil && len(c.Estimates) == 0 {
+			ofOther := slices.ContainsFunc(b.group.rules[i].notOthers, func(m *labels.Matcher) bool { return !m.Matches(stored.Labels().Get(m.Name)) })
+			if s.rule == nil && len(c.Estimates) == 0 && !ofOther {
 				s.rule, s.stored = b.group.rules[i], b.storedResults(b.group.rules[i], samples, lookback)
 				if err := b.memory.Add(16 * cap(s.stored)); err != nil {
 					return err

@@ -74,15 +74,13 @@ func (p *backfillPlan) findOutdated() []*backfillRule {
 	return slices.DeleteFunc(slices.Clone(p.sorted), func(r *backfillRule) bool { return !isOutdated(r) })
 }
 
-// outputMatchers returns matchers that, together with its name, distinguish the series of a rule from those of other teams.
+// outputMatchers returns matchers that, together with its name, distinguish the series of a rule from those of other rules.
 func (r *backfillRule) outputMatchers() (ms []*labels.Matcher) {
 	ls := r.outputLabels()
 	ls.MatchLabels(false, commonmodel.MetricNameLabel).Range(func(l labels.Label) {
 		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 	})
-	if r.group.isSLO() && !ls.Has(SLOTeamLabel) {
-		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: SLOTeamLabel})
-	}
+	ms = append(ms, r.notOthers...)
 	for _, union := range r.group.scope.Unions() {
 		if len(union) == 1 {
 			ms = append(ms, slices.DeleteFunc(slices.Clone(union[0]), func(m *labels.Matcher) bool { return ls.Has(m.Name) })...)

@@ -88,3 +88,18 @@ func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
 	run.checkOutdated(&BackfillRequest{Start: start, End: b.timeOf(20)})
 	require.Equal(t, []string{`{__name__="r:x"} from 1970-01-01T00:10:00Z to 1970-01-01T00:20:00Z`}, deletionsOf(run.mu.status))
 }
+
+func TestBackfillDoesNotReportResultsOfOtherRuleWithSameName(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		const general, specific = "{record: r:x, expr: vector(1)}", "{record: r:x, expr: vector(2), labels: {team: a}}"
+		other := h.parse("groups: [{name: g, rules: [" + specific + "]}]") // It has the same evaluation times.
+		other[0].Origin, req.Rule = &Origin{Kind: groupKind}, "r:x"
+		h.catalog.SetConfigured(other)
+		h.backfill(req)
+		other[0].Origin = &Origin{Kind: groupKind, Team: "a"}
+		h.catalog.SetConfigured(append(h.parse("groups: [{name: g, rules: ["+general+"]}]"), other...))
+		require.Empty(h.t, h.backfill(req).Warnings)
+		h.catalog.SetConfigured(append(h.parse("groups: [{name: g, rules: [{record: r:x, expr: vector(3)}]}]"), other...))
+		require.Equal(h.t, []string{`{__name__="r:x",team!="a"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
+	})
+}

@@ -81,3 +81,15 @@ func TestBackfillStartsAllInputsOfSLOEarlyForRuleThatReadsIt(t *testing.T) {
 		require.Equal(h.t, 60.0, v[0].F)
 	})
 }
+
+func TestBackfillOfSLOIgnoresResultsOfDeletedSLOOfTeam(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule, req.SLO = "", "a"
+		h.catalog.SetConfigured([]GroupSpec{h.sloGroup(nil, `env: "dev", slo_team: "x"`, "vector(1)", "1")})
+		h.backfill(req)
+		g := h.sloGroup(nil, `env: "dev"`, "vector(1)", "1")
+		g.Rules = g.Rules[:2] // The last one does not select by team.
+		h.catalog.SetConfigured([]GroupSpec{g})
+		require.Empty(h.t, h.backfill(req).Warnings)
+	})
+}
