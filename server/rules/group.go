@@ -79,8 +79,10 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if ctx.Err() != nil {
 			return
 		}
-		if r.skipped && seen == nil {
-			g.continueAlerts(ctx, r, ts)
+		if seen == nil {
+			if g.skipEmptyRestore(ctx, r); r.skipped {
+				g.continueAlerts(ctx, r, ts)
+			}
 		}
 		at := g.o.Clock.Now()
 		n, err := 0, seen

@@ -172,6 +172,34 @@ func TestHandoverIsInvisible(t *testing.T) {
 	}
 }
 
+// TestNewGroupWritesAlertsFromItsFirstEvaluation covers new groups that look like restarted ones. Their
+// samples must be those of a group that a reload adds.
+func TestNewGroupWritesAlertsFromItsFirstEvaluation(t *testing.T) {
+	const file = "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 11m}, {alert: Now, expr: up == 0}]}]"
+	samples := func(p *process, add func()) []string {
+		p.until(time.Minute, "a=0")
+		add()
+		p.until(15*time.Minute, "a=0")
+		return dump(p.t, p.engine.Queryable())
+	}
+	standalone := func(late bool) (list []string) {
+		inBubble(t, func(p *process) {
+			p.set("groups: [{name: other, rules: [{record: x, expr: missing}]}]")
+			groups, err := Parse("f.yml", []byte(file), p.engine.Parser(), Defaults{Interval: 10 * time.Second})
+			require.NoError(p.t, err)
+			groups[0].Late = late
+			list = samples(p, func() { p.m.Set(groups) })
+		})
+		return list
+	}
+	want := standalone(false)
+	require.Contains(t, strings.Join(want, "\n"), `alertname="Down", alertstate="firing"`)
+	require.Equal(t, want, standalone(true))
+	inCluster(t, file, func(p *process, c *testCluster) {
+		require.Equal(p.t, want, samples(p, func() { c.assign("g", 0) }))
+	})
+}
+
 func TestPendingAlertSurvivesFailureOfOwner(t *testing.T) {
 	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 5m}]}]", func(p *process, c *testCluster) {
 		c.assign("g", 0)
@@ -306,7 +334,7 @@ func TestAlertDoesNotExpireAfterFailureOfOwner(t *testing.T) {
 			}
 			require.Len(p.t, slices.Compact(p.sent()), 1)
 			_, values := p.series(forStateMetric)
-			require.Len(p.t, values, 17, "one for each evaluation after the first two")
+			require.Len(p.t, values, 19, "one for each evaluation")
 			require.Len(p.t, slices.Compact(values), 1)
 		})
 	}

@@ -55,6 +55,22 @@ func (g *group) restore(ctx context.Context, r *Alerts, now time.Time) {
 	r.mu.silent = false
 }
 
+// skipEmptyRestore lets a rule write its series from its first evaluation if there is no state to restore. In a
+// cluster, and with GroupSpec.Late, nothing else distinguishes a new group from one that has run before.
+func (g *group) skipEmptyRestore(ctx context.Context, r *rule) {
+	if r.restoreStep != 1 || g.o.Cluster == nil && !g.spec.Late || g.sentRecord != nil {
+		return
+	}
+	now := g.o.Clock.Now()
+	if last, err := r.alerts.stored(ctx, g.o, now.Add(-max(g.o.OutageTolerance, g.takeoverTime())), now); err != nil || len(last) > 0 {
+		return
+	}
+	r.restoreStep = 3
+	r.alerts.mu.Lock()
+	defer r.alerts.mu.Unlock()
+	r.alerts.mu.silent = false
+}
+
 // takeoverTime returns the maximum age of ALERTS_FOR_STATE if another node has replaced a failed one
 // promptly. That is not an outage, so pending alerts need no grace period.
 func (g *group) takeoverTime() time.Duration {
