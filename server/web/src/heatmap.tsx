@@ -51,7 +51,7 @@ export function Heatmap(props: Props): JSX.Element {
   }
   const name = (i: number): string => Number.isFinite(bounds[i]) ? short(bounds[i] ?? null, unit) : bounds[i] === Infinity ? '∞' : '-∞'
   /** How much fell between two bounds in the step that ends at or after a time, and in all. */
-  const told = (t: number, bound: number): JSX.Element => {
+  const describe = (t: number, bound: number): JSX.Element => {
     const i = Math.max(0, Math.ceil((t - (frame.times[0] ?? 0)) / frame.step))
     const [low = 0, high = 0] = [bounds[bound], bounds[bound + 1]]
     const count = cells[i]?.find(b => b.low <= low && b.high >= high)?.count ?? 0
@@ -80,5 +80,5 @@ export function Heatmap(props: Props): JSX.Element {
         }] },
       }
     }} />
-    {at && <Tip at={at}>{told(at.time, at.bound)}</Tip>}</>
+    {at && <Tip at={at}>{describe(at.time, at.bound)}</Tip>}</>
 }

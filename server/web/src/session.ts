@@ -2,18 +2,18 @@ import { createContext } from 'preact'
 import { useContext, useLayoutEffect, useState } from 'preact/hooks'
 import { Live } from './live'
 import { denied, Server, type Role, type Who } from './server'
-import type { Told } from './suggest'
+import type { MetadataUnits } from './suggest'
 
 /** What all views share: the server, one connection for live queries, and who is signed in. */
 export class Session {
-  who: Who | null = null // null: the server has not told yet
+  who: Who | null = null // null until the server has responded
   entered = false // there is, or was, somebody to show something to
   team = '' // with scope, of the last user who could read; views keep their data when the session expires
   scope = ''
   polled = 0 // live queries that are asked again and again, as the server follows no more
   readonly server = new Server()
   readonly live: Live
-  readonly units: Told = new Map()
+  readonly units: MetadataUnits = new Map()
   private readonly listeners = new Set<() => void>()
 
   constructor() {

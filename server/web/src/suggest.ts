@@ -78,60 +78,60 @@ type Node = ReturnType<typeof parser.parse>['topNode']
 const keeps = /^(sum|avg|min|max|topk|bottomk|quantile|stddev|(avg|min|max|sum|last|first|quantile|stddev)_over_time|increase|delta|idelta|abs|round|ceil|floor|sort|sort_desc|clamp|clamp_min|clamp_max|label_replace|label_join)$/
 const divides = /^(rate|irate|deriv)$/
 
-/** Units of metrics whose names have none, as their metadata tells; '' for those that have none there either. */
-export type Told = Map<string, Unit>
+/** The units from the metadata of metrics whose names have none. The unit is '' if the metadata has none either. */
+export type MetadataUnits = Map<string, Unit>
 
 const known = (unit: string | undefined): Unit => unit === 'bytes' || unit === 'seconds' || unit === 'ratio' ? unit : ''
 
 /** The unit of what a metric measures, which its name ends with; moments are no durations. */
-function unitOfName(name: string, told?: Told): Unit {
+function unitOfName(name: string, units?: MetadataUnits): Unit {
   if (/_time(stamp)?_seconds$/.test(name)) return ''
-  return known(/[_:](bytes|seconds|ratio)(_total|_sum|_bucket)?$/.exec(name)?.[1]) || (told?.get(name) ?? '')
+  return known(/[_:](bytes|seconds|ratio)(_total|_sum|_bucket)?$/.exec(name)?.[1]) || (units?.get(name) ?? '')
 }
 
 /** The unit of a metric's values: those of buckets are counts. */
-const unitOfValues = (name: string, told?: Told): Unit => name.endsWith('_bucket') ? '' : unitOfName(name, told)
+const unitOfValues = (name: string, units?: MetadataUnits): Unit => name.endsWith('_bucket') ? '' : unitOfName(name, units)
 
-/** Asks for the units that the names in a query don't tell, each once, and reports whether there are new ones. */
-export async function askUnits(server: Server, query: string, told: Told): Promise<boolean> {
-  const names = metrics(query).slice(0, 5).map(m => m.name).filter(n => unitOfName(n) === '' && !told.has(n))
-  for (const n of names) told.set(n, '')
+/** Requests the unit of each metric in a query whose name has none, once per metric, and reports whether there are new ones. */
+export async function askUnits(server: Server, query: string, units: MetadataUnits): Promise<boolean> {
+  const names = metrics(query).slice(0, 5).map(m => m.name).filter(n => unitOfName(n) === '' && !units.has(n))
+  for (const n of names) units.set(n, '')
   const found = await Promise.all(names.map(async n => {
     const all = await server.ask('metadata', { metric: n.replace(/_(total|sum|count|bucket)$/, '') }) as Record<string, { unit?: string }[]>
     const unit = known(Object.values(all)[0]?.[0]?.unit)
-    if (!/_count$/.test(n)) told.set(n, unit)
+    if (!/_count$/.test(n)) units.set(n, unit)
     return unit !== ''
   }))
   return found.includes(true)
 }
 
-/** The unit of a series: its own name tells, or else the query, as for a rate. */
-export const unitOfSeries = (labels: Labels, query: Unit, told?: Told): Unit => labels.__name__ === undefined ? query : unitOfValues(labels.__name__, told)
+/** Returns the unit of a series from its name or, if it has no name, the unit of its query. */
+export const unitOfSeries = (labels: Labels, query: Unit, units?: MetadataUnits): Unit => labels.__name__ === undefined ? query : unitOfValues(labels.__name__, units)
 
 /** The unit of what a query's histograms measure. */
-export const unitOfBuckets = (query: string, told?: Told): Unit => metrics(query).map(m => unitOfName(m.name, told)).find(u => u !== '') ?? ''
+export const unitOfBuckets = (query: string, units?: MetadataUnits): Unit => metrics(query).map(m => unitOfName(m.name, units)).find(u => u !== '') ?? ''
 
-/** The unit of a query's values, as far as its metrics tell. */
-export function unitOf(query: string, told?: Told): Unit {
+/** Returns the unit of a query's values, if it can be derived from its metrics. */
+export function unitOf(query: string, units?: MetadataUnits): Unit {
   const top = parser.parse(query).topNode.firstChild
-  return top ? unit(query, top, told) : ''
+  return top ? unit(query, top, units) : ''
 }
 
 /** Reports whether a node can produce series. The range and offset of a selector are expressions too, but cannot. */
 const isOperand = ({ name }: Node): boolean => /Expr$|Selector$|FunctionCall|Body$/.test(name) && !name.endsWith('DurationExpr')
 
-function unit(query: string, n: Node, told?: Told): Unit {
+function unit(query: string, n: Node, units?: MetadataUnits): Unit {
   const inner = (): Unit => {
-    for (let c = n.lastChild; c; c = c.prevSibling) if (isOperand(c)) return unit(query, c, told)
+    for (let c = n.lastChild; c; c = c.prevSibling) if (isOperand(c)) return unit(query, c, units)
     return ''
   }
   switch (n.name) {
     case 'VectorSelector':
-      return unitOfValues(query.slice(n.from, n.to).split('{')[0]?.trim() ?? '', told)
+      return unitOfValues(query.slice(n.from, n.to).split('{')[0]?.trim() ?? '', units)
     case 'FunctionCall':
     case 'AggregateExpr': {
       const name = /^\w+/.exec(query.slice(n.from, n.to))?.[0] ?? ''
-      if (/^histogram_(quantile|avg)$/.test(name)) return unitOfBuckets(query.slice(n.from, n.to), told)
+      if (/^histogram_(quantile|avg)$/.test(name)) return unitOfBuckets(query.slice(n.from, n.to), units)
       if (divides.test(name)) return inner() === 'bytes' ? 'bytes/s' : ''
       return keeps.test(name) ? inner() : ''
     }

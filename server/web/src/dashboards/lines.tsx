@@ -27,7 +27,7 @@ interface Props {
   back: () => void
 }
 
-const told = 12 // lines beside the pointer
+const maxTooltipRows = 12
 
 /** Gives dashes to lines for which the dashboard names the same colour. */
 function apart(slots: ReadonlyMap<string, number>, lines: Line[]): ReadonlyMap<string, number> {
@@ -87,12 +87,12 @@ function Mark({ line, slot }: { line: Line, slot: number }): JSX.Element {
 function Beside({ at, index, frame, lines, slots }: { at: Pointed, index: number, frame: Frame, lines: Line[], slots: ReadonlyMap<string, number> }): JSX.Element {
   const there = lines.filter(l => !l.show.hideFromTooltip && (l.values[index] ?? l.band?.high[index] ?? null) !== null).sort((a, b) => (b.values[index] ?? 0) - (a.values[index] ?? 0))
   const near = there.findIndex(l => l === at.nearest)
-  const first = Math.max(0, Math.min(near - told + 2, there.length - told))
+  const first = Math.max(0, Math.min(near - maxTooltipRows + 2, there.length - maxTooltipRows))
   return <Tip at={at}>
     <b>{time(frame.times[index] ?? 0)}</b>
-    <table><tbody>{there.slice(first, first + told).map(l => <tr key={l.id} class={l === at.nearest ? 'near' : ''}>
+    <table><tbody>{there.slice(first, first + maxTooltipRows).map(l => <tr key={l.id} class={l === at.nearest ? 'near' : ''}>
       <td><Mark line={l} slot={slots.get(l.id) ?? 0} /></td><th>{l.name}</th><td>{detailed(l.values[index] ?? null, l.unit)}</td>{l.band && <td><i>{bandText(l, index)}</i></td>}
     </tr>)}</tbody></table>
-    {there.length > told && <span>{there.length - told} more</span>}
+    {there.length > maxTooltipRows && <span>{there.length - maxTooltipRows} more</span>}
   </Tip>
 }
