@@ -18,6 +18,9 @@ function addMonths(t: number, months: number): number {
   return fromWallClock(wall.setUTCMonth(wall.getUTCMonth() + months, Math.min(wall.getUTCDate(), lastDay)) / 1000, t)
 }
 
+/** Moves a time by calendar days. It keeps the time of day. */
+const addDays = (t: number, days: number): number => fromWallClock(t + utcOffset(t) + days * day, t)
+
 const lengths: Record<string, number> = { s: 1, m: 60, h: 3600, d: day, w: 7 * day }
 const firstMonday = 4 * day // 1970-01-05
 
@@ -29,15 +32,21 @@ function startOf(t: number, unit: string, next: boolean): number {
   return fromWallClock(Date.UTC(wall.getUTCFullYear(), unit === 'M' ? wall.getUTCMonth() + more : 12 * more) / 1000, t)
 }
 
-/** Parses Grafana's relative times, such as now-6h, now-6M and now-1w/w. Rounding goes up at the end of a range. */
+/**
+ * Parses Grafana's relative times, such as now-6h, now-6M and now-1w/w. Rounding goes up at the end of a range. Days, weeks
+ * and years follow the calendar if the time is rounded, and otherwise have the fixed lengths of PromQL durations.
+ */
 export function parseRelative(text: string, now: number, roundUp: boolean): number | null {
   const operations = /^now((?:[+-]\w+|\/[smhdwMy])*)$/.exec(text.replace(/\s/g, ''))?.[1]
   if (operations === undefined) return null
   let t = now
   for (const [, operator, operand = ''] of operations.matchAll(/([-+/])(\w+)/g)) {
     const sign = operator === '-' ? -1 : 1
+    const [, count, unit] = (operations.includes('/') ? /^(\d{1,4})([dwMy])$/ : /^(\d{1,4})(M)$/).exec(operand) ?? []
     if (operator === '/') t = startOf(t, operand, roundUp)
-    else t = /^\d{1,5}M$/.test(operand) ? addMonths(t, sign * parseInt(operand)) : t + sign * (seconds(operand) ?? NaN)
+    else if (unit === 'M' || unit === 'y') t = addMonths(t, sign * Number(count) * (unit === 'y' ? 12 : 1))
+    else if (unit) t = addDays(t, sign * Number(count) * (unit === 'w' ? 7 : 1))
+    else t += sign * (seconds(operand) ?? NaN)
     if (!(t > 0 && t < maxDate)) return null
   }
   return t

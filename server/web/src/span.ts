@@ -7,7 +7,7 @@ import { duration, seconds } from './format'
 export interface Span {
   range: number
   end: number | null // Unix time; null: now, and live
-  from?: Anchor | undefined // of a live span that grows instead of sliding
+  from?: Anchor | undefined // a live span grows from it instead of sliding, and a paused one returns to it when it is resumed
 }
 
 /** A start that is rounded to the calendar, such as now/d, with the Unix time and the range that it currently stands for. */
@@ -16,11 +16,14 @@ interface Anchor { text: string, time: number, range: number }
 /** Returns the start of a span that ends at a time. */
 export const spanStart = (span: Span, end: number): number => span.from?.time ?? end - span.range
 
-/** Returns the value of the from parameter. A span that was copied with another range or end has none. */
-export const fromParameter = ({ range, end, from }: Span): string | undefined => end === null && from?.range === range ? from.text : undefined
+/** Returns the value of the from parameter. A span that was copied with another range has none. */
+export const fromParameter = ({ range, from }: Span): string | undefined => from?.range === range ? from.text : undefined
+
+/** Returns a fixed span that keeps the anchor of a live one. */
+const fixed = ({ from }: Span, range: number, end: number): Span => ({ range, end, from: from && { text: from.text, time: end - range, range } })
 
 /** Fixes the end of a live span. */
-export const pausedAt = (span: Span, end: number): Span => ({ range: bounded(end - spanStart(span, end)), end })
+export const pausedAt = (span: Span, end: number): Span => fixed(span, bounded(end - spanStart(span, end)), end)
 
 export const leastRange = 10
 const mostRange = 10 * 365 * 86400
@@ -57,24 +60,23 @@ export function useGrowth(from: string | null | undefined): string {
 
 /** Reads the span of an address: from=now/d, or range=1h and end as Unix time if it is fixed. */
 export function parseSpan(p: URLSearchParams, range = 900): Span {
-  const anchored = anchoredSpan(p)
-  if (anchored) return anchored
   const end = Number(p.get('end') ?? NaN)
-  return { range: bounded(seconds(p.get('range') ?? '') ?? range), end: Number.isFinite(end) && end > 0 ? end : null }
+  return withAnchor(p, { range: bounded(seconds(p.get('range') ?? '') ?? range), end: Number.isFinite(end) && end > 0 ? end : null })
 }
 
-/** Returns the span of an address that is live and has a from parameter. */
-export const anchoredSpan = (p: URLSearchParams): Span | null => (p.get('to') ?? 'now') === 'now' ? spanFrom(p.get('from')) : null
+/** Applies the from parameter of an address to the span that its other parameters specify. */
+export function withAnchor(p: URLSearchParams, span: Span): Span {
+  const live = (p.get('to') ?? 'now') === 'now' ? spanFrom(p.get('from')) : null
+  return live?.from && span.end !== null ? fixed(live, span.range, span.end) : live ?? span
+}
 
 /** Writes a span into the parameters of an address. */
 export function putSpan(p: URLSearchParams, span: Span): void {
   const from = fromParameter(span)
   for (const name of ['from', 'to']) p.delete(name)
-  if (from === undefined) p.set('range', duration(span.range))
-  else {
-    p.delete('range')
-    p.set('from', from)
-  }
+  if (from === undefined || span.end !== null) p.set('range', duration(span.range))
+  else p.delete('range')
+  if (from !== undefined) p.set('from', from)
   if (span.end === null) p.delete('end')
   else p.set('end', String(span.end))
 }

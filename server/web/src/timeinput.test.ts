@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { runsOf, stepTimes } from './calendar'
 import { prefer } from './preferences'
-import { pausedAt, putSpan, spanFrom, spanStart, type Span } from './span'
+import { parseSpan, pausedAt, putSpan, spanFrom, spanStart, type Span } from './span'
 import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
 
 const unix = (iso: string): number => Date.parse(iso) / 1000
@@ -65,14 +65,32 @@ test('a rounded start stays in place until its period ends', () => {
   expect([0, 3, 4321, 86399, 86401].map(startAfter)).toEqual([0, 0, 0, 0, 86400])
 })
 
-test('a rounded start is kept in the address until the range or the end changes', () => {
+test('a rounded start is kept in the address until the range changes', () => {
   const today = spanFrom('now/d', now + 7) ?? live
   const address = (span: Span): string => {
     const p = new URLSearchParams('range=5m&from=now/w')
     putSpan(p, span)
     return decodeURIComponent(p.toString())
   }
-  expect([today, { ...today, range: 900 }, pausedAt(today, now + 7)].map(address)).toEqual(['from=now/d', 'range=15m', `range=13h7s&end=${now + 7}`])
+  expect([today, { ...today, range: 900 }, pausedAt(today, now + 7)].map(address)).toEqual(['from=now/d', 'range=15m', `range=13h7s&from=now/d&end=${now + 7}`])
+})
+
+test('a paused range stays fixed, and returns to its rounded start when it is resumed', () => {
+  const p = new URLSearchParams()
+  putSpan(p, pausedAt(spanFrom('now/d', now) ?? live, now))
+  const paused = parseSpan(p)
+  expect([spanStart(paused, now), paused.end]).toEqual([unix('2026-11-30T23:00:00Z'), now])
+  putSpan(p, { ...paused, end: null })
+  expect(decodeURIComponent(p.toString())).toBe('from=now/d')
+})
+
+test.each([
+  ['now-1d/d', '2026-03-29T22:30:00Z', '2026-03-28T23:00:00Z'], // after a day of 23 hours
+  ['now-1d/d', '2026-10-25T22:30:00Z', '2026-10-23T22:00:00Z'], // on a day of 25 hours
+  ['now-1w/w', '2026-03-29T22:30:00Z', '2026-03-22T23:00:00Z'],
+  ['now-1y/y', '2028-12-31T12:00:00Z', '2026-12-31T23:00:00Z'], // in a year of 366 days
+])('%s at %s is %s', (text, at, want) => {
+  expect(spanFrom(text, unix(at))?.from?.time).toBe(unix(want))
 })
 
 test('daily steps stay at local midnight when daylight saving time ends', () => {

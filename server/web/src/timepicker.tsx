@@ -55,7 +55,7 @@ export function TimePicker({ span, go }: Props): JSX.Element {
       {all.map(r => <option key={r} value={String(r)}>{duration(r)}</option>)}
     </select>
     <button class="quiet from-to" aria-expanded={open} title="Set the start and end time (t t)" onClick={() => setOpen(!open)}>
-      {span.from ? `Since ${time(span.from.time)}` : span.end === null ? 'From/To' : `${from.slice(yearLength, 16)} to ${to.slice(from.slice(0, 10) === to.slice(0, 10) ? 11 : yearLength, 16)}`}
+      {span.end === null ? span.from ? `Since ${time(span.from.time)}` : 'From/To' : `${from.slice(yearLength, 16)} to ${to.slice(from.slice(0, 10) === to.slice(0, 10) ? 11 : yearLength, 16)}`}
     </button>
     {open && <RangeForm span={span} go={go} close={() => setOpen(false)} />}
     <button class="quiet wide" aria-label="Move time range forward" title="Move time range forward (t →)" disabled={span.end === null} onClick={shift(0.5)}>»</button>

@@ -1,6 +1,6 @@
 import { duration, seconds } from './format'
 import type { Picked } from './picked'
-import { anchoredSpan, bounded, fromParameter, type Span } from './span'
+import { bounded, fromParameter, withAnchor, type Span } from './span'
 
 /** What Explore shows, and all that a link to it holds. */
 export interface View extends Span {
@@ -35,9 +35,7 @@ export function parseView(p: URLSearchParams): View {
     events: p.get('events') === '1',
     picked: p.get('series') ?? '',
     changes: p.get('changes') === '1',
-    range: bounded(range),
-    end,
-    ...anchoredSpan(p),
+    ...withAnchor(p, { range: bounded(range), end }),
     show: tab === '1' || tab === 'table' ? 'table' : tab === 'heatmap' || tab === 'values' ? tab : 'graph',
     step: Math.ceil(seconds(p.get('g0.res_step') ?? p.get('g0.step_input') ?? '') ?? 0) || null,
     exemplars: p.get('g0.show_exemplars') === '1',
