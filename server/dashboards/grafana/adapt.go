@@ -113,6 +113,10 @@ func (x *exporter) adaptPanel(p *dashboards.Panel) {
 	if scalesAutomatically(p) {
 		x.note(name, gaugeScale)
 	}
+	if stepExceedsInterval(p) {
+		x.note(name, "the step factor is omitted: Grafana would also multiply $__interval by it")
+		p.StepFactor = 0
+	}
 	if p.Type == "table" {
 		nameColumns(p)
 	}
@@ -168,7 +172,7 @@ func (x *exporter) adaptLinks(panel string, links []dashboards.Link) {
 }
 
 // ofName finds a metric whose name has the unit that the page then shows.
-var ofName = regexp.MustCompile(`\w_(bytes|seconds|ratio)(_total|_sum)?\b`)
+var ofName = regexp.MustCompile(`\w[_:](bytes|seconds|ratio)(_total|_sum)?\b`)
 
 // units rewrites dates in seconds: Grafana has them in milliseconds alone.
 func (x *exporter) units(p *dashboards.Panel, panel string) {

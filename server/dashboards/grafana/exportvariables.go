@@ -14,7 +14,7 @@ func (x *exporter) variable(v *dashboards.Variable) object {
 	if v.Hidden {
 		out["hide"] = 2
 	}
-	put(out, v.AllValue, "allValue")
+	put(out, strings.ReplaceAll(v.AllValue, `\`, `\\`), "allValue")
 	switch {
 	case v.Constant != nil:
 		out["type"], out["query"], out["hide"] = "constant", *v.Constant, 2

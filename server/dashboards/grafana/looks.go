@@ -23,6 +23,9 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 		if strings.Contains(textAt(m, "options", "result", "text"), "$") && parts != nil && len(unanchored(parts[1])) > len(parts[1]) {
 			c.note(panel, "the regex mapping %s replaces the whole value, not only the matching part: anchor it with ^ and $", pattern)
 		}
+		if base == nil && pattern != "" && c.matchesNumbers(whole(pattern)) {
+			c.note(panel, "the regex mapping %s also replaces numbers, unlike in Grafana: move it to an override for its column", pattern)
+		}
 	}
 	if len(l.Mappings) == 0 && no != "" {
 		zero := "0"
@@ -41,7 +44,7 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 		l.Min, l.Max = nil, nil
 	}
 	if p.Type == "graph" {
-		l.Stack = stack(objectAt(f, "custom", "stacking"), objectAt(base, "custom", "stacking"))
+		l.Stack = c.stack(objectAt(f, "custom", "stacking"), objectAt(base, "custom", "stacking"), panel)
 		l.Scale = map[string]string{"linear": "linear", "log": "log"}[textAt(f, "custom", "scaleDistribution", "type")]
 		l.Draw = map[string]string{"line": "lines", "bars": "bars", "points": "points"}[textAt(f, "custom", "drawStyle")]
 		if l.Scale == "linear" && textAt(base, "custom", "scaleDistribution", "type") != "log" {
@@ -59,14 +62,25 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 	}
 }
 
-// stack reads how a field is stacked; base is that of the panel if it is another. Only what is of one
-// group is stacked together.
-func stack(f, base object) string {
-	mode, of := textAt(f, "mode"), textAt(base, "mode")
+// matchesNumbers reports whether a regex matches the whole text of typical numbers.
+func (c *converter) matchesNumbers(pattern string) bool {
+	r := c.compile("^(?:" + pattern + ")$")
+	return r != nil && slices.ContainsFunc([]string{"0", "0.5", "12345"}, r.MatchString)
+}
+
+// stack converts the stacking options f. For an override, base has those of the panel. Only the series
+// of the panel's own group are stacked.
+func (c *converter) stack(f, base object, panel string) string {
+	stacked := func(o object) bool { return textAt(o, "mode") == "normal" || textAt(o, "mode") == "percent" }
+	group := cmp.Or(textAt(f, "group"), "A")
+	otherGroup := base != nil && group != cmp.Or(textAt(base, "group"), "A")
+	if stacked(f) && otherGroup {
+		c.note(panel, "the series of stacking group %q are not stacked: a graph has only one group", group)
+	}
 	switch {
-	case base == nil && (mode == "normal" || mode == "percent"):
-		return mode
-	case f != nil && (of == "normal" || of == "percent") && (mode == "none" || cmp.Or(textAt(f, "group"), "A") != cmp.Or(textAt(base, "group"), "A")):
+	case stacked(f) && !stacked(base) && !otherGroup:
+		return textAt(f, "mode")
+	case f != nil && stacked(base) && (textAt(f, "mode") == "none" || otherGroup):
 		return "none"
 	}
 	return ""
@@ -163,8 +177,8 @@ func mappings(f object) []dashboards.Mapping {
 		case "regex":
 			add(dashboards.Mapping{Regex: whole(textAt(o, "pattern"))}, o["result"])
 		case "special":
-			if match := textAt(o, "match"); match == "true" || match == "false" {
-				add(dashboards.Mapping{Value: &match}, o["result"])
+			if value, ok := map[string]string{"true": "true", "false": "false", "nan": "NaN", "empty": ""}[textAt(o, "match")]; ok {
+				add(dashboards.Mapping{Value: &value}, o["result"])
 			} else {
 				add(dashboards.Mapping{Empty: true}, o["result"])
 			}

@@ -158,6 +158,10 @@ func (c *converter) timeOptions(out *dashboards.Panel, p object, name string) {
 			}
 		}
 	}
+	if stepExceedsInterval(out) {
+		c.note(name, "the resolution of 1/%d is omitted, so that $__interval is equal to the step, as in Grafana", out.StepFactor)
+		out.StepFactor = 0
+	}
 	intervals := map[string]bool{}
 	for _, q := range out.Queries {
 		if !q.Hidden {
@@ -178,6 +182,14 @@ func (c *converter) timeOptions(out *dashboards.Panel, p object, name string) {
 	if shift := textAt(p, "timeShift"); shift != "" {
 		c.note(name, "the panel's time shift of %s is omitted: add \"offset %s\" to its queries", shift, shift)
 	}
+}
+
+var stepVariable = regexp.MustCompile(`\$\{?__interval`)
+
+// stepExceedsInterval reports whether p uses $__interval with a step factor. Grafana applies the factor
+// to that variable, and Strandline does not.
+func stepExceedsInterval(p *dashboards.Panel) bool {
+	return p.StepFactor > 1 && slices.ContainsFunc(p.Queries, func(q dashboards.Query) bool { return stepVariable.MatchString(q.Expr) })
 }
 
 const differentSteps = "the queries specify different steps: all of them use the largest"

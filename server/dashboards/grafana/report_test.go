@@ -48,6 +48,31 @@ func TestOptionsApplied(t *testing.T) {
 	}
 }
 
+// TestValuesMatchGrafana covers options whose literal conversion would display other values than Grafana.
+func TestValuesMatchGrafana(t *testing.T) {
+	mapping := func(kind, options string) string {
+		return `"fieldConfig": {"defaults": {"mappings": [{"type": "` + kind + `", "options": {` + options + `, "result": {"text": "$1"}}}]}}`
+	}
+	stacking := func(group string) string {
+		return `"fieldConfig": {"defaults": {"custom": {"stacking": {"mode": "none", "group": "A"}}}, "overrides": [{"matcher":
+			{"id": "byName", "options": "a"}, "properties": [{"id": "custom.stacking", "value": {"mode": "normal", "group": "` + group + `"}}]}]}`
+	}
+	for _, c := range []struct{ fields, want, omitted, note string }{
+		{`"targets": [{"expr": "increase(x[$__interval])", "intervalFactor": 2}]`, "increase", "stepFactor", "resolution of 1/2"},
+		{mapping("special", `"match": "nan"`), `"value":"NaN"`, "empty", ""},
+		{mapping("special", `"match": "empty"`), `"value":""`, "empty", ""},
+		{mapping("regex", `"pattern": "([^.]+)[.].*"`), "regex", "empty", "also replaces numbers"},
+		{mapping("regex", `"pattern": "(.+):9100"`), "regex", "empty", ""},
+		{stacking("A"), `"overrides":[{"name":"a","stack":"normal"}]`, "none", ""},
+		{stacking("B"), "graph", "stack", `group "B" are not stacked`},
+	} {
+		panel, notes := convertPanel(t, c.fields)
+		if !strings.Contains(panel, c.want) || strings.Contains(panel, c.omitted) || !strings.Contains(notes, c.note) || c.note == "" && notes != "" {
+			t.Errorf("got %s with notes %q for %+v", panel, notes, c)
+		}
+	}
+}
+
 func TestOptionsReported(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"future": {"nested": [{"option": 3}]}`:                         "future.nested.option=3",

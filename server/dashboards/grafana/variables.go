@@ -53,7 +53,8 @@ func (c *converter) variables(list []object) {
 			x.Hidden = true
 		}
 		if x.All {
-			x.AllValue = c.text(textAt(v, "allValue"))
+			// Grafana inserts it into a PromQL string unchanged, so its backslashes are already escaped.
+			x.AllValue = strings.ReplaceAll(c.text(textAt(v, "allValue")), `\\`, `\`)
 		}
 		if kind == "groupby" {
 			c.note("", "group by variable %q is omitted", cmp.Or(x.Title, name))
@@ -88,6 +89,10 @@ func (c *converter) values(x *dashboards.Variable, v object, kind string) bool {
 		x.Values, x.Texts = choices(query, v)
 		if len(x.Values) == 0 {
 			x.Values = []string{""}
+		}
+		if i := slices.IndexFunc(x.Values, isPattern); i >= 0 && (x.Multi || x.All) {
+			c.note("", "values of variable %q such as %q are regular expressions: write ${%[1]s:regex} to escape them, as Grafana does by default",
+				x.Name, short(x.Values[i]))
 		}
 	case "interval":
 		values, _ := choices(query, v)
@@ -125,6 +130,9 @@ func (c *converter) values(x *dashboards.Variable, v object, kind string) bool {
 	}
 	return true
 }
+
+// isPattern reports whether a value does not match itself as a regular expression, or matches very different strings.
+func isPattern(value string) bool { return strings.ContainsAny(value, `\+*?()[]^$|`) }
 
 // comma divides the choices of a custom variable; one after a backslash is a part of it.
 var comma = regexp.MustCompile(`((?:\\.|[^,\\])*)(?:,|$)`)

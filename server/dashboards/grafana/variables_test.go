@@ -50,6 +50,18 @@ func TestVariableSortIsKept(t *testing.T) {
 	}
 }
 
+func TestVariableEscaping(t *testing.T) {
+	out, err := Convert([]byte(`{"panels": [], "templating": {"list": [
+		{"name": "host", "type": "query", "query": "label_values(host)", "includeAll": true, "allValue": ".+\\\\.com"},
+		{"name": "language", "type": "custom", "query": "go,c++", "multi": true}]}}`))
+	require.NoError(t, err)
+	require.Equal(t, `.+\.com`, out.Dashboard.Variables[0].AllValue)
+	require.Contains(t, fmt.Sprint(out.Notes), "${language:regex}")
+	exported, _, err := Export("x", out.Dashboard)
+	require.NoError(t, err)
+	require.Contains(t, string(exported), `".+\\\\.com"`)
+}
+
 func TestRegexIsExported(t *testing.T) {
 	for want, v := range map[string]dashboards.Variable{
 		`/([^:]+)/`:           {Label: "instance", Regex: "[^:]+"},
