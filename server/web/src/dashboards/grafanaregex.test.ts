@@ -53,13 +53,13 @@ function resolve(v: Omit<Variable, 'name'>, inURL: string[] = []): Promise<Scope
 }
 
 test.each<[Omit<Variable, 'name'>, string]>([
-  [{ query: 'info', grafanaRegex: '/instance="(web-[^"]*)"/', all: true }, 'x{instance=~"(web-1:9100|web-2:9100)"}'],
+  [{ query: 'info', grafanaRegex: '/instance="(web-[^"]*)"/', all: true }, 'x{instance=~"web-1:9100|web-2:9100"}'],
   [{ query: 'info', grafanaRegex: '/^info{instance="db:5432",job="a"} (.+) 1000000$/' }, 'x{instance=~"3"}'],
   [{ query: '7', grafanaRegex: '/.*/' }, 'x{instance=~"7"}'],
   [{ label: 'instance', grafanaRegex: '/DB/i', all: true }, 'x{instance=~"db:5432"}'],
-  [{ query: 'info', grafanaRegex: '/"(...)/', all: true, sort: 'query' }, 'x{instance=~"(web|db:)"}'],
+  [{ query: 'info', grafanaRegex: '/"(...)/', all: true, sort: 'query' }, 'x{instance=~"web|db:"}'],
   [{ label: 'instance', regex: 'web-.', sort: 'descending' }, 'x{instance=~"web-2"}'],
-  [{ query: 'info', regex: '[12]', all: true }, 'x{instance=~"(1|2)"}'],
+  [{ query: 'info', regex: '[12]', all: true }, 'x{instance=~"1|2"}'],
 ])('the variable %j selects %s', async (v, want) => {
   expect(fill('x{instance=~"$v"}', await resolve(v))).toBe(want)
 })

@@ -28,6 +28,8 @@ describe('substitution', () => {
     ['up{job="$job"}', 'up{job="a.b"}'],
     ['up{job != "$job"}', 'up{job != "a.b"}'],
     ['up{job=~`$jobs|x`}', 'up{job=~`(a\\.b|c)|x`}'],
+    ['up{a!~"$by",b=~"x$by",c=~"$by$by"}', 'up{a!~"job|code",b=~"x(job|code)",c=~"(job|code)(job|code)"}'],
+    ['label_replace(up, "a", "$1", "b", "$by")', 'label_replace(up, "a", "$1", "b", "(job|code)")'],
     ['up{job=~"$all"}', 'up{job=~".+"}'],
     ['up{code=~"$code"}', 'up{code=~"5.."}'],
     ['up{code=~"${code:regex}"}', String.raw`up{code=~"5\\.\\."}`],
@@ -89,7 +91,7 @@ describe('selection', () => {
 
   test('All lists every value, and reports if it cannot', async () => {
     const all = await resolve(['many', 'huge'].map(match => ({ name: match, label: 'pod', match, all: true })))
-    expect(fill('other{pod=~"$many"}', all)).toBe(`other{pod=~"(${pods(1500).join('|')})"}`)
+    expect(fill('other{pod=~"$many"}', all)).toBe(`other{pod=~"${pods(1500).join('|')}"}`)
     expect([all.get('many')?.truncated, all.get('huge')?.truncated]).toEqual([false, true])
   })
 

@@ -36,7 +36,8 @@ export function fill(template: string, scope: Scope): string {
       const [whole = '', braced, format, bare] = named.exec(query) ?? []
       const value = scope.get(braced ?? bare ?? '')
       if (value) {
-        out += quote === '' ? outside(value) : quoted(inside(value, !compares, format === 'regex'), quote)
+        const alone = /[=!]~\s*.$/.test(out.slice(-20)) && out.endsWith(quote) && query.charAt(i + whole.length) === quote
+        out += quote === '' ? outside(value) : quoted(inside(value, !compares, format === 'regex', alone), quote)
         i += whole.length
         continue
       }
@@ -62,10 +63,11 @@ export const queryOf = (expr: string, scope: Scope): string =>
 
 const outside = (v: Value): string => v.pattern ?? v.values.join(',')
 
-function inside(v: Value, pattern: boolean, regex: boolean): string {
+/** If a variable is alone in a matcher, its values have no parentheses, so that the server looks them up without compiling a regex. */
+function inside(v: Value, pattern: boolean, regex: boolean, alone = false): string {
   if (v.pattern !== undefined) return v.pattern
   const texts = pattern && v.data || regex ? v.values.map(x => x.replace(special, '\\$&')) : v.values
-  return texts.length > 1 ? `(${texts.join('|')})` : texts[0] ?? ''
+  return texts.length > 1 && !alone ? `(${texts.join('|')})` : texts.join('|')
 }
 
 const quoted = (text: string, quote: string): string => quote === '`' ? text : text.replace(/\\/g, '\\\\').replaceAll(quote, `\\${quote}`).replaceAll('\n', '\\n')
