@@ -15,6 +15,7 @@ test.each([
   ['slo:error_budget_left:ratio', 'ratio'],
   ['slo:burn_rate:ratio_rate1h', ''],
   ['process_start_time_seconds', ''],
+  ['job:last_success_timestamp:seconds', ''],
   ['latency_seconds_bucket', ''],
   ['latency_seconds_count', ''],
   ['histogram_quantile(0.99, sum by (le) (rate(latency_seconds_bucket[5m])))', 'seconds'],

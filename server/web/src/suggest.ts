@@ -85,7 +85,7 @@ const known = (unit: string | undefined): Unit => unit === 'bytes' || unit === '
 
 /** The unit of what a metric measures, which its name ends with; moments are no durations. */
 function unitOfName(name: string, units?: MetadataUnits): Unit {
-  if (/_time(stamp)?_seconds$/.test(name)) return ''
+  if (/[_:]time(stamp)?[_:]seconds$/.test(name)) return ''
   return known(/[_:](bytes|seconds|ratio)(_total|_sum|_bucket)?$/.exec(name)?.[1]) || (units?.get(name) ?? '')
 }
 
