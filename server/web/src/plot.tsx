@@ -33,10 +33,10 @@ export type Parts = Partial<uPlot.Options> & Pick<uPlot.Options, 'series'>
 const moves = (type: string): boolean => type === 'mousemove' || type === 'mouseleave'
 
 /** Labels the time axis. Midnight shows the date, with the year where it changes or, in the first date, if it is not the current one. */
-function ticks(_: uPlot, at: number[], _axis: number, _space: number, step: number): string[] {
+export function ticks(_: unknown, at: number[], _axis: number, _space: number, step: number): string[] {
   let year = shifted(serverNow()).getUTCFullYear()
   return at.map(t => {
-    const wall = shifted(t)
+    const wall = shifted(step < 86400 ? t : t + 3600) // after a change of the UTC offset, uPlot's midnight can be an hour early
     const clock = wall.toISOString().slice(11, 19)
     if (step < 86400 && clock !== '00:00:00') return clock.slice(0, step < 60 ? 8 : 5)
     const changed = year !== wall.getUTCFullYear()

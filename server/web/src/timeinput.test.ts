@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { runsOf, stepTimes } from './calendar'
+import { ticks } from './plot'
 import { prefer } from './preferences'
 import { parseSpan, pausedAt, putSpan, spanFrom, spanStart, type Span } from './span'
 import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
@@ -91,6 +92,10 @@ test.each([
   ['now-1y/y', '2028-12-31T12:00:00Z', '2026-12-31T23:00:00Z'], // in a year of 366 days
 ])('%s at %s is %s', (text, at, want) => {
   expect(spanFrom(text, unix(at))?.from?.time).toBe(unix(want))
+})
+
+test('a daily tick at 23:00 has the date of the nearest midnight', () => {
+  expect(ticks(null, [unix('2026-10-25T22:00:00Z')], 0, 72, 86400)).toEqual(ticks(null, [unix('2026-10-25T23:00:00Z')], 0, 72, 86400))
 })
 
 test('daily steps stay at local midnight when daylight saving time ends', () => {
