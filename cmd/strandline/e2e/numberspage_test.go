@@ -204,6 +204,10 @@ func TestPageNumbers(t *testing.T) {
 		p.await(variable+" to be "+want, last+` === `+quote(want))
 	}
 
+	// Even a short step skips samples of this metric.
+	p.open(s.base + "/graph?g0.expr=clock&g0.range_input=10m&g0.step_input=5")
+	p.awaitText(".legend", "Min and Max include every sample")
+
 	// The last value of a range that ends in the future is the current one, not that of the newest step.
 	opened := time.Now().Unix()
 	p.open(s.base + "/graph?g0.expr=clock&from=now-1y&to=now%2B1M")
@@ -216,6 +220,9 @@ func TestPageNumbers(t *testing.T) {
 	p.await("the start of the range", growth+` > 60`)
 	length := p.read(`String(` + growth + `)`)
 	p.await("a range of another length", fmt.Sprintf(`%s > 0 && %[1]s !== %s`, growth, length))
+	p.click("button.state", "")
+	p.click("button.state.paused", "")
+	p.await("the same start after resuming", urlParam("end")+` === null && `+urlParam("from")+` === 'now-2m/m'`)
 
 	p.open(s.base + "/dashboards?id=backtracking")
 	p.awaitText("main", "variable v: the regex did not finish")

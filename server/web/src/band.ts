@@ -10,8 +10,11 @@ const maxBands = 100 // more are slow to draw, and hide each other
 export const banded = (rows: Row[]): Row[] =>
   rows.length > maxBands ? [] : rows.filter(r => r.band && !r.looks?.stack && (r.looks?.draw ?? 'lines') === 'lines')
 
+/** Reports whether the points of a row can skip samples. */
+export const skipsSamples = (row: Row, step: number): boolean => step > defaultInterval || row.dense === true
+
 /** Reports whether the minimum and maximum of some rows can miss samples between steps. */
-export const isSampled = (rows: Row[], step: number): boolean => step > defaultInterval && rows.some(r => !r.band && r.min !== null)
+export const isSampled = (rows: Row[], step: number): boolean => rows.some(r => skipsSamples(r, step) && !r.band && r.min !== null)
 
 export const sampledText = (step: number): string => `Sampled every ${duration(step)}: peaks between points can be missing.`
 

@@ -83,7 +83,7 @@ export function Explore(): JSX.Element {
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
     queries.pinned = earlier.pinned = alertSeries(view.picked)
-    queries.show(stepped, view, step, { extremes: true })
+    queries.show(stepped, view, step, { extremes: true, statistics: true })
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
   }, [stepped])
 

@@ -1,14 +1,29 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { stepTimes } from './calendar'
+import { selectorsOf } from './interval'
 import { Result, type Matrix } from './result'
 import type { Server } from './server'
 
-const maxSeries = 1000
+/** The maximum number of series of a query whose extremes are loaded. */
+export const maxBandSeries = 1000
 
 /** Returns the selector if a query consists of nothing else. */
 export function plainSelector(query: string): string | null {
   const node = parser.parse(query).topNode.getChild('Expr')
   return node?.name === 'VectorSelector' ? query.slice(node.from, node.to) : null
+}
+
+const stepsPerWindow = 4 // jitter can put two samples into one step, but adds at most one to a window
+
+/** Reports whether a series that a query selects without a range has more samples than steps in some part of a time range. */
+export async function isDense(server: Server, query: string, from: number, to: number, step: number, signal: AbortSignal): Promise<boolean> {
+  const selectors = selectorsOf([query], false)
+  if (selectors.length === 0) return false
+  const window = stepsPerWindow * step
+  const excess = selectors.map(s => `max(count_over_time(${s}[${window}s])) > ${stepsPerWindow + 1}`).join(' or ')
+  const ends = stepTimes(from + 1, to + window, window)
+  const { data } = await server.answer('query_range', { query: excess, start: String(ends[0]), end: String(ends.at(-1)), step: String(window) }, signal, true)
+  return (data as Matrix).result.length > 0
 }
 
 /** Loads the minimum and maximum of a selector's samples for each step, which is stored at the time at which the step ends. */
@@ -42,9 +57,9 @@ export class Extremes {
     const stepEnd = (t: number): number => Math.ceil(t / this.step) * this.step
     await Promise.all(([['min', this.low], ['max', this.high]] as const).map(async ([name, into]) => {
       const query = `${name}_over_time(${this.selector}[${Math.round(window * 1000)}ms])`
-      const { data } = await this.server.answer('query_range', { query, start: String(times[0]), end: String(times.at(-1)), step: String(this.step), limit: String(maxSeries + 1) }, signal, true)
+      const { data } = await this.server.answer('query_range', { query, start: String(times[0]), end: String(times.at(-1)), step: String(this.step), limit: String(maxBandSeries + 1) }, signal, true)
       const { result } = data as Matrix
-      if (result.length > maxSeries) throw new Error(`more than ${maxSeries} series`)
+      if (result.length > maxBandSeries) throw new Error(`more than ${maxBandSeries} series`)
       for (const series of result) for (const point of series.values ?? []) point[0] = stepEnd(point[0])
       into.putMatrix(times.map(stepEnd), { result }, true)
     }))

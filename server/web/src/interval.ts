@@ -12,8 +12,8 @@ const lookback = 900 // seconds of samples to examine
 const maxSelectors = 3 // per panel
 const maxJobs = 3 // per selector
 
-/** Returns the distinct series selectors of the queries, those with a range first. */
-export function selectorsOf(queries: string[]): string[] {
+/** Returns the distinct series selectors of the queries, those with a range first unless they are omitted. */
+export function selectorsOf(queries: string[], withRanges = true): string[] {
   const ranged: string[] = []
   const plain: string[] = []
   for (const query of queries) parser.parse(query).iterate({
@@ -21,7 +21,7 @@ export function selectorsOf(queries: string[]): string[] {
       if (n.name === 'VectorSelector') (n.node.parent?.name === 'MatrixSelector' ? ranged : plain).push(query.slice(n.from, n.to))
     },
   })
-  return [...new Set([...ranged, ...plain])].slice(0, maxSelectors)
+  return [...new Set([...withRanges ? ranged : [], ...plain])].slice(0, maxSelectors)
 }
 
 /** Returns the median distance of timestamps in whole seconds, which missed scrapes and jitter do not affect. */

@@ -34,8 +34,10 @@ export function envelope<R extends Row>(group: R[]): (R & { name: string })[] {
     for (const r of group) r.values.forEach((v, i) => values[i] = merge(values[i] ?? null, v))
     const last = group.map(r => r.last).reduce(merge, null)
     const name = `${what} of ${plural(group.length, 'other series', 'other series')}`
-    const row = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last, ended: undefined, band: undefined, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
+    const row: R & { name: string } = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last, ended: undefined, band: undefined, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
     summarize(row)
+    if (bound === 'upper') row.max = group.map(r => r.max).reduce(merge, null) // these include the bands
+    if (bound === 'lower') row.min = group.map(r => r.min).reduce(merge, null)
     return row
   }
   return first.looks?.stack ? [combine('Sum', (a, b) => a + b)] : [combine('Max', Math.max, 'upper'), combine('Min', Math.min, 'lower')]

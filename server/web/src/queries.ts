@@ -1,7 +1,7 @@
 import { day, runsOf, stepTimes } from './calendar'
 import { serverNow } from './clock'
-import { Extremes, plainSelector } from './extremes'
-import type { Unit } from './format'
+import { Extremes, isDense, maxBandSeries, plainSelector } from './extremes'
+import { time, type Unit } from './format'
 import { defaultInterval } from './interval'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix } from './result'
@@ -21,15 +21,16 @@ export interface Pane {
   hint: Hint | null // why there is nothing
   warnings: string[] // of range queries
   instantWarnings: string[]
-  liveWarnings: string[] // about downsampled data, of all live steps so far
+  liveWarnings: string[] // of all live steps and filled gaps so far
+  gaps: Map<number, string> // by start, the periods that a live query omitted: '' while loading, and a warning after a failure
   watch: (() => void) | null // starts the instant queries when the first result arrives
   asked: number // milliseconds of Date.now
   took: number | null // milliseconds, of a range query
   stop: () => void
 }
 
-/** Returns the distinct warnings and infos of a query. */
-export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings])]
+/** Returns the distinct warnings and infos of a query. They include only the first gap, because an overload can cause many. */
+export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings, [...p.gaps.values()].find(Boolean) ?? ''])].filter(Boolean)
 
 /** The data of an instant query that returns a vector or a scalar. */
 type Instant =
@@ -39,6 +40,7 @@ type Instant =
 /** How a view uses its results. */
 export interface Options {
   extremes?: boolean // load the minimum and maximum of plain selectors if steps can skip samples
+  statistics?: boolean // find out whether short steps skip samples, because a minimum, maximum or mean is displayed
   localDays?: boolean // steps of whole days end at midnight in the selected time zone
   instant?: boolean // omit series that have ended
 }
@@ -49,7 +51,9 @@ const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query ca
 
 const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
 const [minWarningsInterval, maxWarningsInterval] = [300, 1800] // seconds between instant queries that only look for warnings
-const backoff = 20 // minimum pause after an instant query, as a multiple of its duration
+const backoff = 20 // minimum pause after a repeated request, as a multiple of its duration
+
+const densityDelay = 1000 // ms until the density of samples is checked, so that it does not slow down the first result or typing
 
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
 
@@ -79,6 +83,12 @@ function sleep(ms: number, signal: AbortSignal): Promise<void> {
     const timer = setTimeout(wake, signal.aborted ? 0 : ms)
     signal.addEventListener('abort', wake)
   })
+}
+
+/** Waits between two requests: for a number of seconds, longer if the request that started at `begun` was slow, and while the page is hidden. */
+async function rest(seconds: number, begun: number, signal: AbortSignal): Promise<void> {
+  await sleep(Math.max(1000 * seconds, backoff * (performance.now() - begun)), signal)
+  await new Promise(requestAnimationFrame)
 }
 
 /** Holds the results of some queries over one span: by live queries, or by range queries for a time that is past. */
@@ -115,7 +125,7 @@ export class Queries {
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
   show(queries: string[], span: Span, step = stepOf(span), options: Options = {}): void {
     const localDays = options.localDays === true && step % day === 0
-    this.options = { ...options, localDays, extremes: options.extremes === true && step > defaultInterval && !localDays }
+    this.options = { ...options, localDays, extremes: options.extremes === true && !localDays }
     this.span = span
     this.step = step
     const old = this.panes
@@ -144,7 +154,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], gaps: new Map(), watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.session.server, query, this.session.units).then(more => {
       if (!more) return
@@ -153,12 +163,10 @@ export class Queries {
     }, () => undefined) // numbers will do
     const abort = new AbortController()
     const { range, end, from } = this.span
-    const selector = this.options.extremes ? plainSelector(query) : null
     pane.watch = () => {
-      const now = Math.floor(serverNow()) - 1
-      const current = end === null || end > now && end - range < now ? now : end // a fixed range can end in the future
-      if (end === null || this.step > maxFreshStep && !this.isStep(current)) void this.watch(pane, end === null ? null : current, abort.signal)
-      if (selector !== null) void this.watchExtremes(pane, selector, abort.signal)
+      if (end === null || this.step > defaultInterval || this.options.statistics) void this.watch(pane, abort.signal)
+      if (this.step > defaultInterval) void this.watchExtremes(pane, abort.signal)
+      else if (this.options.statistics) void this.watchDensity(pane, abort.signal)
     }
     if (end !== null) {
       pane.result.now = serverNow()
@@ -178,14 +186,17 @@ export class Queries {
           this.came(pane)
         },
         error: (text, ended) => {
-          if (ended) pane.ready = false
+          if (ended) {
+            pane.ready = false
+            abort.abort() // the result of a pending request would clear the error
+          }
           this.fail(pane, text)
         },
         full: () => {
           unsubscribe()
           void this.poll(pane, abort.signal)
         },
-        missing: (from, to) => void this.fetch(pane, from, to, abort.signal),
+        missing: (from, to) => void this.fillGap(pane, from, to, abort.signal),
       },
     })
     pane.stop = () => {
@@ -208,22 +219,23 @@ export class Queries {
     const { result } = pane
     // A hidden page is not drawn, which else trims.
     if (this.span.end === null && result.steps.size > mostSteps) result.trim(result.newest - this.span.range)
+    pane.error = ''
+    if (!pane.ready && [...pane.gaps.values()].includes('')) return // the figures would cover only the newest steps
     pane.watch?.()
     pane.watch = null
     pane.ready = true
-    pane.error = ''
     if (result.backfills(this.span.range)) this.pause ||= setTimeout(() => this.draw(), backfillPause)
     else this.draw()
   }
 
-  /** Asks for the steps from one time to another, both inclusive, and keeps those that are not there yet. */
-  private async fetch(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
+  /**
+   * Requests the steps from one time to another, both inclusive, and keeps those that are new. It returns an error message,
+   * which is empty on success, or null if the request was canceled.
+   */
+  private async load(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<string | null> {
     const { result } = pane
     const times = stepTimes(Math.max(from, to - 11_000 * result.step), to, result.step, this.options.localDays)
-    if (times.length === 0) {
-      if (!pane.ready && result.step > maxFreshStep) this.came(pane) // the range is shorter than a step, so an instant query provides the only point
-      return
-    }
+    if (times.length === 0) return '' // if the range is shorter than a step, an instant query provides the only point
     const begun = performance.now()
     try {
       const responses = await Promise.all(runsOf(times, result.step).map(run =>
@@ -231,29 +243,61 @@ export class Queries {
       pane.warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
       result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, dependsOnRange(pane.query))
       pane.took = tookSince(begun)
-      this.came(pane)
+      return signal.aborted ? null : ''
     } catch (e) {
-      if (signal.aborted) return
+      if (signal.aborted) return null
       this.session.judge(e)
-      this.fail(pane, errorMessage(e))
+      return errorMessage(e)
+    }
+  }
+
+  /** Loads steps, and shows the result or the error. */
+  private async fetch(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
+    const error = await this.load(pane, from, to, signal)
+    if (error === '') this.came(pane)
+    else if (error !== null) this.fail(pane, error)
+  }
+
+  /**
+   * Loads steps that a live query omitted, and retries while they are in the time range. A failure is a warning, because the
+   * next live step clears errors.
+   */
+  private async fillGap(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
+    pane.gaps.set(from, '')
+    for (let failures = 0; !signal.aborted; failures++) {
+      const begun = performance.now()
+      const error = await this.load(pane, failures === 0 ? from : Math.max(from, spanStart(this.span, serverNow())), to, signal)
+      if (error === null) return
+      if (error === '') {
+        pane.gaps.delete(from)
+        pane.liveWarnings = [...new Set([...pane.liveWarnings, ...pane.warnings])] // the next gap replaces pane.warnings
+        this.came(pane)
+        return
+      }
+      pane.gaps.set(from, `The figures are incomplete: failed to load data starting at ${time(from)}: ${error}`)
+      if (pane.error === '') this.came(pane)
+      await rest(Math.min(leastWait * 2 ** failures, maxWarningsInterval), begun, signal)
     }
   }
 
   /**
    * Runs instant queries at the end of the time range: once if it is fixed, and otherwise periodically. They provide the
-   * current value if steps are long, and the warnings that live queries do not report.
+   * last value if steps are long or the range is fixed, and the warnings that live queries do not report.
    */
-  private async watch(pane: Pane, end: number | null, signal: AbortSignal): Promise<void> {
+  private async watch(pane: Pane, signal: AbortSignal): Promise<void> {
     const { result } = pane
-    const coarse = result.step > maxFreshStep
+    const { range, end } = this.span
+    const coarse = end !== null || result.step > maxFreshStep
     for (let round = 0; !signal.aborted; round++) {
       const begun = performance.now()
-      const time = end ?? Math.floor(serverNow()) - 1
+      const now = Math.floor(serverNow()) - 1
+      const at = end === null || end > now && end - range < now ? now : end // a fixed range can end in the future
+      if (end !== null && this.isStep(at)) return
       try {
-        const answer = await this.session.server.answer('query', { query: pane.query, time: String(time), ...!coarse && { limit: '1' } }, signal, true)
+        const answer = await this.session.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
         pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
-        if (coarse && !this.isStep(time)) result.putLatest(time, data.resultType === 'scalar'
+        if (coarse && !this.isStep(at)) result.putLatest(at, data.resultType === 'scalar'
           ? [[result.intern({}), data.result[1]]]
           : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN']))
       } catch (e) {
@@ -264,13 +308,32 @@ export class Queries {
       if (end !== null) return
       // Viewers share the evaluation of a live query, but not these requests, so they are as rare as possible.
       const interval = coarse ? maxFreshStep : pane.instantWarnings.length > 0 ? minWarningsInterval : Math.min(minWarningsInterval * 2 ** round, maxWarningsInterval)
-      await sleep(Math.max(1000 * interval, backoff * (performance.now() - begun)), signal)
-      await new Promise(requestAnimationFrame) // waits while the page is hidden
+      await rest(interval, begun, signal)
     }
   }
 
-  /** Loads the extremes of a selector: once if the time range is fixed, and otherwise periodically. */
-  private async watchExtremes({ result }: Pane, selector: string, signal: AbortSignal): Promise<void> {
+  /** Checks whether short steps skip samples, and then treats them like long ones. A live view repeats the check rarely. */
+  private async watchDensity(pane: Pane, signal: AbortSignal): Promise<void> {
+    const { span, step } = this
+    await sleep(densityDelay, signal)
+    while (!signal.aborted) {
+      const begun = performance.now()
+      const to = span.end ?? serverNow()
+      const dense = await isDense(this.session.server, pane.query, spanStart(span, to), to, step, signal).catch(() => !signal.aborted)
+      if (dense) {
+        pane.result.dense = true
+        this.draw()
+        return this.watchExtremes(pane, signal)
+      }
+      if (span.end !== null) return
+      await rest(maxWarningsInterval, begun, signal)
+    }
+  }
+
+  /** Loads the extremes of a plain selector: once if the time range is fixed, and otherwise periodically. */
+  private async watchExtremes({ query, result }: Pane, signal: AbortSignal): Promise<void> {
+    const selector = this.options.extremes && result.series.size <= maxBandSeries ? plainSelector(query) : null
+    if (selector === null) return
     const { span } = this
     const { end } = span
     const extremes = new Extremes(this.session.server, selector, result.step)
@@ -282,8 +345,7 @@ export class Queries {
       failures = result.extremes ? 0 : failures + 1
       this.draw()
       if (end !== null) return
-      await sleep(Math.max(1000 * Math.min(maxFreshStep * 2 ** failures, maxWarningsInterval), backoff * (performance.now() - begun)), signal)
-      await new Promise(requestAnimationFrame) // waits while the page is hidden
+      await rest(Math.min(maxFreshStep * 2 ** failures, maxWarningsInterval), begun, signal)
     }
   }
 

@@ -51,6 +51,7 @@ export class Result {
   begun = Infinity // what a live query was asked to begin with
   now = Infinity // later steps were in the future when they were requested
   extremes: { low: Result, high: Result } | null = null // per step, without metric names; see extremes.ts
+  dense = false // some series have more samples than steps
   private kept = 0
   private lastSeries: Series[] = [] // consecutive steps with the same series share this array, which saves memory and lookups
 
@@ -151,6 +152,7 @@ export interface Row {
   labels: Labels
   values: (number | null)[]
   band?: { low: Values, high: Values } | undefined // the extremes of the samples since the previous time
+  dense?: boolean // its query has more samples than steps
   atStart?: boolean // the first value is at the start of the time range, so its window precedes the range
   partial?: boolean // the last value is from between two steps, so its window overlaps the previous one
   then?: (number | null)[] // what it had some time before
@@ -232,7 +234,7 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     const found = new Map<string, Row>()
     const rowOf = (labels: Labels, key = keyOf(labels)): Row => {
       let row = found.get(key)
-      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), atStart: times[0] === start, partial, last: null, min: null, max: null, avg: null })
+      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), dense: r.dense, atStart: times[0] === start, partial, last: null, min: null, max: null, avg: null })
       return row
     }
     const own = partial ? [...steps, r.latest ?? latest] : steps

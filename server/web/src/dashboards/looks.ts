@@ -1,6 +1,5 @@
-import { isSampled, sampledText } from '../band'
+import { isSampled, sampledText, skipsSamples } from '../band'
 import { detailed, duration, gapsIn, short, type Unit } from '../format'
-import { defaultInterval } from '../interval'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { calculationTitles, nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
@@ -91,13 +90,21 @@ const calculationsOf = (p: Panel): Calculation[] =>
 /** Reports whether a panel displays a minimum or maximum. */
 export const showsExtremes = (p: Panel): boolean => calculationsOf(p).some(c => c === 'min' || c === 'max' || c === 'range')
 
+const needsAllSamples = (c: Calculation): boolean => c === 'avg' || c === 'delta'
+
+/** Reports whether a panel displays a figure that changes if its points skip samples. */
+export const showsStatistics = (p: Panel): boolean => showsExtremes(p) || calculationsOf(p).some(needsAllSamples)
+
+const maxTimelineStep = 60 // seconds without a notice
+
 /** Returns the notices about a panel's figures that depend on the step. A total does so at any step, because it adds one value per step. */
 export function samplingNotices(p: Panel, lines: Line[], step: number): string[] {
   const ranged = lines.filter(l => !l.instant)
   if (ranged.length === 0) return []
-  const titles = calculationsOf(p).filter(c => c === 'sum' || c === 'count' || step > defaultInterval && (c === 'avg' || c === 'delta')).map(c => calculationTitles[c])
+  const titles = calculationsOf(p).filter(c => c === 'sum' || c === 'count' || needsAllSamples(c) && ranged.some(l => skipsSamples(l, step))).map(c => calculationTitles[c])
   return [
     ...showsExtremes(p) && isSampled(ranged, step) ? [sampledText(step)] : [],
+    ...p.type === 'timeline' && step > maxTimelineStep ? [`Sampled every ${duration(step)}: shorter states can be missing or appear too long.`] : [],
     ...titles.length > 0 ? [`${titles.join(', ')}: calculated from one point every ${duration(step)}.`] : [],
   ]
 }

@@ -33,8 +33,15 @@ test.each<[Partial<Panel>, number, string[]]>([
   [{ type: 'number', calculation: 'max' }, 30, ['Sampled every 30s: peaks between points can be missing.']],
   [{ type: 'number', calculation: 'sum', queries: [{ expr: 'x', instant: true }] }, 60, []],
   [{ type: 'number' }, 3600, []],
+  [{ type: 'timeline' }, 60, []],
+  [{ type: 'timeline' }, 3600, ['Sampled every 1h: shorter states can be missing or appear too long.']],
 ])('%j with a step of %s seconds has the notices %j', (options, step, want) => {
   expect(samplingNotices(panelOf(options), lines(pods, options), step)).toEqual(want)
+})
+
+test('the extremes of omitted series include their bands', () => {
+  const [upper, lower] = envelope(lines(pods).map(l => l.name === 'b' ? { ...l, min: -7, max: 900 } : l))
+  expect([lower?.min, upper?.max]).toEqual([-7, 900])
 })
 
 test('omitted series become a range, or a sum if they are stacked', () => {

@@ -3,7 +3,7 @@ import { defaultInterval } from '../interval'
 import { Queries } from '../queries'
 import { useSession } from '../session'
 import { useGrowth } from '../span'
-import { showsExtremes } from './looks'
+import { showsExtremes, showsStatistics } from './looks'
 import type { Panel } from './model'
 import { useNow } from './now'
 import { useScrapeInterval, type Board } from './scrape'
@@ -32,10 +32,10 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
-  const options = { instant: now, localDays: drawsBars(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' && every > maxStepWithoutBand || showsExtremes(panel)) }
+  const options = { instant: now, localDays: drawsBars(panel), statistics: !now && showsStatistics(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' && every > maxStepWithoutBand || showsExtremes(panel)) }
   useLayoutEffect(() => {
     if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every, options)
     else queries.show([], span, every)
-  }, [queries, active, now, options.localDays, options.extremes, every, span.range, span.end, span.from?.time, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
+  }, [queries, active, now, options.localDays, options.extremes, options.statistics, every, span.range, span.end, span.from?.time, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
   return { queries, scope }
 }

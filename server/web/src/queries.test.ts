@@ -1,0 +1,122 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { isSampled } from './band'
+import { stepTimes } from './calendar'
+import type { Subscription } from './live'
+import { Queries, warningsOf } from './queries'
+import type { Session } from './session'
+
+vi.mock('./address', () => ({ base: '/' }))
+
+const now = 1_800_000_000
+
+beforeEach(() => {
+  vi.useFakeTimers({ now: now * 1000, toFake: ['setTimeout', 'clearTimeout', 'Date'] })
+  vi.stubGlobal('requestAnimationFrame', (f: () => void) => setTimeout(f, 1))
+})
+afterEach(() => {
+  vi.useRealTimers()
+  vi.unstubAllGlobals()
+})
+
+/** Returns queries whose server responds with one series. valueOf returns its value, or null if it has none. The first response has the warnings. */
+function queriesWith(valueOf: (query: string, t: number) => number | null, warnings: string[] = []) {
+  const requests: string[] = []
+  const subscriptions: Subscription[] = []
+  const answer = async (path: string, { query = '', time, start = time, end = time, step = '1' }: Record<string, string>): Promise<unknown> => {
+    requests.push(query)
+    await new Promise(resolve => setTimeout(resolve, 100))
+    const times = stepTimes(0, Number(end) - Number(start), Number(step)).map(t => t + Number(start))
+    const values = times.flatMap(t => valueOf(query, t) === null ? [] : [[t, String(valueOf(query, t))]])
+    return { warnings: warnings.splice(0), data: { result: values.length === 0 ? [] : [path === 'query' ? { metric: {}, value: values[0] } : { metric: {}, values }] } }
+  }
+  const subscribe = (s: Subscription): () => void => {
+    subscriptions.push(s)
+    return () => undefined
+  }
+  const session: unknown = { server: { answer }, live: { state: { is: 'live' }, subscribe }, units: new Map([['x', '']]), listen: vi.fn(), judge: vi.fn() }
+  return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions }
+}
+
+/** Opens a live query over two hours, of which the live connection delivers only the newest step. */
+function withGap(history: () => number, warnings?: string[]) {
+  const { queries, subscriptions } = queriesWith(history, warnings)
+  queries.show(['x'], { range: 7200, end: null }, 60)
+  const [{ on, result }] = subscriptions as [Subscription]
+  const push = (): void => {
+    result.put(now, [[result.intern({}), '1']])
+    on.data([])
+  }
+  on.missing(now - 7200, now - 60)
+  push()
+  return { queries, on, push }
+}
+
+function overloaded(): number {
+  throw new Error('overloaded')
+}
+
+test('a live query has no figures until its history has been loaded', async () => {
+  const { queries } = withGap(() => 9000)
+  await vi.advanceTimersByTimeAsync(50)
+  expect(queries.frame.rows).toEqual([])
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.frame.rows[0]?.max).toBe(9000)
+})
+
+test('missing history is reported until a retry succeeds', async () => {
+  const history = vi.fn(overloaded)
+  const { queries, push } = withGap(history)
+  await vi.advanceTimersByTimeAsync(1000)
+  push()
+  expect(queries.panes.flatMap(warningsOf)).toEqual([expect.stringMatching(/^The figures are incomplete: .*overloaded$/)])
+  history.mockReturnValue(9000)
+  await vi.advanceTimersByTimeAsync(1800_000)
+  expect([queries.panes.flatMap(warningsOf), queries.frame.rows[0]?.max]).toEqual([[], 9000])
+})
+
+test('several gaps have one warning, until they leave the time range', async () => {
+  const { queries, on } = withGap(overloaded)
+  on.missing(now + 60, now + 120)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.panes.flatMap(warningsOf)).toHaveLength(1)
+  await vi.advanceTimersByTimeAsync(3 * 3600_000)
+  expect(queries.panes.flatMap(warningsOf)).toEqual([])
+})
+
+test('a later gap keeps the warnings of the history', async () => {
+  const { queries, on } = withGap(() => 9000, ['partial response'])
+  await vi.advanceTimersByTimeAsync(1000)
+  on.missing(now + 60, now + 120)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.panes.flatMap(warningsOf)).toEqual(['partial response'])
+})
+
+test.each([[() => 9000, true], [overloaded, false]])('history does not clear the error of a live query (%#)', async (history, ended) => {
+  const { queries, on } = withGap(history)
+  on.error('too many samples', ended)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.panes[0]?.error).toBe('too many samples')
+})
+
+test.each([15, 30, 60, 120])('with a step of %d seconds, the maximum includes the samples after the last step', async step => {
+  const { queries } = queriesWith((query, t) => query.startsWith('max_over_time') && t > now - 3600 ? 777 : 1)
+  queries.show(['x'], { range: 3600, end: now - 3590 }, step, { extremes: true, statistics: true })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.frame.rows[0]?.max).toBe(777)
+})
+
+test('with short steps that skip no samples, the maximum includes the value at the end of the range', async () => {
+  const { queries } = queriesWith((query, t) => query !== 'x' ? null : t > now - 3600 ? 777 : 1)
+  queries.show(['x'], { range: 3600, end: now - 3590 }, 15, { extremes: true, statistics: true })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.frame.rows[0]?.max).toBe(777)
+})
+
+test.each([
+  ['x', true, false, 6], ['x', false, false, 2], ['sum(x)', true, true, 2], ['sum(x)', false, false, 2], ['rate(x[1m])', true, false, 1],
+])('%s with short steps and dense=%s has the notice: %s, and sends %d requests', async (expr, dense, notice, count) => {
+  const { queries, requests } = queriesWith(query => query.includes('count_over_time') && !dense ? null : 1)
+  queries.show([expr], { range: 3600, end: now - 3600 }, 15, { extremes: true, statistics: true })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect([isSampled(queries.frame.rows, 15), requests.length]).toEqual([notice, count])
+})
