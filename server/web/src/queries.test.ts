@@ -33,8 +33,9 @@ function queriesWith(valueOf: (query: string, t: number) => number | null, warni
     subscriptions.push(s)
     return () => undefined
   }
-  const session: unknown = { server: { answer }, live: { state: { is: 'live' }, subscribe }, units: new Map([['x', '']]), listen: vi.fn(), judge: vi.fn() }
-  return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions }
+  const polls = vi.fn()
+  const session: unknown = { server: { answer }, polls, live: { state: { is: 'live' }, subscribe }, units: new Map([['x', '']]), listen: vi.fn(), judge: vi.fn() }
+  return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions, polls }
 }
 
 /** Opens a live query over two hours, of which the live connection delivers only the newest step. */
@@ -119,4 +120,15 @@ test.each([
   queries.show([expr], { range: 3600, end: now - 3600 }, 15, { extremes: true, statistics: true })
   await vi.advanceTimersByTimeAsync(5000)
   expect([isSampled(queries.frame.rows, 15), requests.length]).toEqual([notice, count])
+})
+
+test('only a query that the server rejects counts as exceeding the live limits', () => {
+  vi.stubGlobal('document', { hidden: true })
+  const { queries, subscriptions, polls } = queriesWith(() => 1)
+  queries.show([`x{a="${'a'.repeat(30_000)}"}`, 'x'], { range: 300, end: null }, 60)
+  expect(subscriptions).toHaveLength(1)
+  expect(polls).not.toHaveBeenCalled()
+  subscriptions[0]?.on.full()
+  queries.show([], { range: 300, end: null }, 60)
+  expect(polls.mock.calls).toEqual([[1], [-1]])
 })

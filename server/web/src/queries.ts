@@ -194,6 +194,8 @@ export class Queries {
         },
         full: () => {
           unsubscribe()
+          this.session.polls(1)
+          abort.signal.addEventListener('abort', () => this.session.polls(-1))
           void this.poll(pane, abort.signal)
         },
         missing: (from, to) => void this.fillGap(pane, from, to, abort.signal),
@@ -355,10 +357,6 @@ export class Queries {
     const { result } = pane
     const wholeRange = dependsOnRange(pane.query)
     const { localDays } = this.options
-    if (!wholeRange && !localDays) { // it exceeds a limit of live queries
-      this.session.polls(1)
-      signal.addEventListener('abort', () => this.session.polls(-1))
-    }
     result.begun = spanStart(span, serverNow())
     while (!signal.aborted) {
       const now = serverNow() - 1 // a step is closed a little after its time
