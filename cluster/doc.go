@@ -13,7 +13,7 @@
 //	member_       cluster membership: identity, bootstrap, joining, registrar, clusterMap, recovery of a lost quorum
 //	group_        one Raft group: state machine, snapshots, membership and votes
 //	leader_       leader lookup (leaders), failure detection and leadership transfer (balancer)
-//	write_        the write path: Commit, forwarder and proposalQueue
+//	write_        the write path: Commit, forwarder, proposalQueue and the replicas' memory for series
 //	read_         the consistency of local replicas: read index, staleness and recovery
 //	replica_      local replicas: starting (groupRunner), rejoining and removal (reconciler), backups and the tier
 //	split_        shard splits: proposing them and forking replicas

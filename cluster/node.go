@@ -86,9 +86,10 @@ type Node struct {
 	reconciler    *reconciler
 
 	// Writes.
-	forwarder *forwarder
-	queue     proposalQueue
-	numbers   numbers
+	forwarder    *forwarder
+	queue        proposalQueue
+	numbers      numbers
+	seriesMemory *seriesMemory
 
 	// Reads, and feeds of subscribers.
 	readIndex *readIndex
@@ -208,6 +209,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}
 	n.buffers.MaxQueued = int(n.opts.MemoryBytes / 9 * 4)
 	n.queue = make(proposalQueue, maxProposals)
+	n.seriesMemory = newSeriesMemory(n)
 
 	n.readIndex = &readIndex{n.leaders}
 	n.reads = reads.New(n.ctx, n.readsOptions())

@@ -38,6 +38,9 @@ type helloAnswer struct {
 	ExtendedFragments bool `json:"extendedFragments,omitempty"`
 	// AskNode is false in versions without rpc.KindAskNode.
 	AskNode bool `json:"askNode,omitempty"`
+	// FreeSeriesBytes is the memory left for new series, which can be negative. It is nil if there is no limit,
+	// and in older versions.
+	FreeSeriesBytes *int64 `json:"freeSeriesBytes,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -53,7 +56,11 @@ func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	if to == n.name {
 		return n.sayHello(to), nil
 	}
-	return helloOn(ctx, n.peers.Link(to))
+	a, err := helloOn(ctx, n.peers.Link(to))
+	if err == nil {
+		n.seriesMemory.record(to, a.FreeSeriesBytes)
+	}
+	return a, err
 }
 
 // helloOn asks the node at the other end of a link.
@@ -78,7 +85,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 		a.Split = &split
 	}
 	a.ExtendedFragments, a.AskNode = !n.opts.old, !n.opts.old
-	a.Retention = *n.replicas.RetentionReport()
+	a.Retention, a.FreeSeriesBytes = *n.replicas.RetentionReport(), n.seriesMemory.localFree()
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/settings"
+)
 
 // This file has the timeouts and intervals of this package. Package rpc and the internal packages have their own.
 // Operators set only Options.Heartbeat and Options.CommitTimeout.
@@ -29,6 +33,9 @@ const (
 	roundMost = 20 * time.Millisecond // between them, however many there are
 
 	leaderWait = 100 * time.Millisecond // between looks whether another leads meanwhile
+
+	memoryReportEvery = time.Second               // between requests for a node's free series memory, while writes arrive
+	memoryReportTTL   = 2 * settings.PollInterval // after which such a report is outdated
 )
 
 // Leaders, and the disk of one.

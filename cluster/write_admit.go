@@ -19,8 +19,8 @@ func (g *group) admit(p *proposal) error {
 	if len(p.op) > maxOperation {
 		return fmt.Errorf("%w: an operation of %d bytes exceeds the limit of %d bytes", rpc.ErrPeer, len(p.op), maxOperation)
 	}
-	if g.id != wire.MetaGroup {
-		p.op = g.node.replicas.LimitNewSeries(p.op)
+	if g.id != wire.MetaGroup && g.node.seriesMemory.fullReplica(g.id) != "" {
+		p.op = engine.WithoutNewSeries(p.op)
 	}
 	op, refused := g.check(p.op)
 	if len(refused) == 0 {

@@ -159,6 +159,9 @@ func (c *commit) takeOutcome(o *outcome) (done bool, _ error) {
 		s.done = true
 		s.timer.Stop()
 		c.ops[o.op].Index, c.ops[o.op].Result = o.index, o.r
+		if len(o.r.Refused) > 0 { // the result does not specify which limit rejected a series
+			c.ops[o.op].FullNode = c.n.seriesMemory.fullReplica(uint64(c.ops[o.op].Shard))
+		}
 		return true, nil
 	case !errors.Is(o.err, model.ErrUnavailable) && !errors.Is(o.err, model.ErrOverloaded):
 		return false, o.err

@@ -129,7 +129,11 @@ func (a *appender) countStored(lim *shard.Limits, res *model.AppendResult) {
 	for i := range a.commits {
 		c := &a.commits[i]
 		res.Applied = append(res.Applied, model.ShardIndex{Shard: c.Shard, Index: c.Index})
-		a.items[c.Shard] = append(a.items[c.Shard], a.ops[c.Shard].Outcome(&c.Result, lim, res)...)
+		own := *lim
+		if c.FullNode != "" {
+			own.SeriesErr = fullNodeError(c.FullNode)
+		}
+		a.items[c.Shard] = append(a.items[c.Shard], a.ops[c.Shard].Outcome(&c.Result, &own, res)...)
 	}
 	for k := range a.ops {
 		if a.ops[k].Empty() {

@@ -18,6 +18,9 @@ type Op struct {
 	Bytes  []byte // must not be modified until the commit completes
 	Result Result
 	Index  uint64 // index of the log entry that contains the operation
+	// FullNode, if not empty, is a node with a replica of the shard that has no memory left for new series.
+	// The error of the series that Result rejects names it.
+	FullNode string
 }
 
 // Result says what became of an operation, Refusal and Loss of a series in it.

@@ -44,15 +44,15 @@ type Holder interface {
 	Holds(shard int) error
 }
 
-// LimitNewSeries returns op, or a copy of it that creates no series if this node has no memory left
-// for them. A leader calls it before it proposes an operation, because the sender may have no
-// replica, or one that lags. The limit is part of the operation, so all replicas have the same result.
-func (r *Replicas) LimitNewSeries(op []byte) []byte {
-	if r.db.opts.SeriesBytes <= 0 || r.db.limiter.FreeBytes() > 0 {
-		return op
-	}
-	return shard.WithMaxSeries(op, knownSeriesOnly)
+// SeriesMemory returns the memory of this node's series in bytes, and its limit, Options.SeriesBytes.
+func (r *Replicas) SeriesMemory() (used, limit int64) {
+	return r.db.limiter.Usage().Bytes, r.db.opts.SeriesBytes
 }
+
+// WithoutNewSeries returns a copy of a write operation that creates no series, and any other operation
+// unchanged. A leader proposes it while a replica has no memory left for series. The limit is part of the
+// operation, so all replicas have the same result.
+func WithoutNewSeries(op []byte) []byte { return shard.WithMaxSeries(op, knownSeriesOnly) }
 
 // SetMaxSeries replaces Options.MaxSeries with a positive limit. Active series remain active.
 func (r *Replicas) SetMaxSeries(limit int) {
@@ -86,9 +86,14 @@ func seriesLimitError(o *Options, limit int) error {
 	}
 	err := fmt.Errorf("%w: %d, divided evenly among the shards (drop labels at the sender, or raise max-series)", model.ErrSeriesLimit, limit)
 	if o.Replicate != nil && o.SeriesBytes > 0 {
-		return fmt.Errorf("%w, or the leader of the shard is low on memory (raise its memory limit)", err)
+		return fmt.Errorf("%w, or a node that stores the shard is low on memory (raise its memory limit)", err)
 	}
 	return err
+}
+
+// fullNodeError returns the error for a new series that a leader rejected because of a node's memory.
+func fullNodeError(node string) error {
+	return fmt.Errorf("%w: the series on node %s use their share of its memory limit; samples of active series are still accepted", limiter.ErrMemory, node)
 }
 
 // storeKnown handles the series that the limiter has rejected. In a cluster, they may exist although this node

@@ -11,7 +11,7 @@ import (
 
 // Memory differs between replicas and between runs, so Apply must not depend on it. New series are
 // checked against engine.Options.SeriesBytes before they are logged: by the node that receives a write, and
-// in a cluster also by the leader of the shard.
+// in a cluster also by the leader of the shard, for all of its replicas.
 
 // Estimates of memory, in bytes. See shard.Memory.
 const (

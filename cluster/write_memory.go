@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+)
+
+// seriesMemory tracks the memory that the nodes have left for new series. A follower must apply every committed
+// entry, so only its leaders can keep it within its limit.
+//
+// Every hello response reports that memory. The comparison of settings requests one every few seconds, and
+// writes request more. A write never waits for a report.
+type seriesMemory struct {
+	peers      *peers.Pool
+	replicas   *engine.Replicas
+	currentMap func() *placement.Map
+	request    func(name string) // sends a hello, and passes the response to record
+	mu         struct {
+		sync.Mutex
+		reports map[string]memoryReport
+	}
+}
+
+// memoryReport is another node's last report.
+type memoryReport struct {
+	free      *int64 // bytes; nil if the node has no limit, runs an older version or has not responded
+	received  time.Time
+	requested time.Time // when a newer report was last requested, or zero
+	localUsed int64     // bytes of this node's series at the last request
+}
+
+func newSeriesMemory(n *Node) *seriesMemory {
+	m := &seriesMemory{peers: n.peers, replicas: n.replicas, currentMap: n.clusterMap.Current,
+		request: func(name string) { _, _ = n.hello(n.ctx, name) }} // a later write repeats a failed request
+	m.mu.reports = map[string]memoryReport{}
+	return m
+}
+
+// due reports whether a write should request a newer report. Series are spread over all shards, so the growth of
+// this node's series approximates that of the other's. Reports therefore become more frequent as it fills up.
+func (r *memoryReport) due(localUsed int64) bool {
+	if !r.requested.IsZero() {
+		return time.Since(r.requested) >= memoryReportEvery
+	}
+	return time.Since(r.received) >= memoryReportEvery || r.free != nil && *r.free > 0 && localUsed-r.localUsed > *r.free/4
+}
+
+// record stores another node's helloAnswer.FreeSeriesBytes.
+func (m *seriesMemory) record(name string, free *int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.reports[name] = memoryReport{free: free, received: time.Now(), localUsed: m.mu.reports[name].localUsed}
+}
+
+// localFree returns this node's helloAnswer.FreeSeriesBytes.
+func (m *seriesMemory) localFree() *int64 {
+	if used, limit := m.replicas.SeriesMemory(); limit > 0 {
+		return new(limit - used)
+	}
+	return nil
+}
+
+// fullReplica returns a node that has a replica of a shard and no memory left for new series, or "". A learner
+// counts, because it applies the same entries as a voter.
+func (m *seriesMemory) fullReplica(shard uint64) string {
+	current := m.currentMap()
+	if current == nil || shard >= uint64(len(current.Shards)) {
+		return ""
+	}
+	used, limit := m.replicas.SeriesMemory()
+	full := func(name string) bool {
+		if name == m.peers.Self() {
+			return limit > 0 && used >= limit
+		}
+		return m.peerFull(name, used)
+	}
+	s := &current.Shards[shard]
+	for _, name := range s.Replicas {
+		if full(name) {
+			return name
+		}
+	}
+	if s.Learner != "" && full(s.Learner) {
+		return s.Learner
+	}
+	return ""
+}
+
+// peerFull reports whether another node is reachable, and has recently reported that it has no memory left.
+// It requests a newer report if one is due.
+func (m *seriesMemory) peerFull(name string, localUsed int64) bool {
+	reachable := m.peers.Reachable(name)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !reachable {
+		delete(m.mu.reports, name) // it may return with more memory
+		return false
+	}
+	r := m.mu.reports[name]
+	if r.due(localUsed) {
+		r.requested, r.localUsed = time.Now(), localUsed
+		m.mu.reports[name] = r
+		go m.request(name)
+	}
+	return r.free != nil && *r.free <= 0 && time.Since(r.received) < memoryReportTTL
+}
