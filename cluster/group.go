@@ -27,31 +27,32 @@ const entriesAhead = 64
 
 // group is this node's member of one Raft group.
 type group struct {
-	node        *Node
-	ctx         context.Context // of the replica's life here
-	cancel      context.CancelFunc
-	ended       chan struct{} // closed when ctx is done, for Raft's futures
-	id          uint64        // also the log's stream
-	machine     machine
-	fsm         *fsm
-	store       *raftlog.Store
-	cached      *raftlog.Cached // store, for Raft
-	snaps       *snapshots
-	trans       *transport.Transport
-	raft        *raft.Raft
-	started     atomic.Pointer[raft.Raft] // raft, for what Raft calls while it starts
-	marks       marks
-	ahead       chan *entry                 // proposed, not yet answered
-	join        func(dst, op []byte) []byte // how operations make an entry
-	check       func(op []byte) (admitted []byte, refused []int)
-	fence       fence
-	evictions   atomic.Int64                     // proposed and not yet answered; see translate
-	recoverTo   atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering
-	quarantined atomic.Bool                      // the replica has diverged, and another begins in its place
-	skipsSplit  atomic.Bool                      // the leader has offered a snapshot in place of a split; see awaitChildren
-	floor       atomic.Pointer[raftlog.Position] // see group_votes.go; nil if there is none
-	stuckCount  int                              // how often in a row unstick saw a candidate with a leader; its own
-	handing     struct {
+	node         *Node
+	ctx          context.Context // of the replica's life here
+	cancel       context.CancelFunc
+	ended        chan struct{} // closed when ctx is done, for Raft's futures
+	id           uint64        // also the log's stream
+	machine      machine
+	fsm          *fsm
+	store        *raftlog.Store
+	cached       *raftlog.Cached // store, for Raft
+	snaps        *snapshots
+	trans        *transport.Transport
+	raft         *raft.Raft
+	started      atomic.Pointer[raft.Raft] // raft, for what Raft calls while it starts
+	marks        marks
+	ahead        chan *entry                 // proposed, not yet answered
+	join         func(dst, op []byte) []byte // how operations make an entry
+	check        func(op []byte) (admitted []byte, refused []int)
+	fence        fence
+	pendingBytes atomic.Int64                     // of the proposals that are queued or in flight; see reserve
+	evictions    atomic.Int64                     // proposed and not yet answered; see translate
+	recoverTo    atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering
+	quarantined  atomic.Bool                      // the replica has diverged, and another begins in its place
+	skipsSplit   atomic.Bool                      // the leader has offered a snapshot in place of a split; see awaitChildren
+	floor        atomic.Pointer[raftlog.Position] // see group_votes.go; nil if there is none
+	stuckCount   int                              // how often in a row unstick saw a candidate with a leader; its own
+	handing      struct {
 		sync.Mutex
 		not time.Time // before it leadership is not handed over
 	}
@@ -324,6 +325,9 @@ func (g *group) enqueue(p *proposal) error {
 	if !g.fence.admitLocked(p.stamp, term) {
 		return errOvertaken
 	}
+	if err := g.reserve(p); err != nil {
+		return err
+	}
 	p.g, p.stamp.term = g, term
 	select {
 	case g.node.queue <- p:
@@ -331,6 +335,23 @@ func (g *group) enqueue(p *proposal) error {
 	default:
 		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
 	}
+}
+
+// reserve counts the bytes of a proposal until it is done, which can be long after its sender has stopped waiting.
+// A group with nothing pending may exceed the node's limit, so that a stuck group cannot block the others.
+func (g *group) reserve(p *proposal) error {
+	n, size, done := g.node, int64(len(p.op)), p.done
+	if limit := n.opts.MemoryBytes / 9 * 2; n.pendingBytes.Load() >= limit && g.pendingBytes.Load() > 0 {
+		return fmt.Errorf("%w: more than %d bytes of writes are waiting to be committed", model.ErrOverloaded, limit)
+	}
+	n.pendingBytes.Add(size)
+	g.pendingBytes.Add(size)
+	p.done = func(index uint64, r engine.Result, err error) {
+		n.pendingBytes.Add(-size)
+		g.pendingBytes.Add(-size)
+		done(index, r, err)
+	}
+	return nil
 }
 
 // proposalFor is another node's proposal.

@@ -88,6 +88,7 @@ type Node struct {
 	// Writes.
 	forwarder    *forwarder
 	queue        proposalQueue
+	pendingBytes atomic.Int64 // the sum of group.pendingBytes
 	numbers      numbers
 	seriesMemory *seriesMemory
 

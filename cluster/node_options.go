@@ -85,7 +85,8 @@ type Options struct {
 	// or in class budget.Rule if the sender used rpc.WithRule.
 	Budget *budget.Budget
 	// MemoryBytes is the memory for the Raft log cache, which gets a ninth, and for the send queues of
-	// connections, of which two can be full at the same time. Default: 144 MiB.
+	// connections, of which two can be full at the same time. The writes that a leader has not committed
+	// yet are limited to another two ninths. Default: 144 MiB.
 	MemoryBytes int64
 	// Registerer, if set, registers the node's metrics.
 	Registerer prometheus.Registerer

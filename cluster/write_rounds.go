@@ -90,21 +90,21 @@ func (q proposalQueue) propose(first *proposal) (_ <-chan struct{}, pace time.Du
 	}
 	rpc.Expect(links)
 	for g, e := range entries {
+		// Raft keeps an entry in memory until it is committed, so it gets none that g.ahead cannot track.
+		if len(g.ahead) == cap(g.ahead) {
+			e.fail(fmt.Errorf("%w: %s already has %d entries in flight", model.ErrOverloaded, g.name(), entriesAhead))
+			one()
+			continue
+		}
 		data := make([]byte, 0, e.size)
 		for _, p := range e.proposals {
-			data = g.join(data, p.op)
+			data, p.op = g.join(data, p.op), nil
 		}
 		e.answered = one
 		e.future = until(g, g.raft.Apply(data, roundWait))
-		select {
-		case g.ahead <- e:
-			if g.ctx.Err() != nil { // answerEntries may have ended
-				g.answerLeftEntries()
-			}
-		default:
-			// Its outcome stays open; the group is stuck, and retries are harmless.
-			e.fail(fmt.Errorf("%w: %s already has %d entries in flight", model.ErrOverloaded, g.name(), entriesAhead))
-			one()
+		g.ahead <- e            // no other goroutine sends
+		if g.ctx.Err() != nil { // answerEntries may have ended
+			g.answerLeftEntries()
 		}
 	}
 	return answered, min(roundMost, roundPace*time.Duration(proposals/len(entries)-1))

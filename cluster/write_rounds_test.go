@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Followers whose disks hang still respond to heartbeats, so the leader stays in office and Raft keeps all its
+// entries in memory. Writes that time out must not accumulate there.
+func TestUncommittedWritesAreLimited(t *testing.T) {
+	for name, x := range map[string]struct {
+		via        string
+		keyBytes   int
+		maxEntries int
+	}{
+		"local":     {"n1", 50_000, 5}, // 200,000 bytes, and one write that may exceed them
+		"forwarded": {"n2", 50_000, 5},
+		"small":     {"n1", 10, entriesAhead + 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := emptyTrio(t, Options{MemoryBytes: 900_000}, nil)
+				c.engine = func(_ string, o *engine.Options) { o.Shards = 1 }
+				c.startAll()
+				c.settle()
+				c.mustWrite("n1", 0, 1)
+				hang := make(chan struct{})
+				release := sync.OnceFunc(func() { close(hang) })
+				defer release()
+				c.nodes["n2"].hang.Store(&hang)
+				c.nodes["n3"].hang.Store(&hang)
+				for range 100 {
+					ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
+					err := c.nodes[x.via].node.Commit(ctx, []engine.Op{{Bytes: unlimited(keyWith("m", x.keyBytes))}})
+					cancel()
+					require.ErrorIs(t, err, model.ErrUnavailable)
+				}
+				g := c.nodes["n1"].node.groups.get(0)
+				require.Equal(t, raft.Leader, g.raft.State())
+				require.LessOrEqual(t, int(g.raft.LastIndex()-g.raft.CommitIndex()), x.maxEntries)
+
+				release()
+				c.mustWrite(x.via, 1, 1)
+				time.Sleep(time.Second)
+				require.Zero(t, g.node.pendingBytes.Load())
+				require.Zero(t, g.pendingBytes.Load())
+			})
+		})
+	}
+}
