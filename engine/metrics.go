@@ -37,7 +37,7 @@ func figures() []figure {
 		{"strandline_metadata_dropped_total", "Total number of metric metadata entries that were dropped because the metadata limit was reached.", c, func(s *Stats) float64 { return float64(s.MetadataDropped) }},
 		{"strandline_metadata_refused_total", "Total number of metadata entries in the WAL that were skipped because the metric name is too long.", c, func(s *Stats) float64 { return float64(s.MetadataRefused) }},
 		{"strandline_head_series", "Number of series in the head.", g, func(s *Stats) float64 { return float64(s.Series) }},
-		{"strandline_head_series_limit", "Maximum number of series in the head; +Inf if unlimited.", g, func(s *Stats) float64 {
+		{"strandline_head_series_limit", "Maximum number of active series, in a cluster of all shards together; +Inf if unlimited.", g, func(s *Stats) float64 {
 			if s.SeriesLimit == math.MaxInt {
 				return math.Inf(1)
 			}

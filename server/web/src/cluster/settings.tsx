@@ -3,6 +3,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { plural, short } from '../format'
 import { entriesOf } from '../manual'
 import { usePolled } from '../polled'
+import { clusterSeriesUsage, limitUsage } from './limits'
 import { useOwn } from './status'
 
 export type Settings = Record<string, string>
@@ -32,10 +33,12 @@ export function LimitsAndSettings({ settings, search, find }: { settings: Settin
       <td class="word">memory limit</td>
     </tr>}{limits.map(([name, gauge, label]) => {
       const limit = Number(settings[name])
+      const { used, text } = name === 'max-series' && settings['cluster-node']
+        ? clusterSeriesUsage(own(gauge), own(usedRatio, name), limit) : limitUsage(own(gauge), limit)
       return <tr key={name}>
         <th scope="row">{label}</th>
-        <td>{limit > 0 && <meter min={0} max={limit} high={0.9 * limit} value={own(gauge)} aria-hidden="true" />}</td>
-        <td>{own(gauge).toLocaleString('en')} {limit > 0 ? `of ${limit.toLocaleString('en')}` : '(no limit)'}</td>
+        <td>{limit > 0 && <meter min={0} max={limit} high={0.9 * limit} value={used} aria-hidden="true" />}</td>
+        <td>{text}</td>
         <td class="word"><code>{name}</code></td>
       </tr>
     })}</tbody></table>
