@@ -19,8 +19,12 @@ func (g *group) admit(p *proposal) error {
 	if len(p.op) > maxOperation {
 		return fmt.Errorf("%w: an operation of %d bytes exceeds the limit of %d bytes", rpc.ErrPeer, len(p.op), maxOperation)
 	}
-	if g.id != wire.MetaGroup && g.node.seriesMemory.fullReplica(g.id) != "" {
+	switch {
+	case g.id == wire.MetaGroup:
+	case g.node.seriesMemory.fullReplica(g.id) != "":
 		p.op = engine.WithoutNewSeries(p.op)
+	default: // the local copy of the cluster map may not list this replica yet
+		p.op = g.node.replicas.LimitNewSeries(p.op)
 	}
 	op, refused := g.check(p.op)
 	if len(refused) == 0 {

@@ -44,6 +44,15 @@ type Holder interface {
 	Holds(shard int) error
 }
 
+// LimitNewSeries returns op, or WithoutNewSeries(op) if this node has no memory left for series. A leader
+// calls it before it proposes an operation, because the sender may have no replica, or one that lags.
+func (r *Replicas) LimitNewSeries(op []byte) []byte {
+	if r.db.opts.SeriesBytes <= 0 || r.db.limiter.FreeBytes() > 0 {
+		return op
+	}
+	return WithoutNewSeries(op)
+}
+
 // SeriesMemory returns the memory of this node's series in bytes, and its limit, Options.SeriesBytes.
 func (r *Replicas) SeriesMemory() (used, limit int64) {
 	return r.db.limiter.Usage().Bytes, r.db.opts.SeriesBytes
