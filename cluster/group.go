@@ -338,10 +338,11 @@ func (g *group) enqueue(p *proposal) error {
 }
 
 // reserve counts the bytes of a proposal until it is done, which can be long after its sender has stopped waiting.
-// A group with nothing pending may exceed the node's limit, so that a stuck group cannot block the others.
+// Each group may use its even part of the node's limit in any case, so that a stuck group cannot starve the others.
 func (g *group) reserve(p *proposal) error {
 	n, size, done := g.node, int64(len(p.op)), p.done
-	if limit := n.opts.MemoryBytes / 9 * 2; n.pendingBytes.Load() >= limit && g.pendingBytes.Load() > 0 {
+	limit := n.opts.MemoryBytes / 9 * 2
+	if n.pendingBytes.Load() >= limit && g.pendingBytes.Load()*int64(len(n.groups.running())) >= limit {
 		return fmt.Errorf("%w: more than %d bytes of writes are waiting to be committed", model.ErrOverloaded, limit)
 	}
 	n.pendingBytes.Add(size)

@@ -56,3 +56,17 @@ func TestUncommittedWritesAreLimited(t *testing.T) {
 		})
 	}
 }
+
+func TestStuckGroupLeavesMemoryForOthers(t *testing.T) {
+	n := &Node{opts: Options{MemoryBytes: 9000}} // 2,000 bytes for pending writes
+	for id := range uint64(4) {
+		n.groups.put(&group{node: n, id: id})
+	}
+	accepted := func(id uint64) (writes int) {
+		for n.groups.get(id).reserve(&proposal{op: make([]byte, 100)}) == nil {
+			writes++
+		}
+		return writes
+	}
+	require.Equal(t, []int{20, 5, 5}, []int{accepted(0), accepted(1), accepted(2)})
+}
