@@ -39,7 +39,7 @@ type helloAnswer struct {
 	// AskNode is false in versions without rpc.KindAskNode.
 	AskNode bool `json:"askNode,omitempty"`
 	// FreeSeriesBytes is the memory left for new series, which can be negative. It is nil if there is no limit,
-	// and in older versions.
+	// if the disk is full, and in older versions.
 	FreeSeriesBytes *int64 `json:"freeSeriesBytes,omitempty"`
 }
 

@@ -27,7 +27,7 @@ type seriesMemory struct {
 
 // memoryReport is another node's last report.
 type memoryReport struct {
-	free      *int64 // bytes; nil if the node has no limit, runs an older version or has not responded
+	free      *int64 // helloAnswer.FreeSeriesBytes; nil if the node has not responded
 	received  time.Time
 	requested time.Time // when a newer report was last requested, or zero
 	localUsed int64     // bytes of this node's series at the last request
@@ -56,9 +56,10 @@ func (m *seriesMemory) record(name string, free *int64) {
 	m.mu.reports[name] = memoryReport{free: free, received: time.Now(), localUsed: m.mu.reports[name].localUsed}
 }
 
-// localFree returns this node's helloAnswer.FreeSeriesBytes.
+// localFree returns this node's helloAnswer.FreeSeriesBytes. A node with a full disk reports nothing. It may be unable
+// to flush, and thus to evict series, and one failed node must not block the new series of the cluster.
 func (m *seriesMemory) localFree() *int64 {
-	if used, limit := m.replicas.SeriesMemory(); limit > 0 {
+	if used, limit := m.replicas.SeriesMemory(); limit > 0 && m.replicas.SpareBytes() >= 0 {
 		return new(limit - used)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // TestLeaderLimitsSeriesMemory floods a cluster through a node without replicas, which has no series
@@ -55,9 +56,9 @@ const smallNodeBytes = 200_000
 
 // newTrioWithSmallNode returns a cluster of one shard, which n1 leads. Only one node has little memory.
 func newTrioWithSmallNode(t *testing.T, small string) *trio {
-	c := emptyTrio(t, Options{Settings: map[string]Setting{"retention": {}}}, nil)
+	c := emptyTrio(t, Options{Settings: map[string]Setting{"retention": {}}}, new(memDisks).of)
 	c.engine = func(name string, o *engine.Options) {
-		if o.Shards, o.SeriesBytes = 1, 1<<30; name == small {
+		if o.Shards, o.SeriesBytes, o.MinFreeBytes = 1, 1<<30, 1<<20; name == small {
 			o.SeriesBytes = smallNodeBytes
 		}
 	}
@@ -85,7 +86,7 @@ func (c *trio) addLargeSeries(via string) error {
 func (c *trio) fillSmallNode(via, small string, pause time.Duration) {
 	c.t.Helper()
 	var last error
-	for range 40 {
+	for range 27 {
 		last = c.addLargeSeries(via)
 		time.Sleep(pause)
 	}
@@ -104,7 +105,7 @@ func TestFollowerLimitsSeriesMemory(t *testing.T) {
 	}{
 		"through the leader":       {"n1", 2 * announceWait},
 		"through another follower": {"n2", 2 * announceWait},
-		"rare writes":              {"n1", 2 * memoryReportTTL},
+		"rare writes":              {"n1", memoryReportTTL + time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -129,6 +130,10 @@ func TestFullFollowerStopsLimiting(t *testing.T) {
 		"it hangs": func(c *trio) {
 			c.t.Cleanup(c.net.hold(c.peers["n1"], c.peers["n3"]).end)
 			time.Sleep(settings.PollInterval)
+		},
+		"its disk is full": func(c *trio) {
+			c.disk("n3").(*vfs.MemFS).SetFree(900 << 10)
+			time.Sleep(memoryReportTTL)
 		},
 		"its report is outdated": func(c *trio) {
 			c.nodes["n1"].node.SetSettings(nil) // ends the periodic hellos
