@@ -1,1 +1,0 @@
-import{fn as e,pn as t}from"./index-DGW0dw0I.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
