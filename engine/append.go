@@ -82,7 +82,7 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 		err = db.storeKnown(ctx, b, refused, lim, &res)
 	}
 	if errors.Is(err, errLarge) {
-		return db.storeHalves(ctx, b)
+		return storeHalves(ctx, b, db.store)
 	}
 	if err != nil { // a is not reused, because the commit may still read it
 		return res, err
@@ -99,8 +99,13 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 // still has the old numbers.
 func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) error {
 	for attempts := 2; attempts > 0; attempts-- {
-		if err := db.commit(ctx, a, lim); err != nil {
-			return err
+		if size := a.finish(lim); len(a.commits) > 0 {
+			if size > model.MaxBatch {
+				return errLarge
+			}
+			if err := db.commitOps(ctx, a.commits); err != nil {
+				return err
+			}
 		}
 		if a.countStored(lim, res); !a.pending() {
 			return nil
@@ -121,7 +126,7 @@ var errLarge = errors.New("the batch is too large for one write")
 
 // storeHalves stores a batch that is too large for one write in two halves: of its series or, if it has only
 // one, of that series' samples. Storing a sample twice has no effect.
-func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+func storeHalves(ctx context.Context, b *model.Batch, store func(context.Context, *model.Batch) (model.AppendResult, error)) (res model.AppendResult, err error) {
 	first, second := *b, *b
 	at := len(b.Series) / 2
 	if at > 0 {
@@ -132,10 +137,10 @@ func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.Append
 		y.From, y.HFrom, y.EFrom = x.To, x.HTo, x.ETo
 		first.Series, second.Series = []model.BatchSeries{x}, []model.BatchSeries{y}
 	}
-	if res, err = db.store(ctx, &first); err != nil {
+	if res, err = store(ctx, &first); err != nil {
 		return res, err
 	}
-	more, err := db.store(ctx, &second)
+	more, err := store(ctx, &second)
 	res.Samples += more.Samples
 	res.Histograms += more.Histograms
 	res.Exemplars += more.Exemplars
@@ -157,15 +162,4 @@ func (db *DB) limits() shard.Limits {
 		lim.MaxSeries = (limit + n - 1) / n
 	}
 	return lim
-}
-
-func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error {
-	size := a.finish(lim)
-	if len(a.commits) == 0 {
-		return nil
-	}
-	if size > model.MaxBatch {
-		return errLarge
-	}
-	return db.commitOps(ctx, a.commits)
 }

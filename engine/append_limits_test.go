@@ -180,7 +180,7 @@ func TestHalves(t *testing.T) {
 		b.Series = b.Series[:series]
 		whole, parts := newFixture(t, Options{Retention: time.Hour}), newFixture(t, Options{Retention: time.Hour})
 		want := whole.append(b)
-		got, err := parts.storeHalves(t.Context(), b)
+		got, err := storeHalves(t.Context(), b, parts.store)
 		want.Applied, got.Applied = nil, nil
 		slices.SortFunc(got.Rejected, func(x, y model.Rejection) int { return x.Series - y.Series })
 		if err != nil || !reflect.DeepEqual(got, want) {

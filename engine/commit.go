@@ -69,6 +69,11 @@ type capabilities struct {
 	local      *localLog
 }
 
+// holds reports whether this node has a replica of a shard.
+func (c *capabilities) holds(shard int) bool {
+	return c.holder == nil || c.holder.Holds(shard) == nil
+}
+
 // clusterReader provides a reader of all shards, including those on other nodes.
 type clusterReader interface{ Reader() model.Reader }
 

@@ -134,7 +134,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	}
 	db.bucket = db.opts.newBucket(dir)
 	if err := db.openFiles(); err != nil {
-		return nil, db.remedy(err)
+		return nil, db.opts.withRecoveryAdvice(err, db.dir)
 	}
 	db.SetSeriesLimits(db.opts.SeriesLimits)
 	db.appenders.New = func() any { return newAppender(db.set) }
@@ -305,7 +305,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o := db.opts.dirs().ShardDirs(db.dir, i)
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
-	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
+	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, func() bool { return db.histograms.useColumns(db.set) }
 	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.set.Base, db.set.PairLabel }
 	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(db.set.Stored), db.disk.Headroom(), db.disk.ReleaseBallast
 	if db.opts.Replicate != nil {
@@ -325,7 +325,7 @@ func (db *DB) openShards() error {
 	db.set.Publish(make([]*shard.Shard, db.set.Stored))
 	errs := make([]error, len(db.shards()))
 	for i := range db.shards() {
-		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.canRefetch(errs[i]) {
+		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.opts.canRefetch(errs[i]) {
 			return errs[i]
 		}
 	}
@@ -365,14 +365,14 @@ func (db *DB) loadShards(errs []error) error {
 }
 
 // canRefetch reports whether a shard that failed to open with err can be restored from another replica.
-func (db *DB) canRefetch(err error) bool {
+func (o *Options) canRefetch(err error) bool {
 	var damage *model.CorruptionError
-	return db.opts.Replicate != nil && errors.As(err, &damage) && !errors.Is(err, model.ErrVersion)
+	return o.Replicate != nil && errors.As(err, &damage) && !errors.Is(err, model.ErrVersion)
 }
 
 // openEmpty quarantines a shard that failed to open and opens it empty, if another replica can restore it.
 func (db *DB) openEmpty(i int, cause error) (*shard.Shard, error) {
-	if !db.canRefetch(cause) {
+	if !db.opts.canRefetch(cause) {
 		return nil, cause
 	}
 	db.opts.Logger.Error("failed to open a shard; starting it empty so that it can be restored from another replica", "shard", i, "err", cause)
@@ -436,7 +436,9 @@ func (db *DB) Close() error {
 		err := db.committer.Close()
 		db.wg.Wait()
 		db.feeds.Close()
-		db.unregisterMetrics()
+		if db.collector != nil {
+			db.opts.Registerer.Unregister(db.collector)
+		}
 		if db.failure.Load() == nil {
 			err = errors.Join(err, db.claim.Mark())
 		}

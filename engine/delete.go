@@ -80,7 +80,7 @@ func encodeDelete(selectors [][]*labels.Matcher, minT, maxT int64) ([]byte, erro
 func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) error {
 	var ops []Op
 	for i, s := range db.shards() {
-		if db.holds(i) {
+		if db.caps.holds(i) {
 			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/shardset"
 	"github.com/strandline-db/strandline/shard"
 )
 
@@ -18,11 +19,10 @@ type histogramFormat struct {
 	needed     atomic.Bool // histograms have been written to a block
 }
 
-// columnarHistograms implements shard.Options.ColumnarHistograms. In a cluster, it does not wait for
+// useColumns implements shard.Options.ColumnarHistograms. In a cluster, it does not wait for
 // the other nodes, because a flush must not depend on them.
-func (db *DB) columnarHistograms() bool {
-	f := &db.histograms
-	if f.needed.Store(true); !f.columnar.Load() && f.standalone && db.set.RaiseLevel(LevelHistograms) == nil {
+func (f *histogramFormat) useColumns(set *shardset.Set) bool {
+	if f.needed.Store(true); !f.columnar.Load() && f.standalone && set.RaiseLevel(LevelHistograms) == nil {
 		f.columnar.Store(true)
 	}
 	return f.columnar.Load()

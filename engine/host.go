@@ -21,7 +21,7 @@ func newHost(db *DB) host { return host{&Replicas{db}} }
 // For several packages.
 
 func (h host) All() []*shard.Shard                             { return h.db.shards() }
-func (h host) Holds(i int) bool                                { return h.db.holds(i) }
+func (h host) Holds(i int) bool                                { return h.db.caps.holds(i) }
 func (h host) Flush(ctx context.Context, i int) error          { return h.db.flushShard(ctx, i) }
 func (h host) Record(key string) model.Record                  { return h.db.meta.Record(key) }
 func (h host) Failed() bool                                    { return h.db.failure.Load() != nil }

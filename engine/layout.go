@@ -81,8 +81,3 @@ func (r *Replicas) AdoptPairLabel(label string) error {
 	r.db.set.PairLabel = label
 	return r.db.set.WriteFormat(r.db.set.Layout(), r.Level())
 }
-
-// holds reports whether this node has a replica of a shard.
-func (db *DB) holds(shard int) bool {
-	return db.caps.holder == nil || db.caps.holder.Holds(shard) == nil
-}

@@ -116,12 +116,6 @@ func (db *DB) registerMetrics() error {
 	return nil
 }
 
-func (db *DB) unregisterMetrics() {
-	if db.collector != nil {
-		db.opts.Registerer.Unregister(db.collector)
-	}
-}
-
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range c.descs {

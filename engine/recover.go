@@ -523,14 +523,14 @@ func (r *recovery) renewLog() (err error) {
 	return l.ClearDoubt()
 }
 
-// remedy adds to an error for which a single node's folder does not open what can be done.
-func (db *DB) remedy(err error) error {
+// withRecoveryAdvice adds the recovery command to an error from opening a corrupt standalone data directory.
+func (o *Options) withRecoveryAdvice(err error, dir string) error {
 	var logged *wal.CorruptionError
 	damaged := errors.As(err, &logged) || model.IsDamage(err) || errors.Is(err, errFolder) || errors.Is(err, shard.ErrBadPayload)
-	if err == nil || db.opts.Replicate != nil || !damaged || errors.Is(err, model.ErrVersion) || strings.Contains(err.Error(), "strandline recover") || errors.Is(err, fs.ErrPermission) {
+	if err == nil || o.Replicate != nil || !damaged || errors.Is(err, model.ErrVersion) || strings.Contains(err.Error(), "strandline recover") || errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	return fmt.Errorf("%w; run `strandline recover --data %s` to review and recover the readable data", err, db.dir)
+	return fmt.Errorf("%w; run `strandline recover --data %s` to review and recover the readable data", err, dir)
 }
 
 // errFolder: the files of a folder do not go together.

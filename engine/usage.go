@@ -18,7 +18,7 @@ type Usage = shard.Usage
 // Usage measures the series that match any of the selectors. It covers only the shards that this node
 // leads, so the usage of a cluster is the sum over its nodes. It searches the index of every block.
 func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, _ error) {
-	for _, s := range db.ledShards() {
+	for _, s := range ledShards(db.shards(), db.committer) {
 		u, err := s.Usage(ctx, selectors, db.opts.Clock.Now())
 		if err != nil {
 			return Usage{}, err
@@ -54,7 +54,7 @@ func (db *DB) UsageByMetric(ctx context.Context) (*MetricUsage, error) {
 // number of active series. It includes values that only inactive series have.
 func (db *DB) LargestValues(ctx context.Context, label string, limit int) ([]SeriesCount, error) {
 	counts := map[string]int{}
-	for _, s := range db.ledShards() {
+	for _, s := range ledShards(db.shards(), db.committer) {
 		values, err := s.LabelValues(ctx, label, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
 		if err != nil {
 			return nil, err
@@ -66,9 +66,9 @@ func (db *DB) LargestValues(ctx context.Context, label string, limit int) ([]Ser
 	return limiter.Largest(counts, limit), nil
 }
 
-func (db *DB) ledShards() (led []*shard.Shard) {
-	for i, s := range db.shards() {
-		if db.committer.Leads(i) {
+func ledShards(shards []*shard.Shard, c Committer) (led []*shard.Shard) {
+	for i, s := range shards {
+		if c.Leads(i) {
 			led = append(led, s)
 		}
 	}
