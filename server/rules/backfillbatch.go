@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
@@ -125,11 +123,10 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 	for _, r := range b.group.rules {
 		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
 		known := r.outputLabels()
-		key := model.AppendKey(nil, known)
-		if stored := b.StoredKey(key); stored == nil {
+		if stored := b.StoredKey(model.AppendKey(nil, known)); stored == nil {
 			b.warn("dropped", "the results of "+r.spec.Name+" are not stored because the metric is dropped; undo the drop, and repeat the backfill")
-		} else if !bytes.Equal(key, stored) {
-			known = known.MatchLabels(true, commonmodel.MetricNameLabel)
+		} else {
+			known = model.KeyLabels(stored) // without the dropped labels
 		}
 		known.Range(func(l labels.Label) {
 			req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})

@@ -9,6 +9,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 var advisedDeletion = regexp.MustCompile(`delete (\{.*\} from \S+ to \S+)`)
@@ -101,5 +103,19 @@ func TestBackfillDoesNotReportResultsOfOtherRuleWithSameName(t *testing.T) {
 		require.Empty(h.t, h.backfill(req).Warnings)
 		h.catalog.SetConfigured(append(h.parse("groups: [{name: g, rules: [{record: r:x, expr: vector(3)}]}]"), other...))
 		require.Equal(h.t, []string{`{__name__="r:x",team!="a"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
+	})
+}
+
+func TestBackfillDistinguishesRulesWhileOneOfTheirLabelsIsDropped(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		h.catalog.SetConfigured(h.parse(`groups: [{name: g, labels: {junk: x}, rules: [
+  {record: r:x, expr: vector(1), labels: {verb: read}}, {record: r:x, expr: vector(2), labels: {verb: write}}]}]`))
+		req.Rule = "r:x"
+		h.backfill(req)
+		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "junk") }
+		req.Labels = map[string]string{"verb": "read"}
+		status := h.backfill(req)
+		require.Empty(h.t, status.Warnings)
+		require.Zero(h.t, status.SamplesWritten)
 	})
 }
