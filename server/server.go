@@ -212,5 +212,6 @@ func (s *Server) Serve(ln net.Listener) error {
 	return s.http.Serve(newRetryListener(ln, &s.o))
 }
 
-// Shutdown closes the listener and waits for in-flight requests until ctx is canceled.
+// Shutdown closes the listener and waits for in-flight requests until ctx is canceled. It does not affect a call of
+// Serve that has not started yet, so a caller that runs Serve in a goroutine should close the listener afterwards.
 func (s *Server) Shutdown(ctx context.Context) error { return s.http.ShutdownWithContext(ctx) }

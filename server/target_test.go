@@ -41,6 +41,7 @@ func listening(t testing.TB, s *Server) string {
 		if err := s.Shutdown(t.Context()); err != nil && t.Context().Err() == nil {
 			t.Error(err)
 		}
+		_ = ln.Close() // Shutdown misses it if Serve has not started yet
 		if err := <-served; err != nil {
 			t.Error(err)
 		}

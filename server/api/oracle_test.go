@@ -73,7 +73,9 @@ func newFixture(t *testing.T, opts *api.Options) *fixture {
 	f.client = &http.Client{Transport: tr}
 	t.Cleanup(func() {
 		tr.CloseIdleConnections()
-		if err := errors.Join(f.api.Close(), srv.Shutdown(), <-served); err != nil {
+		err := errors.Join(f.api.Close(), srv.Shutdown())
+		_ = ln.Close() // Shutdown misses it if Serve has not started yet
+		if err := errors.Join(err, <-served); err != nil {
 			t.Error(err)
 		}
 		if n := f.store.Open(); n != 0 {

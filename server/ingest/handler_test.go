@@ -48,6 +48,7 @@ func serve(t *testing.T, a Appender, o *Options) *http.Client {
 	t.Cleanup(func() {
 		tr.CloseIdleConnections()
 		require.NoError(t, srv.Shutdown())
+		_ = ln.Close() // Shutdown misses it if Serve has not started yet
 		require.NoError(t, <-done)
 	})
 	return &http.Client{Transport: tr}

@@ -73,7 +73,9 @@ func (f *fixture) guarded(o *server.Options) (s *server.Server, addr string) {
 	f.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if err := errors.Join(f.Close(ctx), s.Shutdown(ctx), <-served); err != nil {
+		err := errors.Join(f.Close(ctx), s.Shutdown(ctx))
+		_ = ln.Close() // Shutdown misses it if Serve has not started yet
+		if err := errors.Join(err, <-served); err != nil {
 			f.t.Error(err)
 		}
 	})

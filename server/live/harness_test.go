@@ -84,6 +84,7 @@ func newNode(t *testing.T, o *Options, store *querytest.Store) *fixture {
 		if err := hs.ShutdownWithContext(ctx); err != nil {
 			t.Error(err)
 		}
+		_ = ln.Close() // Shutdown misses it if Serve has not started yet
 		if err := <-served; err != nil {
 			t.Error(err)
 		}

@@ -31,6 +31,7 @@ import (
 type frontend struct {
 	server     *server.Server
 	addr       string
+	listener   net.Listener
 	served     chan error          // receives the result of Serve
 	cert       *server.Certificate // nil without TLS
 	auth       *auth.Authenticator // nil without authentication; only the goroutine that reloads may use it
@@ -60,7 +61,7 @@ func listen(env *environment, requests lifecycleRequests) (_ *frontend, err erro
 	if err := f.server.Permit(ln.Addr()); err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	f.addr = ln.Addr().String()
+	f.listener, f.addr = ln, ln.Addr().String()
 	env.log.Info("listening", "addr", f.addr, "version", env.version, "data", env.cfg.Data)
 	go func() { f.served <- f.server.Serve(ln) }()
 	return f, nil
@@ -161,6 +162,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 func (f *frontend) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
+	defer f.listener.Close() // Shutdown misses it if Serve has not started yet
 	f.server.Unmount()
 	if err := f.server.Shutdown(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
