@@ -10,6 +10,8 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // deletion is the outdated results of rules that have the same labels. It includes only results that a repeated
@@ -28,7 +30,7 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	var deletions []deletion
 	rules := map[deletion][]*backfillRule{}
 	for _, x := range r.plan.findOutdated() {
-		d := deletion{matchers: selectorOf(x.outputMatchers()...), from: r.recomputableFrom(x)}
+		d := deletion{matchers: selectorOf(r.deletionMatchers(x)...), from: r.recomputableFrom(x)}
 		if !x.blocked { // Estimates cannot replace exact results.
 			d.from = max(d.from, x.exactFrom.UnixMilli())
 		}
@@ -49,7 +51,7 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		if i := slices.IndexFunc(list, func(x *backfillRule) bool { return x.outdatedInput != nil }); i >= 0 {
 			text += fmt.Sprintf("%s was computed from outdated results of %s. ", list[i].spec.Name, list[i].outdatedInput.spec.Name)
 		}
-		selector := selectorOf(append(list[0].outputMatchers(), nameMatcher(list))...)
+		selector := selectorOf(append(r.deletionMatchers(list[0]), nameMatcher(list))...)
 		if d.from > req.End.UnixMilli() {
 			text += "A backfill cannot recompute these results exactly, because samples that they require have expired or are downsampled"
 		} else {
@@ -84,6 +86,19 @@ func (r *backfillRule) outputMatchers() (ms []*labels.Matcher) {
 	for _, union := range r.group.scope.Unions() {
 		if len(union) == 1 {
 			ms = append(ms, slices.DeleteFunc(slices.Clone(union[0]), func(m *labels.Matcher) bool { return ls.Has(m.Name) })...)
+		}
+	}
+	return ms
+}
+
+// deletionMatchers is like outputMatchers, but also selects the results from which a label was dropped. The
+// matchers can only be printed.
+func (b *Backfills) deletionMatchers(r *backfillRule) []*labels.Matcher {
+	ms, own := r.outputMatchers(), r.outputLabels()
+	key := b.StoredKey(model.AppendKey(nil, own))
+	for i, m := range ms {
+		if key != nil && m.Type == labels.MatchEqual && own.Has(m.Name) && !model.KeyLabels(key).Has(m.Name) {
+			ms[i] = &labels.Matcher{Type: labels.MatchRegexp, Name: m.Name, Value: regexp.QuoteMeta(m.Value) + "|"}
 		}
 	}
 	return ms

@@ -8,9 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/shard/model/scope"
-
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 var advisedDeletion = regexp.MustCompile(`delete (\{.*\} from \S+ to \S+)`)
@@ -86,7 +85,8 @@ func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
 	r.exactFrom = b.timeOf(10)
 	require.False(t, r.differs())
 	b.reportOutdated(r, 12)
-	run := &backfillRun{plan: &backfillPlan{sorted: []*backfillRule{r}}}
+	run := &backfillRun{Backfills: &Backfills{}, plan: &backfillPlan{sorted: []*backfillRule{r}}}
+	run.StoredKey = func(key []byte) []byte { return key }
 	run.checkOutdated(&BackfillRequest{Start: start, End: b.timeOf(20)})
 	require.Equal(t, []string{`{__name__="r:x"} from 1970-01-01T00:10:00Z to 1970-01-01T00:20:00Z`}, deletionsOf(run.mu.status))
 }
@@ -117,5 +117,8 @@ func TestBackfillDistinguishesRulesWhileOneOfTheirLabelsIsDropped(t *testing.T) 
 		status := h.backfill(req)
 		require.Empty(h.t, status.Warnings)
 		require.Zero(h.t, status.SamplesWritten)
+
+		h.catalog.SetConfigured(h.parse(`groups: [{name: g, rules: [{record: r:x, expr: vector(3), labels: {junk: x, verb: read}}]}]`))
+		require.Equal(h.t, []string{`{__name__="r:x",junk=~"x|",verb="read"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
 	})
 }
