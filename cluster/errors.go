@@ -42,8 +42,8 @@ var (
 	errSlow = fmt.Errorf("%w: the leader is not responding", model.ErrUnavailable)
 	// errAgain tells that the wait after a refusal is over.
 	errAgain = fmt.Errorf("%w: the retry delay has elapsed", model.ErrUnavailable)
-	// errOvertaken: a proposal was overtaken by another attempt, or by a change of leaders.
-	errOvertaken = fmt.Errorf("%w: the write was superseded by a retry or addressed to a previous leader", model.ErrUnavailable)
+	// errSuperseded means that a later attempt or a leader change has superseded a proposal.
+	errSuperseded = fmt.Errorf("%w: the write was superseded by a retry or addressed to a previous leader", model.ErrUnavailable)
 	// errEarlier: the next attempt goes out as nodes of that version know it.
 	errEarlier = fmt.Errorf("%w: the node runs an older version", model.ErrUnavailable)
 )

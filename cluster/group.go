@@ -16,14 +16,10 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
-
-// entriesAhead is how many entries of a group on their way to a majority may be.
-const entriesAhead = 64
 
 // group is this node's member of one Raft group.
 type group struct {
@@ -41,7 +37,7 @@ type group struct {
 	raft         *raft.Raft
 	started      atomic.Pointer[raft.Raft] // raft, for what Raft calls while it starts
 	marks        marks
-	ahead        chan *entry                 // proposed, not yet answered
+	inFlight     chan *entry                 // given to Raft and not completed yet
 	join         func(dst, op []byte) []byte // how operations make an entry
 	check        func(op []byte) (admitted []byte, refused []int)
 	fence        fence
@@ -62,28 +58,8 @@ type group struct {
 	}
 }
 
-// proposal is one operation on its way into the log. done is called once.
-type proposal struct {
-	g     *group
-	stamp stamp
-	op    []byte // its owner's, who may use it anew when the proposal has been overtaken
-	done  func(index uint64, r engine.Result, err error)
-
-	overtaken func() bool // by a later attempt, or nobody waits for it; nil for another node's
-	origin    rpc.Origin  // of the write that it is a part of
-	forwarded bool        // by another node
-}
-
-// entry is proposals in one log entry.
-type entry struct {
-	proposals []*proposal
-	size      int // bytes of the proposals, roughly
-	future    raft.ApplyFuture
-	answered  func() // called when the proposals have been answered
-}
-
 func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
-	g := &group{node: n, id: id, machine: m, ahead: make(chan *entry, entriesAhead)}
+	g := &group{node: n, id: id, machine: m, inFlight: make(chan *entry, maxEntriesInFlight)}
 	if n.opts.tap != nil {
 		m = n.opts.tap.machine(id, m)
 		g.machine = m
@@ -234,53 +210,6 @@ func (g *group) transfer(to raft.Server) error {
 	return nil
 }
 
-// answerEntries is the goroutine that answers entries in the order of the log.
-func (g *group) answerEntries() {
-	defer g.answerLeftEntries()
-	for {
-		select {
-		case e := <-g.ahead:
-			g.answerEntry(e)
-		case <-g.ctx.Done():
-			return
-		}
-	}
-}
-
-// answerLeftEntries answers what still waits when the replica's life here has ended.
-func (g *group) answerLeftEntries() {
-	for {
-		select {
-		case e := <-g.ahead:
-			g.answerEntry(e)
-		default:
-			return
-		}
-	}
-}
-
-func (g *group) answerEntry(e *entry) {
-	defer e.answered()
-	if err := e.future.Error(); err != nil {
-		e.fail(raftError(err))
-		return
-	}
-	a, ok := e.future.Response().(applied)
-	if !ok || a.err != nil {
-		e.fail(errors.Join(model.ErrFailed, a.err))
-		return
-	}
-	results, _ := a.result.([]engine.Result)
-	for i, p := range e.proposals {
-		var r engine.Result
-		if i < len(results) {
-			r = results[i]
-		}
-		p.done(e.future.Index(), r, nil)
-	}
-	g.node.announcements.add(g, raftlog.Position{Term: a.term, Index: e.future.Index()})
-}
-
 // CommitIndexInTerm returns an index that covers all entries that were acknowledged before the call, as far as the
 // leader of a term knows. It returns 0 if this node is not that leader, or has not applied an entry of the term,
 // because until then it does not know what earlier leaders have committed.
@@ -302,68 +231,6 @@ func (g *group) CommitIndexInTerm(term uint64) uint64 {
 // log nevertheless; a retry is harmless.
 func raftError(err error) error {
 	return fmt.Errorf("%w: %w", model.ErrUnavailable, err)
-}
-
-// submit takes a proposal if this node leads.
-func (g *group) submit(p *proposal) {
-	if err := g.enqueue(p); err != nil {
-		p.done(0, engine.Result{}, err)
-	}
-}
-
-// enqueue puts a proposal into the queue, in which it stays behind those that came before it.
-func (g *group) enqueue(p *proposal) error {
-	if !g.leads() {
-		return wire.ErrNotLeader
-	}
-	if err := g.admit(p); err != nil {
-		return err
-	}
-	g.fence.Lock()
-	defer g.fence.Unlock()
-	term := g.raft.CurrentTerm()
-	if !g.fence.admitLocked(p.stamp, term) {
-		return errOvertaken
-	}
-	if err := g.reserve(p); err != nil {
-		return err
-	}
-	p.g, p.stamp.term = g, term
-	select {
-	case g.node.queue <- p:
-		return nil
-	default:
-		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
-	}
-}
-
-// reserve counts the bytes of a proposal until it is done, which can be long after its sender has stopped waiting.
-// Each group may use its even part of the node's limit in any case, so that a stuck group cannot starve the others.
-func (g *group) reserve(p *proposal) error {
-	n, size, done := g.node, int64(len(p.op)), p.done
-	limit := n.opts.MemoryBytes / 9 * 2
-	if n.pendingBytes.Load() >= limit && g.pendingBytes.Load()*int64(len(n.groups.running())) >= limit {
-		return fmt.Errorf("%w: more than %d bytes of writes are waiting to be committed", model.ErrOverloaded, limit)
-	}
-	n.pendingBytes.Add(size)
-	g.pendingBytes.Add(size)
-	p.done = func(index uint64, r engine.Result, err error) {
-		n.pendingBytes.Add(-size)
-		g.pendingBytes.Add(-size)
-		done(index, r, err)
-	}
-	return nil
-}
-
-// proposalFor is another node's proposal.
-func proposalFor(s stamp, op []byte, respond func([]byte, error)) *proposal {
-	return &proposal{stamp: s, op: op, forwarded: true, done: func(index uint64, r engine.Result, err error) {
-		if err != nil {
-			respond(nil, err)
-			return
-		}
-		respond(wire.PutOutcome(nil, index, &r, s.life != 0), nil)
-	}}
 }
 
 // flush takes a Raft snapshot, if there is something new for one. A leader takes none while

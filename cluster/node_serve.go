@@ -165,14 +165,14 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindAppend, rpc.KindAnnounce, rpc.KindHeartbeat, rpc.KindVote, rpc.KindPreVote, rpc.KindInstall, rpc.KindTimeoutNow:
 		g.trans.Receive(m, respond)
 	case rpc.KindPropose:
-		g.submit(proposalFor(stamp{}, m.Data, respond))
+		g.submit(forwardedProposal(stamp{}, m.Data, respond))
 	case rpc.KindWrite:
 		s, op, err := stamped(m.Data)
 		if err != nil {
 			respond(nil, err)
 			return
 		}
-		g.submit(proposalFor(s, op, respond))
+		g.submit(forwardedProposal(s, op, respond))
 	case rpc.KindCut:
 		go func() { respond(n.answerCut(ctx, from, m.Group, m.Data)) }()
 	case rpc.KindFetch:

@@ -144,7 +144,7 @@ func (gr *groupRunner) runGroup(id uint64, first *raft.Configuration, empty bool
 	if err := g.start(first, empty); err != nil {
 		return err
 	}
-	gr.wg.Go(g.answerEntries)
+	gr.wg.Go(g.completeEntries)
 	gr.wg.Go(g.proposeTermStarts)
 	gr.groups.put(g)
 	return nil

@@ -1,24 +1,20 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Commit implements engine.Committer.
+// Commit implements engine.Committer. It sends each operation to its shard's leader, and waits until all are applied.
 func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 	groups := make([]uint64, len(ops))
 	for i := range ops {
@@ -27,8 +23,9 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
 	defer cancel()
 	c := newCommit(ctx, n, ops)
+	c.tryAll()
 	defer c.end()
-	for open := len(ops); open > 0; {
+	for pending := len(ops); pending > 0; {
 		select {
 		case <-ctx.Done():
 			if errors.Is(context.Cause(ctx), peers.ErrNoQuorum) {
@@ -38,21 +35,20 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 		case <-n.ctx.Done():
 			return model.ErrClosed
 		case o := <-c.outcomes:
-			done, err := c.takeOutcome(&o)
+			done, err := c.handleOutcome(&o)
 			if err != nil {
 				return err
 			}
 			if done {
-				open--
+				pending--
 			}
 		}
 	}
 	return nil
 }
 
-// commit is one Commit under way. An operation is tried again if the node that was asked does not
-// lead, or if it does not answer and another node leads by now. The answer to the last attempt
-// counts.
+// commit is the state of one call to Commit. An operation is retried after a temporary error, or if the leader
+// changes before it responds.
 type commit struct {
 	n        *Node
 	origin   rpc.Origin
@@ -61,18 +57,18 @@ type commit struct {
 	outcomes chan outcome
 }
 
-// attempt is how far an operation has come.
+// attempt is the state of an operation's latest attempt.
 type attempt struct {
-	number atomic.Int64 // of the last one, the only one that counts; 0 when nobody waits any more
-	stamp  uint64       // its number for the leader
+	number atomic.Int64 // counts the attempts; 0 after Commit has returned
+	stamp  uint64       // stamp.number of the attempt
 	sent   time.Time
-	lead   lead // as the replica here knew it then; zero: it did not, or there is none
+	lead   lead // the local replica's leader when it was sent; zero if unknown
 	done   bool
-	wait   time.Duration // before the next one, after a refusal
+	wait   time.Duration // the last delay after a rejection
 	timer  *time.Timer
 }
 
-// outcome is what became of one attempt.
+// outcome is the result of an attempt, or the expiry of its timer (errSlow, errAgain).
 type outcome struct {
 	op     int
 	number int64
@@ -82,13 +78,11 @@ type outcome struct {
 }
 
 func newCommit(ctx context.Context, n *Node, ops []engine.Op) *commit {
-	c := &commit{n: n, origin: rpc.OriginOf(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
-	c.tryAll()
-	return c
+	return &commit{n: n, origin: rpc.OriginOf(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
 }
 
-// tryAll sends all operations for the first time. Those of groups that others lead go first, since
-// they have the longer way. What goes to one node shares a frame.
+// tryAll starts the first attempt of every operation. Those for remote leaders are sent first, because they take
+// longer. Operations for the same node share a frame.
 func (c *commit) tryAll() {
 	links := map[*rpc.Link]int{}
 	var own, others []int
@@ -106,8 +100,7 @@ func (c *commit) tryAll() {
 	}
 }
 
-// report never blocks: who answers late must not wait, and what is dropped is asked
-// for again.
+// report passes an outcome to Commit. It drops the outcome instead of blocking, because Commit may have returned.
 func (c *commit) report(o outcome) {
 	select {
 	case c.outcomes <- o:
@@ -115,30 +108,33 @@ func (c *commit) report(o outcome) {
 	}
 }
 
+// try starts a new attempt of operation i, which supersedes the earlier ones.
 func (c *commit) try(i int) {
 	s := &c.states[i]
 	number, id := s.number.Add(1), uint64(c.ops[i].Shard)
 	s.stamp, s.lead, s.sent = c.n.numbers.above(s.stamp), c.n.leaders.local(id), time.Now()
 	c.checkSoon(i)
-	overtaken := func() bool { return s.number.Load() != number }
-	c.n.forwarder.propose(id, &proposal{stamp: stamp{life: c.n.life, number: s.stamp}, op: c.ops[i].Bytes, origin: c.origin, overtaken: overtaken, done: func(index uint64, r engine.Result, err error) {
-		c.report(outcome{i, number, index, r, err})
-	}})
+	c.n.forwarder.propose(id, &proposal{
+		stamp:      stamp{life: c.n.life, number: s.stamp},
+		op:         c.ops[i].Bytes,
+		origin:     c.origin,
+		superseded: func() bool { return s.number.Load() != number },
+		done:       func(index uint64, r engine.Result, err error) { c.report(outcome{i, number, index, r, err}) },
+	})
 }
 
-// checkSoon has an attempt looked at again if it has not been answered soon.
+// checkSoon reports errSlow for the current attempt after leaderWait.
 func (c *commit) checkSoon(i int) {
 	s := &c.states[i]
 	number := s.number.Load()
 	s.timer = time.AfterFunc(leaderWait, func() { c.report(outcome{op: i, number: number, err: errSlow}) })
 }
 
-// overdue tells whether an attempt without an answer is to be made anew:
+// overdue reports whether to retry an attempt that has no response yet:
 //
-//  1. At once if the replica here knows another leader by now. The attempt may wait at the one
-//     before, or at a node that passes it on to that.
-//  2. Never while it knows the same leader, where the next attempt would stand behind this one.
-//  3. After some time if it knows none.
+//  1. Immediately if the local replica knows a new leader. The attempt may be stuck at the previous one or at a relay.
+//  2. Never while it knows the same leader, because the retry would be queued behind this attempt.
+//  3. After a backoff if it knows no leader.
 func (c *commit) overdue(i int) bool {
 	s := &c.states[i]
 	if now := c.n.leaders.local(uint64(c.ops[i].Shard)); now.name != "" {
@@ -147,10 +143,9 @@ func (c *commit) overdue(i int) bool {
 	return time.Since(s.sent) >= clock.Backoff(peers.AttemptWait, 8*peers.AttemptWait, int(s.number.Load()))
 }
 
-// takeOutcome takes an outcome in; done if it is the success of the operation's last attempt.
-// That of an earlier one does not count: the last may still be on its way, to come when the
-// caller has written something newer.
-func (c *commit) takeOutcome(o *outcome) (done bool, _ error) {
+// handleOutcome reports whether an outcome completes its operation, and schedules a retry after a temporary error.
+// It ignores earlier attempts, even successful ones: the latest could still arrive and overwrite the caller's next write.
+func (c *commit) handleOutcome(o *outcome) (done bool, _ error) {
 	s := &c.states[o.op]
 	switch {
 	case s.done, o.number != s.number.Load():
@@ -188,101 +183,13 @@ func retryDelay(previous time.Duration, err error) time.Duration {
 	return min(next, 10*peers.RetryWait)
 }
 
-// end leaves what has not been answered: what this node sends later overtakes it.
+// end abandons the unfinished attempts. Later writes from this node supersede them.
 func (c *commit) end() {
 	for i := range c.states {
 		s := &c.states[i]
 		s.number.Store(0)
 		if s.timer.Stop(); !s.done {
 			c.n.numbers.above(s.stamp)
-		}
-	}
-}
-
-// Describe implements engine.Committer.
-func (n *Node) Describe(ctx context.Context, mds []model.Metadata) error {
-	op, err := json.Marshal(mds)
-	if err != nil {
-		return err
-	}
-	_, err = n.commitMeta(ctx, op)
-	return err
-}
-
-// ChangeRecords implements engine.Committer.
-func (n *Node) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
-	if err := c.Validate(); err != nil { // the cluster's map comes by no other door
-		return err
-	}
-	op, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	a, err := n.commitMeta(ctx, op)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
-	defer cancel()
-	if err := n.groups.meta().fsm.wait(ctx, a.index, 0); err != nil {
-		return err
-	}
-	if err := engine.Conflict(c, &a.r); err != nil && !(a.again && n.storage.recordsMatch(c)) {
-		return err
-	}
-	return nil
-}
-
-// recordsMatch reports whether the records have the values that a change would give them.
-func (st *storage) recordsMatch(c *model.RecordChange) bool {
-	want := map[string]model.Change{} // the last of each
-	for _, x := range c.Changes {
-		want[x.Key] = x
-	}
-	for key, x := range want {
-		is := slices.ContainsFunc(st.replicas.Records(key), func(r model.Record) bool { return r.Key == key && (x.Delete || bytes.Equal(r.Value, x.Value)) })
-		if is == x.Delete {
-			return false
-		}
-	}
-	return true
-}
-
-// metaOutcome is what became of a proposal of the metadata's group.
-type metaOutcome struct {
-	index uint64
-	r     engine.Result
-	again bool // it was proposed more than once: an earlier attempt may have been done
-}
-
-// commitMeta commits one proposal of the metadata's group. After a refusal it tries
-// again: a change of records whose first attempt was done in silence meets its own
-// guards then; see recordsMatch.
-func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
-	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, []uint64{wire.MetaGroup})
-	defer cancel()
-	type answer struct {
-		metaOutcome
-		err error
-	}
-	number := uint64(0)
-	for again := false; ; again = true {
-		done := make(chan answer, 1)
-		number = n.numbers.above(number)
-		n.forwarder.propose(wire.MetaGroup, &proposal{stamp: stamp{life: n.life, number: number}, op: op, origin: rpc.OriginOf(ctx), overtaken: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- answer{metaOutcome{index, r, again}, err} }})
-		select {
-		case a := <-done:
-			if !errors.Is(a.err, model.ErrUnavailable) && !errors.Is(a.err, model.ErrOverloaded) {
-				return a.metaOutcome, a.err
-			}
-		case <-time.After(peers.AttemptWait):
-		case <-ctx.Done():
-			return metaOutcome{}, fmt.Errorf("%w: the metadata change was not confirmed in time", model.ErrUnavailable)
-		case <-n.ctx.Done():
-			return metaOutcome{}, model.ErrClosed
-		}
-		if peers.Pause(ctx) != nil {
-			return metaOutcome{}, fmt.Errorf("%w: the metadata group has no leader", model.ErrUnavailable)
 		}
 	}
 }

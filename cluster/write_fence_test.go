@@ -121,11 +121,11 @@ func TestLateTerm(t *testing.T) {
 		earlier := stamp{term: g.raft.CurrentTerm() - 1, life: 1, number: 1}
 		var got error
 		p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ engine.Result, err error) { got = err }}
-		if g.submit(p); !errors.Is(got, errOvertaken) && !errors.Is(got, wire.ErrNotLeader) {
+		if g.submit(p); !errors.Is(got, errSuperseded) && !errors.Is(got, wire.ErrNotLeader) {
 			t.Errorf("it was taken: %v", got)
 		}
 		p.g, got = g, nil
-		if answered, _ := g.node.queue.propose(p); !errors.Is(got, errOvertaken) {
+		if answered, _ := g.node.queue.propose(p); !errors.Is(got, errSuperseded) {
 			t.Errorf("it was made an entry: %v", got)
 		} else {
 			<-answered
@@ -150,7 +150,7 @@ func TestLastAttemptCounts(t *testing.T) {
 		index  uint64
 		done   bool
 	}{{1, 5, false}, {2, 6, true}, {2, 7, false}} {
-		if done, err := c.takeOutcome(&outcome{number: x.number, index: x.index}); done != x.done || err != nil {
+		if done, err := c.handleOutcome(&outcome{number: x.number, index: x.index}); done != x.done || err != nil {
 			t.Errorf("the success of attempt %d of 2 at entry %d: done %t, %v", x.number, x.index, done, err)
 		}
 	}

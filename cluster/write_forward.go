@@ -13,16 +13,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// forwarder brings proposals to the leaders of their groups: to the replica here if that leads, or
-// to another node, via a third one if there is no connection.
+// forwarder delivers proposals to their group's leader, which is the local replica or another node.
+// A third node relays them if the leader is unreachable.
 type forwarder struct {
 	ctx     context.Context // ends with the node
-	silence time.Duration   // without an answer, after which a node is gone around
+	silence time.Duration   // time without a response after which writes to a node are relayed
 	leaders *leaders
 }
 
-// linkTo returns the link on which a proposal to a group would go; nil if it stays here, or
-// the leader is not known.
+// linkTo returns the link to a group's leader, or nil if the leader is local or unknown.
 func (f *forwarder) linkTo(id uint64) *rpc.Link {
 	if l := f.leaders.known(id); l.name != "" && l.name != f.leaders.peers.Self() {
 		return f.leaders.peers.Link(l.name)
@@ -30,40 +29,44 @@ func (f *forwarder) linkTo(id uint64) *rpc.Link {
 	return nil
 }
 
-// propose brings a proposal to the leader of its group, wherever it is.
+// propose delivers a proposal to its group's leader without blocking. It gets the leader from the local replica,
+// from the cache or from other nodes, in that order.
 func (f *forwarder) propose(id uint64, p *proposal) {
 	if g := f.leaders.groups.get(id); g != nil && (g.leads() || f.leaders.localName(id) != "") {
-		f.proposeAsKnown(g, p)
+		f.proposeViaReplica(g, p)
 		return
 	}
 	if l := f.leaders.remembered(id); l.name != "" && l.name != f.leaders.peers.Self() {
 		f.forward(l, id, p)
 		return
 	}
-	p.op = bytes.Clone(p.op) // its owner may go on meanwhile
-	go func() {              // its first time, or after a change of leader
-		l, err := f.leaders.find(f.ctx, id)
-		if p.overtaken() { // this leader may know nothing of what overtook it
-			p.done(0, engine.Result{}, errOvertaken)
-			return
-		}
-		if err == nil && l.name == f.leaders.peers.Self() {
-			err = wire.ErrNotLeader
-		}
-		if err != nil {
-			f.leaders.forget(id)
-			p.done(0, engine.Result{}, err)
-			return
-		}
-		f.forward(l, id, p)
-	}()
+	p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
+	go f.findAndForward(id, p)
 }
 
-// proposeAsKnown brings a proposal to the leader that the replica here knows, which may be itself.
-func (f *forwarder) proposeAsKnown(g *group, p *proposal) {
+// findAndForward queries other nodes for a group's leader, and forwards a proposal to it.
+func (f *forwarder) findAndForward(id uint64, p *proposal) {
+	l, err := f.leaders.find(f.ctx, id)
+	if p.superseded() { // a new leader may not have seen the later attempt
+		p.done(0, engine.Result{}, errSuperseded)
+		return
+	}
+	if err == nil && l.name == f.leaders.peers.Self() {
+		err = wire.ErrNotLeader
+	}
+	if err != nil {
+		f.leaders.forget(id)
+		p.done(0, engine.Result{}, err)
+		return
+	}
+	f.forward(l, id, p)
+}
+
+// proposeViaReplica submits a proposal if the local replica is the leader, and otherwise forwards it to that replica's leader.
+func (f *forwarder) proposeViaReplica(g *group, p *proposal) {
 	l := g.lead()
 	if g.leads() {
-		p.op = bytes.Clone(p.op) // its owner may go on without this attempt's answer
+		p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
 		p.stamp.term = l.term
 		g.submit(p)
 		return
@@ -75,8 +78,8 @@ func (f *forwarder) proposeAsKnown(g *group, p *proposal) {
 	f.forward(l, g.id, p)
 }
 
-// forward sends a proposal to a group's leader, via a peer if that one is silent. Into
-// silence nothing is sent: there would be no answer, and there may soon be another leader.
+// forward sends a proposal to a remote leader, through a relay if the leader is not responding. If no node is
+// responding, the attempt fails immediately, so that its retry can find a new leader.
 func (f *forwarder) forward(l lead, id uint64, p *proposal) {
 	p.stamp.term = l.term
 	if !f.silent(l.name) {
@@ -93,12 +96,12 @@ func (f *forwarder) forward(l lead, id uint64, p *proposal) {
 	p.done(0, engine.Result{}, rpc.ErrSilent)
 }
 
-// silent tells whether a node does not answer this one, so that writes go via a peer.
+// silent reports whether a node has stopped responding to this one.
 func (f *forwarder) silent(name string) bool { return f.leaders.peers.Link(name).Silent(f.silence) }
 
-// relay proposes, or sends to the leader, what comes from a node that can't reach it.
+// relay delivers a proposal for a node that cannot reach the leader.
 func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, respond func([]byte, error)) {
-	p := proposalFor(s, op, respond)
+	p := forwardedProposal(s, op, respond)
 	p.origin = rpc.OriginOf(ctx)
 	if g := f.leaders.groups.get(id); g != nil && g.leads() {
 		g.submit(p)
@@ -112,7 +115,7 @@ func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, re
 	f.forwardTo(leader, rpc.KindWrite, id, p)
 }
 
-// forwardTo sends a proposal to a node, encoded before it returns.
+// forwardTo sends a proposal to a node. It encodes the operation before it returns.
 func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
 	l := f.leaders.peers.Link(to)
 	m := &rpc.Message{Kind: k, Group: id, Put: p.put}
@@ -125,7 +128,7 @@ func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
 		end(err)
 		if errors.Is(err, rpc.ErrMessage) && !plain {
 			l.Plain.Store(true)
-			err = errEarlier // and not here: the operation may have been overtaken
+			err = errEarlier // the caller retries, unless the attempt is superseded
 		}
 		var index uint64
 		var r engine.Result

@@ -23,7 +23,7 @@ func TestUncommittedWritesAreLimited(t *testing.T) {
 	}{
 		"local":     {"n1", 50_000, 5}, // 200,000 bytes, and one write that may exceed them
 		"forwarded": {"n2", 50_000, 5},
-		"small":     {"n1", 10, entriesAhead + 1},
+		"small":     {"n1", 10, maxEntriesInFlight + 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {

@@ -1,0 +1,157 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// This file has the leader's side of a write. submit adds a proposal to the proposalQueue, which gives it to
+// Raft as part of an entry. completeEntry reports the result.
+
+// maxEntriesInFlight is the maximum number of a group's entries that are waiting for a quorum.
+const maxEntriesInFlight = 64
+
+// proposal is one attempt to commit an operation. done is called exactly once.
+type proposal struct {
+	g     *group
+	stamp stamp
+	op    []byte // the caller may reuse it once the proposal is superseded
+	done  func(index uint64, r engine.Result, err error)
+
+	superseded func() bool // true after a later attempt, or if the caller has stopped waiting; nil if forwarded
+	origin     rpc.Origin  // the request that the operation belongs to, for tracing
+	forwarded  bool        // by another node
+}
+
+// forwardedProposal returns a proposal for an operation that another node has forwarded.
+func forwardedProposal(s stamp, op []byte, respond func([]byte, error)) *proposal {
+	return &proposal{stamp: s, op: op, forwarded: true, done: func(index uint64, r engine.Result, err error) {
+		if err != nil {
+			respond(nil, err)
+			return
+		}
+		respond(wire.PutOutcome(nil, index, &r, s.life != 0), nil)
+	}}
+}
+
+// submit queues a proposal, or passes the reason for its rejection to p.done.
+func (g *group) submit(p *proposal) {
+	if err := g.enqueue(p); err != nil {
+		p.done(0, engine.Result{}, err)
+	}
+}
+
+// enqueue queues a proposal if this node is the leader, the operation is within the limits, and no later
+// attempt has superseded it. The lock keeps the queue in the order in which the fence admitted the proposals.
+func (g *group) enqueue(p *proposal) error {
+	if !g.leads() {
+		return wire.ErrNotLeader
+	}
+	if err := g.admit(p); err != nil {
+		return err
+	}
+	g.fence.Lock()
+	defer g.fence.Unlock()
+	term := g.raft.CurrentTerm()
+	if !g.fence.admitLocked(p.stamp, term) {
+		return errSuperseded
+	}
+	if err := g.reserve(p); err != nil {
+		return err
+	}
+	p.g, p.stamp.term = g, term
+	select {
+	case g.node.queue <- p:
+		return nil
+	default:
+		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
+	}
+}
+
+// reserve counts the bytes of a proposal until it is done, which can be long after its sender has stopped waiting.
+// Each group may use its even part of the node's limit in any case, so that a stuck group cannot starve the others.
+func (g *group) reserve(p *proposal) error {
+	n, size, done := g.node, int64(len(p.op)), p.done
+	limit := n.opts.MemoryBytes / 9 * 2
+	if n.pendingBytes.Load() >= limit && g.pendingBytes.Load()*int64(len(n.groups.running())) >= limit {
+		return fmt.Errorf("%w: more than %d bytes of writes are waiting to be committed", model.ErrOverloaded, limit)
+	}
+	n.pendingBytes.Add(size)
+	g.pendingBytes.Add(size)
+	p.done = func(index uint64, r engine.Result, err error) {
+		n.pendingBytes.Add(-size)
+		g.pendingBytes.Add(-size)
+		done(index, r, err)
+	}
+	return nil
+}
+
+// entry is a Raft log entry that combines proposals of one group.
+type entry struct {
+	proposals []*proposal
+	size      int // upper bound of the encoded size, in bytes
+	future    raft.ApplyFuture
+	completed func() // called after every proposal has received its result
+}
+
+// completeEntries completes the entries in flight in log order, until the replica stops.
+func (g *group) completeEntries() {
+	defer g.completeRemainingEntries()
+	for {
+		select {
+		case e := <-g.inFlight:
+			g.completeEntry(e)
+		case <-g.ctx.Done():
+			return
+		}
+	}
+}
+
+// completeRemainingEntries completes the entries that are still in flight after the replica has stopped.
+func (g *group) completeRemainingEntries() {
+	for {
+		select {
+		case e := <-g.inFlight:
+			g.completeEntry(e)
+		default:
+			return
+		}
+	}
+}
+
+// completeEntry waits until an entry is committed and applied locally, and passes each proposal its result.
+func (g *group) completeEntry(e *entry) {
+	defer e.completed()
+	if err := e.future.Error(); err != nil {
+		e.fail(raftError(err))
+		return
+	}
+	a, ok := e.future.Response().(applied)
+	if !ok || a.err != nil {
+		e.fail(errors.Join(model.ErrFailed, a.err))
+		return
+	}
+	results, _ := a.result.([]engine.Result)
+	for i, p := range e.proposals {
+		var r engine.Result
+		if i < len(results) {
+			r = results[i]
+		}
+		p.done(e.future.Index(), r, nil)
+	}
+	g.node.announcements.add(g, raftlog.Position{Term: a.term, Index: e.future.Index()})
+}
+
+func (e *entry) fail(err error) {
+	for _, p := range e.proposals {
+		p.done(0, engine.Result{}, err)
+	}
+}
