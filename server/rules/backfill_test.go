@@ -537,3 +537,12 @@ func FuzzBackfillRequest(f *testing.F) {
 		}
 	})
 }
+
+func TestBackfillPlansImplicitInputOfInfo(t *testing.T) {
+	withHistory(t, &query.Options{ExperimentalFunctions: true}, func(h *history, req BackfillRequest) {
+		h.storeRules("[{record: target_info, expr: 0 * load + 1, labels: {zone: z}}, {record: r:x, expr: count by (zone) (info(load))}]")
+		req.Rule = "r:x"
+		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+		require.Contains(h.t, fmt.Sprint(h.recorded(req.Start, req.End)), `{__name__="r:x", zone="z"}`)
+	})
+}

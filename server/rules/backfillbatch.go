@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,12 +54,16 @@ type backfillBatch struct {
 
 // batchSeries is an output series with the samples that have not been written yet.
 type batchSeries struct {
-	states []byte         // by step
-	stored []storedResult // sorted by step
-	rule   *backfillRule  // that can have written them
-	t      []int64
-	v      []float64
-	hist   []model.HistogramSample
+	states    []byte          // by step
+	stored    []storedResult  // sorted by step
+	rule      *backfillRule   // that can have written them
+	owners    []*backfillRule // whose deletion would select the series
+	present   []bool          // by step: it is the nearest one to a stored result
+	relabeled bool            // a drop has changed the labels of one of its results
+	returned  []bool          // by step: a rule has returned a result
+	t         []int64
+	v         []float64
+	hist      []model.HistogramSample
 }
 
 func (b *backfillBatch) timeOf(step int) time.Time {
@@ -88,103 +91,23 @@ func (b *backfillBatch) run(ctx context.Context) error {
 	for i, r := range b.group.rules {
 		r.rule = evaluated[i]
 	}
-	if b.failed == 0 {
+	if b.findUnmatched(); b.failed == 0 {
 		b.findObsolete()
 	}
 	return nil
 }
 
-func (b *backfillBatch) seriesOf(key []byte) (*batchSeries, error) {
+// seriesOf returns the series in which results with a key are stored, and whether a drop changes that key.
+func (b *backfillBatch) seriesOf(key []byte) (s *batchSeries, relabeled bool, err error) {
 	if stored := b.StoredKey(key); stored != nil {
-		key = stored
+		key, relabeled = stored, len(stored) != len(key)
 	}
-	if s := b.series[string(key)]; s != nil {
-		return s, nil
+	if s = b.series[string(key)]; s == nil {
+		s = &batchSeries{states: make([]byte, b.steps), present: make([]bool, b.steps), returned: make([]bool, b.steps)}
+		b.series[string(key)] = s
+		err = b.memory.Add(320 + 2*len(key) + 3*b.steps)
 	}
-	s := &batchSeries{states: make([]byte, b.steps)}
-	b.series[string(key)] = s
-	return s, b.memory.Add(256 + 2*len(key) + b.steps)
-}
-
-// findStored marks the steps that already have a result. Samples that were imported or recorded by another group
-// have other timestamps.
-func (b *backfillBatch) findStored(ctx context.Context) error {
-	if err := b.o.Sync(ctx, nil); err != nil {
-		return err
-	}
-	ctx, read, err := b.o.Budget.Admit(ctx, budget.Request{})
-	if err != nil {
-		return err
-	}
-	defer read.Close()
-	before, interval := b.timeOf(-1).UnixMilli(), b.group.spec.Interval.Milliseconds()
-	lookback := b.Engine.Options().LookbackDelta.Milliseconds()
-	var requests []*model.SelectRequest
-	for _, r := range b.group.rules {
-		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
-		known := r.outputLabels()
-		if stored := b.StoredKey(model.AppendKey(nil, known)); stored == nil {
-			b.warn("dropped", "the results of "+r.spec.Name+" are not stored because the metric is dropped; undo the drop, and repeat the backfill")
-		} else {
-			known = model.KeyLabels(stored) // without the dropped labels
-		}
-		known.Range(func(l labels.Label) {
-			req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
-		})
-		requests = append(requests, req)
-	}
-	selections, err := query.Scoped(b.Reader).SelectAll(ctx, requests)
-	if err != nil {
-		return err
-	}
-	defer model.CloseAll(selections)
-	for i, selection := range selections {
-		for _, stored := range selection.Series {
-			c := model.Columns{Context: ctx, Fill: model.FillSpread} // estimates stand for downsampled results
-			s, err := b.seriesOf(model.AppendKey(nil, stored.Labels()))
-			if err = errors.Join(err, stored.Read(&c)); err != nil {
-				return err
-			}
-			samples := make([]promql.FPoint, 0, len(c.T)+len(c.Hist)) // with times relative to step -1
-			for i, t := range c.T {
-				samples = append(samples, promql.FPoint{T: t - before, F: c.V[i]})
-			}
-			for _, h := range c.Hist {
-				if h.FH != nil {
-					samples = append(samples, promql.FPoint{T: h.T - before, F: h.FH.Sum})
-				} else {
-					samples = append(samples, promql.FPoint{T: h.T - before, F: h.H.Sum})
-				}
-			}
-			slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
-			s.markStored(samples, interval, lookback)
-			ofOther := slices.ContainsFunc(b.group.rules[i].notOthers, func(m *labels.Matcher) bool { return !m.Matches(stored.Labels().Get(m.Name)) })
-			if s.rule == nil && len(c.Estimates) == 0 && !ofOther {
-				s.rule, s.stored = b.group.rules[i], b.storedResults(b.group.rules[i], samples, lookback)
-				if err := b.memory.Add(16 * cap(s.stored)); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// markStored marks the steps that are less than one interval from a sorted sample. A stale marker occupies only its own
-// time. A sample between two steps is from another source, and also occupies the time until the next sample if
-// queries return it for that long.
-func (s *batchSeries) markStored(samples []promql.FPoint, interval, lookback int64) {
-	for i, p := range samples {
-		from, to := p.T-interval+1, p.T+interval-1
-		if value.IsStaleNaN(p.F) {
-			from, to = p.T, p.T+1 // A label drop stores it one millisecond early.
-		} else if p.T%interval != 0 && i+1 < len(samples) && samples[i+1].T-p.T <= lookback {
-			to = max(to, samples[i+1].T)
-		}
-		for step := max(from+interval-1, interval)/interval - 1; step < min(to/interval, int64(len(s.states))); step++ {
-			s.states[step] = stepStored
-		}
-	}
+	return s, relabeled, err
 }
 
 // evaluate runs a rule at each step and stores the results. state is updated as by live evaluation.
@@ -278,11 +201,20 @@ func stepsOf(m promql.Matrix) QueryFunc {
 func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.AppendResult, error) {
 	var comparison stepComparison
 	for _, x := range step.Series {
-		s, err := b.seriesOf(x.Key)
+		s, relabeled, err := b.seriesOf(x.Key)
 		if err != nil {
 			return model.AppendResult{}, err
 		}
 		size, marker := 48, x.To > x.From && value.IsStaleNaN(step.V[x.From])
+		if relabeled {
+			s.relabeled, b.rule.losesLabel = true, true
+		}
+		if !marker {
+			if s.relabeled && s.returned[b.step] {
+				return model.AppendResult{}, fmt.Errorf("a label drop merges several results of %s into one series; undo the drop, or change the rule so that it aggregates them", b.rule.spec.Name)
+			}
+			s.returned[b.step] = true
+		}
 		switch state := &s.states[b.step]; {
 		case *state == stepStored:
 			if x.HTo > x.HFrom {

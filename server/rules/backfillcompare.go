@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Live evaluation misses samples that arrive late, so its results often differ slightly or briefly from those of a
@@ -39,7 +41,7 @@ func (b *Backfills) recomputableFrom(r *backfillRule) int64 {
 func (b *backfillBatch) storedResults(r *backfillRule, samples []promql.FPoint, lookback int64) (list []storedResult) {
 	interval, from := b.group.spec.Interval.Milliseconds(), b.recomputableFrom(r)
 	for i, p := range samples {
-		step, onStep, reach := int((p.T+interval/2)/interval)-1, p.T%interval == 0, interval
+		step, onStep, reach := nearestStep(p.T, interval), p.T%interval == 0, interval
 		if !onStep {
 			reach = max(interval, lookback) // markStored protects shorter gaps
 		}
@@ -95,6 +97,21 @@ func (b *backfillBatch) findObsolete() {
 			b.reportOutdated(s.rule, int(s.stored[i].step))
 		} else if len(s.stored) >= lateSteps && !slices.ContainsFunc(s.stored, func(x storedResult) bool { return x.compared || x.isolated }) {
 			b.reportOutdated(s.rule, int(s.stored[0].step))
+		}
+	}
+}
+
+// findUnmatched records the stored results that a backfill would not restore after a deletion.
+func (b *backfillBatch) findUnmatched() {
+	for key, s := range b.series {
+		step := b.steps - 1
+		for step >= 0 && (!s.present[step] || s.returned[step]) {
+			step--
+		}
+		for _, r := range s.owners {
+			if t := b.timeOf(step).UnixMilli(); step >= 0 && t >= r.unmatched.T {
+				r.unmatched = promql.Sample{Metric: model.KeyLabels([]byte(key)), T: t}
+			}
 		}
 	}
 }

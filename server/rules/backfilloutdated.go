@@ -2,20 +2,12 @@ package rules
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
-
-	commonmodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql/parser"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
-// deletion is the outdated results of rules that have the same labels. It includes only results that a repeated
-// backfill recomputes exactly.
+// deletion is the outdated results of rules that have the same labels. It covers only the time for
+// which their input has neither expired nor been downsampled.
 type deletion struct {
 	matchers string // all except the metric name
 	from     int64
@@ -28,11 +20,15 @@ const maxDeletionRules = 20
 // checkOutdated warns about the rules that have outdated results, and names the samples to delete.
 func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	var deletions []deletion
+	var unmatched *backfillRule // Its deletion also affects the rules that read it, so every warning names it.
 	rules := map[deletion][]*backfillRule{}
 	for _, x := range r.plan.findOutdated() {
-		d := deletion{matchers: selectorOf(r.deletionMatchers(x)...), from: r.recomputableFrom(x)}
+		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x)}
 		if !x.blocked { // Estimates cannot replace exact results.
 			d.from = max(d.from, x.exactFrom.UnixMilli())
+		}
+		if unmatched == nil && !x.unmatched.Metric.IsEmpty() && x.unmatched.T >= d.from {
+			unmatched = x
 		}
 		for len(rules[d]) == maxDeletionRules {
 			d.part++
@@ -42,6 +38,7 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		}
 	}
 	format := func(t time.Time) string { return t.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) }
+	dropped := slices.IndexFunc(r.plan.sorted, func(x *backfillRule) bool { return x.losesLabel })
 	for _, d := range deletions {
 		list, text := rules[d], ""
 		if i := slices.IndexFunc(list, (*backfillRule).differs); i >= 0 {
@@ -51,12 +48,22 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		if i := slices.IndexFunc(list, func(x *backfillRule) bool { return x.outdatedInput != nil }); i >= 0 {
 			text += fmt.Sprintf("%s was computed from outdated results of %s. ", list[i].spec.Name, list[i].outdatedInput.spec.Name)
 		}
-		selector := selectorOf(append(r.deletionMatchers(list[0]), nameMatcher(list))...)
-		if d.from > req.End.UnixMilli() {
+		selector := list[0].deletionSelectors(nameMatcher(list))
+		steps := fmt.Sprintf("ask an admin to delete %s from %s to %s with strandline delete. Then repeat the backfill with --start %s",
+			selector, format(time.UnixMilli(d.from)), format(req.End), format(req.Start))
+		switch {
+		case d.from > req.End.UnixMilli():
 			text += "A backfill cannot recompute these results exactly, because samples that they require have expired or are downsampled"
-		} else {
-			text += fmt.Sprintf("To replace these results, ask an admin to delete %s from %s to %s with strandline delete, after checking with --dry-run that no other rule has such series. "+
-				"Then repeat the backfill with --start %s", selector, format(time.UnixMilli(d.from)), format(req.End), format(req.Start))
+		case dropped >= 0:
+			text += "A backfill cannot replace these results while a label of " + r.plan.sorted[dropped].spec.Name + " is dropped; undo the drop, and repeat the backfill"
+		case unmatched != nil:
+			text += fmt.Sprintf("A deletion would permanently remove results that the current rule does not return, such as %.300s at %s. "+
+				"They may be from another rule, or their input may have been deleted or renamed. Only if you no longer need them, %s",
+				unmatched.unmatched.Metric, format(time.UnixMilli(unmatched.unmatched.T)), steps)
+		case slices.ContainsFunc(r.plan.groups, func(g *backfillGroup) bool { return g.remaining() > 0 }):
+			text += "The backfill has not checked all stored results; let it finish before you delete any"
+		default:
+			text += "To replace these results, " + steps
 		}
 		r.warn(fmt.Sprint(selector, d.from), text)
 	}
@@ -74,48 +81,4 @@ func (p *backfillPlan) findOutdated() []*backfillRule {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(p.sorted), func(r *backfillRule) bool { return !isOutdated(r) })
-}
-
-// outputMatchers returns matchers that, together with its name, distinguish the series of a rule from those of other rules.
-func (r *backfillRule) outputMatchers() (ms []*labels.Matcher) {
-	ls := r.outputLabels()
-	ls.MatchLabels(false, commonmodel.MetricNameLabel).Range(func(l labels.Label) {
-		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
-	})
-	ms = append(ms, r.notOthers...)
-	for _, union := range r.group.scope.Unions() {
-		if len(union) == 1 {
-			ms = append(ms, slices.DeleteFunc(slices.Clone(union[0]), func(m *labels.Matcher) bool { return ls.Has(m.Name) })...)
-		}
-	}
-	return ms
-}
-
-// deletionMatchers is like outputMatchers, but also selects the results from which a label was dropped. The
-// matchers can only be printed.
-func (b *Backfills) deletionMatchers(r *backfillRule) []*labels.Matcher {
-	ms, own := r.outputMatchers(), r.outputLabels()
-	key := b.StoredKey(model.AppendKey(nil, own))
-	for i, m := range ms {
-		if key != nil && m.Type == labels.MatchEqual && own.Has(m.Name) && !model.KeyLabels(key).Has(m.Name) {
-			ms[i] = &labels.Matcher{Type: labels.MatchRegexp, Name: m.Name, Value: regexp.QuoteMeta(m.Value) + "|"}
-		}
-	}
-	return ms
-}
-
-// nameMatcher returns a matcher for the metrics that the rules record. It can only be printed.
-func nameMatcher(rules []*backfillRule) *labels.Matcher {
-	if len(rules) == 1 {
-		return &labels.Matcher{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: rules[0].spec.Name}
-	}
-	var names []string
-	for _, r := range rules {
-		names = append(names, regexp.QuoteMeta(r.spec.Name))
-	}
-	return &labels.Matcher{Type: labels.MatchRegexp, Name: commonmodel.MetricNameLabel, Value: strings.Join(names, "|")}
-}
-
-func selectorOf(ms ...*labels.Matcher) string {
-	return (&parser.VectorSelector{LabelMatchers: ms}).String()
 }

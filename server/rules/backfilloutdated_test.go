@@ -86,7 +86,6 @@ func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
 	require.False(t, r.differs())
 	b.reportOutdated(r, 12)
 	run := &backfillRun{Backfills: &Backfills{}, plan: &backfillPlan{sorted: []*backfillRule{r}}}
-	run.StoredKey = func(key []byte) []byte { return key }
 	run.checkOutdated(&BackfillRequest{Start: start, End: b.timeOf(20)})
 	require.Equal(t, []string{`{__name__="r:x"} from 1970-01-01T00:10:00Z to 1970-01-01T00:20:00Z`}, deletionsOf(run.mu.status))
 }
@@ -119,6 +118,79 @@ func TestBackfillDistinguishesRulesWhileOneOfTheirLabelsIsDropped(t *testing.T) 
 		require.Zero(h.t, status.SamplesWritten)
 
 		h.catalog.SetConfigured(h.parse(`groups: [{name: g, rules: [{record: r:x, expr: vector(3), labels: {junk: x, verb: read}}]}]`))
-		require.Equal(h.t, []string{`{__name__="r:x",junk=~"x|",verb="read"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
+		status = h.backfill(req)
+		require.Empty(h.t, deletionsOf(status))
+		require.Contains(h.t, status.Warnings[0], "while a label of r:x is dropped")
 	})
+}
+
+func TestBackfillFailsIfDropMergesResults(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		h.storeRules("[{record: r:a, expr: load}, {record: r:x, expr: sum(r:a)}]")
+		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "instance") }
+		status := h.backfill(req)
+		require.Equal(h.t, BackfillFailed, status.State)
+		require.Contains(h.t, status.Error, "merges several results of r:a")
+		require.Empty(h.t, h.recorded(req.Start, req.End))
+	})
+}
+
+func TestBackfillReportsResultsOfUndoneDrop(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		const labeled = "{record: r:x, expr: vector(1), labels: {env: prod}}"
+		h.storeRules("[" + labeled + "]")
+		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "env") }
+		require.Empty(h.t, h.backfill(req).Warnings)
+		h.StoredKey = func(key []byte) []byte { return key }
+		warnings := h.backfill(req).Warnings
+		require.Len(h.t, warnings, 1)
+		require.Contains(h.t, warnings[0], "lacks a label of the current rule")
+		h.storeRules("[" + labeled + ", {record: r:x, expr: vector(1)}]")
+		require.Empty(h.t, h.backfill(req).Warnings, "another rule records that series")
+	})
+}
+
+func TestBackfillWarnsIfDeletionLosesResults(t *testing.T) {
+	const loss = "permanently remove results that the current rule does not return, such as "
+	for name, c := range map[string]struct{ other, expr, want string }{
+		"recomputed":    {"missing", "vector(2)", "To replace these results"},
+		"missing input": {"missing", "vector(1) and minute() >= 15", loss + `{__name__="r:x"} at 2000-01-01T00:14:5`},
+		"other group":   {`'label_replace(vector(1), "job", "b", "", "")'`, "vector(2)", loss + `{__name__="r:x", job="b"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHistory(t, nil, func(h *history, req BackfillRequest) {
+				req.Rule = "r:x"
+				h.catalog.SetConfigured(h.parse("groups: [{name: other, rules: [{record: r:x, expr: " + c.other + "}]}]"))
+				h.storeRules("[{record: r:x, expr: vector(1)}]")
+				require.Empty(h.t, h.backfill(req).Warnings)
+				h.storeRules("[{record: r:x, expr: " + c.expr + "}]")
+				req.Group = "g"
+				warnings := h.backfill(req).Warnings
+				require.Len(h.t, warnings, 1)
+				require.Contains(h.t, warnings[0], c.want)
+			})
+		})
+	}
+}
+
+func TestAdvisedDeletionHasOneSelectorPerAlternativeOfScope(t *testing.T) {
+	s, err := scope.Parse([]string{`{job="node"}`, `{ns=~"shop-.*"}`})
+	require.NoError(t, err)
+	r := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: &backfillGroup{spec: &GroupSpec{}, scope: s}}
+	require.Equal(t, `{__name__="r:x",job="node"} and {__name__="r:x",ns=~"shop-.*"}`, r.deletionSelectors(nameMatcher([]*backfillRule{r})))
+}
+
+func TestAdvisedDeletionIncludesSeriesWithSomeLabelsOfOtherRule(t *testing.T) {
+	for _, label := range []string{"agg", "level"} { // sorted before and after job
+		withHistory(t, nil, func(h *history, req BackfillRequest) {
+			req.Rule = "r:x"
+			other := `{record: r:x, expr: sum(load), labels: {job: "1", ` + label + `: all}}`
+			h.storeRules("[{record: r:x, expr: load}, " + other + "]")
+			h.backfill(req)
+			h.storeRules("[{record: r:x, expr: 2 * load}, " + other + "]")
+			require.Equal(h.t, []string{`{__name__="r:x",` + label + `!="all"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
+		})
+	}
 }

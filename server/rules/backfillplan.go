@@ -50,7 +50,7 @@ type backfillRule struct {
 	selectors [][]*labels.Matcher
 	inputs    []*backfillRule
 	unfilled  [][]*labels.Matcher // selectors that may read a rule which the backfill cannot evaluate
-	notOthers []*labels.Matcher   // exclude the series of other rules with the same name
+	namesakes []namesake
 	// back and ahead are how far the query reads before and after its evaluation time.
 	back, ahead time.Duration
 	ranged      bool // a range query gives the same results as instant queries
@@ -64,6 +64,8 @@ type backfillRule struct {
 	outdatedInput  *backfillRule // an input that has outdated results
 	differingSteps int           // consecutive
 	blocked        bool          // nothing more is written, because it would alternate with outdated results
+	losesLabel     bool          // a drop removes a label from its results
+	unmatched      promql.Sample // the newest stored result that the backfill does not reproduce, if Metric is set
 }
 
 // planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
@@ -163,7 +165,7 @@ func (p *planner) visit(r *backfillRule) error {
 	if err := r.analyze(p.engine, p.start); err != nil {
 		return fmt.Errorf("rule %q: %w", r.spec.Name, err)
 	}
-	p.excludeOthers(r)
+	p.findNamesakes(r)
 	r.derived = true
 	for _, selector := range r.selectors {
 		r.derived = r.derived && slices.ContainsFunc(p.candidates, func(input *backfillRule) bool { return input.mayWrite(selector) })
@@ -186,31 +188,6 @@ func (p *planner) visit(r *backfillRule) error {
 	}
 	p.sorted = append(p.sorted, r)
 	return nil
-}
-
-// excludeOthers sets r.notOthers. A rule with additional labels, such as those of its author's scope, owns the series that have them.
-func (p *planner) excludeOthers(r *backfillRule) {
-	own, others := r.outputLabels(), p.candidates
-	if r.group.isSLO() && !own.Has(SLOTeamLabel) {
-		r.notOthers = append(r.notOthers, &labels.Matcher{Type: labels.MatchEqual, Name: SLOTeamLabel})
-	}
-	if r.group.scope == nil { // Otherwise, a warning could reveal labels that the client cannot read.
-		others = slices.Concat(others, p.excluded)
-	}
-	for _, other := range others {
-		if other.spec.Name != r.spec.Name || !other.mayWrite(r.outputMatchers()) {
-			continue
-		}
-		var additional *labels.Matcher
-		other.outputLabels().Range(func(l labels.Label) {
-			if !own.Has(l.Name) {
-				additional = &labels.Matcher{Type: labels.MatchNotEqual, Name: l.Name, Value: l.Value}
-			}
-		})
-		if additional != nil {
-			r.notOthers = append(r.notOthers, additional)
-		}
-	}
 }
 
 func readsAlerts(selector []*labels.Matcher) bool {
@@ -253,6 +230,7 @@ func (r *backfillRule) analyze(q *query.Engine, t time.Time) error {
 		return err
 	}
 	r.ranged, r.selectors = query.StepsAreIndependent(expr), parser.ExtractSelectors(expr)
+	r.selectors = append(r.selectors, query.UsageSelectors(expr)...) // for the implicit selector of info
 	r.group.scope.Fixed().Range(func(l labels.Label) {
 		for i, selector := range r.selectors {
 			r.selectors[i] = append(slices.Clip(selector), &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})

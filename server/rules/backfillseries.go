@@ -1,0 +1,128 @@
+package rules
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// This file determines which stored series belong to a rule, and selects them for a deletion.
+
+// namesake is another rule that records the same metric.
+type namesake struct {
+	labels labels.Labels // that all of its series have
+	// distinct has those that are not labels of this rule, if their series can overlap. The namesake then owns the
+	// series that have all of its labels.
+	distinct []labels.Label
+}
+
+// findNamesakes sets r.namesakes.
+func (p *planner) findNamesakes(r *backfillRule) {
+	own, ms := r.outputLabels(), r.outputMatchers()
+	for _, union := range r.group.scope.Unions() {
+		if len(union) == 1 {
+			ms = append(ms, union[0]...)
+		}
+	}
+	for i, other := range slices.Concat(p.candidates, p.excluded) {
+		if other == r || other.spec.Name != r.spec.Name {
+			continue
+		}
+		n := namesake{labels: other.outputLabels()}
+		// A warning must not reveal labels that the client cannot read.
+		if (r.group.scope == nil || i < len(p.candidates)) && other.mayWrite(ms) {
+			n.labels.Range(func(l labels.Label) {
+				if !own.Has(l.Name) {
+					n.distinct = append(n.distinct, l)
+				}
+			})
+		}
+		r.namesakes = append(r.namesakes, n)
+	}
+}
+
+// claim reports whether a series with the labels of r belongs to it. If so, it keeps outputMatchers from excluding
+// that series.
+func (r *backfillRule) claim(series labels.Labels) bool {
+	if r.group.isSLO() && series.Get(SLOTeamLabel) != r.outputLabels().Get(SLOTeamLabel) ||
+		slices.ContainsFunc(r.namesakes, func(n namesake) bool { return len(n.distinct) > 0 && hasAll(series, n.labels) }) {
+		return false
+	}
+	for i := range r.namesakes {
+		if rest := slices.DeleteFunc(slices.Clone(r.namesakes[i].distinct), func(l labels.Label) bool { return series.Get(l.Name) == l.Value }); len(rest) > 0 {
+			r.namesakes[i].distinct = rest
+		}
+	}
+	return true
+}
+
+func hasAll(series, required labels.Labels) bool {
+	all := true
+	required.Range(func(l labels.Label) { all = all && series.Get(l.Name) == l.Value })
+	return all
+}
+
+// outputMatchers returns matchers that, together with its name and scope, distinguish the series of a rule from those
+// of other rules.
+func (r *backfillRule) outputMatchers() (ms []*labels.Matcher) {
+	own := r.outputLabels()
+	own.MatchLabels(false, commonmodel.MetricNameLabel).Range(func(l labels.Label) {
+		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
+	})
+	if r.group.isSLO() && !own.Has(SLOTeamLabel) {
+		ms = append(ms, &labels.Matcher{Type: labels.MatchEqual, Name: SLOTeamLabel})
+	}
+	for _, n := range r.namesakes {
+		if len(n.distinct) > 0 {
+			ms = append(ms, &labels.Matcher{Type: labels.MatchNotEqual, Name: n.distinct[0].Name, Value: n.distinct[0].Value})
+		}
+	}
+	return ms
+}
+
+// maxDeletionSelectors keeps a warning within its size limit.
+const maxDeletionSelectors = 8
+
+// deletionSelectors describes the series of r that also match the given matchers, with one selector for each
+// alternative of its scope.
+func (r *backfillRule) deletionSelectors(ms ...*labels.Matcher) string {
+	own, all := r.outputLabels(), [][]*labels.Matcher{append(r.outputMatchers(), ms...)}
+	for _, union := range r.group.scope.Unions() {
+		if len(all)*len(union) > maxDeletionSelectors {
+			return "only those series of " + selectorOf(append(r.outputMatchers(), ms...)...) + " that are within the scope of the rule's author"
+		}
+		var narrowed [][]*labels.Matcher
+		for _, alternative := range union {
+			rest := slices.DeleteFunc(slices.Clone(alternative), func(m *labels.Matcher) bool { return own.Has(m.Name) && m.Matches(own.Get(m.Name)) })
+			for _, selector := range all {
+				narrowed = append(narrowed, slices.Concat(selector, rest))
+			}
+		}
+		all = narrowed
+	}
+	var texts []string
+	for _, selector := range all {
+		texts = append(texts, selectorOf(selector...))
+	}
+	return strings.Join(texts, " and ")
+}
+
+// nameMatcher returns a matcher for the metrics that the rules record. It can only be printed.
+func nameMatcher(rules []*backfillRule) *labels.Matcher {
+	if len(rules) == 1 {
+		return &labels.Matcher{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: rules[0].spec.Name}
+	}
+	var names []string
+	for _, r := range rules {
+		names = append(names, regexp.QuoteMeta(r.spec.Name))
+	}
+	return &labels.Matcher{Type: labels.MatchRegexp, Name: commonmodel.MetricNameLabel, Value: strings.Join(names, "|")}
+}
+
+func selectorOf(ms ...*labels.Matcher) string {
+	return (&parser.VectorSelector{LabelMatchers: ms}).String()
+}

@@ -1,0 +1,152 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// findStored marks the steps that already have a result. Samples that were imported or recorded by another group
+// have other timestamps.
+func (b *backfillBatch) findStored(ctx context.Context) error {
+	if err := b.o.Sync(ctx, nil); err != nil {
+		return err
+	}
+	ctx, read, err := b.o.Budget.Admit(ctx, budget.Request{})
+	if err != nil {
+		return err
+	}
+	defer read.Close()
+	before := b.timeOf(-1).UnixMilli()
+	lookback := b.Engine.Options().LookbackDelta.Milliseconds()
+	var requests []*model.SelectRequest
+	kept := make([]labels.Labels, len(b.group.rules)) // the labels of each rule that are not dropped
+	for i, r := range b.group.rules {
+		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
+		own := r.outputLabels()
+		kept[i] = own
+		if stored := b.StoredKey(model.AppendKey(nil, own)); stored == nil {
+			b.warn("dropped", "the results of "+r.spec.Name+" are not stored because the metric is dropped; undo the drop, and repeat the backfill")
+		} else {
+			kept[i] = model.KeyLabels(stored)
+		}
+		err := own.Validate(func(l labels.Label) error {
+			kind := labels.MatchEqual
+			if !kept[i].Has(l.Name) || l.Name != commonmodel.MetricNameLabel && !b.group.isSLO() { // A drop can have removed it.
+				kind, l.Value = labels.MatchRegexp, regexp.QuoteMeta(l.Value)+"|"
+			}
+			m, err := labels.NewMatcher(kind, l.Name, l.Value)
+			req.Matchers = append(req.Matchers, m)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		requests = append(requests, req)
+	}
+	selections, err := query.Scoped(b.Reader).SelectAll(ctx, requests)
+	if err != nil {
+		return err
+	}
+	defer model.CloseAll(selections)
+	for i, selection := range selections {
+		for _, stored := range selection.Series {
+			c := model.Columns{Context: ctx, Fill: model.FillSpread} // estimates stand for downsampled results
+			if err := stored.Read(&c); err != nil {
+				return err
+			}
+			if r, samples := b.group.rules[i], pointsOf(&c, before); !hasAll(stored.Labels(), kept[i]) {
+				b.checkUnlabeled(r, stored.Labels(), samples)
+			} else if err := b.addStored(r, stored.Labels(), samples, len(c.Estimates) > 0); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// pointsOf returns the floats and the sums of histograms, sorted and with times relative to origin.
+func pointsOf(c *model.Columns, origin int64) []promql.FPoint {
+	samples := make([]promql.FPoint, 0, len(c.T)+len(c.Hist))
+	for i, t := range c.T {
+		samples = append(samples, promql.FPoint{T: t - origin, F: c.V[i]})
+	}
+	for _, h := range c.Hist {
+		if h.FH != nil {
+			samples = append(samples, promql.FPoint{T: h.T - origin, F: h.FH.Sum})
+		} else {
+			samples = append(samples, promql.FPoint{T: h.T - origin, F: h.H.Sum})
+		}
+	}
+	slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
+	return samples
+}
+
+// addStored records the samples of a series that has the labels of r. Their times are relative to step -1.
+func (b *backfillBatch) addStored(r *backfillRule, ls labels.Labels, samples []promql.FPoint, estimated bool) error {
+	s, _, err := b.seriesOf(model.AppendKey(nil, ls))
+	if err != nil {
+		return err
+	}
+	interval, lookback := b.group.spec.Interval.Milliseconds(), b.Engine.Options().LookbackDelta.Milliseconds()
+	if s.markStored(samples, interval, lookback); !r.claim(ls) {
+		return nil
+	}
+	s.owners = append(s.owners, r)
+	for _, p := range samples {
+		if step := nearestStep(p.T, interval); step >= 0 && step < b.steps && !value.IsStaleNaN(p.F) {
+			s.present[step] = true
+		}
+	}
+	if s.rule != nil || estimated {
+		return nil
+	}
+	s.rule, s.stored = r, b.storedResults(r, samples, lookback)
+	return b.memory.Add(16 * cap(s.stored))
+}
+
+// nearestStep returns the step for a time that is relative to step -1.
+func nearestStep(t, interval int64) int { return int((t+interval/2)/interval) - 1 }
+
+// checkUnlabeled warns if a series that lacks a label of r has results at its evaluation times, and no other rule records it.
+func (b *backfillBatch) checkUnlabeled(r *backfillRule, ls labels.Labels, samples []promql.FPoint) {
+	if slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
+		return
+	}
+	interval := b.group.spec.Interval.Milliseconds()
+	for _, p := range samples {
+		if step := nearestStep(p.T, interval); p.T%interval == 0 && step >= 0 && step < b.steps && !b.timeOf(step).Before(r.from) && !value.IsStaleNaN(p.F) {
+			b.warn("unlabeled "+r.spec.Name, fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
+				"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(b.timeOf(step).UnixMilli())))
+			return
+		}
+	}
+}
+
+// markStored marks the steps that are less than one interval from a sorted sample. A stale marker occupies only its own
+// time. A sample between two steps is from another source, and also occupies the time until the next sample if
+// queries return it for that long.
+func (s *batchSeries) markStored(samples []promql.FPoint, interval, lookback int64) {
+	for i, p := range samples {
+		from, to := p.T-interval+1, p.T+interval-1
+		if value.IsStaleNaN(p.F) {
+			from, to = p.T, p.T+1 // A label drop stores it one millisecond early.
+		} else if p.T%interval != 0 && i+1 < len(samples) && samples[i+1].T-p.T <= lookback {
+			to = max(to, samples[i+1].T)
+		}
+		for step := max(from+interval-1, interval)/interval - 1; step < min(to/interval, int64(len(s.states))); step++ {
+			s.states[step] = stepStored
+		}
+	}
+}
