@@ -21,6 +21,7 @@ const (
 	maintainTick = time.Minute
 	idleFlushes  = 2    // flushes without a sample after which a series leaves the head
 	fewEnded     = 4096 // series of a shard that are not worth a flush of their own
+	scarceRatio  = 0.1  // free fraction of SeriesBytes below which memory is reclaimed eagerly
 )
 
 // each calls fn at every tick until ctx ends or it fails.
@@ -58,10 +59,11 @@ func (db *DB) background(ctx context.Context) {
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	now, full, crowded := db.opts.Clock.Now(), shardsOverHeadBytes(db.shards(), db.opts.HeadBytes, db.opts.MemoryShort), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
+	freeRatio := db.limiter.FreeRatio()
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.disk.ReadOnly()
-		if !freesSpace && !crowded && !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
+		if !freesSpace && !crowded && !slices.Contains(full, i) && !evictionDue(s, freeRatio, now.Sub(flushed[i])) && now.Sub(flushed[i]) < db.opts.FlushInterval {
 			continue
 		}
 		if s.Busy() {
@@ -111,15 +113,18 @@ func shardsOverHeadBytes(shards []*shard.Shard, limit int64, memoryShort func() 
 	return full
 }
 
-// manyEnded tells whether enough series that have ended wait for a flush, by which they leave memory.
-func manyEnded(s *shard.Shard) bool {
+// evictionDue reports whether a shard should be flushed early to evict its inactive series. If memory is scarce, the
+// required fraction of such series falls with the free memory, from 1% to zero.
+func evictionDue(s *shard.Shard, freeRatio float64, sinceFlush time.Duration) bool {
 	st := s.Stats()
-	return st.Ended > max(fewEnded, st.Series/4)
+	return st.Ended > max(fewEnded, st.Series/4) ||
+		freeRatio < scarceRatio && sinceFlush >= time.Minute && float64(st.Ended) > float64(st.Series)*freeRatio/10
 }
 
 // sweep has series dropped as soon as they are idle by the time of the data. Replicas age theirs alike,
 // so that a new leader goes on where the old one was.
 func (db *DB) sweep(ctx context.Context) error {
+	db.symbols.SetScarce(db.limiter.FreeRatio() < scarceRatio)
 	var ops []Op
 	for i, s := range db.shards() {
 		if s.Sweep(db.opts.Clock.Now(), db.opts.IdleAfter) && db.committer.Leads(i) && db.writable() == nil {

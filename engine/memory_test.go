@@ -52,6 +52,29 @@ func TestSeriesBytes(t *testing.T) {
 	f.stores(largeSeries(200, 260), 60, "") // the idle series were evicted
 }
 
+// TestFullNodeReclaimsMemoryOfFewInactiveSeries has too few inactive series for the usual thresholds.
+func TestFullNodeReclaimsMemoryOfFewInactiveSeries(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1, SeriesBytes: 1_000_000})
+	at := func(b *model.Batch, minutes int) *model.Batch {
+		for i := range b.T {
+			b.T[i] += int64(minutes-60) * 60_000
+		}
+		return b
+	}
+	f.stores(at(largeSeries(0, 80), 0), 80, "")
+	res := f.append(at(largeSeries(80, 120), 0))
+	require.ErrorIs(t, res.Err(), limiter.ErrMemory)
+	for minutes := 5; minutes <= 40; minutes += 5 {
+		f.stores(at(largeSeries(0, 80), minutes), 80, "")
+		require.NoError(t, f.sweep(t.Context()))
+	}
+	require.NoError(t, f.flushDue(t.Context(), []time.Time{start}))
+	require.Equal(t, res.Samples, f.Stats().Ended, "the shard was just flushed")
+	require.NoError(t, f.flushDue(t.Context(), []time.Time{start.Add(-time.Minute)}))
+	require.Zero(t, f.Stats().Ended)
+	f.stores(largeSeries(200, 215), 15, "")
+}
+
 // TestLargeTargetFillsSeriesBytes writes more series than fit in one batch. Like those of cAdvisor, they share long labels.
 func TestLargeTargetFillsSeriesBytes(t *testing.T) {
 	const limit = 2_000_000

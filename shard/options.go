@@ -72,6 +72,9 @@ type Symbols struct{ labels serieskeys.Symbols }
 // Bytes returns the approximate memory usage of the labels.
 func (s *Symbols) Bytes() int64 { return s.labels.Bytes() }
 
+// SetScarce specifies whether memory is scarce. If so, Shard.Sweep frees the labels of evicted series even if they are few.
+func (s *Symbols) SetScarce(scarce bool) { s.labels.SetScarce(scarce) }
+
 // maxFlushFiles limits the memory of a flush, because every block writer has its own buffers.
 const maxFlushFiles = 32
 

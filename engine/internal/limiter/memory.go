@@ -72,6 +72,14 @@ func (l *Limiter) FreeBytes() int64 {
 	return l.SeriesBytes - l.Usage().Bytes
 }
 
+// FreeRatio returns the fraction of SeriesBytes that is left for new series, or 1 if there is no limit.
+func (l *Limiter) FreeRatio() float64 {
+	if l.SeriesBytes <= 0 {
+		return 1
+	}
+	return float64(max(0, l.FreeBytes())) / float64(l.SeriesBytes)
+}
+
 // ExcessSampleBytes returns the memory of the samples in the head that does not fit in the share of the
 // series. Unlike HeadBytes, it counts the newest samples of each series, which are large for histograms.
 func (l *Limiter) ExcessSampleBytes() int64 {

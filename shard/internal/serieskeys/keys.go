@@ -137,9 +137,11 @@ func (k *Table) Remove(ref Ref) {
 }
 
 // Sparse reports whether Compact is worthwhile: most of the labels, by number or by size, or most of the
-// packed keys are unused.
+// packed keys are unused. See also Symbols.SetScarce.
 func (k *Table) Sparse() bool {
-	return k.unused > 64+len(k.labels)/2 || k.text > 16<<10+2*k.usedText || k.garbage > 1024+len(k.packed)/2
+	return k.unused > 64+k.symbols.tolerated(len(k.labels), 2) ||
+		k.text-k.usedText > 8<<10+k.symbols.tolerated(k.text, 2) ||
+		k.garbage > 1024+k.symbols.tolerated(len(k.packed), 2)
 }
 
 // Compact frees unused labels and removed keys. refs must yield each remaining key once, and Compact

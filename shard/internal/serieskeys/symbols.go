@@ -4,12 +4,14 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Symbols interns the text of labels for several tables. The zero value is ready for use. It is safe for
 // concurrent use.
 type Symbols struct {
-	mu struct {
+	scarce atomic.Bool
+	mu     struct {
 		sync.Mutex
 		labels     []string
 		index      labelIndex
@@ -18,6 +20,20 @@ type Symbols struct {
 		text       int      // bytes of all labels
 		unusedText int      // bytes of the unused labels
 	}
+}
+
+// SetScarce specifies whether memory is scarce. If so, s and its tables are compacted for a much smaller gain.
+func (s *Symbols) SetScarce(scarce bool) {
+	s.scarce.Store(scarce)
+	s.release(nil)
+}
+
+// tolerated returns how much of a total may be unused, which is normally total/divisor.
+func (s *Symbols) tolerated(total, divisor int) int {
+	if s.scarce.Load() {
+		return total / 100
+	}
+	return total / divisor
 }
 
 // acquire adds a reference to a label, and returns its interned copy.
@@ -53,7 +69,7 @@ func (s *Symbols) release(labels []string) {
 			s.mu.unusedText += len(label)
 		}
 	}
-	if s.mu.unused <= len(s.mu.labels)/4 && s.mu.unusedText <= s.mu.text/4 {
+	if s.mu.unused <= s.tolerated(len(s.mu.labels), 4) && s.mu.unusedText <= s.tolerated(s.mu.text, 4) {
 		return
 	}
 	all, refs := s.mu.labels, s.mu.refs
