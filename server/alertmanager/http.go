@@ -90,10 +90,7 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
 	all, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(sync.OnceValue(a.activeAlerts)), nil })
 	sources := filterSilences(all.([]silenceSource), a.withinScope(scope.Of(rc)))
-	if err := budget.Of(api.Context(context.Background(), rc)).Reserve(matchedBytes(sources)); err != nil {
-		api.Fail(rc, err)
-		return
-	}
+	limitAlerts(sources, budget.Of(api.Context(context.Background(), rc)))
 	succeed(rc, fasthttp.StatusOK, silenceList{sources, a.externalLabels()})
 }
 

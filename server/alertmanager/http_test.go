@@ -104,6 +104,27 @@ func TestServerMatchesRegexSilences(t *testing.T) {
 	}
 }
 
+func TestSilencesAreListedIfTheyMatchTooManyAlerts(t *testing.T) {
+	s := open(t, &alertmanager.Options{URLs: []string{serveFunc(t, func(w http.ResponseWriter, _ *http.Request) {
+		const one = `{"id": %q, "status": {"state": "active"}, "matchers": [{"name": "pod", "value": %q, "isRegex": true}]}`
+		fmt.Fprintf(w, "["+one+","+one+"]", "many", "db.*", "few", "web.*")
+	})}})
+	api := alertmanager.NewSilenceAPI(s, labels.EmptyLabels)
+	api.Alerts = func() (list []labels.Labels) {
+		for i := range 5000 {
+			list = append(list, labels.FromStrings("pod", "db", "id", fmt.Sprintf("%01000d", i)))
+		}
+		return append(list, labels.FromStrings("pod", "web"))
+	}
+	var rc fasthttp.RequestCtx
+	rc.Request.SetRequestURI("/api/v1/silences")
+	api.Handle(&rc)
+	require.Less(t, len(rc.Response.Body()), 2000)
+	for _, want := range []string{`"id":"many"`, `"alerts":[{"pod":"web"}]`, `"alertsOmitted":true`} {
+		require.Contains(t, string(rc.Response.Body()), want)
+	}
+}
+
 func TestSilenceRequestsFollowNoRedirects(t *testing.T) {
 	var requests atomic.Int32
 	other := serveFunc(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })

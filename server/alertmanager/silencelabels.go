@@ -9,6 +9,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Clients know the labels of alerts before relabeling, but silences apply to the labels after it. This file
@@ -86,16 +88,26 @@ func (s *silenceSource) findAlerts(alerts func() []activeAlert) {
 	}
 }
 
-// matchedBytes estimates the memory for encoding the Alerts of all silences.
-func matchedBytes(sources []silenceSource) (n int64) {
-	for _, source := range sources {
-		for _, one := range source.Silences {
+// maxMatchedBytes limits the memory for the matching alerts in one listing, which the web UI polls.
+const maxMatchedBytes = 16 << 20
+
+// limitAlerts omits the Alerts of the silences for whose encoding there is no memory, so that silences can
+// still be listed during an alert storm.
+func limitAlerts(sources []silenceSource, read *budget.Read) {
+	left := int64(maxMatchedBytes)
+	for i, source := range sources {
+		for j, one := range source.Silences {
+			var size int64
 			for _, alert := range one.Alerts {
-				n += 4 * int64(alert.ByteSize())
+				size += 4 * int64(alert.ByteSize())
+			}
+			if size <= left && read.TryReserve(size) {
+				left -= size
+			} else {
+				source.Silences[j].Alerts, sources[i].AlertsOmitted = nil, true
 			}
 		}
 	}
-	return n
 }
 
 // translate converts equality matchers, so that they select the same alerts after relabeling. The result can

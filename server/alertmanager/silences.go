@@ -51,13 +51,14 @@ type silence struct {
 
 // silenceSource has the active silences of one Alertmanager, or the reason why they are unknown.
 type silenceSource struct {
-	URL         string    `json:"url"`
-	Silences    []silence `json:"silences"`
-	Pending     []silence `json:"pending,omitempty"` // those that start later
-	Error       string    `json:"error,omitempty"`
-	Unreachable bool      `json:"unreachable"`
-	Relabeled   bool      `json:"relabeled,omitempty"` // the matchers refer to the labels after relabeling
-	target      *target
+	URL           string    `json:"url"`
+	Silences      []silence `json:"silences"`
+	Pending       []silence `json:"pending,omitempty"` // those that start later
+	Error         string    `json:"error,omitempty"`
+	Unreachable   bool      `json:"unreachable"`
+	Relabeled     bool      `json:"relabeled,omitempty"`     // the matchers refer to the labels after relabeling
+	AlertsOmitted bool      `json:"alertsOmitted,omitempty"` // some silences lack their Alerts, because they are too many
+	target        *target
 }
 
 // call sends a request to the API of the Alertmanager, and decodes the response into out
