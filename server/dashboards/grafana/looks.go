@@ -146,6 +146,7 @@ func valueOf(t dashboards.Threshold) float64 {
 // mappings reads the texts for values, in the forms before and since version 8.
 func mappings(f object) []dashboards.Mapping {
 	var out []dashboards.Mapping
+	mapsNaN := false
 	add := func(m dashboards.Mapping, result any) {
 		m.Text, m.Color = textAt(result, "text"), color(textAt(result, "color"))
 		if m.Text != "" || m.Color != "" {
@@ -177,16 +178,32 @@ func mappings(f object) []dashboards.Mapping {
 		case "regex":
 			add(dashboards.Mapping{Regex: whole(textAt(o, "pattern"))}, o["result"])
 		case "special":
-			if value, ok := map[string]string{"true": "true", "false": "false", "nan": "NaN", "empty": ""}[textAt(o, "match")]; ok {
+			match, n := textAt(o, "match"), len(out)
+			if value, ok := map[string]string{"true": "true", "false": "false", "nan": "NaN", "empty": ""}[match]; ok {
 				add(dashboards.Mapping{Value: &value}, o["result"])
 			} else {
 				add(dashboards.Mapping{Empty: true}, o["result"])
+			}
+			if !mapsNaN && len(out) > n && (match == "nan" || match == "null+nan") {
+				out, mapsNaN = nanBeforeNull(out), true
 			}
 		}
 	}
 	return slices.DeleteFunc(out, func(m dashboards.Mapping) bool { // it would fit nothing
 		return m.Value == nil && m.From == nil && m.To == nil && m.Regex == "" && !m.Empty
 	})
+}
+
+// nanBeforeNull gives the last mapping, which matches NaN, precedence over earlier null mappings.
+// They are imported as Empty, which also matches NaN, unlike Grafana's null.
+func nanBeforeNull(all []dashboards.Mapping) []dashboards.Mapping {
+	earlier, last := all[:len(all)-1], all[len(all)-1]
+	i := slices.IndexFunc(earlier, func(m dashboards.Mapping) bool { return m.Empty })
+	if i < 0 {
+		return all
+	}
+	nan := "NaN"
+	return slices.Insert(earlier, i, dashboards.Mapping{Value: &nan, Text: last.Text, Color: last.Color})
 }
 
 func rangeOf(o object) dashboards.Mapping {

@@ -73,6 +73,21 @@ func TestValuesMatchGrafana(t *testing.T) {
 	}
 }
 
+func TestNaNMappingPrecedence(t *testing.T) {
+	for _, c := range []struct{ first, second, want string }{
+		{"null", "nan", `[{"value":"NaN","text":"second"},{"empty":true,"text":"first"}]`},
+		{"null", "null+nan", `[{"value":"NaN","text":"second"},{"empty":true,"text":"first"}]`},
+		{"null+nan", "nan", `[{"empty":true,"text":"first"},{"value":"NaN","text":"second"}]`},
+	} {
+		panel, _ := convertPanel(t, `"fieldConfig": {"defaults": {"mappings": [
+			{"type": "special", "options": {"match": "`+c.first+`", "result": {"text": "first"}}},
+			{"type": "special", "options": {"match": "`+c.second+`", "result": {"text": "second"}}}]}}`)
+		if !strings.Contains(panel, c.want) {
+			t.Errorf("got %s for %+v", panel, c)
+		}
+	}
+}
+
 func TestOptionsReported(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"future": {"nested": [{"option": 3}]}`:                         "future.nested.option=3",
