@@ -52,7 +52,7 @@ export function parseRelative(text: string, now: number, roundUp: boolean): numb
   return t
 }
 
-/** Returns the multiples of a step in a time range. With localDays, the step is whole days, and the times are midnights in the selected time zone. */
+/** Returns the multiples of a step in a time range. With localDays, they are wall clock times of the selected time zone, such as midnights. */
 export function stepTimes(from: number, to: number, step: number, localDays = false): number[] {
   if (localDays) return stepTimes(from - day, to + day, step).map(wall => fromWallClock(wall, wall - day)).filter(t => t >= from && t <= to)
   const first = Math.ceil(Math.round(from * 1000) / Math.round(step * 1000))
@@ -60,6 +60,17 @@ export function stepTimes(from: number, to: number, step: number, localDays = fa
   const times: number[] = []
   for (let i = 0; i < count; i++) times.push((first + i) * step) // Array.from is many times slower, and this runs for every live point
   return times
+}
+
+/** Returns the positions of axis ticks, which are round times in the selected time zone. Steps of 28 days or more are whole months. */
+export function tickTimes(from: number, to: number, step: number): number[] {
+  if (step >= 28 * day) {
+    const monthOf = (t: number): number => 12 * shifted(t).getUTCFullYear() + shifted(t).getUTCMonth()
+    return stepTimes(monthOf(from - 1) + 1, monthOf(to), Math.round(12 * step / (365 * day))).map(m => fromWallClock(Date.UTC(Math.floor(m / 12), m % 12) / 1000, from))
+  }
+  const offset = utcOffset(from)
+  const evenlySpaced = step <= 3600 || step < day && offset === utcOffset(to)
+  return evenlySpaced ? stepTimes(from + offset, to + offset, step).map(wall => wall - offset) : stepTimes(from, to, step, true)
 }
 
 /** Splits times into runs that are one step apart, so that a range query can evaluate each. A change of the UTC offset starts a new run. */

@@ -2,10 +2,10 @@ import uPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
 import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { tickTimes } from './calendar'
 import { serverNow } from './clock'
 import { lookCount } from './colours'
-import { shifted, zone } from './format'
-import { preferences } from './preferences'
+import { shifted } from './format'
 import type { Frame } from './result'
 
 /** What every graph over time can do. */
@@ -36,7 +36,7 @@ const moves = (type: string): boolean => type === 'mousemove' || type === 'mouse
 export function ticks(_: unknown, at: number[], _axis: number, _space: number, step: number): string[] {
   let year = shifted(serverNow()).getUTCFullYear()
   return at.map(t => {
-    const wall = shifted(step < 86400 ? t : t + 3600) // after a change of the UTC offset, uPlot's midnight can be an hour early
+    const wall = shifted(t)
     const clock = wall.toISOString().slice(11, 19)
     if (step < 86400 && clock !== '00:00:00') return clock.slice(0, step < 60 ? 8 : 5)
     const changed = year !== wall.getUTCFullYear()
@@ -110,7 +110,6 @@ function options(now: { current: Props }, place: HTMLElement): uPlot.Options {
   const parts = now.current.parts(colour)
   const axis = { stroke: colour('--quiet'), grid: { stroke: colour('--grid'), width: 1 }, ticks: { show: false }, font: '12px system-ui' }
   return {
-    tzDate: t => preferences().zone === '' ? new Date(t * 1000) : uPlot.tzDate(new Date(t * 1000), zone()),
     width: place.clientWidth, height: place.clientHeight, legend: { show: false }, padding: [12, 32, 0, 0],
     ...parts,
     cursor: { ...together === undefined ? {} : { sync: { key: together, setSeries: false, filters: { pub: moves } } }, drag: { x: true, y: false, setScale: false }, points: parts.series.length > lookCount ? { show: false } : { size: 6 }, y: false, bind: { dblclick: () => () => {
@@ -118,7 +117,8 @@ function options(now: { current: Props }, place: HTMLElement): uPlot.Options {
       return null
     } } },
     scales: { x: { time: true, range: () => [now.current.frame.start, now.current.frame.end] }, ...parts.scales },
-    axes: [{ ...axis, values: ticks, space: 72, size: 32 }, ...(parts.axes ?? []).map(a => ({ ...axis, ...a, grid: { ...axis.grid, ...a.grid } }))],
+    // uPlot's own ticks miss midnight if the UTC offset changes on the first day.
+    axes: [{ ...axis, splits: (_u, _axis, from, to, step) => tickTimes(from, to, step), values: ticks, space: 72, size: 32 }, ...(parts.axes ?? []).map(a => ({ ...axis, ...a, grid: { ...axis.grid, ...a.grid } }))],
     hooks: {
       setSelect: [u => {
         if (u.select.width < 4) return

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
-import { runsOf, stepTimes } from './calendar'
+import { runsOf, stepTimes, tickTimes } from './calendar'
 import { ticks } from './plot'
 import { prefer } from './preferences'
 import { parseSpan, pausedAt, putSpan, spanFrom, spanStart, type Span } from './span'
@@ -94,8 +94,16 @@ test.each([
   expect(spanFrom(text, unix(at))?.from?.time).toBe(unix(want))
 })
 
-test('a daily tick at 23:00 has the date of the nearest midnight', () => {
-  expect(ticks(null, [unix('2026-10-25T22:00:00Z')], 0, 72, 86400)).toEqual(ticks(null, [unix('2026-10-25T23:00:00Z')], 0, 72, 86400))
+test.each([
+  ['2026-10-25T00:30+02:00', '2026-10-26T13:00+01:00', 0.5, ['2026-10-25T12:00+01:00', '2026-10-26T00:00+01:00', '2026-10-26T12:00+01:00']],
+  ['2026-03-29T11:00+02:00', '2026-03-30T01:00+02:00', 0.5, ['2026-03-29T12:00+02:00', '2026-03-30T00:00+02:00']],
+  ['2026-10-24T12:00+02:00', '2026-10-26T12:00+01:00', 1, ['2026-10-25T00:00+02:00', '2026-10-26T00:00+01:00']],
+  ['2026-10-01T00:00+02:00', '2027-02-01T00:00+01:00', 90, ['2026-10-01T00:00+02:00', '2027-01-01T00:00+01:00']],
+  ['2026-06-01T23:30+02:00', '2026-06-02T01:30+02:00', 1 / 24, ['2026-06-02T00:00+02:00', '2026-06-02T01:00+02:00']],
+])('the axis from %s to %s has round ticks, and dates at midnight', (from, to, days, want) => {
+  const times = tickTimes(unix(from), unix(to), days * 86400)
+  expect(times).toEqual(want.map(unix))
+  expect(ticks(null, times, 0, 72, days * 86400).map(label => !label.includes(':'))).toEqual(want.map(t => t.includes('T00:00')))
 })
 
 test('daily steps stay at local midnight when daylight saving time ends', () => {
