@@ -1,12 +1,11 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { serverNow } from './clock'
-import { alertSource, begins, joined, serviceLabelOf, without, type Event, type EventSource, type Found } from './eventsource'
+import { alertSource, begins, joined, loadEvents, reloadInterval, serviceLabelOf, without, type Event, type EventSource } from './eventsource'
 import { plural, time } from './format'
 import { compare, keyOf } from './result'
 import { errorMessage } from './server'
 import { useSession } from './session'
-import { stepOf, type Span } from './span'
+import type { Span } from './span'
 import { Name } from './tables'
 
 const maxEvents = 100
@@ -41,21 +40,15 @@ export function useEvents(wanted: boolean, span: Span, sources = builtInSources)
       return undefined
     }
     const abort = new AbortController()
-    const step = stepOf(span)
     const ask = async (): Promise<void> => {
-      const end = Math.floor((span.end ?? serverNow()) / step) * step
-      const start = end - Math.floor(span.range / step) * step
-      const answers = await Promise.all(sources.map(async s => {
-        const answer = await server.answer('query_range', { query: s.query(step), start: String(start), end: String(end), step: String(step) }, abort.signal, true)
-        return s.read((answer.data as { result: Found[] }).result, start, step)
-      }))
+      const answers = await Promise.all(sources.map(s => loadEvents(server, s, span, abort.signal)))
       set({ events: joined(answers.flat()).sort((a, b) => b.at - a.at), error: '' })
     }
     const again = (): void => void ask().catch((e: unknown) => {
       if (!abort.signal.aborted) set({ events: [], error: errorMessage(e) })
     })
     again()
-    const timer = span.end === null ? setInterval(() => document.hidden || again(), 15_000) : 0
+    const timer = span.end === null ? setInterval(() => document.hidden || again(), 1000 * reloadInterval) : 0
     return () => {
       clearInterval(timer)
       abort.abort()

@@ -1,4 +1,7 @@
+import { serverNow } from './clock'
 import { compare, type Labels } from './result'
+import type { Server } from './server'
+import { stepOf, type Span } from './span'
 
 /** An event that is marked on a graph. */
 export interface Event { at: number, what: string, labels: Labels, bad: boolean, varying?: string[], color?: string }
@@ -7,6 +10,26 @@ export interface Found { metric: Labels, values?: [number, string][] }
 
 /** A range query, and the conversion of its result to events. */
 export interface EventSource { query: (step: number) => string, read: (all: Found[], start: number, step: number) => Event[] }
+
+/** The interval in seconds at which a live view reloads its events. */
+export const reloadInterval = 15
+
+/** Loads the events of a span. The period after the last whole step is queried with a shorter step. */
+export async function loadEvents(server: Pick<Server, 'answer'>, source: EventSource, span: Span, signal: AbortSignal): Promise<Event[]> {
+  const load = async (start: number, end: number, step: number): Promise<Event[]> => {
+    const { data } = await server.answer('query_range', { query: source.query(step), start: String(start), end: String(end), step: String(step) }, signal, true)
+    return source.read((data as { result: Found[] }).result, start, step)
+  }
+  const step = stepOf(span)
+  const end = Math.floor(span.end ?? serverNow())
+  const last = Math.floor(end / step) * step
+  const shortStep = Math.max(stepOf({ range: step, end }), span.end === null ? reloadInterval : 0)
+  const [whole, rest] = await Promise.all([
+    load(last - Math.floor(span.range / step) * step, last, step),
+    end - last < shortStep ? [] : load(last - shortStep, end, shortStep), // the overlap identifies the series that already existed
+  ])
+  return [...whole, ...rest.filter(e => e.at > last)]
+}
 
 /** Returns the times at which a series appears, or reappears after a gap. */
 export function begins({ values = [] }: Found, start: number, step: number): number[] {
