@@ -8,12 +8,19 @@ import { Spark } from '../spark'
 
 interface Props { panel: Panel, lines: Line[] }
 
-/** One number per series, with a sparkline. The style sheet derives the font size from the number of characters and rows. */
+/** Estimates the width of a text in digits. The factors are upper bounds for common system fonts, because measuring would force a layout. */
+function widthInDigits(text: string): number {
+  let width = 0
+  for (const c of text) width += ' .,:'.includes(c) ? 0.6 : c > '\u00ff' ? 1.8 : 'MWmw%@'.includes(c) ? 1.6 : c >= '0' && c <= '9' || c >= 'a' && c <= 'z' ? 1 : 1.25
+  return width
+}
+
+/** One number per series, with a sparkline. The style sheet derives the font size from the width of the text and the number of rows. */
 export function Numbers({ panel, lines }: Props): JSX.Element {
   const isText = panel.calculation === 'name' || panel.label !== undefined
   const spark = !isText && !panel.noSparkline && (panel.queries ?? []).some(q => !q.instant)
   const readings = readingsOf(panel, lines)
-  const size = { '--characters': String(Math.max(4, ...readings.map(r => r.text.length))), '--rows': String(lines.length) }
+  const size = { '--characters': String(Math.max(4, ...readings.map(r => widthInDigits(r.text)))), '--rows': String(lines.length) }
   return <div class={lines.length === 1 ? 'numbers' : 'several'} style={size} tabIndex={lines.length === 1 ? -1 : 0}>{readings.map(({ line, value, text, colour, outdated }) =>
     <div key={line.id} class={outdated ? 'one outdated' : 'one'} style={colour ? { color: `var(${colour})` } : {}}>
       {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={line.name}>{line.name}</span>}
