@@ -96,12 +96,13 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
     edit(next)
   }
 
-  return <Page span={span} newest={live ? 0 : newest.current} go={to => move(to)}>
+  const staleSince = (): number => live ? 0 : newest.current
+  return <Page span={span} newest={staleSince()} go={to => move(to)}>
     <div class="title">
       <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>
       {withBuiltIns && dashboard.links && <Links links={dashboard.links} scope={withBuiltIns} />}
       {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
-        <Share id={id} span={span} newest={() => newest.current} />
+        <Share id={id} span={span} staleSince={staleSince} />
         <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
         {read && session.mayStore && <EditButtons read={read} edit={edit} />}
       </span>)}

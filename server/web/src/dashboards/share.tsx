@@ -6,17 +6,17 @@ import { pausedAt, putSpan, type Span } from '../span'
 import { Check } from './fields'
 import { Menu } from './menu'
 
-/** Offers a link to the current view of a dashboard, and the dashboard as a file. newest returns the time of the newest data. */
-export function Share({ id, span, newest }: { id: string, span: Span, newest: () => number }): JSX.Element {
+/** Offers a link to the current view of a dashboard, and the dashboard as a file. staleSince returns 0 while the data is current. */
+export function Share({ id, span, staleSince }: { id: string, span: Span, staleSince: () => number }): JSX.Element {
   const file = `${base}api/v1/dashboards/${encodeURIComponent(id)}?format=`
   return <Menu stays text="Share">{() => <>
-    <ShareLink span={span} newest={newest} />
+    <ShareLink span={span} staleSince={staleSince} />
     <a href={`${file}yaml`} download={`${id}.yaml`}>Export YAML</a>
     <a href={`${file}grafana`} download={`${id}.json`}>Export for Grafana</a>
   </>}</Menu>
 }
 
-function ShareLink({ span, newest }: { span: Span, newest: () => number }): JSX.Element {
+function ShareLink({ span, staleSince }: { span: Span, staleSince: () => number }): JSX.Element {
   const [end, setEnd] = useState<number | null>(null)
   const [copied, setCopied] = useState({ url: '', text: '' })
   const field = useRef<HTMLInputElement>(null)
@@ -29,7 +29,7 @@ function ShareLink({ span, newest }: { span: Span, newest: () => number }): JSX.
   }
   return <div class="edit share">
     <input ref={field} readOnly aria-label="Link to this dashboard" size={32} value={url} onFocus={e => e.currentTarget.select()} />
-    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.ceil(newest() || serverNow()) : null)} />}
+    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.floor(staleSince() || serverNow()) : null)} />}
     <button onClick={() => void copy().then(() => setCopied({ url, text: 'Copied' }), () => setCopied({ url, text: 'Press Ctrl-C to copy' }))}>{copied.url === url ? copied.text : 'Copy link'}</button>
   </div>
 }
