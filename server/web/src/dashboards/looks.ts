@@ -1,5 +1,5 @@
 import { isSampled, sampledText, skipsSamples } from '../band'
-import { detailed, duration, gapsIn, short, type Unit } from '../format'
+import { detailed, duration, gapsIn, seconds, short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { calculationTitles, nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
@@ -95,15 +95,28 @@ const needsAllSamples = (c: Calculation): boolean => c === 'avg' || c === 'delta
 /** Reports whether a panel displays a figure that changes if its points skip samples. */
 export const showsStatistics = (p: Panel): boolean => showsExtremes(p) || calculationsOf(p).some(needsAllSamples)
 
-const maxTimelineStep = 60 // seconds without a notice
+/** Reports whether a panel reduces each series to its last value. */
+export const showsOnlyLast = (p: Panel): boolean => p.type !== 'graph' && calculationsOf(p)[0] === 'last'
+
+const dependsOnStep = (c: Calculation): boolean => needsAllSamples(c) || c === 'first' || c === 'difference'
+
+const [maxTimelineStep, maxGraphStep] = [60, 300] // seconds without a notice
+
+/** Reports whether a query has windows, and all of them are at least one step long. */
+const coversStep = (expr: string, step: number): boolean =>
+  expr.match(/\[[^\]:]+/g)?.every(w => /__(interval|rate_interval|range)/.test(w) || (seconds(w.slice(1)) ?? 0) >= step) ?? false
+
+/** Reports whether the step of a graph is long enough to hide a whole incident. */
+const hidesPeaks = (p: Panel, lines: Line[], step: number): boolean =>
+  p.type === 'graph' && step > maxGraphStep && (p.queries ?? []).some((q, i) => !coversStep(q.expr, step) && isSampled(lines.filter(l => l.query === i), step))
 
 /** Returns the notices about a panel's figures that depend on the step. A total does so at any step, because it adds one value per step. */
 export function samplingNotices(p: Panel, lines: Line[], step: number): string[] {
   const ranged = lines.filter(l => !l.instant)
   if (ranged.length === 0) return []
-  const titles = calculationsOf(p).filter(c => c === 'sum' || c === 'count' || needsAllSamples(c) && ranged.some(l => skipsSamples(l, step))).map(c => calculationTitles[c])
+  const titles = calculationsOf(p).filter(c => c === 'sum' || c === 'count' || dependsOnStep(c) && ranged.some(l => skipsSamples(l, step))).map(c => calculationTitles[c])
   return [
-    ...showsExtremes(p) && isSampled(ranged, step) ? [sampledText(step)] : [],
+    ...showsExtremes(p) && isSampled(ranged, step) || hidesPeaks(p, ranged, step) ? [sampledText(step)] : [],
     ...p.type === 'timeline' && step > maxTimelineStep ? [`Sampled every ${duration(step)}: shorter states can be missing or appear too long.`] : [],
     ...titles.length > 0 ? [`${titles.join(', ')}: calculated from one point every ${duration(step)}.`] : [],
   ]

@@ -33,6 +33,13 @@ test.each<[Partial<Panel>, number, string[]]>([
   [{ type: 'number', calculation: 'max' }, 30, ['Sampled every 30s: peaks between points can be missing.']],
   [{ type: 'number', calculation: 'sum', queries: [{ expr: 'x', instant: true }] }, 60, []],
   [{ type: 'number' }, 3600, []],
+  [{ type: 'number', calculation: 'first' }, 3600, ['First: calculated from one point every 1h.']],
+  [{ type: 'number', calculation: 'difference' }, 3600, ['Difference: calculated from one point every 1h.']],
+  [{ type: 'number', calculation: 'difference' }, 15, []],
+  [{ queries: [{ expr: 'sum(x)' }] }, 300, []],
+  [{ queries: [{ expr: 'sum(x)' }] }, 3600, ['Sampled every 1h: peaks between points can be missing.']],
+  [{ queries: [{ expr: 'rate(x[5m])' }] }, 3600, ['Sampled every 1h: peaks between points can be missing.']],
+  [{ queries: [{ expr: 'rate(x[$__rate_interval]) / increase(x[1h])' }] }, 3600, []],
   [{ type: 'timeline' }, 60, []],
   [{ type: 'timeline' }, 3600, ['Sampled every 1h: shorter states can be missing or appear too long.']],
 ])('%j with a step of %s seconds has the notices %j', (options, step, want) => {
