@@ -27,7 +27,7 @@ import { Query } from './query'
 import { QueryHistory, remember } from './queryhistory'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
-import { chosenStep, useGrowth, zoomed } from './span'
+import { anchoredEnd, chosenStep, useGrowth, zoomed } from './span'
 import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
 import { Legend, Nearest, Values } from './tables'
@@ -60,6 +60,7 @@ export function Explore(): JSX.Element {
   const point = (index: number | null, at?: Pointed): void => setPointed(index === null ? null : { index, at })
   const step = chosenStep(view, view.step)
   const expanded = useExpanded(view, step)
+  const until = anchoredEnd(view, view.queries)
   const stepped = useMemo(() => expanded.map(q => view.show === 'table' || isRange(q) ? '' : q), [expanded]) // the others are instant queries
   const overlay = useMemo((): Overlay => ({ plot: null, drawn: () => undefined }), [])
   const now = useRef(view)
@@ -83,12 +84,12 @@ export function Explore(): JSX.Element {
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
     queries.pinned = earlier.pinned = alertSeries(view.picked)
-    queries.show(stepped, view, step, { extremes: true, statistics: true })
+    queries.show(stepped, view, step, { extremes: true, statistics: true, until })
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
   }, [stepped])
 
   const { panes } = queries
-  const then = spanBefore(view, view.before, step)
+  const then = spanBefore({ ...view, end: until ?? view.end }, view.before, step)
   useEffect(() => earlier.show(view.before > 0 ? stepped : [], then, step), [stepped, then.end])
   useEffect(() => {
     const timer = setTimeout(() => view.queries.forEach(remember), rememberAfter)
@@ -150,7 +151,7 @@ export function Explore(): JSX.Element {
     </section>}
     {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
-      {isRange(q) ? <Samples query={q} end={view.end} /> : <InstantTable query={q} end={view.end} />}
+      {isRange(q) ? <Samples query={q} end={until ?? view.end} /> : <InstantTable query={q} end={until ?? view.end} />}
     </section>)}
     {stepped.some(q => q.trim() !== '') && (view.show === 'values'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />
@@ -164,7 +165,7 @@ export function Explore(): JSX.Element {
     {view.end === null && <Age frame={frame} />}
     {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={view} span={{ range: view.range, end: view.end }} />}
-    {!empty && <Legend frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'values' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
+    {!empty && <Legend live={view.end === null} frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'values' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
     {graphed && view.events && <Events events={events} error={error} />}
   </Page>
 }

@@ -2,8 +2,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { isSampled } from './band'
 import { stepTimes } from './calendar'
 import type { Subscription } from './live'
-import { Queries, warningsOf } from './queries'
+import { emptyNotice, Queries, warningsOf } from './queries'
 import type { Session } from './session'
+import { anchoredEnd } from './span'
 
 vi.mock('./address', () => ({ base: '/' }))
 
@@ -131,4 +132,21 @@ test('only a query that the server rejects counts as exceeding the live limits',
   subscriptions[0]?.on.full()
   queries.show([], { range: 300, end: null }, 60)
   expect(polls.mock.calls).toEqual([[1], [-1]])
+})
+
+test.each([15, 1800])('with a step of %d seconds, the last window of $__range starts at the anchor', async step => {
+  const from = { text: 'now/w', time: now - 86400, range: 86200 }
+  const span = { range: from.range, end: null, from }
+  expect([anchoredEnd(span, ['x']), anchoredEnd({ range: 60, end: null }, ['$__range'])]).toEqual([null, null])
+  const { queries } = queriesWith((_, t) => t - span.range)
+  queries.show(['x'], span, step, { until: anchoredEnd(span, ['increase(x[$__range])']) })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.frame.rows[0]?.last).toBe(from.time)
+})
+
+test.each([['x > 5', 3600, true], ['x > 5', 15, false], ['x', 3600, false]])('an empty result of %s with a step of %d seconds has a notice: %s', async (expr, step, want) => {
+  const { queries } = queriesWith(() => null)
+  queries.show([expr], { range: 7200, end: now - 3600 }, step, { extremes: true })
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.panes.some(emptyNotice)).toBe(want)
 })

@@ -1,7 +1,7 @@
 import { day, runsOf, stepTimes } from './calendar'
 import { serverNow } from './clock'
 import { Extremes, isDense, maxBandSeries, plainSelector } from './extremes'
-import { time, type Unit } from './format'
+import { duration, time, type Unit } from './format'
 import { defaultInterval } from './interval'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix } from './result'
@@ -32,6 +32,11 @@ export interface Pane {
 /** Returns the distinct warnings and infos of a query. They include only the first gap, because an overload can cause many. */
 export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings, [...p.gaps.values()].find(Boolean) ?? ''])].filter(Boolean)
 
+/** Returns the sampling notice of an empty result, or '' if the step cannot be the cause. */
+export const emptyNotice = ({ hint, result }: Pane): string =>
+  hint && !hint.unknownMetric && hint.instead.length === 0 && !result.extremes && (result.step > defaultInterval || result.dense)
+    ? `Sampled every ${duration(result.step)}: data between points can be missing. Select a shorter time range to check.` : ''
+
 /** The data of an instant query that returns a vector or a scalar. */
 type Instant =
   | { resultType: 'vector', result: { metric: Labels, value?: [number, string], histogram?: [number, object] }[] }
@@ -43,6 +48,7 @@ export interface Options {
   statistics?: boolean // find out whether short steps skip samples, because a minimum, maximum or mean is displayed
   localDays?: boolean // steps of whole days end at midnight in the selected time zone
   instant?: boolean // omit series that have ended
+  until?: number | null // a live span is loaded like a fixed one that ends exactly at this time; see anchoredEnd
 }
 
 const leastWait = 5 // seconds between two requests for what is not pushed
@@ -107,10 +113,12 @@ export class Queries {
   /** The frame contains the maxLines highest series of each query. */
   constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity) {
     let refused = session.denied
+    let offline = false
     this.leave = session.listen(() => {
-      if (refused && !session.denied) this.again()
+      if (refused && !session.denied || this.options.until && offline && !this.isOffline()) this.again()
+      offline = this.isOffline()
       refused = session.denied
-      if (this.span.end === null) this.draw() // a fixed range does not depend on the live connection
+      if (this.span.end === null || this.options.until) this.draw() // a fixed range does not depend on the live connection
     })
   }
 
@@ -126,11 +134,11 @@ export class Queries {
   show(queries: string[], span: Span, step = stepOf(span), options: Options = {}): void {
     const localDays = options.localDays === true && step % day === 0
     this.options = { ...options, localDays, extremes: options.extremes === true && !localDays }
-    this.span = span
+    this.span = options.until ? { ...span, end: options.until } : span
     this.step = step
     const old = this.panes
     this.panes = queries.map((query, i) => {
-      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, span.end, step, this.options])
+      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, this.span.end, step, this.options])
       const kept = old[i]
       return kept?.key === key ? kept : this.start(query, key)
     })
@@ -164,7 +172,7 @@ export class Queries {
     const abort = new AbortController()
     const { range, end, from } = this.span
     pane.watch = () => {
-      if (end === null || this.step > defaultInterval || this.options.statistics) void this.watch(pane, abort.signal)
+      if (end === null || this.step > defaultInterval || this.options.statistics || this.options.until) void this.watch(pane, abort.signal)
       if (this.step > defaultInterval) void this.watchExtremes(pane, abort.signal)
       else if (this.options.statistics) void this.watchDensity(pane, abort.signal)
     }
@@ -206,6 +214,10 @@ export class Queries {
       unsubscribe()
     }
     return pane
+  }
+
+  private isOffline(): boolean {
+    return ['connecting', 'reconnecting'].includes(this.session.live.state.is)
   }
 
   private isStep(t: number): boolean {
@@ -293,7 +305,7 @@ export class Queries {
     for (let round = 0; !signal.aborted; round++) {
       const begun = performance.now()
       const now = Math.floor(serverNow()) - 1
-      const at = end === null || end > now && end - range < now ? now : end // a fixed range can end in the future
+      const at = this.options.until ?? (end === null || end > now && end - range < now ? now : end) // a fixed range can end in the future
       if (end !== null && this.isStep(at)) return
       try {
         const answer = await this.session.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
@@ -382,9 +394,10 @@ export class Queries {
     const ready = asked.filter(p => p.ready)
     const { range, end } = this.span
     const waits = asked.some(p => !p.ready && p.error === '')
-    this.old = ready.length === 0 && waits || end === null && !['live', 'catching up'].includes(this.session.live.state.is)
+    const stale = Boolean(this.options.until) && this.isOffline()
+    this.old = stale || ready.length === 0 && waits || end === null && !['live', 'catching up'].includes(this.session.live.state.is)
     if (ready.length === 0) {
-      if (!waits) this.frame = nothing
+      if (!waits && !stale) this.frame = nothing
       return
     }
     // A backfill begins with what is oldest: the window is that of now from the start.

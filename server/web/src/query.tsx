@@ -5,7 +5,7 @@ import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
 import { exploreLimit } from './limit'
-import { warningsOf, type Pane } from './queries'
+import { emptyNotice, warningsOf, type Pane } from './queries'
 import { useSession } from './session'
 import type { Span } from './span'
 
@@ -63,7 +63,7 @@ function Notes({ text, pane, denied, ask }: { text: string, pane: Pane | undefin
   if (!pane.ready) return null
   const total = pane.result.total()
   return <>
-    {pane.hint && <p class="note">{pane.hint.text} {pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
+    {pane.hint && <p class="note">{pane.hint.text} {emptyNotice(pane)}{pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
     {warningsOf(pane).map(w => <p key={w} class="note warning">{w}</p>)}
     {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${text})`)}>show the top 20</button></p>}
     {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${text})`)}>Show the 99th percentile</button></p>}

@@ -47,6 +47,13 @@ export function spanFrom(text: string | null | undefined, now = Math.floor(serve
   return { range, end: null, from: { text, time, range } }
 }
 
+/**
+ * Returns the time at which $__range reaches back exactly to the anchor of a live span, or null if there is no anchor or no query
+ * uses $__range. At any later time, the window would omit the start of the span.
+ */
+export const anchoredEnd = ({ from, range, end }: Span, queries: string[]): number | null =>
+  from && end === null && queries.some(q => /(\$\{?|\[\[)__range/.test(q)) ? from.time + range : null
+
 /** Renders a component again when the result of spanFrom changes, and returns a value that changes with it. */
 export function useGrowth(from: string | null | undefined): string {
   const [state, set] = useState('')

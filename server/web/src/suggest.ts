@@ -7,7 +7,7 @@ import type { Server } from './server'
 import type { Span } from './span'
 
 /** Why there is nothing to see, and queries that may give something. */
-export interface Hint { text: string, instead: { name: string, query: string }[] }
+export interface Hint { text: string, unknownMetric?: boolean, instead: { name: string, query: string }[] }
 
 interface Name { name: string, from: number, to: number }
 
@@ -51,6 +51,7 @@ export async function suggest(server: Server, query: string, span: Span): Promis
     const like = parts.length === 0 ? [] : await ask(matcher('__name__', '=~', parts.map(loosely).join('|')))
     const near = like.map(n => ({ n, d: distance(name, n) })).filter(x => x.d <= Math.max(3, name.length / 2)).sort((a, b) => a.d - b.d).slice(0, 3)
     return {
+      unknownMetric: true,
       text: `No metric named ${name}.${near.length > 0 ? ' Did you mean:' : ''}`,
       instead: near.map(({ n }) => ({ name: n, query: query.slice(0, from) + n + query.slice(to) })),
     }

@@ -45,6 +45,7 @@ type Column = typeof columns[number]
 const columnTitles: Record<Column, string> = { last: 'Last', min: 'Min', max: 'Max', avg: 'Avg' }
 
 interface LegendProps {
+  live?: boolean
   frame: Frame
   queries: string[]
   slots: ReadonlyMap<string, number>
@@ -55,7 +56,7 @@ interface LegendProps {
 }
 
 /** The legend, with one row per series. While the pointer is over the graph, the Last column shows the values at that time. */
-export function Legend({ frame, queries, slots, picked, pointed, before, choose }: LegendProps): JSX.Element | null {
+export function Legend({ live, frame, queries, slots, picked, pointed, before, choose }: LegendProps): JSX.Element | null {
   const [order, sort] = useState<{ by: Column | 'name', down: boolean }>({ by: 'name', down: false })
   const [filter, setFilter] = useState('')
   const [all, list] = useState(false)
@@ -97,7 +98,7 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
       {frame.rows.length > 10 && <input type="search" placeholder="Filter series" aria-label="Filter series" value={filter} onInput={e => setFilter(e.currentTarget.value)} />}
     </div>}
     {isSampled(frame.rows, frame.step) ? <p class="note sampling">{sampledText(frame.step)} Zoom in to see them.</p>
-    : frame.rows.some(r => r.band) && <p class="note sampling">Min and Max include every sample. The line and Avg are sampled every {duration(frame.step)}.</p>}
+    : frame.rows.some(r => r.band) && <p class="note sampling">Min and Max include every sample{live && ', but new peaks can take a minute or more to appear'}. The line and Avg are sampled every {duration(frame.step)}.</p>}
     <table>
       <thead><tr>{head('name', plural(frame.rows.length, 'series', 'series'))}{columns.map(c => head(c, c === 'last' && at !== null ? time(frame.times[at] ?? 0) : columnTitles[c]))}{before !== '' && <th scope="col" class="number">{before}</th>}</tr></thead>
       <tbody>{listed.map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>

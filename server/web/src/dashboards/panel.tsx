@@ -7,7 +7,7 @@ import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
 import { heats } from '../histogram'
 import { envelope, limit, rankings, type Ranking } from '../limit'
-import { warningsOf, type Pane, type Queries } from '../queries'
+import { emptyNotice, warningsOf, type Pane, type Queries } from '../queries'
 import type { Frame } from '../result'
 import { unitOfBuckets } from '../suggest'
 import { Values } from '../tables'
@@ -15,7 +15,7 @@ import { linkTo, parseView } from '../view'
 import { tableOf } from './columns'
 import { Lines } from './lines'
 import { Links } from './links'
-import { linesOf, samplingNotices, shown } from './looks'
+import { linesOf, samplingNotices, shown, showsOnlyLast } from './looks'
 import { Markdown } from './markdown'
 import { Menu } from './menu'
 import { add, arrange } from './drafts'
@@ -26,7 +26,7 @@ import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
 import type { Place } from './place'
 import { useRegexes } from './replacer'
-import { useResults } from './results'
+import { isInstant, useResults } from './results'
 import type { Board } from './scrape'
 import { TablePanel } from './tablepanel'
 import { Timeline } from './timeline'
@@ -78,11 +78,11 @@ export function PanelView(props: Props): JSX.Element {
   const [section, near] = useNear()
   const active = near || full // The editor shows errors even if the panel is off the screen.
   const pixels = Math.floor((innerWidth < 640 ? innerWidth : innerWidth * place.width / 24) / 100) * 100
-  const { queries, scope } = useResults(panel, board, pixels, active)
+  const { queries, scope, span } = useResults(panel, board, pixels, active)
   const { panel: displayed, errors } = useRegexes(panel)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
-  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), ...board.span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
+  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), ...span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.reportNewest(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
@@ -126,7 +126,7 @@ function copyOf(r: Row, at: number): void {
   if (panel) add({ title: '', rows: [r] }, panel)
 }
 
-const newestOf = (queries: Queries): { newest: number } => ({ newest: Math.max(0, ...queries.panes.map(p => Number.isFinite(p.result.newest) ? p.result.newest : 0)) })
+const newestOf = (queries: Queries): { newest: number } => ({ newest: Math.max(0, ...queries.panes.map(p => Math.max(p.result.newest, p.result.latest ?? 0))) })
 
 function Copy({ url }: { url: string }): JSX.Element {
   const [state, set] = useState('Copy link')
@@ -208,12 +208,14 @@ function Warnings({ panes }: { panes: Pane[] }): JSX.Element {
 }
 
 function NoData({ panel, panes }: { panel: Panel, panes: Pane[] }): JSX.Element {
+  const notice = isInstant(panel) ? undefined : panes.map(emptyNotice).find(Boolean)
+  const sampling = notice && <p class="note sampling">{notice}</p>
   if (panel.mappings?.some(m => m.empty && m.text)) {
     const { text, colour } = shown(null, panel)
-    return <div class="one" title="No data" style={colour ? { color: `var(${colour})` } : {}}><b>{text}</b></div>
+    return <><div class="one" title="No data" style={colour ? { color: `var(${colour})` } : {}}><b>{text}</b></div>{!showsOnlyLast(panel) && sampling}</>
   }
   const hint = panes.find(p => p.hint)?.hint
-  return <p class="note">{hint?.text ?? 'No data in this time range.'} {hint?.instead.map(x => x.name).join(', ')}</p>
+  return <><p class="note">{hint?.text ?? 'No data in this time range.'} {hint?.instead.map(x => x.name).join(', ')}</p>{sampling}</>
 }
 
 const staleSteps = 3 // steps without a value before a warning is shown
