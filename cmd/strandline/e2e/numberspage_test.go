@@ -182,7 +182,7 @@ func TestPageNumbers(t *testing.T) {
 	p.click(".from-to", "")
 	p.await("the time picker", `document.activeElement.name === 'from'`)
 	p.retype("now-1M")
-	p.awaitText(".legend", "9000", "Min and Max include every sample")
+	p.awaitText(".legend", "9000", "Min and Max include every sample, but new peaks can take a minute")
 	shot("band")
 	p.editAll(".cm-content")
 	p.enter("max_over_time(bytes_sent[$__range]) + 0")
@@ -230,5 +230,46 @@ func TestPageNumbers(t *testing.T) {
 	for title, want := range map[string]string{"Mapping": "did not finish[^]*0.333", "Override": "did not finish[^]*long enough", "Matching": "ends with 3"} {
 		p.await(title, fmt.Sprintf("/%s/.test(%s)", want, panelText(title)))
 	}
+	require.Empty(t, p.read(`faults.join()`))
+}
+
+const longRangeDashboard = `title: Long range
+range: 90d
+rows:
+- panels:
+  - {title: Millions, type: number, width: 3, height: 6, queries: [{expr: vector(250e6)}]}
+  - {title: State, type: number, width: 3, height: 6, mappings: [{value: 0, text: DOWN}], queries: [{expr: vector(0)}]}
+  - {title: Own range, type: graph, range: 1y, queries: [{expr: vector(1)}]}
+  - {title: Empty, type: graph, queries: [{expr: vector(1) > 2}]}
+  - {title: Window, type: number, from: now-1w/w, queries: [{expr: 'vector((time() - $__range_s) % 900 + 42)'}]}
+  - {title: Instant window, type: number, from: now-1w/w, queries: [{expr: 'vector((time() - $__range_s) % 900 + 42)', instant: true}]}
+`
+
+// TestPageLongRange checks the notices, windows and links of a dashboard with long steps, and that wide values fit their panels.
+func TestPageLongRange(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "long.yaml"), []byte(longRangeDashboard), 0o600))
+	s := serve(t, t.TempDir(), "--dashboards", dir)
+	p := newTab(t)
+	p.resize(1280, 1200)
+	p.open(s.base + "/dashboards?id=long")
+	// Midnight is a multiple of 900 seconds in every time zone.
+	for title, want := range map[string]string{"Millions": "250M", "State": "DOWN", "Own range": "Sampled every", "Empty": "Sampled every",
+		"Window": `\s42\s*$`, "Instant window": `\s42\s*$`} {
+		p.await(title, fmt.Sprintf("/%s/.test(%s)", want, panelText(title)))
+	}
+	p.await("values that are not truncated", `[...document.querySelectorAll('.numbers b')].every(b => b.scrollWidth <= b.clientWidth)`)
+
+	p.await("the live state", state+`.startsWith('live')`)
+	before := time.Now().Unix() - 2 // the UI's estimate of the server's clock can be slightly behind
+	p.click("button", "Share")
+	p.click(".share label", "Lock time range")
+	p.await("a link that ends now", fmt.Sprintf(`new URL(document.querySelector('.share input').value).searchParams.get('end') >= %d`, before))
+	p.click("button", "Share")
+
+	p.click(`[aria-label="Menu for Own range"]`, "")
+	p.click(".items a", "Open in Explore")
+	p.await("the range of the panel", urlParam("g0.range_input")+` === '1y'`)
 	require.Empty(t, p.read(`faults.join()`))
 }

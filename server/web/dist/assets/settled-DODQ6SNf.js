@@ -1,1 +1,0 @@
-import{mn as e,pn as t}from"./index-CR7snbNM.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
