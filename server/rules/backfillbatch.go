@@ -28,6 +28,8 @@ const (
 
 var errBatchTooLarge = fmt.Errorf("%w: too many samples for one batch", model.ErrLimit)
 
+var errMerged = errors.New("a label drop merges several results into one series; undo the drop, or aggregate them in the rule")
+
 // The states of a series at one step of a batch.
 const (
 	stepFree    byte = iota
@@ -153,7 +155,10 @@ func (b *backfillBatch) evaluateStep(ctx context.Context, r *backfillRule, state
 			state.wrote[labelKey(s.Metric)] = s.Metric
 		}
 	case err == nil:
-		_, err = state.store(ctx, b, v, t.UnixMilli(), map[string]struct{}{})
+		if _, err = state.store(ctx, b, v, t.UnixMilli(), map[string]struct{}{}); !errors.Is(err, errMerged) {
+			return err
+		}
+		fallthrough
 	case failsLive(err):
 		if !t.Before(r.from) {
 			b.failed++
@@ -197,24 +202,41 @@ func stepsOf(m promql.Matrix) QueryFunc {
 	}
 }
 
-// Append implements Appender. It buffers the output of one step, which has one sample per series.
-func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.AppendResult, error) {
-	var comparison stepComparison
-	for _, x := range step.Series {
+func isMarker(step *model.Batch, x model.BatchSeries) bool {
+	return x.To > x.From && value.IsStaleNaN(step.V[x.From])
+}
+
+// resolve returns the series for the output of one step. It fails with errMerged if only one of several results
+// could be stored.
+func (b *backfillBatch) resolve(step *model.Batch) ([]*batchSeries, error) {
+	list := make([]*batchSeries, len(step.Series))
+	for i, x := range step.Series {
 		s, relabeled, err := b.seriesOf(x.Key)
 		if err != nil {
-			return model.AppendResult{}, err
+			return nil, err
 		}
-		size, marker := 48, x.To > x.From && value.IsStaleNaN(step.V[x.From])
-		if relabeled {
+		if list[i] = s; relabeled {
 			s.relabeled, b.rule.losesLabel = true, true
 		}
-		if !marker {
+		if !isMarker(step, x) {
 			if s.relabeled && s.returned[b.step] {
-				return model.AppendResult{}, fmt.Errorf("a label drop merges several results of %s into one series; undo the drop, or change the rule so that it aggregates them", b.rule.spec.Name)
+				return nil, errMerged
 			}
 			s.returned[b.step] = true
 		}
+	}
+	return list, nil
+}
+
+// Append implements Appender. It buffers the output of one step, which has one sample per series.
+func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.AppendResult, error) {
+	series, err := b.resolve(step)
+	if err != nil {
+		return model.AppendResult{}, err
+	}
+	var comparison stepComparison
+	for i, x := range step.Series {
+		s, size, marker := series[i], 48, isMarker(step, x)
 		switch state := &s.states[b.step]; {
 		case *state == stepStored:
 			if x.HTo > x.HFrom {

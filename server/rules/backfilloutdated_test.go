@@ -124,14 +124,14 @@ func TestBackfillDistinguishesRulesWhileOneOfTheirLabelsIsDropped(t *testing.T) 
 	})
 }
 
-func TestBackfillFailsIfDropMergesResults(t *testing.T) {
+func TestBackfillOmitsResultsThatDropMerges(t *testing.T) {
 	withHistory(t, nil, func(h *history, req BackfillRequest) {
 		req.Rule = "r:x"
-		h.storeRules("[{record: r:a, expr: load}, {record: r:x, expr: sum(r:a)}]")
+		h.storeRules("[{record: r:a, expr: load and on () count(load) > 2}, {record: r:x, expr: sum(r:a)}]")
 		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "instance") }
 		status := h.backfill(req)
-		require.Equal(h.t, BackfillFailed, status.State)
-		require.Contains(h.t, status.Error, "merges several results of r:a")
+		require.Equal(h.t, BackfillPartial, status.State)
+		require.Contains(h.t, status.Warnings[0], "merges several results")
 		require.Empty(h.t, h.recorded(req.Start, req.End))
 	})
 }
@@ -179,7 +179,7 @@ func TestAdvisedDeletionHasOneSelectorPerAlternativeOfScope(t *testing.T) {
 	s, err := scope.Parse([]string{`{job="node"}`, `{ns=~"shop-.*"}`})
 	require.NoError(t, err)
 	r := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: &backfillGroup{spec: &GroupSpec{}, scope: s}}
-	require.Equal(t, `{__name__="r:x",job="node"} and {__name__="r:x",ns=~"shop-.*"}`, r.deletionSelectors(nameMatcher([]*backfillRule{r})))
+	require.Equal(t, `{__name__="r:x",job="node"}, and also {__name__="r:x",ns=~"shop-.*"}`, r.deletionSelectors(nameMatcher([]*backfillRule{r})))
 }
 
 func TestAdvisedDeletionIncludesSeriesWithSomeLabelsOfOtherRule(t *testing.T) {

@@ -45,11 +45,14 @@ func (p *planner) findNamesakes(r *backfillRule) {
 	}
 }
 
-// claim reports whether a series with the labels of r belongs to it. If so, it keeps outputMatchers from excluding
-// that series.
+// claim reports whether a series that has the labels of r, except for dropped ones, belongs to it. If so, it keeps
+// outputMatchers from excluding that series.
 func (r *backfillRule) claim(series labels.Labels) bool {
-	if r.group.isSLO() && series.Get(SLOTeamLabel) != r.outputLabels().Get(SLOTeamLabel) ||
-		slices.ContainsFunc(r.namesakes, func(n namesake) bool { return len(n.distinct) > 0 && hasAll(series, n.labels) }) {
+	own := r.outputLabels()
+	fitsBetter := func(n namesake) bool {
+		return hasAll(series, n.labels) && (len(n.distinct) > 0 || !hasAll(series, own))
+	}
+	if r.group.isSLO() && series.Get(SLOTeamLabel) != own.Get(SLOTeamLabel) || slices.ContainsFunc(r.namesakes, fitsBetter) {
 		return false
 	}
 	for i := range r.namesakes {
@@ -108,7 +111,7 @@ func (r *backfillRule) deletionSelectors(ms ...*labels.Matcher) string {
 	for _, selector := range all {
 		texts = append(texts, selectorOf(selector...))
 	}
-	return strings.Join(texts, " and ")
+	return strings.Join(texts, ", and also ")
 }
 
 // nameMatcher returns a matcher for the metrics that the rules record. It can only be printed.
