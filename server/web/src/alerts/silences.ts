@@ -8,7 +8,7 @@ export interface Silence { id: string, matchers: Matcher[], startsAt?: string, e
 
 /** The response of /api/v1/silences. */
 export interface Silences {
-  alertmanagers: { url: string, silences: Silence[], pending?: Silence[], error?: string, unreachable: boolean, relabeled?: boolean }[]
+  alertmanagers: { url: string, silences: Silence[], pending?: Silence[], error?: string, unreachable: boolean, relabeled?: boolean, alertsOmitted?: boolean }[]
   externalLabels: Labels
 }
 
