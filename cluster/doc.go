@@ -46,7 +46,7 @@
 //     (raftlog.Store, internal/transport). The leader counts towards the quorum only after its own
 //     log is synced (Transport.awaitLocalSync).
 //  5. When a quorum has synced the entry, it is committed and the write is durable.
-//  6. The leader applies the entry to its shard and responds (group_fsm.go, group.completeEntries). The
+//  6. The leader applies the entry to its shard and responds (group_fsm.go, write_leader.go). The
 //     other replicas apply the same entries in the same order.
 //
 // Concurrent operations, entries and responses for the same node share a frame.

@@ -100,7 +100,8 @@ func (c *commit) tryAll() {
 	}
 }
 
-// report passes an outcome to Commit. It drops the outcome instead of blocking, because Commit may have returned.
+// report passes an outcome to Commit, or drops it if the channel is full. It must not block, because it can run on
+// the goroutine of Commit, or after that has returned.
 func (c *commit) report(o outcome) {
 	select {
 	case c.outcomes <- o:
@@ -143,7 +144,7 @@ func (c *commit) overdue(i int) bool {
 	return time.Since(s.sent) >= clock.Backoff(peers.AttemptWait, 8*peers.AttemptWait, int(s.number.Load()))
 }
 
-// handleOutcome reports whether an outcome completes its operation, and schedules a retry after a temporary error.
+// handleOutcome reports whether an outcome completes its operation, and retries after a temporary error or if it is overdue.
 // It ignores earlier attempts, even successful ones: the latest could still arrive and overwrite the caller's next write.
 func (c *commit) handleOutcome(o *outcome) (done bool, _ error) {
 	s := &c.states[o.op]

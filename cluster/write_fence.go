@@ -24,7 +24,7 @@ import (
 type stamp struct {
 	term   uint64 // of the group's leader; 0: the sender does not know
 	life   uint64 // of the sender's process
-	number uint64 // higher than those of all attempts that it is to overtake
+	number uint64 // higher than those of all attempts that it supersedes
 }
 
 // fence is what a leader remembers of the attempts that it has taken.
@@ -53,7 +53,7 @@ func (f *fence) admitLocked(s stamp, term uint64) bool {
 }
 
 // numbers are those of a node's attempts. They rise only when something is sent again, so
-// that what is sent for the first time, by whatever way, overtakes nothing.
+// that what is sent for the first time, by whatever way, supersedes nothing.
 type numbers struct{ last atomic.Uint64 }
 
 // above returns the newest number if it is higher than one, or else makes the next.

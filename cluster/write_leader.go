@@ -16,7 +16,7 @@ import (
 // This file has the leader's side of a write. submit adds a proposal to the proposalQueue, which gives it to
 // Raft as part of an entry. completeEntry reports the result.
 
-// maxEntriesInFlight is the maximum number of a group's entries that are waiting for a quorum.
+// maxEntriesInFlight limits a group's proposed entries that wait for completeEntry.
 const maxEntriesInFlight = 64
 
 // proposal is one attempt to commit an operation. done is called exactly once.

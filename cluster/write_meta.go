@@ -73,7 +73,7 @@ type metaOutcome struct {
 }
 
 // commitMeta commits an operation to the metadata group, and retries temporary errors. If an earlier attempt was
-// applied without a response, the retry of a record change conflicts with it; see recordsMatch.
+// applied without a response, the retry of a record change with guards conflicts with it; see recordsMatch.
 func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, []uint64{wire.MetaGroup})
 	defer cancel()
