@@ -22,7 +22,8 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	var deletions []deletion
 	var unmatched *backfillRule // Its deletion also affects the rules that read it, so every warning names it.
 	rules := map[deletion][]*backfillRule{}
-	for _, x := range r.plan.findOutdated() {
+	outdated := r.plan.findOutdated()
+	for _, x := range outdated {
 		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x)}
 		if !x.blocked { // Estimates cannot replace exact results.
 			d.from = max(d.from, x.exactFrom.UnixMilli())
@@ -38,7 +39,7 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		}
 	}
 	format := func(t time.Time) string { return t.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) }
-	dropped := slices.IndexFunc(r.plan.sorted, func(x *backfillRule) bool { return x.losesLabel })
+	dropped := findDroppedLabel(outdated, map[*backfillRule]bool{})
 	for _, d := range deletions {
 		list, text := rules[d], ""
 		if i := slices.IndexFunc(list, (*backfillRule).differs); i >= 0 {
@@ -54,8 +55,8 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		switch {
 		case d.from > req.End.UnixMilli():
 			text += "A backfill cannot recompute these results exactly, because samples that they require have expired or are downsampled"
-		case dropped >= 0:
-			text += "A backfill cannot replace these results while a label of " + r.plan.sorted[dropped].spec.Name + " is dropped; undo the drop, and repeat the backfill"
+		case dropped != nil:
+			text += "A backfill cannot replace these results while a label of " + dropped.spec.Name + " is dropped; undo the drop, and repeat the backfill"
 		case unmatched != nil:
 			text += fmt.Sprintf("A deletion would permanently remove results that the current rule does not return, such as %.300s at %s. "+
 				"They may be from another rule, or their input may have been deleted or renamed. Only if you no longer need them, %s",
@@ -67,6 +68,22 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		}
 		r.warn(fmt.Sprint(selector, d.from), text)
 	}
+}
+
+// findDroppedLabel returns one of the rules or of their direct or indirect inputs whose results lose a label, or nil.
+func findDroppedLabel(rules []*backfillRule, visited map[*backfillRule]bool) *backfillRule {
+	for _, r := range rules {
+		if r.losesLabel {
+			return r
+		}
+		if !visited[r] {
+			visited[r] = true
+			if input := findDroppedLabel(r.inputs, visited); input != nil {
+				return input
+			}
+		}
+	}
+	return nil
 }
 
 // findOutdated returns the rules whose stored results differ, and those that read them directly or indirectly.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
@@ -193,4 +194,38 @@ func TestAdvisedDeletionIncludesSeriesWithSomeLabelsOfOtherRule(t *testing.T) {
 			require.Equal(h.t, []string{`{__name__="r:x",` + label + `!="all"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`}, deletionsOf(h.backfill(req)))
 		})
 	}
+}
+
+func TestDropPreventsAdviceOnlyForRulesThatItAffects(t *testing.T) {
+	for expr, deletions := range map[string]int{"vector(2)": 1, "2 * sum(r:a)": 0} {
+		withHistory(t, nil, func(h *history, req BackfillRequest) {
+			const first = "[{record: r:a, expr: vector(1), labels: {junk: x}}, "
+			h.catalog.SetConfigured(nil)
+			h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "junk") }
+			req.Rule, req.Group = "", "g"
+			h.storeRules(first + "{record: r:x, expr: vector(1)}]")
+			h.backfill(req)
+			h.storeRules(first + "{record: r:x, expr: " + expr + "}]")
+			status := h.backfill(req)
+			require.Len(h.t, status.Warnings, 1)
+			require.Len(h.t, deletionsOf(status), deletions, expr)
+		})
+	}
+}
+
+func TestRawSeriesWithNameOfRuleIsNotReportedAsItsResult(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		groups := h.parse(`groups: [{name: g, rules: [{record: depth, expr: 'sum(depth{read="yes"})', labels: {agg: all}}]}]`)
+		h.catalog.SetConfigured(groups)
+		g, b := groups[0], &model.Batch{}
+		slot := Slot(g.File, g.Name, g.Interval, req.Start.Add(time.Minute)).UnixMilli()
+		for i := range int64(3) {
+			addFloat(b, labels.FromStrings("__name__", "depth", "read", "yes"), slot+i*g.Interval.Milliseconds(), 1)
+			addFloat(b, labels.FromStrings("__name__", "depth", "read", "no"), slot+(i-1)*7001, 1)
+		}
+		_, err := h.data.Append(h.t.Context(), b)
+		require.NoError(h.t, err)
+		req.Rule = "depth"
+		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+	})
 }

@@ -119,14 +119,17 @@ func (b *backfillBatch) addStored(r *backfillRule, ls labels.Labels, samples []p
 // nearestStep returns the step for a time that is relative to step -1.
 func nearestStep(t, interval int64) int { return int((t+interval/2)/interval) - 1 }
 
-// checkUnlabeled warns if a series that lacks a label of r has results at its evaluation times, and no other rule records it.
+// checkUnlabeled warns if a series that lacks a label of r has results at consecutive evaluation times, unless r reads it
+// or another rule records it. A single sample can have such a time by chance.
 func (b *backfillBatch) checkUnlabeled(r *backfillRule, ls labels.Labels, samples []promql.FPoint) {
-	if slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
+	selects := func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(ls) }
+	if slices.ContainsFunc(r.selectors, selects) || slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
 		return
 	}
 	interval := b.group.spec.Interval.Milliseconds()
-	for _, p := range samples {
-		if step := nearestStep(p.T, interval); p.T%interval == 0 && step >= 0 && step < b.steps && !b.timeOf(step).Before(r.from) && !value.IsStaleNaN(p.F) {
+	for i, p := range samples {
+		regular := i > 0 && p.T%interval == 0 && p.T-samples[i-1].T == interval
+		if step := nearestStep(p.T, interval); regular && step >= 0 && step < b.steps && !b.timeOf(step).Before(r.from) && !value.IsStaleNaN(p.F) {
 			b.warn("unlabeled "+r.spec.Name, fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
 				"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(b.timeOf(step).UnixMilli())))
 			return
