@@ -61,6 +61,7 @@ export function Explore(): JSX.Element {
   const step = chosenStep(view, view.step)
   const expanded = useExpanded(view, step)
   const until = anchoredEnd(view, view.queries)
+  const tableEnd = (i: number): number | null => anchoredEnd(view, view.queries.slice(i, i + 1)) ?? view.end
   const stepped = useMemo(() => expanded.map(q => view.show === 'table' || isRange(q) ? '' : q), [expanded]) // the others are instant queries
   const overlay = useMemo((): Overlay => ({ plot: null, drawn: () => undefined }), [])
   const now = useRef(view)
@@ -151,7 +152,7 @@ export function Explore(): JSX.Element {
     </section>}
     {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
-      {isRange(q) ? <Samples query={q} end={until ?? view.end} /> : <InstantTable query={q} end={until ?? view.end} />}
+      {isRange(q) ? <Samples query={q} end={tableEnd(i)} /> : <InstantTable query={q} end={tableEnd(i)} />}
     </section>)}
     {stepped.some(q => q.trim() !== '') && (view.show === 'values'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />

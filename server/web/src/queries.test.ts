@@ -150,3 +150,15 @@ test.each([['x > 5', 3600, true], ['x > 5', 15, false], ['x', 3600, false]])('an
   await vi.advanceTimersByTimeAsync(5000)
   expect(queries.panes.some(emptyNotice)).toBe(want)
 })
+
+test('a live view that uses $__range retries a failed load', async () => {
+  const from = { text: 'now/w', time: now - 86400, range: 86200 }
+  const history = vi.fn(overloaded)
+  const { queries } = queriesWith(history)
+  queries.show(['x'], { range: from.range, end: null, from }, 1800, { until: from.time + from.range })
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.panes[0]?.error).toContain('overloaded')
+  history.mockReturnValue(7)
+  await vi.advanceTimersByTimeAsync(1800_000)
+  expect([queries.panes[0]?.error, queries.frame.rows[0]?.last]).toEqual(['', 7])
+})

@@ -179,7 +179,7 @@ export class Queries {
     if (end !== null) {
       pane.result.now = serverNow()
       pane.stop = () => abort.abort()
-      void this.fetch(pane, end - range, end, abort.signal)
+      void this.fetchFixed(pane, end - range, end, abort.signal)
       return pane
     }
     if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays) { // live queries align their steps in UTC
@@ -270,6 +270,16 @@ export class Queries {
     const error = await this.load(pane, from, to, signal)
     if (error === '') this.came(pane)
     else if (error !== null) this.fail(pane, error)
+  }
+
+  /** Loads a fixed range. If it stands for a live view, a failure is retried. */
+  private async fetchFixed(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
+    for (let failures = 0; !signal.aborted; failures++) {
+      const begun = performance.now()
+      await this.fetch(pane, from, to, signal)
+      if (pane.error === '' || !this.options.until) return
+      await rest(leastWait * 2 ** failures, begun, signal)
+    }
   }
 
   /**
