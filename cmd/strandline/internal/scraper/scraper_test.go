@@ -298,9 +298,12 @@ func TestDiscoveryFailuresAreReported(t *testing.T) {
 		require.Regexp(c, `http_sd_configs of job "b" failed.*: unexpected end of JSON`, list[1].Text)
 	})
 	require.Empty(t, s.failures.list(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
-	require.NoError(t, os.WriteFile(path+".new", []byte(`[{"targets": []}]`), 0o600))
-	require.NoError(t, os.Rename(path+".new", path))
-	eventually(t, func(c *assert.CollectT) { require.Empty(c, s.Notifications()) })
+	eventually(t, func(c *assert.CollectT) {
+		// Prometheus starts to watch the file only after it has logged the error, so it can miss the first change.
+		require.NoError(c, os.WriteFile(path+".new", []byte(`[{"targets": []}]`), 0o600))
+		require.NoError(c, os.Rename(path+".new", path))
+		require.Empty(c, s.Notifications())
+	})
 }
 
 func TestConsulFailuresAreReported(t *testing.T) {
