@@ -196,7 +196,20 @@ func TestMetadataVotersChangeInPairs(t *testing.T) {
 		c.join("n5", "n2")
 		c.join("n6", "n2")
 		c.awaitStatus("five voters", func(*Status) bool { return c.voterZones() == "abbcc" })
-		require.Equal(t, 2, c.checkBriefWindows(wire.MetaGroup))
+		require.Equal(t, 2, c.checkBriefWindows(wire.MetaGroup), "%v", c.commits.configurations(wire.MetaGroup))
+	}, oneShard)
+}
+
+// TestJoinRecordsZone admits a node that never starts, and so cannot record its zone afterwards.
+func TestJoinRecordsZone(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "abca", Options{}, func(t *testing.T, c *fleet) {
+		c.await("the join", func() error {
+			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "n5", "incarnation": "1", "address": "n5:1", "shards": 1, "level": 8, "topology": {"zone": "b"}}`))
+			return err
+		})
+		m := c.awaitMap("the new member", func(m *placement.Map) bool { return m.Nodes["n5"].Rev != 0 })
+		require.Equal(t, "b", m.Zone("n5"))
 	}, oneShard)
 }
 

@@ -26,6 +26,9 @@ type entrant struct {
 	Held      bool    `json:"held,omitempty"`  // as in helloAnswer
 
 	SeriesCapacity int `json:"seriesCapacity,omitempty"` // as in placement.NodeRecord
+	// Topology is recorded together with the membership, so that the node gets no vote or replica before its zone is
+	// known. Older versions omit and ignore it; the registrar then records it later.
+	Topology *placement.Topology `json:"topology,omitempty"`
 }
 
 // admission is the answer: what a member knows from its beginning.
@@ -48,7 +51,7 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 	}
 	label := b.storage.replicas.PairLabel()
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity})
+		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity, Topology: new(b.opts.topology())})
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +131,11 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 		}
 		err := n.clusterMap.Change(func(c *model.RecordChange) error {
 			c.Guards = append(c.Guards, model.Guard{Key: placement.LevelKey, Rev: m.Level.Rev})
+			if e.Topology != nil {
+				if err := putTopology(c, m, e.Name, *e.Topology); err != nil {
+					return err
+				}
+			}
 			return placement.Put(c, placement.NodePrefix+e.Name, was.Rev, &now)
 		})
 		if err != nil {

@@ -62,10 +62,8 @@ func (r *registrar) register() (again bool) {
 		now.State = placement.StateMember
 	}
 	err = r.clusterMap.Change(func(c *model.RecordChange) error {
-		if topology := r.opts.topology(); !mover.SameTopology(m.Topology[r.opts.Name], topology) {
-			if err := placement.Put(c, placement.TopologyPrefix+r.opts.Name, m.Topology[r.opts.Name].Rev, &topology); err != nil {
-				return err
-			}
+		if err := putTopology(c, m, r.opts.Name, r.opts.topology()); err != nil {
+			return err
 		}
 		return placement.Put(c, placement.NodePrefix+r.opts.Name, was.Rev, &now)
 	})
@@ -73,6 +71,14 @@ func (r *registrar) register() (again bool) {
 		r.opts.Logger.Debug("cluster: failed to register this node's address in the cluster map", "err", err)
 	}
 	return true
+}
+
+// putTopology adds a node's zone and weight to a change, unless the map already has them.
+func putTopology(c *model.RecordChange, m *placement.Map, name string, t placement.Topology) error {
+	if mover.SameTopology(m.Topology[name], t) {
+		return nil
+	}
+	return placement.Put(c, placement.TopologyPrefix+name, m.Topology[name].Rev, &t)
 }
 
 // registration returns this node's record in a map, and the correct record.
