@@ -41,6 +41,19 @@ func (c *fleet) checkBriefWindows(group uint64) (windows int) {
 	return windows
 }
 
+// countVoterChanges is like checkBriefWindows, but also counts the changes that pass through two voters. A leaving
+// voter is demoted first if it lags, as it can right after it has transferred its leadership.
+func (c *fleet) countVoterChanges(group uint64) int {
+	c.t.Helper()
+	changes, cs := c.checkBriefWindows(group), c.commits.configurations(group)
+	for i, x := range cs[:len(cs)-1] {
+		if len(x.voters) == 2 && len(cs[i+1].voters) == 3 && cs[i+1].term == x.term {
+			changes++
+		}
+	}
+	return changes
+}
+
 // TestZoneFailsDuringMove stops all of zone a at the start of each phase of a move within that zone.
 func TestZoneFailsDuringMove(t *testing.T) {
 	t.Parallel()
@@ -171,7 +184,7 @@ func TestMoveSkipsLaggingSuccessor(t *testing.T) {
 func TestCancelReturnsVote(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
-		before := c.checkBriefWindows(0)
+		before := c.countVoterChanges(0)
 		from, to := c.pauseAfterVoteChange()
 		time.Sleep(2 * reconcileEvery)
 		v := c.view(from, 0)
@@ -180,7 +193,7 @@ func TestCancelReturnsVote(t *testing.T) {
 		require.NoError(t, c.first().SetPlan(t.Context(), placement.PlanCancelling))
 		c.checkReplicated()
 		require.True(t, c.view(from, 0).VotesOn(from))
-		require.Equal(t, before+2, c.checkBriefWindows(0))
+		require.Equal(t, before+2, c.countVoterChanges(0))
 	}, oneShard)
 }
 
@@ -196,7 +209,7 @@ func TestMetadataVotersChangeInPairs(t *testing.T) {
 		c.join("n5", "n2")
 		c.join("n6", "n2")
 		c.awaitStatus("five voters", func(*Status) bool { return c.voterZones() == "abbcc" })
-		require.Equal(t, 2, c.checkBriefWindows(wire.MetaGroup), "%v", c.commits.configurations(wire.MetaGroup))
+		require.Equal(t, 2, c.countVoterChanges(wire.MetaGroup), "%v", c.commits.configurations(wire.MetaGroup))
 	}, oneShard)
 }
 
