@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -258,11 +259,14 @@ func walk(t *rapid.T, s storage.Series, kinds map[int64]chunkenc.ValueType) {
 // advancing is a storage in which each look makes another sample of a series newer.
 type advancing struct {
 	*querytest.Store
+	mu    sync.Mutex // the nodes of a test can share the store
 	v     float64
 	asked int // for how many selections
 }
 
 func (a *advancing) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	a.v++
 	a.asked += len(reqs)
 	b := &model.Batch{T: []int64{int64(a.v)}, V: []float64{a.v}, Series: []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "x")), To: 1}}}
