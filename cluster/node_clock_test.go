@@ -59,18 +59,15 @@ func TestNoticeOfRetention(t *testing.T) {
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		there := func() bool { return c.holds(old*1000, old*1000+10_000) }
 
-		// A node counts the affected samples once, which can precede the replay of its log.
-		c.sameHashes()
 		retention = time.Hour
 		for _, name := range []string{"n1", "n2", "n3"} {
-			c.flush(name)
 			c.stop(name)
 			c.start(name)
 		}
 		c.await("the notice", func() error {
 			c.upkeep()
 			for name, m := range c.nodes {
-				if w := m.db.Stats().Withheld; w == nil || w.Until.IsZero() || w.Samples == 0 {
+				if w := m.db.Stats().Withheld; w == nil || w.Until.IsZero() || w.Samples != 100 {
 					return fmt.Errorf("%s has %+v", name, w)
 				}
 			}

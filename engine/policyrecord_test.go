@@ -458,3 +458,63 @@ func TestUnknownBackupKeepWarns(t *testing.T) {
 		require.Equal(t, other == 0, strings.Contains(fmt.Sprint(h.db.RetentionWarnings()), "expired no backups"))
 	}
 }
+
+// replaying is a member whose only peer has the same settings. Until replay has run, its replicas lack
+// committed samples.
+type replaying struct {
+	withPeer
+	w        *ruleWorld
+	replayed bool
+}
+
+func newReplaying(w *ruleWorld) *replaying {
+	r := &replaying{withPeer: withPeer{localLog: w.committer.(*localLog)}, w: w}
+	w.replaceCommitter(r)
+	return r
+}
+
+func (r *replaying) replay() {
+	r.replayed = true
+	require.True(r.w.t, r.w.write("b", 20*oneDay))
+}
+
+func (r *replaying) RetentionReports(_ context.Context, shards bool) (map[string]*RetentionReport, error) {
+	if shards && !r.replayed {
+		return nil, model.ErrUnavailable
+	}
+	return map[string]*RetentionReport{"n2": r.w.retention.Report()}, nil
+}
+
+func TestGracePeriodCountsReplayedSamples(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	require.True(t, w.write("a", 20*oneDay))
+	r := newReplaying(w)
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
+	require.EqualValues(t, 1, w.Stats().Withheld.Samples)
+
+	r.replay()
+	w.after(time.Minute)
+	require.EqualValues(t, 2, w.Stats().Withheld.Samples)
+}
+
+func TestShorterRetentionWaitsForReplay(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	r := newReplaying(w)
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
+	w.after(time.Minute)
+	require.Equal(t, 30*oneDay, w.Retention().Retention)
+
+	r.replay()
+	w.after(time.Minute)
+	w.has(0, 1, 0)
+	w.afterGracePeriod()
+	w.has(0, 0, 0)
+}
+
+func TestSizeLimitDoesNotWaitForReplay(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	newReplaying(w)
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Bytes: 1 << 30}))
+	w.after(time.Minute)
+	require.EqualValues(t, 1<<30, w.Retention().Bytes)
+}

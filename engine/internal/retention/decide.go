@@ -138,6 +138,7 @@ type policyInput struct {
 	peers    map[string]*Report // all other members; nil for one that did not respond
 	now      time.Time
 	full     bool // this node's disk
+	behind   bool // this node's replicas may lack committed samples, so abrupt can miss some
 	// abrupt reports whether going from one policy to another needs a grace period for this node's samples.
 	abrupt func(from, to *Policy) bool
 }
@@ -223,6 +224,10 @@ func decidePolicy(in *policyInput) policyDecision {
 		}
 	case !in.abrupt(d.policy, target):
 		if !agreed {
+			return d
+		}
+		if in.behind {
+			d.pending = target
 			return d
 		}
 		d.harmless = target.id

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,8 +74,9 @@ func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Tim
 	return w.Samples > 0 || err != nil
 }
 
-// reportGrace publishes and logs the state of the grace period.
-func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time) {
+// reportGrace publishes and logs the state of the grace period. catchUp waits until the replicas are up to date.
+// If it fails, the samples are counted again in the first run in which it succeeds.
+func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time, catchUp func() error) {
 	was, end := m.withheld.Load(), d.grace.end()
 	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
 	if down { // the period keeps running, so the change can take effect as soon as the node returns
@@ -87,14 +89,16 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 		}
 	case d.grace.Policy != next.id:
 		m.withheld.Store(&Withheld{})
-	case was == nil || !was.Until.Equal(end) || was.NodeDown != down:
+	case was == nil || !was.Until.Equal(end) || was.NodeDown != down || m.recount && catchUp() == nil:
+		behind := catchUp()
+		m.recount = behind != nil
 		cs := next.exact(now)
 		kept, _ := m.predictSizeLimit(ctx, next.bytes, now)
 		w, err := m.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
 		w.Until, w.OverLimit, w.NodeDown = end, !cs.Covers(cs.AtLeast(kept.minT)), down
 		m.withheld.Store(&w)
 		log := m.env.Logger.With("policy", next.String(), "samples", w.Samples, "at", end.UTC())
-		if err != nil {
+		if err := cmp.Or(err, behind); err != nil {
 			log = log.With("not_all_counted", err)
 		}
 		if len(d.policy.rules)+len(next.rules) > 0 {

@@ -77,6 +77,7 @@ type Manager struct {
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
 	matched  time.Time // when report.Unmatched was computed
+	recount  bool      // withheld was counted before the replicas were up to date
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 }
 

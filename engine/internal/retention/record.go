@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -157,12 +158,20 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 			return nil, false, nil
 		}
 	}
+	// After a restart, the samples that a change would delete may still be in the log. A full disk has no grace period.
+	catchUp := sync.OnceValue(func() error { _, err := m.peerReports(ctx, true); return err })
+	if a := compareSettings(in.recorded, in.own, peers); a.agreed() && !in.full && in.grace.Policy != a.wanted.id && !a.wanted.keepsAllOf(a.extended) {
+		if err := catchUp(); err != nil {
+			in.behind = true
+			m.env.Logger.Warn("cannot check which samples the changed retention deletes until this node's replicas are up to date", "err", err)
+		}
+	}
 	d := decidePolicy(in)
 	if err := m.recordDecision(ctx, &d, record, in.grace, graceRecord.Rev); err != nil {
 		return nil, false, err
 	}
 	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
-	m.reportGrace(ctx, &d, now)
+	m.reportGrace(ctx, &d, now, catchUp)
 	m.reportWarnings(&d, peers)
 	return d.policy, d.pending != nil, nil
 }
