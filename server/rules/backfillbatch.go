@@ -63,6 +63,7 @@ type batchSeries struct {
 	present   []bool          // by step: it is the nearest one to a stored result
 	relabeled bool            // a drop has changed the labels of one of its results
 	returned  []bool          // by step: a rule has returned a result
+	warn      func()          // if not nil, is called when a rule first returns a result
 	t         []int64
 	v         []float64
 	hist      []model.HistogramSample
@@ -223,6 +224,10 @@ func (b *backfillBatch) resolve(step *model.Batch) ([]*batchSeries, error) {
 				return nil, errMerged
 			}
 			s.returned[b.step] = true
+			if s.warn != nil {
+				s.warn()
+				s.warn = nil
+			}
 		}
 	}
 	return list, nil

@@ -11,7 +11,8 @@ import (
 type deletion struct {
 	matchers string // all except the metric name
 	from     int64
-	part     int // for more than maxDeletionRules
+	dropped  *backfillRule // see findDroppedLabel
+	part     int           // for more than maxDeletionRules
 }
 
 // maxDeletionRules keeps a warning within its size limit, and is enough for the rules of an SLO.
@@ -22,9 +23,8 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	var deletions []deletion
 	var unmatched *backfillRule // Its deletion also affects the rules that read it, so every warning names it.
 	rules := map[deletion][]*backfillRule{}
-	outdated := r.plan.findOutdated()
-	for _, x := range outdated {
-		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x)}
+	for _, x := range r.plan.findOutdated() {
+		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x), dropped: x.findDroppedLabel(map[*backfillRule]bool{})}
 		if !x.blocked { // Estimates cannot replace exact results.
 			d.from = max(d.from, x.exactFrom.UnixMilli())
 		}
@@ -39,7 +39,6 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		}
 	}
 	format := func(t time.Time) string { return t.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) }
-	dropped := findDroppedLabel(outdated, map[*backfillRule]bool{})
 	for _, d := range deletions {
 		list, text := rules[d], ""
 		if i := slices.IndexFunc(list, (*backfillRule).differs); i >= 0 {
@@ -55,8 +54,8 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 		switch {
 		case d.from > req.End.UnixMilli():
 			text += "A backfill cannot recompute these results exactly, because samples that they require have expired or are downsampled"
-		case dropped != nil:
-			text += "A backfill cannot replace these results while a label of " + dropped.spec.Name + " is dropped; undo the drop, and repeat the backfill"
+		case d.dropped != nil:
+			text += "A backfill cannot replace these results while a label of " + d.dropped.spec.Name + " is dropped; undo the drop, and repeat the backfill"
 		case unmatched != nil:
 			text += fmt.Sprintf("A deletion would permanently remove results that the current rule does not return, such as %.300s at %s. "+
 				"They may be from another rule, or their input may have been deleted or renamed. Only if you no longer need them, %s",
@@ -70,16 +69,16 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	}
 }
 
-// findDroppedLabel returns one of the rules or of their direct or indirect inputs whose results lose a label, or nil.
-func findDroppedLabel(rules []*backfillRule, visited map[*backfillRule]bool) *backfillRule {
-	for _, r := range rules {
-		if r.losesLabel {
-			return r
-		}
-		if !visited[r] {
-			visited[r] = true
-			if input := findDroppedLabel(r.inputs, visited); input != nil {
-				return input
+// findDroppedLabel returns r or one of its direct or indirect inputs whose results lose a label, or nil.
+func (r *backfillRule) findDroppedLabel(visited map[*backfillRule]bool) *backfillRule {
+	if r.losesLabel {
+		return r
+	}
+	visited[r] = true
+	for _, input := range r.inputs {
+		if !visited[input] {
+			if found := input.findDroppedLabel(visited); found != nil {
+				return found
 			}
 		}
 	}

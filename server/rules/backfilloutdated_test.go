@@ -229,3 +229,32 @@ func TestRawSeriesWithNameOfRuleIsNotReportedAsItsResult(t *testing.T) {
 		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
 	})
 }
+
+func TestDropInOneOutdatedRuleKeepsAdviceForAnother(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		h.catalog.SetConfigured(nil)
+		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "junk") }
+		req.Rule, req.Group = "", "g"
+		h.storeRules("[{record: r:a, expr: vector(1), labels: {junk: x}}, {record: r:x, expr: vector(1)}]")
+		h.backfill(req)
+		h.storeRules("[{record: r:a, expr: vector(2), labels: {junk: x}}, {record: r:x, expr: vector(2)}]")
+		status := h.backfill(req)
+		require.Len(h.t, status.Warnings, 2)
+		require.Regexp(h.t, "^stored results of r:a .*a label of r:a is dropped", status.Warnings[0])
+		require.Regexp(h.t, "^stored results of r:x .*To replace these results", status.Warnings[1])
+	})
+}
+
+func TestLabelAddedToRuleThatReadsItselfIsReported(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		const rule = "[{record: r:x, expr: 'max(r:x or vector(1))'"
+		h.catalog.SetConfigured(nil)
+		req.Rule, req.Group = "", "g"
+		h.storeRules(rule + "}]")
+		h.backfill(req)
+		h.storeRules(rule + ", labels: {env: p}}]")
+		status := h.backfill(req)
+		require.Len(h.t, status.Warnings, 1)
+		require.Contains(h.t, status.Warnings[0], "lacks a label of the current rule")
+	})
+}

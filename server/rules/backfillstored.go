@@ -67,8 +67,11 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 				return err
 			}
 			if r, samples := b.group.rules[i], pointsOf(&c, before); !hasAll(stored.Labels(), kept[i]) {
-				b.checkUnlabeled(r, stored.Labels(), samples)
-			} else if err := b.addStored(r, stored.Labels(), samples, len(c.Estimates) > 0); err != nil {
+				err = b.checkUnlabeled(r, stored.Labels(), samples)
+			} else {
+				err = b.addStored(r, stored.Labels(), samples, len(c.Estimates) > 0)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -119,22 +122,47 @@ func (b *backfillBatch) addStored(r *backfillRule, ls labels.Labels, samples []p
 // nearestStep returns the step for a time that is relative to step -1.
 func nearestStep(t, interval int64) int { return int((t+interval/2)/interval) - 1 }
 
-// checkUnlabeled warns if a series that lacks a label of r has results at consecutive evaluation times, unless r reads it
-// or another rule records it. A single sample can have such a time by chance.
-func (b *backfillBatch) checkUnlabeled(r *backfillRule, ls labels.Labels, samples []promql.FPoint) {
-	selects := func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(ls) }
-	if slices.ContainsFunc(r.selectors, selects) || slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
-		return
+// checkUnlabeled warns if a series that lacks a label of r looks like its earlier result. A series that r reads may be raw
+// data with the same name. It counts only if r also reads and returns that series with the label.
+func (b *backfillBatch) checkUnlabeled(r *backfillRule, ls labels.Labels, samples []promql.FPoint) error {
+	at, ok := b.findConsecutiveResults(r, samples)
+	if !ok || slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
+		return nil
 	}
+	text := fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
+		"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(at))
+	warn := func() { b.warn("unlabeled "+r.spec.Name, text) }
+	reads := func(ls labels.Labels) bool {
+		return slices.ContainsFunc(r.selectors, func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(ls) })
+	}
+	if !reads(ls) {
+		warn()
+		return nil
+	}
+	labeled := labels.NewBuilder(ls)
+	r.outputLabels().Range(func(l labels.Label) { labeled.Set(l.Name, l.Value) })
+	if !reads(labeled.Labels()) {
+		return nil
+	}
+	s, _, err := b.seriesOf(model.AppendKey(nil, labeled.Labels()))
+	if err != nil {
+		return err
+	}
+	s.warn = warn
+	return b.memory.Add(len(text))
+}
+
+// findConsecutiveResults returns an evaluation time of r at which, and one interval before which, there is a sample. A single
+// sample can have such a time by chance.
+func (b *backfillBatch) findConsecutiveResults(r *backfillRule, samples []promql.FPoint) (at int64, ok bool) {
 	interval := b.group.spec.Interval.Milliseconds()
 	for i, p := range samples {
 		regular := i > 0 && p.T%interval == 0 && p.T-samples[i-1].T == interval
 		if step := nearestStep(p.T, interval); regular && step >= 0 && step < b.steps && !b.timeOf(step).Before(r.from) && !value.IsStaleNaN(p.F) {
-			b.warn("unlabeled "+r.spec.Name, fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
-				"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(b.timeOf(step).UnixMilli())))
-			return
+			return b.timeOf(step).UnixMilli(), true
 		}
 	}
+	return 0, false
 }
 
 // markStored marks the steps that are less than one interval from a sorted sample. A stale marker occupies only its own
