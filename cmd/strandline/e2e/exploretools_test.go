@@ -82,6 +82,7 @@ func TestExploreTools(t *testing.T) {
 		{"CurrentValues", checkCurrentValues}, {"Enter", checkEnter}, {"PanelEditor", checkPanelEditor},
 		{"Table", checkInstantTable}, {"StepAndExemplars", checkStepAndExemplars}, {"TimePicker", checkTimePicker},
 		{"FindMetric", checkFindMetric}, {"RecentFailure", checkRecentFailure}, {"MovingTarget", checkMovingTarget},
+		{"TableRetry", checkTableRetry},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			browser.t = t
@@ -180,6 +181,16 @@ func checkPanelEditor(p *tab, base string) {
 	p.fill("vector($__range_s / 60)")
 	p.click("form.edit label", "Title")
 	p.await("an edit that is applied by leaving the editor", `document.querySelector('.panel .key').innerText.includes('60')`)
+}
+
+// checkTableRetry uses a live view whose queries have a fixed time because of $__range.
+func checkTableRetry(p *tab, base string) {
+	p.call("Network.enable", map[string]any{})
+	p.call("Network.setBlockedURLs", map[string]any{"urls": []string{"*/api/v1/query"}})
+	p.open(base + "/graph?from=now-1w/w&g0.tab=table&g0.expr=" + url.QueryEscape("vector($__range_s > bool 86400) * 42"))
+	p.await("the error", `document.querySelector('.result .error') !== null`)
+	p.call("Network.setBlockedURLs", map[string]any{"urls": []string{}})
+	p.awaitText(".instant tbody", "42")
 }
 
 func checkInstantTable(p *tab, base string) {

@@ -152,7 +152,7 @@ export function Explore(): JSX.Element {
     </section>}
     {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
-      {isRange(q) ? <Samples query={q} end={tableEnd(i)} /> : <InstantTable query={q} end={tableEnd(i)} />}
+      {isRange(q) ? <Samples query={q} end={tableEnd(i)} live={view.end === null} /> : <InstantTable query={q} end={tableEnd(i)} live={view.end === null} />}
     </section>)}
     {stepped.some(q => q.trim() !== '') && (view.show === 'values'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />

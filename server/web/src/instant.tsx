@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { downloadCSV } from './csv'
 import { plural, time } from './format'
-import { PollStatus, usePolled } from './polled'
+import { PollStatus, useInstantQuery, type InstantQuery } from './polled'
 import { keyOf, number, type Labels } from './result'
 import { truncationWarning } from './server'
 
@@ -22,8 +22,8 @@ function compareBy(name: string, a: Sample, b: Sample): number {
 }
 
 /** The result of an instant query with one row per series, in the order of the response until the user sorts it. */
-export function InstantTable({ query, end }: { query: string, end: number | null }): JSX.Element {
-  const polled = usePolled<Data>('query', { query, limit: String(maxRows + 1), ...end === null ? {} : { time: String(end) } }, end === null ? 5000 : 0)
+export function InstantTable(request: InstantQuery): JSX.Element {
+  const polled = useInstantQuery<Data>(request, maxRows + 1)
   const [order, sort] = useState<{ by: string, sign: number } | null>(null)
   const { data } = polled
   const all = !data ? [] : data.resultType === 'scalar' || data.resultType === 'string' ? [{ metric: {}, value: data.result }] : data.result as Sample[]

@@ -18,7 +18,7 @@ export interface Polled<T> {
 const backoff = 20 // minimum pause after a request, as a multiple of its duration
 const maxStatusPause = 30_000 // ms; a status is slow when a node is overloaded or down, which is when it must be current
 
-/** Asks anew at each interval while the page is visible, and never faster than the server answers. */
+/** Repeats a request at an interval while the tab is visible, and less often if the server responds slowly. */
 class Poll {
   data: unknown = null
   warnings: string[] = []
@@ -30,7 +30,8 @@ class Poll {
   private ended = false
   private readonly leave: () => void
 
-  constructor(private readonly session: Session, readonly path: string, private readonly params: Params, private readonly every: number, private readonly changed: () => void) {
+  constructor(private readonly session: Session, readonly path: string, private readonly params: Params, private readonly every: number,
+    private readonly untilSuccess: boolean, private readonly changed: () => void) {
     let refused = session.denied
     this.leave = session.listen(() => {
       if (refused && !session.denied) this.again()
@@ -52,8 +53,12 @@ class Poll {
     this.again()
   }
 
+  private repeats(): boolean {
+    return this.every > 0 && (!this.untilSuccess || this.error !== '')
+  }
+
   private readonly seen = (): void => {
-    if (!document.hidden && this.every > 0 && serverNow() * 1000 - this.at > this.every) this.again()
+    if (!document.hidden && this.repeats() && serverNow() * 1000 - this.at > this.every) this.again()
   }
 
   private async ask(): Promise<void> {
@@ -69,23 +74,23 @@ class Poll {
     }
     this.changed()
     const pause = Math.min(backoff * (performance.now() - begun), 'query' in this.params ? Infinity : maxStatusPause)
-    if (this.every > 0) this.timer = setTimeout(() => {
+    if (this.repeats()) this.timer = setTimeout(() => {
       if (!document.hidden) this.again()
     }, Math.max(this.every, pause))
   }
 }
 
 /**
- * What a path of the HTTP API answers, asked again every so many milliseconds; 0: once. "": nothing is asked.
- * With other parameters what there is stays until the answer comes.
+ * Polls a path of the HTTP API at an interval in milliseconds, optionally only until a request succeeds. An interval of 0 sends
+ * one request, and an empty path none. When the parameters change, the previous data stays until the response arrives.
  */
-export function usePolled<T>(path: string, params: Params = {}, every = 5000): Polled<T> {
+export function usePolled<T>(path: string, params: Params = {}, every = 5000, untilSuccess = false): Polled<T> {
   const session = useSession()
   const [, redraw] = useState(0)
-  const key = JSON.stringify([path, params, every])
+  const key = JSON.stringify([path, params, every, untilSuccess])
   const before = useRef<Poll | null>(null)
   const poll = useMemo(() => {
-    const next = new Poll(session, path, params, every, () => redraw(n => n + 1))
+    const next = new Poll(session, path, params, every, untilSuccess, () => redraw(n => n + 1))
     if (before.current?.path === path) Object.assign(next, { data: before.current.data, at: before.current.at })
     return before.current = next
   }, [key])
@@ -95,6 +100,14 @@ export function usePolled<T>(path: string, params: Params = {}, every = 5000): P
   }, [poll])
   const { data, warnings, infos, at, error, again } = poll
   return { data: data as T | null, warnings, infos, at, error, again }
+}
+
+/** An instant query at the time end, or repeatedly at the current time. A live view can have an end, if it uses $__range. */
+export interface InstantQuery { query: string, end: number | null, live: boolean }
+
+/** Runs an instant query for at most limit series. In a live view, a failure is retried. */
+export function useInstantQuery<T>({ query, end, live }: InstantQuery, limit: number): Polled<T> {
+  return usePolled<T>('query', { query, limit: String(limit), ...end === null ? {} : { time: String(end) } }, live ? 5000 : 0, end !== null)
 }
 
 /** Shows the error and warnings of a polled request, and the age of the data if it is stale. */

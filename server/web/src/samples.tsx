@@ -1,7 +1,7 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import type { JSX } from 'preact'
 import { plural, shifted } from './format'
-import { PollStatus, usePolled } from './polled'
+import { PollStatus, useInstantQuery, type InstantQuery } from './polled'
 import { keyOf, type Labels } from './result'
 import { truncationWarning } from './server'
 import { Name } from './tables'
@@ -19,8 +19,8 @@ const maxSeries = 20
 const maxSamples = 100 // per series
 
 /** Lists the raw samples of a range vector with exact timestamps and values. If end is null, the list follows the current time. */
-export function Samples({ query, end }: { query: string, end: number | null }): JSX.Element {
-  const polled = usePolled<{ result: Series[] }>('query', { query, limit: String(maxSeries + 1), ...end === null ? {} : { time: String(end) } }, end === null ? 5000 : 0)
+export function Samples(request: InstantQuery): JSX.Element {
+  const polled = useInstantQuery<{ result: Series[] }>(request, maxSeries + 1)
   const all = polled.data?.result
   const warnings = polled.warnings.filter(w => w !== truncationWarning) // the note below replaces it
   return <>
