@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // ErrPeer wraps what a peer answered as an error.
@@ -89,8 +90,8 @@ func NewLink(o *LinkOptions, to string, bulk bool) *Link {
 
 // Run keeps the link connected until ctx ends.
 func (l *Link) Run(ctx context.Context) {
-	const first, most = 20 * time.Millisecond, 500 * time.Millisecond
-	wait := first
+	const minWait, maxWait = 20 * time.Millisecond, 500 * time.Millisecond
+	failures := 0
 	tried := sync.OnceFunc(func() { close(l.tried) })
 	defer tried()
 	for ctx.Err() == nil {
@@ -104,15 +105,11 @@ func (l *Link) Run(ctx context.Context) {
 		} else if !refused {
 			l.gone = false
 		}
-		if time.Since(began) > most {
-			wait = first
+		if failures++; time.Since(began) > maxWait {
+			failures = 1
 		}
 		l.o.Logger.Log(ctx, l.levelOf(err), "cluster: connection closed", "peer", l.to, "err", oneLine(err))
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
-		wait = min(2*wait, most)
+		clock.Sleep(ctx, clock.Real{}, clock.Backoff(minWait, maxWait, failures))
 	}
 }
 
