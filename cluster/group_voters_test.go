@@ -213,6 +213,22 @@ func TestMetadataVotersChangeInPairs(t *testing.T) {
 	}, oneShard)
 }
 
+func TestJoinWithoutTopologyDoesNotInheritZone(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "abca", Options{}, func(t *testing.T, c *fleet) {
+		name := c.spareNodes(0)[0]
+		c.stop(name)
+		c.await("the removal", func() error { return c.first().RemoveNode(t.Context(), name, true) })
+		c.awaitMap("the removal", func(m *placement.Map) bool { return m.Nodes[name].State == placement.StateRemoved })
+		c.await("the join", func() error {
+			_, err := c.first().answerEnter(t.Context(), []byte(`{"name": "`+name+`", "incarnation": "1", "address": "new:1", "shards": 1, "level": 8}`))
+			return err
+		})
+		m := c.awaitMap("the new member", func(m *placement.Map) bool { return m.Nodes[name].Incarnation == "1" })
+		require.Empty(t, m.Topology[name].Zone)
+	}, oneShard)
+}
+
 // TestJoinRecordsZone admits a node that never starts, and so cannot record its zone afterwards.
 func TestJoinRecordsZone(t *testing.T) {
 	t.Parallel()

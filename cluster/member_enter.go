@@ -90,7 +90,7 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 	})
 }
 
-// answerEnter writes a node into the map: a new one, or one that has lost its folder.
+// answerEnter adds a node to the map: a new one, or one that has lost its data directory.
 func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	var e entrant
 	if err := json.Unmarshal(data, &e); err != nil {
@@ -128,6 +128,9 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 			SeriesCapacity: e.SeriesCapacity}
 		if was.State == placement.StateDraining {
 			now.State = placement.StateDraining
+		}
+		if was.State == placement.StateRemoved && e.Topology == nil { // A version without zones would keep that of the removed node.
+			e.Topology = &placement.Topology{}
 		}
 		err := n.clusterMap.Change(func(c *model.RecordChange) error {
 			c.Guards = append(c.Guards, model.Guard{Key: placement.LevelKey, Rev: m.Level.Rev})
