@@ -465,6 +465,7 @@ type replaying struct {
 	withPeer
 	w        *ruleWorld
 	replayed bool
+	missing  error // returned by Holds
 }
 
 func newReplaying(w *ruleWorld) *replaying {
@@ -477,6 +478,8 @@ func (r *replaying) replay() {
 	r.replayed = true
 	require.True(r.w.t, r.w.write("b", 20*oneDay))
 }
+
+func (r *replaying) Holds(int) error { return r.missing }
 
 func (r *replaying) RetentionReports(_ context.Context, shards bool) (map[string]*RetentionReport, error) {
 	if shards && !r.replayed {
@@ -497,15 +500,31 @@ func TestGracePeriodCountsReplayedSamples(t *testing.T) {
 	require.EqualValues(t, 2, w.Stats().Withheld.Samples)
 }
 
+func TestGracePeriodCountsNewReplicas(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	r := newReplaying(w)
+	r.replay()
+	r.missing = model.ErrUnavailable
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
+	require.EqualValues(t, 1, w.Stats().Withheld.Samples)
+
+	require.True(t, w.write("a", 20*oneDay))
+	r.missing = nil
+	w.after(time.Minute)
+	require.EqualValues(t, 2, w.Stats().Withheld.Samples)
+}
+
 func TestShorterRetentionWaitsForReplay(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	r := newReplaying(w)
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
 	w.after(time.Minute)
 	require.Equal(t, 30*oneDay, w.Retention().Retention)
+	require.Contains(t, w.warnings(), "replicas are up to date")
 
 	r.replay()
 	w.after(time.Minute)
+	require.Empty(t, w.warnings())
 	w.has(0, 1, 0)
 	w.afterGracePeriod()
 	w.has(0, 0, 0)

@@ -203,6 +203,7 @@ type policyDecision struct {
 	grace    gracePeriod
 	pending  *Policy  // if not nil, no samples expire until this policy has taken effect
 	harmless policyID // see Report
+	behind   bool     // pending waits for this node's replicas
 }
 
 // decidePolicy returns the next state of the records.
@@ -227,7 +228,7 @@ func decidePolicy(in *policyInput) policyDecision {
 			return d
 		}
 		if in.behind {
-			d.pending = target
+			d.pending, d.behind = target, true
 			return d
 		}
 		d.harmless = target.id

@@ -75,8 +75,8 @@ func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Tim
 }
 
 // reportGrace publishes and logs the state of the grace period. catchUp waits until the replicas are up to date.
-// If it fails, the samples are counted again in the first run in which it succeeds.
-func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time, catchUp func() error) {
+// If it fails or the held shards change, the samples are counted again in the next run in which it succeeds.
+func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time, held []bool, catchUp func() error) {
 	was, end := m.withheld.Load(), d.grace.end()
 	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
 	if down { // the period keeps running, so the change can take effect as soon as the node returns
@@ -89,9 +89,11 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 		}
 	case d.grace.Policy != next.id:
 		m.withheld.Store(&Withheld{})
-	case was == nil || !was.Until.Equal(end) || was.NodeDown != down || m.recount && catchUp() == nil:
+	case was == nil || !was.Until.Equal(end) || was.NodeDown != down || !slices.Equal(m.counted, held) && catchUp() == nil:
 		behind := catchUp()
-		m.recount = behind != nil
+		if m.counted = held; behind != nil {
+			m.counted = nil
+		}
 		cs := next.exact(now)
 		kept, _ := m.predictSizeLimit(ctx, next.bytes, now)
 		w, err := m.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
@@ -149,6 +151,9 @@ func (m *Manager) reportWarnings(d *policyDecision, peers map[string]*Report) {
 		if unmatched {
 			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
 		}
+	}
+	if d.behind {
+		warnings = append(warnings, "The changed retention settings wait until this node's replicas are up to date, and no samples expire by age meanwhile. If this persists, run `strandline cluster status` to find shards that have no leader or lag.")
 	}
 	if m.env.Node.BackupKeepUnknown() {
 		warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")

@@ -77,7 +77,7 @@ type Manager struct {
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
 	matched  time.Time // when report.Unmatched was computed
-	recount  bool      // withheld was counted before the replicas were up to date
+	counted  []bool    // heldShards when withheld was counted; nil if they were not up to date
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 }
 
@@ -155,6 +155,15 @@ func (m *Manager) SizeCutoff(limit int64) int64 {
 }
 
 func (m *Manager) writable() bool { return !m.env.Node.ReadOnly() && !m.env.Node.Failed() }
+
+// heldShards reports for each shard whether this node has a complete replica.
+func (m *Manager) heldShards() []bool {
+	held := make([]bool, len(m.env.Shards.All()))
+	for i := range held {
+		held[i] = m.env.Shards.Holds(i)
+	}
+	return held
+}
 
 // shardReader returns a reader of the local replica of shard i.
 func (m *Manager) shardReader(i int) model.Reader { return m.env.Shards.LocalReader(i, i+1) }

@@ -158,20 +158,18 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 			return nil, false, nil
 		}
 	}
-	// After a restart, the samples that a change would delete may still be in the log. A full disk has no grace period.
+	held := m.heldShards() // A replica that arrives during catchUp may not be up to date.
 	catchUp := sync.OnceValue(func() error { _, err := m.peerReports(ctx, true); return err })
+	// After a restart, the samples that a change would delete may still be in the log. A full disk has no grace period.
 	if a := compareSettings(in.recorded, in.own, peers); a.agreed() && !in.full && in.grace.Policy != a.wanted.id && !a.wanted.keepsAllOf(a.extended) {
-		if err := catchUp(); err != nil {
-			in.behind = true
-			m.env.Logger.Warn("cannot check which samples the changed retention deletes until this node's replicas are up to date", "err", err)
-		}
+		in.behind = catchUp() != nil
 	}
 	d := decidePolicy(in)
 	if err := m.recordDecision(ctx, &d, record, in.grace, graceRecord.Rev); err != nil {
 		return nil, false, err
 	}
 	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
-	m.reportGrace(ctx, &d, now, catchUp)
+	m.reportGrace(ctx, &d, now, held, catchUp)
 	m.reportWarnings(&d, peers)
 	return d.policy, d.pending != nil, nil
 }
