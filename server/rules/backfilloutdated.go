@@ -23,8 +23,15 @@ func (r *backfillRun) checkOutdated(req *BackfillRequest) {
 	var deletions []deletion
 	var unmatched *backfillRule // Its deletion also affects the rules that read it, so every warning names it.
 	rules := map[deletion][]*backfillRule{}
-	for _, x := range r.plan.findOutdated() {
-		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x), dropped: x.findDroppedLabel(map[*backfillRule]bool{})}
+	outdated := r.plan.findOutdated()
+	dropped := map[string]*backfillRule{} // by name, because one deletion can select the results of several rules
+	for _, x := range outdated {
+		if dropped[x.spec.Name] == nil {
+			dropped[x.spec.Name] = x.findDroppedLabel(map[*backfillRule]bool{})
+		}
+	}
+	for _, x := range outdated {
+		d := deletion{matchers: x.deletionSelectors(), from: r.recomputableFrom(x), dropped: dropped[x.spec.Name]}
 		if !x.blocked { // Estimates cannot replace exact results.
 			d.from = max(d.from, x.exactFrom.UnixMilli())
 		}

@@ -258,3 +258,20 @@ func TestLabelAddedToRuleThatReadsItselfIsReported(t *testing.T) {
 		require.Contains(h.t, status.Warnings[0], "lacks a label of the current rule")
 	})
 }
+
+func TestDropPreventsAdviceForRulesWithSameName(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		h.catalog.SetConfigured(nil)
+		h.StoredKey = func(key []byte) []byte { return model.AppendKeyWithout(nil, key, "junk") }
+		req.Rule, req.Group = "", "g"
+		backfill := func(value string) Backfill {
+			h.storeRules(`[{record: r:a, expr: vector(` + value + `), labels: {junk: x}}, ` +
+				`{record: r:x, expr: 'label_replace(vector(` + value + `), "k", "v", "", "")'}, {record: r:x, expr: sum(r:a)}]`)
+			return h.backfill(req)
+		}
+		backfill("1")
+		status := backfill("2")
+		require.Len(h.t, status.Warnings, 2)
+		require.Empty(h.t, deletionsOf(status))
+	})
+}
