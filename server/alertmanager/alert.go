@@ -15,4 +15,16 @@ type Alert struct {
 	GeneratorURL string        `json:"generatorURL,omitempty"`
 	// Owner identifies the author of an untrusted rule, whose alerts count against Options.QueueBytes. It is not sent.
 	Owner string `json:"-"`
+	// Source, if set, can withdraw the alert until it has been delivered.
+	Source Source `json:"-"`
+	// Renewal means that the caller does not know whether the alert still fires. It is sent only to keep an
+	// Alertmanager that has it from letting it expire, so it cannot undo a resolution from another node.
+	Renewal bool `json:"-"`
+}
+
+// Source is the origin of queued alerts.
+type Source interface {
+	// Withdrawn reports whether the alerts must no longer be sent, because another node may have sent a more
+	// recent state. It is called concurrently before each attempt, and must not block.
+	Withdrawn() bool
 }

@@ -4,6 +4,9 @@
 // with increasing backoff. The queues are not persisted: the caller resends an alert as long as it
 // fires, and an Alertmanager that receives no update resolves the alert at its end time.
 //
+// [Sender.Problem] reports whether alerts can be delivered. Each Alertmanager is probed with an empty list of
+// alerts, so the result is also current while there is nothing to send (health.go).
+//
 // [Sender.Set] replaces the Alertmanagers after a reload or a change in service discovery. Each [Group] has its
 // own HTTP client and alert relabeling rules.
 //

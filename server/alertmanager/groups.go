@@ -18,6 +18,8 @@ type Group struct {
 	URLs []string
 	// Dropped are the endpoints that were discovered but not selected. They are only reported.
 	Dropped []string
+	// Discovered means that the URLs are from service discovery, so that it is a problem if there are none.
+	Discovered bool
 	// Client sends the requests. Nil means a client with Options.Timeout. If it has no CheckRedirect, it
 	// follows only 307 and 308 redirects.
 	Client *http.Client
@@ -63,7 +65,7 @@ func (s *Sender) Set(groups []Group) {
 				continue
 			}
 			if len(unused[url]) == 0 {
-				unused[url] = []*target{s.startTargetLocked(url)}
+				unused[url] = []*target{s.startTargetLocked(url, &g.Group)}
 			}
 			t := unused[url][0]
 			t.group.Store(&g.Group)
@@ -78,9 +80,10 @@ func (s *Sender) Set(groups []Group) {
 	}
 }
 
-func (s *Sender) startTargetLocked(url string) *target {
+func (s *Sender) startTargetLocked(url string, g *Group) *target {
 	t := &target{s: s, url: url, work: make(chan struct{}, 1), closing: make(chan struct{})}
 	t.mu.latest, t.mu.owned = map[string]*queuedAlert{}, map[string]int64{}
+	t.group.Store(g)
 	s.mu.running[url]++
 	s.metrics.add(url)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -92,6 +95,7 @@ func (s *Sender) startTargetLocked(url string) *target {
 			cancel()
 		}
 	})
+	s.done.Go(func() { t.probe(ctx) })
 	s.done.Go(func() {
 		defer cancel()
 		t.run(ctx)

@@ -210,6 +210,8 @@ type target struct {
 	group   atomic.Pointer[Group] // set before the first alert is queued
 	work    chan struct{}
 	closing chan struct{} // closed when the target is removed or the Sender is closed
+	health  health
+	active  activeAlerts // used only by run
 	mu      struct {
 		sync.Mutex
 		queue     []string
@@ -336,7 +338,8 @@ func (t *target) run(ctx context.Context) {
 			}
 			continue
 		}
-		if err := t.try(ctx, batch); err != nil {
+		batch, err := t.try(ctx, t.withoutNeedlessRenewals(ctx, batch))
+		if err != nil {
 			if ctx.Err() != nil {
 				return
 			}
@@ -348,20 +351,26 @@ func (t *target) run(ctx context.Context) {
 	}
 }
 
-// try posts a batch until it is accepted or permanently rejected, or no attempts remain.
-func (t *target) try(ctx context.Context, batch []Alert) error {
-	body, err := json.Marshal(batch)
-	if err != nil {
-		return err
-	}
+// try posts a batch until it is accepted or permanently rejected, or no attempts remain. It returns the
+// alerts that were not withdrawn.
+func (t *target) try(ctx context.Context, batch []Alert) ([]Alert, error) {
 	for n := 1; ; n++ {
-		again, err := t.post(ctx, body)
-		if err == nil || !again || n >= t.s.o.Attempts {
-			return err
+		batch = slices.DeleteFunc(batch, func(a Alert) bool { return a.Source != nil && a.Source.Withdrawn() })
+		if len(batch) == 0 {
+			return nil, nil
+		}
+		body, err := json.Marshal(batch)
+		if err != nil {
+			return batch, err
+		}
+		err = t.post(ctx, body)
+		t.health.observeDelivery(err)
+		if err == nil || !retryable(err) || n >= t.s.o.Attempts {
+			return batch, err
 		}
 		t.s.metrics.errors.WithLabelValues(t.url).Add(float64(len(batch)))
 		if !clock.Sleep(ctx, t.s.o.Clock, clock.Backoff(t.s.o.Backoff, math.MaxInt64, n)) {
-			return ctx.Err()
+			return batch, ctx.Err()
 		}
 	}
 }
@@ -393,20 +402,31 @@ func (t *target) newRequest(ctx context.Context, method, url string, body []byte
 	return req, nil
 }
 
-// post reports whether another attempt may help.
-func (t *target) post(ctx context.Context, body []byte) (again bool, err error) {
+// post sends a JSON list of alerts.
+func (t *target) post(ctx context.Context, body []byte) error {
 	req, err := t.newRequest(ctx, http.MethodPost, t.url, body)
 	if err != nil {
-		return true, err // the password file may be in the middle of an update
+		return err
 	}
 	resp, err := t.client().Do(req)
 	if err != nil {
-		return true, err
+		return err
 	}
 	defer resp.Body.Close()
 	io.CopyN(io.Discard, resp.Body, 64<<10) // so that the connection can be used again
 	if resp.StatusCode/100 == 2 {
-		return false, nil
+		return nil
 	}
-	return resp.StatusCode/100 == 5 || resp.StatusCode == http.StatusTooManyRequests, fmt.Errorf("%w: %s", ErrRefused, resp.Status)
+	return fmt.Errorf("%w: %w", ErrRefused, statusError(resp.StatusCode))
+}
+
+// statusError is the HTTP status code of a failed request.
+type statusError int
+
+func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.StatusText(int(e))) }
+
+// retryable reports whether another attempt may succeed after post has failed.
+func retryable(err error) bool {
+	status, responded := errors.AsType[statusError](err)
+	return !responded || status/100 == 5 || status == http.StatusTooManyRequests
 }

@@ -58,6 +58,9 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := d.Decode(&list); err != nil {
 		f.t.Error(err)
 	}
+	if len(list) == 0 { // a probe
+		return
+	}
 	for _, a := range list {
 		if err := a.Validate(nil); err != nil {
 			f.t.Errorf("%v: %v", a, err)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	silenceTimeout  = 5 * time.Second // per request to an Alertmanager
+	callTimeout     = 5 * time.Second // per request to an Alertmanager
 	maxResponseSize = 16 << 20        // bytes
 	maxErrorSize    = 256             // bytes of an error response that are reported
 )
@@ -63,8 +63,8 @@ type silenceSource struct {
 
 // call sends a request to the API of the Alertmanager, and decodes the response into out
 // unless that is nil. It follows no redirects, so that it only contacts configured addresses.
-func (t *target) call(method, endpoint string, body []byte, out any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), silenceTimeout)
+func (t *target) call(ctx context.Context, method, endpoint string, body []byte, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := t.newRequest(ctx, method, t.base()+"/api/v2/"+endpoint, body)
 	if err != nil {
@@ -125,7 +125,7 @@ func (t *target) silences() silenceSource {
 		silence
 		Status struct{ State string }
 	}
-	if err := t.call(http.MethodGet, "silences", nil, &all); err != nil {
+	if err := t.call(context.Background(), http.MethodGet, "silences", nil, &all); err != nil {
 		source.Error = err.Error()
 		if transport := (*url.Error)(nil); errors.As(err, &transport) {
 			source.Error, source.Unreachable = transport.Err.Error(), true
@@ -155,7 +155,7 @@ func (s *Sender) createSilence(one silence, alerts func() []activeAlert) (ids []
 			}
 		}
 		// If the status is unavailable, a duplicate silence is better than a missing one.
-		if len(targets) > 1 && t.call(http.MethodGet, "status", nil, &status) == nil && covered[status.Cluster.Name] {
+		if len(targets) > 1 && t.call(context.Background(), http.MethodGet, "status", nil, &status) == nil && covered[status.Cluster.Name] {
 			continue
 		}
 		id, err := t.createSilence(one, alerts)
@@ -180,7 +180,7 @@ func (t *target) createSilence(one silence, alerts func() []activeAlert) (id str
 		return "", err
 	}
 	var created struct{ SilenceID string }
-	err = t.call(http.MethodPost, "silences", body, &created)
+	err = t.call(context.Background(), http.MethodPost, "silences", body, &created)
 	return created.SilenceID, err
 }
 
@@ -196,7 +196,7 @@ func (s *Sender) expireSilence(id string, visible func(silence) bool) error {
 			continue
 		}
 		found = true
-		if err := source.target.call(http.MethodDelete, "silence/"+url.PathEscape(id), nil, nil); err != nil {
+		if err := source.target.call(context.Background(), http.MethodDelete, "silence/"+url.PathEscape(id), nil, nil); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", source.URL, err))
 		}
 	}

@@ -116,7 +116,7 @@ func (c *Config) addAlertmanagers(block string, entry *config.AlertmanagerConfig
 // resolve applies relabel_configs to the static and the discovered targets. The Group is valid even with an
 // error, which is about one of the addresses that it omits.
 func (s *alertmanagerSet) resolve(discovered []*targetgroup.Group) (g alertmanager.Group, err error) {
-	g = alertmanager.Group{Client: s.client, Relabel: s.config.AlertRelabelConfigs}
+	g = alertmanager.Group{Client: s.client, Relabel: s.config.AlertRelabelConfigs, Discovered: len(s.dynamic) > 0}
 	b := labels.NewBuilder(labels.EmptyLabels())
 	endpoint := func(address string) string {
 		return (&url.URL{Scheme: b.Get(model.SchemeLabel), Host: address, Path: b.Get(alertsPathLabel)}).String()
