@@ -54,7 +54,9 @@ func newClusterStatus() *cobra.Command {
 	cmd := clusterCommand("status", "Show nodes, Raft groups, leaders and replication lag, as seen by one node", "/api/v1/cluster/status", writeStatus)
 	cmd.Long = cmd.Short + `.
 The number after each replica is its lag in Raft log entries. An asterisk marks a non-voting
-replica, and a question mark a replica whose node is unreachable.`
+replica, and a question mark a replica whose node is unreachable.
+MAX LEVEL is the highest feature level that a node supports. Only the level that the cluster uses,
+which is shown above the table, limits a rollback.`
 	return cmd
 }
 
@@ -71,11 +73,9 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		age = "it has not reached a leader since it started, so the age of its data is unknown"
 	}
 	fmt.Fprintf(w, "cluster %s as seen by node %s; %s\n\n", s.Cluster, s.Node, age)
-	if s.Level > 0 {
-		fmt.Fprintf(w, "the cluster uses feature level %d; nodes that support only a lower level are rejected\n\n", s.Level)
-	}
+	writeFeatureLevel(w, s.Level)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES\tWEIGHT\tZONE")
+	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tMAX LEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES\tWEIGHT\tZONE")
 	for _, n := range s.Nodes {
 		level := "?"
 		if n.Answers {
@@ -132,6 +132,15 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		fmt.Fprintln(w)
 	}
 	return nil
+}
+
+// writeFeatureLevel reports the level that the cluster uses, which decides whether a rollback is possible.
+func writeFeatureLevel(w io.Writer, level int) {
+	rollback := "nodes can be rolled back to any version that supports this level"
+	if level == 0 {
+		rollback = "it does not prevent a rollback to any earlier version"
+	}
+	fmt.Fprintf(w, "the cluster uses feature level %d; %s\n\n", level, rollback)
 }
 
 // writeRedundancy reports lost quorums, full disks, missing replicas, the state of healing and violations of

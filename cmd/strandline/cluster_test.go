@@ -31,6 +31,20 @@ func TestStatusAge(t *testing.T) {
 	}
 }
 
+func TestStatusShowsFeatureLevel(t *testing.T) {
+	for level, want := range map[int]string{
+		0: "uses feature level 0; it does not prevent a rollback",
+		2: "uses feature level 2; nodes can be rolled back to any version that supports this level",
+	} {
+		b, err := json.Marshal(cluster.Status{Level: level, Nodes: []cluster.NodeStatus{{Name: "n1", Level: 8, Answers: true}}})
+		require.NoError(t, err)
+		var out strings.Builder
+		require.NoError(t, writeStatus(&out, b))
+		require.Contains(t, out.String(), want)
+		require.Contains(t, out.String(), "MAX LEVEL")
+	}
+}
+
 // TestPlanOfFew: a plan that leaves shards on two nodes, or one, says what that means.
 func TestPlanOfFew(t *testing.T) {
 	less := []cluster.Move{{Shard: 0, From: "n3"}}
