@@ -147,7 +147,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindHolds:
 		respond(wire.PutBool(nil, n.identity.get().Groups[m.Group] != ""), nil)
 	case rpc.KindReadIndex:
-		go func() { respond(n.readIndex.answer(ctx, m.Data)) }()
+		go func() { respond(n.readIndex.answer(ctx, m.Group, m.Data)) }()
 	default:
 		return n.reads.Handle(ctx, from, m, respond)
 	}

@@ -16,7 +16,7 @@ type Level = reads.Level
 
 // Consistency levels.
 const (
-	// Stale reads the local replicas, unless they are still recovering from a restart.
+	// Stale reads the local replicas while they are current, and otherwise the freshest reachable ones.
 	Stale = reads.Stale
 	// Leader sees all writes that the leaders have committed, without confirming that they still lead.
 	Leader = reads.Leader
@@ -65,7 +65,8 @@ func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Durati
 // requirements of that call. With any other context, it reads at level Leader.
 func (n *Node) Reader() model.Reader { return n.reads.Reader() }
 
-// Warnings describes the data that a read with a context from Sync has omitted.
+// Warnings describes the data that a read with a context from Sync has omitted, and reports whether it has used an
+// outdated replica without a MaxStaleness that allows it.
 func Warnings(ctx context.Context) []string { return reads.Warnings(ctx) }
 
 // Age returns the maximum age of the data that a read with a context from Sync has seen so far. It exceeds the

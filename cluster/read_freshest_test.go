@@ -37,8 +37,8 @@ func (c *trio) missChanges(name string, restart bool) (others []string) {
 	return others
 }
 
-// awaitOutdated waits until n4 is connected to a node whose replicas are not current, while the others are. The
-// staleness of a read includes the local metadata, so that of n4 must be current too.
+// awaitOutdated waits until n4 is connected to a node whose replicas are not current, while the others and the
+// metadata on n4 are.
 func (c *trio) awaitOutdated(name string) {
 	c.t.Helper()
 	n := c.nodes["n4"].node
@@ -202,7 +202,7 @@ func testReadFallsBack(t *testing.T, w Wanted) {
 		c.net.part(c.peers["n1"], c.peers[other], true)
 	}
 	got, err := n.Reader().LabelValues(ctx, "s", everything())
-	if err != nil || len(got) != 10 || len(reads.Warnings(ctx)) > 0 || reads.Age(ctx) != reads.UnknownAge {
+	if err != nil || len(got) != 10 || len(reads.Warnings(ctx)) != 1 || reads.Age(ctx) != reads.UnknownAge {
 		t.Errorf("label values %v, warnings %v, staleness %v, error %v", got, reads.Warnings(ctx), reads.Age(ctx), err)
 	}
 }

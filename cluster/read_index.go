@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
@@ -31,7 +32,8 @@ func (x *readIndex) ask(ctx context.Context, leader string, groups []*group, lev
 	for _, g := range groups {
 		req = wire.PutUvarints(req, g.id)
 	}
-	b, err := x.leaders.peers.Link(leader).Call(ctx, rpc.KindReadIndex, 0, req)
+	to, mode := x.route(leader)
+	b, err := x.leaders.peers.Link(to).Call(ctx, rpc.KindReadIndex, mode, req)
 	if err != nil {
 		return nil
 	}
@@ -42,11 +44,56 @@ func (x *readIndex) ask(ctx context.Context, leader string, groups []*group, lev
 	return out
 }
 
-// answer is the other side of ask. The asking node will wait for
-// the indexes, so it is told at once that they are committed.
-func (x *readIndex) answer(ctx context.Context, data []byte) ([]byte, error) {
+// The modes of a rpc.KindReadIndex request, which are sent as rpc.Message.Group. A version without relays treats both
+// alike, and returns no index for a group that it does not lead.
+const (
+	readIndexDirect = iota
+	readIndexRelayed
+)
+
+// route returns the node that receives a request for a leader, and the mode of the request. If a link fails in one
+// direction, a replica stays current although it cannot connect to its leader, so a third node relays the request.
+func (x *readIndex) route(leader string) (to string, mode uint64) {
+	pool := x.leaders.peers
+	if pool.Reachable(leader) {
+		return leader, readIndexDirect
+	}
+	relays := slices.DeleteFunc(slices.Clone(x.leaders.Nodes()), func(name string) bool {
+		return name == pool.Self() || !pool.Reachable(name)
+	})
+	if len(relays) == 0 {
+		return leader, readIndexDirect
+	}
+	return relays[rand.IntN(len(relays))], readIndexRelayed // so that a retry can choose one that reaches the leader
+}
+
+// relay passes a request to the leader of a group, and returns its response.
+func (x *readIndex) relay(ctx context.Context, group uint64, request []byte) ([]byte, error) {
+	leader, err := x.leaders.find(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	b, err := x.leaders.peers.Call(ctx, leader.name, rpc.KindReadIndex, readIndexDirect, request)
+	if err != nil || wire.Decode(b).Uvarint() == 0 { // it may no longer be the leader
+		x.leaders.forget(group)
+	}
+	return b, err
+}
+
+// answer handles the request of ask. The requesting node waits for the indexes, so it is notified immediately that
+// they are committed.
+func (x *readIndex) answer(ctx context.Context, mode uint64, data []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
+	defer cancel()
 	d := wire.Decode(data)
 	level, from := Level(d.Uvarint()), string(d.Bytes())
+	if mode == readIndexRelayed {
+		first := d.Uvarint() // all groups of a request have the same leader
+		if d.Bad {
+			return nil, rpc.ErrMessage
+		}
+		return x.relay(ctx, first, data)
+	}
 	var groups []*group
 	for len(d.B) > 0 {
 		g := x.leaders.groups.get(d.Uvarint())
@@ -58,8 +105,6 @@ func (x *readIndex) answer(ctx context.Context, data []byte) ([]byte, error) {
 	if err := d.End(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
-	defer cancel()
 	indexes, terms := x.indexes(ctx, groups, level)
 	for i, g := range groups {
 		if indexes[i] != 0 {

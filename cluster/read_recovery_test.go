@@ -71,7 +71,7 @@ func TestFlushedReplicaServesReadsWithoutQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c, n := restartAlone(t, true)
 		ctx, age, err := n.Sync(t.Context(), Wanted{})
-		if err != nil || age != reads.UnknownAge || reads.Age(ctx) != reads.UnknownAge || len(reads.Warnings(ctx)) > 0 {
+		if err != nil || age != reads.UnknownAge || reads.Age(ctx) != reads.UnknownAge || len(reads.Warnings(ctx)) != 1 {
 			t.Errorf("age %v, warnings %q, error %v", age, reads.Warnings(ctx), err)
 		}
 		c.checkRead("n1", Wanted{})

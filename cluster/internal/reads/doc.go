@@ -8,8 +8,8 @@
 // A shard is read from another node if:
 //
 //  1. there is no local replica,
-//  2. the local replica cannot reach its leader (via_peer.go),
-//  3. the local replica has not caught up since a restart (freshest.go), or
+//  2. the read requires a consistency for which the local replica must reach its leader, and cannot (via_peer.go),
+//  3. the read accepts any age, but the local replica is not current and another is fresher (freshest.go), or
 //  4. the index of one of its blocks is corrupt.
 //
 // A remote node may be slow or fail during a read. rpc.Link detects unresponsive nodes, and Read.each

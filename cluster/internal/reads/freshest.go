@@ -2,6 +2,7 @@ package reads
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -12,18 +13,40 @@ import (
 
 // A Stale read without MaxStaleness accepts data of any age, so that it works without a quorum. It must
 // still not use an outdated replica if a current one is reachable. A restarted replica, for example, lacks
-// everything that was committed while it was down, and the leader can take seconds to resume replication.
+// everything that was committed while it was down, and one that cannot reach its leader receives nothing.
 //
-//  1. If a remote replica is not current, the reading node compares the shard's replicas and uses the freshest.
-//  2. It does the same if its own replica has not caught up with a leader since it started.
-//  3. Such a replica also rejects reads from other nodes while a current one exists. This protects nodes
-//     with an older version, which use the first replica that responds.
+//  1. If the local or the chosen remote replica is not current, the reading node compares the shard's replicas
+//     and uses the freshest.
+//  2. If even that one is outdated, the result has a warning. A read that cannot report warnings requires a
+//     current replica instead.
+//  3. A replica that has not caught up with a leader since it started also rejects reads from other nodes while
+//     a current one exists. This protects nodes with an older version, which use the first replica that responds.
+
+// electionGrace is how much longer than the liveness timeout a replica may lag before reads warn about it. No replica
+// of a shard is current during an election, which is not worth a warning.
+const electionGrace = 4 * time.Second
 
 // isCurrent reports whether a staleness is that of a replica that keeps up with its leader.
 func (svc *Service) isCurrent(age time.Duration) bool { return age <= svc.opts.LivenessTimeout }
 
 // acceptsAnyAge reports whether the read sets no limit on staleness.
 func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
+
+// outdatedWarning returns the warning of a read that accepts any age and has used an outdated replica, or "".
+func (p *Read) outdatedWarning() string {
+	if p.age == nil || !p.wanted.acceptsAnyAge() {
+		return ""
+	}
+	const cause = "this node cannot reach a replica that is in contact with its leader"
+	age := time.Duration(p.age.Load())
+	switch {
+	case age == UnknownAge:
+		return "the data may be outdated: " + cause
+	case age > p.svc.opts.LivenessTimeout+electionGrace:
+		return fmt.Sprintf("the data may be outdated by up to %s: %s", age.Truncate(time.Second)+time.Second, cause)
+	}
+	return ""
+}
 
 // syncFreshest is SyncOn, but reassigns each shard that has a fresher replica than the node's. It does not
 // consider the nodes in skip.
@@ -32,24 +55,30 @@ func (p *Read) syncFreshest(ctx context.Context, name string, shards []int, skip
 	if err != nil || !p.wanted.acceptsAnyAge() || p.svc.isCurrent(age) {
 		return age, err
 	}
-	return slices.Max(p.chooseFreshest(ctx, shards, age, skip)), nil
+	return slices.Max(p.chooseFreshest(ctx, shards, slices.Repeat([]time.Duration{age}, len(shards)), skip)), nil
 }
 
-// chooseFreshest assigns each shard to its freshest remote replica, if the staleness of that is below limit.
-// It returns the staleness for each shard, which is limit if the shard was not assigned.
-func (p *Read) chooseFreshest(ctx context.Context, shards []int, limit time.Duration, skip map[string]bool) []time.Duration {
+// chooseFreshest assigns each shard to its freshest remote replica, if the staleness of that is below the
+// shard's limit. It returns the staleness for each shard, which is its limit if the shard was not assigned.
+func (p *Read) chooseFreshest(ctx context.Context, shards []int, limits []time.Duration, skip map[string]bool) []time.Duration {
 	ages := make([]time.Duration, len(shards))
 	var wg sync.WaitGroup
 	for i, s := range shards {
 		wg.Go(func() {
 			at, age := p.findFreshest(ctx, s, skip)
-			if ages[i] = min(age, limit); age < limit {
+			ages[i] = min(age, limits[i])
+			if age < limits[i] {
 				p.noteSynced(at, []int{s})
 			}
 		})
 	}
 	wg.Wait()
 	return ages
+}
+
+// noLimits returns the limits with which chooseFreshest accepts any replica that has caught up since it started.
+func noLimits(shards []int) []time.Duration {
+	return slices.Repeat([]time.Duration{wire.NeverFresh}, len(shards))
 }
 
 // findFreshest queries the remote replicas of a shard concurrently, and returns the first that is current, or
@@ -92,29 +121,40 @@ func (p *Read) findFreshest(ctx context.Context, shard int, skip map[string]bool
 	return best.at, best.age
 }
 
-// bypassOutdated assigns to other nodes the shards whose local replicas have never caught up, where a remote
-// replica has. It returns the remaining groups, and the maximum staleness of the replicas that it chose.
+// bypassOutdated assigns to other nodes the shards whose local replicas are not current, where a remote replica is
+// fresher. It returns the remaining groups, and the maximum staleness of the replicas that it chose.
 // Recovering replicas have stricter rules; see syncHereOrViaPeer.
+//
+// Outdated metadata is omitted from the groups, because it does not make the samples older. See reader.Metadata.
 func (p *Read) bypassOutdated(ctx context.Context, groups []Replica) (local []Replica, age time.Duration) {
-	if !p.wanted.acceptsAnyAge() || p.wanted.Held {
+	if !p.wanted.acceptsAnyAge() || p.wanted.Held || p.wanted.Metadata {
 		return groups, 0
 	}
-	var outdated []int
+	var outdated []Replica
+	var shards []int
+	var localAges []time.Duration
+	now := p.svc.opts.Now()
 	for _, g := range groups {
-		if g.ID() != wire.MetaGroup && g.NeverCaughtUp() && !g.Recovering() {
-			outdated = append(outdated, int(g.ID()))
+		staleness := g.Staleness(now)
+		switch {
+		case p.svc.isCurrent(staleness) || g.Recovering():
+			local = append(local, g)
+		case g.ID() != wire.MetaGroup:
+			outdated = append(outdated, g)
+			shards = append(shards, int(g.ID()))
+			localAges = append(localAges, staleness)
 		}
 	}
-	if len(outdated) == 0 {
-		return groups, 0
-	}
-	for i, remote := range p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil) {
-		if remote != wire.NeverFresh {
-			delete(p.local, outdated[i])
-			p.bypassed, age = append(p.bypassed, outdated[i]), max(age, remote)
+	for i, freshest := range p.chooseFreshest(ctx, shards, localAges, nil) {
+		if freshest == localAges[i] {
+			local = append(local, outdated[i])
+			continue
 		}
+		delete(p.local, shards[i])
+		p.bypassed = append(p.bypassed, shards[i])
+		age = max(age, freshest)
 	}
-	return slices.DeleteFunc(slices.Clone(groups), func(g Replica) bool { return p.local[int(g.ID())] == nil }), age
+	return local, age
 }
 
 // assignUnsynced chooses the freshest replica of each shard that has none yet, in a Partial read that has
@@ -127,7 +167,7 @@ func (p *Read) assignUnsynced(ctx context.Context, shards []int) {
 	}
 	shards = slices.DeleteFunc(slices.Clone(shards), func(s int) bool { return p.mu.at[s].Node != "" })
 	p.mu.Unlock()
-	p.chooseFreshest(ctx, shards, wire.NeverFresh, p.failedNodes())
+	p.chooseFreshest(ctx, shards, noLimits(shards), p.failedNodes())
 }
 
 // failedNodes returns the nodes that have failed during the read.
@@ -152,5 +192,5 @@ func (svc *Service) currentElsewhere(ctx context.Context, shards []int) bool {
 		return g == nil || !g.NeverCaughtUp()
 	})
 	p := &Read{svc: svc, layout: layoutOf(ctx)}
-	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil), svc.isCurrent)
+	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, noLimits(outdated), nil), svc.isCurrent)
 }

@@ -118,7 +118,8 @@ func (p *Read) each(ctx context.Context, shards []int, syncing bool, fn func(con
 				return wire.ErrLeaderUnreachable
 			}
 			err := fmt.Errorf("%w: no node with a replica of shards %v can be reached", model.ErrUnavailable, orphans)
-			if !p.wanted.Partial || syncing && p.requiresFreshness() { // an outdated replica may still have data
+			mayOmit := p.wanted.Partial && !p.wanted.NoWarnings
+			if !mayOmit || syncing && p.requiresFreshness() { // an outdated replica may still have data
 				return cmp.Or(objectErr, err)
 			}
 			p.Warn(fmt.Sprintf("shards %v are missing: %v", orphans, cmp.Or(objectErr, errors.New("no node with a replica can be reached"))))

@@ -62,7 +62,7 @@ func TestRuleReserveOfHandles(t *testing.T) {
 	}
 }
 
-// TestIsolatedReplica checks which reads may use a local replica that has missed a write.
+// TestIsolatedReplica checks that a local replica that has missed a write is used only if the read accepts its age.
 func TestIsolatedReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, "n1 n2", "n1 n2")
@@ -73,7 +73,12 @@ func TestIsolatedReplica(t *testing.T) {
 			wanted Wanted
 			series int
 			age    time.Duration
-		}{{Wanted{Level: Stale}, 0, time.Hour}, {Wanted{Level: Leader}, 10, 0}, {Wanted{Level: Linearizable}, 10, 0}} {
+		}{
+			{Wanted{Level: Stale}, 10, 0},
+			{Wanted{Level: Stale, MaxStaleness: 2 * time.Hour}, 0, time.Hour},
+			{Wanted{Level: Leader}, 10, 0},
+			{Wanted{Level: Linearizable}, 10, 0},
+		} {
 			ctx, age, err := n.svc.Sync(t.Context(), test.wanted)
 			require.NoError(t, err)
 			values, err := n.svc.Reader().LabelValues(ctx, "s", everything())
@@ -89,6 +94,8 @@ func TestPartialRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		svc := newFakeCluster(t, "n2", "n9").nodes["n1"].svc
 		_, _, err := svc.Sync(t.Context(), Wanted{})
+		require.ErrorIs(t, err, model.ErrUnavailable)
+		_, _, err = svc.Sync(t.Context(), Wanted{Partial: true, NoWarnings: true})
 		require.ErrorIs(t, err, model.ErrUnavailable)
 		ctx, _, err := svc.Sync(t.Context(), Wanted{Partial: true})
 		require.NoError(t, err)

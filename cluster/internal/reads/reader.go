@@ -34,7 +34,11 @@ func Warnings(ctx context.Context) []string {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append(slices.Clone(p.mu.warnings), corrupt...)
+	warnings := slices.Clone(p.mu.warnings)
+	if text := p.outdatedWarning(); text != "" && !p.mu.relaxed { // a relaxed read has its own warning
+		warnings = append(warnings, text)
+	}
+	return append(warnings, corrupt...)
 }
 
 // Age implements cluster.Age.
@@ -260,8 +264,13 @@ func (r *reader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]mod
 
 // Metadata implements model.Reader. Every node has a copy of the metadata.
 func (r *reader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
-	if p, ok := ctx.Value(readKey{}).(*Read); ok && p.metaBehind() {
-		return nil, errMetaUnreachable
+	if p, ok := ctx.Value(readKey{}).(*Read); ok {
+		if p.metaBehind() {
+			return nil, errMetaUnreachable
+		}
+		if meta := p.local[int(wire.MetaGroup)]; meta != nil && p.wanted.acceptsAnyAge() {
+			p.noteAge(meta.Staleness(p.svc.opts.Now()))
+		}
 	}
 	return (*Service)(r).opts.Replicas.Reader(nil).Metadata(ctx, metric)
 }

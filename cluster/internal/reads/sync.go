@@ -30,15 +30,15 @@ const (
 type Wanted struct {
 	Level Level
 	// MaxStaleness limits the age of the data in a Stale read. An older replica must first catch up with its leader. 0
-	// means no limit.
+	// means no limit, but a read of outdated data then has a warning.
 	MaxStaleness time.Duration
 	// Applied lists log entries that the read must see.
 	Applied model.Applied
 	// Partial lets a read omit the shards that have no reachable replica; see Warnings. The read still fails if a node
 	// fails after series were selected on it.
 	Partial bool
-	// NoWarnings specifies that the caller cannot report warnings. A Partial read then fails
-	// instead of returning data that is older than requested.
+	// NoWarnings specifies that the caller cannot report warnings. A Partial read then fails instead of omitting a
+	// shard or returning data that is older than requested. A Stale read without MaxStaleness requires current replicas.
 	NoWarnings bool
 	// Held is for subscribers of feeds. It applies the requirements to all local replicas that serve feeds, even if
 	// another node could meet them sooner. Without Partial, the feeds must also include Applied, whatever their
@@ -51,6 +51,10 @@ type Wanted struct {
 // Sync implements cluster.Node.Sync. w.Applied must name only shards that this node knows.
 func (svc *Service) Sync(ctx context.Context, w Wanted) (context.Context, time.Duration, error) {
 	p := &Read{svc: svc, wanted: w, age: &atomic.Int64{}, failedOver: &atomic.Bool{}}
+	requiresCurrent := w.NoWarnings && w.acceptsAnyAge()
+	if requiresCurrent {
+		p.wanted.MaxStaleness = svc.opts.LivenessTimeout
+	}
 	groups := []uint64{wire.MetaGroup}
 	if !w.Metadata {
 		groups = nil
@@ -63,6 +67,9 @@ func (svc *Service) Sync(ctx context.Context, w Wanted) (context.Context, time.D
 	age, err := p.sync(sctx)
 	if err == nil && w.Held && !w.Partial && len(w.Applied) > 0 {
 		err = svc.feeds.await(sctx, w.Applied)
+	}
+	if requiresCurrent && errors.Is(err, model.ErrUnavailable) {
+		err = fmt.Errorf("%w; this response cannot carry a warning about outdated data, so set max_staleness to accept such data", err)
 	}
 	p.noteAge(age)
 	return context.WithValue(ctx, readKey{}, p), time.Duration(p.age.Load()), err

@@ -25,11 +25,11 @@ func (svc *Service) Work(f model.FragmentFunc) { svc.local.worker.Store(&f) }
 
 var _ model.ExtendedScatterer = (*reader)(nil)
 
-// Elsewhere implements model.Scatterer.
+// Elsewhere implements model.Scatterer. A shard whose local replica is out of contact is normally read remotely.
 func (r *reader) Elsewhere() bool {
 	svc := (*Service)(r)
 	for s := range svc.opts.Replicas.Len() {
-		if !svc.opts.Locator.Holds(s) {
+		if !svc.opts.Locator.Holds(s) || svc.anyOutOfContact([]int{s}) {
 			return true
 		}
 	}
