@@ -35,6 +35,7 @@ type workload struct {
 		apply   func(*scraper.Config, []rules.GroupSpec)
 		files   *settings // nil until the first setFiles
 		watched []kube.Object
+		pending []scraper.Pending // the sources whose objects may be missing from watched
 	}
 }
 
@@ -57,6 +58,7 @@ func newWorkload(env *environment) (_ *workload, err error) {
 		if w.watcher, err = kube.NewWatcher(c, "Strandline/"+env.version); err != nil {
 			return nil, err
 		}
+		w.mu.pending = []scraper.Pending{{Source: "the list of Kubernetes objects"}}
 	}
 	env.reg.MustRegister(w, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_kubernetes_api_failing",
 		Help: "Whether targets or objects may be missing or outdated because requests to the Kubernetes API server fail."},
@@ -80,10 +82,15 @@ func (w *workload) setFiles(files *settings) {
 	w.mu.apply(w.combineLocked(nil)) // the defaults of all objects may have changed
 }
 
-func (w *workload) setObjects(objects []kube.Object) {
+func (w *workload) setObjects(objects []kube.Object, pending []kube.Pending) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.watched = objects; w.mu.files != nil {
+	w.mu.watched = objects
+	w.mu.pending = nil
+	for _, p := range pending {
+		w.mu.pending = append(w.mu.pending, scraper.Pending{Source: p.Source, Failed: p.Failed})
+	}
+	if w.mu.files != nil {
 		scrape, groups := w.combineLocked(*w.objects.Load())
 		scrape.Warnings = nil // logged when the files were loaded
 		w.mu.apply(scrape, groups)
@@ -111,7 +118,9 @@ func (w *workload) combineLocked(previous []*loadedObject) (*scraper.Config, []r
 		}
 	}
 	w.objects.Store(&objects)
-	return w.mu.files.scrape.With(jobs...), groups
+	scrape := w.mu.files.scrape.With(jobs...)
+	scrape.PendingObjects = w.mu.pending
+	return scrape, groups
 }
 
 // rulePosition matches the start of an error in a rule file. The author of an object never sees that file.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -72,6 +73,17 @@ func (r *references) read(ctx context.Context, id ID, now time.Time) (map[string
 	}
 	r.current[id] = ref
 	return ref.data, ref.err
+}
+
+// unavailable reports whether an entry of this round has no data because of a temporary failure of the API server.
+func (r *references) unavailable() bool {
+	for _, ref := range r.current {
+		status, responded := ref.err.(apierrors.APIStatus)
+		if ref.err != nil && (!responded || status.Status().Code == http.StatusTooManyRequests || status.Status().Code >= http.StatusInternalServerError) {
+			return true
+		}
+	}
+	return false
 }
 
 // getData requests the data of a Secret or a ConfigMap from the API server.

@@ -28,6 +28,7 @@ type store struct {
 	mu struct {
 		sync.Mutex
 		specs   map[ID][]byte // JSON
+		listed  bool          // specs has had all objects, or the definition is not installed
 		used    bool          // specs has had an entry
 		problem Problem       // zero while the watch works
 	}
@@ -65,14 +66,22 @@ func (s *store) report(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case err == nil, apierrors.IsNotFound(err) && !s.mu.used:
+	case err == nil:
 		s.mu.problem = Problem{}
+		return
+	case apierrors.IsNotFound(err) && !s.mu.used:
+		s.mu.problem = Problem{}
+		s.mu.listed = true
+		s.notify()
 		return
 	case apierrors.IsNotFound(err):
 		err = errors.New("the custom resource definition was deleted; install it again, or restart the server if that was intended")
 	}
 	s.mu.problem = Problem{Since: cmp.Or(s.mu.problem.Since, time.Now()),
 		Text: fmt.Sprintf("Kubernetes: cannot watch %s objects in %s, so they may be missing or outdated: %v", s.kind, cmp.Or(s.namespace, "all namespaces"), withoutURL(err))}
+	if !s.mu.listed {
+		s.notify()
+	}
 }
 
 // Add implements cache.ReflectorStore.
@@ -97,7 +106,10 @@ func (s *store) Replace(objects []any, _ string) error {
 		id, spec := s.split(object)
 		specs[id] = spec
 	}
-	return s.change(func() { s.mu.specs = specs })
+	return s.change(func() {
+		s.mu.specs = specs
+		s.mu.listed = true
+	})
 }
 
 // Resync implements cache.ReflectorStore.
@@ -115,9 +127,13 @@ func (s *store) change(apply func()) error {
 	defer s.mu.Unlock()
 	apply()
 	s.mu.used = s.mu.used || len(s.mu.specs) > 0
+	s.notify()
+	return nil
+}
+
+func (s *store) notify() {
 	select {
 	case s.changed <- struct{}{}:
 	default:
 	}
-	return nil
 }

@@ -36,6 +36,12 @@ type Problem struct {
 	Since time.Time
 }
 
+// Pending is a source of objects that has not been read yet, so that jobs or rules may be missing.
+type Pending struct {
+	Source string
+	Failed bool // the last request failed
+}
+
 // Watcher watches the objects that the settings select.
 type Watcher struct {
 	settings *config.Kubernetes
@@ -92,8 +98,8 @@ func newClient(kubeconfig, userAgent string) (_ dynamic.Interface, err error) {
 }
 
 // Run watches the objects until ctx is canceled. Whenever their translation changes, it calls update with
-// all objects, sorted by ID. It must be called only once.
-func (w *Watcher) Run(ctx context.Context, update func([]Object)) {
+// all objects, sorted by ID, and with the sources that are still pending. It must be called only once.
+func (w *Watcher) Run(ctx context.Context, update func([]Object, []Pending)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, s := range w.stores {
@@ -102,6 +108,8 @@ func (w *Watcher) Run(ctx context.Context, update func([]Object)) {
 	}
 	refs := &references{get: func(ctx context.Context, id ID) (map[string]string, error) { return getData(ctx, w.client, id) }}
 	var last []Object
+	var lastPending []Pending
+	first := true
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,18 +118,26 @@ func (w *Watcher) Run(ctx context.Context, update func([]Object)) {
 		case <-w.changed:
 			clock.Sleep(ctx, clock.Real{}, batchDelay)
 		}
-		if objects := w.translate(ctx, refs); ctx.Err() == nil && !slices.EqualFunc(objects, last, Object.Equal) {
-			update(objects)
+		objects, pending := w.translate(ctx, refs)
+		changed := first || !slices.EqualFunc(objects, last, Object.Equal) || !slices.Equal(pending, lastPending)
+		if changed && ctx.Err() == nil {
+			update(objects, pending)
 			last = objects
+			lastPending = pending
+			first = false
 		}
 	}
 }
 
-func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Object) {
+func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Object, pending []Pending) {
 	specs := map[ID][]byte{}
 	for _, s := range w.stores {
 		s.mu.Lock()
 		maps.Copy(specs, s.mu.specs)
+		if !s.mu.listed {
+			source := fmt.Sprintf("the list of %s objects in %s", s.kind, cmp.Or(s.namespace, "all namespaces"))
+			pending = append(pending, Pending{Source: source, Failed: s.mu.problem.Text != ""})
+		}
 		s.mu.Unlock()
 	}
 	refs.startRound()
@@ -130,6 +146,9 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 			read: func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
 		objects = append(objects, t.translate(spec))
 	}
+	if refs.unavailable() {
+		pending = append(pending, Pending{Source: "a Secret or ConfigMap that a Kubernetes object refers to", Failed: true})
+	}
 	if refs.outdated == nil {
 		w.outdated.Store(nil)
 	} else {
@@ -137,7 +156,7 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 		w.outdated.Store(&Problem{Since: since, Text: "Kubernetes: " + refs.outdated.Error()})
 	}
 	slices.SortFunc(objects, func(x, y Object) int { return strings.Compare(x.String(), y.String()) })
-	return objects
+	return objects, pending
 }
 
 // Problems returns the current failures to read objects, at most one per kind.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -24,42 +25,43 @@ type Alertmanagers struct {
 	o         Options
 	sdMetrics func() (*discovery.SDMetrics, error)
 	set       func([]alertmanager.Group)
-	failures  discoveryFailures
+	providers *providerSet
 	manager   *discovery.Manager // nil until a configuration needs it
 	stop      func()
 	mu        struct {
 		sync.Mutex
 		config     alerting
 		extra      alertmanager.Group
-		discovered map[string][]*targetgroup.Group // by alertmanagerSet.name
-		emptySince map[string]time.Time            // by alertmanagerSet.block, for those whose discovery found nothing
+		emptySince map[string]time.Time // by alertmanagerSet.block, for those whose discovery found nothing
 	}
 }
 
 // NewAlertmanagers returns an Alertmanagers that calls set after each change. It shares the metrics of service
-// discovery with s.
+// discovery with s, and is part of its DiscoveryProblem. It must be called only once.
 func (s *Scraper) NewAlertmanagers(set func([]alertmanager.Group)) *Alertmanagers {
-	a := &Alertmanagers{o: s.o, sdMetrics: s.sdMetrics, set: set, stop: func() {}}
-	a.o.Logger, a.failures.alerting = s.o.Logger.With("component", "alerting"), true
+	a := &Alertmanagers{o: s.o, sdMetrics: s.sdMetrics, set: set, providers: s.alertmanagers, stop: func() {}}
+	a.o.Logger = s.o.Logger.With("component", "alerting")
 	return a
 }
 
 // Apply replaces the configuration. extra has the Alertmanagers that are not from the file, to which its
 // alert_relabel_configs also apply. Static Alertmanagers take effect before Apply returns.
 func (a *Alertmanagers) Apply(c *Config, extra alertmanager.Group) error {
+	configs := map[string]discovery.Configs{}
+	for _, set := range c.alerting.sets {
+		if len(set.dynamic) > 0 {
+			configs[set.name] = set.dynamic
+		}
+	}
 	a.mu.Lock()
 	previous := a.mu.config
-	a.mu.config, a.mu.extra = c.alerting, extra
-	a.publishLocked()
+	a.mu.config = c.alerting
+	a.mu.extra = extra
+	configs = a.providers.apply(configs, previousNames(previous.sets, c.alerting.sets))
+	a.providers.publish(a.publishLocked)
 	a.mu.Unlock()
 	for _, set := range previous.sets {
 		set.client.CloseIdleConnections()
-	}
-	configs := map[string]discovery.Configs{}
-	for _, set := range c.alerting.sets {
-		for _, sd := range set.dynamic {
-			configs[set.name] = append(configs[set.name], a.failures.watch(sd))
-		}
 	}
 	if a.manager == nil {
 		if len(configs) == 0 {
@@ -70,6 +72,24 @@ func (a *Alertmanagers) Apply(c *Config, extra alertmanager.Group) error {
 		}
 	}
 	return a.manager.ApplyConfig(configs)
+}
+
+// previousNames finds the entries whose discovery a reload has changed. They keep their Alertmanagers until the new
+// discovery has synchronized, unless those would receive other credentials.
+func previousNames(before, after []*alertmanagerSet) map[string]string {
+	has := func(sets []*alertmanagerSet, name string) bool {
+		return slices.ContainsFunc(sets, func(set *alertmanagerSet) bool { return set.name == name })
+	}
+	names := map[string]string{}
+	for _, set := range after {
+		for _, old := range before {
+			sameClient := old.config.Scheme == set.config.Scheme && reflect.DeepEqual(old.config.HTTPClientConfig, set.config.HTTPClientConfig)
+			if sameClient && old.block == set.block && !has(before, set.name) && !has(after, old.name) {
+				names[set.name] = old.name
+			}
+		}
+	}
+	return names
 }
 
 func (a *Alertmanagers) start() error {
@@ -87,11 +107,14 @@ func (a *Alertmanagers) start() error {
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = manager.Run() }) // returns the error of ctx
 	wg.Go(func() {
-		for discovered := range manager.SyncCh() {
+		for ctx.Err() == nil {
+			select {
+			case <-manager.SyncCh():
+			case <-a.providers.changed:
+			}
 			a.mu.Lock()
-			if ctx.Err() == nil { // A manager that is stopping discards its targets.
-				a.mu.discovered = discovered
-				a.publishLocked()
+			if ctx.Err() == nil {
+				a.providers.publish(a.publishLocked)
 			}
 			a.mu.Unlock()
 		}
@@ -100,10 +123,11 @@ func (a *Alertmanagers) start() error {
 	return nil
 }
 
-func (a *Alertmanagers) publishLocked() {
+// publishLocked passes the Alertmanagers to set. The keys of targets are the values of alertmanagerSet.name.
+func (a *Alertmanagers) publishLocked(targets map[string][]*targetgroup.Group) {
 	groups, emptySince := []alertmanager.Group{a.mu.extra}, map[string]time.Time{}
 	for _, set := range a.mu.config.sets {
-		discovered, started := a.mu.discovered[set.name]
+		discovered, started := targets[set.name]
 		g, err := set.resolve(discovered)
 		if err != nil {
 			a.o.Logger.Error("skipped a discovered Alertmanager", "err", err)
@@ -123,7 +147,7 @@ func (a *Alertmanagers) publishLocked() {
 // Notifications returns the current failures of discovery, and the entries for which it finds no Alertmanager.
 // Only the latter reveal failures of Kubernetes discovery.
 func (a *Alertmanagers) Notifications() []api.Notification {
-	list := a.failures.list(time.Now())
+	list := a.providers.failures.list(time.Now())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, block := range slices.Sorted(maps.Keys(a.mu.emptySince)) {

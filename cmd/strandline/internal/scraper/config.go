@@ -65,6 +65,8 @@ type Config struct {
 	FileJobs map[string]string
 	// Settings has the parts of the file that correspond to settings. It is nil unless Sources.Whole is set.
 	Settings *serverconfig.PrometheusFile
+	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.
+	PendingObjects []Pending
 
 	sources  Sources
 	alerting alerting
@@ -398,13 +400,11 @@ func (c *Config) forScrapeManager() (*config.Config, error) {
 	return out, nil
 }
 
-func (c *Config) forDiscoveryManager(failures *discoveryFailures) map[string]discovery.Configs {
+// discoveryConfigs returns the discovery configurations by job.
+func (c *Config) discoveryConfigs() map[string]discovery.Configs {
 	out := map[string]discovery.Configs{}
 	for name, job := range c.jobs {
-		out[name] = nil
-		for _, sd := range job.ServiceDiscoveryConfigs {
-			out[name] = append(out[name], failures.watch(sd))
-		}
+		out[name] = job.ServiceDiscoveryConfigs
 	}
 	return out
 }

@@ -46,8 +46,8 @@ func (f *discoveryFailures) describe(mechanism, job, cause string) string {
 }
 
 type failureSource struct {
-	discoverer *watchedDiscoverer
-	path       string // empty unless the error is about a file or a directory
+	provider *provider
+	path     string // empty unless the error is about a file or a directory
 }
 
 type failure struct {
@@ -67,7 +67,7 @@ func (f *discoveryFailures) add(source failureSource, text string, now time.Time
 		x.since = now
 	}
 	if ok || len(f.current) < maxFailures { // A refresh can take one interval to time out.
-		f.current[source] = failure{text, x.since, now.Add(2*source.discoverer.interval + time.Second)}
+		f.current[source] = failure{text, x.since, now.Add(2*refreshInterval(source.provider.Config) + time.Second)}
 	}
 }
 
@@ -89,73 +89,50 @@ func (f *discoveryFailures) list(now time.Time) (list []api.Notification) {
 	return list
 }
 
-// watch returns a configuration whose discoverers report their errors to f. For Kubernetes
-// discovery, see kube.ClientLog.
-func (f *discoveryFailures) watch(c discovery.Config) discovery.Config {
-	switch sd := c.(type) {
-	case *file.SDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
-	case *http.SDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
-	case *dns.SDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
-	case *consul.SDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval) + consulRetryInterval}
-	case *moby.DockerSDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
-	case *moby.DockerSwarmSDConfig:
-		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
-	}
-	return c
-}
-
-type watchedConfig struct {
-	discovery.Config
-	failures *discoveryFailures
-	interval time.Duration // between refreshes
-}
-
-// NewDiscoverer implements discovery.Config.
-func (c watchedConfig) NewDiscoverer(o discovery.DiscovererOptions) (_ discovery.Discoverer, err error) {
-	d := &watchedDiscoverer{watchedConfig: c, job: o.SetName}
-	o.Logger = slog.New(failureHandler{o.Logger.Handler(), d})
-	if d.inner, err = c.Config.NewDiscoverer(o); c.Name() == "consul" {
-		return d.inner, err // It can send updates after Run has returned, so its errors only expire.
-	}
-	return d, err
-}
-
-type watchedDiscoverer struct {
-	watchedConfig
-	job   string
-	inner discovery.Discoverer
-}
-
-// Run implements discovery.Discoverer.
-func (d *watchedDiscoverer) Run(ctx context.Context, up chan<- []*targetgroup.Group) {
-	updates := make(chan []*targetgroup.Group)
-	go func() { d.inner.Run(ctx, updates); close(updates) }()
-	for groups := range updates {
-		d.failures.remove(func(s failureSource, _ failure) bool { return s.discoverer == d && d.resolves(groups, s.path) })
-		select {
-		case up <- groups:
-		case <-ctx.Done():
+// has reports whether a provider has a current failure whose path matches.
+func (f *discoveryFailures) has(p *provider, matches func(path string) bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for source, x := range f.current {
+		if source.provider == p && time.Now().Before(x.expires) && matches(source.path) {
+			return true
 		}
 	}
-	<-ctx.Done() // A discoverer that failed to start has already returned.
-	d.failures.remove(func(s failureSource, _ failure) bool { return s.discoverer == d })
+	return false
 }
 
-// resolves reports whether an update ends an error about path. DNS sends updates even if a name fails.
-func (d *watchedDiscoverer) resolves(groups []*targetgroup.Group, path string) bool {
-	return d.Name() == "http" || strings.HasPrefix(d.Name(), "docker") ||
+// refreshInterval returns the time between the attempts of a provider, or 0 if it does not repeat its errors.
+// For Kubernetes discovery, see kube.ClientLog.
+func refreshInterval(c discovery.Config) time.Duration {
+	switch sd := c.(type) {
+	case *file.SDConfig:
+		return time.Duration(sd.RefreshInterval)
+	case *http.SDConfig:
+		return time.Duration(sd.RefreshInterval)
+	case *dns.SDConfig:
+		return time.Duration(sd.RefreshInterval)
+	case *consul.SDConfig:
+		return time.Duration(sd.RefreshInterval) + consulRetryInterval
+	case *moby.DockerSDConfig:
+		return time.Duration(sd.RefreshInterval)
+	case *moby.DockerSwarmSDConfig:
+		return time.Duration(sd.RefreshInterval)
+	}
+	return 0
+}
+
+// resolves reports whether an update ends an error about path. DNS and Consul send updates even if a name fails,
+// so their errors only expire.
+func (p *provider) resolves(groups []*targetgroup.Group, path string) bool {
+	return p.Name() == "http" || strings.HasPrefix(p.Name(), "docker") ||
 		path != "" && slices.ContainsFunc(groups, func(g *targetgroup.Group) bool { return strings.HasPrefix(g.Source, path) })
 }
 
 // failureHandler records the errors that a discoverer logs.
 type failureHandler struct {
 	slog.Handler
-	d *watchedDiscoverer
+	provider *provider
+	job      string
 }
 
 // Handle implements slog.Handler.
@@ -167,7 +144,8 @@ func (h failureHandler) Handle(ctx context.Context, r slog.Record) error {
 			return true
 		})
 		cause := strings.TrimPrefix(attrs["path"]+": "+attrs["err"], ": ")
-		h.d.failures.add(failureSource{h.d, attrs["path"]}, h.d.failures.describe(h.d.Name(), h.d.job, cause), time.Now())
+		failures := &h.provider.set.failures
+		failures.add(failureSource{h.provider, attrs["path"]}, failures.describe(h.provider.Name(), h.job, cause), time.Now())
 	}
 	return h.Handler.Handle(ctx, r)
 }

@@ -16,6 +16,8 @@
 //     it writes a stale marker or an up sample of 0.
 //   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
 //   - Notifications of failing discovery (discovery.go).
+//   - The state of each discovery provider (providers.go, syncprogress.go, syncstate.go). A provider that has not
+//     synchronized is no evidence that a target is gone, so it keeps the targets of the provider that it replaces.
 //   - The rule and alerting sections of config.file (wholefile.go, alerting.go), and the discovery of its
 //     Alertmanagers (alertmanagers.go).
 //

@@ -65,6 +65,8 @@ type Options struct {
 	Budget      *budget.Budget // for the listings that other nodes request
 	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
 	Registerer  prometheus.Registerer
+	// KubernetesFails reports whether requests to the Kubernetes API server fail. It must not block.
+	KubernetesFails func() bool
 }
 
 // Scraper scrapes the targets of the last Config applied.
@@ -82,9 +84,14 @@ type Scraper struct {
 	seed               maphash.Seed
 	writeWarnings      rate.Sometimes
 	inheritWarnings    rate.Sometimes
-	listings           singleflight.Group // see share
-	failures           discoveryFailures
+	listings           singleflight.Group                   // see share
 	sdMetrics          func() (*discovery.SDMetrics, error) // registers them on the first call
+
+	// These determine whether discovery has synchronized; see syncstate.go.
+	targets, alertmanagers *providerSet
+	pendingObjects         atomic.Pointer[[]Pending]
+	created                time.Time
+	started                atomic.Pointer[time.Time]
 
 	// These are set by the first configuration that has a job, before any term starts.
 	manager   *scrape.Manager
@@ -102,8 +109,15 @@ func New(o Options) *Scraper {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
+	if o.KubernetesFails == nil {
+		o.KubernetesFails = func() bool { return false }
+	}
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
+	s.targets = newProviderSet(false)
+	s.alertmanagers = newProviderSet(true)
+	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
+	s.created = time.Now()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.sdMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) { return discovery.CreateAndRegisterSDMetrics(o.Registerer) })
 	s.memory = newMemoryBudget(o.MemoryBytes)
@@ -125,6 +139,7 @@ func New(o Options) *Scraper {
 
 // Apply replaces the configuration. It waits for the scrapes in flight of the jobs that changed.
 func (s *Scraper) Apply(c *Config) error {
+	defer s.pendingObjects.Store(&c.PendingObjects)
 	for _, warning := range c.Warnings {
 		s.o.Logger.Warn("scrape configuration: " + warning)
 	}
@@ -146,7 +161,7 @@ func (s *Scraper) Apply(c *Config) error {
 			client.CloseIdleConnections()
 		}
 	}
-	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager(&s.failures)))
+	return errors.Join(err, s.discovery.ApplyConfig(s.targets.apply(c.discoveryConfigs(), nil)))
 }
 
 // start starts the scrape and discovery managers.
@@ -210,18 +225,22 @@ func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targ
 		poll, granted = ticker.C, s.o.Cluster.Changed()
 	}
 	var discovered map[string][]*targetgroup.Group
+	update := func(latest map[string][]*targetgroup.Group) {
+		discovered = latest
+		if s.o.Cluster != nil {
+			s.offer(discovered)
+		}
+	}
 	for {
-		updated, index := true, s.units.Load()
+		updated := true
 		select {
-		case discovered = <-s.discovery.SyncCh():
-			if s.o.Cluster != nil {
-				index = s.offer(discovered)
-			}
+		case <-s.discovery.SyncCh():
+			s.targets.publish(update)
+		case <-s.targets.changed:
+			s.targets.publish(update)
 		case <-granted:
 		case <-poll:
-			if updated = index != nil && index.config != s.config.Load(); updated {
-				index = s.offer(discovered)
-			}
+			updated = false
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
@@ -234,7 +253,7 @@ func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targ
 			continue
 		}
 		selected := discovered
-		if index != nil {
+		if index := s.units.Load(); index != nil {
 			selected = s.grantedTargets(index)
 		}
 		groups := map[string][]*targetgroup.Group{}

@@ -297,7 +297,7 @@ func TestDiscoveryFailuresAreReported(t *testing.T) {
 		require.Regexp(c, `file_sd_configs of job "a" failed.*targets.json: unexpected end of JSON`, list[0].Text)
 		require.Regexp(c, `http_sd_configs of job "b" failed.*: unexpected end of JSON`, list[1].Text)
 	})
-	require.Empty(t, s.failures.list(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
+	require.Empty(t, s.targets.failures.list(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
 	eventually(t, func(c *assert.CollectT) {
 		// Prometheus starts to watch the file only after it has logged the error, so it can miss the first change.
 		require.NoError(c, os.WriteFile(path+".new", []byte(`[{"targets": []}]`), 0o600))

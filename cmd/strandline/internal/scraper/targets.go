@@ -31,7 +31,7 @@ var _ api.Scraper = (*Scraper)(nil)
 func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
 
 // Notifications returns the scraping problems of this node.
-func (s *Scraper) Notifications() []api.Notification { return s.failures.list(time.Now()) }
+func (s *Scraper) Notifications() []api.Notification { return s.targets.failures.list(time.Now()) }
 
 // Targets implements api.Scraper.
 func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
@@ -109,7 +109,7 @@ func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([
 
 func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetReport, error) {
 	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
-	for _, n := range s.failures.list(time.Now()) {
+	for _, n := range s.targets.failures.list(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
 	}
 	if t == nil {

@@ -59,11 +59,10 @@ type keptTarget struct {
 }
 
 // offer replaces the index, and offers its units to the cluster.
-func (s *Scraper) offer(discovered map[string][]*targetgroup.Group) *unitIndex {
+func (s *Scraper) offer(discovered map[string][]*targetgroup.Group) {
 	index := newUnitIndex(s.config.Load(), discovered, s.units.Load())
 	s.units.Store(index)
 	s.o.Cluster.Offer(index.offers)
-	return index
 }
 
 // newUnitIndex relabels only the groups that have changed since the previous index, which may be nil.

@@ -1,0 +1,71 @@
+package scraper
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// maxStartTime limits Scraper.Starting. With the default alert-resend-delay, Alertmanager keeps a firing alert
+	// for at least three minutes after a shutdown.
+	maxStartTime = 2 * time.Minute
+	// reloadGrace is how long a provider that was added after the start can be pending before that is a problem.
+	// All nodes add it at the same time, and keep the targets that it replaces.
+	reloadGrace = time.Minute
+)
+
+// Pending is a source of targets, Alertmanagers or Kubernetes objects that has not delivered all of them yet.
+type Pending struct {
+	Source string // such as `http discovery of job "web"`
+	Failed bool   // it has reported an error, so it may never synchronize
+	since  time.Time
+}
+
+// DiscoveryProblem returns "" once all discovery providers and the Kubernetes objects have synchronized, and
+// otherwise names one that has not. A provider that fails, for example because of a wrong URL, remains a problem
+// on all nodes until it is fixed. It does not block.
+func (s *Scraper) DiscoveryProblem() string {
+	pending, started := s.syncState()
+	pending = slices.DeleteFunc(pending, func(p Pending) bool {
+		return !started.IsZero() && p.since.After(started) && time.Since(p.since) < reloadGrace
+	})
+	if len(pending) == 0 {
+		return ""
+	}
+	first := slices.MinFunc(pending, func(a, b Pending) int { return cmp.Compare(a.Source, b.Source) })
+	problem := fmt.Sprintf("%.200s has not synchronized", first.Source)
+	if len(pending) > 1 {
+		problem += fmt.Sprintf(" (and %d more)", len(pending)-1)
+	}
+	return problem
+}
+
+// Synchronized reports whether this node knows all targets, Alertmanagers and Kubernetes objects, so that the
+// absence of one is meaningful. It does not block.
+func (s *Scraper) Synchronized() bool {
+	pending, _ := s.syncState()
+	return len(pending) == 0
+}
+
+// Starting reports whether it is still worth waiting for the first results of discovery. It becomes false permanently
+// when every source has synchronized or failed, and at the latest after maxStartTime. It does not block.
+func (s *Scraper) Starting() bool {
+	_, started := s.syncState()
+	return started.IsZero()
+}
+
+// syncState returns the pending sources, and the time at which Starting became false, if it has.
+func (s *Scraper) syncState() (pending []Pending, started time.Time) {
+	// Apply stores the objects last, so the providers of their jobs are included.
+	pending = slices.Concat(*s.pendingObjects.Load(), s.targets.pending(s.o.KubernetesFails), s.alertmanagers.pending(s.o.KubernetesFails))
+	inProgress := slices.ContainsFunc(pending, func(p Pending) bool { return !p.Failed })
+	if now := time.Now(); !inProgress || now.Sub(s.created) >= maxStartTime {
+		s.started.CompareAndSwap(nil, &now)
+	}
+	if t := s.started.Load(); t != nil {
+		started = *t
+	}
+	return pending, started
+}
