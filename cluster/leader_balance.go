@@ -4,24 +4,25 @@ import (
 	"context"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
 
-// balancer spreads the leaders of the groups across the nodes.
+// balancer spreads the leaders of the groups across the healthy nodes.
 type balancer struct {
+	self       string
+	health     *health.Monitor
 	groups     *groups
 	clusterMap *clusterMap
 	replicas   *engine.Replicas
 	settings   *settings.Watcher
 }
 
-// run transfers the leadership of groups to their preferred nodes, one at a time, once those have
-// caught up. It also restarts stuck elections.
+// run transfers the leadership of groups away from this node while it is unhealthy, and otherwise to their
+// preferred nodes, one at a time, once those have caught up. It also restarts stuck elections.
 func (b *balancer) run(ctx context.Context) {
 	tick := time.NewTicker(balanceEvery)
 	defer tick.Stop()
@@ -39,6 +40,7 @@ func (b *balancer) run(ctx context.Context) {
 			b.groups.handOverAll(ctx)
 			continue
 		}
+		b.groups.handOverToHealthier(ctx)
 		m := b.clusterMap.Current()
 		want, moving := b.preferredLeaders(), moves.recent(m)
 		for _, g := range b.groups.running() {
@@ -52,13 +54,23 @@ func (b *balancer) run(ctx context.Context) {
 	}
 }
 
-// targetOf returns the node to which this node should transfer the leadership of g, or "" to keep it. That
-// is the preferred node, except that the settings of the voters decide for the metadata group.
+// targetOf returns the node to which this node should transfer the leadership of g for balance, or "" to keep it.
+// That is the preferred node, except that the settings of the voters decide for the metadata group.
 func (b *balancer) targetOf(ctx context.Context, g *group, preferred string) string {
+	if !b.mayReceive(g, preferred) {
+		preferred = ""
+	}
 	if g.id != wire.MetaGroup || !g.leads() {
 		return preferred
 	}
-	return b.settings.ChooseLeader(ctx, preferred, g.memberVoters(b.clusterMap.Current()), g.acceptsLeadership)
+	accepts := func(name string) bool { return b.mayReceive(g, name) && g.acceptsLeadership(name) }
+	return b.settings.ChooseLeader(ctx, preferred, g.memberVoters(b.clusterMap.Current()), accepts)
+}
+
+// mayReceive reports whether another node is at least as healthy as this one, and has not been interrupted recently.
+func (b *balancer) mayReceive(g *group, name string) bool {
+	records := b.health.Records()
+	return records[name].Penalty(g.duty()) <= records[b.self].Penalty(g.duty()) && b.health.Steady(name)
 }
 
 // memberVoters returns the nodes that vote in the group and are neither draining nor removed.
@@ -116,55 +128,4 @@ func (b *balancer) preferredLeaders() map[uint64]string {
 		out[id] = name
 	}
 	return out
-}
-
-// wantsNoLeadership tells whether this node should lead nothing: it is to stop, or its disk is
-// nearly full, and as a leader it would refuse what the others can take.
-func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.ReadOnly() }
-
-// handOverAll transfers each group that this node leads to any voter that accepts it, until ctx ends.
-func (s *groups) handOverAll(ctx context.Context) {
-	for _, g := range s.running() {
-		if ctx.Err() != nil || !g.leads() {
-			continue
-		}
-		for _, v := range g.voters() {
-			if v.ID != g.node.raftID && g.tryTransfer(v) {
-				break
-			}
-		}
-	}
-}
-
-// handOverTo transfers the leadership to a node, if this node leads. It reports whether it has tried.
-func (g *group) handOverTo(want string) bool {
-	if want == "" || want == g.node.name || !g.leads() || g.node.wantsNoLeadership() {
-		return false
-	}
-	for _, s := range g.voters() {
-		if string(s.Address) == want {
-			return g.tryTransfer(s)
-		}
-	}
-	return false
-}
-
-// tryTransfer transfers the leadership to a voter, if that accepts it. It reports whether it has tried.
-func (g *group) tryTransfer(to raft.Server) bool {
-	if !g.acceptsLeadership(string(to.Address)) {
-		return false
-	}
-	if err := g.transfer(to); err != nil {
-		g.node.opts.Logger.Debug("cluster: failed to transfer leadership", "group", g.id, "to", to.ID, "err", err)
-	}
-	return true
-}
-
-// acceptsLeadership reports whether a voter has caught up, and is neither stopping nor out of disk space.
-func (g *group) acceptsLeadership(name string) bool {
-	ctx, cancel := context.WithTimeout(g.node.ctx, balanceEvery)
-	defer cancel()
-	at := g.fsm.consumed() // before the request; see checkMayVote
-	t, err := g.node.peers.Progress(ctx, name, g.id)
-	return err == nil && !t[0].Draining && t[0].Applied+nearEntries >= at
 }

@@ -111,7 +111,6 @@ func (n *Node) answerRecovery(ctx context.Context, data []byte) ([]byte, error) 
 }
 
 func (n *Node) reportReplicas() ([]byte, error) {
-	n.peers.PingAll()
 	var forks []int
 	for i := range n.replicas.Len() { // before the groups are listed, so that a concurrent fork is in one list
 		if n.shards.awaitsFork(i) || n.shards.splitting.Load() > 0 && i >= n.replicas.Layout().Base && n.groups.get(uint64(i)) == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/reads"
@@ -62,6 +63,9 @@ type Node struct {
 	peers         *peers.Pool
 	liveness      *peers.Liveness
 	settings      *settings.Watcher
+	health        *health.Monitor
+	conditions    atomic.Pointer[func() Conditions]
+	discovered    atomic.Bool // service discovery has synchronized since the start
 	buffers       rpc.Buffers
 	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
 	refusedUs     *rate.Limiter // limits warnings about nodes that reject this one
@@ -192,6 +196,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.clusterMap = &clusterMap{n: n, changeSignal: newChangeSignal()}
 	n.settings = settings.NewWatcher(n.peers, prober{n}, n.opts.Logger)
 	n.settings.Set(n.opts.Settings)
+	n.health = newHealthMonitor(n)
 	n.shards = &localShards{opts: &n.opts, storage: n.storage, groups: &n.groups, clusterMap: n.clusterMap}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}
@@ -200,7 +205,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
 	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
 	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
-	n.balancer = &balancer{groups: &n.groups, clusterMap: n.clusterMap, replicas: r, settings: n.settings}
+	n.balancer = &balancer{groups: &n.groups, clusterMap: n.clusterMap, replicas: r, settings: n.settings, health: n.health, self: n.name}
 	n.runner = &groupRunner{ctx: n.ctx, wg: &n.wg, opts: &n.opts, storage: n.storage, groups: &n.groups, repairs: n.metrics.repairs, startStopToken: make(chan struct{}, 1),
 		newGroup: func(id uint64) *group { return newGroup(n, id, n.storage.machine(id), r.Log()) }}
 	n.registrar = &registrar{ctx: n.ctx, opts: &n.opts, storage: n.storage, groups: &n.groups, shards: n.shards, clusterMap: n.clusterMap, peers: n.peers, hello: n.hello}
@@ -235,6 +240,7 @@ func (n *Node) runAll() {
 		func() { n.balancer.run(n.ctx) },      // transfers leadership to the preferred nodes
 		n.watchDisk,                           // stops the node if the disk hangs
 		func() { n.liveness.Run(n.ctx) },      // detects unresponsive nodes
+		func() { n.health.Run(n.ctx) },        // maintains the health records
 		n.reads.RouteFeeds,                    // routes feeds around unreachable leaders
 		n.registrar.run,                       // maintains this node's record in the map
 		func() { n.settings.Run(n.ctx) },      // compares this node's settings with those of the others

@@ -8,14 +8,9 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// Nothing that keeps a cluster together goes by the machines' clocks: leases, staleness and
-// timeouts are measured on one machine each, by what passes there. But what is older than the
-// retention goes by a clock, on all nodes, because the leader says so; and a clock may be set
-// wrong.
-
-// Time implements engine.Committer: the middle one of the times by the clocks of all nodes
-// that answer, the earlier of two in the middle. So one clock of three that is wrong removes
-// nothing too early, and keeps nothing for ever.
+// Time implements engine.Committer. It returns the median of the clocks of all nodes that respond, or the earlier of
+// two medians, so one wrong clock of three neither deletes samples early nor keeps them forever. Unlike Now, it
+// requests the current time of each node, because a deletion must not depend on an earlier measurement.
 func (n *Node) Time(ctx context.Context, now time.Time) time.Time {
 	names := slices.DeleteFunc(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool { return name == n.name })
 	said := make(chan int64)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -41,6 +42,8 @@ type helloAnswer struct {
 	// FreeSeriesBytes is the memory left for new series, which can be negative. It is nil if there is no limit,
 	// if the disk is full, and in older versions.
 	FreeSeriesBytes *int64 `json:"freeSeriesBytes,omitempty"`
+	// Health is set only in the response to a member's probe. It is nil in older versions.
+	Health *health.Report `json:"health,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -63,11 +66,14 @@ func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	return a, err
 }
 
-// helloOn asks the node at the other end of a link.
-func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
+// helloOn sends a hello to the node at the other end of a link.
+func helloOn(ctx context.Context, l *rpc.Link) (helloAnswer, error) { return helloWith(ctx, l, nil) }
+
+// helloWith is like helloOn, for a hello with a body.
+func helloWith(ctx context.Context, l *rpc.Link, request []byte) (s helloAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 	defer cancel()
-	b, err := l.Call(ctx, rpc.KindHello, 0, nil)
+	b, err := l.Call(ctx, rpc.KindHello, 0, request)
 	if err != nil {
 		return s, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -18,6 +19,8 @@ type metrics struct {
 	repairs, fetched, worked, oldCopies, diverged, differences prometheus.Counter
 
 	connected, leaderless, incomplete, behind, moves, underReplicated, zoneWarnings, settingDiffers *prometheus.Desc
+
+	unhealthy, roundTrip, clockOffset *prometheus.Desc
 }
 
 func newMetrics(n *Node) *metrics {
@@ -44,6 +47,10 @@ func newMetrics(n *Node) *metrics {
 		settingDiffers:  desc("strandline_cluster_setting_differs", "1 if a setting that must be equal on all nodes does not have its most common value on the member. Absent otherwise.", "setting", "member"),
 		behind:          desc("strandline_cluster_staleness_seconds", "Maximum age of the data in this node's replicas; +Inf until all of them have caught up with a leader after a start."),
 		moves:           desc("strandline_cluster_moves", "Number of replica moves in progress, by state. The cluster status reports the errors of failing moves.", "state"),
+
+		unhealthy:   desc("strandline_cluster_node_unhealthy", "1 for each current problem in the health record of the member, as this node sees it. Absent otherwise.", "member", "cause"),
+		roundTrip:   desc("strandline_cluster_round_trip_seconds", "Median round-trip time from the other nodes to this one; 0 if it is unknown."),
+		clockOffset: desc("strandline_cluster_clock_offset_seconds", "Time by which this node's clock is ahead of the median of all nodes; negative if it is behind."),
 	}
 }
 
@@ -56,7 +63,8 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, c := range m.counters() {
 		ch <- c.Desc()
 	}
-	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings, m.settingDiffers} {
+	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings, m.settingDiffers,
+		m.unhealthy, m.roundTrip, m.clockOffset} {
 		ch <- d
 	}
 }
@@ -73,11 +81,10 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	cluster := n.clusterMap.Current()
 	for _, name := range cluster.Members(placement.StateMember, placement.StateDraining) {
 		if name != n.name {
-			link := n.peers.Link(name)
-			gauge(m.connected, one(link.Answers()), name)
-			link.Ping() // two followers may have nothing else to ask each other
+			gauge(m.connected, one(n.peers.Reachable(name)), name)
 		}
 	}
+	m.collectHealth(gauge)
 	gauge(m.leaderless, float64(n.withoutLeader()))
 	incomplete := 0
 	for i := range cluster.Shards {
@@ -110,6 +117,22 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(m.moves, float64(moves[false]), "going on")
 	gauge(m.moves, float64(moves[true]), "failing")
+}
+
+// collectHealth omits the other nodes while this one is isolated, because it cannot know whether they are down.
+func (m *metrics) collectHealth(gauge func(d *prometheus.Desc, v float64, labels ...string)) {
+	records := m.node.Health()
+	own := records[m.node.name]
+	gauge(m.roundTrip, own.RoundTrip)
+	gauge(m.clockOffset, own.ClockOffset)
+	for name, r := range records {
+		if name != m.node.name && own.Has(health.CauseIsolated) {
+			continue
+		}
+		for _, p := range r.Problems {
+			gauge(m.unhealthy, 1, name, string(p.Cause))
+		}
+	}
 }
 
 func one(yes bool) float64 {

@@ -1,25 +1,22 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
-	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Ready returns nil when another node may stop without taking the majority with it, as far as that
-// depends on this one:
+// Ready returns nil if this node should receive client traffic, and if another node may stop without costing
+// a quorum, as far as that depends on this one:
 //
-//  1. Every group with a replica here has a leader, and this node is not far behind it.
-//  2. The cluster's map is written down.
-//  3. This node has the replicas and votes that it should.
-//
-// A node that is nearly out of disk space is not ready either, so that load balancers send writes to the
-// other nodes. If none of them accepts writes, it stays ready for reads and deletes.
+//  1. No other node is healthier; see CheckHealth.
+//  2. Every group with a replica here has a leader, and this node is not far behind it.
+//  3. The cluster's map is stored.
+//  4. This node has the replicas and votes that it should.
 func (n *Node) Ready() error {
 	if why := n.waits.Load(); why != nil && *why != "" { // it was found to run on an older copy of its folder
 		return wire.Unavailable("%s", *why)
@@ -29,6 +26,9 @@ func (n *Node) Ready() error {
 	}
 	if n.registrar.wasRemoved() {
 		return wire.Unavailable("this node was removed from the cluster")
+	}
+	if err := n.CheckHealth(); err != nil {
+		return err
 	}
 	now := n.ageClock.Now()
 	for _, g := range n.shards.readableGroups() {
@@ -51,8 +51,45 @@ func (n *Node) Ready() error {
 	if n.lacksMetaVote(m) {
 		return wire.Unavailable("the metadata replica is not complete yet")
 	}
-	if n.replicas.ReadOnly() && n.peerAcceptsWrites(m) {
-		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrReadOnly)
+	return nil
+}
+
+// CheckHealth returns an error if this node has a problem because of which clients should use another node. If
+// all nodes are equally affected, it returns nil, so that for example full nodes still serve reads and deletes.
+func (n *Node) CheckHealth() error {
+	records := n.Health()
+	problem, impaired := records[n.name].Obstacle(DutyServe)
+	if !impaired {
+		return n.checkDiscovery()
+	}
+	for name := range n.health.Peers() {
+		if records[name].Penalty(DutyServe) >= records[n.name].Penalty(DutyServe) {
+			continue
+		}
+		if problem.Cause == health.CauseDisk {
+			return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrReadOnly)
+		}
+		return wire.Unavailable("this node %s", problem.Detail)
+	}
+	return nil
+}
+
+// checkDiscovery returns an error until service discovery has synchronized for the first time, provided that it
+// has on another node. A rollout therefore does not stop that node before this one can take over its targets.
+func (n *Node) checkDiscovery() error {
+	conditions := n.conditions.Load()
+	if conditions == nil || n.discovered.Load() {
+		return nil
+	}
+	problem := (*conditions)().Discovery
+	if problem == "" {
+		n.discovered.Store(true)
+		return nil
+	}
+	for _, report := range n.health.Peers() {
+		if report.Discovery == "" {
+			return wire.Unavailable("this node has not synchronized its service discovery: %s", problem)
+		}
 	}
 	return nil
 }
@@ -68,19 +105,6 @@ func (n *Node) LacksQuorum() bool {
 			}
 		}
 		return len(voters) > 0 && reachable <= len(voters)/2
-	})
-}
-
-// peerAcceptsWrites reports whether another node is reachable, has disk space and is not shutting down.
-func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, statusWait)
-	defer cancel()
-	return slices.ContainsFunc(peers.Without(m.Members(placement.StateMember), n.name), func(name string) bool {
-		if !n.peers.Reachable(name) {
-			return false
-		}
-		t, err := n.peers.Progress(ctx, name, wire.MetaGroup)
-		return err == nil && !t[0].Draining
 	})
 }
 

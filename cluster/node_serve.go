@@ -73,7 +73,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	err = w.Read(func(m *rpc.Message) {
 		respond := w.Responder(ctx, m)
 		if m.Kind == rpc.KindHello {
-			respond(json.Marshal(n.sayHello(from.Name)))
+			respond(n.answerHello(&from, m.Data))
 		} else if m.Kind == rpc.KindEnter {
 			data := m.Data
 			go func() { respond(n.answerEnter(ctx, data)) }()

@@ -66,6 +66,8 @@ type NodeStatus struct {
 	Zone      string `json:"zone,omitempty"`
 	Weight    int    `json:"weight"`
 	DiskFull  bool   `json:"diskFull,omitempty"` // less than min-free-bytes is free, so the node rejects writes
+	// Health is the node's health record, as the node that reports the status sees it.
+	Health Health `json:"health"`
 }
 
 // PeerStatus describes another node.
@@ -150,6 +152,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	explainBlockedSplit(s.Split, &s.Groups[s.Split.Next])
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 		x := nodeStatus(m, name, said)
+		x.Health = n.Health()[name]
 		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
 		if p := there[name].Placement; p != nil {
 			s.Healing, x.DiskFull = cmp.Or(p.Healing, s.Healing), p.Spare < 0
@@ -268,7 +271,6 @@ func (n *Node) askStatuses(ctx context.Context, names []string) (said map[string
 
 // answerStatus says how the replicas here are.
 func (n *Node) answerStatus() ([]byte, error) {
-	n.peers.PingAll()
 	now := n.ageClock.Now()
 	groups := []GroupStatus{}
 	for _, g := range n.groups.running() {

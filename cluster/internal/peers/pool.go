@@ -96,13 +96,6 @@ func (p *Pool) Connected() (names []string) {
 	return names
 }
 
-// PingAll keeps the result of Connected current, because a hung peer is noticed only when it is sent a request.
-func (p *Pool) PingAll() {
-	for _, l := range p.links() {
-		l.Ping()
-	}
-}
-
 // Reconnect closes all connections, so that the links send a new greeting.
 func (p *Pool) Reconnect() {
 	p.mu.Lock()

@@ -1,0 +1,98 @@
+package health
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// failingProbes is the number of consecutive probes that must fail. One can fail because this node was paused.
+	failingProbes = 2
+	// roundTripProbes is the number of probes whose minimum is the round-trip time, so that a busy moment does not count.
+	roundTripProbes = 8
+	// A link is flapping after flappingOutages within outageWindow. One or two are an ordinary restart.
+	flappingOutages = 3
+	outageWindow    = 2 * time.Minute
+	// probation is how long a node must respond without interruption, per recent outage, before it counts as steady.
+	probation = 10 * time.Second
+)
+
+// peer is what this node has observed of another one.
+type peer struct {
+	report   Report
+	reported time.Time // when report arrived
+
+	probing    bool // a probe is in flight
+	failures   int  // of consecutive probes
+	roundTrips []time.Duration
+
+	prompt      bool        // the last probe returned in time
+	interrupted time.Time   // the last probe that did not
+	outages     []time.Time // the starts of the recent series of such probes
+
+	clock    time.Time     // its time of day at the moment measured
+	measured time.Duration // by Options.Elapsed
+}
+
+// setReport stores a report. Failed probes of an earlier process are no evidence about a new one.
+func (p *peer) setReport(r Report, now time.Time) {
+	if r.Life != p.report.Life {
+		p.failures = 0
+	}
+	p.report = r
+	p.reported = now
+}
+
+func (p *peer) recordFailure(now time.Time) {
+	p.failures++
+	p.roundTrips = nil
+	p.recordInterruption(now)
+}
+
+// recordResponse records a probe that has returned. One that took longer than timeout is also an interruption.
+func (p *peer) recordResponse(roundTrip, timeout time.Duration, now time.Time) {
+	p.failures = 0
+	p.roundTrips = append(p.roundTrips, roundTrip)
+	if len(p.roundTrips) > roundTripProbes {
+		p.roundTrips = p.roundTrips[1:]
+	}
+	if roundTrip > timeout {
+		p.recordInterruption(now)
+	} else {
+		p.prompt = true
+	}
+}
+
+func (p *peer) recordInterruption(now time.Time) {
+	if p.prompt {
+		p.outages = append(p.recentOutages(now), now)
+	}
+	p.prompt = false
+	p.interrupted = now
+}
+
+func (p *peer) recentOutages(now time.Time) []time.Time {
+	recent := p.outages
+	for len(recent) > 0 && now.Sub(recent[0]) >= outageWindow {
+		recent = recent[1:]
+	}
+	return recent
+}
+
+// link returns the state of the link to the peer, and whether it is known.
+func (p *peer) link(now time.Time) (Link, bool) {
+	l := Link{Failing: p.failures >= failingProbes, Flapping: len(p.recentOutages(now)) >= flappingOutages}
+	if len(p.roundTrips) > 0 {
+		l.RoundTrip = slices.Min(p.roundTrips)
+	}
+	return l, l.Failing || l.Flapping || len(p.roundTrips) > 0
+}
+
+// steady reports whether the peer has responded promptly since its probation began.
+func (p *peer) steady(now time.Time) bool {
+	if len(p.outages) == 0 {
+		return p.prompt
+	}
+	outages := max(1, len(p.recentOutages(now)))
+	return p.prompt && now.Sub(p.interrupted) >= time.Duration(outages)*probation
+}

@@ -1,0 +1,79 @@
+package health
+
+import "time"
+
+// Report is what a node observes about itself and its links to the other nodes. It is sent as JSON.
+type Report struct {
+	Life     uint64 `json:"life"`               // random ID of the process
+	Starting bool   `json:"starting,omitempty"` // the node does not serve requests yet
+	DiskFull bool   `json:"diskFull,omitempty"`
+	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
+	SpareBytes *int64 `json:"spareBytes,omitempty"`
+	Conditions
+	// Links omits the nodes about which there is not enough evidence yet.
+	Links map[string]Link `json:"links,omitempty"`
+	// Legacy marks the substitute for the report of an older release, which observes no links or conditions.
+	Legacy bool `json:"-"`
+}
+
+// Conditions are the problems that a node detects outside of its storage. An empty string means that there is no
+// problem. The texts are shown to users, so they must not contain secrets.
+type Conditions struct {
+	Alertmanager string `json:"alertmanager,omitempty"` // why no Alertmanager accepts its alerts
+	Discovery    string `json:"discovery,omitempty"`    // why its service discovery has not synchronized
+}
+
+// Link is the state of the connection that one node opens to another.
+type Link struct {
+	Failing   bool          `json:"failing,omitempty"`
+	Flapping  bool          `json:"flapping,omitempty"`  // it has been interrupted repeatedly
+	RoundTrip time.Duration `json:"roundTrip,omitempty"` // the minimum of the recent probes
+}
+
+// Cause is the kind of a problem.
+type Cause string
+
+// The causes. They are label values of a metric, so they must not change.
+const (
+	CauseDown         Cause = "down"         // no node can reach it, or it is starting
+	CauseIsolated     Cause = "isolated"     // the observing node has no contact with any other
+	CauseOutbound     Cause = "outbound"     // it cannot connect to most nodes
+	CauseInbound      Cause = "inbound"      // most nodes cannot connect to it
+	CauseLink         Cause = "link"         // a link between it and another node fails
+	CauseUnstable     Cause = "unstable"     // it pauses or restarts repeatedly
+	CauseSlow         Cause = "slow"         // its round-trip time is far above that of the others
+	CauseClock        Cause = "clock"        // its clock differs from the median
+	CauseDisk         Cause = "disk"         // its disk is nearly full
+	CauseAlertmanager Cause = "alertmanager" // see Conditions
+	CauseDiscovery    Cause = "discovery"    // see Conditions
+)
+
+// Problem is a reason why a node is unhealthy.
+type Problem struct {
+	Cause Cause `json:"cause"`
+	// Detail completes a sentence whose subject is the node, such as "cannot connect to n1, n2".
+	Detail string    `json:"detail"`
+	Since  time.Time `json:"since"`
+}
+
+// Record is the health of one node. The zero value is that of a healthy node.
+type Record struct {
+	Problems        []Problem `json:"problems,omitempty"`
+	CannotReach     []string  `json:"cannotReach,omitempty"`     // the nodes to which it cannot connect
+	UnreachableFrom []string  `json:"unreachableFrom,omitempty"` // the nodes that cannot connect to it
+	RoundTrip       float64   `json:"roundTripSeconds"`          // the median from the other nodes; 0 if unknown
+	ClockOffset     float64   `json:"clockOffsetSeconds"`        // positive if it is ahead of the median; 0 if unknown
+	SpareBytes      *int64    `json:"spareBytes,omitempty"`      // see Report
+	// Legacy reports that the node runs an older release, which does not act on its health.
+	Legacy bool `json:"-"`
+}
+
+// Has reports whether the node has a problem with the cause.
+func (r Record) Has(cause Cause) bool {
+	for _, p := range r.Problems {
+		if p.Cause == cause {
+			return true
+		}
+	}
+	return false
+}

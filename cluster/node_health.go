@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/health"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+)
+
+type (
+	// Health is the health record of a node: its problems, and the measurements from which they are derived.
+	Health = health.Record
+	// Problem is a reason why a node is unhealthy. It has a Cause, a Detail that completes a sentence
+	// whose subject is the node, and the time Since which it has existed.
+	Problem = health.Problem
+	// Cause is the kind of a Problem, such as "inbound" or "clock".
+	Cause = health.Cause
+	// Duty is a responsibility that only healthy nodes should have.
+	Duty = health.Duty
+	// Conditions are the problems that a node detects outside of its storage: why no Alertmanager accepts its
+	// alerts, and why its service Discovery has not synchronized. An empty string means that there is no problem.
+	Conditions = health.Conditions
+)
+
+// The duties for which Node.Penalty ranks nodes.
+const (
+	DutyLead   = health.DutyLead   // leading a shard
+	DutyServe  = health.DutyServe  // receiving client traffic from a load balancer
+	DutyScrape = health.DutyScrape // scraping targets
+	DutyRules  = health.DutyRules  // evaluating rule groups
+)
+
+// CauseSlow is the cause of a node whose round-trip time is far above that of the others.
+const CauseSlow = health.CauseSlow
+
+func newHealthMonitor(n *Node) *health.Monitor {
+	return health.NewMonitor(health.Options{
+		Self:      n.name,
+		Members:   func() []string { return n.clusterMap.Holders(wire.MetaGroup) },
+		Local:     n.localHealth,
+		Probe:     n.probeHealth,
+		Heartbeat: n.opts.Heartbeat,
+		Now:       n.replicas.Now,
+		Elapsed:   n.opts.passed,
+		Logger:    n.opts.Logger,
+	})
+}
+
+// Health returns the current record of each member, as this node sees it. The caller must not modify the map.
+func (n *Node) Health() map[string]Health { return n.health.Records() }
+
+// Penalty ranks a member for a duty. It is 0 if the member is fit, and grows with the severity of its problems.
+// A duty should go to the candidates with the lowest penalty, so that it is performed even if none is fit.
+func (n *Node) Penalty(node string, d Duty) int { return n.health.Records()[node].Penalty(d) }
+
+// ReportConditions sets the function that adds this node's Conditions to its health record. It is called
+// concurrently and often, and must not block.
+func (n *Node) ReportConditions(f func() Conditions) { n.conditions.Store(&f) }
+
+// ClockIsWrong reports whether this node's clock differs from the cluster's median by more than 2 seconds. Unlike
+// the health record, it changes immediately when the local clock is set.
+func (n *Node) ClockIsWrong() bool {
+	_, local := n.health.Time()
+	return !local
+}
+
+// Now returns the time of this node's clock, or the cluster's median while ClockIsWrong.
+func (n *Node) Now() time.Time {
+	now, _ := n.health.Time()
+	return now
+}
+
+// localHealth implements health.Options.Local.
+func (n *Node) localHealth() health.Report {
+	r := health.Report{Life: n.life, Starting: !n.started.Load() || n.starts.old.Load(), DiskFull: n.replicas.ReadOnly()}
+	if spare := n.replicas.SpareBytes(); spare != math.MaxInt64 {
+		r.SpareBytes = &spare
+	}
+	if conditions := n.conditions.Load(); conditions != nil {
+		r.Conditions = (*conditions)()
+	}
+	return r
+}
+
+// probeHealth implements health.Options.Probe. A probe is a hello that carries a report, which older releases ignore.
+func (n *Node) probeHealth(ctx context.Context, node string, own health.Report) (health.Report, time.Time, error) {
+	request, err := json.Marshal(own)
+	if err != nil {
+		return health.Report{}, time.Time{}, err
+	}
+	hello, err := helloWith(ctx, n.peers.Link(node), request)
+	if err != nil {
+		return health.Report{}, time.Time{}, err
+	}
+	if hello.Name != node || hello.Cluster != n.identity.get().Cluster {
+		return health.Report{}, time.Time{}, ErrIdentity
+	}
+	var clock time.Time
+	if hello.Now != 0 {
+		clock = time.UnixMilli(hello.Now)
+	}
+	if hello.Health != nil {
+		return *hello.Health, clock, nil
+	}
+	diskFull := hello.Placement != nil && hello.Placement.Spare < 0
+	return health.Report{Legacy: true, Starting: hello.Waits != "", DiskFull: diskFull}, clock, nil
+}
+
+// answerHello responds to a hello. Only a member that sends its health report receives that of this node.
+func (n *Node) answerHello(from *greeting, request []byte) ([]byte, error) {
+	hello := n.sayHello(from.Name)
+	var report health.Report
+	if len(request) > 0 && !n.opts.old && n.identity.admits(from) == nil && json.Unmarshal(request, &report) == nil {
+		n.health.Receive(from.Name, report)
+		hello.Health = new(n.health.Report())
+	}
+	return json.Marshal(hello)
+}
