@@ -2,5 +2,7 @@
 // with default settings. It reads the CPU time and anonymous memory of the process from /proc, and
 // measures its data directory after a graceful shutdown.
 //
+// On Linux, a Network gives each server its own network namespace, and drops or delays packets between them.
+//
 // A Process is not safe for concurrent use. Stop and Kill wait for its memory sampler to exit.
 package peers

@@ -1,8 +1,10 @@
 package peers
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,7 +24,11 @@ type Spec struct {
 	Addr   string // to listen on; "": any free port of 127.0.0.1
 	// ProfileDir, if set, is an existing directory in which CPU profiles of the running server are saved.
 	ProfileDir string
-	args       func(dir, addr string) ([]string, error)
+	// Wrapper, if set, is a command that runs the server in the same process, such as that of Network.Command.
+	Wrapper []string
+	// Dial, if set, connects to the server for the readiness check.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	args func(dir, addr string) ([]string, error)
 }
 
 // WithArgs returns the same server with additional command-line arguments.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -55,7 +56,8 @@ func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
 		return nil, err
 	}
 	p := &Process{Spec: s, Dir: dir, Base: "http://" + addr, log: log, exited: make(chan struct{}), stop: make(chan struct{})}
-	p.cmd = exec.Command(s.Binary, args...)
+	command := slices.Concat(s.Wrapper, []string{s.Binary}, args)
+	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, dir
 	begin := time.Now()
 	if err := p.cmd.Start(); err != nil {
@@ -78,7 +80,7 @@ func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
 }
 
 func (p *Process) awaitReady(ctx context.Context) error {
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: p.Dial}}
 	for {
 		res, err := client.Get(p.Base + p.Ready)
 		if err == nil {

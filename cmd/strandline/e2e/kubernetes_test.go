@@ -55,7 +55,7 @@ func newPods(t *testing.T) *pods {
 	if err := yaml.Unmarshal(text, &set); err != nil {
 		t.Fatal(err)
 	}
-	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t), spec: set.Spec.Template.Spec.Containers[0]}
+	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t, 3), spec: set.Spec.Template.Spec.Containers[0]}
 	p.cert = filepath.Join(t.TempDir(), "certs")
 	strand(t, "cluster", "certs", "--dir", p.cert, "strandline-0", "strandline-1", "strandline-2")
 	// The shipped configuration needs an API server. The tests of the chart cover it.
@@ -64,8 +64,8 @@ func newPods(t *testing.T) *pods {
 		t.Fatal(err)
 	}
 	for i := range p.nodes {
-		p.addrs[i] = p.net.addr(i+1) + ":9595"
-		dir := filepath.Join("/etc/netns", p.net.host(i+1))
+		p.addrs[i] = p.net.Addr(i+1) + ":9595"
+		dir := filepath.Join("/etc/netns", p.net.Namespace(i+1))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func (p *pods) tellNames(t *testing.T) {
 		}
 	}
 	for i := range p.nodes {
-		if err := os.WriteFile(filepath.Join("/etc/netns", p.net.host(i+1), "hosts"), []byte(names), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join("/etc/netns", p.net.Namespace(i+1), "hosts"), []byte(names), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -96,12 +96,12 @@ func (p *pods) create(t *testing.T, i int) {
 	t.Helper()
 	p.made[i]++
 	p.at[i] = fmt.Sprintf("10.78.%d.%d", p.made[i], i+1)
-	if err := ip(fmt.Sprintf("-n %s addr add %s/16 dev eth0", p.net.host(i+1), p.at[i])); err != nil {
+	if err := p.net.IP(i+1, fmt.Sprintf("addr add %s/16 dev eth0", p.at[i])); err != nil {
 		t.Fatal(err)
 	}
 	p.tellNames(t)
 	name := fmt.Sprintf("strandline-%d", i)
-	args := []string{"netns", "exec", p.net.host(i + 1), program}
+	args := []string{"netns", "exec", p.net.Namespace(i + 1), program}
 	for _, arg := range p.spec.Args {
 		args = append(args, strings.NewReplacer("$(POD_NAME)", name, "$(POD_NAMESPACE)", "metrics",
 			"/etc/strandline-certs", p.cert, "/etc/strandline/", p.etc+"/").Replace(arg))
@@ -116,7 +116,7 @@ func (p *pods) awaitProbe(t *testing.T, i int, by probe, want int) {
 	var url string
 	for _, port := range p.spec.Ports {
 		if port.Name == by.HTTPGet.Port {
-			url = fmt.Sprintf("http://%s:%d%s", p.net.addr(i+1), port.ContainerPort, by.HTTPGet.Path)
+			url = fmt.Sprintf("http://%s:%d%s", p.net.Addr(i+1), port.ContainerPort, by.HTTPGet.Path)
 		}
 	}
 	await(t, url, func() error {
@@ -138,7 +138,7 @@ func (p *pods) await(t *testing.T, i int) {
 func (p *pods) remove(t *testing.T, i int) {
 	t.Helper()
 	p.nodes[i].terminate(t)
-	if err := ip(fmt.Sprintf("-n %s addr del %s/16 dev eth0", p.net.host(i+1), p.at[i])); err != nil {
+	if err := p.net.IP(i+1, fmt.Sprintf("addr del %s/16 dev eth0", p.at[i])); err != nil {
 		t.Fatal(err)
 	}
 	p.at[i] = ""

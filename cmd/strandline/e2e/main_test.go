@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/strandline-db/strandline/bench/peers"
 )
 
 // program is the program under test, set once by TestMain before any test runs.
@@ -44,7 +46,7 @@ func prepare(dir string) (err error) {
 	}
 	browser.dir = dir
 	transport := http.DefaultTransport.(*http.Transport)
-	transport.DialContext = dial
+	transport.DialContext = peers.Dial
 	// The wrapper hides CloseIdleConnections. Each httptest.Server calls that at its end, which can
 	// break another test's request.
 	http.DefaultTransport = struct{ http.RoundTripper }{transport}
