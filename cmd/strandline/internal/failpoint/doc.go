@@ -1,3 +1,7 @@
 // Package failpoint lets tests crash the binary at a given step. In builds with the invariants tag,
 // STRANDLINE_FAILPOINT=name:n kills the process when it reaches that failpoint for the nth time.
+//
+// On linux/amd64, these builds can also run with a wrong wall clock. STRANDLINE_CLOCK_OFFSET_FILE names a file
+// that contains the offset in seconds as a little-endian int64. Overwriting it in place steps the clock of the
+// running process. The monotonic clock is not affected.
 package failpoint

@@ -1,0 +1,40 @@
+//go:build invariants
+
+package failpoint
+
+import (
+	"os"
+	"syscall"
+	"unsafe"
+)
+
+// The assembly code uses these variables. They are set once, before the program starts.
+var (
+	vdsoClockGettime uintptr // the function that the runtime called originally
+	wallClockOffset  *int64  // seconds, in a shared mapping of the offset file
+)
+
+// installClockShim makes the runtime read clocks through a function that adds wallClockOffset to the wall clock.
+// Go does not use libc, so libfaketime has no effect, and time namespaces do not shift the wall clock.
+func installClockShim()
+
+func init() {
+	name := os.Getenv("STRANDLINE_CLOCK_OFFSET_FILE")
+	if name == "" {
+		return
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		panic(err)
+	}
+	defer f.Close()
+	mapped, err := syscall.Mmap(int(f.Fd()), 0, 8, syscall.PROT_READ, syscall.MAP_SHARED)
+	if err != nil {
+		panic(err)
+	}
+	wallClockOffset = (*int64)(unsafe.Pointer(&mapped[0]))
+	installClockShim()
+	if vdsoClockGettime == 0 {
+		panic("STRANDLINE_CLOCK_OFFSET_FILE requires a kernel with a vDSO")
+	}
+}

@@ -1,0 +1,34 @@
+//go:build invariants
+
+#include "textflag.h"
+
+#define CLOCK_REALTIME 0
+
+// shiftedClockGettime replaces the vDSO's clock_gettime, so it has the C calling convention:
+// DI is the clock, and SI points to the resulting timespec.
+TEXT shiftedClockGettime<>(SB), NOSPLIT|NOFRAME, $0
+	MOVQ ·vdsoClockGettime(SB), AX
+	CMPL DI, $CLOCK_REALTIME
+	JEQ  realtime
+	JMP  AX
+
+realtime:
+	PUSHQ SI
+	CALL  AX
+	POPQ  SI
+	MOVQ  ·wallClockOffset(SB), CX
+	MOVQ  (CX), CX
+	ADDQ  CX, (SI)
+	RET
+
+// func installClockShim()
+TEXT ·installClockShim(SB), NOSPLIT, $0-0
+	MOVQ  runtime·vdsoClockgettimeSym(SB), AX
+	MOVQ  AX, ·vdsoClockGettime(SB)
+	TESTQ AX, AX
+	JZ    done
+	LEAQ  shiftedClockGettime<>(SB), AX
+	MOVQ  AX, runtime·vdsoClockgettimeSym(SB)
+
+done:
+	RET
