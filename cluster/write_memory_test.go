@@ -193,3 +193,31 @@ func TestLearnerLimitsSeriesMemory(t *testing.T) {
 		c.checkAll()
 	})
 }
+
+// TestReserveBypassesSeriesMemory writes through every node while the leader or a follower has no memory for series.
+func TestReserveBypassesSeriesMemory(t *testing.T) {
+	for _, small := range []string{"n1", "n3"} {
+		t.Run(small, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTrioWithSmallNode(t, small)
+				c.fillSmallNode("n2", small, 2*announceWait)
+				c.join("n4", "n1")
+				ctx := model.WithReserve(t.Context(), model.Reserve{Use: model.ReserveAlerts})
+				for name, m := range c.nodes {
+					b := &model.Batch{}
+					b.Add(labels.FromStrings("__name__", "ALERTS", "via", name), time.Unix(1, 0), 1)
+					c.note(c.sent, b)
+					res, err := m.db.Append(t.Context(), b)
+					require.NoError(t, err)
+					require.ErrorIs(t, res.Err(), model.ErrSeriesLimit, name)
+
+					res, err = m.db.Append(ctx, b)
+					require.NoError(t, errors.Join(err, res.Err()), name)
+					c.note(c.acked, b)
+				}
+				c.checkAll()
+				c.sameHashes()
+			})
+		})
+	}
+}

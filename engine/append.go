@@ -23,6 +23,8 @@ const maxTime = math.MaxInt64 / 4
 // A batch that encodes to more than model.MaxBatch bytes is stored in consecutive parts, so a
 // reader may see only some of them.
 //
+// With a context from model.WithReserve, a bounded number of new series is stored beyond the series limits.
+//
 // The batch and the memory it refers to must not be modified until Append returns, and may be
 // reused afterwards. Append is safe for concurrent use.
 func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
@@ -55,6 +57,11 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 	}
 	if res, err = db.store(ctx, b); err != nil {
 		return model.AppendResult{}, err
+	}
+	if reserve, ok := model.ReserveOf(ctx); ok {
+		if err := db.storeInReserve(ctx, reserve, b, &res); err != nil {
+			return model.AppendResult{}, err
+		}
 	}
 	res.Undescribed = undescribed
 	slices.SortStableFunc(res.Rejected, func(x, y model.Rejection) int { return x.Series - y.Series })
@@ -141,14 +148,19 @@ func storeHalves(ctx context.Context, b *model.Batch, store func(context.Context
 		return res, err
 	}
 	more, err := store(ctx, &second)
+	addResult(&res, &more, func(series int) int { return at + series })
+	return res, err
+}
+
+// addResult adds the result of a part of a batch to res. position maps the part's series to those of the batch.
+func addResult(res, more *model.AppendResult, position func(series int) int) {
 	res.Samples += more.Samples
 	res.Histograms += more.Histograms
 	res.Exemplars += more.Exemplars
 	res.Applied = append(res.Applied, more.Applied...)
 	for _, r := range more.Rejected {
-		res.Rejected = append(res.Rejected, model.Rejection{Series: at + r.Series, Err: r.Err})
+		res.Rejected = append(res.Rejected, model.Rejection{Series: position(r.Series), Err: r.Err})
 	}
-	return res, err
 }
 
 func (db *DB) limits() shard.Limits {
@@ -159,7 +171,7 @@ func (db *DB) limits() shard.Limits {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}
 	if n, limit := db.set.Layout().Round(), db.MaxSeries(); limit > 0 { // see seriesLimit
-		lim.MaxSeries = (limit + n - 1) / n
+		lim.MaxSeries = min((limit+n-1)/n, reservedLimit-1)
 	}
 	return lim
 }

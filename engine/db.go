@@ -70,6 +70,7 @@ type DB struct {
 	applying        sync.RWMutex // held for reading while the local log applies a batch
 	appenders       appenders
 	limiter         *limiter.Limiter
+	reserves        *limiter.Reserves
 	seriesErr       atomic.Pointer[error] // see seriesLimitError
 	metadataRefused atomic.Int64          // see Replicas.StoreMetadata
 	orders          orders
@@ -110,6 +111,7 @@ func newDB(dir string, o Options) *DB {
 	h := newHost(db)
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: h})
 	db.limiter = &limiter.Limiter{SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
+	db.reserves = &limiter.Reserves{SeriesBytes: o.SeriesBytes, UsedBytes: func() int64 { return db.limiter.Usage().Bytes }, Expiry: 2 * o.IdleAfter}
 	db.setMaxSeries(o.MaxSeries)
 	db.splitter = splitter.New(splitter.Env{Passive: o.Passive, Clock: o.Clock, Logger: o.Logger, Shards: db.set, Records: h, Committer: h})
 	return db

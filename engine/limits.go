@@ -58,10 +58,15 @@ func (r *Replicas) SeriesMemory() (used, limit int64) {
 	return r.db.limiter.Usage().Bytes, r.db.opts.SeriesBytes
 }
 
-// WithoutNewSeries returns a copy of a write operation that creates no series, and any other operation
-// unchanged. A leader proposes it while a replica has no memory left for series. The limit is part of the
-// operation, so all replicas have the same result.
-func WithoutNewSeries(op []byte) []byte { return shard.WithMaxSeries(op, knownSeriesOnly) }
+// WithoutNewSeries returns a copy of a write operation that creates no series. A write that a model.Reserve has
+// admitted, and any other operation, is returned unchanged. A leader proposes the result while a replica has no memory
+// left for series. The limit is part of the operation, so all replicas have the same result.
+func WithoutNewSeries(op []byte) []byte {
+	if shard.HasMaxSeries(op, reservedLimit) {
+		return op
+	}
+	return shard.WithMaxSeries(op, knownSeriesOnly)
+}
 
 // SetMaxSeries replaces Options.MaxSeries with a positive limit. Active series remain active.
 func (r *Replicas) SetMaxSeries(limit int) {

@@ -39,6 +39,7 @@ type SelfScrape struct {
 
 // Run scrapes immediately and then at each interval, until ctx is canceled.
 func (s *SelfScrape) Run(ctx context.Context) {
+	ctx = model.WithReserve(ctx, model.Reserve{Use: model.ReserveSelfMetrics})
 	c, log := s.Clock, s.Logger
 	if c == nil {
 		c = clock.Real{}

@@ -48,6 +48,13 @@ func WithMaxSeries(op []byte, maxSeries int) []byte {
 	return append(binary.AppendUvarint([]byte{opWrite}, uint64(maxSeries)), r.B...)
 }
 
+// HasMaxSeries reports whether op is a write operation with the given series limit.
+func HasMaxSeries(op []byte, maxSeries int) bool {
+	r := newReader(op)
+	kind, limit := r.Byte(), r.Uvarint()
+	return kind == opWrite && limit == uint64(maxSeries) && !r.Bad
+}
+
 // passSamples passes the samples of one series, and tells whether one is longer than may be.
 func (r *reader) passSamples() (tooLong bool) {
 	c := r.Uvarint()

@@ -54,7 +54,9 @@ func newGroup(s *GroupSpec, o *Options, m *metrics) *group {
 	g := &group{spec: s, o: o, m: m, log: o.Logger.With("file", s.File, "group", s.Name)}
 	env := &Environment{Query: o.Query, ExternalURL: o.ExternalURL, ExternalLabels: o.ExternalLabels, Logger: g.log, untrusted: s.untrusted}
 	for i := range s.Rules {
-		g.rules = append(g.rules, newRule(&s.Rules[i], env))
+		r := newRule(&s.Rules[i], env)
+		r.reserve = s.seriesReserve(r.spec)
+		g.rules = append(g.rules, r)
 	}
 	return g
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -38,6 +39,8 @@ type rule struct {
 		sync.Mutex
 		last outcome
 	}
+
+	reserve model.Reserve // for the series that it creates beyond the series limits
 }
 
 // outcome is what is known of a rule's last evaluation.

@@ -30,15 +30,20 @@ type stateCharge struct {
 	bytes atomic.Int64 // written under pool.mu
 }
 
+// team identifies the author of an untrusted group, for the limits that its groups share.
+func (g *GroupSpec) team() string {
+	if g.Origin != nil {
+		return documentPrefix + g.Origin.Team
+	}
+	return path.Dir(g.File) // the namespace of a Kubernetes object
+}
+
 // limitState makes the rules of an untrusted group use a pool, unless that is nil.
 func (g *group) limitState(pool *statePool) {
 	if pool == nil || !g.spec.untrusted {
 		return
 	}
-	owner := path.Dir(g.spec.File) // the namespace of a Kubernetes object
-	if g.spec.Origin != nil {
-		owner = documentPrefix + g.spec.Origin.Team
-	}
+	owner := g.spec.team()
 	g.staleCharge = &stateCharge{pool: pool, owner: owner}
 	for _, r := range g.rules {
 		if r.charge = (&stateCharge{pool: pool, owner: owner}); r.alerts != nil {

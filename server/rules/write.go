@@ -49,6 +49,18 @@ func outputBytes(s promql.Sample) int {
 	return n
 }
 
+// seriesReserve returns the reserve that one of the group's rules uses at a series limit.
+func (g *GroupSpec) seriesReserve(rule *Spec) model.Reserve {
+	r := model.Reserve{Use: model.ReserveRecordings, Untrusted: g.untrusted, Owner: g.Key()}
+	if rule.Alerting {
+		r.Use = model.ReserveAlerts
+	}
+	if g.untrusted {
+		r.Owner = g.team()
+	}
+	return r
+}
+
 // store writes a rule's result, and stale markers at t for the series that the rule
 // wrote before and does not now. written are the series of the whole iteration: what
 // another rule wrote at t is not marked. It returns how far a reader must have come to see it all.
@@ -68,7 +80,7 @@ func (r *rule) store(ctx context.Context, to Appender, v promql.Vector, t int64,
 	if len(b.Series) == 0 {
 		return nil, nil
 	}
-	res, err := to.Append(ctx, b)
+	res, err := to.Append(model.WithReserve(ctx, r.reserve), b)
 	if err != nil {
 		return nil, err
 	}
