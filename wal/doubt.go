@@ -24,6 +24,9 @@ type Doubt struct {
 // tailOnly is the second line of DOUBT if Doubt.Tail.
 const tailOnly = "\nno more than this"
 
+// emptyDoubt is the reason for which an empty DOUBT file stands; see setEmptyDoubt.
+const emptyDoubt = "the last batch of the WAL was incomplete, and was truncated while the disk was full"
+
 // Doubt reports whether acknowledged entries may be missing, and why. The state persists across
 // restarts until ClearDoubt is called. A standalone server can only report it, whereas a replica
 // must not vote until it knows which entries it lacks.
@@ -31,6 +34,9 @@ func (l *Log) Doubt() (Doubt, error) {
 	b, err := vfs.ReadFile(l.fs, path.Join(l.dir, doubtName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Doubt{}, nil
+	}
+	if err == nil && len(b) == 0 {
+		return Doubt{Why: emptyDoubt, Tail: true}, nil
 	}
 	why, tail := strings.CutSuffix(string(b), tailOnly)
 	return Doubt{why, tail}, err
@@ -65,7 +71,31 @@ func (l *Log) doubtTail(why string) error {
 	case was.Why != "":
 		return nil
 	}
-	return l.setDoubt(why + tailOnly)
+	if err := l.setDoubt(why + tailOnly); !outOfSpace(err) {
+		return err
+	}
+	return l.setEmptyDoubt()
+}
+
+// setEmptyDoubt records the loss of the last batch as an empty file, which needs no free block. The truncation of
+// that batch may then free enough space to start.
+func (l *Log) setEmptyDoubt() error {
+	f, err := l.fs.Create(path.Join(l.dir, doubtName))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return l.fs.SyncDir(l.dir)
+}
+
+// fillEmptyDoubt adds the reason to an empty DOUBT file, which earlier versions would ignore.
+func (l *Log) fillEmptyDoubt() error {
+	if info, err := l.fs.Stat(path.Join(l.dir, doubtName)); err != nil || info.Size() > 0 {
+		return nil
+	}
+	return l.setDoubt(emptyDoubt + tailOnly)
 }
 
 // ClearDoubt durably clears the state that Doubt reports.

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -206,5 +209,48 @@ func TestClearDoubt(t *testing.T) {
 	}
 	if _, why := opened(t, fsys); why != "" {
 		t.Fatal(why)
+	}
+}
+
+// A write that fills the disk leaves a partial batch, whose truncation must not need free space.
+func TestTornTailOnFullDisk(t *testing.T) {
+	mem := vfs.NewMem()
+	name, from, end := written(t, mem, false)
+	f, err := mem.OpenReadWrite(name)
+	require.NoError(t, err)
+	require.NoError(t, f.Truncate((from+end)/2))
+	require.NoError(t, f.Close())
+
+	freed := false
+	full := vfs.NewFault(mem, func(op vfs.Op) error {
+		freed = freed || op.Kind == vfs.OpTruncate
+		if op.Kind == vfs.OpPreallocate || op.Kind == vfs.OpWrite && !freed {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	last, why := opened(t, full)
+	require.EqualValues(t, 2, last)
+	require.Equal(t, emptyDoubt, why)
+	text, err := vfs.ReadFile(mem, "log/"+doubtName)
+	require.NoError(t, err)
+	require.NotEmpty(t, text, "earlier versions ignore an empty file")
+
+	require.NoError(t, vfs.WriteFile(mem, "log/"+doubtName, nil)) // as after a crash before it was filled in
+	_, why = opened(t, mem)
+	require.Equal(t, emptyDoubt, why)
+}
+
+func TestPreallocationKeepsReserve(t *testing.T) {
+	const segment, reserve = 1 << 16, 1000
+	for free, preallocated := range map[uint64]bool{segment + reserve: true, segment + reserve - 1: false} {
+		mem := vfs.NewMem()
+		mem.SetFree(free)
+		l, err := Open("log", &Options{FS: mem, SegmentSize: segment, Reserve: reserve})
+		require.NoError(t, err)
+		info, err := mem.Stat(path.Join("log", segmentName(1)))
+		require.NoError(t, err)
+		require.Equal(t, preallocated, info.Size() == segment)
+		require.NoError(t, l.Close())
 	}
 }

@@ -23,6 +23,9 @@ type Options struct {
 	// Quarantine lets a corrupt log open without the data that follows the corruption; see
 	// Log.Doubt. It is for callers that can fetch that data from a replica. Without it, Open fails.
 	Quarantine bool
+	// Reserve is the number of free bytes on the disk that the log does not use for optional writes. It neither
+	// preallocates a segment nor copies entries forward if that would leave less.
+	Reserve int64
 	// BeforeTruncate, if set, is called by TruncateFront while the entries up to the index can still be read.
 	BeforeTruncate func(s StreamID, upto uint64)
 	// Failpoint is called with the name of each step at which tests can inject a crash. It is nil

@@ -79,6 +79,9 @@ func (l *Log) copyForward() error {
 	}
 	l.stMu.RUnlock()
 	for _, id := range lagging {
+		if !l.keepsReserve(maxCopy) {
+			return nil
+		}
 		l.beginWriting()
 		if err := l.copyStream(id); err != nil {
 			return err

@@ -203,6 +203,9 @@ func (l *Log) reopen(r *segmentReader, newest int64, cut bool) (err error) {
 			return err
 		}
 	}
+	if err := l.fillEmptyDoubt(); err != nil {
+		return err
+	}
 	for _, part := range [][2]int64{{0, segmentHeader}, {newest, r.off}} {
 		b := make([]byte, part[1]-part[0])
 		if err := readFull(f, b, part[0]); err != nil {
@@ -230,12 +233,26 @@ func (l *Log) reopen(r *segmentReader, newest int64, cut bool) (err error) {
 // preallocate extends a segment from size bytes to its full size. On a disk without space for that,
 // the segment grows with each write instead, so that deletes and retention can still be logged.
 func (l *Log) preallocate(f vfs.File, size int64) error {
-	err := f.Preallocate(l.opts.SegmentSize)
-	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
-		return err
+	if l.keepsReserve(l.opts.SegmentSize - size) {
+		if err := f.Preallocate(l.opts.SegmentSize); !outOfSpace(err) {
+			return err
+		}
 	}
 	l.opts.Logger.Warn("not enough disk space to preallocate a WAL segment; continuing without preallocation", "dir", l.dir, "bytes", l.opts.SegmentSize)
 	return f.Truncate(size) // a failed allocation may have used all free space
+}
+
+// keepsReserve reports whether a write of this size leaves Options.Reserve free, as far as that is known.
+func (l *Log) keepsReserve(bytes int64) bool {
+	if l.opts.Reserve <= 0 {
+		return true
+	}
+	free, err := l.fs.Free(l.dir)
+	return err != nil || free >= uint64(bytes+l.opts.Reserve)
+}
+
+func outOfSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // Verify reads every frame of a closed log and reports damage; a torn tail is none.
