@@ -20,6 +20,8 @@ func (db *DB) storeInReserve(ctx context.Context, reserve model.Reserve, b *mode
 	db.reserves.Touch(b.Series, now)
 	var limited []model.Rejection
 	var keys [][]byte
+	// In the order of the batch, so that the two series of an alert are admitted together.
+	slices.SortStableFunc(res.Rejected, func(x, y model.Rejection) int { return x.Series - y.Series })
 	res.Rejected = slices.DeleteFunc(res.Rejected, func(r model.Rejection) bool {
 		if !errors.Is(r.Err, model.ErrSeriesLimit) {
 			return false
