@@ -10,8 +10,8 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// Propose returns the moves that would balance the replicas, and changes nothing. If name is not empty, it assumes
-// that this node is draining or, if drained is false, an ordinary member.
+// Propose returns the moves that would restore redundancy and balance the replicas, and changes nothing.
+// If name is not empty, it assumes that this node is draining or, if drained is false, an ordinary member.
 func (n *Node) Propose(ctx context.Context, name string, drained bool) (*placement.Proposal, error) {
 	return n.mover.Propose(ctx, name, drained)
 }
@@ -42,6 +42,18 @@ func (n *Node) DrainNode(ctx context.Context, name, id string) (*placement.Propo
 // AddNode gives a new or draining node its share of the replicas. id is as in Rebalance.
 func (n *Node) AddNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
 	return n.mover.AddNode(ctx, name, id)
+}
+
+// ProposeReplacement returns the moves that ReplaceNode would start, and changes nothing.
+func (n *Node) ProposeReplacement(ctx context.Context, old, successor string) (*placement.Proposal, error) {
+	return n.mover.ProposeReplacement(ctx, old, successor)
+}
+
+// ReplaceNode marks a node as draining, and starts to move its replicas to a successor that has joined the cluster.
+// The old node may be down. Other members receive the replicas that the successor already has, or that the zone rules
+// keep from it. It fails with ErrRefused if a replica cannot be placed. id is as in Rebalance.
+func (n *Node) ReplaceNode(ctx context.Context, old, successor, id string) (*placement.Proposal, error) {
+	return n.mover.ReplaceNode(ctx, old, successor, id)
 }
 
 // RemoveNode permanently removes a node from the cluster. Without force, the node must have no replicas; see

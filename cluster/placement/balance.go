@@ -9,14 +9,17 @@ import (
 // if a rule or the balance requires it.
 type layout struct {
 	m       *Map
+	down    []string // unreachable nodes
 	members []string
+	targets []string         // the members that can receive replicas
 	limit   int              // replicas of a shard per zone
 	shards  [][]string       // the nodes of each shard
 	held    map[string][]int // the shards of each node
 }
 
-func newLayout(m *Map) *layout {
-	l := &layout{m: m, members: m.Members(StateMember), shards: make([][]string, len(m.Shards)), held: map[string][]int{}}
+func newLayout(m *Map, r *Request) *layout {
+	l := &layout{m: m, down: r.Down, members: m.Members(StateMember), shards: make([][]string, len(m.Shards)), held: map[string][]int{}}
+	l.targets = slices.DeleteFunc(slices.Clone(l.members), func(name string) bool { return l.isDown(name) || slices.Contains(r.Full, name) })
 	l.limit = m.ZoneLimit(min(Replication, len(l.members)))
 	for s := range m.Shards {
 		for _, name := range m.Shards[s].Replicas {
@@ -87,7 +90,7 @@ func (l *layout) trim(s int) {
 func (l *layout) balance() {
 	for changed := true; changed; {
 		changed = false
-		for open := slices.Clone(l.members); len(open) > 0; {
+		for open := slices.Clone(l.targets); len(open) > 0; {
 			to := slices.MinFunc(open, func(a, b string) int { return cmp.Compare(l.cost(a), l.cost(b)) })
 			if l.pull(to) {
 				changed = true
@@ -147,59 +150,61 @@ func (l *layout) movable(from, to string) (shard int, ok bool) {
 	return shard, ok
 }
 
-// moves returns the moves from the current placement to the layout, in the order of the shards.
-func (l *layout) moves() (moves []Move) {
-	for s, want := range l.shards {
-		have := l.m.Shards[s].Replicas
-		from := slices.DeleteFunc(slices.Clone(have), func(name string) bool { return slices.Contains(want, name) })
-		for _, to := range want {
-			if slices.Contains(have, to) {
-				continue
+// moves returns the moves from the current placement to the layout: first those that restore redundancy, and then
+// the others, each in the order of the shards.
+func (l *layout) moves() []Move {
+	var restoring, others []Move
+	for s := range l.shards {
+		for _, x := range l.movesOf(s) {
+			if x.Restores {
+				restoring = append(restoring, x)
+			} else {
+				others = append(others, x)
 			}
-			x := Move{Shard: s, To: to, Phase: PhasePlanned}
-			if len(from) > 0 { // within a zone if possible, so that the zone rule also holds between the moves
-				i := max(0, slices.IndexFunc(from, func(name string) bool { return l.m.SameZone(name, to) }))
-				x.From, from = from[i], slices.Delete(slices.Clone(from), i, i+1)
-			}
-			moves = append(moves, x)
 		}
-		for _, name := range from {
-			moves = append(moves, Move{Shard: s, From: name, Phase: PhasePlanned})
+	}
+	return append(restoring, others...)
+}
+
+// movesOf returns the moves of one shard, in the order in which they must run.
+func (l *layout) movesOf(s int) (moves []Move) {
+	have := l.m.Shards[s].Replicas
+	sources, destinations := without(have, l.shards[s]...), without(l.shards[s], have...)
+	restore := func(from string) {
+		have, sources = without(have, from), without(sources, from)
+		to := slices.MinFunc(destinations, func(a, b string) int { return cmp.Compare(l.m.InZoneOf(a, have), l.m.InZoneOf(b, have)) })
+		have, destinations = append(have, to), without(destinations, to)
+		moves = append(moves, Move{Shard: s, From: from, To: to, Phase: PhasePlanned, Restores: true})
+	}
+	for _, name := range l.down {
+		if slices.Contains(sources, name) && len(destinations) > 0 {
+			restore(name)
 		}
+	}
+	for len(have) < len(l.shards[s]) {
+		restore("")
+	}
+	for _, to := range destinations { // within a zone if possible, so that the zone rule also holds between the moves
+		from := sources[max(0, slices.IndexFunc(sources, func(name string) bool { return l.m.SameZone(name, to) }))]
+		sources = without(sources, from)
+		moves = append(moves, Move{Shard: s, From: from, To: to, Phase: PhasePlanned})
+	}
+	for _, name := range sources {
+		moves = append(moves, Move{Shard: s, From: name, Phase: PhasePlanned})
 	}
 	return moves
 }
 
-// planMoves returns the moves that give every shard its replicas on members, spread them across zones
-// and balance them by weight. If away names a node, it returns only moves off that node.
-func planMoves(m *Map, away string) []Move {
-	l := newLayout(m)
-	anywhere := func(string) bool { return true }
-	if away != "" {
-		for _, s := range slices.Clone(l.held[away]) {
-			if l.remove(s, away); len(l.shards[s]) < Replication {
-				l.place(s, anywhere)
-			}
-		}
-		return l.moves()
-	}
-	for s := range l.shards {
-		l.trim(s)
-	}
-	for s := range l.shards {
-		for range Replication - len(l.shards[s]) {
-			l.place(s, anywhere)
-		}
-	}
-	l.balance()
-	return l.moves()
+// without returns a copy of names without the excluded ones.
+func without(names []string, excluded ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(excluded, name) })
 }
 
 // Replace returns moves that rebuild the replicas of a node that is down on other members. sizes are the
 // bytes of the shards that can be copied, and spare is the disk space of the members that can receive
 // them. A replica is left in place if no member has space for it within the zone limit.
 func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64) []Move {
-	l, used := newLayout(m), map[string]int64{}
+	l, used := newLayout(m, &Request{Down: []string{down}}), map[string]int64{}
 	for _, s := range slices.Clone(l.held[down]) {
 		size, ok := sizes[s]
 		if !ok {

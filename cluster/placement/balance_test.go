@@ -47,7 +47,7 @@ func (m *Map) apply(t *testing.T, moves []Move) int {
 // rebalance applies a plan, checks the rules that hold after every rebalance and returns the number of moves.
 func (m *Map) rebalance(t *testing.T) int {
 	t.Helper()
-	moves := m.apply(t, planMoves(m, ""))
+	moves := m.apply(t, movesOff(t, m, ""))
 	zones := map[string]bool{}
 	for _, name := range m.Members(StateMember) {
 		if zone := m.Zone(name); zone != "" {
@@ -66,7 +66,7 @@ func (m *Map) rebalance(t *testing.T) int {
 			}
 		}
 	}
-	if again := planMoves(m, ""); len(again) > 0 {
+	if again := movesOff(t, m, ""); len(again) > 0 {
 		t.Fatalf("a second rebalance has %d moves", len(again))
 	}
 	return moves
@@ -132,7 +132,7 @@ func TestRandomLayouts(t *testing.T) {
 			members := m.Members(StateMember)
 			if name := members[rng.IntN(len(members))]; len(members) > 1 && rng.IntN(3) == 0 {
 				m.Nodes[name] = NodeRecord{Name: name, State: StateDraining}
-				if m.apply(t, planMoves(m, name)); m.Replicas(name) > 0 {
+				if m.apply(t, movesOff(t, m, name)); m.Replicas(name) > 0 {
 					t.Fatalf("seed %d: %s has replicas after its drain", seed, name)
 				}
 			} else {

@@ -4,8 +4,9 @@
 //     progress. It is read from metadata records.
 //   - Map.SeriesCapacity returns the number of series that fit in the cluster with that placement.
 //   - Rendezvous computes the placement at bootstrap, from the node names only.
-//   - Propose returns the moves that spread the replicas across zones and balance them by weight. It
-//     starts from the current placement, so that as few replicas as possible move.
+//   - Request.Propose returns the moves that restore redundancy, spread the replicas across zones and
+//     balance them by weight, or that drain or replace a node. It starts from the current placement, so
+//     that as few replicas as possible move.
 //   - Replace returns the moves that rebuild the replicas of a node that is down.
 //
 // The package performs no I/O: package cluster replicates the records and executes the moves. A Map

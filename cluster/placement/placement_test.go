@@ -70,14 +70,14 @@ func TestDrainMoves(t *testing.T) {
 			held[name]++
 		}
 	}
-	if len(planMoves(m, "")) == 0 {
+	if len(movesOff(t, m, "")) == 0 {
 		t.Fatal("nothing is out of balance")
 	}
 	for _, name := range []string{"e", "d"} {
 		x := m.Nodes[name]
 		x.State = StateDraining
 		m.Nodes[name] = x
-		moves := planMoves(m, name)
+		moves := movesOff(t, m, name)
 		if len(moves) != held[name] {
 			t.Errorf("%d moves off %s, which holds %d replicas", len(moves), name, held[name])
 		}
@@ -90,9 +90,19 @@ func TestDrainMoves(t *testing.T) {
 	m.Nodes["c"] = NodeRecord{Name: "c", State: StateDraining} // on a shard with another that drains
 	m.Nodes["d"] = NodeRecord{Name: "d", State: StateMember}
 	m.Shards = []ShardRecord{{Replicas: []string{"b", "c", "e"}}}
-	for _, k := range planMoves(m, "e") {
+	for _, k := range movesOff(t, m, "e") {
 		if k.From != "e" || k.To == "" {
 			t.Error(&k)
 		}
 	}
+}
+
+// movesOff returns the moves off a node, or those of a rebalance if away is empty.
+func movesOff(t *testing.T, m *Map, away string) []Move {
+	t.Helper()
+	p, err := Propose(m, away)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p.Moves
 }

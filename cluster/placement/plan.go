@@ -77,6 +77,10 @@ type Move struct {
 	Error string `json:"error,omitempty"` // why the phase is not over, at last
 	Rev   uint64 `json:"-"`               // of the record
 
+	// Restores is set if the move replaces a replica that is missing or on an unreachable node. The other moves of
+	// the plan wait for such moves, except under a coordinator of an older version.
+	Restores bool `json:"restores,omitempty"`
+
 	// Waiting reports that Error describes a normal wait for another node, not a failure. It is set
 	// only in the cluster status and is not stored.
 	Waiting bool `json:"waiting,omitempty"`
@@ -89,6 +93,10 @@ type Proposal struct {
 	ID    string      `json:"id"` // of these moves: to start them, and not others
 	Moves []Move      `json:"moves"`
 	Nodes []NodeShare `json:"nodes"`
+	// UnderReplicated lists the shards that will have too few replicas on reachable nodes after the moves.
+	UnderReplicated []int `json:"underReplicated,omitempty"`
+	// Warnings describes the nodes that the plan cannot use, and the shards that remain under-replicated.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Members returns how many nodes are members once the plan has been carried out.
@@ -110,9 +118,17 @@ type NodeShare struct {
 	After  int       `json:"after"`
 }
 
-// Propose proposes all moves, or, with the name of a node, those that lead away from it.
-func Propose(m *Map, away string) (*Proposal, error) {
-	p := &Proposal{Moves: planMoves(m, away)}
+// Propose proposes all moves or, with the name of a node, those off that node. It assumes that all nodes are available.
+func Propose(m *Map, away string) (*Proposal, error) { return (&Request{Away: away}).Propose(m) }
+
+// Propose returns the plan for a request. It fails with an error for the operator if a replacement is impossible.
+func (r *Request) Propose(m *Map) (*Proposal, error) {
+	moves, err := r.plan(m)
+	if err != nil {
+		return nil, err
+	}
+	p := &Proposal{Moves: moves}
+	p.UnderReplicated, p.Warnings = r.assess(m, moves)
 	b, err := json.Marshal(p.Moves)
 	if err != nil {
 		return nil, err

@@ -138,3 +138,15 @@ func TestOfflineRecoveryMentionsServer(t *testing.T) {
 	writeSurvivor(&out, &cluster.Survivor{})
 	require.Contains(t, out.String(), "--server")
 }
+
+func TestPlanWarnings(t *testing.T) {
+	p := cluster.Proposal{UnderReplicated: []int{1}, Warnings: []string{"shard 1 is at risk"}}
+	var out strings.Builder
+	require.NoError(t, writePlan(&out, &p))
+	require.Contains(t, out.String(), "no moves are possible\n\nwarning: shard 1 is at risk\n")
+
+	out.Reset()
+	p.Moves = []cluster.Move{{From: "n3", To: "n4", Restores: true}}
+	require.NoError(t, writePlan(&out, &p))
+	require.Contains(t, out.String(), "from n3 to n4 (restores redundancy)\n\nwarning: shard 1 is at risk\n")
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -28,11 +29,11 @@ type changeCommand struct {
 
 func newClusterChanges() []*cobra.Command {
 	return []*cobra.Command{
-		changeOf("plan", 0, "Show the shard moves needed to balance the cluster", func(c *changeCommand, cmd *cobra.Command, _ []string) error {
+		changeOf("plan", 0, "Show the shard moves needed to restore redundancy and balance the cluster", func(c *changeCommand, cmd *cobra.Command, _ []string) error {
 			_, err := c.plan(cmd, nil)
 			return err
 		}),
-		changeOf("rebalance", 0, "Show the shard moves needed to balance the cluster and run them after confirmation", func(c *changeCommand, cmd *cobra.Command, _ []string) error {
+		changeOf("rebalance", 0, "Show the shard moves needed to restore redundancy and balance the cluster, and run them after confirmation", func(c *changeCommand, cmd *cobra.Command, _ []string) error {
 			return c.planned(cmd, "rebalance", nil, nil)
 		}),
 		changeOf("add NODE", 1, "Assign a share of the shards to a node that has joined or is marked for draining", func(c *changeCommand, cmd *cobra.Command, a []string) error {
@@ -41,6 +42,7 @@ func newClusterChanges() []*cobra.Command {
 		changeOf("drain NODE", 1, "Move all replicas off a node", func(c *changeCommand, cmd *cobra.Command, a []string) error {
 			return c.planned(cmd, "drain", url.Values{"node": a, "drained": {"true"}}, url.Values{"node": a})
 		}),
+		changeOf("replace OLD NEW", 2, "Move all replicas of a dead or running node to a node that has joined", replaceNode),
 		changeOf("remove NODE", 1, "Permanently remove a drained node, or a lost node with --force", removeNode),
 		changeOf("move SHARD FROM TO", 3, "Move a shard replica from one node to another", moveShard),
 		changeOf("transfer-leader SHARD NODE", 2, `Transfer leadership of a shard to a node; "-" restores automatic selection`, func(c *changeCommand, cmd *cobra.Command, a []string) error {
@@ -73,6 +75,9 @@ func changeOf(use string, args int, short string, run func(*changeCommand, *cobr
 // plan shows a plan and returns it.
 func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Proposal, error) {
 	a, err := c.postForm(cmd.Context(), adminPath+"plan", form)
+	if a != nil && a.ErrorType == "bad_data" && form.Has("to") { // it does not know the parameter
+		return nil, fmt.Errorf("%w; if the node runs a version without `cluster replace`, set --server to an upgraded node", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -95,13 +100,28 @@ func writePlan(w io.Writer, p *cluster.Proposal) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if len(p.Moves) == 0 {
-		_, err := fmt.Fprintln(w, "\nno moves are needed")
-		return err
+	switch {
+	case len(p.Moves) > 0:
+		writeMoves(w, p)
+	case len(p.UnderReplicated) > 0:
+		fmt.Fprintln(w, "\nno moves are possible")
+	default:
+		fmt.Fprintln(w, "\nno moves are needed")
 	}
+	for _, warning := range p.Warnings {
+		fmt.Fprintf(w, "\nwarning: %s\n", warning)
+	}
+	return nil
+}
+
+func writeMoves(w io.Writer, p *cluster.Proposal) {
 	fmt.Fprintf(w, "\nplan %s, %d moves:\n", p.ID, len(p.Moves))
 	for i := range p.Moves {
-		fmt.Fprintf(w, "  %s\n", &p.Moves[i])
+		purpose := ""
+		if p.Moves[i].Restores {
+			purpose = " (restores redundancy)"
+		}
+		fmt.Fprintf(w, "  %s%s\n", &p.Moves[i], purpose)
 	}
 	fewer := slices.ContainsFunc(p.Moves, func(m cluster.Move) bool { return m.To == "" })
 	switch members := p.Members(); {
@@ -110,7 +130,6 @@ func writePlan(w io.Writer, p *cluster.Proposal) error {
 	case fewer && members == 1:
 		fmt.Fprintln(w, "\nOnly one member remains: its data is not replicated. Add two more nodes.")
 	}
-	return nil
 }
 
 // planned shows a plan, asks, and has it carried out: it and no other.
@@ -131,6 +150,15 @@ func (c *changeCommand) planned(cmd *cobra.Command, what string, of, form url.Va
 	}
 	form.Set("plan", p.ID)
 	return c.post(cmd, what, form)
+}
+
+func replaceNode(c *changeCommand, cmd *cobra.Command, a []string) error {
+	preview := url.Values{"node": a[:1], "to": a[1:]}
+	if err := c.planned(cmd, "replace", preview, maps.Clone(preview)); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "when the plan is done, run `strandline cluster remove %s`\n", a[0])
+	return err
 }
 
 func moveShard(c *changeCommand, cmd *cobra.Command, a []string) error {

@@ -83,7 +83,7 @@ parameters:
   time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}
   timeout: {$ref: "#/components/schemas/Duration", description: Evaluation timeout}
   timestamp: {type: integer, description: "Timestamp for samples that have none, in Unix milliseconds"}
-  to: {type: string, description: Node that receives the replica}
+  to: {type: string, description: "Node that receives the replica, or that replaces the node"}
   trace: {type: boolean, description: Include the execution trace of the query}
   type: {enum: [alert, record], description: Return only the rules of this type}
   unused: {type: boolean, description: Return only unused metrics}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
@@ -16,43 +17,145 @@ import (
 
 // Any node accepts the requests in this file. They change only the map, on which the coordinator then acts.
 
+// change is an operator's request for a plan.
+type change struct {
+	node      string              // whose state changes; empty for a rebalance
+	state     placement.NodeState // the node's new state
+	successor string              // the member that replaces the node, if any
+}
+
 // Propose implements cluster.Node.Propose.
 func (mv *Mover) Propose(ctx context.Context, name string, drained bool) (*placement.Proposal, error) {
-	m, err := mv.Map.Fresh(ctx)
-	if err != nil {
-		return nil, err
+	switch {
+	case name == "":
+		return mv.preview(ctx, change{})
+	case drained:
+		return mv.preview(ctx, change{node: name, state: placement.StateDraining})
 	}
-	away := ""
-	if name != "" {
-		x, known := m.Nodes[name]
-		if !known || x.State == placement.StateRemoved {
-			return nil, noSuchNode(m, name)
-		}
-		if x.State = placement.StateMember; drained {
-			x.State, away = placement.StateDraining, name
-		}
-		m.Nodes[name] = x // m is a private copy
+	return mv.preview(ctx, change{node: name, state: placement.StateMember})
+}
+
+// ProposeReplacement implements cluster.Node.ProposeReplacement.
+func (mv *Mover) ProposeReplacement(ctx context.Context, old, successor string) (*placement.Proposal, error) {
+	if successor == "" {
+		return nil, errNoSuccessor
 	}
-	return placement.Propose(m, away)
+	return mv.preview(ctx, change{node: old, state: placement.StateDraining, successor: successor})
 }
 
 // Rebalance implements cluster.Node.Rebalance.
 func (mv *Mover) Rebalance(ctx context.Context, id, why string) (*placement.Proposal, error) {
+	return mv.start(ctx, change{}, id, why)
+}
+
+// DrainNode implements cluster.Node.DrainNode.
+func (mv *Mover) DrainNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
+	return mv.start(ctx, change{node: name, state: placement.StateDraining}, id, "drain "+name)
+}
+
+// AddNode implements cluster.Node.AddNode.
+func (mv *Mover) AddNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
+	return mv.start(ctx, change{node: name, state: placement.StateMember}, id, "add "+name)
+}
+
+// ReplaceNode implements cluster.Node.ReplaceNode.
+func (mv *Mover) ReplaceNode(ctx context.Context, old, successor, id string) (*placement.Proposal, error) {
+	if successor == "" {
+		return nil, errNoSuccessor
+	}
+	return mv.start(ctx, change{node: old, state: placement.StateDraining, successor: successor}, id, "replace "+old+" with "+successor)
+}
+
+var errNoSuccessor = fmt.Errorf("%w: specify the node that receives the replicas", wire.ErrRefused)
+
+// preview returns the plan for a change.
+func (mv *Mover) preview(ctx context.Context, c change) (*placement.Proposal, error) {
 	m, err := mv.Map.Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if m.Plan.Open() {
-		return nil, planInProgress(m)
+	if err := c.check(m); err != nil {
+		return nil, err
 	}
-	p, err := placement.Propose(m, "")
+	return planChange(m, c, mv.availability(ctx, m))
+}
+
+// start changes a node's state and starts the resulting moves atomically. Otherwise, a rejected plan could
+// leave a node draining, without a metadata vote and without a plan.
+func (mv *Mover) start(ctx context.Context, c change, id, why string) (*placement.Proposal, error) {
+	m, err := mv.Map.Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkProposal(p, id), mv.checkDestinations(ctx, m, p)); err != nil {
+	if err := c.check(m); err != nil {
 		return nil, err
 	}
-	return p, mv.beginPlan(ctx, m, p, why, nil)
+	switch {
+	case m.Plan.Open():
+		return nil, planInProgress(m)
+	case c.state == placement.StateDraining && len(peers.Without(m.Members(placement.StateMember), c.node)) == 0:
+		return nil, fmt.Errorf("%w: %s is the only member; add another node to receive its replicas first", wire.ErrRefused, c.node)
+	}
+	nodes := mv.availability(ctx, m)
+	p, err := planChange(m, c, nodes)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(checkProposal(p, id), checkDestinations(m, p, nodes.down)); err != nil {
+		return nil, err
+	}
+	if err := mv.checkRetentionBytes(ctx, m, p.Moves); err != nil {
+		return nil, err
+	}
+	node := m.Nodes[c.node]
+	if node.State == c.state {
+		return p, mv.beginPlan(ctx, m, p, why, nil)
+	}
+	node.State = c.state
+	return p, mv.beginPlan(ctx, m, p, why, &node)
+}
+
+// check rejects a change that names unsuitable nodes.
+func (c change) check(m *placement.Map) error {
+	nodes := m.Members(placement.StateMember, placement.StateDraining)
+	switch {
+	case c == change{}:
+		return nil
+	case !slices.Contains(nodes, c.node):
+		return noSuchNode(m, c.node)
+	case c.successor == "":
+		return nil
+	case !slices.Contains(nodes, c.successor):
+		return fmt.Errorf("%w; start the new node with cluster-join first", noSuchNode(m, c.successor))
+	case c.successor == c.node:
+		return fmt.Errorf("%w: a node cannot replace itself; to rebuild %s, start it with an empty data directory", wire.ErrRefused, c.node)
+	case m.Nodes[c.successor].State != placement.StateMember:
+		return fmt.Errorf("%w: node %s is marked for draining; run `strandline cluster add %[2]s` first, or choose another node", wire.ErrRefused, c.successor)
+	}
+	return nil
+}
+
+// availability finds the nodes that are down or full. As in healing, a node is down only if no node can reach it.
+func (mv *Mover) availability(ctx context.Context, m *placement.Map) (a availability) {
+	names := m.Members(placement.StateMember, placement.StateDraining)
+	pingCtx, cancel := context.WithTimeout(ctx, 2*peers.HelloWait) // a node that has just started may not be connected yet
+	defer cancel()
+	responds := make([]bool, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			responds[i] = peers.Retry(pingCtx, func() error { return mv.Prober.Ping(pingCtx, name) }) == nil
+		})
+	}
+	wg.Wait()
+	s := mv.Prober.Survey(ctx, names)
+	for i, name := range names {
+		if !responds[i] && !s.reaches(name) {
+			a.down = append(a.down, name)
+		}
+	}
+	a.full = s.fullNodes()
+	return a
 }
 
 // checkProposal fails with wire.ErrRefused unless id is empty or the proposal's ID.
@@ -154,52 +257,6 @@ func (mv *Mover) setPlan(ctx context.Context, m *placement.Map, state placement.
 	p.State, p.WaitedFor = state, waitedFor
 	err := mv.Map.Change(func(c *model.RecordChange) error { return placement.Put(c, placement.PlanKey, p.Rev, &p) })
 	return mv.Map.IgnoreConflictIf(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.ID == p.ID && m.Plan.State == state })
-}
-
-// DrainNode implements cluster.Node.DrainNode.
-func (mv *Mover) DrainNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
-	return mv.changeNodeState(ctx, name, placement.StateDraining, id, "drain "+name)
-}
-
-// AddNode implements cluster.Node.AddNode.
-func (mv *Mover) AddNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
-	return mv.changeNodeState(ctx, name, placement.StateMember, id, "add "+name)
-}
-
-// changeNodeState sets a node's state and starts the resulting moves atomically. Otherwise, a rejected plan could
-// leave a node draining, without a metadata vote and without a plan.
-func (mv *Mover) changeNodeState(ctx context.Context, name string, state placement.NodeState, id, why string) (*placement.Proposal, error) {
-	m, err := mv.Map.Fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	x, known := m.Nodes[name]
-	switch {
-	case !known || x.State == placement.StateRemoved:
-		return nil, noSuchNode(m, name)
-	case m.Plan.Open():
-		return nil, planInProgress(m)
-	case state == placement.StateDraining && len(peers.Without(m.Members(placement.StateMember), name)) == 0:
-		return nil, fmt.Errorf("%w: %s is the only member; add another node to receive its replicas first", wire.ErrRefused, name)
-	}
-	changed := x.State != state
-	x.State = state
-	m.Nodes[name] = x // m is a private copy
-	away := ""
-	if state == placement.StateDraining {
-		away = name
-	}
-	p, err := placement.Propose(m, away)
-	if err != nil {
-		return nil, err
-	}
-	if err := cmp.Or(checkProposal(p, id), mv.checkDestinations(ctx, m, p)); err != nil {
-		return nil, err
-	}
-	if !changed {
-		return p, mv.beginPlan(ctx, m, p, why, nil)
-	}
-	return p, mv.beginPlan(ctx, m, p, why, &x)
 }
 
 // RemoveNode implements cluster.Node.RemoveNode.

@@ -70,6 +70,27 @@ func (s *Survey) Used(name string) (bytes int64) {
 	return bytes
 }
 
+// reaches reports whether a node has responded, or another node is connected to it.
+func (s *Survey) reaches(name string) bool {
+	for _, node := range s.Nodes {
+		if slices.Contains(node.Connected, name) {
+			return true
+		}
+	}
+	return s.Nodes[name].Responds
+}
+
+// fullNodes returns the nodes that have less than min-free-bytes of disk space, sorted.
+func (s *Survey) fullNodes() (names []string) {
+	for name, node := range s.Nodes {
+		if node.Placement != nil && node.Placement.Spare < 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // spare returns the space that each running node has for more replicas.
 func (s *Survey) spare() map[string]int64 {
 	spare := map[string]int64{}

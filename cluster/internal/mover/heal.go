@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -17,7 +16,8 @@ import (
 // The coordinator starts three kinds of plans automatically:
 //
 //  1. Healing moves the replicas of a node that has been down for Options.HealAfter to other nodes.
-//  2. With Options.AutoAdd, a rebalance gives a share to a member that has no replicas.
+//  2. With Options.AutoAdd, a rebalance gives a share to a member that has no replicas. While a node is down,
+//     such a member makes healing start sooner instead.
 //  3. A rebalance after the bootstrap applies the zones and weights.
 //
 // They are ordinary plans, identified by Plan.Why, and start only if every reachable node supports them.
@@ -69,10 +69,15 @@ func IsHealing(m *placement.Map, shard uint64, name string) bool {
 	return ok
 }
 
-// replaced reports whether a node is down and no longer needed for any shard.
+// replaced reports whether a node is down and no longer needed for any shard: the last plan has rebuilt its replicas,
+// or it has been down for Options.HealAfter.
 func (c *coordinator) replaced(m *placement.Map, name string) bool {
 	since, down := c.healer.down[name]
-	return down && !m.Automation.Paused && c.HealAfter > 0 && time.Since(since) >= c.HealAfter && m.Replicas(name) == 0
+	if !down || m.Replicas(name) > 0 {
+		return false
+	}
+	rebuilt := slices.ContainsFunc(m.Moves, func(x placement.Move) bool { return x.From == name && x.Restores })
+	return rebuilt || !m.Automation.Paused && c.HealAfter > 0 && time.Since(since) >= c.HealAfter
 }
 
 // automate starts or cancels an automatic plan if one is due.
@@ -140,22 +145,6 @@ func (c *coordinator) reportVacant(m *placement.Map) string {
 	return strings.Join(all, "; ")
 }
 
-// checkDestinations rejects moves that would wait indefinitely: to a member that is down and stores nothing, or
-// that would exceed retention-bytes.
-func (mv *Mover) checkDestinations(ctx context.Context, m *placement.Map, p *placement.Proposal) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*peers.HelloWait) // a node that has just started may not be connected yet
-	defer cancel()
-	for _, x := range p.Nodes {
-		if x.After == 0 || !Vacant(m, x.Node) {
-			continue
-		}
-		if peers.Retry(ctx, func() error { return mv.Prober.Ping(ctx, x.Node) }) != nil {
-			return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", wire.ErrRefused, x.Node, StartOrRemove(m, x.Node))
-		}
-	}
-	return mv.checkRetentionBytes(ctx, m, p.Moves)
-}
-
 // noteDown updates the nodes that are down: those that neither the coordinator nor another node reaches.
 func (h *healer) noteDown(silent []string, s *Survey) {
 	down := map[string]time.Time{}
@@ -176,7 +165,7 @@ func (h *healer) noteDown(silent []string, s *Survey) {
 func (c *coordinator) heal(ctx context.Context, m *placement.Map, s *Survey) (status string, _ error) {
 	name, healing := HealingNode(m)
 	returned := healing && (name == c.Peers.Self() || c.Peers.Reachable(name))
-	d := planHealing(&snapshot{m: m, survey: s, now: time.Now(), healAfter: c.HealAfter, down: c.healer.down, healed: c.healer.healed, returned: returned})
+	d := planHealing(&snapshot{m: m, survey: s, now: time.Now(), healAfter: c.HealAfter, autoAdd: c.AutoAdd, down: c.healer.down, healed: c.healer.healed, returned: returned})
 	c.healer.healed = d.healed
 	switch d.action {
 	case cancelBlocked:

@@ -23,6 +23,7 @@ const (
 	moveErrorEvery   = 5 * time.Second        // between updates of a move's recorded error
 	moveBlockedAfter = 2 * time.Second        // of failing steps, after which other moves may use a move's destination
 	moveTurn         = 5 * time.Minute        // after which they may do so in any case
+	autoAddHealAfter = time.Minute            // replaces a longer HealAfter if AutoAdd has a new member for the replicas
 	SurveyEvery      = 5 * time.Second        // between checks whether to start an automatic plan
 )
 

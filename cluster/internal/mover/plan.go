@@ -24,6 +24,87 @@ func copies(x *placement.Move) bool {
 	return x.To != "" && (x.Phase == placement.PhasePlanned || x.Phase == placement.PhaseAdding || x.Phase == placement.PhaseCatchingUp)
 }
 
+// availability lists the nodes that cannot receive replicas, sorted.
+type availability struct{ down, full []string }
+
+// planChange returns the plan for an operator's change, which must have passed its check.
+func planChange(m *placement.Map, c change, nodes availability) (*placement.Proposal, error) {
+	r := &placement.Request{Successor: c.successor, Down: nodes.down, Full: nodes.full}
+	receiver := c.successor
+	switch c.state {
+	case placement.StateDraining:
+		r.Away = c.node
+	case placement.StateMember:
+		receiver = c.node
+	}
+	switch {
+	case slices.Contains(nodes.down, receiver):
+		return nil, unreachableDestination(m, receiver)
+	case slices.Contains(nodes.full, c.successor):
+		return nil, fmt.Errorf("%w: node %s has less than min-free-bytes of disk space; free some, or choose another node", wire.ErrRefused, c.successor)
+	}
+	if c == (change{}) && !lacksReplicas(m, nodes.down) {
+		r.Down = nil // the balance depends on whether they return, so checkDestinations asks the operator
+	}
+	if c.node != "" && c.successor == "" {
+		m = withState(m, c.node, c.state)
+	}
+	p, err := r.Propose(m)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", wire.ErrRefused, err)
+	}
+	for i := range p.Nodes {
+		if p.Nodes[i].Node == c.node {
+			p.Nodes[i].State = c.state
+		}
+	}
+	return p, nil
+}
+
+// lacksReplicas reports whether any shard has too few replicas on nodes that are not down.
+func lacksReplicas(m *placement.Map, down []string) bool {
+	for i := range m.Shards {
+		if m.MissingReplicas(i, func(name string) bool { return !slices.Contains(down, name) }) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// withState returns a copy of the map in which a node has another state.
+func withState(m *placement.Map, name string, state placement.NodeState) *placement.Map {
+	node := m.Nodes[name]
+	node.State = state
+	changed := *m
+	changed.Nodes = maps.Clone(m.Nodes)
+	changed.Nodes[name] = node
+	return &changed
+}
+
+// checkDestinations rejects moves that would wait indefinitely for a node that is down.
+func checkDestinations(m *placement.Map, p *placement.Proposal, down []string) error {
+	for i := range p.Moves {
+		if to := p.Moves[i].To; slices.Contains(down, to) {
+			return unreachableDestination(m, to)
+		}
+	}
+	return nil
+}
+
+func unreachableDestination(m *placement.Map, name string) error {
+	return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", wire.ErrRefused, name, StartOrRemove(m, name))
+}
+
+// restoring reports whether the plan in progress still has to restore the redundancy of a shard.
+func restoring(m *placement.Map) bool {
+	return m.Plan.State != placement.PlanCancelling && slices.ContainsFunc(m.Moves, func(x placement.Move) bool { return x.Restores && !x.Ended() })
+}
+
+// waitsForRedundancy reports whether a move must not start while the plan is restoring.
+func waitsForRedundancy(x *placement.Move) bool {
+	return !x.Restores && x.Phase == placement.PhasePlanned
+}
+
 // runningMove describes the worker of a move.
 type runningMove struct {
 	blocked bool // its steps keep failing
@@ -31,7 +112,7 @@ type runningMove struct {
 }
 
 // planMoves returns the indexes of the moves to start: the first unfinished move of each shard that has no
-// running one, within the limits on copying. finished reports that all moves have ended.
+// running one, within the limits on copying, and not before redundancy is restored. finished reports that all moves have ended.
 func planMoves(m *placement.Map, running map[int]runningMove) (start []int, finished bool) {
 	var next []int
 	seen, receiving := map[int]bool{}, map[string]bool{}
@@ -52,6 +133,9 @@ func planMoves(m *placement.Map, running map[int]runningMove) (start []int, fini
 			receiving[x.To] = true
 		}
 	}
+	if restoring(m) {
+		next = slices.DeleteFunc(next, func(i int) bool { return waitsForRedundancy(&m.Moves[i]) })
+	}
 	for _, i := range next {
 		if x := &m.Moves[i]; copies(x) && x.Phase == placement.PhasePlanned {
 			if receiving[x.To] || len(receiving) >= maxCopies {
@@ -70,6 +154,7 @@ type snapshot struct {
 	survey    *Survey
 	now       time.Time
 	healAfter time.Duration
+	autoAdd   bool
 	down      map[string]time.Time // see healer
 	healed    time.Time            // see healer
 	returned  bool                 // the node that the plan in progress heals is reachable
@@ -125,11 +210,20 @@ func planHealing(s *snapshot) healDecision {
 	if m.Plan != nil && m.Plan.WaitedFor != "" {
 		d.healed = time.Time{}
 	}
-	if wait := s.healAfter - min(s.now.Sub(s.down[name]), s.now.Sub(d.healed)); wait > 0 {
+	if wait := max(s.downLimit(moves)-s.now.Sub(s.down[name]), s.healAfter-s.now.Sub(d.healed)); wait > 0 {
 		d.status = fmt.Sprintf("the replicas on %s will be rebuilt on other nodes in %v unless it returns", name, wait.Round(time.Second))
 		return d
 	}
 	return healDecision{action: startHealing, node: name, moves: moves, healed: s.now}
+}
+
+// downLimit returns how long a node must be down before the moves rebuild its replicas. It is short if they go to a
+// new member that is to be added automatically, because a rebalance would have to wait for them.
+func (s *snapshot) downLimit(moves []placement.Move) time.Duration {
+	if s.autoAdd && slices.ContainsFunc(moves, func(x placement.Move) bool { return s.m.Replicas(x.To) == 0 }) {
+		return min(s.healAfter, autoAddHealAfter)
+	}
+	return s.healAfter
 }
 
 // blockingNode returns a node that has been down for the given time, if all remaining moves of an automatic plan
@@ -141,9 +235,9 @@ func (s *snapshot) blockingNode() (name string) {
 		return ""
 	}
 	lost := func(name string) bool { since, down := s.down[name]; return down && s.now.Sub(since) >= after }
-	seen := map[int]bool{}
+	seen, restoring := map[int]bool{}, restoring(m)
 	for _, x := range m.Moves {
-		if x.Ended() || seen[x.Shard] {
+		if x.Ended() || seen[x.Shard] || restoring && waitsForRedundancy(&x) {
 			continue
 		}
 		seen[x.Shard] = true
@@ -211,7 +305,7 @@ func planRebalance(m *placement.Map, s *Survey, why string) (_ *placement.Propos
 		}
 		supported = supported && node.Placement != nil
 	}
-	p, err := placement.Propose(m, "")
+	p, err := (&placement.Request{Full: s.fullNodes()}).Propose(m)
 	if err != nil {
 		return nil, false, err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,6 +39,8 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the results in testdata")
 //	plan STATE WHY...              the last plan
 //	waited-for NODE                why the coordinator cancelled that plan
 //	move SHARD FROM TO PHASE...    a move of the plan; "-" is no node
+//	restores                       the last move restores redundancy
+//	draining NODE
 //	failing, behind                the last move has recorded an error, or waits for its destination
 //	worker SHARD AGE [blocked]     the shard's move is running
 //	down NODE DURATION             the node has been unreachable for that long
@@ -47,7 +50,8 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the results in testdata")
 //	retention-bytes BYTES
 //	returned, paused, initial, auto-add
 //
-// The last directive is "decide moves", "decide healing" or "decide rebalance". cluster-heal-after is 10m.
+// The last directive is "decide moves", "decide healing", "decide rebalance" for the automatic one, or an operator's
+// command: "run rebalance", "run add NODE", "run drain NODE" or "run replace OLD NEW". cluster-heal-after is 10m.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
@@ -75,7 +79,6 @@ type scenario struct {
 	snapshot
 	t       *testing.T
 	running map[int]runningMove
-	autoAdd bool
 }
 
 func runScenario(t *testing.T, input string) string {
@@ -88,6 +91,8 @@ func runScenario(t *testing.T, input string) string {
 		case "#":
 		case "decide":
 			return s.decide(words[1])
+		case "run":
+			return s.run(words[1], words[2:])
 		default:
 			s.describeMap(words[0], words[1:])
 		}
@@ -121,6 +126,10 @@ func (s *scenario) describeMap(directive string, args []string) {
 	case "move":
 		m.Moves = append(m.Moves, placement.Move{Shard: s.number(args[0]), From: strings.Trim(args[1], "-"), To: strings.Trim(args[2], "-"),
 			Phase: placement.Phase(strings.Join(args[3:], " "))})
+	case "restores":
+		m.Moves[len(m.Moves)-1].Restores = true
+	case "draining":
+		s.m = withState(m, args[0], placement.StateDraining)
 	case "failing":
 		m.Moves[len(m.Moves)-1].Error = "no quorum"
 	case "behind":
@@ -199,4 +208,36 @@ func (s *scenario) decide(what string) string {
 		text += "\n" + x.String()
 	}
 	return text
+}
+
+func (s *scenario) run(command string, args []string) string {
+	var c change
+	switch command {
+	case "add":
+		c = change{node: args[0], state: placement.StateMember}
+	case "drain":
+		c = change{node: args[0], state: placement.StateDraining}
+	case "replace":
+		c = change{node: args[0], state: placement.StateDraining, successor: args[1]}
+	}
+	if err := c.check(s.m); err != nil {
+		return err.Error()
+	}
+	nodes := availability{down: slices.Sorted(maps.Keys(s.down)), full: s.survey.fullNodes()}
+	p, err := planChange(s.m, c, nodes)
+	if err == nil {
+		err = checkDestinations(s.m, p, nodes.down)
+	}
+	if err != nil {
+		return err.Error()
+	}
+	lines := []string{fmt.Sprint(len(p.Moves), " moves")}
+	for _, x := range p.Moves {
+		if x.Restores {
+			lines = append(lines, x.String()+" (restores)")
+		} else {
+			lines = append(lines, x.String())
+		}
+	}
+	return strings.Join(append(lines, p.Warnings...), "\n")
 }

@@ -34,6 +34,9 @@ func changeCluster(ctx context.Context, n *cluster.Node, action string, param fu
 	}
 	switch action {
 	case "plan":
+		if param("to") != "" {
+			return n.ProposeReplacement(ctx, param("node"), param("to"))
+		}
 		return n.Propose(ctx, param("node"), param("drained") == "true")
 	case "rebalance":
 		return n.Rebalance(ctx, param("plan"), "rebalance")
@@ -41,6 +44,8 @@ func changeCluster(ctx context.Context, n *cluster.Node, action string, param fu
 		return n.DrainNode(ctx, param("node"), param("plan"))
 	case "add":
 		return n.AddNode(ctx, param("node"), param("plan"))
+	case "replace":
+		return n.ReplaceNode(ctx, param("node"), param("to"), param("plan"))
 	case "remove":
 		return nil, n.RemoveNode(ctx, param("node"), param("force") == "true")
 	case "pause":

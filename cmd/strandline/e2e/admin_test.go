@@ -54,7 +54,7 @@ func (c *adminCase) check(t *testing.T, base, token string) {
 // adminPosts are the endpoints that change something.
 var adminPosts = []string{"admin/backup", "admin/cluster/move", "admin/cluster/rebalance", "admin/cluster/drain", "admin/cluster/add",
 	"admin/cluster/remove", "admin/cluster/transfer-leader", "admin/cluster/pause", "admin/cluster/resume", "admin/cluster/cancel",
-	"admin/cluster/pause-healing", "admin/cluster/resume-healing"}
+	"admin/cluster/pause-healing", "admin/cluster/resume-healing", "admin/cluster/replace"}
 
 // TestAdminOfOneNode: a single node without a backup-dir says so, and what needs a
 // cluster; only the role admin comes that far.
@@ -134,6 +134,8 @@ func TestAdminOfCluster(t *testing.T) {
 			post("admin/cluster/drain", "node=n9", 422, "n9"),
 			post("admin/cluster/drain", "", 422, "no node"),
 			post("admin/cluster/add", "node=n9", 422, "n9"),
+			post("admin/cluster/replace", "node=n1&to=n9", 422, "n9"),
+			post("admin/cluster/replace", "node=n1", 422, "receives the replicas"),
 			post("admin/cluster/remove", "node=n9", 422, "n9"),
 			post("admin/cluster/remove", "node=n1", 422, ""),
 			post("admin/cluster/pause", "", 422, "no plan"),

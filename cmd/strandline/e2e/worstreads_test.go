@@ -71,7 +71,7 @@ func worstParameters() []worstInput {
 		path: "/api/v1/relabel/dry_run?" + strings.Repeat("series[]=a&", 9900)})
 	add(http.MethodPost, http.StatusNoContent, "admin/tsdb/clean_tombstones")
 	add(http.MethodPost, http.StatusBadRequest, `admin/cluster/hash admin/cluster/plan admin/cluster/move admin/cluster/transfer-leader
-		admin/cluster/rebalance admin/cluster/drain admin/cluster/add admin/cluster/remove admin/cluster/pause admin/cluster/resume
+		admin/cluster/rebalance admin/cluster/drain admin/cluster/add admin/cluster/replace admin/cluster/remove admin/cluster/pause admin/cluster/resume
 		admin/cluster/cancel admin/cluster/pause-healing admin/cluster/resume-healing admin/cluster/recovery-plan admin/cluster/recover`, "node")
 	add(http.MethodPost, http.StatusBadRequest, "admin/cluster/split admin/cluster/split-plan admin/cluster/cancel-split", "target")
 	add(http.MethodPost, http.StatusOK, "/-/reload")
