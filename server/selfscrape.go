@@ -12,6 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -32,9 +33,13 @@ type SelfScrape struct {
 	Node     string        // value of the node label; "" omits it
 	// Down returns the nodes that this node must report as down, as a map from node name to
 	// instance label. It is optional.
-	Down   func() map[string]string
-	Clock  clock.Clock  // nil: the system clock
-	Logger *slog.Logger // nil: discard
+	Down func() map[string]string
+	// Storage, if set, is searched for the series that the previous process stored within Lookback, so that
+	// those that no longer exist get stale markers.
+	Storage  storage.Queryable
+	Lookback time.Duration
+	Clock    clock.Clock  // nil: the system clock
+	Logger   *slog.Logger // nil: discard
 }
 
 // Run scrapes immediately and then at each interval, until ctx is canceled.
@@ -47,9 +52,17 @@ func (s *SelfScrape) Run(ctx context.Context) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
+	live, start, marked := seriesKeys{}, c.Now(), s.Storage == nil
 	for {
-		if err := s.scrape(ctx, c.Now()); err != nil && ctx.Err() == nil {
+		if err := s.scrape(ctx, c.Now(), live); err != nil && ctx.Err() == nil {
 			log.Warn("failed to store the server's own metrics", "err", err)
+		}
+		if !marked {
+			err := s.markPrevious(ctx, start, live)
+			if err != nil && ctx.Err() == nil {
+				log.Warn("failed to store stale markers for the server's own metrics from before the restart", "err", err)
+			}
+			marked = err == nil || c.Now().Sub(start) > s.Lookback
 		}
 		ch, release := c.After(s.Interval)
 		select {
@@ -61,7 +74,17 @@ func (s *SelfScrape) Run(ctx context.Context) {
 	}
 }
 
-func (s *SelfScrape) scrape(ctx context.Context, now time.Time) error {
+// Target returns the labels that are added to all series.
+func (s *SelfScrape) Target() labels.Labels {
+	b := labels.NewBuilder(labels.EmptyLabels())
+	for _, l := range fixedLabels("strandline", s.Instance, s.Node) {
+		b.Set(l.Name, l.Value)
+	}
+	return b.Labels()
+}
+
+// scrape stores the current metrics, and stale markers for the series in live that have ended. It updates live.
+func (s *SelfScrape) scrape(ctx context.Context, now time.Time, live seriesKeys) error {
 	families, err := s.Gatherer.Gather()
 	if err != nil {
 		return err
@@ -71,6 +94,8 @@ func (s *SelfScrape) scrape(ctx context.Context, now time.Time) error {
 		b.family(f)
 	}
 	b.sample("up", nil, 1)
+	ended := live.update(&b.Batch) // without the nodes that are down, which continue their own series
+	addStaleMarkers(&b.Batch, ended, b.t)
 	if s.Down != nil {
 		for node, instance := range s.Down() {
 			b.fixed = fixedLabels("strandline", instance, node)
@@ -80,6 +105,9 @@ func (s *SelfScrape) scrape(ctx context.Context, now time.Time) error {
 	res, err := s.Appender.Append(ctx, &b.Batch)
 	if err != nil {
 		return err
+	}
+	for _, key := range ended {
+		delete(live, key)
 	}
 	return res.Err()
 }

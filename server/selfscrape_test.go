@@ -7,11 +7,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -81,7 +87,48 @@ func (refusing) Append(context.Context, *model.Batch) (model.AppendResult, error
 
 func TestSelfScrapeReportsRefusals(t *testing.T) {
 	s := &SelfScrape{Gatherer: prometheus.NewRegistry(), Appender: refusing{}}
-	if err := s.scrape(t.Context(), time.UnixMilli(1)); !errors.Is(err, model.ErrSeriesLimit) {
+	if err := s.scrape(t.Context(), time.UnixMilli(1), seriesKeys{}); !errors.Is(err, model.ErrSeriesLimit) {
 		t.Fatalf("got %v", err)
 	}
+}
+
+func TestSelfScrapeMarksEndedSeriesAsStale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := querytest.New()
+		engine, err := query.New(store, nil)
+		require.NoError(t, err)
+		reg := prometheus.NewRegistry()
+		invalid := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "invalid"}, []string{"name"})
+		reg.MustRegister(invalid)
+		s := &SelfScrape{Gatherer: reg, Appender: store, Storage: engine.Queryable(), Lookback: 5 * time.Minute, Interval: 10 * time.Second, Instance: "i"}
+		present := func() (names []string) {
+			res, err := engine.Instant(t.Context(), "invalid", time.Now(), query.QueryOptions{})
+			require.NoError(t, err)
+			defer res.Close()
+			for _, sample := range res.Value.(promql.Vector) {
+				names = append(names, sample.Metric.Get("name"))
+			}
+			return names
+		}
+		for _, name := range []string{"fixed early", "fixed during the restart", "remains"} {
+			invalid.WithLabelValues(name).Set(1)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		go s.Run(ctx)
+		time.Sleep(15 * time.Second)
+		invalid.DeleteLabelValues("fixed early")
+		time.Sleep(10 * time.Second)
+		require.ElementsMatch(t, []string{"fixed during the restart", "remains"}, present())
+		stop()
+
+		var foreign model.Batch
+		foreign.Add(labels.NewBuilder(s.Target()).Set("__name__", "invalid").Set("name", "from a rule").Labels(), time.Now(), 1)
+		_, err = store.Append(t.Context(), &foreign)
+		require.NoError(t, err)
+		invalid.DeleteLabelValues("fixed during the restart")
+		time.Sleep(time.Minute)
+		go s.Run(t.Context())
+		time.Sleep(time.Second)
+		require.ElementsMatch(t, []string{"from a rule", "remains"}, present())
+	})
 }

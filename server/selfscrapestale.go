@@ -1,0 +1,107 @@
+package server
+
+import (
+	"context"
+	"math"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/storage"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// seriesKeys is the set of series that a SelfScrape may have stored, and has not marked as stale.
+type seriesKeys map[string]bool
+
+// update adds the series of a batch, and returns those that the batch lacks.
+func (k seriesKeys) update(b *model.Batch) (ended []string) {
+	current := make(seriesKeys, len(b.Series))
+	for _, s := range b.Series {
+		key := string(s.Key)
+		current[key] = true
+		k[key] = true
+	}
+	for key := range k {
+		if !current[key] {
+			ended = append(ended, key)
+		}
+	}
+	return ended
+}
+
+func addStaleMarkers(b *model.Batch, keys []string, t int64) {
+	for _, key := range keys {
+		b.Add(model.KeyLabels([]byte(key)), time.UnixMilli(t), math.Float64frombits(value.StaleNaN))
+	}
+}
+
+// markPrevious stores stale markers for the series of the previous process that are not in live. They precede the
+// first scrape of this process, so they cannot hide any of its samples.
+func (s *SelfScrape) markPrevious(ctx context.Context, start time.Time, live seriesKeys) error {
+	t := start.UnixMilli() - 1
+	q, err := s.Storage.Querier(t-s.Lookback.Milliseconds(), t-1)
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	previous, err := s.previousSeries(ctx, q)
+	if err != nil {
+		return err
+	}
+	var ended []string
+	for _, key := range previous {
+		if !live[key] {
+			ended = append(ended, key)
+		}
+	}
+	if len(ended) == 0 {
+		return nil
+	}
+	b := &model.Batch{}
+	addStaleMarkers(b, ended, t)
+	res, err := s.Appender.Append(ctx, b)
+	if err != nil {
+		return err
+	}
+	return res.Err()
+}
+
+// previousSeries returns the keys of the series whose last sample is from a scrape of this server. Other series, such
+// as the results of rules, can have the same labels, but not the same timestamps as up.
+func (s *SelfScrape) previousSeries(ctx context.Context, q storage.Querier) (keys []string, err error) {
+	var matchers []*labels.Matcher
+	for _, l := range fixedLabels("strandline", s.Instance, s.Node) {
+		matchers = append(matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
+	}
+	up := labels.NewBuilder(s.Target()).Set(commonmodel.MetricNameLabel, "up").Labels()
+	scraped, last := map[int64]bool{}, map[string]int64{}
+	set := q.Select(ctx, false, nil, matchers...)
+	var it chunkenc.Iterator
+	for set.Next() {
+		ls := set.At().Labels()
+		isUp := labels.Equal(ls, up)
+		t, v := int64(0), math.Float64frombits(value.StaleNaN)
+		for it = set.At().Iterator(it); it.Next() == chunkenc.ValFloat; {
+			t, v = it.At()
+			if isUp && v == 1 {
+				scraped[t] = true
+			}
+		}
+		if err := it.Err(); err != nil {
+			return nil, err
+		}
+		if !value.IsStaleNaN(v) {
+			last[string(model.AppendKey(nil, ls))] = t
+		}
+	}
+	for key, t := range last {
+		if scraped[t] {
+			keys = append(keys, key)
+		}
+	}
+	return keys, set.Err()
+}
