@@ -29,6 +29,7 @@ import (
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -574,5 +575,33 @@ func FuzzSubscribe(f *testing.F) {
 		if err1 != nil || err2 != nil || was != now {
 			t.Fatalf("%q became %q: %v, %v", was, now, err1, err2)
 		}
+	})
+}
+
+func TestOutageDoesNotResolveSubscription(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var down atomic.Bool
+		outages := &rules.Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}
+		go outages.Watch(w.t.Context(), clock.Real{}, func(context.Context) error {
+			if down.Load() {
+				return model.ErrReadOnly
+			}
+			return nil
+		})
+		n := w.open(true, func(o *Options) { o.Outages = outages })
+		w.subscribe(n, subscribe)
+		w.values = map[string]float64{"x": 11}
+		w.until(time.Minute)
+		down.Store(true)
+		w.values = nil
+		w.until(8 * time.Minute)
+		down.Store(false)
+		w.until(9 * time.Minute)
+		w.values = map[string]float64{"x": 11}
+		w.until(20 * time.Minute)
+		w.expect("notifications", w.told(), []string{"1: firing x 11"})
+		w.values["x"] = 0
+		w.until(21 * time.Minute)
+		w.expect("notifications", w.told(), []string{"1: firing x 11", "2: resolved x 11"})
 	})
 }

@@ -40,7 +40,7 @@ func newRunner(s *Service, sub *Subscription, rev uint64) (*runner, error) {
 	}
 	r := &runner{s: s, sub: sub, rev: rev, condition: cond, log: s.o.Logger.With("subscription", sub.ID)}
 	r.alerts = rules.NewAlerts(&rules.Spec{Name: sub.title(), Alerting: true, Query: cond, For: time.Duration(sub.For)},
-		&rules.Environment{Query: s.o.Query, Logger: r.log})
+		&rules.Environment{Query: s.o.Query, Logger: r.log, Outages: s.o.Outages})
 	return r, r.load()
 }
 

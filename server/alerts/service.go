@@ -35,6 +35,7 @@ type Options struct {
 	// Sync waits until this node sees all that was written before. Nil: it always does.
 	Sync       func(context.Context, model.Applied) error
 	Leadership rules.Leadership // nil: always this node
+	Outages    *rules.Outages   // if set, keeps alerts active while samples may be missing
 	// ExternalLabels are told with each alert that does not have them itself. Nil: none.
 	ExternalLabels func() labels.Labels
 	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the subscriptions of

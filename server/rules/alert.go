@@ -28,6 +28,9 @@ const (
 // notification or the receiver's memory of it was lost.
 const keepResolved = 15 * time.Minute
 
+// validPeriods is the number of resend delays or intervals for which a notification is valid.
+const validPeriods = 4
+
 // State is how far an alert has come.
 type State uint8
 
@@ -63,7 +66,20 @@ func (a *Alert) due(ts time.Time, resend time.Duration) bool {
 	if a.State == Pending {
 		return false
 	}
-	return a.ResolvedAt.After(a.LastSentAt) || a.LastSentAt.Add(resend).Before(ts)
+	return a.ResolvedAt.After(a.LastSentAt) || a.LastSentAt.Add(resend).Before(ts) || a.LastSentAt.After(ts)
+}
+
+// rewind corrects times after now, which come from a clock that was ahead. They would turn a firing alert into a
+// pending one, and Alertmanager rejects an alert that ends before it starts. wait is the rule's "for" duration.
+func (a *Alert) rewind(now time.Time, wait time.Duration) {
+	if a.FiredAt.After(now) {
+		a.ActiveAt = now.Add(-wait)
+	}
+	for _, t := range []*time.Time{&a.ActiveAt, &a.FiredAt, &a.ResolvedAt, &a.KeepFiringSince} {
+		if t.After(now) {
+			*t = now
+		}
+	}
 }
 
 // Alerts holds the instances of one alerting rule from one evaluation to the next.
@@ -99,10 +115,14 @@ const manyAlerts = 10_000
 
 func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 
-// Evaluate asks the expression at ts, less offset, and moves each instance on. It
-// returns the samples of ALERTS and ALERTS_FOR_STATE. More than limit instances are
-// an error, and forget all; 0: no limit.
+// Evaluate queries the expression at ts minus offset, and updates the alerts. It returns the samples of ALERTS and
+// ALERTS_FOR_STATE. More than limit alerts are an error that discards all of them; 0 means no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
+	return r.evaluate(ctx, ts, offset, limit, r.env.Outages.affects(ts))
+}
+
+// evaluate implements Evaluate. If the samples may be incomplete, alerts that the query does not return keep their state.
+func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, incomplete bool) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
 	res, err := r.env.Query(ctx, r.spec.Query, ts.Add(-offset))
 	if err != nil {
@@ -144,7 +164,9 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	var out promql.Vector
 	alive := 0
 	for key, a := range r.mu.active {
-		if !r.step(key, a, ts, now[key] != nil && a.State != Inactive) {
+		a.rewind(ts, r.spec.For)
+		kept := incomplete && now[key] == nil && a.State != Inactive
+		if !kept && !r.step(key, a, ts, now[key] != nil && a.State != Inactive) {
 			continue
 		}
 		alive++
@@ -153,7 +175,7 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 			out = append(out, r.stateSample(a, t), r.forSample(a, t))
 		}
 	}
-	if limit > 0 && alive > limit {
+	if limit > 0 && alive > limit && (!incomplete || len(now) > limit) {
 		r.mu.active = map[string]*Alert{}
 		return nil, fmt.Errorf("%w of %d with %d alerts", ErrLimit, limit, alive)
 	}
@@ -224,11 +246,17 @@ func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool) bool {
 		}
 		return false
 	}
+	p, sent := r.mu.prior[key]
+	continues := sent && p.ResolvedAt.IsZero() // otherwise, this is a new alert, to be sent immediately
+	p.rewind(ts, r.spec.For)
+	if continues && !r.mu.silent && ts.Sub(a.ActiveAt) < r.spec.For { // its start time could not be restored
+		a.ActiveAt = p.FiredAt.Add(-r.spec.For)
+	}
 	ripe := ts.Sub(a.ActiveAt) >= r.spec.For
 	switch {
 	case a.State == Pending && ripe:
 		a.State, a.FiredAt = Firing, ts
-		if p, ok := r.mu.prior[key]; ok && p.ResolvedAt.IsZero() { // else this is a new one, to be sent immediately
+		if continues {
 			a.FiredAt, a.LastSentAt, a.ValidUntil = p.FiredAt, p.LastSentAt, p.ValidUntil
 		}
 		delete(r.mu.prior, key)
@@ -276,7 +304,7 @@ func (r *Alerts) Due(ts time.Time, resend, interval time.Duration) []Alert {
 	var due []Alert
 	for _, a := range r.mu.active {
 		if a.due(ts, resend) {
-			a.LastSentAt, a.ValidUntil = ts, ts.Add(4*max(interval, resend))
+			a.LastSentAt, a.ValidUntil = ts, ts.Add(validPeriods*max(interval, resend))
 			due = append(due, *a)
 		}
 	}
@@ -299,6 +327,29 @@ func (r *Alerts) All() []Alert {
 // Active returns the instances that pend or fire, sorted by labels.
 func (r *Alerts) Active() []Alert {
 	return slices.DeleteFunc(r.All(), func(a Alert) bool { return !a.ResolvedAt.IsZero() })
+}
+
+// listed returns the alerts that the API reports, sorted by labels. An alert of an earlier run is firing until it has
+// been restored or resolved, as it is in Alertmanager.
+func (r *Alerts) listed() []Alert {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var list []Alert
+	for key, a := range r.mu.active {
+		if a.ResolvedAt.IsZero() && r.mu.prior[key].State != Firing {
+			list = append(list, *a)
+		}
+	}
+	for key, p := range r.mu.prior {
+		if a := r.mu.active[key]; a != nil {
+			p.Value, p.Annotations = a.Value, a.Annotations
+		}
+		if p.State == Firing {
+			list = append(list, p)
+		}
+	}
+	sortAlerts(list)
+	return list
 }
 
 // Put takes over instances from an earlier run; those with the same labels are replaced.

@@ -5,7 +5,7 @@
 // Files are parsed by Prometheus' rulefmt and evaluated by a query engine, and samples are written to
 // an Appender. The package serves /api/v1/rules,
 // /api/v1/alerts and /api/v1/alertmanagers. Expressions, alert states and restarts behave as in the
-// Prometheus rule manager, which the tests use as the reference, with two deliberate differences:
+// Prometheus rule manager, which the tests use as the reference, with these deliberate differences:
 //
 //  1. Alerts that were sent to the notifier are persisted in the Store, in one record per group.
 //     After a restart or failover, an alert that still fires keeps its start time and is not resent
@@ -13,6 +13,8 @@
 //     Prometheus resends the former and never sends the latter.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
+//  3. An outage of the storage does not resolve alerts or let them expire (outage.go, renew.go).
+//  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
 //
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope of their
 // authors (origin.go). A Ruler edits them through Mimir's ruler API.
@@ -22,7 +24,8 @@
 //
 // In a cluster, each node evaluates the groups that Options.Cluster grants to it. A group's new owner fetches
 // its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
-// API merges the groups of all nodes (peers.go).
+// API merges the groups of all nodes (peers.go). Every node evaluates the built-in alerts about availability,
+// without storage (local.go).
 //
 // In a cluster, rule queries use the read consistency "leader", so each rule sees all previously
 // acknowledged writes.

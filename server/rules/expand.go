@@ -28,7 +28,8 @@ type Environment struct {
 	// ExternalLabels are known to templates; nil: none.
 	ExternalLabels func() labels.Labels
 	Logger         *slog.Logger
-	untrusted      bool // see GroupSpec
+	Outages        *Outages // nil: alerts end as soon as their expression does not return them
+	untrusted      bool     // see GroupSpec
 }
 
 // nameKey is the context key for the name of the rule that is being evaluated.

@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
-	"github.com/prometheus/prometheus/util/strutil"
 
-	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -34,6 +31,8 @@ type group struct {
 	// retired is set when a group of a cluster stops. It ends when its state is no longer needed.
 	retired context.Context
 	discard context.CancelFunc
+	// sending orders notifications, so that the renewal of an alert cannot follow its resolution.
+	sending sync.Mutex
 
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
@@ -73,24 +72,36 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	written := map[string]struct{}{}
 	samples := 0
 	g.busy = 0
-	within, seen := g.o.scopeOf(g.spec.Origin)
-	if ctx = scope.With(ctx, within); seen == nil {
-		seen = g.o.Sync(ctx, nil)
+	within, denied := g.o.scopeOf(g.spec.Origin)
+	ctx = scope.With(ctx, within)
+	var unsynced error // why a query may not see all earlier writes
+	if denied == nil {
+		unsynced = g.o.Sync(ctx, nil)
 	}
 	for i, r := range g.rules {
 		if ctx.Err() != nil {
 			return
 		}
-		if seen == nil {
-			if g.skipEmptyRestore(ctx, r); r.skipped {
+		err := denied
+		if err == nil && !r.spec.constant {
+			err = unsynced
+		}
+		if denied == nil && unsynced == nil {
+			g.skipEmptyRestore(ctx, r)
+			if r.skipped {
 				g.continueAlerts(ctx, r, ts)
 			}
 		}
 		at := g.o.Clock.Now()
-		n, err := 0, seen
-		o := outcome{health: HealthGood, at: at}
+		n := 0
+		o := outcome{health: HealthGood, at: at, invalid: denied != nil}
 		if err == nil {
-			n, seen, err = g.evaluateRule(context.WithValue(ctx, notesKey{}, &o.notes), r, ts, written)
+			var applied model.Applied
+			n, applied, err = g.evaluateRule(context.WithValue(ctx, notesKey{}, &o.notes), r, ts, written)
+			o.invalid = err != nil && !isOutage(err)
+			if unsynced == nil && len(applied) > 0 {
+				unsynced = g.o.Sync(ctx, applied)
+			}
 		}
 		if err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
 			return
@@ -114,82 +125,41 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	g.mu.cost = 0.8*cmp.Or(g.mu.cost, cost) + 0.2*cost
 }
 
-// evaluateRule returns how many samples the rule gave and, as seen, whether the next
-// rule can be sure to see them.
-func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written map[string]struct{}) (n int, seen, err error) {
+// evaluateRule returns the number of samples in the rule's result, and the log entries that store them.
+func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written map[string]struct{}) (n int, applied model.Applied, err error) {
 	t := ts.Add(-g.spec.Offset)
 	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
 	defer read.Close()
 	defer r.updateCharge()
 	g.chargeLinks(r)
 	var v promql.Vector
+	incomplete := !r.spec.constant && (g.o.Outages.affects(ts) || r.outage.affects(ts, g.o.OutageTolerance))
 	start := g.o.Clock.Now()
 	if r.alerts == nil {
 		v, err = r.record(readCtx, g.o.Query, t, g.spec.Limit)
-	} else if v, err = r.alerts.Evaluate(readCtx, ts, g.spec.Offset, g.spec.Limit); err == nil {
+	} else if v, err = r.alerts.evaluate(readCtx, ts, g.spec.Offset, g.spec.Limit, incomplete); err == nil {
 		for _, series := range r.adopted { // so that store marks those that have ended
 			r.wrote[labelKey(series)] = series
 		}
 		r.skipped, r.evaluated, r.adopted = false, true, nil
+		r.incomplete = incomplete
 		g.notify(r, ts)
 	}
 	g.busy += g.o.Clock.Now().Sub(start)
 	if err != nil {
 		return 0, nil, err
 	}
-	applied, err := r.store(ctx, g.o.Appender, v, t.UnixMilli(), written)
-	if len(applied) > 0 {
-		seen = g.o.Sync(ctx, applied)
+	applied, err = r.store(ctx, g.o.Appender, v, t.UnixMilli(), written)
+	if g.spec.local { // its series are only a record, which the alerts do not depend on
+		return len(v), nil, nil
+	}
+	if ctx.Err() == nil {
+		r.outage.observe(ts, !isOutage(err), g.o.ForGracePeriod)
 	}
 	if r.alerts != nil && r.alerts.omitted > 0 {
 		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)
 	}
-	return len(v), seen, err
-}
-
-// notify passes the alerts that are due to the notifier, which does not block.
-func (g *group) notify(r *rule, ts time.Time) {
-	due := r.alerts.Due(ts, g.o.ResendDelay, g.spec.Interval)
-	if len(due) == 0 {
-		return
-	}
-	expr, owner := r.spec.Query, ""
-	if r.charge != nil {
-		if owner = r.charge.owner; r.alerts.linkBytes == 0 {
-			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
-		}
-	}
-	link := g.link(expr)
-	out := make([]alertmanager.Alert, 0, len(due))
-	external := g.o.ExternalLabels()
-	for _, a := range due {
-		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil, Owner: owner}
-		// The web UI graphs the alert's own series around the time when it started firing.
-		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
-		if !a.ResolvedAt.IsZero() {
-			n.EndsAt = a.ResolvedAt
-		}
-		out = append(out, n)
-	}
-	g.o.Notifier.Send(out)
-}
-
-// link returns the URL of an expression in the web UI.
-func (g *group) link(expr string) string {
-	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
-}
-
-// seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
-// the labels that the rule added, because the series does not have them.
-func seriesParam(alert, rule labels.Labels) string {
-	b := labels.NewBuilder(alert).Del(labels.AlertName)
-	rule.Range(func(l labels.Label) { b.Del(l.Name) })
-	own := b.Labels()
-	text, err := own.MarshalJSON()
-	if err != nil || own.IsEmpty() {
-		return ""
-	}
-	return "&series=" + url.QueryEscape(string(text))
+	return len(v), applied, err
 }
 
 // markGone writes stale markers for series of rules that are no more.
@@ -230,6 +200,7 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 		was := left[id][0]
 		left[id] = left[id][1:]
 		r.wrote, predecessors[r] = was.wrote, was
+		r.outage = was.outage
 		if r.alerts != nil && was.alerts != nil {
 			r.alerts.Put(was.alerts.All())
 		}
@@ -273,8 +244,11 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 	g.next = slot
 	g.mu.Lock()
-	g.mu.started = !restore || g.sentRecord == nil // otherwise, firing alerts are missing until the first evaluation
+	g.mu.started = true
 	g.mu.Unlock()
+	if g.o.Cluster != nil {
+		g.announce()
+	}
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
@@ -290,6 +264,8 @@ func (g *group) run(ctx context.Context, restore bool) {
 			missed := late / g.spec.Interval
 			g.m.missed(g.spec.Key(), int(missed))
 			g.next = g.next.Add(missed * g.spec.Interval)
+		} else if late < -2*g.spec.Interval { // the clock was set back
+			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
 		}
 	}
 }

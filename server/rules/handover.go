@@ -39,6 +39,9 @@ func (g *GroupSpec) unit() uint64 {
 func versions(groups []GroupSpec) map[uint64]uint64 {
 	out := map[uint64]uint64{}
 	for _, g := range groups {
+		if g.local {
+			continue
+		}
 		text := fmt.Appendf(nil, "%q %d %d %d", g.File, g.Interval, g.Offset, g.Limit)
 		if g.Origin != nil {
 			text = fmt.Appendf(text, "%q", g.Origin.owner())
@@ -51,9 +54,9 @@ func versions(groups []GroupSpec) map[uint64]uint64 {
 	return out
 }
 
-// grant is Cluster.Grant. Without a Cluster, all groups are granted.
+// grant is Cluster.Grant. Local groups, and all groups without a Cluster, are always granted.
 func (o *Options) grant(s *GroupSpec) uint64 {
-	if o.Cluster == nil {
+	if o.Cluster == nil || s.local {
 		return 1
 	}
 	return o.Cluster.Grant(s.unit())
@@ -61,7 +64,7 @@ func (o *Options) grant(s *GroupSpec) uint64 {
 
 // release stops a group. In a cluster, it reports whether the group has state, which it keeps for the next owner.
 func (m *Manager) release(r *running) bool {
-	if r.end(); m.o.Cluster == nil || r.next.IsZero() {
+	if r.end(); r.o.Cluster == nil || r.next.IsZero() {
 		return false
 	}
 	m.metrics.stopped(r.spec.Key())
@@ -73,9 +76,14 @@ func (m *Manager) release(r *running) bool {
 }
 
 // expireReleased discards the state of a released group when it is outdated, or this node has resumed the group.
+// Without a lease, it keeps the state to renew the firing alerts.
 func (m *Manager) expireReleased(g *group) {
 	defer g.discard()
-	if g.wait(g.retired, g.next.Add(handoverTime+g.spec.Interval)); m.ctx.Err() != nil {
+	waiting := clock.Sleep(g.retired, m.o.Clock, min(g.next.Sub(m.o.Clock.Now()), g.spec.Interval)+handoverTime+g.spec.Interval)
+	for waiting && !m.o.Leased() && m.o.Clock.Now().Sub(g.next) < m.o.OutageTolerance {
+		waiting = clock.Sleep(g.retired, m.o.Clock, handoverTime)
+	}
+	if m.ctx.Err() != nil {
 		return // other nodes fetch the state during a shutdown
 	}
 	m.mu.Lock()
@@ -116,6 +124,8 @@ type ruleState struct {
 	Took            time.Duration
 	RestoreStep     int
 	Silent, Skipped bool
+	Invalid         bool   `json:",omitempty"`
+	Outage          outage `json:",omitzero"`
 	Active, Prior   []alertState
 }
 
@@ -131,7 +141,7 @@ func (g *group) state() *groupState {
 	for _, r := range g.rules {
 		o := r.outcome()
 		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took,
-			RestoreStep: r.restoreStep, Skipped: r.skipped}
+			RestoreStep: r.restoreStep, Skipped: r.skipped, Invalid: o.invalid, Outage: r.outage}
 		if r.alerts != nil {
 			r.alerts.mu.Lock()
 			for _, a := range r.alerts.mu.active {
@@ -202,6 +212,7 @@ func (g *group) resume(s *groupState) {
 	old.mu.took, old.mu.at = s.Took, s.At
 	for _, rs := range s.Rules {
 		r := newRule(&rs.Spec, nil)
+		r.outage = rs.Outage
 		for _, ls := range rs.Series {
 			r.wrote[labelKey(ls)] = ls
 		}
@@ -214,7 +225,7 @@ func (g *group) resume(s *groupState) {
 	}
 	for r, was := range g.inherit(old) {
 		rs := states[was]
-		o := outcome{health: rs.Health, at: rs.At, took: rs.Took}
+		o := outcome{health: rs.Health, at: rs.At, took: rs.Took, invalid: rs.Invalid}
 		if rs.Err != "" {
 			o.err = errors.New(rs.Err)
 		}

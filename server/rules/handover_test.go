@@ -9,15 +9,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // testCluster has managers that share the storage of a process. The test assigns their groups.
@@ -38,6 +43,35 @@ type testNode struct {
 	down           bool
 	requests       int           // calls of AskPeers
 	delay          time.Duration // of each
+	reg            *prometheus.Registry
+	unleased       atomic.Bool
+	offset         atomic.Int64         // of its clock
+	cut            bool                 // from Alertmanager
+	queue          []alertmanager.Alert // while it is cut
+	clock.Real
+}
+
+func (n *testNode) Now() time.Time { return time.Now().Add(time.Duration(n.offset.Load())) }
+
+func (n *testNode) Send(list []alertmanager.Alert) {
+	n.c.mu.Lock()
+	cut := n.cut
+	if cut {
+		n.queue = append(n.queue, list...)
+	}
+	n.c.mu.Unlock()
+	if !cut {
+		n.c.p.Send(list)
+	}
+}
+
+// setCut disconnects the node from Alertmanager, or delivers the part of its queue that was not withdrawn.
+func (n *testNode) setCut(cut bool) {
+	n.c.mu.Lock()
+	queue := n.queue
+	n.cut, n.queue = cut, nil
+	n.c.mu.Unlock()
+	n.c.p.Send(slices.DeleteFunc(queue, func(a alertmanager.Alert) bool { return a.Source != nil && a.Source.Withdrawn() }))
 }
 
 func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
@@ -47,6 +81,10 @@ func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
 			n := &testNode{c: c, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
 			o := *p.m.o
 			o.Leadership, o.Registerer, o.Cluster = nil, nil, n
+			o.Leased = func() bool { return !n.unleased.Load() }
+			o.Clock, o.Notifier = n, n
+			n.reg = prometheus.NewRegistry()
+			o.Gatherer, o.Target = n.reg, labels.FromStrings("instance", fmt.Sprint("n", len(c.nodes)))
 			m, err := New(&o)
 			require.NoError(p.t, err)
 			defer m.Close()
@@ -138,7 +176,7 @@ const handoverRules = `groups:
 `
 
 // TestHandoverIsInvisible moves a group every few seconds, in every state of its alerts. The samples and
-// notifications must be exactly those of a group that stays on one node.
+// notifications must be exactly those of a group that stays on one node, except that each new owner repeats the latter.
 func TestHandoverIsInvisible(t *testing.T) {
 	run := func(disturb func(c *testCluster, step int)) (samples, sent []string) {
 		inCluster(t, handoverRules, func(p *process, c *testCluster) {
@@ -151,7 +189,14 @@ func TestHandoverIsInvisible(t *testing.T) {
 				p.until(time.Duration(step+1)*6*time.Second, ups...)
 				disturb(c, step)
 			}
-			samples, sent = dump(p.t, p.engine.Queryable()), p.sent()
+			samples = dump(p.t, p.engine.Queryable())
+			for _, s := range p.sent() {
+				if !slices.Contains(sent, s) {
+					sent = append(sent, s)
+				} else if strings.HasPrefix(s, "firing") {
+					require.NotContains(p.t, sent, strings.Replace(s, "firing", "resolved", 1), "it fires again")
+				}
+			}
 		})
 		return samples, sent
 	}
@@ -195,6 +240,9 @@ func TestNewGroupWritesAlertsFromItsFirstEvaluation(t *testing.T) {
 	want := standalone(false)
 	require.Contains(t, strings.Join(want, "\n"), `alertname="Down", alertstate="firing"`)
 	require.Equal(t, want, standalone(true))
+	inBubble(t, func(p *process) { // the server's first group
+		require.Equal(p.t, want, samples(p, func() { p.set(file) }))
+	})
 	inCluster(t, file, func(p *process, c *testCluster) {
 		require.Equal(p.t, want, samples(p, func() { c.assign("g", 0) }))
 	})
@@ -324,9 +372,7 @@ func TestAlertDoesNotExpireAfterFailureOfOwner(t *testing.T) {
 			p.until(failure, "a=0")
 			c.nodes[0].fail()
 			c.assign("g", 1)
-			_, warnings := c.nodes[1].api.reports(pathAlerts, &filter{}, "")
-			require.Contains(p.t, fmt.Sprint(warnings), "no reachable node evaluates")
-			for at := failure + time.Minute; at < 20*time.Minute; at += time.Minute {
+			for at := failure; at < 20*time.Minute; at += time.Minute {
 				p.until(at, "a=0")
 				reports, _ := c.nodes[1].api.reports(pathAlerts, &filter{}, "")
 				require.Equal(p.t, "firing", reports[0].Alerts[0].State, at)
@@ -435,7 +481,7 @@ func TestAPIMergesNodes(t *testing.T) {
 			require.Equal(p.t, []string{"c firing"}, get(node, "/api/v1/rules?group_limit=2&group_next_token="+token))
 		}
 		c.nodes[0].fail()
-		require.Equal(p.t, []string{"a firing", "b unknown", "c firing", "node n0 did not report its rule groups, so their state is missing",
+		require.Equal(p.t, []string{"a firing", "b firing", "c firing", "node n0 did not report its rule groups, so their state is missing",
 			`no reachable node evaluates some rule groups, such as "b", so their state is missing; retry in a few seconds`}, get(1, "/api/v1/rules"))
 	})
 }

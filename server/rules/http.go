@@ -382,7 +382,7 @@ func (f *filter) alertingRule(r *rule) alertingJSON {
 		KeepFiringFor: r.spec.KeepFiringFor.Seconds(), Labels: r.spec.Labels, Annotations: r.spec.Annotations, Health: o.health,
 		LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
 	if !f.bare {
-		j.Alerts = alertsJSON(r.alerts.Active())
+		j.Alerts = alertsJSON(r.alerts.listed())
 	}
 	return j
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -227,6 +228,7 @@ func specOf(rg *rulefmt.RuleGroup, r *rulefmt.Rule, p parser.Parser) (Spec, erro
 		}
 	}
 	s := Spec{Name: r.Record, Query: query.Format(p, expr, r.Expr), Labels: merge(rg.Labels, r.Labels)}
+	s.constant = len(parser.ExtractSelectors(expr)) == 0 && !strings.Contains(s.Query, "info(") // info selects implicitly
 	if r.Alert != "" {
 		s.Name, s.Alerting = r.Alert, true
 		s.For, s.KeepFiringFor = time.Duration(r.For), time.Duration(r.KeepFiringFor)

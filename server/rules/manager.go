@@ -57,6 +57,7 @@ func New(o *Options) (*Manager, error) {
 	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.done.Go(m.control)
+	m.done.Go(m.renew)
 	if opts.Cluster != nil {
 		m.done.Go(m.maintain)
 	}
@@ -68,6 +69,9 @@ func New(o *Options) (*Manager, error) {
 func (m *Manager) Set(groups []GroupSpec) {
 	m.mu.Lock()
 	m.mu.wanted = slices.Clone(groups)
+	for i, g := range groups {
+		m.mu.wanted[i].local = g.local && m.o.Gatherer != nil
+	}
 	m.mu.Unlock()
 	select {
 	case m.changed <- struct{}{}:
@@ -120,7 +124,7 @@ func (m *Manager) arrange(leads bool) {
 		if leads {
 			grant = m.o.grant(s)
 		}
-		evaluating = evaluating || grant != 0
+		evaluating = evaluating || grant != 0 && !s.local
 		if was != nil && was.spec.equal(s) && was.grant == grant {
 			now[s.Key()] = was
 			continue
@@ -159,7 +163,11 @@ func (m *Manager) arrange(leads bool) {
 // replace starts a group in place of was, which has been stopped or is nil. Without a grant, the group does not run.
 func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	m.metrics.add(s)
-	r := &running{group: newGroup(s, m.o, m.metrics)}
+	o := m.o
+	if s.local {
+		o = localOptions(m.o, s)
+	}
+	r := &running{group: newGroup(s, o, m.metrics)}
 	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {
 		return r
@@ -169,10 +177,10 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	}
 	ctx, cancel := context.WithCancel(m.ctx)
 	done := make(chan struct{})
-	restore := m.first || s.Late && was == nil
+	restore := !s.local && (m.first || s.Late && was == nil)
 	go func() {
 		defer close(done)
-		if m.o.Cluster != nil {
+		if o.Cluster != nil {
 			restore = !m.takeOver(ctx, r.group)
 		}
 		r.run(ctx, restore)
@@ -214,8 +222,8 @@ func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
 	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval)) {
 		return
 	}
-	if m.o.Cluster != nil {
-		if removed, err := m.o.Cluster.Confirm(ctx, g.spec.unit(), g.grant); err != nil || !removed {
+	if g.o.Cluster != nil {
+		if removed, err := g.o.Cluster.Confirm(ctx, g.spec.unit(), g.grant); err != nil || !removed {
 			return
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/storage"
 	"go.uber.org/goleak"
 
 	"github.com/strandline-db/strandline/query"
@@ -42,11 +43,39 @@ type process struct {
 	moved   chan struct{}
 	slow    atomic.Int64 // how long each query takes
 	failing atomic.Bool  // all queries fail
-	mu      struct {
+	// These make Sync, the writes of rules and the lookups of ALERTS_FOR_STATE fail.
+	unsynced, readOnly, unrestorable atomic.Bool
+	mu                               struct {
 		sync.Mutex
 		sent []string
 		last alertmanager.Alert
+		// ends has the end of each alert as Alertmanager would know it, and lapses the alerts that ended and returned.
+		ends   map[string]time.Time
+		lapses []string
 	}
+}
+
+// Append implements Appender.
+func (p *process) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if p.readOnly.Load() {
+		return model.AppendResult{}, model.ErrReadOnly
+	}
+	return p.data.Append(ctx, b)
+}
+
+// Querier implements storage.Queryable.
+func (p *process) Querier(minT, maxT int64) (storage.Querier, error) {
+	if p.unrestorable.Load() {
+		return nil, model.ErrUnavailable
+	}
+	return p.engine.Queryable().Querier(minT, maxT)
+}
+
+func (p *process) sync(context.Context, model.Applied) error {
+	if p.unsynced.Load() {
+		return model.ErrUnavailable
+	}
+	return nil
 }
 
 func (p *process) Leads() bool              { return p.leads.Load() }
@@ -56,6 +85,16 @@ func (p *process) Send(list []alertmanager.Alert) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, a := range list {
+		name := a.Labels.Get("alertname") + " " + a.Labels.Get("instance")
+		end, known := p.mu.ends[name]
+		active := end.After(time.Now())
+		if a.Renewal && !active || a.EndsAt.Before(a.StartsAt) {
+			continue
+		}
+		if known && !active && a.EndsAt.After(time.Now()) {
+			p.mu.lapses = append(p.mu.lapses, name)
+		}
+		p.mu.ends[name] = a.EndsAt
 		p.mu.last = a
 		state := "firing"
 		if !a.EndsAt.After(time.Now()) {
@@ -78,6 +117,7 @@ func inBubble(t *testing.T, f func(*process)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &process{t: t, data: querytest.New(), store: hooktest.NewStore(), start: time.Now(), moved: make(chan struct{}, 1)}
 		p.leads.Store(true)
+		p.mu.ends = map[string]time.Time{}
 		var err error
 		if p.engine, err = query.New(p.data, nil); err != nil {
 			t.Fatal(err)
@@ -93,7 +133,8 @@ func (p *process) open() {
 	p.reg = prometheus.NewRegistry()
 	q := EngineQuery(p.engine, "rules")
 	var err error
-	p.m, err = New(&Options{Queryable: p.engine.Queryable(), Appender: p.data, Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg,
+	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
+		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg,
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			time.Sleep(time.Duration(p.slow.Load()))

@@ -66,6 +66,16 @@ type Options struct {
 	Leadership  Leadership // nil: always this node
 	Cluster     Cluster    // distributes the groups, in which case Leadership must be nil; nil: this node evaluates all
 	ExternalURL *url.URL   // of this server; nil: unknown
+	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
+	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
+	Leased func() bool
+	// Outages, if set, keeps alerts active while samples may be missing.
+	Outages *Outages
+	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every
+	// node evaluate the built-in alerts about availability without storage. Without a Gatherer, these are
+	// evaluated like other rules.
+	Gatherer prometheus.Gatherer
+	Target   labels.Labels
 	// ExternalLabels are added to each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
@@ -74,7 +84,8 @@ type Options struct {
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// ResendDelay is how long to wait before resending a firing alert. Default 1m.
 	ResendDelay time.Duration
-	// OutageTolerance is how old ALERTS_FOR_STATE may be at a restart. Default 1h.
+	// OutageTolerance is the maximum age of ALERTS_FOR_STATE at a restart, and the maximum duration for which firing
+	// alerts are resent while their rule cannot be evaluated. Default 1h.
 	OutageTolerance time.Duration
 	// ForGracePeriod is the least wait before a restored alert fires. Default 10m.
 	ForGracePeriod time.Duration
@@ -100,6 +111,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context, model.Applied) error { return nil }
+	}
+	if o.Leased == nil {
+		o.Leased = func() bool { return true }
 	}
 	if o.Clock == nil {
 		o.Clock = clock.Real{}

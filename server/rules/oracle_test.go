@@ -302,6 +302,9 @@ func (o *ours) start(file string) {
 	o.groups = o.load(file)
 	for _, g := range o.groups {
 		g.recall()
+		for _, r := range g.rules {
+			r.restoreStep = 0 // Prometheus withholds the series even if there is nothing to restore
+		}
 	}
 }
 
@@ -331,7 +334,7 @@ func (o *ours) restore(now time.Time) {
 	for _, g := range o.groups {
 		for _, r := range g.rules {
 			if r.alerts != nil {
-				g.restore(context.Background(), r.alerts, now)
+				g.restore(context.Background(), r, now)
 			}
 		}
 	}

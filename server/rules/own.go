@@ -11,7 +11,14 @@ import (
 //go:embed own/alerts.yaml
 var OwnFile []byte
 
+// localGroup is the group of OwnFile that must work without a quorum and without storage.
+const localGroup = "strandline-availability"
+
 // Own returns the alerts of OwnFile.
 func Own(p parser.Parser, d Defaults) ([]GroupSpec, error) {
-	return Parse("self-alerts", OwnFile, p, d)
+	groups, err := Parse("self-alerts", OwnFile, p, d)
+	for i := range groups {
+		groups[i].local = groups[i].Name == localGroup
+	}
+	return groups, err
 }

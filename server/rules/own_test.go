@@ -61,7 +61,7 @@ const sound = `load 1m
 func TestOwnAlerts(t *testing.T) {
 	groups, err := Own(parser.NewParser(parser.Options{}), Defaults{Interval: time.Minute})
 	require.NoError(t, err)
-	require.Len(t, groups, 1)
+	require.Len(t, groups, 2)
 	faults := map[string]string{ // what is added by a fault, from a second instance
 		"StrandlineNodeDown":          "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
 		"StrandlineNoLeader":          `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
@@ -88,6 +88,8 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineMemoryShort":             "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
 		"StrandlineQueriesFail":             "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",
 		"StrandlineRulesFail":               `strandline_rule_evaluation_failures_total{instance="c",rule_group="g"} 0+1x360`,
+		"StrandlineRuleEvaluationsMissed":   `strandline_rule_group_iterations_missed_total{instance="c",rule_group="g"} 0+1x360`,
+		"StrandlineNodeUnhealthy":           `strandline_cluster_node_unhealthy{instance="a",member="n3",cause="clock"} 1x360`,
 		"StrandlineAlertsNotSent":           `strandline_alertmanager_errors_total{instance="c",alertmanager="m"} 0+1x360`,
 		"StrandlineBackupFails":             `strandline_backup_last_successful{instance="c"} 0x360`,
 		"StrandlineBackupBehind":            `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
@@ -109,7 +111,7 @@ func TestOwnAlerts(t *testing.T) {
 	for fault, series := range faults {
 		store := promqltest.LoadedStorage(t, sound+"\t"+series)
 		var firing []string
-		for _, r := range groups[0].Rules {
+		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules) {
 			if _, known := faults[r.Name]; !known {
 				t.Errorf("%s is not provoked", r.Name)
 			}

@@ -30,7 +30,9 @@ type groupReport struct {
 	Group   groupJSON
 	Alerts  []alertJSON
 	Scope   string `json:",omitempty"` // with which the group was stored
+	Local   bool   `json:",omitempty"` // every node reports its own alerts of the group
 	running bool   // on some node
+	group   *group // nil if the report is from another node
 }
 
 // ServePeer responds to a request that another node sent with Cluster.AskPeers.
@@ -116,25 +118,30 @@ func (l *ruleList) UnmarshalJSON(b []byte) error {
 // localReports returns all groups of this node. Those that f excludes have no rules.
 func (a *API) localReports(path string, f *filter) (list []groupReport) {
 	for _, g := range a.m.list() {
-		g.mu.Lock()
-		r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File, Stored: g.spec.Origin}, Scope: g.spec.Origin.owner().Scope, running: g.mu.started}
-		g.mu.Unlock()
-		if path == pathAlerts {
-			for _, rule := range g.rules {
-				if rule.alerts != nil {
-					r.Alerts = append(r.Alerts, alertsJSON(rule.alerts.Active())...)
-				}
-			}
-		} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {
-			r.Group = f.group(g)
-		}
-		list = append(list, r)
+		list = append(list, g.report(path, f))
 	}
 	return list
 }
 
+func (g *group) report(path string, f *filter) groupReport {
+	g.mu.Lock()
+	r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File, Stored: g.spec.Origin}, Scope: g.spec.Origin.owner().Scope,
+		Local: g.spec.local, running: g.mu.started, group: g}
+	g.mu.Unlock()
+	if path == pathAlerts {
+		for _, rule := range g.rules {
+			if rule.alerts != nil {
+				r.Alerts = append(r.Alerts, alertsJSON(rule.alerts.listed())...)
+			}
+		}
+	} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {
+		r.Group = f.group(g)
+	}
+	return r
+}
+
 // reports returns the groups of the whole cluster, sorted by file and name. A group that no node reports
-// as running is listed without its state if this node has it.
+// as running is listed if this node has it, with only the alerts that were last sent as firing.
 func (a *API) reports(path string, f *filter, query string) (list []groupReport, warnings []string) {
 	list = a.localReports(path, f)
 	if a.m.o.Cluster == nil {
@@ -167,7 +174,17 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 		return cmp.Or(strings.Compare(x.Group.File, y.Group.File), strings.Compare(x.Group.Name, y.Group.Name), strings.Compare(x.Group.spec().Key(), y.Group.spec().Key()))
 	}
 	slices.SortStableFunc(list, order)
-	list = slices.CompactFunc(list, func(x, y groupReport) bool { return order(x, y) == 0 }) // it is moving
+	for i := len(list) - 1; i > 0; i-- {
+		if list[i-1].Local && order(list[i-1], list[i]) == 0 {
+			list[i-1].merge(&list[i])
+		}
+	}
+	list = slices.CompactFunc(list, func(x, y groupReport) bool { return order(x, y) == 0 }) // it is local or moving
+	for i, r := range list {
+		if !r.running {
+			list[i] = a.m.recalled(r.group.spec).report(path, f)
+		}
+	}
 	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running }); i >= 0 {
 		warnings = append(warnings, fmt.Sprintf("no reachable node evaluates some rule groups, such as %q, so their state is missing; retry in a few seconds", list[i].Group.Name))
 	}

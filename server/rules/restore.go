@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -28,37 +29,48 @@ func (g *group) advanceRestore(ctx context.Context, r *rule) {
 		return
 	}
 	if r.restoreStep == 2 {
-		if g.restore(ctx, r.alerts, g.o.Clock.Now()); ctx.Err() != nil {
-			return // the next owner repeats the restoration
+		if !g.restore(ctx, r, g.o.Clock.Now()) {
+			return // the next iteration or the next owner repeats the restoration
 		}
 	}
 	if r.restoreStep != 1 {
 		r.alerts.inherit(nil)
 	}
-	if r.restoreStep > 2 {
+	if r.restoreStep > 2 && !r.incomplete {
 		r.alerts.settle(g.next)
-	} else if r.restoreStep > 0 {
+	} else if r.restoreStep == 1 || r.restoreStep == 2 {
 		r.restoreStep++
 	}
 }
 
 // restore reads the start times of the active alerts from ALERTS_FOR_STATE, as it was before
-// a restart, and lets the rule write its series from now on.
-func (g *group) restore(ctx context.Context, r *Alerts, now time.Time) {
-	if err := r.restore(ctx, g.o, now, g.takeoverTime()); ctx.Err() != nil {
-		return
-	} else if err != nil {
-		g.log.Error("failed to restore the 'for' state of alerts", "alert", r.spec.Name, "err", err)
+// a restart, and lets the rule write its series from now on. It returns false if it must be repeated.
+func (g *group) restore(ctx context.Context, r *rule, now time.Time) bool {
+	newest, err := r.alerts.restore(ctx, g.o, now, g.takeoverTime())
+	if ctx.Err() != nil {
+		return false
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mu.silent = false
+	if err != nil {
+		g.log.Error("failed to restore the 'for' state of alerts", "alert", r.spec.Name, "err", err)
+		if query.KindOf(err) == query.Unavailable {
+			return false
+		}
+	}
+	// The rule has been evaluated twice since it was started. Any longer gap was downtime, without scrapes.
+	if stopped := newest.Add(g.spec.Offset + 3*g.spec.Interval); !newest.IsZero() && stopped.Before(now) && r.alerts.recallsFiring() {
+		r.outage.observe(stopped, false, g.o.ForGracePeriod)
+		r.outage.observe(now, true, g.o.ForGracePeriod)
+	}
+	r.alerts.mu.Lock()
+	defer r.alerts.mu.Unlock()
+	r.alerts.mu.silent = false
+	return true
 }
 
-// skipEmptyRestore lets a rule write its series from its first evaluation if there is no state to restore. In a
-// cluster, and with GroupSpec.Late, nothing else distinguishes a new group from one that has run before.
+// skipEmptyRestore lets a rule write its series from its first evaluation if there is no state to restore. Nothing
+// else distinguishes a new rule from one that has run before.
 func (g *group) skipEmptyRestore(ctx context.Context, r *rule) {
-	if r.restoreStep != 1 || g.o.Cluster == nil && !g.spec.Late || g.sentRecord != nil {
+	if r.restoreStep != 1 || r.alerts.recallsFiring() {
 		return
 	}
 	now := g.o.Clock.Now()
@@ -120,10 +132,28 @@ func (r *Alerts) inherit(last map[string]lastSample) {
 	}
 }
 
-func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeover time.Duration) error {
+// recallsFiring reports whether an alert that an earlier run sent as firing is neither restored nor resolved yet.
+func (r *Alerts) recallsFiring() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range r.mu.prior {
+		if p.State == Firing {
+			return true
+		}
+	}
+	return false
+}
+
+// restore sets the start times of the active alerts. It returns the time of the newest stored sample, if there is one.
+func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeover time.Duration) (newest time.Time, err error) {
 	last, err := r.stored(ctx, o, now.Add(-o.OutageTolerance), now)
 	if err != nil {
-		return err
+		return time.Time{}, err
+	}
+	for _, l := range last {
+		if t := time.UnixMilli(l.t); t.After(newest) {
+			newest = t
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -134,7 +164,7 @@ func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeove
 			a.ActiveAt = r.resumed(a, l, now, o.ForGracePeriod)
 		}
 	}
-	return nil
+	return newest, nil
 }
 
 // stored returns the last sample of ALERTS_FOR_STATE in a time range for each alert, unless that is a stale marker.

@@ -35,6 +35,8 @@ type rule struct {
 	skipped     bool            // another node may have evaluated the alerts after the state that this one has
 	adopted     []labels.Labels // series of a failed node, until the first successful evaluation
 	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
+	incomplete  bool            // that query may have lacked samples because of an outage
+	outage      outage          // of the rule's own writes, which can fail on shards whose state this node does not know
 	mu          struct {
 		sync.Mutex
 		last outcome
@@ -49,6 +51,8 @@ type outcome struct {
 	err    error
 	took   time.Duration
 	at     time.Time // zero: never
+	// invalid means that the rule failed for a reason other than an outage, so its alerts are allowed to expire.
+	invalid bool
 	notes
 }
 
@@ -80,10 +84,14 @@ func (r *rule) setOutcome(o outcome) {
 }
 
 func (r *rule) state() State {
-	if r.outcome().at.IsZero() {
+	if r.alerts.recallsFiring() {
+		return Firing
+	}
+	s := r.alerts.state()
+	if s != Firing && r.outcome().at.IsZero() {
 		return Unknown
 	}
-	return r.alerts.state()
+	return s
 }
 
 // record evaluates a recording rule at t.

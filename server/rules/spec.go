@@ -15,6 +15,8 @@ type Spec struct {
 	For, KeepFiringFor time.Duration
 	// Labels and Annotations may hold templates in alerting rules.
 	Labels, Annotations labels.Labels
+	// constant means that the expression has no selectors, so it can be evaluated without the storage.
+	constant bool
 }
 
 // identity is what makes a rule the same one after a reload.
@@ -39,6 +41,8 @@ type GroupSpec struct {
 	Origin *Origin
 	// untrusted means that the author is not the operator, so the group's templates and state are limited.
 	untrusted bool
+	// local means that every node evaluates the group on its own metrics; see Options.Gatherer.
+	local bool
 }
 
 // Key identifies a group.

@@ -65,6 +65,13 @@ func (g *group) chargeLinks(r *rule) {
 	}
 }
 
+// linksCharged reports whether chargeLinks has succeeded.
+func (r *Alerts) linksCharged() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.linkBytes > 0
+}
+
 // grow charges n more bytes if they fit. One rule can use half of the pool, the large rules of an owner two
 // thirds, and an owner seven eighths, so that neither can take the memory of small rules and other owners.
 // Small rules have a quarter of the pool even if large ones have filled it, as after the failure of another node.

@@ -68,6 +68,8 @@ type ruleService struct {
 	alerts  *alerts.Service
 	leads   *leadership // of the alert subscriptions; nil in standalone mode
 	proxy   *rulesProxy // nil in standalone mode
+	// stopWatch stops the detection of outages. It is nil until that has started.
+	stopWatch func()
 }
 
 // handler returns the handler of the rules and alerts endpoints.
@@ -87,16 +89,20 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		}
 	}()
 	c := env.cfg
-	r.sender, err = alertmanager.New(&alertmanager.Options{QueueBytes: env.memory().ruleState, Logger: env.log, Registerer: env.reg})
+	r.sender, err = alertmanager.New(&alertmanager.Options{QueueBytes: env.memory().ruleState, Clock: store.clock(), Logger: env.log, Registerer: env.reg})
 	if err != nil {
 		return nil, err
 	}
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(store.db), Store: store.db, Notifier: r.sender,
 		Budget: env.budget, StateBytes: env.memory().ruleState, AuthorScope: front.server.AuthorScope,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
-		Logger: env.log, Registerer: env.reg}
+		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
+		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
+		Clock: store.clock(), Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
-		o.Cluster = assignment.Work(assign.RuleGroups)
+		work := assignment.Work(assign.RuleGroups)
+		o.Cluster = work
+		o.Leased = func() bool { return work.Epoch() != 0 }
 		o.Sync = func(ctx context.Context, w model.Applied) error {
 			ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
 			defer cancel()
@@ -107,6 +113,9 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if r.manager, err = rules.New(o); err != nil {
 		return nil, err
 	}
+	r.stopWatch = background(func(ctx context.Context) {
+		o.Outages.Watch(ctx, o.Clock, func(ctx context.Context) error { return checkStorage(ctx, store, o) })
+	})
 	catalog := rules.CatalogOptions{Store: store.db, Kinds: []rules.Kind{slo.Kind()}, TenantLabel: c.TenantLabel}
 	if store.cluster != nil {
 		catalog.Sync = assignCluster{store.cluster}.SyncMetadata
@@ -120,11 +129,25 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	}
 	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync, AuthorScope: front.server.AuthorScope,
 		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
+		Outages: o.Outages, Clock: o.Clock,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
 		return nil, err
 	}
 	return r, nil
+}
+
+// checkStorage returns an error if samples may not be scraped or stored at the moment.
+func checkStorage(ctx context.Context, store *storage, o *rules.Options) error {
+	switch {
+	case store.db.Stats().ReadOnly:
+		return model.ErrReadOnly
+	case store.cluster == nil:
+		return nil
+	case !o.Leased(): // scrapes need the same lease
+		return model.ErrUnavailable
+	}
+	return o.Sync(ctx, nil)
 }
 
 // notifications reports the stored rules that this node cannot load, for example after a change of promql-features.
@@ -172,6 +195,9 @@ func (q ruleQuerier) Select(ctx context.Context, sorted bool, hints *promstorage
 
 func (r *ruleService) close() error {
 	var errs []error
+	if r.stopWatch != nil {
+		r.stopWatch()
+	}
 	if r.alerts != nil {
 		errs = append(errs, r.alerts.Close())
 	}

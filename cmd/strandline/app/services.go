@@ -28,7 +28,6 @@ import (
 	"github.com/strandline-db/strandline/server/dashboards/grafana"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // services are the components that need the open storage.
@@ -130,7 +129,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		s.alerting.Close,
 		background(s.tenants.Measure),
 		startBackups(env, store),
-		startSelfScrape(env, front, store),
+		startSelfScrape(env, front, store, s.query),
 		startSessions(env, front, store, s.live),
 	)
 	return s, nil
@@ -250,28 +249,6 @@ func (s *services) close() (err error) {
 		err = errors.Join(err, s.closeQueryAPIs())
 	}
 	return errors.Join(err, s.tracker.Close(), s.store.db.Close())
-}
-
-// startSelfScrape periodically stores the server's own metrics.
-func startSelfScrape(env *environment, front *frontend, store *storage) (stop func()) {
-	if env.cfg.SelfScrapeInterval == 0 {
-		return func() {}
-	}
-	// Without Node, cluster nodes that listen on 0.0.0.0 would write to the same series.
-	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(urgentAppender{store.db}), Interval: env.cfg.SelfScrapeInterval,
-		Instance: front.addr, Node: env.cfg.ClusterNode, Logger: env.log}
-	if store.cluster != nil {
-		s.Down = store.cluster.Down
-	}
-	return background(s.Run)
-}
-
-// urgentAppender writes even when the disk is nearly full, so that an alert can report the full disk.
-type urgentAppender struct{ db *engine.DB }
-
-// Append implements server.Appender.
-func (u urgentAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
-	return u.db.AppendUrgent(ctx, b)
 }
 
 // startSessions enables login to the web UI, and closes the live connections of sessions that end.

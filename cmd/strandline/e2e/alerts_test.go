@@ -31,7 +31,7 @@ type receiver struct {
 func newReceiver(t *testing.T) *receiver {
 	r := &receiver{}
 	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == "/api/v2/silences" {
+		if req.Method == http.MethodGet { // silences or alerts
 			_, _ = io.WriteString(w, "[]")
 			return
 		}
@@ -44,9 +44,9 @@ func newReceiver(t *testing.T) *receiver {
 		defer r.mu.Unlock()
 		if req.URL.Path == "/hook" {
 			r.mu.deliveries = append(r.mu.deliveries, req.Header.Get("X-Strandline-Delivery"))
-		} else if err := json.Unmarshal(body, &alerts); err != nil || len(alerts) == 0 {
-			t.Errorf("an Alertmanager can't read %s: %v", body, err)
-		} else {
+		} else if err := json.Unmarshal(body, &alerts); err != nil {
+			t.Errorf("invalid request to Alertmanager %s: %v", body, err)
+		} else if len(alerts) > 0 { // not a probe
 			r.mu.starts = append(r.mu.starts, alerts[0].StartsAt)
 		}
 	}))
@@ -81,8 +81,8 @@ func (c *trio) evaluator(ctx context.Context, alive []int) (int, error) {
 	return at, nil
 }
 
-// TestAlertsInACluster: one node evaluates rules and subscriptions; when it is killed
-// another goes on, and nobody is told twice of what goes on firing.
+// TestAlertsInACluster: one node evaluates rules and subscriptions; when it is killed,
+// another continues, and alerts that keep firing do not start again.
 func TestAlertsInACluster(t *testing.T) {
 	t.Parallel()
 	r := newReceiver(t)
@@ -147,7 +147,7 @@ func TestAlertsInACluster(t *testing.T) {
 	if len(slices.Compact(deliveries)) != 1 {
 		t.Errorf("webhooks told %v", deliveries)
 	}
-	if len(slices.Compact(slices.Clone(starts))) != 1 || len(starts) > 2 {
+	if len(slices.Compact(slices.Clone(starts))) != 1 { // each new owner sends it again
 		t.Errorf("an Alertmanager was told of alerts since %v", starts)
 	}
 }

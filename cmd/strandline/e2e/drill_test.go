@@ -30,14 +30,19 @@ func newDrill(t *testing.T, alert string) *drill {
 	t.Helper()
 	d := &drill{alert: alert, rules: filepath.Join(t.TempDir(), "alerts.yaml"),
 		excused: []string{"DiskFillsUp"}} // other programs write to the same disk
+	for _, general := range []string{"NodeUnhealthy", "RuleEvaluationsMissed"} { // these accompany many faults
+		if alert != general {
+			d.excused = append(d.excused, general)
+		}
+	}
 	write(t, d.rules, hastened(strand(t, "self-alerts")))
 	return d
 }
 
 // hastened makes the minutes of a rule file's waits and ranges seconds, from 3 to 20. Thresholds stay.
 func hastened(rules string) string {
-	waits := regexp.MustCompile(`(for: |\[)(\d+[mh])`)
-	rules = strings.Replace(rules, "interval: 30s", "interval: 1s", 1)
+	waits := regexp.MustCompile(`(for: |\[)(\d+[smh])`)
+	rules = regexp.MustCompile(`interval: \d+s`).ReplaceAllString(rules, "interval: 1s")
 	return waits.ReplaceAllStringFunc(rules, func(text string) string {
 		m := waits.FindStringSubmatch(text)
 		d, _ := model.ParseDuration(m[2]) // the pattern is that of one

@@ -36,7 +36,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
-		"ScrapeMemoryLow": scrapeLargeTargets,
+		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -243,6 +243,23 @@ func addFailingRule(t *testing.T, d *drill) {
 	reloadWith(t, s, file, fmt.Sprintf(rules, "up * on () strandline_blocks")) // one to many
 	d.fires(t)
 	reloadWith(t, s, file, fmt.Sprintf(rules, "up"))
+}
+
+func addSlowRule(t *testing.T, d *drill) {
+	const rules = "groups: [{name: g, interval: %s, rules: [{record: r, expr: 'sum_over_time(vector(1)[1d:1s])'}]}]"
+	file := filepath.Join(t.TempDir(), "rules.yml")
+	write(t, file, fmt.Sprintf(rules, "1m"))
+	s := d.single(t, t.TempDir(), "--rule-files", file)
+	reloadWith(t, s, file, fmt.Sprintf(rules, "1ms"))
+	d.fires(t)
+	reloadWith(t, s, file, fmt.Sprintf(rules, "1m"))
+}
+
+func killOneNode(t *testing.T, d *drill) {
+	c, _ := d.cluster(t)
+	c.nodes[2].kill(t)
+	d.fires(t, "NodeDown", "UnderReplicated")
+	c.launch(t, 2)
 }
 
 func breakAlertmanager(t *testing.T, d *drill) {

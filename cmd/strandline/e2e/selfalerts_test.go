@@ -17,7 +17,7 @@ import (
 func TestSelfAlerts(t *testing.T) {
 	t.Parallel()
 	tls := certificates(t, "n1", "n2", "n3")
-	manager := "http://" + freeAddr(t) // nobody answers there, nor is there anything to tell
+	manager := newReceiver(t).URL
 	store := "file://" + t.TempDir()
 	kafka := newKafka(t).flags()
 	c := newTrio(t, func(name string) []string {
@@ -51,6 +51,7 @@ func TestSelfAlerts(t *testing.T) {
 	delete(names, "strandline_cluster_setting_differs")        // absent while the settings are equal
 	delete(names, "strandline_token_expiry_timestamp_seconds") // absent unless a token has an expiry time
 	delete(names, "strandline_kubernetes_object_invalid")      // absent unless an object is invalid
+	delete(names, "strandline_cluster_node_unhealthy")         // absent while all nodes are healthy
 	for name := range names {
 		await(t, name, func() error {
 			n, err := ask(name)
@@ -68,6 +69,7 @@ func TestSelfAlerts(t *testing.T) {
 	c.nodes[2].kill(t)
 	want(`up{job="strandline",node="n3"} == 0`, 1)
 	want(exprs["StrandlineNodeDown"], 1)
+	want("("+exprs["StrandlineNodeUnhealthy"]+`) and on (member) label_replace(vector(1), "member", "n3", "", "")`, 1)
 	want(exprs["StrandlinePeerUnreachable"], 0)
 	c.launch(t, 2)
 	c.await(t, 2)
@@ -86,8 +88,10 @@ func selfAlerts(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	out := map[string]string{}
-	for _, r := range file.Groups[0].Rules {
-		out[r.Alert] = strings.TrimSpace(r.Expr)
+	for _, g := range file.Groups {
+		for _, r := range g.Rules {
+			out[r.Alert] = strings.TrimSpace(r.Expr)
+		}
 	}
 	return out
 }

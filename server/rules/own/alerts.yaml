@@ -23,13 +23,6 @@ groups:
     annotations:
       summary: Metrics from {{ or $labels.node "the server" }} are missing, so other alerts cannot fire for it.
       description: Its disk may be full. Check the server log, then the self-scrape-interval setting or the strandline scrape job in Prometheus.
-  - alert: StrandlineNoLeader
-    expr: strandline_cluster_groups_without_leader > 0
-    for: 1m
-    labels: {severity: critical}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
-      description: A quorum of nodes must be running and able to reach each other. Run `strandline cluster status` to find unreachable nodes.
   - alert: StrandlinePeerUnreachable
     expr: >-
       strandline_cluster_peer_connected == 0
@@ -189,13 +182,6 @@ groups:
     annotations:
       summary: More than 5% of queries on {{ or $labels.node $labels.instance }} are failing.
       description: The error label of strandline_query_failures_total shows the type of failure, and the server log shows the cause. Use `strandline query --trace` to analyze slow queries.
-  - alert: StrandlineRulesFail
-    expr: sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
-    for: 10m
-    labels: {severity: warning}
-    annotations:
-      summary: Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire.
-      description: See the error of each rule in the web UI under Alerts > Rules, or at /api/v1/rules.
   - alert: StrandlineAlertsNotSent
     expr: rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0
     for: 10m
@@ -276,3 +262,40 @@ groups:
     annotations:
       summary: The setting {{ $labels.setting }} on node {{ $labels.member }} has differed from other nodes for more than an hour.
       description: Run `strandline cluster status` to see the values. Give all nodes the same value, then reload or restart them.
+# Every node evaluates this group on the last minutes of its own metrics, which it keeps in memory. These
+# alerts are therefore also sent without a quorum and without storage.
+- name: strandline-availability
+  interval: 10s
+  query_offset: 0s
+  rules:
+  - alert: StrandlineNoLeader
+    expr: strandline_cluster_groups_without_leader > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
+      description: A quorum of nodes must be running and able to reach each other. Run `strandline cluster status` to find unreachable nodes.
+  # A node that reaches no peer cannot judge the others. StrandlineNoLeader reports it.
+  - alert: StrandlineNodeUnhealthy
+    expr: >-
+      max by (member, cause) (strandline_cluster_node_unhealthy == 1
+      unless on (instance, node) max by (instance, node) (strandline_cluster_peer_connected) == 0)
+    for: 40s
+    labels: {severity: warning}
+    annotations:
+      summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
+      description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
+  - alert: StrandlineRulesFail
+    expr: sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire.
+      description: See the error of each rule in the web UI under Alerts > Rules, or at /api/v1/rules.
+  - alert: StrandlineRuleEvaluationsMissed
+    expr: sum without (rule_group) (rate(strandline_rule_group_iterations_missed_total[5m])) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} is skipping rule evaluations, so alerts are late and recorded series have gaps.'
+      description: A group takes longer than its interval, or waits for the storage. The web UI shows the duration of each group under Alerts > Rules. Divide the group or increase its interval.

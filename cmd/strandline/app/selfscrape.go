@@ -1,0 +1,38 @@
+package app
+
+import (
+	"context"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// newSelfScrape returns the scrape of the server's own metrics.
+func newSelfScrape(env *environment, front *frontend, store *storage, q *query.Engine) *server.SelfScrape {
+	// Without Node, cluster nodes that listen on 0.0.0.0 would write to the same series.
+	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(urgentAppender{store.db}), Interval: env.cfg.SelfScrapeInterval,
+		Instance: front.addr, Node: env.cfg.ClusterNode, Storage: q.Queryable(), Lookback: env.cfg.QueryLookbackDelta,
+		Clock: store.clock(), Logger: env.log}
+	if store.cluster != nil {
+		s.Down = store.cluster.Down
+	}
+	return s
+}
+
+// startSelfScrape periodically stores the server's own metrics.
+func startSelfScrape(env *environment, front *frontend, store *storage, q *query.Engine) (stop func()) {
+	if env.cfg.SelfScrapeInterval == 0 {
+		return func() {}
+	}
+	return background(newSelfScrape(env, front, store, q).Run)
+}
+
+// urgentAppender writes even when the disk is nearly full, so that an alert can report the full disk.
+type urgentAppender struct{ db *engine.DB }
+
+// Append implements server.Appender.
+func (u urgentAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	return u.db.AppendUrgent(ctx, b)
+}

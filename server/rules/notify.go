@@ -1,0 +1,107 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/util/strutil"
+
+	"github.com/strandline-db/strandline/server/alertmanager"
+)
+
+// minClusterValidity is the minimum time for which an alert from a cluster is valid, so that it outlasts the
+// detection of a failed node and the transfer of its groups.
+const minClusterValidity = 80 * time.Second
+
+// validity returns the time after which Alertmanager resolves an alert of the group that it does not receive again.
+func (g *group) validity() time.Duration {
+	validity := validPeriods * max(g.spec.Interval, g.o.ResendDelay)
+	if g.o.Cluster != nil {
+		return max(validity, minClusterValidity)
+	}
+	return validity
+}
+
+// notify passes the alerts that are due after the evaluation at ts to the notifier, which does not block.
+func (g *group) notify(r *rule, ts time.Time) {
+	if now := g.o.Clock.Now(); now.Sub(ts) > g.spec.Interval { // after a slow evaluation, they would arrive expired
+		ts = now
+	}
+	g.sending.Lock()
+	defer g.sending.Unlock()
+	var due []Alert
+	for _, a := range r.alerts.Due(ts, g.o.ResendDelay, g.validity()/validPeriods) {
+		// Every node sends the local alerts that have no instance. One node must not resolve them for the others,
+		// so they end by expiring.
+		if !g.spec.local || a.ResolvedAt.IsZero() || a.Labels.Has(commonmodel.InstanceLabel) {
+			due = append(due, a)
+		}
+	}
+	g.send(r, due, g.source(), false)
+}
+
+// send passes alerts to the notifier. The caller holds g.sending.
+func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewal bool) {
+	if len(alerts) == 0 {
+		return
+	}
+	expr, owner := r.spec.Query, ""
+	if r.charge != nil {
+		owner = r.charge.owner
+		if !r.alerts.linksCharged() {
+			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
+		}
+	}
+	link := g.link(expr)
+	out := make([]alertmanager.Alert, 0, len(alerts))
+	external := g.o.ExternalLabels()
+	for _, a := range alerts {
+		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil,
+			Owner: owner, Source: source, Renewal: renewal}
+		// The web UI graphs the alert's own series around the time when it started firing.
+		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
+		if !a.ResolvedAt.IsZero() {
+			n.EndsAt = a.ResolvedAt
+		}
+		out = append(out, n)
+	}
+	g.o.Notifier.Send(out)
+}
+
+// withdrawnFunc implements alertmanager.Source.
+type withdrawnFunc func() bool
+
+// Withdrawn implements alertmanager.Source.
+func (f withdrawnFunc) Withdrawn() bool { return f() }
+
+// source withdraws the queued alerts of the group when its grant ends. The next owner sends them again.
+func (g *group) source() alertmanager.Source {
+	cluster, unit, grant := g.o.Cluster, g.spec.unit(), g.grant // a queue must not keep the group's state alive
+	if cluster == nil {
+		return nil
+	}
+	return withdrawnFunc(func() bool { return cluster.Grant(unit) != grant })
+}
+
+// link returns the URL of an expression in the web UI.
+func (g *group) link(expr string) string {
+	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
+}
+
+// seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
+// the labels that the rule added, because the series does not have them.
+func seriesParam(alert, rule labels.Labels) string {
+	b := labels.NewBuilder(alert).Del(labels.AlertName)
+	rule.Range(func(l labels.Label) { b.Del(l.Name) })
+	own := b.Labels()
+	text, err := own.MarshalJSON()
+	if err != nil || own.IsEmpty() {
+		return ""
+	}
+	return "&series=" + url.QueryEscape(string(text))
+}

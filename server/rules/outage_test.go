@@ -1,0 +1,290 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const outageRules = "groups: [{name: g, rules: [{alert: Down, expr: 'last_over_time(up[30s]) == 0', for: 30s}]}]"
+
+// firing returns the alerts that fire in Alertmanager. It fails if one has ended there and returned.
+func (p *process) firing() []string {
+	p.t.Helper()
+	synctest.Wait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	require.Empty(p.t, p.mu.lapses, "these alerts were resolved or expired for a while")
+	names := []string{}
+	for name, end := range p.mu.ends {
+		if end.After(time.Now()) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// watchOutages detects failures of Sync until the test ends.
+func (p *process) watchOutages() {
+	go p.m.o.Outages.Watch(p.t.Context(), clock.Real{}, func(ctx context.Context) error { return p.sync(ctx, nil) })
+}
+
+// listedAlerts returns the states and labels of the alerts in an API.
+func listedAlerts(api *API) (list []string) {
+	reports, _ := api.reports(pathRules, &filter{alerting: true}, "")
+	for _, r := range reports {
+		for _, rule := range r.Group.Rules {
+			j := asAlertingRule(rule)
+			for _, a := range j.Alerts {
+				list = append(list, fmt.Sprint(j.State, " ", a.State, " ", a.Labels))
+			}
+		}
+	}
+	return list
+}
+
+func TestFiringAlertsOutlastAnOutage(t *testing.T) {
+	for name, fault := range map[string]func(*process, bool){
+		"queries fail": func(p *process, on bool) { p.failing.Store(on) },
+		"Sync fails":   func(p *process, on bool) { p.unsynced.Store(on) },
+		"writes fail":  func(p *process, on bool) { p.readOnly.Store(on) },
+		"queries hang": func(p *process, on bool) {
+			p.slow.Store(int64(map[bool]time.Duration{true: 15 * time.Minute}[on]))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(p *process) {
+				p.set(outageRules)
+				p.until(2*time.Minute, "a=0")
+				fault(p, true)
+				p.until(12*time.Minute, "a=0")
+				fault(p, false)
+				p.until(20*time.Minute, "a=0")
+				require.Equal(p.t, []string{"Down a"}, p.firing())
+				p.until(23*time.Minute, "a=1")
+				require.Empty(p.t, p.firing())
+			})
+		})
+	}
+}
+
+func TestOutageToleranceLimitsResending(t *testing.T) {
+	for _, writes := range []bool{false, true} {
+		inBubble(t, func(p *process) {
+			p.set(outageRules)
+			p.until(2*time.Minute, "a=0")
+			p.failing.Store(!writes)
+			p.readOnly.Store(writes)
+			p.until(time.Hour)
+			require.Equal(p.t, []string{"Down a"}, p.firing())
+			p.until(time.Hour + 7*time.Minute)
+			require.Empty(p.t, p.firing())
+		})
+	}
+}
+
+func TestAlertsOfAnInvalidRuleExpire(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set("groups: [{name: g, rules: [{alert: Down, expr: up == 0, labels: {instance: same}}]}]")
+		p.until(time.Minute, "a=0")
+		require.Equal(p.t, []string{"Down same"}, p.firing())
+		p.until(6*time.Minute, "a=0", "b=0")
+		require.Empty(p.t, p.firing())
+	})
+}
+
+func TestRuleWithoutSelectorsNeedsNoShard(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.unsynced.Store(true)
+		p.set("groups: [{name: g, rules: [{alert: Down, expr: absent(up)}, {alert: Watchdog, expr: vector(1)}]}]")
+		p.until(time.Minute)
+		require.Equal(p.t, []string{"Watchdog other"}, p.firing())
+		require.Equal(p.t, HealthBad, p.m.list()[0].rules[0].outcome().health)
+	})
+}
+
+// Nothing is scraped during the outage, nor in the first minute after it.
+func TestMissingSamplesAreNotARecovery(t *testing.T) {
+	for name, fault := range map[string]func(*process, bool){
+		"no quorum": func(p *process, on bool) { p.unsynced.Store(on) },
+		"read-only": func(p *process, on bool) { p.readOnly.Store(on) },
+		"downtime": func(p *process, on bool) {
+			p.m.Close()
+			if !on {
+				p.restart(outageRules)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(p *process) {
+				p.watchOutages()
+				p.set(outageRules)
+				p.until(2*time.Minute, "a=0", "b=0")
+				fault(p, true)
+				p.until(4 * time.Minute)
+				fault(p, false)
+				p.until(5 * time.Minute)
+				require.Equal(p.t, []string{"Down a", "Down b"}, p.firing())
+				p.until(7*time.Minute, "a=0", "b=1")
+				require.Equal(p.t, []string{"Down a"}, p.firing())
+			})
+		})
+	}
+}
+
+// The owner of h fails together with the quorum, so only its record has its alert.
+func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
+	inCluster(t, `groups:
+- {name: g, rules: [{alert: Own, expr: up == 0, for: 30s}]}
+- {name: h, rules: [{alert: Other, expr: up == 0, for: 30s}]}
+`, func(p *process, c *testCluster) {
+		p.watchOutages()
+		c.assign("g", 0)
+		c.assign("h", 1)
+		p.until(2*time.Minute, "a=0")
+		omit := model.Change{Key: (&GroupSpec{Name: "g", File: "f.yml"}).sentKey(), Delete: true} // as if the record were full
+		require.NoError(p.t, p.store.ChangeRecords(p.t.Context(), &model.RecordChange{Changes: []model.Change{omit}}))
+		c.nodes[1].fail()
+		c.nodes[0].unleased.Store(true)
+		p.unsynced.Store(true)
+		c.assign("g", len(c.nodes))
+		c.assign("h", len(c.nodes))
+		p.until(30 * time.Minute)
+		require.Equal(p.t, []string{"Other a", "Own a"}, p.firing())
+
+		c.nodes[0].unleased.Store(false)
+		p.unsynced.Store(false)
+		c.assign("h", 2)
+		p.until(32 * time.Minute)
+		p.until(45*time.Minute, "a=0")
+		require.Equal(p.t, []string{"Other a"}, p.firing())
+	})
+}
+
+func TestAlertsOutlastATakeoverWithoutStoredState(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 2h}]}]", func(p *process, c *testCluster) {
+			p.readOnly.Store(lost)
+			c.assign("g", 0)
+			p.until(121*time.Minute, "a=0")
+			p.readOnly.Store(false)
+			p.unrestorable.Store(!lost)
+			c.nodes[0].fail()
+			c.assign("g", 1)
+			p.until(140*time.Minute, "a=0")
+			p.unrestorable.Store(false)
+			p.until(200*time.Minute, "a=0")
+			require.Equal(p.t, []string{"Down a"}, p.firing())
+		})
+	}
+}
+
+func TestHandoverFromANodeThatCannotReachAlertmanager(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "ends=0", "returns=0", "starts=1")
+		c.nodes[0].setCut(true)
+		p.until(80*time.Second, "ends=1", "returns=1", "starts=0")
+		c.assign("g", 1)
+		require.Equal(p.t, []string{"Down starts"}, p.firing())
+		p.until(10*time.Minute, "ends=1", "returns=0", "starts=0")
+		p.mu.lapses = nil
+		c.nodes[0].setCut(false)
+		require.Equal(p.t, []string{"Down returns", "Down starts"}, p.firing())
+	})
+}
+
+func TestAlertsOfAClockThatWasAheadKeepFiring(t *testing.T) {
+	for _, owner := range []int{0, 1} { // the clock is corrected, or the group moves
+		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: 'last_over_time(up[1h]) == 0', for: 30s}]}]", func(p *process, c *testCluster) {
+			c.nodes[0].offset.Store(int64(10 * time.Minute))
+			c.assign("g", 0)
+			p.until(2*time.Minute, "a=0", "b=0")
+			if owner == 0 {
+				c.nodes[0].offset.Store(0)
+			} else {
+				c.assign("g", owner)
+			}
+			p.until(3*time.Minute, "a=0", "b=1")
+			require.Equal(p.t, []string{"Down a"}, p.firing())
+			require.Equal(p.t, []string{`firing firing {alertname="Down", instance="a"}`}, listedAlerts(c.nodes[2].api))
+		})
+	}
+}
+
+func TestFiringAlertIsListedThroughoutARestart(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(outageRules)
+		p.until(2*time.Minute, "a=0")
+		p.restart(outageRules)
+		for at := 2 * time.Minute; at < 3*time.Minute; at += time.Second {
+			p.until(at, "a=0")
+			require.Equal(p.t, []string{`firing firing {alertname="Down", instance="a"}`}, listedAlerts(NewAPI(p.m, p.engine.Parser(), nil)), at)
+		}
+	})
+}
+
+func TestBuiltInAlertsNeedNoQuorumAndNoStorage(t *testing.T) {
+	inCluster(t, "groups: []", func(p *process, c *testCluster) {
+		p.failing.Store(true)
+		p.unsynced.Store(true)
+		p.readOnly.Store(true)
+		p.unrestorable.Store(true)
+		own, err := Own(p.engine.Parser(), Defaults{Interval: time.Minute, Offset: time.Hour})
+		require.NoError(p.t, err)
+		gauge := func(node int, name string, labels ...string) *prometheus.GaugeVec {
+			g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "strandline_cluster_" + name}, labels)
+			c.nodes[node].reg.MustRegister(g)
+			return g
+		}
+		var unhealthy []*prometheus.GaugeVec
+		for i, n := range c.nodes {
+			n.unleased.Store(true)
+			n.api.m.Set(own)
+			unhealthy = append(unhealthy, gauge(i, "node_unhealthy", "member", "cause"))
+			gauge(i, "peer_connected", "peer").WithLabelValues("x").Set(float64(min(1, 2-i))) // n2 is isolated
+		}
+		report := func() {
+			unhealthy[0].WithLabelValues("n2", "down").Set(1)
+			unhealthy[1].WithLabelValues("n2", "down").Set(1)
+			unhealthy[2].WithLabelValues("n0", "down").Set(1)
+		}
+		report()
+		p.until(35 * time.Second) // a restart
+		for _, g := range unhealthy {
+			g.Reset()
+		}
+		p.until(time.Minute)
+		require.Empty(p.t, p.sent())
+
+		report()
+		p.until(time.Minute + 50*time.Second)
+		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
+		require.Equal(p.t, "Node n2 is unhealthy (cause: down).", p.mu.last.Annotations.Get("summary"))
+		require.Equal(p.t, []string{`firing firing {alertname="StrandlineNodeUnhealthy", cause="down", member="n2", severity="warning"}`}, listedAlerts(c.nodes[2].api))
+		unhealthy[0].Reset() // n1 still reports it
+
+		gauge(2, "groups_without_leader").WithLabelValues().Set(3)
+		for _, name := range []string{"evaluation_failures", "group_iterations_missed"} {
+			opts := prometheus.CounterOpts{Name: "strandline_rule_" + name + "_total"}
+			c.nodes[1].reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return time.Since(p.start).Minutes() }))
+		}
+		p.until(13 * time.Minute)
+		require.Equal(p.t, "StrandlineNoLeader n2, StrandlineNodeUnhealthy other, StrandlineRuleEvaluationsMissed n1, StrandlineRulesFail n1", strings.Join(p.firing(), ", "))
+		require.Len(p.t, listedAlerts(c.nodes[0].api), 4)
+		unhealthy[1].Reset()
+		p.until(14 * time.Minute)
+		require.NotContains(p.t, p.firing(), "StrandlineNodeUnhealthy other")
+	})
+}

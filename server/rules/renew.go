@@ -1,0 +1,114 @@
+package rules
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// minRenewInterval limits the work of renew if the resend delay is very short.
+const minRenewInterval = 500 * time.Millisecond
+
+// renew resends firing alerts that evaluations should have resent, until the Manager is closed. It does not use
+// the storage, and does not wait for evaluations. It leaves Alert.LastSentAt unchanged, so the outage tolerance
+// counts from the last evaluation that sent an alert, even if the group moves.
+func (m *Manager) renew() {
+	for clock.Sleep(m.ctx, m.o.Clock, max(min(m.o.ResendDelay/2, minClusterValidity/validPeriods), minRenewInterval)) {
+		for _, g := range m.list() {
+			if g.grant != 0 {
+				g.resend(g.overdue, g.source(), false)
+			}
+		}
+		if !m.o.Leased() {
+			m.renewUnassigned()
+		}
+	}
+}
+
+// renewUnassigned renews the alerts of all groups, which possibly no node evaluates. The replicated records have the
+// alerts of other nodes. The state of the groups that this node has evaluated is more complete than their records.
+func (m *Manager) renewUnassigned() {
+	leased := withdrawnFunc(m.o.Leased)
+	for _, g := range m.list() {
+		if g.grant == 0 {
+			g = m.recalled(g.spec)
+			g.resend(g.overdue, leased, true)
+		}
+	}
+	m.mu.Lock()
+	released := slices.Collect(maps.Values(m.mu.released))
+	m.mu.Unlock()
+	for _, g := range released {
+		g.resend(g.overdue, leased, true)
+	}
+}
+
+// recalled returns a group that does not run, and has the alerts of its record.
+func (m *Manager) recalled(s *GroupSpec) *group {
+	g := newGroup(s, m.o, m.metrics)
+	g.limitState(m.pool)
+	if !s.local {
+		g.recall()
+	}
+	return g
+}
+
+// overdue reports whether an alert is firing, and an evaluation should have resent it by now.
+func (g *group) overdue(a *Alert, now time.Time) bool {
+	age := now.Sub(a.LastSentAt)
+	return a.State == Firing && (age < 0 || age > g.o.ResendDelay+g.spec.Interval)
+}
+
+// announce resends the firing and resolved alerts after a takeover, because the previous owner may have been
+// unable to deliver them, and has withdrawn them from its queue.
+func (g *group) announce() {
+	g.resend(func(a *Alert, _ time.Time) bool { return a.State != Pending }, g.source(), false)
+}
+
+// resend sends the selected alerts again with a new end time. unassigned means that this node does not own the group.
+func (g *group) resend(selected func(*Alert, time.Time) bool, source alertmanager.Source, unassigned bool) {
+	g.sending.Lock()
+	defer g.sending.Unlock()
+	now := g.o.Clock.Now()
+	for _, r := range g.rules {
+		if r.alerts == nil || r.outcome().invalid {
+			continue
+		}
+		var certain, uncertain []Alert
+		r.alerts.eachSent(func(a Alert, recalled bool) {
+			if !selected(&a, now) || now.Sub(a.LastSentAt) > g.o.OutageTolerance {
+				return
+			}
+			// An alert of an earlier run that has expired must not fire again before it is evaluated.
+			renewal := unassigned || recalled && !now.Before(a.ValidUntil)
+			a.rewind(now, r.spec.For)
+			a.ValidUntil = now.Add(g.validity())
+			if renewal {
+				uncertain = append(uncertain, a)
+			} else {
+				certain = append(certain, a)
+			}
+		})
+		g.send(r, certain, source, false)
+		g.send(r, uncertain, source, true)
+	}
+}
+
+// eachSent calls f, which must not use r, for the alerts of this run and the firing alerts of an earlier one.
+func (r *Alerts) eachSent(f func(a Alert, recalled bool)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.mu.active {
+		if !a.LastSentAt.IsZero() {
+			f(*a, false)
+		}
+	}
+	for _, a := range r.mu.prior {
+		if a.State == Firing {
+			f(a, true)
+		}
+	}
+}
