@@ -53,6 +53,7 @@ type Node struct {
 	recoveryToken chan struct{} // held while a request of a live recovery is handled
 
 	// Startup and shutdown.
+	created  time.Time
 	waits    atomic.Pointer[string] // what startup is waiting for; see waitsFor
 	started  atomic.Bool            // all existing replicas are running
 	draining atomic.Bool
@@ -173,7 +174,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 
 // newNode creates the components of a node, and starts none of them.
 func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error) {
-	n := &Node{opts: *o, replicas: r}
+	n := &Node{opts: *o, replicas: r, created: time.Now()}
 	n.opts.EnsureDefaults()
 	if err := n.opts.Validate(); err != nil {
 		return nil, err
@@ -197,6 +198,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.settings = settings.NewWatcher(n.peers, prober{n}, n.opts.Logger)
 	n.settings.Set(n.opts.Settings)
 	n.health = newHealthMonitor(n)
+	r.SetWriteClock(n.Now)
 	n.shards = &localShards{opts: &n.opts, storage: n.storage, groups: &n.groups, clusterMap: n.clusterMap}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}

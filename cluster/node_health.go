@@ -33,9 +33,6 @@ const (
 	DutyRules  = health.DutyRules  // evaluating rule groups
 )
 
-// CauseSlow is the cause of a node whose round-trip time is far above that of the others.
-const CauseSlow = health.CauseSlow
-
 func newHealthMonitor(n *Node) *health.Monitor {
 	return health.NewMonitor(health.Options{
 		Self:      n.name,

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -76,6 +77,8 @@ func (n *Node) CheckHealth() error {
 
 // checkDiscovery returns an error until service discovery has synchronized for the first time, provided that it
 // has on another node. A rollout therefore does not stop that node before this one can take over its targets.
+//
+// An older release does not report its discovery, which may fail just as permanently, so it counts only for a while.
 func (n *Node) checkDiscovery() error {
 	conditions := n.conditions.Load()
 	if conditions == nil || n.discovered.Load() {
@@ -87,8 +90,8 @@ func (n *Node) checkDiscovery() error {
 		return nil
 	}
 	for _, report := range n.health.Peers() {
-		if report.Discovery == "" {
-			return wire.Unavailable("this node has not synchronized its service discovery: %s", problem)
+		if report.Discovery == "" && (!report.Legacy || time.Since(n.created) < legacyDiscoveryWait) {
+			return wire.Unavailable("this node has incomplete service discovery: %s", problem)
 		}
 	}
 	return nil

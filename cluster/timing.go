@@ -60,6 +60,8 @@ const (
 	recoveryPoll = 100 * time.Millisecond // between its checks of the survivors
 	readyAge     = 5 * time.Second        // of its data, up to which a node counts as ready
 
+	legacyDiscoveryWait = 5 * time.Minute // for service discovery after an upgrade; see checkDiscovery
+
 	discoverEvery = 2 * time.Second // between searches for the addresses of unreachable members
 
 	// Between attempts to accept a connection that fail.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -163,8 +164,16 @@ func addResult(res, more *model.AppendResult, position func(series int) int) {
 	}
 }
 
+// writeTime returns the time against which the timestamps of new samples are checked.
+func (db *DB) writeTime() time.Time {
+	if now := db.writeClock.Load(); now != nil {
+		return (*now)()
+	}
+	return db.opts.Clock.Now()
+}
+
 func (db *DB) limits() shard.Limits {
-	now := db.opts.Clock.Now()
+	now := db.writeTime()
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: *db.seriesErr.Load()}
 	db.retention.LimitWrites(&lim, now)
 	if db.opts.MaxFuture > 0 {

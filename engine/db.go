@@ -71,8 +71,9 @@ type DB struct {
 	appenders       appenders
 	limiter         *limiter.Limiter
 	reserves        *limiter.Reserves
-	seriesErr       atomic.Pointer[error] // see seriesLimitError
-	metadataRefused atomic.Int64          // see Replicas.StoreMetadata
+	writeClock      atomic.Pointer[func() time.Time] // see Replicas.SetWriteClock
+	seriesErr       atomic.Pointer[error]            // see seriesLimitError
+	metadataRefused atomic.Int64                     // see Replicas.StoreMetadata
 	orders          orders
 	feeds           *feed.Feeds
 

@@ -51,6 +51,10 @@ func (r *Replicas) SpareBytes() int64 { return r.db.disk.Spare() }
 // Now returns the current time on this node's clock.
 func (r *Replicas) Now() time.Time { return r.db.opts.Clock.Now() }
 
+// SetWriteClock replaces the clock by which writes reject samples that have expired or exceed Options.MaxFuture.
+// Senders do not retry those, so a node whose own clock is wrong must use that of its cluster.
+func (r *Replicas) SetWriteClock(now func() time.Time) { r.db.writeClock.Store(&now) }
+
 // ScrubRate returns Options.ScrubRate.
 func (r *Replicas) ScrubRate() int64 { return r.db.opts.ScrubRate }
 

@@ -113,6 +113,7 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 			fmt.Fprintf(w, "\nnode %s is marked for draining, but no plan is in progress: run `strandline cluster rebalance` to continue, or `strandline cluster add %[1]s` to keep the node\n", n.Name)
 		}
 	}
+	writeHealth(w, s.Nodes)
 	writeRedundancy(w, &s)
 	writeSettingDifferences(w, s.SettingDifferences)
 	writeSplitStatus(w, s.Split)
@@ -141,6 +142,19 @@ func writeFeatureLevel(w io.Writer, level int) {
 		rollback = "it does not prevent a rollback to any earlier version"
 	}
 	fmt.Fprintf(w, "the cluster uses feature level %d; %s\n\n", level, rollback)
+}
+
+// writeHealth reports the problems in the nodes' health records.
+func writeHealth(w io.Writer, nodes []cluster.NodeStatus) {
+	for i := range nodes {
+		n := &nodes[i]
+		for _, p := range n.Health.Problems {
+			if p.Cause == "disk" && n.DiskFull { // writeRedundancy reports it, also for older servers
+				continue
+			}
+			fmt.Fprintf(w, "\nwarning: node %s %s (cause %s, since %s)\n", n.Name, p.Detail, p.Cause, p.Since.Format(time.RFC3339))
+		}
+	}
 }
 
 // writeRedundancy reports lost quorums, full disks, missing replicas, the state of healing and violations of

@@ -257,7 +257,7 @@ func (d *diagnosis) copyConditions(running []string) {
 			d.add(node, CauseAlertmanager, "cannot deliver alerts: "+r.Alertmanager)
 		}
 		if r.Discovery != "" {
-			d.add(node, CauseDiscovery, "has not synchronized its service discovery: "+r.Discovery)
+			d.add(node, CauseDiscovery, "has incomplete service discovery: "+r.Discovery)
 		}
 	}
 }

@@ -56,3 +56,16 @@ func (r Record) Obstacle(d Duty) (Problem, bool) {
 	}
 	return Problem{}, false
 }
+
+// BlocksRestartOf returns a problem because of which this node could not stand in for another one during its
+// restart, and whether there is one. A problem that both have does not count, because the restart makes it no worse.
+// Neither does being down: whether that costs a quorum depends on the placement of the replicas.
+func (r Record) BlocksRestartOf(other Record) (Problem, bool) {
+	for _, p := range r.Problems {
+		mayShare := other.Legacy && (p.Cause == CauseAlertmanager || p.Cause == CauseDiscovery)
+		if p.Cause != CauseDown && p.Cause != CauseSlow && !other.Has(p.Cause) && !mayShare {
+			return p, true
+		}
+	}
+	return Problem{}, false
+}

@@ -64,8 +64,8 @@ type Record struct {
 	RoundTrip       float64   `json:"roundTripSeconds"`          // the median from the other nodes; 0 if unknown
 	ClockOffset     float64   `json:"clockOffsetSeconds"`        // positive if it is ahead of the median; 0 if unknown
 	SpareBytes      *int64    `json:"spareBytes,omitempty"`      // see Report
-	// Legacy reports that the node runs an older release, which does not act on its health.
-	Legacy bool `json:"-"`
+	// Legacy reports that the node runs an older release, which reports no Conditions and does not act on its health.
+	Legacy bool `json:"legacy,omitempty"`
 }
 
 // Has reports whether the node has a problem with the cause.

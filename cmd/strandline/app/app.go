@@ -186,6 +186,7 @@ func (in *instance) finishStartup() error {
 		return s.err
 	}
 	in.services.apply(in.settings, in.env.cfg)
+	in.services.reportConditions()
 	in.services.mount(in.front)
 	if err := in.env.health.ready(); err != nil {
 		in.env.log.Info("started; not ready yet", "err", err)

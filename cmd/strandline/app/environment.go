@@ -91,10 +91,10 @@ func (h *health) ready() error {
 }
 
 // degraded reports whether the node has lost its quorum but still serves reads. A node that has never been ready
-// does not, because its replicas may be outdated.
+// does not, because its replicas may be outdated. Neither does one that knows of a healthier node.
 func (h *health) degraded() bool {
 	node := h.cluster.Load()
-	return node != nil && h.wasReady.Load() && !h.stopping.Load() && node.LacksQuorum()
+	return node != nil && h.wasReady.Load() && !h.stopping.Load() && node.LacksQuorum() && node.CheckHealth() == nil
 }
 
 // waitingFor describes what startup is waiting for.

@@ -26,6 +26,7 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 		add("Configuration: "+text+".", loaded)
 	}
 	tokenNotifications(env.reloads.current().Tokens, time.Now(), add)
+	healthNotifications(env.health.cluster.Load(), add)
 	stats := db.Stats()
 	if stats.ReadOnly {
 		add("The disk is nearly full: writes are rejected.", time.Now())

@@ -140,17 +140,24 @@ func planRollout(s *snapshot) step {
 	return step{action: done}
 }
 
-// nextOutdated returns an outdated pod that is not ready, or else the last outdated one.
-func (s *snapshot) nextOutdated() (next pod, ok bool) {
-	for _, p := range s.pods {
-		if p.outdated && !p.ready {
+// nextOutdated returns an outdated pod that is not ready, or else the last outdated one. It skips pods that the
+// health of other nodes keeps from restarting, because the new revision may repair those nodes.
+func (s *snapshot) nextOutdated() (pod, bool) {
+	outdated := slices.DeleteFunc(slices.Clone(s.pods), func(p pod) bool { return !p.outdated })
+	if len(outdated) == 0 {
+		return pod{}, false
+	}
+	for _, p := range outdated {
+		if !p.ready {
 			return p, true
 		}
-		if p.outdated {
-			next, ok = p, true
+	}
+	for _, p := range slices.Backward(outdated) {
+		if s.checkHealth(p.name) == nil {
+			return p, true
 		}
 	}
-	return next, ok
+	return outdated[len(outdated)-1], true
 }
 
 // isDown reports whether stopping a pod makes no replica unavailable. Readiness is not enough to decide that,
@@ -189,9 +196,27 @@ func (s *snapshot) checkAvailable(except string) error {
 	return nil
 }
 
-// checkMayStop returns an error unless the node would be the only missing replica of each of its groups.
+// checkHealth returns an error if another node is too unhealthy to stand in for the given one.
+func (s *snapshot) checkHealth(node string) error {
+	var own cluster.Health
+	for i := range s.status.Nodes {
+		if n := &s.status.Nodes[i]; n.Name == node {
+			own = n.Health
+		}
+	}
+	for i := range s.status.Nodes {
+		n := &s.status.Nodes[i]
+		if problem, blocks := n.Health.BlocksRestartOf(own); blocks {
+			return fmt.Errorf("node %s %s", n.Name, problem.Detail)
+		}
+	}
+	return nil
+}
+
+// checkMayStop returns an error unless the node would be the only missing replica of each of its groups, and the
+// other nodes can take over its work.
 func (s *snapshot) checkMayStop(node string) error {
-	if err := cmp.Or(s.checkAvailable(node), s.checkLeaders()); err != nil {
+	if err := cmp.Or(s.checkHealth(node), s.checkAvailable(node), s.checkLeaders()); err != nil {
 		return err
 	}
 	for i := range s.status.Groups {

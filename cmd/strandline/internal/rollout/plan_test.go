@@ -43,6 +43,12 @@ func (s *snapshot) drained(i int) {
 	s.status.Nodes[i].State, s.status.Nodes[i].Replicas, s.status.Groups[0].Members[i].Voter = placement.StateDraining, 0, false
 }
 
+func (s *snapshot) sick(cause cluster.Cause, nodes ...int) {
+	for _, i := range nodes {
+		s.status.Nodes[i].Health.Problems = []cluster.Problem{{Cause: cause, Detail: "is sick"}}
+	}
+}
+
 func (s *snapshot) noStatus() { s.status, s.statusErr = nil, errors.New("refused") }
 
 func (s *snapshot) moving() {
@@ -91,6 +97,21 @@ func TestPlanRollout(t *testing.T) {
 		"crash before the rollout": {3, true, func(s *snapshot) { s.crashed(0) }, step{replace, "s-0"}},
 		"crash while the new revision fails": {3, true, func(s *snapshot) { s.crashed(0); s.crashed(2); s.pods[2].outdated = false },
 			step{wait, "cannot restart pod s-0 yet: pod s-2 is not available"}},
+		"new pod has not discovered its targets": {3, true, func(s *snapshot) { s.sick("discovery", 2); s.pods[2].outdated = false },
+			step{wait, "cannot restart pod s-1 yet: node s-2 is sick"}},
+		"the release may have the same failing discovery": {3, true, func(s *snapshot) {
+			s.sick("discovery", 2)
+			s.pods[2].outdated = false
+			s.status.Nodes[1].Health.Legacy = true
+		}, step{evict, "s-1"}},
+		"Alertmanager is down for all nodes": {3, true, func(s *snapshot) { s.sick("alertmanager", 0, 1, 2) }, step{evict, "s-2"}},
+		"sick pod first":                     {3, true, func(s *snapshot) { s.sick("alertmanager", 0) }, step{evict, "s-0"}},
+		"the only node that reaches both others": {3, true, func(s *snapshot) {
+			s.sick("link", 0, 2)
+			s.pods[0].outdated = false
+			s.pods[2].outdated = false
+		}, step{wait, "cannot restart pod s-1 yet: node s-0 is sick"}},
+		"a slow node does not block":  {3, true, func(s *snapshot) { s.sick("slow", 2); s.pods[2].outdated = false }, step{evict, "s-1"}},
 		"scale-down abandoned":        {4, false, func(s *snapshot) { s.drained(3) }, step{add, "s-3"}},
 		"node of another StatefulSet": {4, false, func(s *snapshot) { s.drained(3); s.pods, s.status.Nodes[3].Name = s.pods[:3], "s-b-7" }, step{done, ""}},
 	} {
