@@ -18,7 +18,18 @@ func newAssignment(env *environment, node *cluster.Node) *assign.Member {
 	return assign.New(assign.Options{Cluster: assignCluster{node}, Node: node.NodeName(), Heartbeat: env.cfg.ClusterHeartbeat, Logger: env.log})
 }
 
+// runAssignment takes part in distributing targets and rule groups until ctx ends.
+func (s *services) runAssignment(ctx context.Context) { s.assignment.Run(ctx, s.scraper) }
+
 type assignCluster struct{ *cluster.Node }
+
+// Penalty implements assign.Cluster.
+func (c assignCluster) Penalty(node string, kind assign.Kind) int {
+	if kind == assign.RuleGroups {
+		return c.Node.Penalty(node, cluster.DutyRules)
+	}
+	return c.Node.Penalty(node, cluster.DutyScrape)
+}
 
 // SyncMetadata implements assign.Cluster.
 func (c assignCluster) SyncMetadata(ctx context.Context) error {

@@ -35,6 +35,7 @@ func newScraper(env *environment, front *frontend, store *storage, q *query.Engi
 	o.KubernetesFails = func() bool { return len(env.kubernetesLog.Problems(time.Now())) > 0 }
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{assignment.Work(assign.Targets), store.cluster}
+		o.Now = store.cluster.Now
 	}
 	return scraper.New(o)
 }

@@ -118,7 +118,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	if store.cluster != nil {
 		store.cluster.Answer(s.serveForwarded)
-		s.tasks = append(s.tasks, background(s.assignment.Run), background(s.tenants.ShareRates))
+		s.tasks = append(s.tasks, background(s.runAssignment), background(s.tenants.ShareRates))
 	}
 
 	s.tasks = append(s.tasks,

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -78,12 +79,13 @@ func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (sc
 			}
 			require.Len(ct, apiData(ct, c.nodes[i].base, `targets/metadata?match_target={job=~%22ke.*%22}`), 1)
 		}
-		require.Len(ct, used, len(nodes), "every node scrapes")
 		scraper = owners["kept"]
 		for _, i := range nodes {
 			text, err := get(t.Context(), c.nodes[i].base+"/metrics")
 			require.NoError(ct, err)
 			require.Contains(ct, text, fmt.Sprintf("prometheus_target_scrape_pool_targets{scrape_job=\"kept\"} %d\n", map[bool]int{true: 1}[i == scraper]))
+			// The faults of this test can make a node unstable for longer than it waits.
+			require.True(ct, used[i] || strings.Contains(text, `cause="unstable"`), "every healthy node scrapes")
 		}
 		up := rawSamples(ct, c.nodes[scraper].base)[scrapedSeries("up", "kept")]
 		next := slices.IndexFunc(up, func(s rawSample) bool { return s.time > begin && s.value == "1" })

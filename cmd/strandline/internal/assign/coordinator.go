@@ -2,10 +2,7 @@ package assign
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -14,128 +11,148 @@ import (
 const (
 	roundInterval  = 500 * time.Millisecond
 	requestTimeout = 2 * time.Second
-	// replaceAfter is how long a node can fail to respond before its units are granted to others.
-	replaceAfter = 3 * time.Second
-	// downRounds is the number of consecutive rounds after which a node is replaced earlier, if the requests fail
-	// immediately. A node that is merely slow keeps its units for longer, because moving them adds to an overload.
-	downRounds = 2
-	// settleTime is how long a node must respond before units move to it only for balance.
-	settleTime = 10 * time.Second
-	// costInterval is the maximum age of the costs that the leader knows.
-	costInterval = 30 * time.Second
+	// stepTimeout is how long a step of a round waits for responses. Later rounds process those that are late.
+	stepTimeout = 200 * time.Millisecond
 )
 
 // coordinator assigns the units during one term of this node as the leader. One goroutine uses it.
 type coordinator struct {
-	o        Options
-	term     uint64
-	peers    map[string]*peer // all members, including this node
-	decision *decision
+	o         Options
+	term      uint64
+	peers     map[string]*peer // all members, including this node
+	decision  *decision
+	inherited clockReading // the fastest clock that the previous leader knew
+	responses chan response
+	requests  sync.WaitGroup
 }
 
 // decision is an immutable plan for all kinds of work.
 type decision struct {
-	term       uint64
-	leaderOnly bool     // a member runs an older release
-	nodes      []string // that responded recently
-	units      [kinds]map[uint64]unit
+	term         uint64
+	leaderOnly   bool     // a member runs an older release
+	nodes        []string // that responded recently
+	synchronized bool     // at least one of them knows all units
+	units        [kinds]map[uint64]unit
 }
 
-// peer is the coordinator's view of a member.
-type peer struct {
-	status    status
-	token     uint64 // of its report in this round; 0 if it did not respond
-	revision  uint64
-	shares    [kinds]share
-	fetched   time.Time // when shares was received
-	responded time.Time
-	refusals  int       // consecutive requests that have failed immediately
-	since     time.Time // of its uninterrupted responses
-	changed   bool      // since the last decision
-	pending   grant     // Stop and Start lead from shares to the decision
+// run coordinates until the term or ctx ends.
+func (c *coordinator) run(ctx context.Context, publish func(*decision)) {
+	defer c.requests.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for c.term == c.o.Cluster.MetadataTerm() && ctx.Err() == nil {
+		c.round(ctx, publish)
+		c.receive(ctx, roundInterval, func() bool { return false })
+	}
 }
 
-// status is the part of a peer's state that affects a decision, apart from its shares.
-type status struct{ live, old, leaving, settled bool }
-
-// round collects the reports, decides if anything has changed, and sends the grants. Units are stopped
-// before they are started elsewhere, so that a new owner can fetch their final state.
+// round collects the reports, decides if anything has changed, and sends the grants. Each peer has at most
+// one request in flight, so a slow one takes several rounds for this sequence, and delays no other.
 func (c *coordinator) round(ctx context.Context, publish func(*decision)) {
-	members, changed := c.o.Cluster.Members(), c.decision == nil
-	for name := range c.peers {
-		if _, ok := members[name]; !ok {
-			delete(c.peers, name)
-			changed = true
-		}
-	}
-	for name := range members {
-		if c.peers[name] == nil {
-			c.peers[name] = &peer{}
-		}
-	}
-	c.each(func(name string, p *peer) { c.collect(ctx, name, p, members[name]) })
+	changed := c.updateMembers() || c.decision == nil
 	for _, p := range c.peers {
-		changed, p.changed = changed || p.changed, false
+		if !p.busy && !p.ungranted {
+			c.requestReport(ctx, p)
+		}
 	}
+	if c.decision == nil { // A node that has not responded yet would lose its units.
+		c.receive(ctx, requestTimeout+stepTimeout, func() bool { return !c.anyPeer(func(p *peer) bool { return p.busy }) })
+	}
+	c.awaitStep(ctx)
+
+	changed = changed || c.anyPeer(func(p *peer) bool { return p.changed })
 	if changed {
 		c.decide()
 		publish(c.decision)
 	}
-	confirm := false
-	for _, p := range c.peers {
-		confirm = confirm || p.pending.stops() || p.pending.starts()
-	}
-	if confirm && confirmLeadership(ctx, c.o.Cluster, c.term) != nil {
+	moves := c.anyPeer(func(p *peer) bool { return p.pending.stops() || p.pending.starts() })
+	if moves && confirmLeadership(ctx, c.o.Cluster, c.term) != nil {
+		for _, p := range c.peers {
+			p.ungranted = false // its report is outdated now
+		}
 		return
 	}
-	c.each(func(name string, p *peer) { c.send(ctx, name, p, grant{Stop: p.pending.Stop}) })
-	c.each(func(name string, p *peer) {
-		if p.pending.starts() {
-			c.send(ctx, name, p, grant{Start: p.pending.Start})
-		}
-	})
-}
-
-func (g *grant) stops() bool  { return len(g.Stop[Targets])+len(g.Stop[RuleGroups]) > 0 }
-func (g *grant) starts() bool { return len(g.Start[Targets])+len(g.Start[RuleGroups]) > 0 }
-
-func (c *coordinator) each(f func(string, *peer)) {
-	var wg sync.WaitGroup
-	for name, p := range c.peers {
-		wg.Go(func() { f(name, p) })
+	c.sendGrants(ctx)
+	c.awaitStep(ctx)
+	if moves { // start the units that have just stopped
+		c.sendGrants(ctx)
+		c.awaitStep(ctx)
 	}
-	wg.Wait()
 }
 
-// collect updates a peer from its report.
-func (c *coordinator) collect(ctx context.Context, name string, p *peer, spared bool) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+// updateMembers updates the set of peers and their health, and reports whether one was removed.
+func (c *coordinator) updateMembers() (removed bool) {
+	members := c.o.Cluster.Members()
+	for name := range c.peers {
+		if _, ok := members[name]; !ok {
+			delete(c.peers, name)
+			removed = true
+		}
+	}
+	for name, spared := range members {
+		if c.peers[name] == nil {
+			c.peers[name] = &peer{name: name, clock: c.inherited}
+		}
+		c.peers[name].setHealth(c.o.Cluster, spared)
+	}
+	return removed
+}
+
+func (c *coordinator) anyPeer(f func(*peer) bool) bool {
+	for _, p := range c.peers {
+		if f(p) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *coordinator) requestReport(ctx context.Context, p *peer) {
 	known := p.revision
 	if time.Since(p.fetched) >= costInterval {
 		known = 0
 	}
-	var r report
-	sent := time.Now()
-	code, body, err := c.o.Cluster.AskNode(ctx, name, pathReport, encode(known))
-	before, now := p.status, time.Now()
-	if err != nil || code != http.StatusOK || json.Unmarshal(body, &r) != nil {
-		p.token, p.since = 0, time.Time{}
-		if p.refusals++; now.Sub(sent) > checkInterval {
-			p.refusals = 0
+	c.request(ctx, response{peer: p}, pathReport, encode(known))
+}
+
+// request sends a request in the background, and passes r with the result to receive.
+func (c *coordinator) request(ctx context.Context, r response, path, query string) {
+	r.peer.busy = true
+	r.sent = time.Now()
+	c.requests.Go(func() {
+		limited, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		r.code, r.body, r.err = c.o.Cluster.AskNode(limited, r.peer.name, path, query)
+		r.received = time.Now()
+		select {
+		case c.responses <- r:
+		case <-ctx.Done():
 		}
-		live := before.live && p.refusals < downRounds && now.Sub(p.responded) < replaceAfter
-		p.status = status{live: live, old: before.old || errors.Is(err, errors.ErrUnsupported), leaving: before.leaving}
-	} else {
-		if p.token, p.responded, p.refusals = r.Token, now, 0; p.since.IsZero() {
-			p.since = now
+	})
+}
+
+// receive processes responses until done returns true, but at most for the timeout.
+func (c *coordinator) receive(ctx context.Context, timeout time.Duration, done func() bool) {
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	for !done() {
+		select {
+		case r := <-c.responses:
+			r.peer.receive(r)
+		case <-timer.C:
+			return
+		case <-ctx.Done():
+			return
 		}
-		if r.Shares != nil {
-			p.revision, p.shares, p.fetched, p.changed = r.Revision, *r.Shares, now, true
-		}
-		p.status = status{live: true, leaving: r.Leaving || spared, settled: now.Sub(p.since) >= settleTime}
 	}
-	p.changed = p.changed || p.status != before
+}
+
+// awaitStep waits for the peers that usually respond promptly.
+func (c *coordinator) awaitStep(ctx context.Context) {
+	c.receive(ctx, stepTimeout, func() bool { return !c.anyPeer(func(p *peer) bool { return p.busy && !p.lagging }) })
+	for _, p := range c.peers {
+		p.lagging = p.lagging || p.busy
+	}
 }
 
 // decide replaces the decision, and derives the pending grants from it.
@@ -146,8 +163,12 @@ func (c *coordinator) decide() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
 		p := c.peers[name]
-		if p.pending, d.leaderOnly = (grant{}), d.leaderOnly || p.status.old; p.status.live {
+		p.changed = false
+		p.pending = grant{}
+		d.leaderOnly = d.leaderOnly || p.status.old
+		if p.status.live {
 			d.nodes = append(d.nodes, name)
+			d.synchronized = d.synchronized || !p.status.unsynchronized
 		}
 	}
 	if d.leaderOnly && !previous.leaderOnly {
@@ -157,7 +178,8 @@ func (c *coordinator) decide() {
 		var nodes []*node
 		for _, name := range d.nodes {
 			if p := c.peers[name]; !d.leaderOnly || name == c.o.Node {
-				nodes = append(nodes, &node{share: p.shares[kind], name: name, leaving: p.status.leaving, settled: p.status.settled})
+				nodes = append(nodes, &node{share: p.shares[kind], name: name, fitness: p.status.fitness[kind],
+					unsynchronized: p.status.unsynchronized, settled: p.status.settled})
 			}
 		}
 		d.units[kind] = plan(nodes, c.o.Node, previous.units[kind])
@@ -179,15 +201,36 @@ func (c *coordinator) decide() {
 	c.decision = d
 }
 
-// send sends a grant to a peer that has responded in this round.
-func (c *coordinator) send(ctx context.Context, name string, p *peer, g grant) {
-	if p.token == 0 {
-		return
+// sendGrants sends a grant to each peer that has reported since its last one, or that can now start units.
+func (c *coordinator) sendGrants(ctx context.Context) {
+	var fastest int64
+	for _, p := range c.peers {
+		fastest = max(fastest, p.clock.now())
 	}
-	if g.Token, g.Nodes = p.token, c.decision.nodes; c.decision.leaderOnly && name == c.o.Node {
-		g.LeaderTerm = c.term
+	for _, p := range c.peers {
+		if p.busy || p.token == 0 {
+			continue
+		}
+		g := &grant{Token: p.token, Nodes: c.decision.nodes, Time: fastest, Stop: p.pending.Stop, Start: c.startable(p)}
+		if !p.ungranted && !g.starts() {
+			continue
+		}
+		if c.decision.leaderOnly && p.name == c.o.Node {
+			g.LeaderTerm = c.term
+		}
+		p.sending(g)
+		c.request(ctx, response{peer: p, grant: g}, pathGrant, encode(g))
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, _, _ = c.o.Cluster.AskNode(ctx, name, pathGrant, encode(g)) // the next round repeats what has not been applied
+}
+
+// startable returns the pending units of a peer that no responding node still runs. Units are stopped before they
+// are started elsewhere, so that the new owner can fetch their final state.
+func (c *coordinator) startable(p *peer) (start [kinds]map[uint64]uint64) {
+	for kind, pending := range p.pending.Start {
+		start[kind] = maps.Clone(pending)
+		maps.DeleteFunc(start[kind], func(id, _ uint64) bool {
+			return c.anyPeer(func(other *peer) bool { return other.status.live && other.shares[kind].runs(id) })
+		})
+	}
+	return start
 }

@@ -2,17 +2,22 @@
 //
 // The work consists of units. A unit has an ID, which is the same on all nodes, and a version, which is a
 // digest of its configuration. Each node offers the units that it could run (member.go). The leader of
-// the metadata group collects the offers in rounds (coordinator.go), chooses an owner for each unit by
+// the metadata group collects the offers in rounds (coordinator.go, peer.go), chooses an owner for each unit by
 // measured cost (plan.go), and grants the units to their owners. Hashing would need no coordinator, but
 // it balances neither a few large targets nor a few dozen groups, and it assigns work to nodes that
 // lack its configuration.
+//
+// A unit runs on the fittest nodes that offer it, so it leaves an unhealthy node, but still runs if all nodes are
+// unhealthy. A node whose discovery has not synchronized is no evidence that a unit is gone. A node whose clock
+// becomes wrong gives up its units immediately, and gets only those that no other node can run.
 //
 // Nothing is stored: a new leader continues with the units that the nodes report as running. If a member
 // runs a release without this protocol, the leader grants all units to itself, as that release expects.
 //
 // Grants expire with a node's lease. The lease outlasts an election, and is longer than the time after
 // which the leader replaces a node, because a short overlap does less harm than a gap. An owner must
-// therefore call Work.Confirm before it records that something is absent.
+// therefore call Work.Confirm before it records that something is absent. Work.Fence and Work.Superseded order
+// the samples of successive owners, whose clocks can differ.
 //
 // All methods are safe for concurrent use. Maps that are passed to them must not be modified afterwards.
 package assign

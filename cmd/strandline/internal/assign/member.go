@@ -22,8 +22,12 @@ const (
 	checkInterval = 100 * time.Millisecond
 	// leaveTimeout limits how long a shutdown waits for the handover.
 	leaveTimeout = 3 * time.Second
-	// unreadyTime is how long a node keeps its units while it is not ready. It outlasts the election of a shard leader.
-	unreadyTime = 5 * time.Second
+	// exclusiveTime is how long after a report the leader cannot have replaced the node.
+	exclusiveTime = downRounds * roundInterval
+	// offerDelay is how long after Discovery.Synchronized the rule groups of the last objects may not be offered yet.
+	offerDelay = time.Second
+	// maxClockSkew is the maximum difference between the results of Cluster.Now on two nodes.
+	maxClockSkew = 4 * time.Second
 )
 
 // Cluster is the part of cluster.Node that a Member uses. Its methods are called concurrently.
@@ -32,13 +36,26 @@ type Cluster interface {
 	MetadataTerm() uint64
 	// SyncMetadata returns nil once this node knows of any leader that was elected before the call.
 	SyncMetadata(ctx context.Context) error
-	// Ready returns an error if this node cannot store or read samples, for example because its disk is full.
-	Ready() error
+	// Penalty returns 0 if a member is fit for a kind of work, and otherwise the severity of its problems. It does not block.
+	Penalty(node string, kind Kind) int
+	// ClockIsWrong reports whether this node's clock differs from those of the others. It does not block.
+	ClockIsWrong() bool
+	// Now returns the time that this node uses for timestamps. It does not block.
+	Now() time.Time
 	// Members returns whether each member should be spared work, for example because it is being drained.
 	Members() map[string]bool
 	// AskNode sends a request to a member. The error is errors.ErrUnsupported if it runs an older release.
 	AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error)
 	AskMetadataLeader(ctx context.Context, path, query string) (status int, body []byte, err error)
+}
+
+// Discovery is the state of this node's service discovery. Its methods are called concurrently, and do not block.
+type Discovery interface {
+	// Synchronized reports whether this node knows all units. Otherwise, a unit that it lacks may still exist.
+	Synchronized() bool
+	// Starting reports whether this node has just started and is waiting for discovery. Until then, no units
+	// move to it for balance.
+	Starting() bool
 }
 
 // Options configure a Member. All except Heartbeat are required.
@@ -56,17 +73,20 @@ type Member struct {
 	decision atomic.Pointer[decision] // the last one of this node as the leader
 	mu       struct {
 		sync.Mutex
-		revision   uint64 // also numbers the grants and epochs
-		settings   uint64
-		token      uint64 // of the latest report
-		reported   time.Time
-		reports    int
-		leaving    bool
-		ready      time.Time // when this node was last ready
-		epoch      uint64    // 0 without a lease
-		expires    time.Time
-		leaderTerm uint64 // see grant.LeaderTerm
-		nodes      []string
+		revision     uint64 // also numbers the grants and epochs
+		settings     uint64
+		token        uint64 // of the latest report
+		reported     time.Time
+		reports      int
+		leaving      bool
+		wrongClock   bool
+		synchronized time.Time    // since when Discovery.Synchronized is true; zero if it is not
+		starting     bool         // see Discovery.Starting
+		epoch        uint64       // 0 without a lease
+		renewed      time.Time    // when the report of the last grant was made
+		fastest      clockReading // see grant.Time
+		leaderTerm   uint64       // see grant.LeaderTerm
+		nodes        []string
 	}
 }
 
@@ -74,9 +94,9 @@ type Member struct {
 func New(o Options) *Member {
 	m := &Member{o: o}
 	m.mu.revision = rand.Uint64()>>1 + 1 // so that the leader notices a restart
-	m.mu.ready = time.Now()
+	m.mu.starting = true
 	for kind := range kinds {
-		m.work[kind] = &Work{m: m, kind: kind, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
+		m.work[kind] = &Work{m: m, kind: kind, changed: make(chan struct{}, 1), grants: map[uint64]holding{}}
 	}
 	return m
 }
@@ -94,33 +114,37 @@ func (m *Member) SetSettings(digest uint64) {
 	}
 }
 
-// Run enforces the lease, and coordinates while this node leads, until ctx ends.
-func (m *Member) Run(ctx context.Context) {
+// Run enforces the lease, watches discovery, and coordinates while this node leads, until ctx ends.
+func (m *Member) Run(ctx context.Context, discovery Discovery) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
 		for clock.Sleep(ctx, clock.Real{}, checkInterval) {
-			m.mu.Lock()
-			m.expireLocked()
-			m.mu.Unlock()
-		}
-	})
-	wg.Go(func() { // Ready can block
-		for clock.Sleep(ctx, clock.Real{}, roundInterval) {
-			if m.o.Cluster.Ready() == nil {
-				m.mu.Lock()
-				m.mu.ready = time.Now()
-				m.mu.Unlock()
-			}
+			m.check(discovery.Synchronized(), discovery.Starting())
 		}
 	})
 	for clock.Sleep(ctx, clock.Real{}, checkInterval) {
-		c := &coordinator{o: m.o, term: m.o.Cluster.MetadataTerm(), peers: map[string]*peer{}}
-		for c.term != 0 && c.term == m.o.Cluster.MetadataTerm() && ctx.Err() == nil {
-			c.round(ctx, m.decision.Store)
-			clock.Sleep(ctx, clock.Real{}, roundInterval)
+		term := m.o.Cluster.MetadataTerm()
+		if term == 0 {
+			continue
 		}
+		m.lock()
+		c := &coordinator{o: m.o, term: term, peers: map[string]*peer{}, inherited: m.mu.fastest, responses: make(chan response)}
+		m.mu.Unlock()
+		c.run(ctx, m.decision.Store)
 		m.decision.Store(nil)
+	}
+}
+
+// check ends an expired lease, and records the state of discovery.
+func (m *Member) check(synchronized, starting bool) {
+	m.lock()
+	defer m.mu.Unlock()
+	m.mu.starting = starting
+	if !synchronized {
+		m.mu.synchronized = time.Time{}
+	} else if m.mu.synchronized.IsZero() {
+		m.mu.synchronized = time.Now()
 	}
 }
 
@@ -140,20 +164,24 @@ func (m *Member) Leave() {
 	}
 }
 
-// lock acquires m.mu and checks the lease, because the process may have been paused.
+// lock acquires m.mu and checks the lease, because the process may have been paused or its clock set.
 func (m *Member) lock() {
 	m.mu.Lock()
-	m.expireLocked()
+	if wrong := m.o.Cluster.ClockIsWrong(); wrong != m.mu.wrongClock {
+		// The leader must decide again, and units must be restarted, because their schedules depend on the clock.
+		m.mu.wrongClock = wrong
+		m.mu.reported = time.Time{}
+		m.mu.renewed = time.Time{}
+	}
+	deposed := m.mu.leaderTerm != 0 && m.mu.leaderTerm != m.o.Cluster.MetadataTerm()
+	if m.mu.epoch != 0 && (deposed || time.Since(m.mu.renewed) >= m.leaseDuration()) {
+		m.mu.epoch = 0
+		m.mu.leaderTerm = 0
+		m.revokeAllLocked()
+	}
 }
 
-func (m *Member) expireLocked() {
-	deposed := m.mu.leaderTerm != 0 && m.mu.leaderTerm != m.o.Cluster.MetadataTerm()
-	if m.mu.epoch == 0 || !deposed && time.Now().Before(m.mu.expires) {
-		return
-	}
-	m.mu.epoch, m.mu.leaderTerm = 0, 0
-	m.revokeAllLocked()
-}
+func (m *Member) leaseDuration() time.Duration { return max(minLease, 6*m.o.Heartbeat) }
 
 func (m *Member) revokeAllLocked() {
 	for _, w := range m.work {
@@ -193,8 +221,13 @@ func serve[Q any](query string, handle func(Q) (any, error)) (status int, body [
 func (m *Member) report(known uint64) report {
 	m.lock()
 	defer m.mu.Unlock()
-	m.mu.token, m.mu.reported, m.mu.reports = rand.Uint64()|1, time.Now(), m.mu.reports+1
-	r := report{Token: m.mu.token, Revision: m.mu.revision, Leaving: m.mu.leaving || time.Since(m.mu.ready) > unreadyTime}
+	m.mu.token = rand.Uint64() | 1
+	m.mu.reported = time.Now()
+	m.mu.reports++
+	r := report{Token: m.mu.token, Revision: m.mu.revision, WrongClock: m.mu.wrongClock, Starting: m.mu.starting, Time: m.o.Cluster.Now().UnixMilli()}
+	r.Unsynchronized = m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay
+	r.Unhealthy = !m.mu.leaving && (m.mu.wrongClock || m.o.Cluster.Penalty(m.o.Node, Targets) > 0 || m.o.Cluster.Penalty(m.o.Node, RuleGroups) > 0)
+	r.Leaving = m.mu.leaving || r.Unhealthy
 	if known == r.Revision {
 		return r
 	}
@@ -215,11 +248,14 @@ func (m *Member) report(known uint64) report {
 func (m *Member) apply(g grant) {
 	m.lock()
 	defer m.mu.Unlock()
-	expires := m.mu.reported.Add(max(minLease, 6*m.o.Heartbeat))
-	if g.Token != m.mu.token || !time.Now().Before(expires) {
+	if g.Token != m.mu.token || time.Since(m.mu.reported) >= m.leaseDuration() {
 		return
 	}
-	m.mu.expires, m.mu.leaderTerm, m.mu.nodes = expires, g.LeaderTerm, g.Nodes
+	m.mu.renewed = m.mu.reported
+	m.mu.leaderTerm = g.LeaderTerm
+	m.mu.nodes = g.Nodes
+	// The limit keeps a node that has not detected its wrong clock yet from suspending the work of this one.
+	m.mu.fastest = clockReading{min(g.Time, m.o.Cluster.Now().Add(maxClockSkew).UnixMilli()), time.Now()}
 	if m.mu.epoch == 0 {
 		m.mu.epoch = m.mu.revision
 	}
@@ -228,8 +264,8 @@ func (m *Member) apply(g grant) {
 			delete(w.grants, id)
 		}
 		for id, version := range g.Start[kind] {
-			if offered, ok := w.offers[id]; ok && offered^m.mu.settings == version && w.grants[id] == 0 {
-				w.grants[id] = m.mu.revision
+			if offered, ok := w.offers[id]; ok && offered^m.mu.settings == version && w.grants[id].grant == 0 {
+				w.grants[id] = holding{grant: m.mu.revision, after: m.mu.fastest.unixMilli}
 			}
 		}
 		if len(g.Stop[kind])+len(g.Start[kind]) > 0 {
@@ -244,7 +280,11 @@ func (m *Member) owner(ctx context.Context, q ownerQuery) (string, error) {
 	if d == nil || q.Kind >= kinds {
 		return "", errUndecided
 	}
-	return d.units[q.Kind][q.ID].owner, confirmLeadership(ctx, m.o.Cluster, d.term)
+	owner := d.units[q.Kind][q.ID].owner
+	if owner == "" && q.Offered && !d.synchronized {
+		return "", errUndecided
+	}
+	return owner, confirmLeadership(ctx, m.o.Cluster, d.term)
 }
 
 // errUndecided means that there is no current decision, as during an election.

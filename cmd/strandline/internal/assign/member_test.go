@@ -26,7 +26,11 @@ type network struct {
 	mu      sync.Mutex
 	leader  string
 	term    uint64
-	faults  map[string]string // "partitioned", "down", "slow", "old", "unready" or "draining"
+	// faults has "partitioned", "down", "inbound", "slow", "delayed", "old", "draining", "unsynchronized" or "starting".
+	faults    map[string]string
+	penalties map[string][kinds]int
+	offsets   map[string]time.Duration // of the clocks
+	reports   map[string]int           // number of requests for one
 }
 
 func offers(version uint64) map[uint64]uint64 {
@@ -40,19 +44,39 @@ func offers(version uint64) map[uint64]uint64 {
 // simulate runs f with three nodes that have divided their units.
 func simulate(t *testing.T, f func(*testing.T, *network)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{}}
-		for _, name := range []string{"n1", "n2", "n3"} {
-			n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name, Logger: slog.New(slog.DiscardHandler)})
-			n.work(name).Offer(offers(1))
-		}
-		var wg sync.WaitGroup
-		for _, m := range n.members {
-			wg.Go(func() { m.Run(t.Context()) })
-		}
-		t.Cleanup(wg.Wait)
+		n := startNetwork(t)
 		n.after(settleTime+time.Second, "10 10 10")
 		f(t, n)
 	})
+}
+
+func startNetwork(t *testing.T) *network {
+	n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{},
+		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name, Logger: slog.New(slog.DiscardHandler)})
+		n.work(name).Offer(offers(1))
+	}
+	var wg sync.WaitGroup
+	for name, m := range n.members {
+		wg.Go(func() { m.Run(t.Context(), endpoint{n, name}) })
+	}
+	t.Cleanup(wg.Wait)
+	return n
+}
+
+func (n *network) locked(f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f()
+}
+
+func (n *network) penalize(name string, targets, rules int) {
+	n.locked(func() { n.penalties[name] = [kinds]int{targets, rules} })
+}
+
+func (n *network) setClock(name string, offset time.Duration) {
+	n.locked(func() { n.offsets[name] = offset })
 }
 
 func (n *network) work(name string) *Work { return n.members[name].Work(Targets) }
@@ -118,11 +142,33 @@ func (e endpoint) SyncMetadata(context.Context) error {
 	return nil
 }
 
-func (e endpoint) Ready() error {
-	if fault, _, _ := e.state(e.name); fault == "unready" {
-		return model.ErrReadOnly
+func (e endpoint) Penalty(node string, kind Kind) (penalty int) {
+	e.locked(func() { penalty = e.penalties[node][kind] })
+	return penalty
+}
+
+func (e endpoint) offset() (offset time.Duration) {
+	e.locked(func() { offset = e.offsets[e.name] })
+	return offset
+}
+
+func (e endpoint) ClockIsWrong() bool { return e.offset().Abs() > 2*time.Second }
+
+func (e endpoint) Now() time.Time {
+	if e.ClockIsWrong() {
+		return time.Now()
 	}
-	return nil
+	return time.Now().Add(e.offset())
+}
+
+func (e endpoint) Synchronized() bool {
+	fault, _, _ := e.state(e.name)
+	return fault != "unsynchronized" && fault != "starting"
+}
+
+func (e endpoint) Starting() bool {
+	fault, _, _ := e.state(e.name)
+	return fault == "starting"
 }
 
 func (e endpoint) Members() map[string]bool {
@@ -135,6 +181,9 @@ func (e endpoint) Members() map[string]bool {
 }
 
 func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, []byte, error) {
+	if path == pathReport {
+		e.locked(func() { e.reports[name]++ })
+	}
 	from, _, _ := e.state(e.name)
 	switch to, _, _ := e.state(name); {
 	case name != e.name && (from == "partitioned" || to == "partitioned"):
@@ -146,8 +195,11 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 	case to == "slow": // the connection is closed for silence
 		time.Sleep(1500 * time.Millisecond)
 		fallthrough
-	case to == "down":
+	case to == "down", to == "inbound":
 		return 0, nil, model.ErrUnavailable
+	case to == "delayed":
+		time.Sleep(700 * time.Millisecond)
+		defer time.Sleep(700 * time.Millisecond)
 	case to == "old":
 		return 0, nil, errors.ErrUnsupported
 	}
@@ -229,20 +281,6 @@ func TestNodeThatIsDownIsReplacedQuickly(t *testing.T) {
 	})
 }
 
-func TestUnreadyNodeGetsNoWork(t *testing.T) {
-	simulate(t, func(t *testing.T, n *network) {
-		n.set("n3", "unready")
-		n.after(unreadyTime-time.Second, "10 10 10")
-		n.after(2*time.Second, "15 15 0")
-		n.set("n3", "")
-		n.after(2*time.Second, "10 10 10")
-		for name := range n.members { // no other node can do the work
-			n.set(name, "unready")
-		}
-		n.after(time.Minute, "10 10 10")
-	})
-}
-
 func TestConfirm(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		id, grant := firstGrant(n.grants("n2"))
@@ -318,7 +356,7 @@ func TestLeave(t *testing.T) {
 
 func TestDelayedGrantIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := New(Options{})
+		m := New(Options{Cluster: endpoint{&network{}, "n1"}})
 		m.Work(Targets).Offer(offers(1))
 		start := func(r report, version uint64) uint64 {
 			m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: version}}})

@@ -16,12 +16,39 @@ const (
 // node is a node's part in the plan for one kind of work.
 type node struct {
 	share
-	name    string
-	leaving bool // gets only the units that no other node can run
-	settled bool // has responded for long enough to take part in rebalancing
+	name           string
+	fitness        fitness
+	unsynchronized bool // may lack units that exist
+	settled        bool // has responded for long enough to take part in rebalancing
 
 	load    float64 // cost of its units
 	visited float64 // cost of those that rebalance has visited
+}
+
+// fitness ranks a node for one kind of work. A unit runs on the fittest nodes that offer it. The fields are in
+// the order of their importance.
+type fitness struct {
+	leaving    bool // it is shutting down
+	wrongClock bool // it stops its units itself, before the leader's penalty reflects that
+	penalty    int  // see Cluster.Penalty
+	spared     bool // see Cluster.Members
+}
+
+// byFitness orders the fitter node first.
+func byFitness(a, b *node) int {
+	x, y := a.fitness, b.fitness
+	return cmp.Or(compareBools(x.leaving, y.leaving), compareBools(x.wrongClock, y.wrongClock),
+		cmp.Compare(x.penalty, y.penalty), compareBools(x.spared, y.spared))
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // unit is the decision about a unit.
@@ -82,35 +109,51 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 
 func byLoad(a, b *node) int { return cmp.Compare(a.load, b.load) }
 
-// elect returns a unit with the nodes that can run it, or nil if it must not run. A unit runs if the leader
-// or at least half of the nodes offer it. The most common version wins, and the leader's wins a tie. The
-// leader does not decide alone, because its configuration may be the wrong one, or its discovery incomplete.
+// elect returns a unit with the fittest nodes that can run it, or nil if it must not run. At least one node must
+// offer it. A unit runs if the leader or at least half of the nodes offer it, not counting the unsynchronized nodes
+// that lack it. The leader does not decide alone, because its configuration may be the wrong one.
 func elect(nodes []*node, leader string, id uint64) *placement {
-	p, offers, best, fromLeader := &placement{id: id}, 0, 0, false
+	var offering []*node
+	lacking := 0
 	for _, n := range nodes {
-		version, ok := n.Offers[id]
-		if !ok {
+		if _, ok := n.Offers[id]; ok {
+			offering = append(offering, n)
+		} else if !n.unsynchronized {
+			lacking++
+		}
+	}
+	if len(offering) < lacking && !slices.ContainsFunc(offering, func(n *node) bool { return n.name == leader }) {
+		return nil
+	}
+	version := electVersion(offering, leader, id)
+	candidates := slices.DeleteFunc(offering, func(n *node) bool { return !n.offers(id, version) })
+	fittest := slices.MinFunc(candidates, byFitness)
+	candidates = slices.DeleteFunc(candidates, func(n *node) bool { return byFitness(n, fittest) > 0 })
+	return &placement{id: id, version: version, candidates: candidates}
+}
+
+// electVersion returns the most common version of a unit, or the leader's in a tie. The version of an unsynchronized
+// node may lack a part of the unit, such as one of two groups with the same name, so it wins only if a
+// synchronized node has it too, or if there is none.
+func electVersion(offering []*node, leader string, id uint64) (version uint64) {
+	anySynchronized := slices.ContainsFunc(offering, func(n *node) bool { return !n.unsynchronized })
+	best := 0
+	for _, n := range offering {
+		if n.unsynchronized && anySynchronized {
 			continue
 		}
-		offers, fromLeader = offers+1, fromLeader || n.name == leader
 		votes := 0
-		for _, other := range nodes {
-			if other.offers(id, version) {
+		for _, other := range offering {
+			if other.offers(id, n.Offers[id]) {
 				votes++
 			}
 		}
 		if votes > best || votes == best && n.name == leader {
-			p.version, best = version, votes
+			version = n.Offers[id]
+			best = votes
 		}
 	}
-	if !fromLeader && 2*offers < len(nodes) {
-		return nil
-	}
-	p.candidates = slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !n.offers(id, p.version) })
-	if slices.ContainsFunc(p.candidates, func(n *node) bool { return !n.leaving }) {
-		p.candidates = slices.DeleteFunc(p.candidates, func(n *node) bool { return n.leaving })
-	}
-	return p
+	return version
 }
 
 // retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit.

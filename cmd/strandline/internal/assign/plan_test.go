@@ -111,15 +111,20 @@ func TestFewUnitsMove(t *testing.T) {
 }
 
 func TestElection(t *testing.T) {
-	// Each digit is a node's version of the unit, and - means that it lacks the unit. The first node leads.
+	// Each digit is a node's version of the unit, and - means that it lacks the unit. On an unsynchronized
+	// node, a is version 1, and ? means that it lacks the unit. The first node leads.
 	for offers, candidates := range map[string]string{
 		"111": "012", "11-": "01", "-11": "12", "211": "12", "112": "01", "123": "0", "12": "0", "-1": "1",
 		"1--": "0", "-1-": "", "-11--": "", "31122": "12", "22113": "01",
+		"??1": "2", "????1": "4", "?-1": "2", "?--1": "", "aa2": "2", "a12": "01", "?a?": "1",
 	} {
 		var nodes []*node
 		for i, version := range offers {
-			nodes = append(nodes, &node{name: fmt.Sprint(i)})
-			if version != '-' {
+			nodes = append(nodes, &node{name: fmt.Sprint(i), unsynchronized: version == '?' || version == 'a'})
+			if version == 'a' {
+				version = '1'
+			}
+			if version != '-' && version != '?' {
 				nodes[i].Offers = map[uint64]uint64{7: uint64(version)}
 			}
 		}

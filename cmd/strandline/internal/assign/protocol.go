@@ -26,8 +26,14 @@ const (
 type report struct {
 	Token    uint64        // identifies the report
 	Revision uint64        // changes with Shares, except for the costs
-	Leaving  bool          // it is shutting down or not ready
 	Shares   *[kinds]share // nil if the leader has this revision
+	// Leaving is set if the node is shutting down or unhealthy. Earlier releases read only this field, so
+	// Unhealthy distinguishes the second case, in which the leader uses Cluster.Penalty instead.
+	Leaving, Unhealthy bool
+	WrongClock         bool  // see Cluster.ClockIsWrong
+	Unsynchronized     bool  // its offers may be incomplete; see Discovery.Synchronized
+	Starting           bool  // see Discovery.Starting
+	Time               int64 // Cluster.Now in Unix milliseconds; 0 from earlier releases
 }
 
 // share is a node's state for one kind of work. The keys are the IDs of units.
@@ -53,13 +59,20 @@ type grant struct {
 	Nodes []string // that may have units or their state
 	// LeaderTerm is set if only the leader may run units. Its lease then ends with this term.
 	LeaderTerm uint64
-	Stop       [kinds][]uint64
-	Start      [kinds]map[uint64]uint64 // versions by ID
+	// Time is the time of the fastest clock of all nodes in Unix milliseconds, or 0. No previous owner of the
+	// units in Start has used a later timestamp.
+	Time  int64
+	Stop  [kinds][]uint64
+	Start [kinds]map[uint64]uint64 // versions by ID
 }
 
+func (g *grant) stops() bool  { return len(g.Stop[Targets])+len(g.Stop[RuleGroups]) > 0 }
+func (g *grant) starts() bool { return len(g.Start[Targets])+len(g.Start[RuleGroups]) > 0 }
+
 type ownerQuery struct {
-	Kind Kind
-	ID   uint64
+	Kind    Kind
+	ID      uint64
+	Offered bool // the sender still has the unit
 }
 
 // encode returns the JSON of a request, none of which can fail to encode.

@@ -3,6 +3,7 @@ package assign
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -21,8 +22,14 @@ type Work struct {
 
 	// These are guarded by m.mu. The keys are the IDs of units.
 	offers map[uint64]uint64
-	grants map[uint64]uint64
+	grants map[uint64]holding
 	costs  map[uint64]float64
+}
+
+// holding is the grant of one unit.
+type holding struct {
+	grant uint64 // see Work.Grant
+	after int64  // see grant.Time
 }
 
 // Offer replaces the versions of the units that this node can run. A unit whose version changes loses
@@ -31,7 +38,7 @@ func (w *Work) Offer(versions map[uint64]uint64) {
 	w.m.lock()
 	defer w.m.mu.Unlock()
 	if !maps.Equal(w.offers, versions) {
-		maps.DeleteFunc(w.grants, func(id, _ uint64) bool { return !share{Offers: versions}.offers(id, w.offers[id]) })
+		maps.DeleteFunc(w.grants, func(id uint64, _ holding) bool { return !share{Offers: versions}.offers(id, w.offers[id]) })
 		w.offers = versions
 		w.changedLocked()
 	}
@@ -53,7 +60,32 @@ func (w *Work) Changed() <-chan struct{} { return w.changed }
 func (w *Work) Grant(id uint64) uint64 {
 	w.m.lock()
 	defer w.m.mu.Unlock()
-	return w.grants[id]
+	return w.grants[id].grant
+}
+
+// Fence returns the timestamp in Unix milliseconds up to which earlier owners of a unit may have written samples.
+// exclusive reports whether the unit certainly has no later owner. That is unknown soon after this node has lost
+// contact with the leader, although its lease continues; see Superseded.
+func (w *Work) Fence(id uint64) (after int64, exclusive bool) {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	h, ok := w.grants[id]
+	return h.after, ok && time.Since(w.m.mu.renewed) < exclusiveTime
+}
+
+// Superseded reports whether another node may have run a unit since this one received a grant. If necessary, it
+// queries the leader. Unlike Confirm, it succeeds while a new leader has not decided yet.
+func (w *Work) Superseded(ctx context.Context, id, grant uint64) (bool, error) {
+	if _, exclusive := w.Fence(id); !exclusive && w.Grant(id) == grant {
+		owner, err := w.owner(ctx, id)
+		if err != nil && !errors.Is(err, errUndecided) {
+			return false, err
+		}
+		if owner != "" && owner != w.m.o.Node {
+			return true, nil
+		}
+	}
+	return grant == 0 || w.Grant(id) != grant, nil
 }
 
 // Epoch returns 0 unless this node has a lease, and a different number for each lease.
@@ -73,23 +105,36 @@ func (w *Work) SetCosts(costs map[uint64]float64) {
 // Confirm reports whether this node may record that a unit or some of its series are absent. That is
 // the case if the unit no longer exists in the cluster, or if this node still owns it under the given grant.
 func (w *Work) Confirm(ctx context.Context, id, grant uint64) (bool, error) {
-	status, body, err := w.m.o.Cluster.AskMetadataLeader(ctx, pathOwner, encode(ownerQuery{w.kind, id}))
+	owner, err := w.owner(ctx, id)
 	if err != nil {
 		return false, err
-	}
-	var owner string
-	if status != http.StatusOK || json.Unmarshal(body, &owner) != nil {
-		return false, errUndecided
 	}
 	if owner != w.m.o.Node {
 		return owner == "", nil
 	}
-	w.m.lock()
-	defer w.m.mu.Unlock()
-	if _, ok := w.offers[id]; !ok { // the leader does not know that yet
+	if !w.offered(id) { // the leader does not know that yet
 		return false, errUndecided
 	}
-	return grant != 0 && grant == w.grants[id], nil
+	return grant != 0 && grant == w.Grant(id), nil
+}
+
+func (w *Work) offered(id uint64) bool {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	_, ok := w.offers[id]
+	return ok
+}
+
+// owner requests the owner of a unit from the leader. It is "" if the unit does not exist.
+func (w *Work) owner(ctx context.Context, id uint64) (owner string, _ error) {
+	status, body, err := w.m.o.Cluster.AskMetadataLeader(ctx, pathOwner, encode(ownerQuery{w.kind, id, w.offered(id)}))
+	if err != nil {
+		return "", err
+	}
+	if status != http.StatusOK || json.Unmarshal(body, &owner) != nil {
+		return "", errUndecided
+	}
+	return owner, nil
 }
 
 // AskPeers sends a request to the other nodes that may have units. It returns the bodies of the successful

@@ -58,7 +58,7 @@ type appender struct {
 	scraper *Scraper
 	term    *term // in which the scrape began; nil if this node was not scraping
 	target  *scrape.Target
-	grant   uint64       // of the target's unit when the scrape began
+	start   scrapeStart
 	batch   *scrapeBatch // nil until the response has arrived; holds one of the scraper's slots
 	weight  int64        // held of memoryBudget.writes
 }
@@ -66,11 +66,7 @@ type appender struct {
 // AppenderV2 implements storage.AppendableV2. The scrape package calls it before it sends a request.
 func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
 	target, _ := scrape.TargetFromContext(ctx) // set because of PassMetadataInContext
-	a := &appender{scraper: s, term: s.term.Load(), target: target}
-	if s.o.Cluster != nil && target != nil {
-		a.grant = s.o.Cluster.Grant(unitOf(target))
-	}
-	return a
+	return &appender{scraper: s, term: s.term.Load(), target: target, start: s.startScrape(target)}
 }
 
 // Append adds a sample. It returns no series reference, which turns off the scrape package's tracking
@@ -121,7 +117,8 @@ func fingerprint(seed maphash.Seed, exemplars []exemplar.Exemplar) (sum uint32) 
 // line per target and interval.
 func (a *appender) Commit() error {
 	if a.batch != nil {
-		a.term.commit(a.target, a.grant, a.batch)
+		a.batch.correctTime(a.start.time)
+		a.term.commit(a.target, a.start, a.batch)
 	}
 	return a.Rollback()
 }

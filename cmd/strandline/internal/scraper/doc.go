@@ -14,6 +14,7 @@
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
 //     targets that package assign grants to it. It confirms that no other node has taken over a target before
 //     it writes a stale marker or an up sample of 0.
+//   - The timestamps of scrapes, and their order across handovers and changes of the clock (order.go).
 //   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
 //   - Notifications of failing discovery (discovery.go).
 //   - The state of each discovery provider (providers.go, syncprogress.go, syncstate.go). A provider that has not

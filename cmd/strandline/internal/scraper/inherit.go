@@ -80,7 +80,7 @@ func matchersOf(ls labels.Labels) (matchers []*labels.Matcher) {
 // withoutContinued removes the stale markers of series that have samples after a removed target's last scrape.
 // A target on another node can continue the series that lack the removed target's instance label, as with
 // honor_labels. If a query fails, it removes all such markers, because a missing marker does less harm.
-func withoutContinued(ctx context.Context, q storage.Queryable, markers []model.BatchSeries, instance string, last int64) []model.BatchSeries {
+func withoutContinued(ctx context.Context, q storage.Queryable, markers []model.BatchSeries, instance string, last, now int64) []model.BatchSeries {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
 	queried, continued := map[string]error{}, map[string]bool{}
@@ -91,7 +91,7 @@ func withoutContinued(ctx context.Context, q storage.Queryable, markers []model.
 		name := string(model.KeyValue(s.Key, commonmodel.MetricNameLabel))
 		if _, ok := queried[name]; !ok {
 			matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}
-			queried[name] = lastSamples(ctx, q, matchers, last+1, time.Now().UnixMilli(), func(ls labels.Labels, _ int64, _ float64) {
+			queried[name] = lastSamples(ctx, q, matchers, last+1, now, func(ls labels.Labels, _ int64, _ float64) {
 				continued[string(model.AppendKey(nil, ls))] = true
 			})
 		}

@@ -42,6 +42,8 @@ type Cluster interface {
 	Grant(id uint64) uint64
 	Epoch() uint64
 	SetCosts(costs map[uint64]float64)
+	Fence(id uint64) (after int64, exclusive bool)
+	Superseded(ctx context.Context, id, grant uint64) (bool, error)
 	Confirm(ctx context.Context, id, grant uint64) (bool, error)
 	// AskPeers calls Scraper.ServeForwarded on the other nodes that may scrape.
 	AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
@@ -67,6 +69,8 @@ type Options struct {
 	Registerer  prometheus.Registerer
 	// KubernetesFails reports whether requests to the Kubernetes API server fail. It must not block.
 	KubernetesFails func() bool
+	// Now returns the time for the timestamps of samples. The default is time.Now.
+	Now func() time.Time
 }
 
 // Scraper scrapes the targets of the last Config applied.
@@ -108,6 +112,9 @@ func New(o Options) *Scraper {
 	}
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
+	}
+	if o.Now == nil {
+		o.Now = time.Now
 	}
 	if o.KubernetesFails == nil {
 		o.KubernetesFails = func() bool { return false }

@@ -159,6 +159,10 @@ func (m member) Changed() <-chan struct{}    { return nil }
 func (m member) Offer(map[uint64]uint64)     {}
 func (m member) SetCosts(map[uint64]float64) {}
 
+func (m member) Fence(uint64) (int64, bool) { return 0, m.Leads() }
+
+func (m member) Superseded(context.Context, uint64, uint64) (bool, error) { return !m.Leads(), nil }
+
 func (m member) Confirm(context.Context, uint64, uint64) (bool, error) { return m.Leads(), nil }
 
 func (m member) AskPeers(context.Context, string, string) ([][]byte, []string) { return nil, nil }

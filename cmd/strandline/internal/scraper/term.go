@@ -78,18 +78,22 @@ func (t *term) watchRemovals() {
 				cluster.SetCosts(t.costs())
 			}
 		})
-		t.markRemovedTargets(time.Now(), t.scraper.manager.TargetsActive)
+		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.manager.TargetsActive)
 	}
 }
 
 // commit stores a scrape, and records the outcome in the target's state.
-func (t *term) commit(target *scrape.Target, grant uint64, b *scrapeBatch) {
+func (t *term) commit(target *scrape.Target, start scrapeStart, b *scrapeBatch) {
 	up, metadataSize := target.Health() != scrape.HealthBad, target.SizeMetadata()
 	t.mu.Lock()
 	state := t.mu.targets[target]
 	t.mu.Unlock()
-	if state == nil || grant != 0 && grant != state.grant {
-		state = t.newTargetState(target, grant, up, b)
+	if err := t.checkOrder(target, state, start, b.time); err != nil {
+		t.discard(target, state, b, err)
+		return
+	}
+	if state == nil || start.grant != state.grant {
+		state = t.newTargetState(target, start.grant, up, b)
 	}
 	t.mu.Lock()
 	t.mu.targets[target] = state
@@ -126,10 +130,28 @@ func (t *term) commit(target *scrape.Target, grant uint64, b *scrapeBatch) {
 	}
 }
 
+// discard drops a scrape that checkOrder has rejected. state is nil if no scrape of the target has been stored.
+func (t *term) discard(target *scrape.Target, state *targetState, b *scrapeBatch, cause error) {
+	if errors.Is(cause, errMoved) {
+		return // another node scrapes the target
+	}
+	problem := t.report(target, b, 0, model.AppendResult{}, cause)
+	if state != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		state.err = problem
+	}
+}
+
+// intervalOf returns the scrape interval of a target.
+func intervalOf(target *scrape.Target) time.Duration {
+	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
+	return time.Duration(interval)
+}
+
 // newTargetState returns the state of a target before its first scrape under a grant is stored.
 func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *scrapeBatch) *targetState {
-	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
-	state, o := &targetState{unit: unitOf(target), grant: grant, interval: time.Duration(interval)}, &t.scraper.o
+	state, o := &targetState{unit: unitOf(target), grant: grant, interval: intervalOf(target)}, &t.scraper.o
 	if grant != 0 { // Another node may have continued the series of earlier grants.
 		t.mu.Lock()
 		for earlier, s := range t.mu.targets {
@@ -174,11 +196,16 @@ func (t *term) write(b *model.Batch, state *targetState, reportsAbsence bool, de
 		if err == nil {
 			res, err = o.Appender.Append(t.ctx, b)
 		}
-		temporary := errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
-		if !temporary || time.Until(deadline) < retryDelay || !clock.Sleep(t.ctx, clock.Real{}, retryDelay) {
+		if !t.awaitRetry(err, deadline) {
 			return res, err
 		}
 	}
+}
+
+// awaitRetry pauses and returns true if err is temporary, and another attempt can start before the deadline.
+func (t *term) awaitRetry(err error, deadline time.Time) bool {
+	temporary := errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
+	return temporary && deadline.Sub(t.scraper.o.Now()) >= retryDelay && clock.Sleep(t.ctx, clock.Real{}, retryDelay)
 }
 
 // report counts and logs the samples of a scrape that were not stored, and returns the reason. The
@@ -264,14 +291,15 @@ func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
 	t.mu.table.resolve(&state.list, b, false)
 	t.mu.Unlock()
 	if o := &t.scraper.o; o.Cluster != nil && o.Storage != nil {
+		now := o.Now().UnixMilli()
 		// If another node has scraped the target before it was removed, that node writes the markers.
-		later, _, err := lastScrape(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), last+1, time.Now().UnixMilli())
+		later, _, err := lastScrape(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), last+1, now)
 		if err != nil {
 			return false
 		} else if later != 0 {
 			b.Series = nil
 		}
-		b.Series = withoutContinued(t.ctx, o.Storage, b.Series, target.GetValue(commonmodel.InstanceLabel), last)
+		b.Series = withoutContinued(t.ctx, o.Storage, b.Series, target.GetValue(commonmodel.InstanceLabel), last, now)
 	}
 	if len(b.Series) > 0 {
 		if res, err := t.write(&b.Batch, state, true, time.Time{}); err != nil && !errors.Is(err, errMoved) {

@@ -73,7 +73,7 @@ type termFixture struct {
 
 func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
 	f := &termFixture{recorder: &recorder{}, now: time.UnixMilli(1e6)}
-	f.scraper = New(Options{Appender: f.recorder, Cluster: cluster})
+	f.scraper = New(Options{Appender: f.recorder, Cluster: cluster, Now: func() time.Time { return f.now }})
 	f.term = newTerm(f.scraper, 1)
 	f.scraper.term.Store(f.term)
 	t.Cleanup(f.term.cancel)
@@ -101,7 +101,9 @@ func (f *termFixture) scrape(target *scrape.Target, names ...string) []string {
 }
 
 func (f *termFixture) checkRemovals(after time.Duration, active ...*scrape.Target) {
-	f.term.markRemovedTargets(f.now.Add(after), func() map[string][]*scrape.Target { return map[string][]*scrape.Target{"job": active} })
+	defer func(now time.Time) { f.now = now }(f.now)
+	f.now = f.now.Add(after)
+	f.term.markRemovedTargets(f.now, func() map[string][]*scrape.Target { return map[string][]*scrape.Target{"job": active} })
 }
 
 // TestMarkersMatchModel compares the markers with a simple model, for targets that share series,
@@ -207,7 +209,7 @@ func TestRepeatedSamplesAndExemplars(t *testing.T) {
 
 func TestTemporaryFailureIsRetried(t *testing.T) {
 	f := newTermFixture(t, nil)
-	f.now, f.failures = time.Now().Add(time.Hour), []error{model.ErrOverloaded}
+	f.failures = []error{model.ErrOverloaded}
 	require.Equal(t, []string{"up"}, f.scrape(newTarget("a"), "up"))
 }
 
@@ -224,6 +226,8 @@ func TestPendingMarkersAreBounded(t *testing.T) {
 type deposed struct{ Cluster }
 
 func (deposed) Grant(uint64) uint64 { return 1 }
+
+func (deposed) Fence(uint64) (int64, bool) { return 0, true }
 
 func (deposed) Confirm(context.Context, uint64, uint64) (bool, error) { return false, nil }
 

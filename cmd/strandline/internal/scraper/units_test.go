@@ -25,9 +25,19 @@ type granting struct {
 	Cluster
 	grants  map[uint64]uint64
 	removed bool // no node has the targets
+
+	after    int64 // see Cluster.Fence
+	doubtful bool  // the lease has not been renewed recently
+	replaced bool  // the leader has granted the targets to another node
 }
 
 func (g *granting) Grant(id uint64) uint64 { return g.grants[id] }
+
+func (g *granting) Fence(uint64) (int64, bool) { return g.after, !g.doubtful }
+
+func (g *granting) Superseded(_ context.Context, id, grant uint64) (bool, error) {
+	return g.replaced || grant != g.grants[id], nil
+}
 
 func (g *granting) Confirm(_ context.Context, id, grant uint64) (bool, error) {
 	return g.removed || grant != 0 && grant == g.grants[id], nil
@@ -118,7 +128,7 @@ load 100s
 }
 
 func TestSeriesThatAnotherNodeContinues(t *testing.T) {
-	f := newTermFixture(t, &granting{removed: true})
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a")): 1}, removed: true})
 	f.scrape(newTarget("a"), "continued", "ended")
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
@@ -153,7 +163,7 @@ load 100s
 
 // Markers of the earlier owner would be dated before the samples of the later one.
 func TestTargetIsRemovedSoonAfterItMoved(t *testing.T) {
-	f := newTermFixture(t, &granting{removed: true})
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a")): 1}, removed: true})
 	f.scrapeSeries(newTarget("a"), labels.FromStrings("__name__", "up", "instance", "a"))
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s

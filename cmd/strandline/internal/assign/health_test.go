@@ -1,0 +1,229 @@
+package assign
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// ruleGroups returns the number of rule groups that each node runs.
+func (n *network) ruleGroups() string {
+	var counts []any
+	for _, name := range []string{"n1", "n2", "n3"} {
+		count := 0
+		for id := range uint64(testUnits) {
+			if n.members[name].Work(RuleGroups).Grant(id) != 0 {
+				count++
+			}
+		}
+		counts = append(counts, count)
+	}
+	return fmt.Sprint(counts...)
+}
+
+func (n *network) offerRuleGroups() {
+	for _, m := range n.members {
+		m.Work(RuleGroups).Offer(offers(1))
+	}
+}
+
+func TestWorkGoesToLowestPenalty(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.offerRuleGroups()
+		n.penalize("n3", 0, 1) // it cannot reach Alertmanager
+		n.after(time.Second, "10 10 10")
+		require.Equal(t, "15 15 0", n.ruleGroups())
+
+		n.penalize("n1", 2, 2) // the leader
+		n.after(time.Second, "0 15 15")
+		require.Equal(t, "0 30 0", n.ruleGroups())
+
+		n.penalize("n2", 2, 2)
+		n.after(time.Second, "0 0 30")
+		require.Equal(t, "0 0 30", n.ruleGroups(), "the least severe problem")
+
+		n.penalize("n3", 2, 2)
+		n.after(time.Minute, "10 10 10")
+
+		n.penalize("n1", 0, 0)
+		n.work("n1").Offer(nil)
+		n.after(2*time.Second, "0 15 15") // the healthy node cannot run them
+	})
+}
+
+func TestSlowNodeDelaysNoRound(t *testing.T) {
+	for _, fault := range []string{"delayed", "slow", "partitioned"} {
+		simulate(t, func(t *testing.T, n *network) {
+			n.set("n3", fault)
+			time.Sleep(settleTime)
+			n.locked(func() { clear(n.reports) })
+			time.Sleep(time.Minute)
+			n.locked(func() { require.InDelta(t, int(time.Minute/roundInterval), n.reports["n2"], 1, fault) })
+			n.set("n3", "")
+			time.Sleep(settleTime)
+		})
+	}
+}
+
+func TestSlowNodeHandsOverInOrder(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		before := n.grants("n3")
+		n.set("n3", "delayed")
+		time.Sleep(time.Minute)
+		n.elect("n2")
+		n.after(time.Minute, "10 10 10")
+		require.Equal(t, before, n.grants("n3"), "a slow node keeps its lease")
+
+		n.penalize("n3", 1, 1)
+		for range 100 {
+			time.Sleep(50 * time.Millisecond)
+			synctest.Wait()
+			require.LessOrEqual(t, len(n.grants("n1"))+len(n.grants("n2"))+len(n.grants("n3")), testUnits, "a unit has two owners")
+		}
+		n.after(0, "15 15 0")
+		n.set("n3", "")
+		time.Sleep(requestTimeout)
+	})
+}
+
+func TestUnsynchronizedNodesAreNoEvidence(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		id, grant := firstGrant(n.grants("n3"))
+		for _, name := range []string{"n1", "n2"} { // the leader and a majority
+			n.set(name, "unsynchronized")
+			time.Sleep(checkInterval)
+			n.work(name).Offer(nil)
+		}
+		n.after(time.Minute, "0 0 30")
+		require.Equal(t, grant, n.work("n3").Grant(id))
+		for _, name := range []string{"n1", "n2"} {
+			gone, err := n.work(name).Confirm(t.Context(), id, grant)
+			require.NoError(t, err)
+			require.False(t, gone)
+		}
+
+		n.set("n3", "inbound") // no node that the leader reaches knows the units
+		time.Sleep(2 * minLease)
+		_, err := n.work("n3").Confirm(t.Context(), id, grant)
+		require.ErrorIs(t, err, errUndecided)
+
+		n.set("n3", "unsynchronized") // another provider never synchronizes
+		n.after(time.Second, "0 0 30")
+		n.work("n3").Offer(nil)
+		time.Sleep(time.Second)
+		gone, err := n.work("n3").Confirm(t.Context(), id, grant)
+		require.NoError(t, err)
+		require.True(t, gone, "the node has seen the removal itself")
+	})
+}
+
+func TestStartingNodeTakesNoRunningWork(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.set("n3", "down")
+		time.Sleep(2 * minLease)
+		n.set("n3", "starting")
+		n.after(time.Minute, "15 15 0")
+		n.set("n3", "unsynchronized") // like the others, it has a provider that fails
+		n.after(2*time.Second, "10 10 10")
+	})
+}
+
+func TestWrongClockStopsWorkImmediately(t *testing.T) {
+	for name, want := range map[string]string{"n1": "0 15 15", "n3": "15 15 0"} {
+		for _, offset := range []time.Duration{10 * time.Minute, -17 * time.Second} {
+			simulate(t, func(t *testing.T, n *network) {
+				n.setClock(name, offset) // no penalty reflects it yet
+				require.Empty(t, n.grants(name))
+				n.after(time.Second, want)
+				n.after(time.Minute, want)
+				n.setClock(name, 0)
+				n.after(2*time.Second, "10 10 10")
+			})
+		}
+	}
+}
+
+func TestWrongClockIsLastResort(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.setClock("n1", time.Hour)
+		n.work("n2").Offer(nil)
+		n.work("n3").Offer(nil)
+		n.after(time.Second, "30 0 0")
+		id, grant := firstGrant(n.grants("n1"))
+		n.setClock("n1", 0)
+		n.after(time.Second, "30 0 0")
+		require.NotEqual(t, grant, n.work("n1").Grant(id), "the schedules must be restarted")
+	})
+}
+
+func TestGrantFromBeforeClockStepIsIgnored(t *testing.T) {
+	n := &network{offsets: map[string]time.Duration{}}
+	m := New(Options{Cluster: endpoint{n, "n1"}})
+	m.Work(Targets).Offer(offers(1))
+	r := m.report(0)
+	n.setClock("n1", time.Hour)
+	m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: 1}}})
+	require.Zero(t, m.Work(Targets).Grant(0))
+}
+
+func TestFenceCoversClockOfPreviousOwner(t *testing.T) {
+	const ahead = 1900 * time.Millisecond
+	for name, handOver := range map[string]func(*network){
+		"unhealthy": func(n *network) { n.penalize("n1", 1, 1) },
+		"the leader fails": func(n *network) {
+			n.set("n1", "down")
+			n.elect("n2")
+		},
+	} {
+		simulate(t, func(t *testing.T, n *network) {
+			n.setClock("n1", ahead)
+			time.Sleep(time.Second)
+			id, _ := firstGrant(n.grants("n1"))
+			handOver(n)
+			for n.work("n2").Grant(id)+n.work("n3").Grant(id) == 0 {
+				time.Sleep(time.Millisecond)
+			}
+			second, _ := n.work("n2").Fence(id)
+			third, _ := n.work("n3").Fence(id)
+			require.InDelta(t, time.Now().Add(ahead).UnixMilli(), max(second, third), 1, name)
+		})
+	}
+}
+
+func TestReplacedOwnerIsSuperseded(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		id, grant := firstGrant(n.grants("n3"))
+		n.set("n3", "inbound")
+		overlaps := 0
+		for n.work("n3").Grant(id) != 0 {
+			time.Sleep(10 * time.Millisecond)
+			synctest.Wait()
+			replaced := n.work("n1").Grant(id)+n.work("n2").Grant(id) != 0
+			superseded, err := n.work("n3").Superseded(t.Context(), id, grant)
+			require.NoError(t, err)
+			require.Equal(t, replaced, superseded)
+			if replaced {
+				overlaps++
+			}
+		}
+		require.Greater(t, overlaps, 1)
+	})
+}
+
+// Earlier releases ignore unknown fields, and send none of the newer ones.
+func TestReportsOfEarlierReleases(t *testing.T) {
+	n := &network{penalties: map[string][kinds]int{"n1": {RuleGroups: 1}}}
+	_, body := New(Options{Cluster: endpoint{n, "n1"}, Node: "n1"}).Serve(t.Context(), pathReport, "0")
+	var earlier struct{ Leaving bool }
+	require.NoError(t, json.Unmarshal(body, &earlier))
+	require.True(t, earlier.Leaving, "an earlier leader must spare an unhealthy node")
+
+	p := &peer{}
+	p.receive(response{code: 200, body: []byte(`{"Token": 1, "Revision": 2, "Leaving": true, "Shares": [{"Offers": {"7": 1}, "Running": null}, {}]}`)})
+	require.Equal(t, status{live: true, fitness: [kinds]fitness{{leaving: true}, {leaving: true}}}, p.status)
+	require.Zero(t, p.clock.now())
+}
