@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Options of a Handler. Nil and zero values mean the defaults named here.
@@ -33,6 +35,8 @@ type Options struct {
 	AwaitDrops bool
 	// DropConfirmer is optional.
 	DropConfirmer DropConfirmer
+	// Clock supplies the timestamp of samples that have none. Default: the system clock.
+	Clock clock.Clock
 }
 
 // DropConfirmer checks that the drops are still in effect.
@@ -58,6 +62,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.RequestTimeout == 0 {
 		o.RequestTimeout = 30 * time.Second
+	}
+	if o.Clock == nil {
+		o.Clock = clock.Real{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -37,7 +37,7 @@ func (h *Handler) push(ctx *fasthttp.RequestCtx) {
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "Pushgateway requests must use POST, PUT or DELETE")
 		return
 	}
-	params, err := textParamsOf(ctx)
+	params, err := textParamsOf(ctx, h.o.Clock.Now())
 	if err == nil {
 		extra := maps.Clone(params.overrides)
 		// ctx.Path is normalized, which would remove values such as "..".

@@ -62,7 +62,7 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx) {
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
 		return
 	}
-	params, err := textParamsOf(ctx)
+	params, err := textParamsOf(ctx, h.o.Clock.Now())
 	if err == nil {
 		h.databases.add(scope.Of(ctx).String(), params.DB)
 		err = h.serve(ctx, true, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
@@ -103,12 +103,12 @@ type textParams struct {
 	validate  bool              // store nothing if a line of line protocol is invalid
 }
 
-func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
+func textParamsOf(ctx *fasthttp.RequestCtx, now time.Time) (*textParams, error) {
 	switch encoding := strings.ToLower(string(ctx.Request.Header.ContentEncoding())); encoding {
 	case "deflate", "br", "snappy": // gzip and zstd are detected from the body, and some scripts put a charset here.
 		return nil, fmt.Errorf("%w: content encoding %q; expected gzip or zstd; send remote write requests to /api/v1/write", ErrUnsupported, encoding)
 	}
-	p := &textParams{TextOptions: TextOptions{DefaultTimestamp: time.Now().UnixMilli()}, overrides: map[string]string{}}
+	p := &textParams{TextOptions: TextOptions{DefaultTimestamp: now.UnixMilli()}, overrides: map[string]string{}}
 	if path := string(ctx.Path()); influxhttp.IsWritePath(path) {
 		p.Format = LineProtocol
 		if path == influxhttp.PathWrite3 || strings.HasPrefix(path, influxhttp.Prefix) {

@@ -209,7 +209,7 @@ func (d *diagnosis) findSlow(running []string) {
 	for _, to := range running {
 		var measured []time.Duration
 		for _, from := range running {
-			if link := d.links[edge{from, to}]; !link.Failing && link.RoundTrip > 0 {
+			if link, ok := d.links[edge{from, to}]; ok && !link.Failing {
 				measured = append(measured, link.RoundTrip)
 			}
 		}

@@ -122,7 +122,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	}
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env,
-		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops,
+		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {

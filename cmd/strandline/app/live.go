@@ -32,7 +32,7 @@ func startLive(env *environment, front *frontend, store *storage, q *query.Engin
 	hub, err := qlive.New(feeder, reader, q, &qlive.Options{
 		Delay: orNegative(c.LiveDelay), Horizon: orNegative(c.LiveHorizon), MaxBackfill: c.LiveMaxBackfill,
 		MaxSeries: c.LiveMaxSeries, MaxQueries: c.LiveMaxQueries, MaxSubscribers: c.LiveMaxConnections * c.LiveMaxSubscriptions,
-		ReplicaLabel: c.ReplicaLabel, Budget: env.budget, Logger: env.log,
+		ReplicaLabel: c.ReplicaLabel, Budget: env.budget, Clock: env.clock(), Logger: env.log,
 	})
 	if err != nil {
 		return nil, err

@@ -117,6 +117,7 @@ func loopback(addr string) bool {
 
 func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Options {
 	o := &api.Options{
+		Clock:            env.clock(),
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
 		Config:           func() string { return env.reloads.current().MapURLs(redact.Value).YAML() },
@@ -190,7 +191,7 @@ func dashOptions(env *environment, store *storage, a *api.API) *dash.Options {
 		Lookback: c.QueryLookbackDelta, Timeout: c.QueryTimeout, Budget: env.budget,
 		MaxMetrics: c.DashboardMaxMetrics, MaxSeries: c.DashboardMaxSeries, MaxResponseBytes: int(c.DashboardMaxResponseBytes),
 		CacheLife: orNegative(c.DashboardCacheLife), CacheBytes: env.memory().dashboardCache,
-		Fresh: a.Fresh, Ready: env.health.ready, Registerer: env.reg, Logger: env.log,
+		Fresh: a.Fresh, Ready: env.health.ready, Clock: env.clock(), Registerer: env.reg, Logger: env.log,
 	}
 	if store.cluster != nil {
 		o.Warnings = cluster.Warnings

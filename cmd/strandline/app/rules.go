@@ -89,7 +89,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		}
 	}()
 	c := env.cfg
-	r.sender, err = alertmanager.New(&alertmanager.Options{QueueBytes: env.memory().ruleState, Clock: store.clock(), Logger: env.log, Registerer: env.reg})
+	r.sender, err = alertmanager.New(&alertmanager.Options{QueueBytes: env.memory().ruleState, Clock: env.clock(), Logger: env.log, Registerer: env.reg})
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
-		Clock: store.clock(), Logger: env.log, Registerer: env.reg}
+		Clock: env.clock(), Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
 		work := assignment.Work(assign.RuleGroups)
 		o.Cluster = work

@@ -14,7 +14,7 @@ func newSelfScrape(env *environment, front *frontend, store *storage, q *query.E
 	// Without Node, cluster nodes that listen on 0.0.0.0 would write to the same series.
 	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(urgentAppender{store.db}), Interval: env.cfg.SelfScrapeInterval,
 		Instance: front.addr, Node: env.cfg.ClusterNode, Storage: q.Queryable(), Lookback: env.cfg.QueryLookbackDelta,
-		Clock: store.clock(), Logger: env.log}
+		Clock: env.clock(), Logger: env.log}
 	if store.cluster != nil {
 		s.Down = store.cluster.Down
 	}

@@ -107,7 +107,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	if s.rules, err = startRules(env, front, store, s.query, s.assignment); err != nil {
 		return nil, err
 	}
-	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, Storage: store.db, Catalog: s.rules.catalog}); err != nil {
+	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Clock: env.clock(), Registerer: env.reg, Storage: store.db, Catalog: s.rules.catalog}); err != nil {
 		return nil, err
 	}
 	s.backfills = newBackfills(front, store, s.query, s.rules.catalog)
