@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"reflect"
 	"strings"
@@ -102,14 +103,16 @@ func examples(t testing.TB) []example {
 		w.Add(e)
 	}
 	segment := &Segment{Key: logKey, Format: format, Sections: append([]Section{}, want.Sections...)}
-	return []example{{stateKey, must(state.Encode()), state}, {metaKey, must(meta.Encode()), meta},
+	increment := &Meta{Key: metaKey, Records: meta.Records, Increment: &Increment{Base: metaKey, DeletedMetrics: []string{"up"}, DeletedRecords: []string{"dashboards/b"}}}
+	increment.Key.ID = IncrementID(metaKey)
+	return []example{{stateKey, must(state.Encode()), state}, {metaKey, must(meta.Encode()), meta}, {increment.Key, must(increment.Encode()), increment},
 		{logKey, must(segment.Encode(nil, w.Blocks())), want}}
 }
 
 // The compressor's output depends on its version and the CPU, so golden files are only decoded.
 func TestGolden(t *testing.T) {
 	for _, x := range examples(t) {
-		name := "testdata/" + string(x.key.Kind) + ".v1.golden"
+		name := fmt.Sprintf("testdata/%s.v%d.golden", x.key.Kind, x.encoded[4])
 		if *rewrite {
 			if err := os.WriteFile(name, x.encoded, 0o644); err != nil {
 				t.Fatal(err)

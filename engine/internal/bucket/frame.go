@@ -15,6 +15,8 @@ const (
 	// splitVersion marks the objects of a store whose shards have been split. Earlier releases would skip
 	// them because of their shard count, and restore only the time before the split.
 	firstVersion, splitVersion = 1, 2
+	// incrementVersion marks a Meta that is an increment. Earlier releases would restore it as if it had all records.
+	incrementVersion = 3
 
 	// StandaloneNode is the node name of a standalone server.
 	StandaloneNode = "standalone"
@@ -25,7 +27,7 @@ const (
 )
 
 func frame() header.Format {
-	return header.Format{Name: "Strandline backup object", Magic: "SLOB", Newest: splitVersion}
+	return header.Format{Name: "Strandline backup object", Magic: "SLOB", Newest: incrementVersion}
 }
 
 func corrupt(key Key, offset int64, err error) error {

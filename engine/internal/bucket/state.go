@@ -84,35 +84,3 @@ func DecodeState(key Key, b []byte) (*State, error) {
 	}
 	return s, nil
 }
-
-// Meta holds all metric metadata and records as of Key.Time and the revision Key.Seq. It omits the
-// records that describe the cluster or the bucket.
-type Meta struct {
-	Key      Key              `json:"key"`
-	Metadata []model.Metadata `json:"metadata"`
-	Records  []model.Record   `json:"records"`
-	// Changes are the changes of records since the previous Meta, oldest first. They allow a restore to a
-	// time between the two. The list is incomplete after a crash or a very large change.
-	Changes []Change `json:"changes,omitempty"`
-	// ClockChanged is set if the clock was set back since the previous Meta, so that their times are unusable.
-	ClockChanged bool `json:"clockChanged,omitempty"`
-}
-
-// Change is one change of a record. A nil Value means that the record was deleted.
-type Change struct {
-	Time   int64        `json:"time"`             // as in an Entry
-	Latest int64        `json:"latest,omitempty"` // the change was requested by then; 0 means by Time
-	Record model.Record `json:"record"`
-}
-
-// Encode returns the object.
-func (m *Meta) Encode() ([]byte, error) { return encodeHeader(firstVersion, m) }
-
-// DecodeMeta decodes the object that was read from key.
-func DecodeMeta(key Key, b []byte) (*Meta, error) {
-	m := &Meta{}
-	if _, err := decodeHeader(key, b, m, &m.Key); err != nil {
-		return nil, err
-	}
-	return m, nil
-}

@@ -130,12 +130,20 @@ func (e *Expiry) expired(state *Object) bool {
 		!slices.ContainsFunc(e.oldest.Shards, func(p ShardPlan) bool { return p.State.Key == state.Key })
 }
 
-// expiredMetas returns a prefix of the Metas, because a missing one in the middle would go unnoticed.
+// expiredMetas returns a prefix of the Metas, because a missing one in the middle would go unnoticed. The prefix
+// ends before the bases of all remaining increments.
 func (e *Expiry) expiredMetas(deletable func(bucket.Key) bool) Listing {
 	metas := e.catalog.Listing.Of(bucket.KindMeta)
-	return metas[:slices.IndexFunc(metas, func(o Object) bool {
+	end := slices.IndexFunc(metas, func(o Object) bool {
 		return o.Key == e.oldest.Meta.Key || o.written() >= e.oldest.Point || !deletable(o.Key)
-	})]
+	})
+	bases := basePositions(metas)
+	for i := len(metas) - 1; i >= end; i-- {
+		if bases[i] != noBase {
+			end = min(end, bases[i])
+		}
+	}
+	return metas[:end]
 }
 
 // expiredSegments returns the old segments whose entries all kept states include.

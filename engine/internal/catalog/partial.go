@@ -26,9 +26,10 @@ func (c *Catalog) Partial(t int64) (*Plan, error) {
 		return nil, err
 	}
 	p.LacksRecords = err != nil
-	for _, o := range c.Listing.Of(bucket.KindMeta) {
-		if p.LacksRecords && o.Time <= t {
-			p.Meta = o
+	metas := c.Listing.Of(bucket.KindMeta)
+	for i, base := range basePositions(metas) {
+		if p.LacksRecords && base != noBase && metas[i].Time <= t {
+			p.Meta = metas[i]
 		}
 	}
 	return p, nil

@@ -244,10 +244,11 @@ func (p *Plan) setTimes(t int64) {
 func (c *Catalog) planRecords(p *Plan, t int64) error {
 	metas := c.Listing.Of(bucket.KindMeta)
 	if t == latest {
-		if len(metas) == 0 || slices.ContainsFunc(c.Segments, func(s *Segment) bool { return s.Header.Meta > metas[len(metas)-1].Seq }) {
+		newest := c.Listing.NewestMetas()
+		if newest == nil || slices.ContainsFunc(c.Segments, func(s *Segment) bool { return s.Header.Meta > newest[0].Seq }) {
 			return errors.New("the newest metadata and records are missing")
 		}
-		p.Meta = metas[len(metas)-1]
+		p.Meta = newest[0]
 		return nil
 	}
 	at, err := c.records.at(t)

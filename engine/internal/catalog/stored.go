@@ -113,13 +113,22 @@ func CheckFormat(key bucket.Key, f bucket.Format) error {
 	return nil
 }
 
-// ReadMeta reads and verifies an object with metadata and records.
+// ReadMeta reads and verifies an object with metadata and records, which may be an increment.
 func ReadMeta(ctx context.Context, store objstore.Store, o Object) (*bucket.Meta, error) {
 	b, err := ReadHeader(ctx, store, o)
 	if err != nil {
 		return nil, err
 	}
 	return bucket.DecodeMeta(o.Key, b)
+}
+
+// ReadBase reads and verifies the full Meta with a key.
+func ReadBase(ctx context.Context, store objstore.Store, key bucket.Key) (*bucket.Meta, error) {
+	o, err := Listing(nil).Locate(ctx, store, key)
+	if err != nil {
+		return nil, err
+	}
+	return ReadMeta(ctx, store, o)
 }
 
 // HasDelete reports whether a payload removes samples that a restore must keep, given the uncertainty of its time

@@ -112,7 +112,7 @@ func (c *Catalog) addTimelines() {
 // recordSource describes the records during a period.
 type recordSource struct {
 	meta     int   // the position of the last Meta before the period
-	complete bool  // whether that Meta exists
+	complete bool  // whether that Meta exists, and its base and that of the next one
 	changing bool  // whether the period ends with the next Meta
 	settled  int64 // a segment guarantees that no change in the next Meta precedes this time
 }
@@ -125,6 +125,7 @@ func (c *Catalog) recordReadings() (readings []reading[recordSource]) {
 		headers[s.Key] = s.Header
 	}
 	metas := c.Listing.Of(bucket.KindMeta)
+	bases := basePositions(metas)
 	objects := slices.Concat(metas, c.Listing.Of(bucket.KindLog))
 	slices.SortStableFunc(objects, func(a, b Object) int { return cmp.Compare(a.Seq, b.Seq) })
 	source := recordSource{meta: -1}
@@ -139,7 +140,8 @@ func (c *Catalog) recordReadings() (readings []reading[recordSource]) {
 		}
 		readings = append(readings, reading[recordSource]{of: source, time: o.Time - 1, written: o.Time})
 		if source.changing {
-			source = recordSource{meta: source.meta + 1, complete: true}
+			next := source.meta + 1
+			source = recordSource{meta: next, complete: !slices.Contains(bases[next:min(next+2, len(bases))], noBase)}
 		}
 		if i == len(objects)-1 {
 			readings = append(readings, reading[recordSource]{of: source, time: o.Time, written: o.Time})

@@ -227,12 +227,16 @@ func shippedChain(c *catalog.Catalog, s *objectState, i int) (plan catalog.Shard
 // needed returns the objects from which a stream is restored. It adds the state that it uses to states.
 func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objectState, i int, f *auditFinding, states map[catalog.Object]*catalog.StoredState) ([]catalog.Ref, error) {
 	if i == metaStream {
-		metas := c.Listing.Of(bucket.KindMeta)
-		if n := len(metas); n > 0 && metas[n-1].Seq >= s.stream(i).Shipped {
-			return []catalog.Ref{{Key: metas[n-1].Key, Size: metas[n-1].Size}}, nil
+		metas := c.Listing.NewestMetas()
+		if metas == nil || metas[0].Seq < s.stream(i).Shipped {
+			f.report(errors.New("the newest metadata and records are missing"))
+			return nil, nil
 		}
-		f.report(errors.New("the newest metadata and records are missing"))
-		return nil, nil
+		var needed []catalog.Ref
+		for _, o := range metas {
+			needed = append(needed, catalog.Ref{Key: o.Key, Size: o.Size})
+		}
+		return needed, nil
 	}
 	plan, err := shippedChain(c, s, i)
 	if err != nil {
@@ -340,8 +344,7 @@ func (a *backupAuditor) write(ctx context.Context, key string, value any) (err e
 // repair makes the other loops upload the streams with repairable problems again.
 func (a *backupAuditor) repair(ctx context.Context, audited *objectState, findings map[int]*auditFinding) error {
 	if f := findings[metaStream]; f != nil && f.repairable {
-		a.log.NoteReached(metaStream, a.env.Records.Revision()+1)
-		if err := a.log.Ship(ctx, false); err != nil {
+		if err := a.log.shipFullMeta(ctx, audited.Store); err != nil {
 			return err
 		}
 	}

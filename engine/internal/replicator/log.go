@@ -57,6 +57,7 @@ type Shipper struct {
 	KeptBytes, MaxKept atomic.Int64 // the memory of entries that the WAL no longer has, and its limit
 	savedTimes         []byte       // see SaveTimes
 	shipping           timing.Mutex // held during a shipment
+	base               metaDigest   // of the last full Meta that this process has seen; guarded by shipping
 	mu                 struct {
 		sync.Mutex
 		changes     []recordChange

@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,6 +46,9 @@ type objectState struct {
 	Reason   string `json:"reason,omitempty"`
 	// Emptied is set for ReasonMissing until an audit finds the MountMarker. Releases without that file never set it.
 	Emptied bool `json:"emptied,omitempty"`
+	// MixedAt is when a node last found that a release without increments had written the record, which removes this
+	// field. It is in Unix milliseconds, or neverMixed.
+	MixedAt int64 `json:"mixedAt,omitempty"`
 
 	segmentCounts
 	Nodes   map[string]nodeClaims `json:"nodes"`
@@ -276,6 +280,7 @@ func (o *Owner) replaceStore(ctx context.Context, store string, reason func(*obj
 		*s = *o.emptyState()
 		s.Owner, _ = o.identity()
 		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.env.Clock.Now())
+		s.MixedAt = neverMixed
 		if store != "" {
 			s.Previous, s.Reason, s.Emptied = store, why, why == ReasonMissing
 		}
@@ -364,6 +369,7 @@ func (o *Owner) tryClaim(ctx context.Context, fn func(*objectState)) (*objectSta
 	key := bucket.Key{Store: s.Store, Kind: bucket.KindClaim, ID: o.session}
 	s, err = o.update(ctx, s.Store, func(s *objectState) error {
 		key.Seq = o.nextClaim(s, last)
+		s.MixedAt = cmp.Or(s.MixedAt, bucket.Millis(o.env.Clock.Now()))
 		fn(s)
 		return nil
 	})

@@ -66,7 +66,7 @@ func (s *objectState) passSplits(l model.Layout, i, count int, shipped bool) {
 	p.LastSplit = max(p.LastSplit, count)
 }
 
-// streamProgress describes the backup of one shard. The metadata has only Shipper, Shipped and Time, and
+// streamProgress describes the backup of one shard. The metadata has only Shipper, Shipped, Time and Base, and
 // uses the revision of the records as its index. Times are Unix milliseconds.
 type streamProgress struct {
 	Shipper string `json:"shipper,omitempty"` // the node that uploads the log; "" before the first attempt
@@ -83,6 +83,8 @@ type streamProgress struct {
 
 	Uploader string          `json:"uploader,omitempty"` // the node that uploads states
 	State    *publishedState `json:"state,omitempty"`    // the last one, or the parent's last before the split
+
+	Base *metaBase `json:"base,omitempty"` // nil if the next Meta must be full
 }
 
 type publishedState struct {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // shipBounds are the last applied entries of the streams at one moment.
@@ -215,37 +214,4 @@ func (l *Shipper) putSegment(ctx context.Context, sh *shipment, sections []*sect
 		data = append(data, append(c.kept, c.w.Blocks()...))
 	}
 	return segment, l.env.putEncoded(ctx, key, func() ([]byte, error) { return segment.Encode(data...) })
-}
-
-func (l *Shipper) shipMeta(ctx context.Context, sh *shipment) error {
-	metadata, records, rev := l.env.Records.Snapshot()
-	state := sh.state
-	times := stamper{last: state.stream(metaStream).Time}
-	m := &bucket.Meta{
-		Key:      bucket.Key{Store: state.Store, Kind: bucket.KindMeta, Seq: rev, Time: l.now(), ID: bucket.NewID()},
-		Metadata: metadata,
-		Records:  slices.DeleteFunc(records, func(r model.Record) bool { return !IsBackedUp(r.Key) }),
-	}
-	l.mu.Lock()
-	for _, c := range l.mu.changes {
-		if c.rev > state.stream(metaStream).Shipped && c.rev <= rev {
-			m.Changes = append(m.Changes, bucket.Change{Time: times.stamp(c.at), Latest: l.requestedBy(c.at), Record: c.record})
-		}
-	}
-	l.mu.Unlock()
-	until := l.until(sh.bounds, metaStream, &times)
-	m.ClockChanged = times.clockChanged && len(m.Changes) > 0
-	if err := l.env.putEncoded(ctx, m.Key, m.Encode); err != nil {
-		return err
-	}
-	updated, err := l.owner.update(ctx, state.Store, func(s *objectState) error {
-		if p := s.stream(metaStream); rev > p.Shipped {
-			p.Shipped, p.Time = rev, until
-		}
-		return nil
-	})
-	if err == nil {
-		sh.state = updated
-	}
-	return err
 }

@@ -25,16 +25,16 @@ func (r *attempt) plannedImage(ctx context.Context) (_ *bucket.Meta, unknown []c
 		}
 	}
 	if plan.Meta.Store != "" {
-		meta, err := catalog.ReadMeta(ctx, r.store, plan.Meta)
+		meta, err := r.readFullMeta(ctx, plan.Meta)
 		if err != nil {
-			return nil, nil, r.noteLost(plan.Meta.Key, err)
+			return nil, nil, err
 		}
 		apply(meta.Metadata, meta.Records)
 	}
 	if plan.NextMeta != nil {
-		next, err := catalog.ReadMeta(ctx, r.store, *plan.NextMeta)
+		next, err := r.readFullMeta(ctx, *plan.NextMeta)
 		if err != nil {
-			return nil, nil, r.noteLost(plan.NextMeta.Key, err)
+			return nil, nil, err
 		}
 		var changed []model.Record
 		changed, unknown = changesUpTo(plan, records, next)
@@ -48,6 +48,22 @@ func (r *attempt) plannedImage(ctx context.Context) (_ *bucket.Meta, unknown []c
 		image.Key.Seq = max(image.Key.Seq, r.Rev)
 	}
 	return image, nil, nil
+}
+
+// readFullMeta reads a Meta, and completes it with its base if it is an increment.
+func (r *attempt) readFullMeta(ctx context.Context, o catalog.Object) (*bucket.Meta, error) {
+	meta, err := catalog.ReadMeta(ctx, r.store, o)
+	if err != nil {
+		return nil, r.noteLost(o.Key, err)
+	}
+	if meta.Increment == nil {
+		return meta, nil
+	}
+	base, err := catalog.ReadBase(ctx, r.store, meta.Increment.Base)
+	if err != nil {
+		return nil, r.noteLost(meta.Increment.Base, err)
+	}
+	return meta.WithBase(base), nil
 }
 
 // changesUpTo returns the changes between base and next that can precede the point of a plan, and the times at

@@ -58,6 +58,9 @@ func (v *verifier) reportMissing(c *catalog.Catalog) {
 	for _, g := range c.Gaps() {
 		v.report(bucket.Prefix(store, bucket.KindLog), fmt.Errorf("log entries %d to %d of shard %d are missing, because they were never uploaded or a segment was lost", g.First, g.Last, g.Shard))
 	}
+	if lost := c.Listing.IncrementsWithoutBase(); len(lost) > 0 {
+		v.report(bucket.Prefix(store, bucket.KindMeta), fmt.Errorf("the full copy of the records that %s and %d later objects need is missing", lost[0].Key, len(lost)-1))
+	}
 	if _, err := c.Latest(); err != nil {
 		v.report(store+"/", fmt.Errorf("the latest point cannot be restored: %w", err))
 	}
