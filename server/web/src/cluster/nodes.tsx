@@ -35,7 +35,12 @@ function useFigures(): (node: string, figure: number) => Row | undefined {
 
 const lastAt = (r: Row): number => r.values.findLastIndex(v => v !== null)
 
-function stateOf({ answers, state, replicas }: Node): string {
+const causesOf = ({ health }: Node): string[] => (health?.problems ?? []).map(p => p.cause).filter(cause => cause !== 'down')
+
+function stateOf(node: Node): string {
+  const { answers, state, replicas } = node
+  const causes = causesOf(node)
+  if (causes.length > 0) return `${answers ? 'unhealthy' : 'unreachable'}: ${causes.join(', ')}`
   if (!answers) return 'unreachable'
   if (state === 'draining' && replicas === 0) return 'drained, safe to remove'
   return state === 'member' ? 'up' : state
@@ -54,7 +59,7 @@ export function Nodes({ status, name, health, stores }: { status: Status | null,
       {status && <th scope="col" class="number">Replicas</th>}
     </tr></thead>
     <tbody>{nodes.map(({ key, name, node }) => <tr key={key} class={node && !node.answers ? 'away' : ''}>
-      <th scope="row"><b>{name}</b> {node && <State is={node.answers ? 'ok' : 'error'} word={stateOf(node)} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
+      <th scope="row"><b>{name}</b> {node && <State is={node.answers && causesOf(node).length === 0 ? 'ok' : 'error'} word={stateOf(node)} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
       {figures.map((f, i) => <td key={f.name}><Figure row={figure(key, i)} unit={f.unit} query={f.query} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}

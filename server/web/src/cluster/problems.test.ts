@@ -24,6 +24,14 @@ test('recovery is not recommended for a zone that is down', () => {
   expect(found.map(p => [p.remedy, p.command])).toEqual([['Zone a is down. Writes resume when it returns.', undefined]])
 })
 
+test('a sick node is named with its cause, and its removal is not recommended', () => {
+  const problems = [{ cause: 'inbound', detail: 'does not accept connections from n1, n2' }]
+  const node = { name: 'n3', address: '', state: 'member', answers: false, replicas: 1, leads: 0, bytes: 0, health: { problems } }
+  const found = clusterProblems({ node: 'n1', nodes: [node], groups: [] })
+  expect(found.map(p => [p.what, p.command])).toEqual([['n3 does not accept connections from n1, n2.', undefined]])
+  expect(notificationProblems(['Unhealthy node: n3 does not accept connections from n1, n2.'])).toEqual([])
+})
+
 test('differing settings are one problem', () => {
   const settingDifferences = ['retention', 'rule-files'].map(setting => ({ setting, values: [] }))
   expect(clusterProblems({ node: 'n1', nodes: [], groups: [], settingDifferences }).map(p => p.what)).toEqual(['Settings differ between nodes: retention, rule-files.'])

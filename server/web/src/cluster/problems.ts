@@ -43,6 +43,25 @@ function quorumRemedy(downZone: string | undefined): Omit<Problem, 'what'> {
   return { remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') }
 }
 
+const checkNetwork = 'Check the firewall rules and network policies for the cluster port.'
+
+/** Remedies by cause. Other checks report a node that is down or has a full disk. */
+const healthRemedies: Readonly<Record<string, string>> = {
+  isolated: checkNetwork, inbound: checkNetwork, outbound: checkNetwork, link: checkNetwork,
+  slow: 'Check its network and CPU load.',
+  unstable: 'Check whether it is throttled, swapping or crashing.',
+  clock: 'Synchronize its clock, for example with NTP.',
+  alertmanager: 'Check that Alertmanager is running, and that this node can connect to it.',
+  discovery: 'Check that it can reach the discovery source, such as the Kubernetes API server.',
+}
+
+const healthProblems = ({ name, health }: Node): Problem[] => (health?.problems ?? [])
+  .filter(p => p.cause !== 'down' && p.cause !== 'disk')
+  .map(p => ({ what: `${name} ${p.detail}.`, remedy: healthRemedies[p.cause] ?? '', manual: manualLink('cluster', 'node-health') }))
+
+/** Reports whether a node is running, although the connected node may be unable to reach it. */
+const isRunning = ({ answers, health }: Node): boolean => answers || (health?.problems ?? []).some(p => p.cause === 'inbound' || p.cause === 'link')
+
 export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], downZone, healing, healingPaused, settingDifferences = [] }: Status): Problem[] {
   const found: Problem[] = []
   const blocked = groups.filter(lacksQuorum).map(g => g.group)
@@ -51,7 +70,8 @@ export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarni
   if (leaderless.length > 0) found.push({ what: `No leader for ${leaderless.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'A quorum of replicas must be running and able to reach each other.' })
   for (const n of nodes) {
     if (n.waits) found.push({ what: `${n.name} is starting: ${n.waits}`, remedy: '' })
-    else if (!n.answers) found.push({ what: `${n.name} is unreachable.`, ...unreachableRemedy(n, blocked.length > 0) })
+    else if (!isRunning(n)) found.push({ what: `${n.name} is unreachable.`, ...unreachableRemedy(n, blocked.length > 0) })
+    found.push(...healthProblems(n))
   }
   if (underReplicated.length > 0) {
     const what = `${plural(underReplicated.length, 'shard')} ${underReplicated.length === 1 ? 'has' : 'have'} fewer than three available replicas.`
@@ -73,7 +93,7 @@ function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, notifi
 }
 
 /** The prefixes of notifications about conditions that other checks report. */
-const reportedElsewhere = ['Configuration reload has failed', 'The disk is nearly full', 'Object store: ', 'The continuous backup is behind', 'Nodes differ in ']
+const reportedElsewhere = ['Configuration reload has failed', 'The disk is nearly full', 'Object store: ', 'The continuous backup is behind', 'Nodes differ in ', 'Unhealthy node: ']
 
 export function notificationProblems(notifications: string[]): Problem[] {
   return notifications.filter(text => !reportedElsewhere.some(prefix => text.startsWith(prefix))).map(what => {

@@ -39,6 +39,12 @@ export interface Node {
   bytes: number
   zone?: string
   diskFull?: boolean
+  health?: NodeHealth // absent in older releases
+}
+
+/** The health record of a node. A detail completes a sentence whose subject is the node. */
+export interface NodeHealth {
+  problems?: { cause: string, detail: string }[]
 }
 
 /** A group: a shard, or the metadata. */
