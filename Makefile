@@ -15,10 +15,12 @@ MINIO := 2025.01.20.14.49.07
 KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
-# The latest release, and an older one that lacks the feature levels above 2, zones and healing.
-RELEASED := fcf1f6b6
+# The latest release, one that lacks stored rules and the assignment of work, and one that also lacks the feature
+# levels above 2, zones and healing.
+RELEASED := 5affd252
+PREVIOUS := fcf1f6b6
 OLDER := b1dddc9
-RELEASES := $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(OLDER)
+RELEASES := $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(PREVIOUS) $(CACHE)/released/$(OLDER)
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEEDS := 100000
@@ -234,8 +236,8 @@ test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
 	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_PEERS))
 	$(GO_TEST) ./$(S3)
 
-test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
-	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -previous $(word 1,$(RELEASES)) -released $(word 2,$(RELEASES))
+test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, PREVIOUS, OLDER)
+	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -latest $(word 1,$(RELEASES)) -previous $(word 2,$(RELEASES)) -released $(word 3,$(RELEASES))
 
 PACKAGE := cmd/strandline/package
 KUBE := $(CACHE)/kubernetes
@@ -250,12 +252,12 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(PREVIOUS) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
 	CGO_ENABLED=0 $(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
 	$(WITH_KUBE) $(GO_TEST) -timeout 30m -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
-		-released $(CACHE)/released/$(RELEASED) -released-source $(CACHE)/source/$(RELEASED)
+		-released $(CACHE)/released/$(PREVIOUS) -released-source $(CACHE)/source/$(PREVIOUS)
 
 test-long: ## run the longest in-process tests, and all seeds of the cluster simulations
 	$(LAZY_GC) $(GO_TEST) -p 1 $(addprefix ./,$(sort cluster $(LONG_PACKAGES))) -run $(call only,$(LONG_TESTS) $(SIMULATIONS))

@@ -9,9 +9,9 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-var previous = flag.String("previous", "", "the binary of the latest release, for TestReleasedMoves")
+var previous = flag.String("previous", "", "the binary of a release without stored rules and the assignment of work")
 
-// TestReleasedMoves moves a replica within a zone and back under load, at each step of an upgrade from the latest
+// TestReleasedMoves moves a replica within a zone and back under load, at each step of an upgrade from an earlier
 // release and of a rollback. The source, the destination, the shard's leader and the coordinator thereby run
 // different versions.
 func TestReleasedMoves(t *testing.T) {
