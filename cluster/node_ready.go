@@ -84,14 +84,15 @@ func (n *Node) checkDiscovery() error {
 	if conditions == nil || n.discovered.Load() {
 		return nil
 	}
-	problem := (*conditions)().Discovery
-	if problem == "" {
+	own := (*conditions)()
+	if own.Discovery == "" {
 		n.discovered.Store(true)
 		return nil
 	}
 	for _, report := range n.health.Peers() {
-		if report.Discovery == "" && (!report.Legacy || time.Since(n.created) < legacyDiscoveryWait) {
-			return wire.Unavailable("this node has incomplete service discovery: %s", problem)
+		ahead := report.Discovery == "" || own.Discovering && !report.Discovering
+		if ahead && (!report.Legacy || time.Since(n.created) < legacyDiscoveryWait) {
+			return wire.Unavailable("this node has incomplete service discovery: %s", own.Discovery)
 		}
 	}
 	return nil

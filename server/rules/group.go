@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -250,6 +251,10 @@ func (g *group) run(ctx context.Context, restore bool) {
 		g.announce()
 	}
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
+		if g.awaitsDiscovery(ctx) {
+			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
+			continue
+		}
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
 		for _, r := range g.rules {
@@ -268,6 +273,25 @@ func (g *group) run(ctx context.Context, restore bool) {
 			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
 		}
 	}
+}
+
+// awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because
+// their targets are not scraped yet. Manager.renew keeps the firing ones from expiring.
+func (g *group) awaitsDiscovery(ctx context.Context) bool {
+	if !g.o.Starting() {
+		return false
+	}
+	now := g.o.Clock.Now()
+	return slices.ContainsFunc(g.rules, func(r *rule) bool {
+		if r.restoreStep != 1 {
+			return false
+		}
+		if r.alerts.recallsFiring() {
+			return true
+		}
+		active, err := r.alerts.stored(ctx, g.o, now.Add(-g.o.OutageTolerance), now)
+		return err != nil || len(active) > 0
+	})
 }
 
 // awaitSlot publishes the next slot, and waits for it.

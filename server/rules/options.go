@@ -69,6 +69,9 @@ type Options struct {
 	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
 	Leased func() bool
+	// Starting reports whether the process has just started, and is still discovering its scrape targets. Groups
+	// with active alerts are not evaluated meanwhile, so it must become false in a bounded time. Nil means never.
+	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
 	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every
@@ -111,6 +114,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context, model.Applied) error { return nil }
+	}
+	if o.Starting == nil {
+		o.Starting = func() bool { return false }
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }

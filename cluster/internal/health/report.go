@@ -21,6 +21,9 @@ type Report struct {
 type Conditions struct {
 	Alertmanager string `json:"alertmanager,omitempty"` // why no Alertmanager accepts its alerts
 	Discovery    string `json:"discovery,omitempty"`    // why its service discovery has not synchronized
+	// Discovering is set while Discovery is expected to improve, because the node has just started. It distinguishes
+	// such a node from the others if one provider fails on all of them.
+	Discovering bool `json:"discovering,omitempty"`
 }
 
 // Link is the state of the connection that one node opens to another.

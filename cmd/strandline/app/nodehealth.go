@@ -14,7 +14,7 @@ func (s *services) reportConditions() {
 		return
 	}
 	s.store.cluster.ReportConditions(func() cluster.Conditions {
-		return cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovery: s.scraper.DiscoveryProblem()}
+		return cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovery: s.scraper.DiscoveryProblem(), Discovering: s.scraper.Starting()}
 	})
 }
 

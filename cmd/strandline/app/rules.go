@@ -81,7 +81,7 @@ func (r *ruleService) handler() server.API {
 }
 
 // startRules starts the rule manager, which has no rules and no Alertmanagers until services.apply sets them.
-func startRules(env *environment, front *frontend, store *storage, q *query.Engine, assignment *assign.Member) (_ *ruleService, err error) {
+func startRules(env *environment, front *frontend, store *storage, q *query.Engine, assignment *assign.Member, starting func() bool) (_ *ruleService, err error) {
 	r := &ruleService{}
 	defer func() {
 		if err != nil {
@@ -97,6 +97,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		Budget: env.budget, StateBytes: env.memory().ruleState, AuthorScope: front.server.AuthorScope,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
+		Starting: starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
 		Clock: env.clock(), Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {

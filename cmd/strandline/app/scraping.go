@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
@@ -32,7 +31,6 @@ func Warnings(c *config.Config) []string {
 func newScraper(env *environment, front *frontend, store *storage, q *query.Engine, assignment *assign.Member) *scraper.Scraper {
 	o := scraper.Options{Appender: front.ingest, Storage: q.Queryable(), Node: env.cfg.ClusterNode,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg}
-	o.KubernetesFails = func() bool { return len(env.kubernetesLog.Problems(time.Now())) > 0 }
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now

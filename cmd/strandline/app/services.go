@@ -104,7 +104,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	if s.dashboards, err = dashboards.New(&dashboards.Options{Store: store.db, Import: grafana.Convert, Export: grafana.Export}); err != nil {
 		return nil, err
 	}
-	if s.rules, err = startRules(env, front, store, s.query, s.assignment); err != nil {
+	if s.rules, err = startRules(env, front, store, s.query, s.assignment, s.scraper.Starting); err != nil {
 		return nil, err
 	}
 	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Clock: env.clock(), Registerer: env.reg, Storage: store.db, Catalog: s.rules.catalog}); err != nil {

@@ -167,9 +167,9 @@ func (s *providerSet) publish(consume func(map[string][]*targetgroup.Group)) {
 	}
 }
 
-// pending returns the providers that have not synchronized. kubernetesFails reports whether requests to the
-// API server fail, which Kubernetes discovery does not report itself.
-func (s *providerSet) pending(kubernetesFails func() bool) (list []Pending) {
+// pending returns the providers that have not synchronized. The errors of Kubernetes discovery cannot be
+// attributed to a provider, so it never counts as failed.
+func (s *providerSet) pending() (list []Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for job, subscriptions := range s.mu.jobs {
@@ -181,7 +181,7 @@ func (s *providerSet) pending(kubernetesFails func() bool) (list []Pending) {
 			if s.failures.alerting {
 				owner = "the Alertmanagers"
 			}
-			failed := sub.invalid || s.failures.has(sub.provider, func(string) bool { return true }) || sub.Name() == "kubernetes" && kubernetesFails()
+			failed := sub.invalid || s.failures.has(sub.provider, func(string) bool { return true })
 			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, since: sub.created})
 		}
 	}

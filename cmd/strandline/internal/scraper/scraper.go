@@ -67,8 +67,6 @@ type Options struct {
 	Budget      *budget.Budget // for the listings that other nodes request
 	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
 	Registerer  prometheus.Registerer
-	// KubernetesFails reports whether requests to the Kubernetes API server fail. It must not block.
-	KubernetesFails func() bool
 	// Now returns the time for the timestamps of samples. The default is time.Now.
 	Now func() time.Time
 }
@@ -115,9 +113,6 @@ func New(o Options) *Scraper {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
-	}
-	if o.KubernetesFails == nil {
-		o.KubernetesFails = func() bool { return false }
 	}
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})

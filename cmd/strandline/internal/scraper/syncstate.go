@@ -59,7 +59,7 @@ func (s *Scraper) Starting() bool {
 // syncState returns the pending sources, and the time at which Starting became false, if it has.
 func (s *Scraper) syncState() (pending []Pending, started time.Time) {
 	// Apply stores the objects last, so the providers of their jobs are included.
-	pending = slices.Concat(*s.pendingObjects.Load(), s.targets.pending(s.o.KubernetesFails), s.alertmanagers.pending(s.o.KubernetesFails))
+	pending = slices.Concat(*s.pendingObjects.Load(), s.targets.pending(), s.alertmanagers.pending())
 	inProgress := slices.ContainsFunc(pending, func(p Pending) bool { return !p.Failed })
 	if now := time.Now(); !inProgress || now.Sub(s.created) >= maxStartTime {
 		s.started.CompareAndSwap(nil, &now)
