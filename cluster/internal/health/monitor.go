@@ -180,12 +180,24 @@ func (m *Monitor) clockOffsets(now time.Time) map[string]time.Duration {
 	offsets := map[string]time.Duration{m.o.Self: 0}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	add := func(node string) {
+		p := m.mu.peers[node]
+		offset := p.clock.Add(elapsed - p.measured).Sub(now)
+		offsets[node] = min(max(offset, -maxOffset), maxOffset)
+	}
+	latestExpired := ""
 	for node, p := range m.mu.peers {
-		age := elapsed - p.measured
-		if !p.clock.IsZero() && age < clockIntervals*m.mu.interval {
-			offset := p.clock.Add(age).Sub(now)
-			offsets[node] = min(max(offset, -maxOffset), maxOffset)
+		switch {
+		case p.clock.IsZero():
+		case elapsed-p.measured < clockIntervals*m.mu.interval:
+			add(node)
+		case latestExpired == "" || p.measured > m.mu.peers[latestExpired].measured:
+			latestExpired = node
 		}
+	}
+	// A node that is down breaks a tie. Otherwise, a wrong clock would count as correct while one of three nodes restarts.
+	if len(offsets)%2 == 0 && latestExpired != "" {
+		add(latestExpired)
 	}
 	return offsets
 }

@@ -59,6 +59,18 @@ func TestTimeFollowsClockStepsImmediately(t *testing.T) {
 	})
 }
 
+func TestClockStaysWrongWhileAnotherNodeIsDown(t *testing.T) {
+	withMonitor(t, func(m *Monitor, offset *atomic.Int64, n2Fails *atomic.Bool) {
+		offset.Store(int64(10 * time.Minute))
+		n2Fails.Store(true)
+		time.Sleep(time.Hour)
+		now, local := m.Time()
+		require.False(t, local)
+		require.WithinDuration(t, time.Now(), now, 0)
+		require.False(t, m.Records()["n3"].Has(CauseClock))
+	})
+}
+
 func TestProbationGrowsWithEachInterruption(t *testing.T) {
 	withMonitor(t, func(m *Monitor, _ *atomic.Int64, n2Fails *atomic.Bool) {
 		require.True(t, m.Steady("n2"))
