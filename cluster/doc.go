@@ -11,11 +11,11 @@
 //	prefix        contents
 //	node_         startup, shutdown, options, durable state (storage), status and incoming requests
 //	member_       cluster membership: identity, bootstrap, joining, registrar, clusterMap, recovery of a lost quorum
-//	group_        one Raft group: state machine, snapshots, membership and votes
+//	group_        one Raft group: state machine, snapshots, membership, votes and full disks
 //	leader_       leader lookup (leaders), failure detection and leadership transfer (balancer)
 //	write_        the write path: Commit, forwarder, proposalQueue and the replicas' memory for series
 //	read_         the consistency of local replicas: read index, staleness and recovery
-//	replica_      local replicas: starting (groupRunner), rejoining and removal (reconciler), backups and the tier
+//	replica_      local replicas: starting (groupRunner), rejoining and removal (reconciler), disk space, backups and the tier
 //	split_        shard splits: proposing them and forking replicas
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back

@@ -41,6 +41,7 @@ type group struct {
 	join         func(dst, op []byte) []byte // how operations make an entry
 	check        func(op []byte) (admitted []byte, refused []int)
 	fence        fence
+	spaceWait    spaceWait
 	pendingBytes atomic.Int64                     // of the proposals that are queued or in flight; see reserve
 	evictions    atomic.Int64                     // proposed and not yet answered; see translate
 	recoverTo    atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering

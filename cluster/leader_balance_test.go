@@ -20,7 +20,7 @@ func TestFullDisk(t *testing.T) {
 		c.leads("n1", true)
 		c.mustWrite("n1", 0, 10)
 		disk := disks.of("n1").(*vfs.MemFS)
-		disk.SetFree(1 << 20)
+		disk.SetFree(200 << 20) // between min-free-bytes and half of it
 		c.leads("n1", false)
 		if err := c.write("n1", 10, 1); !errors.Is(err, model.ErrReadOnly) {
 			t.Fatal(fmt.Errorf("a write at the full node: %w", err))

@@ -44,6 +44,10 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 			if err := n.whyNotLevel(behind, level); err != nil {
 				return err
 			}
+			if n.Health()[behind].DiskCritical {
+				return wire.Unavailable("node %s cannot upgrade its data format as this operation requires, because its disk is completely full; "+
+					"free 16MiB on it, or drain and remove the node", behind)
+			}
 			return wire.Unavailable("node %s has not yet upgraded its data format as this operation requires; retry later", behind)
 		}
 	}

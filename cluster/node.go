@@ -225,6 +225,9 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
 	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
 	n.storage.prepareInstall = func(ctx context.Context, shard uint64, from string, offer []byte) (engine.Fetch, error) {
+		if g := n.groups.get(shard); g != nil {
+			g.noteOffer(offer)
+		}
 		return n.fetches.blocksOf(shard, from), n.shards.awaitChildren(ctx, int(shard), offer)
 	}
 	n.repairer = &blockRepairer{ctx: n.ctx, storage: n.storage, groups: &n.groups, peers: n.peers, fetches: n.fetches, repairs: n.metrics.repairs}
@@ -250,6 +253,7 @@ func (n *Node) runAll() {
 		n.reconciler.run,                      // starts and stops replicas to match the map
 		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata
 		func() { n.mover.RunPlans(n.ctx) },    // runs the moves, likewise
+		n.reclaimSpace,                        // frees disk space while replication waits for it
 		n.repairer.run,                        // repairs corrupt blocks
 		n.compareReplicas,                     // compares the replicas of each shard
 		n.runner.clearFloors,                  // ends the vote restrictions of replicas that have caught up

@@ -73,6 +73,7 @@ func (n *Node) Now() time.Time {
 // localHealth implements health.Options.Local.
 func (n *Node) localHealth() health.Report {
 	r := health.Report{Life: n.life, Starting: !n.started.Load() || n.starts.old.Load(), DiskFull: n.replicas.ReadOnly()}
+	r.DiskCritical = n.replicas.DiskCritical()
 	if spare := n.replicas.SpareBytes(); spare != math.MaxInt64 {
 		r.SpareBytes = &spare
 	}

@@ -328,7 +328,7 @@ func (g *group) status(now time.Time) GroupStatus {
 	_, leader := g.raft.LeaderWithID()
 	at, _ := g.machine.mark()
 	s := GroupStatus{Group: g.name(), From: g.node.name, Leader: string(leader), Leads: g.leads(), Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(),
-		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.Staleness(now).Seconds(), Note: g.node.notes.text(g.id),
+		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.Staleness(now).Seconds(), Note: g.note(),
 		Abstains: g.node.storage.abstains(g.id)}
 	if g.id != wire.MetaGroup {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()

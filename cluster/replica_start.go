@@ -107,11 +107,16 @@ func (gr *groupRunner) startGroup(id uint64, first *raft.Configuration, empty bo
 
 // halt ends what a replica does. It stays until another begins in its place, for those who ask it.
 func (g *group) halt() error {
-	g.cancel()
-	if err := errors.Join(g.raft.Shutdown().Error(), g.store.WaitSynced(math.MaxUint64)); err != nil {
+	if err := g.shutdown(); err != nil {
 		return err
 	}
 	return g.flushApplied()
+}
+
+// shutdown is halt without the flush, for a replica whose data is about to be deleted.
+func (g *group) shutdown() error {
+	g.cancel()
+	return errors.Join(g.raft.Shutdown().Error(), g.store.WaitSynced(math.MaxUint64))
 }
 
 // restartGroup halts the local replica of a group, if there is one, calls between, and starts it again.

@@ -72,6 +72,8 @@ const (
 // Replicas here, and moves between nodes.
 const (
 	reconcileEvery = 2 * time.Second        // between looks at the map, besides whenever it changes
+	reclaimEvery   = 2 * time.Second        // between attempts to free disk space while a replica waits for it
+	discardPause   = time.Hour              // before the same replica is discarded again for that purpose
 	rejoinPause    = 300 * time.Millisecond // between them while a replica is not what it should be
 )
 

@@ -26,6 +26,9 @@ func (g *group) admit(p *proposal) error {
 	default: // the local copy of the cluster map may not list this replica yet
 		p.op = g.node.replicas.LimitNewSeries(p.op)
 	}
+	if err := g.checkDiskQuorum(p.op); err != nil {
+		return err
+	}
 	op, refused := g.check(p.op)
 	if len(refused) == 0 {
 		return nil

@@ -127,7 +127,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	defer func() {
 		if err != nil {
 			db.earlyLog.end()
-			err = errors.Join(err, db.closeFiles())
+			err = errors.Join(db.withSpaceAdvice(err), db.closeFiles())
 		}
 	}()
 	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
@@ -237,6 +237,7 @@ func (db *DB) logOptions(fsys vfs.FS) *wal.Options {
 	o.BeforeTruncate = func(s wal.StreamID, upto uint64) { db.shipper.Keep(s, upto) }
 	if db.opts.Replicate != nil {
 		o.Pace, o.Quarantine = replicatedPace, true
+		o.Reserve = db.opts.MinFreeBytes / 2
 	}
 	return o
 }

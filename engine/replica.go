@@ -171,8 +171,14 @@ func (r *Replica) ReadBlock(dst []byte, name string, off int64, n int) ([]byte, 
 }
 
 // Install replaces this replica's state with another replica's offer. Its log continues after m.
+// It fails with ErrNoSpace if the offer does not fit on the disk; see CheckInstall.
 func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.Fetch) error {
-	if err := r.s.Install(ctx, data, m, fetch); err != nil {
+	release, err := r.reserveInstall(ctx, data)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err := r.s.Install(ctx, data, m, r.whileSpaceLasts(fetch)); err != nil {
 		return err
 	}
 	r.db.shipper.NoteReached(int(r.id), m.Applied)
@@ -184,7 +190,7 @@ var ErrBehind = shard.ErrBehind
 
 // Repair replaces a corrupt block with blocks from another replica's offer.
 func (r *Replica) Repair(ctx context.Context, block string, data []byte, fetch shard.Fetch) error {
-	return r.s.Repair(ctx, block, data, fetch)
+	return r.s.Repair(ctx, block, data, r.whileSpaceLasts(fetch))
 }
 
 // Hash returns a hash of all of the replica's data, and the index of the last applied entry.

@@ -12,6 +12,8 @@ var (
 	strayBlock = regexp.MustCompile(`^[0-9a-f]{16}\.((blk|rollup\.tbl|staged)(\.tmp)?|fetched\.tmp)$`)
 	// strayState matches series tables and the temporary files in the shard's main directory.
 	strayState = regexp.MustCompile(`^((series-[0-9a-f]{16}[^.]*|spare)\.tbl(\.tmp)?|MANIFEST\.tmp)$`)
+	// fetchedBlock matches fetched blocks that are not in use yet.
+	fetchedBlock = regexp.MustCompile(`^[0-9a-f]{16}\.fetched$`)
 	// superseded matches fetched blocks that were never used, and quarantined files.
 	superseded = regexp.MustCompile(`^([0-9a-f]{16}\.fetched|(MANIFEST|[0-9a-f]{16}\.blk|(series-[0-9a-f]{16}[^.]*|spare)\.tbl)\.damaged)$`)
 )

@@ -7,6 +7,8 @@ type Report struct {
 	Life     uint64 `json:"life"`               // random ID of the process
 	Starting bool   `json:"starting,omitempty"` // the node does not serve requests yet
 	DiskFull bool   `json:"diskFull,omitempty"`
+	// DiskCritical reports that the disk is so full that the node rejects replicated samples.
+	DiskCritical bool `json:"diskCritical,omitempty"`
 	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
 	SpareBytes *int64 `json:"spareBytes,omitempty"`
 	Conditions
@@ -67,6 +69,7 @@ type Record struct {
 	RoundTrip       float64   `json:"roundTripSeconds"`          // the median from the other nodes; 0 if unknown
 	ClockOffset     float64   `json:"clockOffsetSeconds"`        // positive if it is ahead of the median; 0 if unknown
 	SpareBytes      *int64    `json:"spareBytes,omitempty"`      // see Report
+	DiskCritical    bool      `json:"-"`                         // see Report
 	// Legacy reports that the node runs an older release, which reports no Conditions and does not act on its health.
 	Legacy bool `json:"legacy,omitempty"`
 }

@@ -48,6 +48,9 @@ type Replica interface {
 	Throttle(to string, entries []*raft.Log, size int, took time.Duration) time.Duration
 	// RejectDiverged fails if a leader's request conflicts with an applied entry.
 	RejectDiverged(request any) error
+	// ReserveSpace fails if there is no disk space for the entries of a request. Otherwise, release must be called
+	// once Raft has handled them.
+	ReserveSpace(*raft.AppendEntriesRequest) (release func(), err error)
 	// CoveredSnapshot returns the response to a snapshot whose entries are all in the log, or nil.
 	CoveredSnapshot(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse
 	// MayVoteFor reports whether the replica may vote for a log that ends at a position.
@@ -232,6 +235,7 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 			return
 		}
 		t.log.Rebase(req)
+		respond = t.reserveSpace(req, respond)
 		toRaft.Command = req
 	case rpc.KindHeartbeat:
 		t.receiveHeartbeat(d, respond)

@@ -29,6 +29,7 @@ type Monitor struct {
 	readOnly, critical atomic.Bool
 	spare              atomic.Int64
 	tierFull           [3]atomic.Bool
+	reservations       reservations
 	ballast            struct {
 		sync.Mutex
 		allocated bool // or the allocation failed and is not retried
@@ -73,6 +74,7 @@ func (m *Monitor) Update(cache Cache) {
 		return
 	}
 	m.spare.Store(int64(min(free, math.MaxInt64)) - m.MinFreeBytes)
+	m.reservations.unreserved.Store(m.spare.Load())
 	m.critical.Store(free < uint64(m.MinFreeBytes)/2)
 	full := free < uint64(m.MinFreeBytes)
 	if was := m.readOnly.Swap(full); was != full {

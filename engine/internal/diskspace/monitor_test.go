@@ -56,3 +56,31 @@ func TestStages(t *testing.T) {
 	check(minFree, stage{canFlush: true})
 	check(2*minFree, stage{canFlush: true, ballast: true})
 }
+
+func TestReplicationReservations(t *testing.T) {
+	d := &smallDisk{FS: vfs.NewMem(), free: 2 * minFree}
+	require.NoError(t, d.MkdirAll("data"))
+	m := &Monitor{FS: d, Dirs: [3]string{"data", "data", "data"}, MinFreeBytes: minFree, Logger: slog.New(slog.DiscardHandler)}
+	m.Update(d)
+
+	release, err := m.ReserveEntries(minFree, false)
+	require.NoError(t, err)
+	_, err = m.ReserveEntries(minFree/2, false)
+	require.ErrorIs(t, err, shard.ErrNoSpace, "entries in flight count")
+	release()
+	d.free -= minFree + 1
+	_, err = m.ReserveEntries(minFree/2, false)
+	require.ErrorIs(t, err, shard.ErrNoSpace, "written entries count before the next Update")
+	release, err = m.ReserveEntries(minFree, true)
+	require.NoError(t, err, "essential entries may use the ballast")
+	release()
+
+	d.free = minFree
+	release, err = m.ReserveTransfer(TierBytes{minFree / 4, 0, minFree / 4})
+	require.NoError(t, err)
+	_, err = m.ReserveTransfer(TierBytes{0, minFree / 4, 0})
+	require.ErrorIs(t, err, shard.ErrNoSpace, "transfers in progress count, in all tiers of a directory")
+	release()
+	_, err = m.ReserveTransfer(TierBytes{0, minFree / 4, 0})
+	require.NoError(t, err)
+}

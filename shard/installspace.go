@@ -1,0 +1,30 @@
+package shard
+
+import "context"
+
+// OfferedBytes returns the disk space that Install needs for an offer's data, by Tier.
+func OfferedBytes(data []byte) (bytes [3]int64, err error) {
+	m, _, err := splitOffer(data)
+	if err != nil {
+		return bytes, err
+	}
+	if m.Table != nil {
+		bytes[Hot] = m.Table.Size
+	}
+	for _, b := range m.Blocks {
+		bytes[min(b.Tier, Cold)] += b.Bytes + b.RollupBytes
+	}
+	return bytes, nil
+}
+
+// DropFetched deletes the blocks that an interrupted Install has kept for its next attempt.
+func (s *Shard) DropFetched(ctx context.Context) error {
+	if err := s.blocks.maintain.take(ctx); err != nil {
+		return err
+	}
+	defer s.blocks.maintain.give()
+	return s.blocks.removeFiles(func(_ Tier, name string) bool { return fetchedBlock.MatchString(name) })
+}
+
+// IsWrite reports whether an operation stores samples.
+func IsWrite(op []byte) bool { return len(op) > 0 && op[0] == opWrite }
