@@ -200,6 +200,38 @@ func testUploaderTakeover(t *testing.T, lost bool) {
 	}
 }
 
+// The uploader of a shard loses its replica before it has uploaded it. Another node must take over long before
+// the uploader would count as absent.
+func TestShardMovesBeforeItsFirstUpload(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBackedUpTrio(t, "")
+		c.store.Inject(func(_ context.Context, r objstoretest.Request) objstoretest.Fault {
+			if r.Method == objstoretest.Put && strings.Contains(r.Key, "/state/") {
+				return objstoretest.Fault{Err: errors.New("states are rejected")}
+			}
+			return objstoretest.Fault{}
+		})
+		c.startAll()
+		c.join("n4", "n1")
+		c.mustWrite("n1", 0, 20)
+		c.await("n1 as the uploader", func() error {
+			if err := c.nodes["n1"].db.SyncObjects(t.Context()); !strings.Contains(fmt.Sprint(err), "states are rejected") {
+				return fmt.Errorf("no state was uploaded: %v", err)
+			}
+			return nil
+		})
+		c.await("a move", func() error { return c.nodes["n1"].node.MoveShard(t.Context(), 0, "n1", "n4") })
+		c.planEnds(placement.PlanDone)
+		c.store.Inject(nil)
+		for range 12 {
+			c.clock.Advance(15 * time.Second)
+			time.Sleep(time.Second)
+		}
+		status := c.nodes["n2"].db.ObjectStatus()
+		require.True(t, status.Restorable, "%+v", status)
+	})
+}
+
 // With four nodes, no node holds all shards. An idle shard must not limit the times that can be restored.
 func TestIdleShardOnAnotherNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

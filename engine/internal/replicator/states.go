@@ -78,6 +78,15 @@ func (p *streamProgress) uploaderTimeout() time.Duration {
 	return ClaimInterval + 2*ClaimTimeout
 }
 
+// releaseTimeout is how long an uploader keeps a shard of which it has no replica. If the shard cannot be restored,
+// it waits only for as long as a restart takes, because the replica may have moved to another node.
+func (p *streamProgress) releaseTimeout() time.Duration {
+	if p.complete() {
+		return NodeAbsence
+	}
+	return ClaimTimeout
+}
+
 // uploadDue uploads the states that are due. With now, it does not wait for stateInterval.
 func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
 	if err := u.uploading.LockContext(ctx); err != nil {
@@ -98,7 +107,7 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	env, own, state := u.env, &u.shards[i], u.owner.current()
 	p, me := state.stream(i), u.owner.node()
 	if !u.owner.holds(i) {
-		if p.Uploader != me || !env.elapsed(own.held, p.uploaderTimeout()) {
+		if p.Uploader != me || !env.elapsed(own.held, p.releaseTimeout()) {
 			return nil
 		}
 		return u.assign(ctx, state.Store, i, me, "")
