@@ -178,8 +178,8 @@ func TestIncrementsSurviveGarbageCollection(t *testing.T) {
 		return h.db.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{large}})
 	})
 	deletedIncrements := 0
-	for day := range 6 {
-		for range 3 { // Bases and passes are not aligned, so the oldest kept point often needs an older base.
+	for day := range 5 {
+		for range 3 {
 			h.clock.Advance(7 * time.Hour)
 			h.changeRecord()
 			h.changeRecord()
@@ -188,7 +188,7 @@ func TestIncrementsSurviveGarbageCollection(t *testing.T) {
 		h.clock.Advance(3 * time.Hour)
 		deleted, err := h.collect()
 		h.must(err)
-		require.NoError(t, h.checkKept(h.store, day >= 4), "day %d", day)
+		require.NoError(t, h.checkKept(h.store, day == 4), "day %d", day)
 		h.release()
 		for _, name := range deleted {
 			if key, _ := bucket.ParseKey(name); key.IsIncrement() {
@@ -197,6 +197,17 @@ func TestIncrementsSurviveGarbageCollection(t *testing.T) {
 		}
 	}
 	require.Positive(t, deletedIncrements)
+
+	for range 2 { // The first upload may be full.
+		h.changeRecord()
+		h.sync()
+	}
+	for range 5 { // The latest point expires, but still needs its base.
+		h.nextDay()
+		h.release()
+	}
+	require.NoError(t, h.checkKept(h.store, false))
+	require.NoError(t, restoreAndCompare(h.store, h.points[len(h.points)-1]))
 	for i, crash := range crashes {
 		require.NoError(t, crash.checkKept(crash.store, false), "crash %d", i)
 	}
