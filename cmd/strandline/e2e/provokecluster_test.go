@@ -60,7 +60,7 @@ func killMajority(t *testing.T, d *drill) {
 	c.nodes[1].kill(t)
 	c.nodes[2].kill(t)
 	d.inside = "" // a minority evaluates no rules
-	d.fires(t, "NodeDown")
+	d.fires(t, "NodeDown", "UnderReplicated")
 	c.launch(t, 1)
 	c.launch(t, 2)
 	d.inside = c.nodes[0].base
