@@ -34,6 +34,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	watchCertificates(standalone.registry, slog.New(slog.DiscardHandler), writeCertificate(t, time.Now()))()
 
 	all, kinds := standalone.describeMetrics(), map[string]string{}
+	kinds["strandline_cluster_node_unhealthy"] = "gauge" // absent while all nodes are healthy
 	clusterOnly := node.describeMetrics()
 	for name := range all {
 		delete(clusterOnly, name)
