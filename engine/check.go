@@ -23,10 +23,9 @@ import (
 // an error only if it could not run, for example because a server is using the directory.
 func Check(dir string, o *Options, report func(path string, err error)) (err error) {
 	opts := o.withDefaults()
-	opts.Passive = true // it must not continue a plan of splits
 	fsys := opts.FS
-	if !datadir.Exists(fsys, path.Join(dir, datadir.FormatName)) && !datadir.Exists(fsys, path.Join(dir, "shards")) {
-		return fmt.Errorf("%s is not a data directory: it has no file %s", dir, datadir.FormatName)
+	if err := checkIsDataDir(fsys, dir); err != nil {
+		return err
 	}
 	dirs := datadir.New(dir, opts.dirs())
 	defer func() { err = errors.Join(err, dirs.Release()) }()
@@ -66,14 +65,18 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 	if db.opts.Replicate != nil {
 		return nil
 	}
-	if err = db.openData(); err == nil {
-		err = db.committer.Close()
-	}
-	if cerr := db.closeFiles(); cerr != nil {
-		return errors.Join(err, cerr)
-	}
+	opts.FS = fsys
+	err = tryOpen(dir, opts)
 	if err != nil && !slices.ContainsFunc(told, func(text string) bool { return strings.Contains(err.Error(), text) }) {
 		report(dir, err)
 	}
 	return nil
+}
+
+// checkIsDataDir fails if dir has neither a FORMAT file nor shards.
+func checkIsDataDir(fsys vfs.FS, dir string) error {
+	if datadir.Exists(fsys, path.Join(dir, datadir.FormatName)) || datadir.Exists(fsys, path.Join(dir, "shards")) {
+		return nil
+	}
+	return fmt.Errorf("%s is not a data directory: it has no file %s", dir, datadir.FormatName)
 }

@@ -273,23 +273,19 @@ func (db *DB) startCommitter() (err error) {
 	return err
 }
 
-// checkLogReaches compares the manifests with the log: one that covers entries which
-// the log never had tells of lost files. A replica goes on behind the manifest, in
-// doubt of what came after it. The manifest of another replica, installed, stands for
-// the log that it makes superfluous.
+// checkLogReaches compares the manifests with the WAL, and makes the WAL continue after a manifest that is ahead of
+// it. If that is due to lost segments, a standalone server fails, and a replica records that entries may be missing.
 func (db *DB) checkLogReaches() error {
 	for i, s := range db.shards() {
-		id := wal.StreamID(i)
-		m := s.Manifest()
-		if base := db.log.Base(id); base > m.Applied && db.opts.Replicate == nil {
-			return fmt.Errorf("shard %d: the WAL starts after entry %d, but the manifest covers only up to entry %d, so the shard's files are missing or outdated: %w", i, base, m.Applied, errFolder)
+		id, m := wal.StreamID(i), s.Manifest()
+		base, last := db.log.Base(id), db.log.Last(id)
+		if err := checkLogStart(&m, base); err != nil && db.opts.Replicate == nil {
+			return err
 		}
-		if m.Applied <= max(db.log.Base(id), db.log.Last(id)) && !(m.Installed && db.log.Base(id) < m.Applied) {
+		if m.Applied <= base || m.Applied <= last && !m.Installed {
 			continue
 		}
-		if !m.Installed {
-			err := fmt.Errorf("shard %d: the manifest covers entry %d, but the WAL ends at entry %d, so WAL segments are missing or truncated: %w",
-				i, m.Applied, db.log.Last(id), errFolder)
+		if err := checkLogEnd(&m, last); err != nil {
 			if db.opts.Replicate == nil {
 				return err
 			}
@@ -338,10 +334,16 @@ func (db *DB) openShards() error {
 		return nil // see Replicas.Load
 	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
 		return db.loadShards(errs)
-	case db.early != nil && !db.set.LacksSplit() && db.splitter.Plan().Target <= db.set.Stored: // the WAL has no split to replay
-		if err := db.beginEarlyLog(); err != nil {
-			return err
-		}
+	}
+	// Loading deletes the files that a manifest does not list, so an outdated manifest must be detected first.
+	if err := db.checkLayout(); err != nil {
+		return err
+	}
+	if err := db.openLog(); err != nil {
+		return err
+	}
+	if db.early != nil && !db.set.LacksSplit() && db.splitter.Plan().Target <= db.set.Stored { // the WAL has no split to replay
+		db.beginEarlyLog()
 	}
 	return db.loadShards(errs)
 }

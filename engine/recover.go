@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
@@ -39,7 +37,7 @@ const (
 
 // Recover repairs a standalone data directory that has corrupt or missing files, so that it can be
 // opened. It keeps all data that can be read and verified. Corrupt files are kept with the suffix
-// .damaged.
+// .damaged. It reports everything for which Open rejects the files, and succeeds only if Open accepts them afterwards.
 //
 // Recover first calls confirm with its findings, and changes nothing if confirm returns false. If
 // there is no corruption, confirm is not called and found is empty.
@@ -48,8 +46,8 @@ const (
 func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding) bool) (found []Finding, err error) {
 	opts := o.withDefaults()
 	fsys := opts.FS
-	if _, err := fsys.Stat(path.Join(dir, "shards")); err != nil {
-		return nil, fmt.Errorf("%s is not a data directory: %w", dir, err)
+	if err := checkIsDataDir(fsys, dir); err != nil {
+		return nil, err
 	}
 	dirs, err := datadir.Acquire(dir, opts.dirs(), true, stopServerFirst)
 	if err != nil {
@@ -59,9 +57,16 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if err := datadir.CheckRestored(fsys, dir); err != nil {
 		return nil, err
 	}
+	rejected := tryOpen(dir, opts)
 	dry := newRecovery(opts, dir, vfs.NewOverlay(fsys))
 	if err := errors.Join(dry.load(ctx), dry.db.set.Close()); err != nil {
 		return nil, err
+	}
+	if rejected != nil && len(dry.found) == 0 {
+		if !isRecoverable(rejected) {
+			return nil, rejected
+		}
+		dry.find(rejected, "")
 	}
 	begun := datadir.Exists(fsys, path.Join(dir, recoveringName))
 	if _, err := datadir.ReadOwner(fsys, dir); err != nil {
@@ -80,6 +85,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 		return nil, err
 	}
 	r := newRecovery(opts, dir, fsys)
+	r.rebuilt = rejected != nil // whatever the cause, a new WAL after new manifests is consistent
 	if err := errors.Join(r.load(ctx), ctx.Err()); err != nil {
 		return nil, errors.Join(err, r.db.set.Close())
 	}
@@ -93,6 +99,9 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if err := r.renewLog(); err != nil {
 		return nil, err
 	}
+	if err := tryOpen(dir, opts); err != nil {
+		return dry.found, fmt.Errorf("the data directory still cannot be opened after the repair; restore a backup: %w", err)
+	}
 	return dry.found, errors.Join(fsys.Remove(path.Join(dir, recoveringName)), fsys.SyncDir(dir))
 }
 
@@ -105,6 +114,8 @@ type recovery struct {
 	meta    *metastore.Salvaged // replaces meta.db; nil if that is intact
 	rebuilt bool                // the log must restart after the shards' positions
 	found   []Finding
+
+	misplaced map[int]string // in a dry run, the directories of the shards that are not in their place
 }
 
 func newRecovery(o Options, dir string, fsys vfs.FS) *recovery {
@@ -132,6 +143,9 @@ func (r *recovery) load(ctx context.Context) error {
 
 // loadFiles reads all but the log's entries, and opens the shards.
 func (r *recovery) loadFiles() ([]tail, error) {
+	if err := r.placeShards(); err != nil {
+		return nil, err
+	}
 	if err := r.loadFormat(); err != nil {
 		return nil, err
 	}
@@ -177,34 +191,6 @@ func (r *recovery) judgeBlocks(ctx context.Context) error {
 	return nil
 }
 
-// loadFormat reads FORMAT, or takes the number of shards from their folders.
-func (r *recovery) loadFormat() error {
-	db := r.db
-	err := db.set.Load()
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, model.ErrVersion) {
-		return err
-	}
-	names, lerr := db.opts.FS.List(path.Join(db.dir, "shards"))
-	if lerr != nil {
-		return errors.Join(err, lerr)
-	}
-	names = slices.DeleteFunc(names, func(name string) bool { return len(name) != 3 })
-	if len(names) == 0 || path.Join("shards", names[len(names)-1]) != datadir.ShardPath(len(names)-1) {
-		return fmt.Errorf("%w; the shard directories are also incomplete", err)
-	}
-	db.set.Stored, db.set.Base, r.format = len(names), len(names), true
-	for i := range names {
-		if m, err := shard.ReadManifest(db.opts.FS, path.Join(db.dir, datadir.ShardPath(i))); err == nil && m.Partition != nil {
-			db.set.Base, db.set.PairLabel = m.Partition.Base, m.Partition.PairLabel
-		}
-	}
-	r.find(err, "")
-	return nil
-}
-
 // findPairLabel finds the label by which series were placed: the shards of the series tell.
 func (r *recovery) findPairLabel(ctx context.Context) error {
 	db := r.db
@@ -247,6 +233,7 @@ func (r *recovery) placed(ctx context.Context) (bool, error) {
 
 // tail is what the log has of a shard.
 type tail struct {
+	base        uint64 // entries up to it are discarded, although they may still be readable
 	first, last uint64
 	maxNo       uint32 // the highest series number that an entry names
 }
@@ -267,7 +254,8 @@ func (r *recovery) readLog() ([]tail, error) {
 		r.rebuilt = true
 	}
 	for i := range tails {
-		tails[i].first, tails[i].last = r.log.First(wal.StreamID(i)), r.log.Last(wal.StreamID(i))
+		id := wal.StreamID(i)
+		tails[i] = tail{base: r.log.Base(id), first: r.log.First(id), last: r.log.Last(id)}
 	}
 	return tails, r.log.Replay(func(e *wal.Entry) error {
 		if int(e.Stream) < len(tails) && e.Type == 0 {
@@ -313,15 +301,19 @@ func (r *recovery) nextNo(id wal.StreamID, free uint32) func(uint64, uint32) (ui
 func (r *recovery) openShards(tails []tail) error {
 	layout := r.db.set.Layout()
 	for i, t := range tails {
-		o := r.db.shardOptions(i)
+		o := r.shardOptions(i)
 		o.Partition = r.partitionOf(layout, i)
-		damage, err := shard.Rebuild(o, t.first, r.nextNo(wal.StreamID(i), t.maxNo+1))
+		damage, err := r.rebuild(o, layout, t)
 		if err != nil {
 			return err
 		}
 		for _, d := range damage {
-			r.find(d, "")
 			r.rebuilt = true
+			if corrupt, ok := errors.AsType[*model.CorruptionError](d); ok && path.Ext(corrupt.Path) == ".blk" {
+				r.find(d, "the samples of this block, unless the WAL still has them")
+			} else {
+				r.find(d, "")
+			}
 		}
 		s, err := shard.Open(o)
 		if err != nil {
@@ -335,11 +327,33 @@ func (r *recovery) openShards(tails []tail) error {
 	return nil
 }
 
+// rebuild repairs the manifest and the series table of a shard, and returns their problems.
+func (r *recovery) rebuild(o shard.Options, l model.Layout, t tail) ([]error, error) {
+	nextNo := r.nextNo(wal.StreamID(o.ID), t.maxNo+1)
+	m, err := shard.ReadManifest(o.FS, o.Dir)
+	if err != nil || m.Shard != o.ID {
+		return shard.Rebuild(o, t.first, nextNo)
+	}
+	if err := checkPartition(m, l, r.db.set.PairLabel); err != nil {
+		return shard.RebuildManifest(o, err, t.first, nextNo)
+	}
+	// Opening the shard with an outdated manifest would delete the blocks that were written since.
+	if outdated := checkLogStart(m, t.base); outdated != nil {
+		switch newer, err := shard.HasNewerBlocks(o, m); {
+		case err != nil:
+			return nil, err
+		case newer:
+			return shard.RebuildManifest(o, outdated, t.base+1, nextNo)
+		}
+	}
+	return shard.Rebuild(o, t.first, nextNo)
+}
+
 // partitionOf returns the partition for a shard whose manifest is lost. A split that was interrupted before
 // it filled the new shard does not count, because the parent still has the only copy of those series.
 func (r *recovery) partitionOf(l model.Layout, i int) *shard.Partition {
 	if last := l.Shards - 1; last >= l.Base && i == l.Parent(last) {
-		if m, err := shard.ReadManifest(r.db.opts.FS, path.Join(r.db.dir, datadir.ShardPath(last))); err == nil && m.Applied == 0 {
+		if m, err := shard.ReadManifest(r.db.opts.FS, r.shardOptions(last).Dir); err == nil && m.Applied == 0 {
 			l.Shards--
 		}
 	}
@@ -363,6 +377,10 @@ type missed struct {
 func (r *recovery) replay(tails []tail) error {
 	shards := make([]missed, len(tails))
 	for i, s := range r.db.shards() {
+		if err := checkLogStart(new(s.Manifest()), tails[i].base); err != nil && len(r.log.Damage) == 0 {
+			r.rebuilt = true
+			r.find(err, "") // the loss is known only after the replay
+		}
 		shards[i] = missed{next: s.Applied() + 1, from: math.MaxInt64, to: math.MinInt64, newest: math.MinInt64}
 	}
 	if err := r.log.Replay(func(e *wal.Entry) error {
@@ -379,10 +397,9 @@ func (r *recovery) replay(tails []tail) error {
 			m.lack(last+1, m.newest, m.newest)
 		}
 		if m.entries == 0 && m.samples == 0 {
-			if at := r.db.shards()[i].Manifest(); at.Applied > tails[i].last && !at.Installed {
+			if err := checkLogEnd(new(r.db.shards()[i].Manifest()), tails[i].last); err != nil {
 				r.rebuilt = true
-				r.find(fmt.Errorf("shard %d: the manifest covers entry %d, but the WAL ends at entry %d", i, at.Applied, tails[i].last),
-					"any writes after that entry")
+				r.find(err, "any writes after that entry")
 			}
 			continue
 		}
@@ -439,12 +456,16 @@ func (r *recovery) apply(e *wal.Entry, m *missed, freeNo uint32) error {
 		s.SkipNumbers(freeNo)
 		return nil
 	}
-	m.next = e.Index + 1
-	m.newest = max(m.newest, w.MaxT)
 	results, err := r.db.applyEntry(s, e.Index, e.Term, e.Data)
+	if errors.Is(err, shard.ErrBadPayload) { // such as a split of another store
+		m.lack(e.Index+1, m.newest, m.newest)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
+	m.next = e.Index + 1
+	m.newest = max(m.newest, w.MaxT)
 	for op := range results {
 		for _, x := range results[op].Refused {
 			if x.Gone {
@@ -522,16 +543,3 @@ func (r *recovery) renewLog() (err error) {
 	}
 	return l.ClearDoubt()
 }
-
-// withRecoveryAdvice adds the recovery command to an error from opening a corrupt standalone data directory.
-func (o *Options) withRecoveryAdvice(err error, dir string) error {
-	var logged *wal.CorruptionError
-	damaged := errors.As(err, &logged) || model.IsDamage(err) || errors.Is(err, errFolder) || errors.Is(err, shard.ErrBadPayload)
-	if err == nil || o.Replicate != nil || !damaged || errors.Is(err, model.ErrVersion) || strings.Contains(err.Error(), "strandline recover") || errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	return fmt.Errorf("%w; run `strandline recover --data %s` to review and recover the readable data", err, dir)
-}
-
-// errFolder: the files of a folder do not go together.
-var errFolder = errors.New("files are missing or outdated")

@@ -35,18 +35,15 @@ type earlyLog struct {
 	}
 }
 
-// beginEarlyLog has a single node whose shards are prepared take writes.
-func (db *DB) beginEarlyLog() error {
-	if err := db.openLog(); err != nil {
-		return err
-	}
+// beginEarlyLog lets a standalone server accept writes once its shards are prepared and its WAL is open.
+func (db *DB) beginEarlyLog() {
 	e := &earlyLog{db: db, selectorRoom: make([]int, len(db.opts.SeriesLimits.Selectors))}
 	e.mu.came = map[limiter.Scope]int{}
 	flushed := true
 	for i, s := range db.shards() {
 		series, err := s.FlushedSeries()
 		if err != nil {
-			return nil // Load tells what is wrong
+			return // Load reports the error
 		}
 		last := db.log.Last(wal.StreamID(i))
 		e.mu.next, e.mu.series = append(e.mu.next, last+1), append(e.mu.series, series)
@@ -64,7 +61,6 @@ func (db *DB) beginEarlyLog() error {
 	}
 	db.earlyLog = e
 	db.early.begin(db, e.commit)
-	return nil
 }
 
 // findRoom goes by the manifests. What one has not counted may be all series of its shard.

@@ -32,6 +32,12 @@ type rebuilder struct {
 // number that the next new series had behind an entry, or one that no entry names. It returns no
 // less than the number that it is given. damage says what was wrong, and is empty if nothing was.
 func Rebuild(o Options, first uint64, nextNo func(applied uint64, least uint32) (uint32, error)) (damage []error, err error) {
+	return RebuildManifest(o, nil, first, nextNo)
+}
+
+// RebuildManifest is like Rebuild. If rejected is not nil, it is the reason to replace the manifest even if that is
+// intact.
+func RebuildManifest(o Options, rejected error, first uint64, nextNo func(applied uint64, least uint32) (uint32, error)) (damage []error, err error) {
 	o.EnsureDefaults()
 	rb, known := rebuilder{opts: &o, blocks: newBlockSet(&o, nil)}, true
 	name := path.Join(o.Dir, manifestName)
@@ -39,11 +45,10 @@ func Rebuild(o Options, first uint64, nextNo func(applied uint64, least uint32) 
 	if err == nil && rb.blocks.manifest.Shard != o.ID {
 		err = &model.CorruptionError{Path: name, Err: fmt.Errorf("%w: it belongs to shard %d", ErrManifest, rb.blocks.manifest.Shard)}
 	}
-	switch {
-	case err == nil:
-	case !model.IsDamage(err) && !notExist(err):
+	if err != nil && !model.IsDamage(err) && !notExist(err) {
 		return nil, err
-	default:
+	}
+	if err = cmp.Or(err, rejected); err != nil {
 		if notExist(err) {
 			if _, err = rb.blocks.begin(); err == nil { // it is new
 				return nil, nil
@@ -82,6 +87,38 @@ func Rebuild(o Options, first uint64, nextNo func(applied uint64, least uint32) 
 		return nil, err
 	}
 	return damage, writeManifest(o.FS, o.Dir, rb.blocks.manifest)
+}
+
+// HasNewerBlocks reports whether the directories of a closed shard contain a block that was created after the
+// manifest m.
+func HasNewerBlocks(o Options, m *Manifest) (bool, error) {
+	o.EnsureDefaults()
+	for _, tier := range []Tier{Hot, Warm, Cold} {
+		names, err := o.FS.List(o.tierDir(tier))
+		if err != nil && !notExist(err) {
+			return false, err
+		}
+		for _, name := range names {
+			if no, ok := blockNumber(name); ok && no >= m.NextBlock {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// Identify returns the shard whose files dir contains. ok is false unless its manifest is readable and belongs
+// to the other files.
+func Identify(fsys vfs.FS, dir string) (id int, ok bool) {
+	m, err := ReadManifest(fsys, dir)
+	if err != nil {
+		return 0, false
+	}
+	if m.Table != nil {
+		return m.Shard, readTable(fsys, dir, m.Table, func(uint32, []byte) {}) == nil
+	}
+	newer, err := HasNewerBlocks(Options{FS: fsys, Dir: dir}, m)
+	return m.Shard, err == nil && !newer
 }
 
 // manifestOf makes a manifest of the blocks and tables that are there. Blocks that can't be
@@ -148,7 +185,7 @@ func (rb *rebuilder) refOf(tier Tier, name string) (_ *BlockRef, err error) {
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	meta := r.Meta()
-	inherited := rb.opts.Partition != nil && meta.Shard < rb.opts.ID
+	inherited := rb.descendsFrom(meta.Shard)
 	if meta.Shard != rb.opts.ID && !inherited {
 		return nil, &model.CorruptionError{Path: file, Err: fmt.Errorf("%w: the block belongs to shard %d", ErrManifest, meta.Shard)}
 	}
@@ -160,6 +197,17 @@ func (rb *rebuilder) refOf(tier Tier, name string) (_ *BlockRef, err error) {
 	}
 	return &BlockRef{Name: name, Tier: tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
 		FromIndex: meta.FromIndex, ToIndex: meta.ToIndex, Inherited: inherited}, nil
+}
+
+// descendsFrom reports whether splits have created the shard from another one.
+func (rb *rebuilder) descendsFrom(ancestor int) bool {
+	p := rb.opts.Partition
+	for id := rb.opts.ID; p != nil && id >= p.Base; {
+		if id = p.Parent(id); id == ancestor {
+			return true
+		}
+	}
+	return false
 }
 
 // tieredRef returns the entry of an index file, and adds its seal to the manifest unless that has a later

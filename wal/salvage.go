@@ -20,11 +20,12 @@ type Salvage struct {
 	seqs   []uint64
 	at     map[StreamID]map[uint64]position // of entries, by index
 	last   map[StreamID]uint64              // index that the log tells of
+	base   map[StreamID]uint64              // see Base
 }
 
 // NewSalvage reads the log in dir and changes nothing.
 func NewSalvage(fsys vfs.FS, dir string) (*Salvage, error) {
-	s := &Salvage{fs: fsys, dir: dir, at: map[StreamID]map[uint64]position{}, last: map[StreamID]uint64{}}
+	s := &Salvage{fs: fsys, dir: dir, at: map[StreamID]map[uint64]position{}, last: map[StreamID]uint64{}, base: map[StreamID]uint64{}}
 	names, err := fsys.List(dir)
 	if err != nil {
 		return nil, err
@@ -55,6 +56,9 @@ func NewSalvage(fsys vfs.FS, dir string) (*Salvage, error) {
 
 // Last returns the last index of a stream that the log tells of; 0 if it does of none.
 func (s *Salvage) Last(id StreamID) uint64 { return s.last[id] }
+
+// Base is like Log.Base. Entries up to it may still be readable.
+func (s *Salvage) Base(id StreamID) uint64 { return s.base[id] }
 
 // First returns the index of the first entry of a stream that can be read; 0 if there is none.
 func (s *Salvage) First(id StreamID) uint64 {
@@ -102,8 +106,10 @@ func (s *Salvage) absorb(r *record, p position) {
 		s.last[id] = i
 	case kindFront:
 		s.last[id] = max(s.last[id], i)
+		s.base[id] = max(s.base[id], i)
 	case kindReset:
 		s.last[id] = i
+		s.base[id] = i
 	case kindBack:
 		for k := range s.at[id] {
 			if k >= i {
@@ -111,6 +117,7 @@ func (s *Salvage) absorb(r *record, p position) {
 			}
 		}
 		s.last[id] = min(s.last[id], i-1)
+		s.base[id] = min(s.base[id], s.last[id])
 	}
 }
 
