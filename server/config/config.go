@@ -27,6 +27,7 @@ type Config struct {
 	CORSOrigin                                        *regexp.Regexp // nil: none
 	SelfAlerts                                        bool
 	Insecure                                          bool
+	Isolated                                          bool // Load has cleared the fields that it disables
 	Users                                             []auth.User
 	Tokens                                            []auth.Token
 	OIDCProviders                                     []auth.Provider
@@ -150,6 +151,9 @@ func Load(file []byte, flags map[string]string) (*Config, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	if c.Isolated {
+		c.isolate()
+	}
 	return c, nil
 }
 
@@ -214,6 +218,9 @@ func (c *Config) MapURLs(f func(string) string) *Config {
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {
 	warnings := append(c.retentionWarnings(), c.ignored...)
+	if c.Isolated {
+		warnings = append(warnings, isolatedWarning)
+	}
 	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
 		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")
 	}

@@ -117,6 +117,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"cluster-heartbeat":  sharedDuration(c.ClusterHeartbeat),
 		"cluster-heal-after": sharedDuration(c.ClusterHealAfter),
 		"cluster-auto-add":   sharedScalar(c.ClusterAutoAdd),
+		"isolated":           sharedScalar(c.Isolated),
 	}
 }
 

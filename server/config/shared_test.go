@@ -120,6 +120,7 @@ func TestSharedValues(t *testing.T) {
 		"cluster-heartbeat":       {"1000ms", "1s", "2s", "1s", ""},
 		"cluster-heal-after":      {"60m", "1h", "0", "1h", ""},
 		"cluster-auto-add":        {"true", "TRUE", "false", "true", ""},
+		"isolated":                {"true", "TRUE", "false", "true", "self-scrape-interval: 0\n"},
 
 		"oidc-providers":      {provider("a, b", groupA+","+groupB), provider("b, a", groupA+","+groupB), provider("a, b", groupB+","+groupA), "1 provider", ""},
 		"client-certificates": {"[" + groupA + "]", "[{role: READ, group: a}]", "[" + groupB + "]", "1 mapping", "tls-cert: c\ntls-key: k\ntls-client-ca: ca\n"},

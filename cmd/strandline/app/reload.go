@@ -41,6 +41,9 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 func (in *instance) reload() error {
 	env := in.env
 	next, err := loadSettings(in.config.Settings)
+	if err == nil && next.Isolated != env.cfg.Isolated {
+		err = errIsolatedChanged
+	}
 	if err == nil && in.services != nil { // the data directory may have another replica label than the settings
 		err = in.services.store.db.CheckRetentionRules(next.RetentionRules)
 	}

@@ -100,7 +100,9 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		Starting: starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
 		Clock: env.clock(), Logger: env.log, Registerer: env.reg}
-	if store.cluster != nil {
+	if c.Isolated {
+		o.Leadership = neverLeads{}
+	} else if store.cluster != nil {
 		work := assignment.Work(assign.RuleGroups)
 		o.Cluster = work
 		o.Leased = func() bool { return work.Epoch() != 0 }
@@ -129,7 +131,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
 	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync, AuthorScope: front.server.AuthorScope,
-		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
+		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster, c.Isolated), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Outages: o.Outages, Clock: o.Clock,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
@@ -143,7 +145,7 @@ func checkStorage(ctx context.Context, store *storage, o *rules.Options) error {
 	switch {
 	case store.db.Stats().ReadOnly:
 		return model.ErrReadOnly
-	case store.cluster == nil:
+	case o.Cluster == nil:
 		return nil
 	case !o.Leased(): // scrapes need the same lease
 		return model.ErrUnavailable
@@ -161,8 +163,12 @@ func (r *ruleService) notifications() []api.Notification {
 	return []api.Notification{{Text: text, Date: time.Now().UTC(), Active: true}}
 }
 
-// newLeadership returns the leadership of the metadata group, or nil in standalone mode.
-func (r *ruleService) newLeadership(node *cluster.Node) rules.Leadership {
+// newLeadership returns the leadership of the alert subscriptions, which follows that of the metadata group. It
+// returns nil if this server always leads.
+func (r *ruleService) newLeadership(node *cluster.Node, isolated bool) rules.Leadership {
+	if isolated {
+		return neverLeads{}
+	}
 	if node == nil {
 		return nil
 	}

@@ -1,0 +1,19 @@
+package config
+
+const isolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups and the object store are disabled"
+
+// isolate disables the settings with which a restored copy would act on the systems of the original. Stored rules
+// and alert subscriptions are not settings, so the server must check Isolated for those.
+func (c *Config) isolate() {
+	c.ConfigFile = ""
+	c.ScrapeConfig = ""
+	c.ScrapeTargets = nil
+	c.SelfScrapeInterval = 0
+	c.Kubernetes = Kubernetes{}
+	c.Kafka.Brokers = nil
+	c.Kafka.Topics = nil
+	c.RuleFiles = nil
+	c.Alertmanagers = nil
+	c.ObjectStore = ObjectStore{}
+	c.BackupSchedule = ""
+}
