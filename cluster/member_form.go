@@ -29,7 +29,7 @@ type bootstrap struct {
 //     joins.
 //
 // A node with Options.Join has no peers, and always joins. Unavailable peers can be excluded; see
-// member_without.go.
+// member_without.go. Restored nodes also compare their data; see member_restore.go.
 func (b *bootstrap) run(ctx context.Context) error {
 	defer b.waitsFor("")
 	var logged time.Time
@@ -67,6 +67,9 @@ func (b *bootstrap) attempt(ctx context.Context, me *self) (waits []string, _ er
 	if err != nil {
 		return nil, err
 	}
+	if len(formed) > 0 && me.Restored != nil {
+		return b.joinRestored(me, formed)
+	}
 	if len(formed) > 0 {
 		return b.joinFormed(ctx, me, formed)
 	}
@@ -98,10 +101,13 @@ func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map
 
 // foundCluster bootstraps a cluster with other new nodes, or returns what it is waiting for.
 func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
+	without := b.excludedPeers(me, unformed)
+	if waits := restoreConflicts(me, unformed); waits != nil {
+		return waits, nil
+	}
 	if err := b.checkFoundersSharding(unformed); err != nil {
 		return nil, err
 	}
-	without := b.excludedPeers(me, unformed)
 	members := map[string]string{me.Name: me.Incarnation}
 	var others []self
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {

@@ -94,6 +94,9 @@ func (st *storage) adoptStandaloneData() error {
 
 // holdsStandaloneData reports whether there is data but no Raft state.
 func (st *storage) holdsStandaloneData() bool {
+	if st.identity.get().Restored != nil {
+		return false
+	}
 	data := false
 	for i := range st.replicas.Len() {
 		if _, ours := st.replicas.Log().Value(wal.StreamID(i), raftlog.KeyCurrentTerm); ours {
@@ -117,11 +120,7 @@ func (st *storage) grow(ctx context.Context) error {
 // flushAllWith flushes all entries in the WAL, and gives every group the configuration c. The Raft logs start after
 // the flushed state, so other replicas receive it as a snapshot.
 func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) error {
-	conf, log := raft.EncodeConfiguration(*c), st.replicas.Log()
-	if err := st.replicas.Settle(ctx, wire.IsMark, func(at engine.Mark) engine.Mark {
-		at.Configuration, at.ConfigurationIndex = conf, at.Applied
-		return at
-	}); err != nil {
+	if err := st.replicas.Settle(ctx, wire.IsMark, withConfiguration(c)); err != nil {
 		return err
 	}
 	for id := range st.allGroups() { // the log may have contained a split
@@ -131,7 +130,28 @@ func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) erro
 			}
 		}
 	}
-	meta := &metaMachine{storage: st, r: st.replicas}
+	if err := st.settleMeta(c); err != nil {
+		return err
+	}
+	for _, m := range st.machines() {
+		if err := st.raiseTermToMark(m.id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withConfiguration returns a function that adds the configuration c to a mark.
+func withConfiguration(c *raft.Configuration) func(engine.Mark) engine.Mark {
+	return func(at engine.Mark) engine.Mark {
+		at.Configuration, at.ConfigurationIndex = raft.EncodeConfiguration(*c), at.Applied
+		return at
+	}
+}
+
+// settleMeta gives the metadata group the configuration c, and starts its Raft log after the stored metadata.
+func (st *storage) settleMeta(c *raft.Configuration) error {
+	meta, log := &metaMachine{storage: st, r: st.replicas}, st.replicas.Log()
 	t, err := tailOf(log, wire.MetaGroup, meta, nil, 0)
 	if err != nil {
 		return err
@@ -140,15 +160,12 @@ func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) erro
 	// after it. It also covers all entries that the records have applied, in case the log has lost its end: a new
 	// entry with the same index would be skipped.
 	last := max(1, t.end.Index, st.replicas.MetaImage().Applied)
-	at := engine.Mark{Applied: last, Term: max(1, t.end.Term), Configuration: conf, ConfigurationIndex: last}
-	if err := errors.Join((*metaCut)(meta).persist(at), log.Reset(metaStream, at.Applied)); err != nil {
-		return err
-	}
-	for _, m := range st.machines() {
-		at, _ := m.mark()
-		if err := raiseTerm(log, wal.StreamID(m.id), max(1, at.Term)); err != nil { // a log that was lost has no term
-			return err
-		}
-	}
-	return nil
+	at := withConfiguration(c)(engine.Mark{Applied: last, Term: max(1, t.end.Term)})
+	return errors.Join((*metaCut)(meta).persist(at), log.Reset(metaStream, at.Applied))
+}
+
+// raiseTermToMark records a group's term, which a new or lost Raft log lacks.
+func (st *storage) raiseTermToMark(id uint64) error {
+	at, _ := st.machine(id).mark()
+	return raiseTerm(st.replicas.Log(), wal.StreamID(id), max(1, at.Term))
 }

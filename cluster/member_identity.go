@@ -29,6 +29,9 @@ import (
 const (
 	identityName    = "CLUSTER"
 	identityVersion = 1
+	// restoredVersion is the version from a restore until the first start. An earlier release would take the
+	// restored shards for all data of a standalone server.
+	restoredVersion = 2
 	preface         = "SLCL\x01" // magic and version of the protocol
 )
 
@@ -54,6 +57,8 @@ type self struct {
 	// agreed; earlier versions wrote none.
 	Without  []string `json:"without,omitempty"`
 	Founding string   `json:"founding,omitempty"`
+	// Restored is set if Restore has created the data directory; see member_restore.go.
+	Restored *restored `json:"restored,omitempty"`
 	// Recovering says that Recover has begun and not ended.
 	Recovering bool `json:"recovering,omitempty"`
 	// Fenced are the nodes that a live recovery has removed (see member_quorum.go), and this node after Retire.
@@ -126,12 +131,8 @@ func loadIdentity(o *Options) (*identity, error) {
 		if err := o.MayForm(); err != nil {
 			return nil, err
 		}
-		var random [8]byte
-		if _, err := rand.Read(random[:]); err != nil {
-			return nil, err
-		}
 		return id, id.change(func(s *self) {
-			*s = self{Version: identityVersion, Name: o.Name, Incarnation: hex.EncodeToString(random[:])}
+			*s = self{Version: identityVersion, Name: o.Name, Incarnation: newIncarnation()}
 		})
 	}
 	if err != nil {
@@ -141,7 +142,7 @@ func loadIdentity(o *Options) (*identity, error) {
 		return nil, fmt.Errorf("%w: %s is corrupt (%w); %s", ErrIdentity, file, err, identityRemedy)
 	}
 	switch {
-	case s.Version != identityVersion:
+	case s.Version != identityVersion && s.Version != restoredVersion:
 		return nil, fmt.Errorf("%w: %s: unsupported version %d; run the version of strandline that wrote it; if the file is corrupt, %s", ErrIdentity, file, s.Version, identityRemedy)
 	case s.Recovering && !o.recovering:
 		return nil, fmt.Errorf("%w: %s: `strandline cluster recover` was interrupted; run it again", ErrIdentity, file)
@@ -154,6 +155,13 @@ func loadIdentity(o *Options) (*identity, error) {
 		return id, o.MayForm()
 	}
 	return id, nil
+}
+
+// newIncarnation returns a random ID for a data directory.
+func newIncarnation() string {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // It never fails.
+	return hex.EncodeToString(random[:])
 }
 
 func (id *identity) get() self { return *id.now.Load() }

@@ -101,6 +101,9 @@ func (c *clusterMap) load() error {
 		if len(names)+len(me.Without) <= placement.Replication { // those that were left out are to come
 			on = slices.Sorted(slices.Values(slices.Concat(names, me.Without)))
 		}
+		if me.Restored != nil {
+			m.Level.Level = c.n.replicas.Level()
+		}
 		if me.Grown && me.founded() {
 			m.Level.Level = c.n.replicas.Level()              // of the data that the cluster begins with
 			if len(c.n.opts.Peers) <= placement.Replication { // those that are to come

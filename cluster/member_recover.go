@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -103,6 +101,9 @@ func (st *storage) startNewCluster() error {
 	if _, err := st.replicas.ChangeRecords(0, []model.RecordChange{clear}); err != nil {
 		return err
 	}
+	if err := st.replicas.SuspendSizeLimit(); err != nil { // this node now leads every shard
+		return err
+	}
 	if err := st.flushAllWith(st.ctx, firstConfiguration(st.identity.get().Members, 0, st.replicas.Len())); err != nil {
 		return err
 	}
@@ -148,16 +149,13 @@ func (st *storage) renewIdentity() error {
 	if st.identity.get().Recovering {
 		return nil
 	}
-	var random [8]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return err
-	}
 	groups := map[uint64]replicaState{}
 	for id := range st.allGroups() {
 		groups[id] = voter
 	}
 	return st.identity.change(func(s *self) {
-		s.Incarnation = hex.EncodeToString(random[:])
+		s.Version, s.Restored = identityVersion, nil
+		s.Incarnation = newIncarnation()
 		s.Members = map[string]string{s.Name: s.Incarnation}
 		s.Cluster, s.Grown, s.Recovering, s.Started = clusterID(s.Members), true, true, false
 		s.Alone = false // the remaining nodes of the old cluster must not stop this one

@@ -129,6 +129,9 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err := n.loadReplicas(); err != nil {
 		return nil, err
 	}
+	if err := n.storage.checkRestored(); err != nil {
+		return nil, err
+	}
 	if err := n.checkMayGrow(ctx); err != nil {
 		return nil, err
 	}
@@ -159,6 +162,9 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 		return nil, err
 	}
 	if err := n.storage.grow(ctx); err != nil {
+		return nil, err
+	}
+	if err := n.storage.adoptRestored(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.runner.startGroups(); err != nil {

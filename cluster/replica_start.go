@@ -89,7 +89,10 @@ func (gr *groupRunner) startGroups() error {
 	if me.Started {
 		return nil
 	}
-	return gr.storage.identity.change(func(s *self) { s.Started, s.Groups = true, me.Groups })
+	return gr.storage.identity.change(func(s *self) {
+		s.Started, s.Groups = true, me.Groups
+		s.finishRestore()
+	})
 }
 
 // startGroup starts the local replica of a group, unless it is running.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/engine/internal/restore"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -108,6 +107,8 @@ type ObjectRestoreOptions struct {
 	// AllowMissing restores the remaining data if objects are missing, corrupt or archived. If that omits
 	// anything, RestoreFromObjects returns both its result and ErrPartialRestore.
 	AllowMissing bool
+	// Node, if set, limits RestoreFromObjects to the shards of one cluster node.
+	Node RestoreNode
 	// Progress, if set, receives the number of bytes that have been read or found on disk, and the
 	// total. Calls are not concurrent.
 	Progress func(done, total int64)
@@ -117,7 +118,7 @@ type ObjectRestoreOptions struct {
 
 func (o *ObjectRestoreOptions) withDefaults() (d restore.Options) {
 	if o != nil {
-		d = restore.Options(*o)
+		d = restore.Options{FS: o.FS, StoreID: o.StoreID, Time: o.Time, AllowMissing: o.AllowMissing, Progress: o.Progress, Failpoint: o.Failpoint}
 	}
 	if d.FS == nil {
 		d.FS = vfs.OS{}
@@ -138,7 +139,8 @@ type RestoredPoint struct {
 	// Newest is. Newest is later if the time of some writes is not known exactly, or if no time was requested
 	// and the backup of some shards goes further.
 	Time, Newest time.Time
-	// Indexes holds, for each shard, the index of the last restored log entry.
+	// Indexes holds, for each shard, the index of the last restored log entry, or 0 if ObjectRestoreOptions.Node
+	// omits the shard.
 	Indexes []uint64
 	// Downloaded is the number of bytes of blocks and log segments that this call downloaded.
 	Downloaded int64
@@ -182,9 +184,11 @@ func (m MissingData) String() string {
 // the objects that were already downloaded.
 func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o *ObjectRestoreOptions) (*RestoredPoint, error) {
 	opts := o.withDefaults()
-	r, err := restore.Run(ctx, store, dir, opts, func(m *bucket.Meta) error {
-		return restoreMeta(opts.FS, dir, &MetaImage{Metadata: m.Metadata, Records: m.Records, Rev: m.Key.Seq})
-	})
+	target := &objectTarget{fs: opts.FS, dir: dir, latest: opts.Time.IsZero()}
+	if o != nil {
+		target.node = o.Node
+	}
+	r, err := restore.Run(ctx, store, dir, opts, target)
 	if r == nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
@@ -83,7 +84,12 @@ var (
 //
 // Restore fails with ErrBackup, a model.CorruptionError or ErrNotEmpty, and then leaves no files
 // behind. After a crash, the directory cannot be opened until Restore is run again.
-func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err error) {
+func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (*Backup, error) {
+	return RestoreForNode(ctx, fsys, from, dir, nil)
+}
+
+// RestoreForNode is like Restore. If node is not nil, it copies only the shards of that cluster node.
+func RestoreForNode(ctx context.Context, fsys vfs.FS, from, dir string, node RestoreNode) (_ *Backup, err error) {
 	b, err := ReadBackup(fsys, from)
 	if err != nil {
 		return nil, err
@@ -97,7 +103,7 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err
 		return nil, err
 	}
 	if err = vfs.RemoveAll(fsys, path.Join(dir, datadir.DownloadsName)); err == nil {
-		err = fill(ctx, fsys, b, from, dir)
+		err = fill(ctx, fsys, b, from, dir, node)
 	}
 	if err != nil {
 		return nil, errors.Join(err, datadir.RemoveRestored(fsys, dir), datadir.EndRestore(fsys, dir))
@@ -106,10 +112,17 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err
 }
 
 // fill copies the backup into dir.
-func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
+func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string, node RestoreNode) error {
+	selected, omitted := selectShards(node, b.Shards), map[string]bool{}
+	for i := range b.Shards {
+		omitted[datadir.ShardName(i)] = !slices.Contains(selected, i)
+	}
 	dirs := map[string]bool{path.Clean(dir): true}
 	for i := range b.Files {
 		f := &b.Files[i]
+		if parts := strings.Split(f.Path, "/"); len(parts) > 1 && omitted[parts[1]] {
+			continue
+		}
 		to := path.Join(dir, f.Path)
 		for d := path.Dir(to); !dirs[d]; d = path.Dir(d) {
 			dirs[d] = true
@@ -129,6 +142,7 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 	if err != nil {
 		return err
 	}
+	prepareImage(image)
 	if err := errors.Join(restoreMeta(fsys, dir, image), fsys.Remove(path.Join(dir, datadir.ImageName))); err != nil {
 		return err
 	}
@@ -137,15 +151,28 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 			return err
 		}
 	}
-	return nil
+	if node == nil {
+		return nil
+	}
+	part := &RestoredPart{Source: fmt.Sprintf("backup %s of %s", b.Name, b.Made.Format(time.RFC3339Nano)), Revision: image.Rev, Shards: map[int]RestoredShard{}}
+	for _, i := range selected {
+		part.Shards[i] = RestoredShard{Index: b.Indexes[i]}
+	}
+	if part.Digest, err = digestOf(b); err != nil {
+		return err
+	}
+	return node.Finish(part)
 }
 
-// restoreMeta creates the metadata store from an image, and the empty WAL directory that Check expects.
+// prepareImage adapts the records of a backup to the restored store, and returns image.
+func prepareImage(image *MetaImage) *MetaImage {
+	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool { return strings.HasPrefix(r.Key, replicator.RecordPrefix) })
+	image.Records, image.Rev = retention.PrepareRestore(image.Records, image.Rev)
+	return image
+}
+
+// restoreMeta creates the metadata store from a prepared image, and the empty WAL directory that Check expects.
 func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
-	// A grace period that ended before the backup must not let retention delete the restored data immediately.
-	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, retention.GracePrefix) || strings.HasPrefix(r.Key, replicator.RecordPrefix)
-	})
 	m, err := metastore.Open(fsys, dir)
 	if err != nil {
 		return err

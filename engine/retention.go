@@ -70,6 +70,13 @@ func (r *Replicas) RetentionBytes() int64 {
 	return cmp.Or(r.db.retention.Policy().MaxBytes(), max(r.db.retention.Settings().Bytes, 0))
 }
 
+// SuspendSizeLimit keeps the size limit from deleting samples until every member is within it, or all members
+// lower it. Only a Committer that has not started yet, and that is the only member, may call it.
+func (r *Replicas) SuspendSizeLimit() error {
+	_, err := r.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{retention.Suspension()}}})
+	return err
+}
+
 // Retention returns the recorded policy, which decides what is deleted. All of its fields are set.
 // The caller must not modify the rules.
 func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Settings() }

@@ -23,31 +23,36 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 	if err := db.settleSplits(); err != nil {
 		return err
 	}
-	for i, s := range db.shards() {
-		stream, m := wal.StreamID(i), s.Manifest()
-		at := Mark{Applied: m.Applied, Term: m.Term}
-		if last := db.log.Last(stream); last > max(m.Applied, db.log.Base(stream)) {
-			e, err := db.log.Get(stream, last)
-			if err != nil {
-				return err
-			}
-			at = Mark{Applied: last, Term: e.Term}
-		}
-		if at.Applied == 0 { // Raft takes a configuration at entry 0 for none
-			e := wal.Entry{Stream: stream, Index: 1, Term: 1, Data: shard.PayloadHeader(nil)}
-			if err := db.log.Append([]wal.Entry{e}); err != nil {
-				return err
-			}
-			at = Mark{Applied: e.Index, Term: e.Term}
-		}
-		if err := s.Persist(ctx, s.Freeze(), mark(at)); err != nil {
-			return err
-		}
-		if err := db.log.Reset(stream, at.Applied); err != nil {
+	for i := range r.Len() {
+		if err := r.Shard(i).Settle(ctx, mark); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Settle is Replicas.Settle for one replica that has applied all of its entries in the WAL.
+func (r *Replica) Settle(ctx context.Context, mark func(Mark) Mark) error {
+	log, m := r.db.log, r.s.Manifest()
+	at := Mark{Applied: m.Applied, Term: m.Term}
+	if last := log.Last(r.id); last > max(m.Applied, log.Base(r.id)) {
+		e, err := log.Get(r.id, last)
+		if err != nil {
+			return err
+		}
+		at = Mark{Applied: last, Term: e.Term}
+	}
+	if at.Applied == 0 { // Raft ignores a configuration at index 0
+		e := wal.Entry{Stream: r.id, Index: 1, Term: 1, Data: shard.PayloadHeader(nil)}
+		if err := log.Append([]wal.Entry{e}); err != nil {
+			return err
+		}
+		at = Mark{Applied: e.Index, Term: e.Term}
+	}
+	if err := r.s.Persist(ctx, r.s.Freeze(), mark(at)); err != nil {
+		return err
+	}
+	return log.Reset(r.id, at.Applied)
 }
 
 // settleSplits applies the splits that the shards lack. The replica of a node that was down during a split

@@ -110,7 +110,7 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 		return nil, errors.Join(append([]error{fmt.Errorf("%w that can be read", ErrNoTier)}, result.Skipped...)...)
 	}
 	// The objects can contain the chunk encodings of all levels below that of the tier.
-	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, &MetaImage{}), set.WriteFormat(set.Layout(), LevelObjects)); err != nil {
+	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, prepareImage(&MetaImage{})), set.WriteFormat(set.Layout(), LevelObjects)); err != nil {
 		return nil, err
 	}
 	return result, datadir.EndRestore(o.FS, dir)

@@ -19,7 +19,8 @@ const tierRestoreLimits = `Each window is as it was at its last upload. The tier
   - Samples that had not moved to the bucket, metric metadata, dashboards and rules. They are not restored.
   - Deletes and retention after a window's last upload. Those samples are visible again, so repeat the deletes.
   - Whether the oldest or newest windows, or the newest version of an object, are lost. Check the time range and the counts above.
-Start the server with the original retention settings.`
+Start the server with the original retention settings. With the original's configuration, add --isolated to run a copy
+that does not scrape, consume Kafka, evaluate rules, send alerts or use the object store.`
 
 func newRestoreTier() *cobra.Command {
 	var from, dir string

@@ -16,6 +16,7 @@ const (
 	FormatName    = "FORMAT"
 	OwnerName     = "STRANDLINE.OWNER"
 	LockName      = "LOCK"
+	IdentityName  = "CLUSTER"   // the identity of a cluster node, which package cluster writes
 	BackupName    = "BACKUP"    // the manifest of a backup
 	ImageName     = "META"      // the metadata and records of a backup
 	RestoringName = "RESTORING" // marks a data directory whose restore has not finished
@@ -101,7 +102,7 @@ func BeginRestore(fsys vfs.FS, dir string) error {
 // restoredNames returns the entries that a restore creates in the data directory.
 func restoredNames(fsys vfs.FS) []string {
 	meta := path.Base(MetaPath(fsys, "."))
-	return []string{FormatName, FormatName + vfs.TempSuffix, ImageName, meta, meta + vfs.TempSuffix, "shards", "wal"}
+	return []string{FormatName, FormatName + vfs.TempSuffix, ImageName, meta, meta + vfs.TempSuffix, "shards", "wal", IdentityName, IdentityName + vfs.TempSuffix}
 }
 
 // CheckVacant fails if dir contains anything other than the files of an interrupted restore. The

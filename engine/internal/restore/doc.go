@@ -1,4 +1,4 @@
-// Package restore creates a standalone data directory from a continuous backup, and verifies such a backup.
+// Package restore creates a data directory from a continuous backup, and verifies such a backup.
 // Package engine documents the options, results and errors.
 //
 // [Run] selects a plan from the catalog (restore.go), downloads and verifies its objects (download.go), replays

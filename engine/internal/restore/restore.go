@@ -34,23 +34,36 @@ type Options struct {
 	Failpoint    func(name string)
 }
 
+// Target has the steps of a restore that package engine provides.
+type Target interface {
+	// Shards returns the shards to restore, out of count.
+	Shards(count int) []int
+	// WriteMeta creates the directory's metadata store.
+	WriteMeta(*bucket.Meta) error
+	// Finish is the last step before the directory can be opened.
+	Finish(*Result) error
+}
+
 // Result is the source of an engine.RestoredPoint.
 type Result struct {
 	Catalog    *catalog.Catalog
 	Plan       *catalog.Plan
+	Format     datadir.Format
+	Meta       *bucket.Meta
+	Shards     []int // those that were restored
 	Indexes    []uint64
 	Downloaded int64
 	Missing    []Missing
 }
 
-// Run implements engine.RestoreFromObjects. It calls writeMeta to create the directory's metadata store.
-func Run(ctx context.Context, store objstore.Store, dir string, opts Options, writeMeta func(*bucket.Meta) error) (*Result, error) {
+// Run implements engine.RestoreFromObjects.
+func Run(ctx context.Context, store objstore.Store, dir string, opts Options, dest Target) (*Result, error) {
 	lost := &lostObjects{errs: map[string]error{}}
 	if opts.AllowMissing {
 		store = storeWithout{store, lost}
 	}
 	for { // Each repetition has found another lost object.
-		point, err := (&attempt{opts: opts, store: store, dir: dir, lost: lost, writeMeta: writeMeta}).restore(ctx)
+		point, err := (&attempt{opts: opts, store: store, dir: dir, lost: lost, dest: dest}).restore(ctx)
 		switch {
 		case errors.As(err, &errPlanAgain{}):
 		case catalog.IsUnusable(err) && !errors.Is(err, model.ErrVersion) && !errors.Is(err, ErrMissingObjects) && !opts.AllowMissing:
@@ -85,12 +98,17 @@ func (r *attempt) restore(ctx context.Context) (_ *Result, err error) {
 		return nil, fmt.Errorf("the restore is incomplete; run it again to resume: %w", err)
 	}
 	point.Plan, point.Missing = r.plan, r.missing
-	for i := range r.plan.Shards {
+	point.Format, point.Meta = r.format, r.image
+	point.Shards, point.Indexes = r.shards, make([]uint64, len(r.plan.Shards))
+	for _, i := range r.shards {
 		m, err := shard.ReadManifest(fsys, path.Join(dir, datadir.ShardPath(i)))
 		if err != nil {
 			return nil, err
 		}
-		point.Indexes = append(point.Indexes, m.Applied)
+		point.Indexes[i] = m.Applied
+	}
+	if err := r.dest.Finish(point); err != nil {
+		return nil, err
 	}
 	return point, datadir.EndRestore(fsys, dir)
 }
@@ -98,15 +116,16 @@ func (r *attempt) restore(ctx context.Context) (_ *Result, err error) {
 // attempt is one attempt of Run. It downloads all objects into datadir.DownloadsName, builds the
 // shards from hard links to them, and removes the downloads.
 type attempt struct {
-	opts      Options
-	store     objstore.Store
-	dir       string
-	lost      *lostObjects
-	writeMeta func(*bucket.Meta) error
+	opts  Options
+	store objstore.Store
+	dir   string
+	lost  *lostObjects
+	dest  Target
 
 	end       int64 // the requested time, or the time of the newest object
 	missing   []Missing
 	plan      *catalog.Plan
+	shards    []int                  // those to restore
 	states    []*catalog.StoredState // by shard
 	downloads map[bucket.Key]catalog.Ref
 	format    datadir.Format
@@ -167,6 +186,7 @@ func (r *attempt) prepare(ctx context.Context, c *catalog.Catalog) (err error) {
 	if r.plan.Layout.Shards > r.plan.Layout.Base {
 		level = datadir.LevelSplits
 	}
+	r.shards = r.dest.Shards(len(r.plan.Shards))
 	r.downloads = map[bucket.Key]catalog.Ref{}
 	for i, p := range r.plan.Shards {
 		st, err := r.remainingState(ctx, i)
@@ -177,14 +197,18 @@ func (r *attempt) prepare(ctx context.Context, c *catalog.Catalog) (err error) {
 			r.noteMissing(i, 0, "only those that the uploading node had not applied yet, because it ran an earlier release")
 		}
 		r.states, level = append(r.states, st), max(level, st.Level)
-		for _, d := range st.Files {
-			r.downloads[d.Key] = d
-		}
+		objects := slices.Collect(maps.Values(st.Files))
 		for _, s := range p.Sections {
 			if err := catalog.CheckFormat(s.Segment.Key, s.Segment.Header.Format); err != nil {
 				return err
 			}
-			r.downloads[s.Segment.Key], level = catalog.SegmentRef(s.Segment), max(level, s.Segment.Header.Format.Level)
+			objects = append(objects, catalog.SegmentRef(s.Segment))
+			level = max(level, s.Segment.Header.Format.Level)
+		}
+		if slices.Contains(r.shards, i) {
+			for _, o := range objects {
+				r.downloads[o.Key] = o
+			}
 		}
 	}
 	r.format = datadir.Format{Layout: r.plan.Layout, PairLabel: c.PairLabel, Level: level}
@@ -201,7 +225,7 @@ func (r *attempt) prepare(ctx context.Context, c *catalog.Catalog) (err error) {
 // id returns a value that is equal for restores with the same result.
 func (r *attempt) id() []byte {
 	h := sha256.New()
-	fmt.Fprintln(h, r.plan.Point, r.plan.Layout, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta, r.missing)
+	fmt.Fprintln(h, r.plan.Point, r.plan.Layout, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta, r.missing, r.shards)
 	for _, p := range r.plan.Shards {
 		fmt.Fprintln(h, p.State.Key)
 		for _, s := range p.Sections {
@@ -259,13 +283,16 @@ func (r *attempt) fetchAll(ctx context.Context, d *downloader) (int64, error) {
 // build creates the contents of the data directory from the downloads.
 func (r *attempt) build(ctx context.Context, d *downloader) error {
 	fsys := r.opts.FS
-	for i := range r.plan.Shards {
+	if err := fsys.MkdirAll(path.Join(r.dir, "shards")); err != nil { // a cluster node may have none
+		return err
+	}
+	for _, i := range r.shards {
 		if err := (&shardRestore{attempt: r, files: d, target: i}).build(ctx); err != nil {
 			return fmt.Errorf("shard %d: %w", i, err)
 		}
 		r.opts.Failpoint("restore-after-shard")
 	}
-	if err := errors.Join(fsys.SyncDir(path.Join(r.dir, "shards")), r.writeMeta(r.image)); err != nil {
+	if err := errors.Join(fsys.SyncDir(path.Join(r.dir, "shards")), r.dest.WriteMeta(r.image)); err != nil {
 		return err
 	}
 	return r.format.Write(fsys, r.dir)

@@ -44,6 +44,7 @@ func (m *Manager) retained(p *Policy, now time.Time) span {
 // predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
+	limit = m.enforcedLimit(limit)
 	kept = m.retained(newPolicy(noLimit, nil, limit), now)
 	if c := m.env.Node.Peers(); c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)
@@ -180,7 +181,8 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 	if withheld {
 		p = newPolicy(noLimit, nil, p.bytes)
 	}
-	kept, deleted := m.retained(p, now), &Deletions{m: m}
+	kept := m.retained(p.with(Settings{Bytes: m.enforcedLimit(p.bytes)}), now)
+	deleted := &Deletions{m: m}
 	var rules map[int][]byte
 	if !withheld {
 		rules = m.ruleOps(ctx, p, now, kept.minT)

@@ -120,6 +120,8 @@ type Report struct {
 	New bool `json:"new,omitempty"`
 	// Unmatched are the positions of the node's rules that apply to none of its series.
 	Unmatched []int `json:"unmatched,omitempty"`
+	// FitsIn is the suspended size limit if the node's blocks are within it, and otherwise 0. See SuspendedKey.
+	FitsIn int64 `json:"fitsIn,omitempty"`
 }
 
 // gracePeriod delays a policy that deletes much stored data. The zero value is none.

@@ -142,7 +142,7 @@ func (m *Manager) Warnings() []string {
 // reportWarnings publishes the warnings of a decision.
 func (m *Manager) reportWarnings(d *policyDecision, peers map[string]*Report) {
 	own := m.Settings()
-	warnings := d.warnings(own)
+	warnings := append(d.warnings(own), m.suspensionWarnings(d.policy.bytes)...)
 	for _, i := range m.Report().Unmatched {
 		unmatched := len(d.differing)+len(d.unreachable) == 0
 		for _, r := range peers {

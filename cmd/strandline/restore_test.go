@@ -1,0 +1,39 @@
+package main
+
+import (
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRestorePrintsHowToStart(t *testing.T) {
+	const peers = "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"
+	dir := t.TempDir()
+	createTieredStore(t, dir, time.Now())
+	restore := func(to string, args ...string) (string, error) {
+		out, err := exec.Command(binary, append([]string{"restore", "--from", dir + "/backups/one", "--data", dir + to}, args...)...).CombinedOutput()
+		return string(out), err
+	}
+	out, err := restore("/copy")
+	require.NoError(t, err, out)
+	require.Contains(t, out, "strandline serve --data "+dir+"/copy --isolated\n")
+
+	out, err = restore("/n1", "--cluster-node", "n1", "--cluster-peers", peers)
+	require.NoError(t, err, out)
+	require.Contains(t, out, "strandline serve --data "+dir+"/n1 --cluster-node n1 --cluster-peers "+peers+" --isolated\n")
+	_, started := tryServe(t, "--data", dir+"/n1")
+	require.False(t, started, "a node's directory was served as a standalone one")
+
+	for want, args := range map[string][]string{
+		"missing [cluster-peers]":       {"--cluster-node", "n1"},
+		"does not include cluster-node": {"--cluster-node", "n4", "--cluster-peers", peers},
+		"at least three nodes":          {"--cluster-node", "n1", "--cluster-peers", "n1=127.0.0.1:1,n2=127.0.0.1:2"},
+	} {
+		out, err := restore("/rejected", args...)
+		require.Error(t, err)
+		require.Contains(t, out, want)
+		require.NoDirExists(t, dir+"/rejected")
+	}
+}
