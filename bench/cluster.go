@@ -23,7 +23,7 @@ import (
 type clusterOptions struct {
 	out                     *report
 	binary, work, serveArgs string
-	only                    string
+	only, sickFaults        string
 	kills, shards           int
 	series, scrapes         int
 	senders                 int
@@ -40,11 +40,17 @@ type trio struct {
 	peers string
 	shard int
 	nodes [3]*peers.Process
+	// adjust, if set, changes how a node is run.
+	adjust func(i int, spec peers.Spec) peers.Spec
 }
 
 func (c *trio) spec(i int) peers.Spec {
 	args := []string{"--shards", strconv.Itoa(c.shard), "--self-scrape-interval", "0", "--cluster-node", nodeName(i), "--cluster-peers", c.peers}
-	return peers.Strandline(c.path, append(args, strings.Fields(c.o.serveArgs)...)...)
+	spec := peers.Strandline(c.path, append(args, strings.Fields(c.o.serveArgs)...)...)
+	if c.adjust != nil {
+		return c.adjust(i, spec)
+	}
+	return spec
 }
 
 func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }
@@ -177,7 +183,8 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.StringVar(&o.binary, "strandline", "bin/strandline", "path of the Strandline binary")
 	fs.StringVar(&o.work, "work", os.TempDir(), "directory for request bodies and server data")
 	fs.StringVar(&o.serveArgs, "serve-args", "", "additional space-separated arguments for strandline serve")
-	fs.StringVar(&o.only, "only", "", "run only one measurement: load, idle, latency, failover or catchup")
+	fs.StringVar(&o.only, "only", "", "run only one measurement: load, idle, latency, failover, catchup or sick")
+	fs.StringVar(&o.sickFaults, "sick-faults", "inbound,outbound,mute,deaf,alertmanager,delay,pauses", "comma-separated faults of the sick node")
 	fs.IntVar(&o.kills, "kills", 50, "number of times to kill a node")
 	fs.IntVar(&o.shards, "shards", 15, "number of shards; there is one more Raft group, for metadata")
 	fs.IntVar(&o.series, "series", 32_000, "number of series; use at least 2,000 per sender, so that every sender has some")
@@ -204,6 +211,9 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	if o.only == "catchup" {
 		return catchUp(ctx, &o, path, dir)
 	}
+	if o.only == "sick" {
+		return measureSickNode(ctx, &o, path, dir)
+	}
 	bodies := filepath.Join(dir, "bodies")
 	if _, err := workload.Fleet(bodies, workload.FleetOptions{Series: o.series, Scrapes: o.scrapes, Lanes: o.senders,
 		End: time.Now().Add(-time.Minute).Truncate(10 * time.Second)}); err != nil {
@@ -219,7 +229,10 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	if err := compareGroups(ctx, &o, path, dir, bodies, single); err != nil || o.only != "" {
 		return err
 	}
-	return catchUp(ctx, &o, path, filepath.Join(dir, "catchup"))
+	if err := catchUp(ctx, &o, path, filepath.Join(dir, "catchup")); err != nil {
+		return err
+	}
+	return measureSickNode(ctx, &o, path, dir)
 }
 
 // singleCPU is the CPU of one node without a cluster, in seconds a million samples.
@@ -310,7 +323,7 @@ func onlyOne(ctx context.Context, o *clusterOptions, path, dir string) (err erro
 		"idle": (*trio).idleCPU, "latency": (*trio).latency, "failover": (*trio).failover,
 	}[o.only]
 	if !ok {
-		return fmt.Errorf("invalid --only %s: use load, idle, latency, failover or catchup", o.only)
+		return fmt.Errorf("invalid --only %s: use load, idle, latency, failover, catchup or sick", o.only)
 	}
 	c, err := newTrio(ctx, o, path, dir, o.shards)
 	if err != nil {

@@ -11,7 +11,7 @@
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench scrape [--targets N] [--series N]    CPU time and memory of scraping, compared with Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
-//	go run ./bench cluster                              three nodes: CPU time, fsyncs, latency and failover
+//	go run ./bench cluster [--only sick]                three nodes: CPU time, fsyncs, latency, failover and one sick node
 //	go run ./bench scaling [--only idle,...]            five nodes in three zones: idle CPU, query cache, zone loss and healing
 //	go run ./bench split [--only cluster] [--series N]  write pause while shards are split
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion
@@ -24,6 +24,17 @@
 // Each subcommand prints a Markdown report with its command, the hardware and the versions of the
 // peers. With --save NAME, it also writes the report to bench/results. `make figures` then updates
 // the README from the saved reports.
+//
+// # Sick node
+//
+// These measurements of the cluster benchmark require root, because each node has its own network namespace.
+// Each starts a new cluster that scrapes targets and evaluates alerting rules. --sick-faults selects among:
+//
+//	inbound, outbound  the node cannot accept, or cannot open, cluster connections
+//	mute, deaf         its packets to the other nodes, or theirs to it, are dropped
+//	alertmanager       the node cannot reach Alertmanager
+//	delay              its packets to the other nodes take 150 ms
+//	pauses             it is paused for two seconds in every four
 //
 // # Kubernetes benchmark
 //
