@@ -23,6 +23,8 @@ OLDER := b1dddc9
 RELEASES := $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(PREVIOUS) $(CACHE)/released/$(OLDER)
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
+SEED := 1
+FAULTS :=
 SEEDS := 100000
 ROUNDS := 0
 CASES := small,million,killed,churn
@@ -33,7 +35,7 @@ export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests
-.PHONY: test test-others test-integration test-faults test-browser test-peers test-released test-long test-race test-kubernetes
+.PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
@@ -171,6 +173,7 @@ E2E_BROWSER := TestPage.* TestPanels TestImportedPanels TestExploreTools TestDas
 E2E_PEERS := TestSameAnswersAsPrometheus TestScrapesLikePrometheus TestAlertsLikePrometheus TestDeltasMatchPrometheus TestPrometheusReads TestPairOfPrometheuses \
 	TestImportPrometheus TestImportVictoriaMetrics TestClients TestTenantClients TestHistogramsFromRealSenders TestShippedDashboards TestKubernetes
 E2E_RELEASED := TestReleased.*
+E2E_REHEARSAL := TestRehearsal
 
 # The exhaustive and randomized tests that take longest. test-long runs them instead of test.
 LONG_TESTS := TestClusterRestoresEveryPointInTime TestClusterRestoresAroundMissedDeletes TestCacheDifferential TestOnlyAgreedPolicyDeletes \
@@ -215,18 +218,24 @@ lane/waiting: TARGETS := test-faults test-browser test-peers test-released
 lane/computing: TARGETS := test-long test-race
 # With two cores, this lane starts when one of the others ends.
 lane/kubernetes: TARGETS := test-kubernetes
+# This lane needs a third of a core, so it runs in addition to the JOBS others.
+lane/rehearsal: TARGETS := test-rehearsal
 
 lane/%:
 	@status=0; for target in $(TARGETS); do $(MAKE) --no-print-directory --assume-old=setup $$target || status=1; done; exit $$status
 
-test-integration: setup compile-tests ## run the browser, peer, fault, upgrade, Kubernetes, long and race tests; installs their tools
+test-integration: setup compile-tests ## run the browser, peer, fault, rehearsal, upgrade, Kubernetes, long and race tests; installs their tools
 	@$(MAKE) $(QUEUE) $(RELEASES)
-	@$(MAKE) $(QUEUE) lane/waiting lane/computing lane/kubernetes
+	@$(MAKE) --no-print-directory lane/rehearsal & rehearsal=$$!; status=0; \
+	$(MAKE) $(QUEUE) lane/waiting lane/computing lane/kubernetes || status=1; wait $$rehearsal; exit $$status
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
 test-faults: setup ## test processes under kills, power cuts, partitions and overload
-	$(GO_TEST) ./$(E2E) -skip $(call only,$(E2E_BASIC) $(E2E_BROWSER) $(E2E_PEERS) $(E2E_RELEASED))
+	$(GO_TEST) ./$(E2E) -skip $(call only,$(E2E_BASIC) $(E2E_BROWSER) $(E2E_PEERS) $(E2E_RELEASED) $(E2E_REHEARSAL))
+
+test-rehearsal: setup ## run a production deployment through every kind of sick node; SEED=N and FAULTS=LIST select the schedule
+	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_REHEARSAL)) -rehearsal-seed $(SEED) -rehearsal-faults '$(FAULTS)'
 
 test-browser: setup ## test the web UI in Chromium; single sign-on also requires Node
 	@! command -v npm >/dev/null || $(MODULES) || true
@@ -348,6 +357,7 @@ soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 12h -run 'TestMonthsAgainstPrometheus|TestChurnAgainstPrometheus' ./query -args -seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/exec -args -expressions $(SEEDS)
 	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestSplitSIGKILL|TestSplitKeepsReadsCorrect|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards|TestMemoryLimit|TestRestoreFromBucket|TestKillDuringUpload' -args -soak -rounds $(ROUNDS)
+	go test -count=1 -tags invariants -timeout 2h -v ./$(E2E) -run $(call only,$(E2E_REHEARSAL)) -args -soak -rehearsal-seed $(SEED)
 	go test -count=1 -tags invariants -timeout 1h ./engine -run 'TestRestoreEveryPointInTime|TestRestore.*OfSplits|TestGarbageCollectionCrashes' -args -histories 100
 
 # The peers are kept outside PATH, so that the tests use the system's version.
@@ -395,7 +405,7 @@ bench-write-path: build ## compare the CPU time of relabeling and of Kafka with 
 bench-files: build ## measure memory while importing line protocol and CSV files of 5 GB; SIZE_MB=N changes the size
 	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB)) $(call save,files)
 
-bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover and re-replication
+bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover, re-replication and, as root, one sick node
 	go run ./bench cluster $(call save,cluster)
 
 bench-scaling: build ## measure five nodes in three zones: idle CPU, query cache, zone loss, healing and joining

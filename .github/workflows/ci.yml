@@ -19,12 +19,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-faults, test-long, test-race, test-browser, test-peers, test-released, test-kubernetes]
+        target: [check, test, test-faults, test-rehearsal, test-long, test-race, test-browser, test-peers, test-released, test-kubernetes]
     runs-on: ubuntu-latest
-    # `make setup` installs Debian packages only as root. The fault and Kubernetes tests use namespaces and mounts.
+    # `make setup` installs Debian packages only as root. The fault, rehearsal and Kubernetes tests use namespaces and mounts.
     container:
       image: golang:1.26-bookworm
-      options: ${{ (matrix.target == 'test-faults' || matrix.target == 'test-kubernetes') && '--init --privileged --volume /dev:/dev' || '--init' }}
+      options: ${{ (matrix.target == 'test-faults' || matrix.target == 'test-rehearsal' || matrix.target == 'test-kubernetes') && '--init --privileged --volume /dev:/dev' || '--init' }}
     timeout-minutes: 45
     env:
       GOTOOLCHAIN: auto # the image disables toolchain downloads, but go.mod may require a newer Go

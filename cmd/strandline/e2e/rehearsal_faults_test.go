@@ -1,0 +1,221 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/golang/snappy"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/strandline-db/strandline/bench/peers"
+	"github.com/strandline-db/strandline/cluster"
+)
+
+// rehearsalFault is a kind of fault.
+type rehearsalFault struct {
+	name string
+	// inject starts the fault, and records in the scene what it requires of the cluster.
+	inject func(*scene) (heal func())
+	// joins lists the faults during which this one can be injected. A built-in alert takes a minute to fire, so
+	// faults overlap wherever the cluster must tolerate them together.
+	joins []string
+	// slot, if it is set, keeps this fault from overlapping with others that have the same slot.
+	slot string
+}
+
+// rehearsalFaults returns all faults. Those that overlap are injected in this order.
+func rehearsalFaults() []rehearsalFault {
+	oneWay := []string{"inbound", "outbound"}
+	partitions := []string{"inbound", "outbound", "link"}
+	return []rehearsalFault{
+		{name: "no-quorum", inject: (*scene).killQuorum},
+		{name: "slow-discovery", inject: (*scene).restartWithSlowDiscovery},
+
+		{name: "series-limit", inject: (*scene).reachSeriesLimit},
+		{name: "kill", inject: (*scene).killNode, joins: []string{"series-limit"}},
+		{name: "pause", inject: (*scene).pauseNode, joins: []string{"series-limit"}},
+		{name: "rolling-restart", inject: (*scene).restartAll, joins: []string{"series-limit"}},
+
+		{name: "inbound", inject: (*scene).blockInbound},
+		{name: "outbound", inject: (*scene).blockOutbound},
+		{name: "link", inject: (*scene).cutOneLink},
+		{name: "repeated-pauses", inject: (*scene).pauseRepeatedly, joins: oneWay, slot: "second replica"},
+		{name: "full-disk", inject: (*scene).fillNodeDisk, joins: oneWay, slot: "second replica"},
+		{name: "clock-10m-ahead", inject: wrongClock(10 * time.Minute), joins: partitions, slot: "clock"},
+		{name: "clock-5m-behind", inject: wrongClock(-5 * time.Minute), joins: partitions, slot: "clock"},
+		{name: "clock-17s-ahead", inject: wrongClock(17 * time.Second), joins: partitions, slot: "clock"},
+		{name: "alertmanager", inject: (*scene).blockAlertmanager, joins: []string{"link"}},
+		{name: "delay", inject: (*scene).delayNode, joins: []string{"link"}},
+	}
+}
+
+func (s *scene) killNode() (heal func()) {
+	n := s.pickReplica(s.anyWorker())
+	s.kill(n)
+	return func() { s.launch(n) }
+}
+
+// pauseNode pauses a node for longer than its leases last.
+func (s *scene) pauseNode() (heal func()) {
+	n := s.pickReplica(s.anyWorker())
+	s.minDuration = 10 * time.Second
+	n.pause()
+	return func() { n.signal(syscall.SIGCONT) }
+}
+
+// pauseRepeatedly pauses a node for two seconds in every four.
+func (s *scene) pauseRepeatedly() (heal func()) {
+	n := s.pickReplica(s.anyWorker())
+	s.expectUnhealthy("unstable", n)
+	process := n.child
+	stop := inBackground(s.t, 2*time.Second, func(context.Context) error {
+		process.pause()
+		time.Sleep(2 * time.Second)
+		process.signal(syscall.SIGCONT)
+		return nil
+	})
+	s.t.Cleanup(stop)
+	return stop
+}
+
+func (s *scene) restartAll() (heal func()) {
+	s.rollout = true
+	return func() {}
+}
+
+// restartWithSlowDiscovery restarts most nodes, which then receive no targets from the discovery service. It waits
+// only for the replicas of each node, like a rollout that ignores discovery.
+func (s *scene) restartWithSlowDiscovery() (heal func()) {
+	release := s.targets.holdDiscovery()
+	restarted := []*rehearsalNode{s.pick(s.roles.leader), s.pickWorker(), s.pickWorker()}
+	for _, n := range restarted {
+		s.excuse(n)
+		s.stop(n)
+		s.launch(n)
+		s.await(fmt.Sprint("the replicas of ", n), func() error { return s.replicated(n) })
+	}
+	for _, n := range restarted {
+		require.Error(s.t, checkReady(s.t.Context(), n.base), "%v is ready without its targets, so a rollout would continue", n)
+	}
+	s.expectUnhealthy("discovery", restarted...)
+	return release
+}
+
+// killQuorum kills two replicas of a shard, until every alert that is not resent has expired.
+func (s *scene) killQuorum() (heal func()) {
+	shards := slices.DeleteFunc(slices.Clone(s.roles.status.Groups), func(g cluster.GroupStatus) bool { return g.Group == metadataGroup })
+	shard := shards[s.rng.IntN(len(shards))]
+	replicas := slices.DeleteFunc(slices.Clone(s.nodes), func(n *rehearsalNode) bool {
+		return !slices.ContainsFunc(shard.Members, func(m cluster.Member) bool { return m.Address == n.name })
+	})
+	down := []*rehearsalNode{s.pick(replicas...), s.pick(replicas...)}
+	for _, n := range down {
+		s.kill(n)
+		s.expectUnhealthy("down", n)
+	}
+	s.serving = nil
+	s.expected = append(s.expected, builtInAlert{name: "StrandlineNoLeader"})
+	s.minDuration = time.Until(s.alerts.lastExpiry()) + 5*time.Second
+	return func() {
+		for _, n := range down {
+			s.launch(n)
+		}
+	}
+}
+
+// blockInbound blocks the cluster port of a leader, which can still connect to the other nodes.
+func (s *scene) blockInbound() (heal func()) {
+	n := s.pickReplica([]*rehearsalNode{s.roles.leader}, s.roles.shardLeaders)
+	s.expectUnhealthy("inbound", n)
+	var flows []peers.Flow
+	for _, host := range s.otherHosts(n) {
+		flows = append(flows, peers.Flow{From: host, To: n.host, Port: rehearsalClusterPort})
+	}
+	return s.network.drop(s.t, flows...)
+}
+
+func (s *scene) blockOutbound() (heal func()) {
+	n := s.pickReplica(s.anyWorker())
+	s.expectUnhealthy("outbound", n)
+	var flows []peers.Flow
+	for _, host := range s.otherHosts(n) {
+		flows = append(flows, peers.Flow{From: n.host, To: host, Port: rehearsalClusterPort})
+	}
+	return s.network.drop(s.t, flows...)
+}
+
+// cutOneLink disconnects the metadata leader from a node in another zone. Both must keep serving clients.
+func (s *scene) cutOneLink() (heal func()) {
+	a := s.roles.leader
+	others := slices.DeleteFunc(slices.Clone(s.roles.workers), func(n *rehearsalNode) bool { return n.zone == a.zone })
+	b := others[s.rng.IntN(len(others))]
+	s.logf("cutting the link between %v and %v", a, b)
+	s.expectUnhealthy("link", a, b)
+	return s.network.drop(s.t, peers.Flow{From: a.host, To: b.host}, peers.Flow{From: b.host, To: a.host})
+}
+
+func (s *scene) delayNode() (heal func()) {
+	n := s.pickWorker()
+	s.expectUnhealthy("slow", n)
+	restore, err := s.network.Delay(150*time.Millisecond, n.host, s.otherHosts(n)...)
+	require.NoError(s.t, err)
+	return func() { require.NoError(s.t, restore()) }
+}
+
+func wrongClock(offset time.Duration) func(*scene) (heal func()) {
+	return func(s *scene) func() {
+		n := s.pickWorker()
+		s.expectUnhealthy("clock", n)
+		s.setClock(n, offset)
+		return func() { s.setClock(n, 0) }
+	}
+}
+
+func (s *scene) blockAlertmanager() (heal func()) {
+	n := s.pickWorker()
+	s.expectUnhealthy("alertmanager", n)
+	return s.network.drop(s.t, peers.Flow{From: n.host, To: peers.ClientHost, Port: s.alerts.port})
+}
+
+// fillNodeDisk uses all free space of a node, as another program on its disk would.
+func (s *scene) fillNodeDisk() (heal func()) {
+	n := s.pickReplica(s.anyWorker())
+	s.expectUnhealthy("disk", n)
+	var disk unix.Statfs_t
+	require.NoError(s.t, unix.Statfs(n.disk.dir, &disk))
+	filler := filepath.Join(n.disk.dir, "filler")
+	// Writing this much data would stall the disks of the other nodes too.
+	require.NoError(s.t, command("fallocate", "--length", fmt.Sprint(int64(disk.Bavail)*disk.Bsize-1<<20), filler))
+	fillDisk(s.t, n.disk.dir, 0)
+	return func() { require.NoError(s.t, os.Remove(filler)) }
+}
+
+// reachSeriesLimit writes new series until every shard rejects them. The remedy is to roll out a higher limit.
+func (s *scene) reachSeriesLimit() (heal func()) {
+	const batch = 1000
+	writer := s.maxSeries // differs from the writers of the ledgers and of earlier scenes
+	next := 0
+	s.await("the series limit", func() error {
+		var request []byte
+		for range batch {
+			request = field(request, 1, encodeSeries(writer, next, 1, time.Now().UnixMilli()))
+			next++
+		}
+		status, text, err := post(s.t.Context(), http.DefaultClient, s.ingress.url(operator), v1, snappy.Encode(nil, request))
+		if status == http.StatusBadRequest && strings.Contains(text, fmt.Sprintf("rejected: %d of", batch)) && strings.Contains(text, "max-series") {
+			return nil
+		}
+		return errors.Join(err, fmt.Errorf("status %d: %s", status, text))
+	})
+	s.rollout = true
+	return func() { s.maxSeries += seriesLimitStep }
+}

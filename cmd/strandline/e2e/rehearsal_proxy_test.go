@@ -1,0 +1,141 @@
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/bench/peers"
+)
+
+const ingressPrefix = "/monitoring"
+
+// ingress is a load balancer that serves the cluster below ingressPrefix. It uses TLS to reach the nodes, and sends
+// requests only to those that are ready.
+type ingress struct {
+	externalURL string
+	backends    []*ingressBackend
+	requests    atomic.Uint64
+}
+
+type ingressBackend struct {
+	http.Handler
+	ready atomic.Bool
+}
+
+// startIngress also sets the base URL of each node to a proxy that reaches only that node.
+func startIngress(d *deployment) *ingress {
+	ca, err := os.ReadFile(filepath.Join(d.dir, "http", "ca.crt"))
+	require.NoError(d.t, err)
+	roots := x509.NewCertPool()
+	require.True(d.t, roots.AppendCertsFromPEM(ca))
+
+	in := &ingress{}
+	for _, n := range d.nodes {
+		transport := &http.Transport{
+			DialContext:           peers.Dial,
+			TLSClientConfig:       &tls.Config{RootCAs: roots, ServerName: n.name},
+			TLSHandshakeTimeout:   10 * time.Second,
+			ResponseHeaderTimeout: 30 * time.Second,
+			MaxIdleConnsPerHost:   8,
+		}
+		d.t.Cleanup(transport.CloseIdleConnections)
+		backend := &ingressBackend{Handler: forwardTo(d.t, fmt.Sprintf("https://%s:%d", d.network.Addr(n.host), rehearsalHTTPPort), transport)}
+		in.backends = append(in.backends, backend)
+		base := withUser(serveBelowPrefix(d.t, backend), operator)
+		n.base = base
+		d.t.Cleanup(inBackground(d.t, time.Second, func(ctx context.Context) error {
+			backend.ready.Store(checkReady(ctx, base) == nil)
+			return nil
+		}))
+	}
+	in.externalURL = serveBelowPrefix(d.t, in)
+	return in
+}
+
+// url returns the base URL with the credentials of a user.
+func (in *ingress) url(user string) string { return withUser(in.externalURL, user) }
+
+func (in *ingress) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	for range in.backends {
+		backend := in.backends[in.requests.Add(1)%uint64(len(in.backends))]
+		if backend.ready.Load() {
+			backend.ServeHTTP(w, r)
+			return
+		}
+	}
+	http.Error(w, "no node is ready", http.StatusServiceUnavailable)
+}
+
+func withUser(base, user string) string {
+	return strings.Replace(base, "://", "://"+user+":"+rehearsalPassword+"@", 1)
+}
+
+func serveBelowPrefix(t *testing.T, handler http.Handler) (base string) {
+	mux := http.NewServeMux()
+	mux.Handle(ingressPrefix+"/", handler)
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	return server.URL + ingressPrefix
+}
+
+func checkReady(ctx context.Context, base string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/-/ready", nil)
+	if err != nil {
+		return err
+	}
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if res.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", res.Status, text)
+	}
+	return err
+}
+
+// forwardTo returns a reverse proxy that keeps the path and the Host header.
+func forwardTo(t *testing.T, target string, transport http.RoundTripper) http.Handler {
+	to, err := url.Parse(target)
+	require.NoError(t, err)
+	return &httputil.ReverseProxy{
+		Transport: transport,
+		ErrorLog:  log.New(io.Discard, "", 0),
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(to)
+			r.Out.Host = r.In.Host
+		},
+	}
+}
+
+// publish serves a handler at an address that the nodes can reach.
+func (d *deployment) publish(handler http.Handler) *httptest.Server {
+	listener, err := d.network.Listen()
+	require.NoError(d.t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	d.t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	return server
+}

@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+)
+
+// targetFleet is the scrape targets, one per condition group, and the HTTP discovery service that lists them.
+type targetFleet struct {
+	discoveryURL string
+	started      time.Time
+	alerts       *alertLedger
+	// held, if it is set, delays the responses of the discovery service until it is closed.
+	held atomic.Pointer[chan struct{}]
+}
+
+func startTargetFleet(d *deployment) *targetFleet {
+	f := &targetFleet{started: time.Now(), alerts: d.alerts}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/discovery", f.serveDiscovery)
+	mux.HandleFunc("/metrics/", f.serveMetrics)
+	f.discoveryURL = d.publish(mux).URL + "/discovery"
+	return f
+}
+
+func (f *targetFleet) serveDiscovery(w http.ResponseWriter, r *http.Request) {
+	if held := f.held.Load(); held != nil {
+		select {
+		case <-*held:
+		case <-r.Context().Done():
+			return
+		}
+	}
+	var groups []map[string]any
+	for group := range conditionGroups {
+		groups = append(groups, map[string]any{
+			"targets": []string{r.Host},
+			"labels": map[string]string{
+				"__metrics_path__": fmt.Sprint("/metrics/", group),
+				"instance":         fmt.Sprint("service-", group),
+				"group":            fmt.Sprint(group),
+				"team":             teamOfGroup(group),
+			},
+		})
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(groups) // the node may have been killed
+}
+
+// holdDiscovery delays all responses of the discovery service until release is called.
+func (f *targetFleet) holdDiscovery() (release func()) {
+	held := make(chan struct{})
+	f.held.Store(&held)
+	return func() { close(held) }
+}
+
+// serveMetrics exposes a counter that grows by 10 per second, and two conditions. The value of a condition is its
+// episode, so a new episode needs no new series.
+func (f *targetFleet) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+	steady, changing := f.alerts.episodes()
+	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
+	fmt.Fprintf(w, "# TYPE requests_total counter\nrequests_total %d\n", time.Since(f.started).Milliseconds()/100)
+	fmt.Fprintf(w, "# TYPE condition gauge\ncondition{kind=\"steady\"} %d\ncondition{kind=\"changing\"} %d\n", steady, changing)
+}
