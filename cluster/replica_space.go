@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/wal"
@@ -16,7 +17,8 @@ import (
 // the rejected entries, so it must free space in other ways:
 //
 //  1. It flushes what it has applied, and drops the Raft log entries that it keeps for other replicas.
-//  2. It discards an outdated replica if the leader's copy fits in its place, and then receives that copy.
+//  2. It discards an outdated replica if the leader's copy fits in its place, and then receives that copy. The
+//     other nodes make sure that it arrives as a snapshot; see dropFirstEntries.
 
 // outdatedReplica is a local replica of a shard, all of whose entries the other voters have applied.
 type outdatedReplica struct {
@@ -65,6 +67,7 @@ func (n *Node) reclaimSpace() {
 		case <-n.ctx.Done():
 			return
 		}
+		r.dropFirstEntries()
 		if !r.checkWaiting() {
 			continue
 		}
@@ -74,6 +77,27 @@ func (n *Node) reclaimSpace() {
 			}
 		}
 		r.discardOne()
+	}
+}
+
+// dropFirstEntries drops the first entry of each shard's Raft log while a member's disk is full, so that an empty
+// replica receives a snapshot. A log that is shorter than Options.TrailingLogs is otherwise never truncated. It
+// would be replayed from the start, including the samples that were deleted to make space.
+func (r *spaceReclaimer) dropFirstEntries() {
+	full := false
+	for _, record := range r.n.Health() {
+		full = full || record.Has(health.CauseDisk)
+	}
+	if !full {
+		return
+	}
+	for _, g := range r.n.groups.running() {
+		if g.id == wire.MetaGroup {
+			continue
+		}
+		if err := g.truncateFlushed(1); err != nil {
+			r.n.opts.Logger.Debug("cluster: failed to trim a Raft log", "group", g.name(), "err", err)
+		}
 	}
 }
 
@@ -105,14 +129,19 @@ func (g *group) trimLog() error {
 			return err
 		}
 	}
+	return g.truncateFlushed(math.MaxUint64)
+}
+
+// truncateFlushed drops the entries up to an index from the Raft log, as far as the last flush covers them.
+func (g *group) truncateFlushed(upTo uint64) error {
 	g.node.runner.startStopToken <- struct{}{} // the replica must not be emptied meanwhile
 	defer func() { <-g.node.runner.startStopToken }()
 	at, ok := g.machine.mark()
-	base := g.node.replicas.Log().Base(wal.StreamID(g.id))
-	if !ok || at.Applied <= base || g.ctx.Err() != nil {
+	first, last := g.node.replicas.Log().Base(wal.StreamID(g.id))+1, min(upTo, at.Applied)
+	if !ok || last < first || g.ctx.Err() != nil {
 		return nil
 	}
-	return g.cached.DeleteRange(base+1, at.Applied)
+	return g.cached.DeleteRange(first, last)
 }
 
 // canFlush reports whether there is disk space for a flush. That of the metadata writes only a small file.

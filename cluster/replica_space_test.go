@@ -194,9 +194,10 @@ func TestFullFollowerStaysUp(t *testing.T) {
 	}
 }
 
+// The leaders' logs are too short to be truncated, and replaying them would fill the disk again.
 func TestDeleteFreesFullFollower(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newSmallDiskTrio(t, Options{TrailingLogs: testTrailing})
+		c := newSmallDiskTrio(t, Options{})
 		c.overfill()
 		for s := range 9 {
 			c.delete("n1", fmt.Sprint(s), math.MinInt64, math.MaxInt64)
