@@ -59,14 +59,14 @@ func rehearsalFaults() []rehearsalFault {
 }
 
 func (s *scene) killNode() (heal func()) {
-	n := s.pickReplica(s.anyWorker())
+	n := s.pickReplica()
 	s.kill(n)
 	return func() { s.launch(n) }
 }
 
 // pauseNode pauses a node for longer than its leases last.
 func (s *scene) pauseNode() (heal func()) {
-	n := s.pickReplica(s.anyWorker())
+	n := s.pickReplica()
 	s.minDuration = 10 * time.Second
 	n.pause()
 	return func() { n.signal(syscall.SIGCONT) }
@@ -74,7 +74,7 @@ func (s *scene) pauseNode() (heal func()) {
 
 // pauseRepeatedly pauses a node for two seconds in every four.
 func (s *scene) pauseRepeatedly() (heal func()) {
-	n := s.pickReplica(s.anyWorker())
+	n := s.pickReplica()
 	s.expectUnhealthy("unstable", n)
 	process := n.child
 	stop := inBackground(s.t, 2*time.Second, func(context.Context) error {
@@ -96,7 +96,7 @@ func (s *scene) restartAll() (heal func()) {
 // only for the replicas of each node, like a rollout that ignores discovery.
 func (s *scene) restartWithSlowDiscovery() (heal func()) {
 	release := s.targets.holdDiscovery()
-	restarted := []*rehearsalNode{s.pick(s.roles.leader), s.pickWorker(), s.pickWorker()}
+	restarted := []*rehearsalNode{s.pick([]*rehearsalNode{s.roles.leader}), s.pick(s.roles.workers, s.nodes), s.pick(s.roles.workers, s.nodes)}
 	for _, n := range restarted {
 		s.excuse(n)
 		s.stop(n)
@@ -117,7 +117,7 @@ func (s *scene) killQuorum() (heal func()) {
 	replicas := slices.DeleteFunc(slices.Clone(s.nodes), func(n *rehearsalNode) bool {
 		return !slices.ContainsFunc(shard.Members, func(m cluster.Member) bool { return m.Address == n.name })
 	})
-	down := []*rehearsalNode{s.pick(replicas...), s.pick(replicas...)}
+	down := []*rehearsalNode{s.pick(replicas), s.pick(replicas)}
 	for _, n := range down {
 		s.kill(n)
 		s.expectUnhealthy("down", n)
@@ -144,7 +144,7 @@ func (s *scene) blockInbound() (heal func()) {
 }
 
 func (s *scene) blockOutbound() (heal func()) {
-	n := s.pickReplica(s.anyWorker())
+	n := s.pickReplica()
 	s.expectUnhealthy("outbound", n)
 	var flows []peers.Flow
 	for _, host := range s.otherHosts(n) {
@@ -156,7 +156,7 @@ func (s *scene) blockOutbound() (heal func()) {
 // cutOneLink disconnects the metadata leader from a node in another zone. Both must keep serving clients.
 func (s *scene) cutOneLink() (heal func()) {
 	a := s.roles.leader
-	others := slices.DeleteFunc(slices.Clone(s.roles.workers), func(n *rehearsalNode) bool { return n.zone == a.zone })
+	others := slices.DeleteFunc(slices.Clone(s.nodes), func(n *rehearsalNode) bool { return n.zone == a.zone })
 	b := others[s.rng.IntN(len(others))]
 	s.logf("cutting the link between %v and %v", a, b)
 	s.expectUnhealthy("link", a, b)
@@ -164,7 +164,7 @@ func (s *scene) cutOneLink() (heal func()) {
 }
 
 func (s *scene) delayNode() (heal func()) {
-	n := s.pickWorker()
+	n := s.pick(s.roles.shardLeaders, s.nodes)
 	s.expectUnhealthy("slow", n)
 	restore, err := s.network.Delay(150*time.Millisecond, n.host, s.otherHosts(n)...)
 	require.NoError(s.t, err)
@@ -188,7 +188,7 @@ func (s *scene) blockAlertmanager() (heal func()) {
 
 // fillNodeDisk uses all free space of a node, as another program on its disk would.
 func (s *scene) fillNodeDisk() (heal func()) {
-	n := s.pickReplica(s.anyWorker())
+	n := s.pickReplica()
 	s.expectUnhealthy("disk", n)
 	var disk unix.Statfs_t
 	require.NoError(s.t, unix.Statfs(n.disk.dir, &disk))

@@ -1,13 +1,12 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster"
 )
@@ -32,98 +31,111 @@ type clusterRoles struct {
 	status       cluster.Status
 	leader       *rehearsalNode   // of the metadata group
 	shardLeaders []*rehearsalNode // one per shard
-	workers      []*rehearsalNode // scrape targets and own groups with firing alerts
+	workers      []*rehearsalNode // see awaitWorkers
 }
 
-const (
-	metadataGroup = "metadata"
-	// minWorkers is the maximum number of victims in a scene.
-	minWorkers = 3
-)
+const metadataGroup = "metadata"
 
-// awaitRoles waits until enough nodes have work that a fault can disturb.
 func (r *rehearsal) awaitRoles() (roles clusterRoles) {
-	r.await("the distribution of targets and rule groups", func() (err error) {
-		roles, err = r.readRoles()
-		if err == nil && (roles.leader == nil || len(roles.workers) < minWorkers) {
-			return fmt.Errorf("the metadata leader is %v, and the nodes with both are %v", roles.leader, roles.workers)
+	workers := r.awaitWorkers(r.nodes)
+	r.await("a metadata leader", func() error {
+		roles = clusterRoles{workers: workers}
+		if err := getJSON(r.t.Context(), r.ingress.url(operator)+"/api/v1/cluster/status", &roles.status); err != nil {
+			return err
 		}
-		return err
+		for _, g := range roles.status.Groups {
+			for _, n := range r.nodes {
+				leads := slices.ContainsFunc(g.Members, func(m cluster.Member) bool { return m.ID == g.Leader && m.Address == n.name })
+				if leads && g.Group == metadataGroup {
+					roles.leader = n
+				} else if leads {
+					roles.shardLeaders = append(roles.shardLeaders, n)
+				}
+			}
+		}
+		if roles.leader == nil {
+			return errors.New("there is none")
+		}
+		return nil
 	})
+	r.logf("the metadata leader is %v, and the workers are %v", roles.leader, roles.workers)
 	return roles
 }
 
-func (r *rehearsal) readRoles() (roles clusterRoles, err error) {
-	if err := getJSON(r.t.Context(), r.ingress.url(operator)+"/api/v1/cluster/status", &roles.status); err != nil {
-		return roles, err
-	}
-	for _, n := range r.nodes {
-		for _, g := range roles.status.Groups {
-			leads := slices.ContainsFunc(g.Members, func(m cluster.Member) bool { return m.ID == g.Leader && m.Address == n.name })
-			if leads && g.Group == metadataGroup {
-				roles.leader = n
-			} else if leads {
-				roles.shardLeaders = append(roles.shardLeaders, n)
+// awaitWorkers returns those of the nodes that scrape targets and own groups with firing alerts, once there is one.
+func (r *rehearsal) awaitWorkers(nodes []*rehearsalNode) (workers []*rehearsalNode) {
+	r.await(fmt.Sprint("targets and rule groups on one of ", nodes), func() error {
+		workers = nil
+		for _, n := range nodes {
+			metrics, err := get(r.t.Context(), n.base+"/metrics")
+			if err != nil {
+				return err
+			}
+			if isWorker(metrics) {
+				workers = append(workers, n)
 			}
 		}
-		metrics, err := get(r.t.Context(), n.base+"/metrics")
-		if err != nil {
-			return roles, err
+		if len(workers) == 0 {
+			return errors.New("no node has both")
 		}
-		var evaluates, scrapes bool
-		for line := range strings.Lines(metrics) {
-			if strings.HasPrefix(line, "strandline_rule_group_last_duration_seconds{") && strings.Contains(line, conditionGroupPrefix) {
-				evaluates = true
-			}
-			if line == "strandline_scrape_active 1\n" {
-				scrapes = true
-			}
-		}
-		if evaluates && scrapes {
-			roles.workers = append(roles.workers, n)
-		}
-	}
-	return roles, nil
-}
-
-// pick chooses a victim among the candidates that are not victims yet.
-func (s *scene) pick(candidates ...*rehearsalNode) *rehearsalNode {
-	candidates = slices.DeleteFunc(slices.Clone(candidates), func(n *rehearsalNode) bool { return slices.Contains(s.victims, n) })
-	require.NotEmpty(s.t, candidates, "no node is left for this fault")
-	victim := candidates[s.rng.IntN(len(candidates))]
-	s.victims = append(s.victims, victim)
-	s.logf("the victim is %v; the metadata leader is %v, and the workers are %v", victim, s.roles.leader, s.roles.workers)
-	return victim
-}
-
-// anyWorker returns the nodes that have targets and firing alerts, and are not victims yet. Half of the time, it
-// returns only the metadata leader, if that is one of them.
-func (s *scene) anyWorker() []*rehearsalNode {
-	workers := slices.DeleteFunc(slices.Clone(s.roles.workers), func(n *rehearsalNode) bool { return slices.Contains(s.victims, n) })
-	if s.rng.IntN(2) == 0 && slices.Contains(workers, s.roles.leader) {
-		return []*rehearsalNode{s.roles.leader}
-	}
+		return nil
+	})
 	return workers
 }
 
-func (s *scene) pickWorker() *rehearsalNode { return s.pick(s.anyWorker()...) }
+func isWorker(metrics string) bool {
+	for line := range strings.Lines(metrics) {
+		if strings.HasPrefix(line, "strandline_rule_group_last_duration_seconds{") && strings.Contains(line, conditionGroupPrefix) {
+			return strings.Contains(metrics, "\nstrandline_scrape_active 1\n")
+		}
+	}
+	return false
+}
 
-// pickReplica chooses a victim whose replicas will be unavailable, from the first list that has a suitable one.
-// Every shard keeps its quorum, because all such victims of a scene are in one zone, which must have two nodes.
-func (s *scene) pickReplica(preferred ...[]*rehearsalNode) *rehearsalNode {
+// unharmed returns those of the nodes that are not victims.
+func (s *scene) unharmed(nodes []*rehearsalNode) []*rehearsalNode {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *rehearsalNode) bool { return slices.Contains(s.victims, n) })
+}
+
+// pick chooses a new victim from the first list that has one.
+func (s *scene) pick(preferences ...[]*rehearsalNode) *rehearsalNode {
+	for _, nodes := range preferences {
+		if candidates := s.unharmed(nodes); len(candidates) > 0 {
+			victim := candidates[s.rng.IntN(len(candidates))]
+			s.victims = append(s.victims, victim)
+			s.logf("the victim is %v", victim)
+			return victim
+		}
+	}
+	s.t.Fatal("no node is left for this fault")
+	return nil
+}
+
+// sometimesLeader returns the metadata leader half of the time, provided that it is one of the nodes.
+func (s *scene) sometimesLeader(nodes []*rehearsalNode) []*rehearsalNode {
+	if s.rng.IntN(2) == 0 && slices.Contains(nodes, s.roles.leader) {
+		return []*rehearsalNode{s.roles.leader}
+	}
+	return nil
+}
+
+// pickWorker chooses a victim that has targets and firing alerts now. If earlier victims have all the work, it waits.
+func (s *scene) pickWorker() *rehearsalNode {
+	workers := s.awaitWorkers(s.unharmed(s.nodes))
+	return s.pick(s.sometimesLeader(workers), workers)
+}
+
+// pickReplica chooses a victim whose replicas will be unavailable, if possible a preferred node or a worker. Every
+// shard keeps its quorum, because all such victims of a scene are in one zone, which must have two nodes.
+func (s *scene) pickReplica(preferences ...[]*rehearsalNode) *rehearsalNode {
 	unsuitable := func(n *rehearsalNode) bool {
-		if s.lostZone != "" {
-			return n.zone != s.lostZone || slices.Contains(s.victims, n)
-		}
-		return strings.Count(rehearsalZones, n.zone) < 2
+		return s.lostZone != "" && n.zone != s.lostZone || strings.Count(rehearsalZones, n.zone) < 2
 	}
-	var candidates []*rehearsalNode
-	for _, nodes := range append(preferred, s.roles.workers, s.nodes) {
-		if len(candidates) == 0 {
-			candidates = slices.DeleteFunc(slices.Clone(nodes), unsuitable)
-		}
+	preferences = append(preferences, s.sometimesLeader(s.roles.workers), s.roles.workers, s.nodes)
+	for i, nodes := range preferences {
+		preferences[i] = slices.DeleteFunc(slices.Clone(nodes), unsuitable)
 	}
-	victim := s.pick(candidates...)
+	victim := s.pick(preferences...)
 	s.lostZone = victim.zone
 	s.excuse(victim)
 	return victim
