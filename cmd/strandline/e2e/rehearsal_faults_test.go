@@ -175,6 +175,7 @@ func wrongClock(offset time.Duration) func(*scene) (heal func()) {
 	return func(s *scene) func() {
 		n := s.pickWorker()
 		s.expectUnhealthy("clock", n)
+		s.idle = append(s.idle, n)
 		s.setClock(n, offset)
 		return func() { s.setClock(n, 0) }
 	}
@@ -183,6 +184,7 @@ func wrongClock(offset time.Duration) func(*scene) (heal func()) {
 func (s *scene) blockAlertmanager() (heal func()) {
 	n := s.pickWorker()
 	s.expectUnhealthy("alertmanager", n)
+	s.idle = append(s.idle, n)
 	return s.network.drop(s.t, peers.Flow{From: n.host, To: peers.ClientHost, Port: s.alerts.port})
 }
 

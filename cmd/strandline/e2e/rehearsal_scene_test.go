@@ -22,6 +22,7 @@ type scene struct {
 
 	serving     []*rehearsalNode // must accept writes and return them; empty if the store is unavailable
 	expected    []builtInAlert   // must reach Alertmanager before the faults are healed
+	idle        []*rehearsalNode // must give up their rule groups
 	minDuration time.Duration
 	rollout     bool // all nodes are restarted after the faults are healed
 }
@@ -71,7 +72,8 @@ func (r *rehearsal) awaitWorkers(nodes []*rehearsalNode) (workers []*rehearsalNo
 			if err != nil {
 				return err
 			}
-			if isWorker(metrics) {
+			alerts := slices.ContainsFunc(assignedGroups(metrics), func(g string) bool { return strings.Contains(g, conditionGroupPrefix) })
+			if alerts && strings.Contains(metrics, "\nstrandline_scrape_active 1\n") {
 				workers = append(workers, n)
 			}
 		}
@@ -83,13 +85,28 @@ func (r *rehearsal) awaitWorkers(nodes []*rehearsalNode) (workers []*rehearsalNo
 	return workers
 }
 
-func isWorker(metrics string) bool {
+// awaitNoGroups waits until a node has no rule groups. The arrival of their alerts does not prove that, because
+// ordinary rebalancing can move the groups with alerts away, and others to the node.
+func (r *rehearsal) awaitNoGroups(n *rehearsalNode) {
+	r.await(fmt.Sprint("the rule groups to leave ", n), func() error {
+		metrics, err := get(r.t.Context(), n.base+"/metrics")
+		if groups := assignedGroups(metrics); len(groups) > 0 {
+			return fmt.Errorf("it has %q", groups)
+		}
+		return err
+	})
+}
+
+// assignedGroups returns the rule groups in a node's metrics, except for the built-in one that every node evaluates.
+func assignedGroups(metrics string) (groups []string) {
 	for line := range strings.Lines(metrics) {
-		if strings.HasPrefix(line, "strandline_rule_group_last_duration_seconds{") && strings.Contains(line, conditionGroupPrefix) {
-			return strings.Contains(metrics, "\nstrandline_scrape_active 1\n")
+		rest, ok := strings.CutPrefix(line, `strandline_rule_group_last_duration_seconds{rule_group="`)
+		group, _, _ := strings.Cut(rest, `"`)
+		if ok && !strings.HasSuffix(group, "strandline-availability") {
+			groups = append(groups, group)
 		}
 	}
-	return false
+	return groups
 }
 
 // unharmed returns those of the nodes that are not victims.

@@ -77,6 +77,9 @@ func (r *rehearsal) play(rng *rand.Rand, faults []rehearsalFault) {
 	for _, want := range s.expected {
 		r.await(fmt.Sprint("the built-in alert ", want), func() error { return r.alerts.hasBuiltIn(want) })
 	}
+	for _, n := range s.idle {
+		r.awaitNoGroups(n)
+	}
 	time.Sleep(s.minDuration - time.Since(injected))
 
 	r.logf("healing")
