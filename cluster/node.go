@@ -53,7 +53,6 @@ type Node struct {
 	recoveryToken chan struct{} // held while a request of a live recovery is handled
 
 	// Startup and shutdown.
-	created  time.Time
 	waits    atomic.Pointer[string] // what startup is waiting for; see waitsFor
 	started  atomic.Bool            // all existing replicas are running
 	draining atomic.Bool
@@ -65,7 +64,7 @@ type Node struct {
 	liveness      *peers.Liveness
 	settings      *settings.Watcher
 	health        *health.Monitor
-	conditions    atomic.Pointer[func() Conditions]
+	conditions    atomic.Pointer[conditionSource]
 	discovered    atomic.Bool // service discovery has synchronized since the start
 	buffers       rpc.Buffers
 	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
@@ -175,12 +174,13 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	}
 	n.started.Store(true)
 	n.runAll()
+	<-n.health.Probed() // so that Now is correct; a probe times out after a second
 	return n, nil
 }
 
 // newNode creates the components of a node, and starts none of them.
 func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error) {
-	n := &Node{opts: *o, replicas: r, created: time.Now()}
+	n := &Node{opts: *o, replicas: r}
 	n.opts.EnsureDefaults()
 	if err := n.opts.Validate(); err != nil {
 		return nil, err

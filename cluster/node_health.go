@@ -55,7 +55,15 @@ func (n *Node) Penalty(node string, d Duty) int { return n.health.Records()[node
 
 // ReportConditions sets the function that adds this node's Conditions to its health record. It is called
 // concurrently and often, and must not block.
-func (n *Node) ReportConditions(f func() Conditions) { n.conditions.Store(&f) }
+func (n *Node) ReportConditions(f func() Conditions) {
+	n.conditions.Store(&conditionSource{get: f, since: time.Now()})
+}
+
+// conditionSource is the argument of ReportConditions, and the time of that call.
+type conditionSource struct {
+	get   func() Conditions
+	since time.Time
+}
 
 // ClockIsWrong reports whether this node's clock differs from the cluster's median by more than 2 seconds. Unlike
 // the health record, it changes immediately when the local clock is set.
@@ -78,7 +86,7 @@ func (n *Node) localHealth() health.Report {
 		r.SpareBytes = &spare
 	}
 	if conditions := n.conditions.Load(); conditions != nil {
-		r.Conditions = (*conditions)()
+		r.Conditions = conditions.get()
 	}
 	return r
 }

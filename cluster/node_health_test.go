@@ -195,6 +195,18 @@ func TestWrongClock(t *testing.T) {
 	})
 }
 
+func TestReadinessDoesNotWaitForAnUnhealthyNode(t *testing.T) {
+	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
+		for _, name := range []string{"n2", "n3"} {
+			c.nodes[name].node.ReportConditions(func() Conditions { return Conditions{Discovery: "pods"} })
+		}
+		s.clock.Store(int64(10 * time.Minute))
+		time.Sleep(20 * time.Second)
+		require.Error(t, c.nodes["n1"].node.Ready())
+		require.NoError(t, c.nodes["n2"].node.Ready())
+	})
+}
+
 func TestReadinessWaitsForFirstDiscovery(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, _ *sickness) {
 		pending := map[string]*atomic.Bool{}
@@ -221,5 +233,10 @@ func TestReadinessWaitsForFirstDiscovery(t *testing.T) {
 		require.NoError(t, n1.Ready())
 		pending["n1"].Store(true)
 		require.NoError(t, n1.Ready(), "a later reload does not affect readiness")
+
+		n3 := c.nodes["n3"].node
+		require.Error(t, n3.Ready())
+		time.Sleep(discoveryWait)
+		require.NoError(t, n3.Ready(), "the wait is limited")
 	})
 }

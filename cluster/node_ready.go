@@ -76,22 +76,22 @@ func (n *Node) CheckHealth() error {
 }
 
 // checkDiscovery returns an error until service discovery has synchronized for the first time, provided that it
-// has on another node. A rollout therefore does not stop that node before this one can take over its targets.
+// has on a healthy node. A rollout therefore does not stop that node before this one can take over its targets.
 //
-// An older release does not report its discovery, which may fail just as permanently, so it counts only for a while.
+// The wait is limited, because the node can serve clients while a source of targets is down.
 func (n *Node) checkDiscovery() error {
 	conditions := n.conditions.Load()
-	if conditions == nil || n.discovered.Load() {
+	if conditions == nil || n.discovered.Load() || time.Since(conditions.since) >= discoveryWait {
 		return nil
 	}
-	own := (*conditions)()
+	own := conditions.get()
 	if own.Discovery == "" {
 		n.discovered.Store(true)
 		return nil
 	}
-	for _, report := range n.health.Peers() {
+	for name, report := range n.health.Peers() {
 		ahead := report.Discovery == "" || own.Discovering && !report.Discovering
-		if ahead && (!report.Legacy || time.Since(n.created) < legacyDiscoveryWait) {
+		if ahead && n.Penalty(name, DutyServe) == 0 { // otherwise, both nodes would be unready
 			return wire.Unavailable("this node has incomplete service discovery: %s", own.Discovery)
 		}
 	}

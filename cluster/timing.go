@@ -60,7 +60,7 @@ const (
 	recoveryPoll = 100 * time.Millisecond // between its checks of the survivors
 	readyAge     = 5 * time.Second        // of its data, up to which a node counts as ready
 
-	legacyDiscoveryWait = 5 * time.Minute // for service discovery after an upgrade; see checkDiscovery
+	discoveryWait = 5 * time.Minute // of readiness for the first service discovery
 
 	discoverEvery = 2 * time.Second // between searches for the addresses of unreachable members
 

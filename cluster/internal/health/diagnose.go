@@ -19,7 +19,7 @@ type snapshot struct {
 	self    string
 	members []string          // sorted, including self
 	reports map[string]Report // the recent ones, including that of self
-	// clocks has the offsets of the clocks that were measured recently from that of self, including its own.
+	// clocks has the offsets of the clocks that have been measured from that of self, including its own.
 	clocks map[string]time.Duration
 }
 
@@ -238,7 +238,7 @@ func (d *diagnosis) findWrongClocks(running []string) {
 			continue
 		}
 		d.records[node].ClockOffset = m.deviation(offset).Seconds()
-		if detail := m.describe(offset); detail != "" {
+		if detail := m.describe(offset, d.reports[node].WrongClock); detail != "" {
 			d.add(node, CauseClock, detail)
 		}
 	}

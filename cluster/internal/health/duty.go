@@ -15,7 +15,8 @@ const (
 // obstacles returns the causes that impair a duty, most severe first.
 //
 // A single failing link does not move work, because a third node relays the requests. A slow or unstable node
-// stays ready, because it still serves correct results, and a node that is not ready blocks rollouts.
+// stays ready, because it still serves correct results, and a node that is not ready blocks rollouts. Incomplete
+// discovery does not move work, because a node offers only the targets and groups that it knows.
 func (d Duty) obstacles() []Cause {
 	causes := []Cause{CauseDown, CauseIsolated, CauseOutbound, CauseInbound}
 	switch d {
@@ -26,9 +27,9 @@ func (d Duty) obstacles() []Cause {
 	case DutyServe:
 		return append(causes, CauseDisk, CauseClock)
 	case DutyScrape:
-		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseSlow, CauseDiscovery)
+		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseSlow)
 	case DutyRules:
-		return append(causes, CauseAlertmanager, CauseClock, CauseDisk, CauseUnstable, CauseSlow, CauseDiscovery)
+		return append(causes, CauseAlertmanager, CauseClock, CauseDisk, CauseUnstable, CauseSlow)
 	}
 	return causes
 }
@@ -38,7 +39,7 @@ func (r Record) Penalty(d Duty) int {
 	penalty := 0
 	for _, cause := range d.obstacles() {
 		penalty *= 2
-		if r.Has(cause) {
+		if r.Has(cause) && !(cause == CauseUnstable && r.overloaded) {
 			penalty++
 		}
 	}

@@ -80,5 +80,20 @@ func confirm(previous history, diagnosed map[string]Record, now time.Time) (hist
 			records[key.node] = r
 		}
 	}
+	markOverload(records)
 	return next, records
+}
+
+// markOverload sets Record.overloaded.
+func markOverload(records map[string]Record) {
+	unstable := 0
+	for _, r := range records {
+		if r.Has(CauseUnstable) {
+			unstable++
+		}
+	}
+	for node, r := range records {
+		r.overloaded = 2*unstable > len(records)
+		records[node] = r
+	}
 }

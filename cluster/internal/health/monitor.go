@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,9 +17,7 @@ const (
 	intervalPerNode = 50 * time.Millisecond
 	// reportIntervals is the number of intervals for which a report counts.
 	reportIntervals = 5
-	// clockIntervals is the number of intervals for which the measurement of a clock counts.
-	clockIntervals = 20
-	// maxClockRoundTrip limits the error of such a measurement.
+	// maxClockRoundTrip limits the error of the measurement of a clock.
 	maxClockRoundTrip = time.Second
 )
 
@@ -42,8 +41,10 @@ type Options struct {
 
 // Monitor probes the other nodes, and maintains the record of each node.
 type Monitor struct {
-	o  Options
-	mu struct {
+	o          Options
+	wrongClock atomic.Bool   // at the last call of Time
+	probed     chan struct{} // see Probed
+	mu         struct {
 		sync.Mutex
 		interval time.Duration
 		peers    map[string]*peer
@@ -53,7 +54,7 @@ type Monitor struct {
 
 // NewMonitor returns a Monitor for which all nodes are healthy until it runs.
 func NewMonitor(o Options) *Monitor {
-	m := &Monitor{o: o}
+	m := &Monitor{o: o, probed: make(chan struct{})}
 	m.mu.interval = minInterval
 	m.mu.peers = map[string]*peer{}
 	return m
@@ -64,11 +65,15 @@ func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	var findings history
-	for {
+	for first := true; ; first = false {
 		interval := m.setMembers(m.o.Members())
 		report := m.Report()
 		for _, node := range m.claimProbes() {
 			probes.Go(func() { m.probe(ctx, node, report) })
+		}
+		if first {
+			probes.Wait()
+			close(m.probed)
 		}
 		var records map[string]Record
 		findings, records = confirm(findings, diagnose(m.snapshot(report)), time.Now())
@@ -80,6 +85,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 	}
 }
+
+// Probed returns a channel that is closed when Run has probed each node once. Until then, Time cannot detect a wrong clock.
+func (m *Monitor) Probed() <-chan struct{} { return m.probed }
 
 // setMembers adds and removes peers, and returns the interval between probes.
 func (m *Monitor) setMembers(members []string) time.Duration {
@@ -145,6 +153,8 @@ func (m *Monitor) Receive(node string, r Report) {
 // Report returns this node's current report.
 func (m *Monitor) Report() Report {
 	r := m.o.Local()
+	_, local := m.Time()
+	r.WrongClock = !local
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,42 +183,36 @@ func (m *Monitor) snapshot(own Report) snapshot {
 }
 
 // clockOffsets returns snapshot.clocks. The other clocks are extrapolated from their last measurement without using
-// the local time of day, so the result is correct immediately after the local clock is set.
+// the local time of day, so the result is correct immediately after the local clock is set. Nodes that are down
+// still count, because a wrong clock would otherwise become the median during an outage.
 func (m *Monitor) clockOffsets(now time.Time) map[string]time.Duration {
 	const maxOffset = 100 * 365 * 24 * time.Hour // so that differences between offsets cannot overflow
 	elapsed := m.o.Elapsed()
 	offsets := map[string]time.Duration{m.o.Self: 0}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	add := func(node string) {
-		p := m.mu.peers[node]
-		offset := p.clock.Add(elapsed - p.measured).Sub(now)
-		offsets[node] = min(max(offset, -maxOffset), maxOffset)
-	}
-	latestExpired := ""
 	for node, p := range m.mu.peers {
-		switch {
-		case p.clock.IsZero():
-		case elapsed-p.measured < clockIntervals*m.mu.interval:
-			add(node)
-		case latestExpired == "" || p.measured > m.mu.peers[latestExpired].measured:
-			latestExpired = node
+		if !p.clock.IsZero() {
+			offset := p.clock.Add(elapsed - p.measured).Sub(now)
+			offsets[node] = min(max(offset, -maxOffset), maxOffset)
 		}
-	}
-	// A node that is down breaks a tie. Otherwise, a wrong clock would count as correct while one of three nodes restarts.
-	if len(offsets)%2 == 0 && latestExpired != "" {
-		add(latestExpired)
 	}
 	return offsets
 }
 
 // Time returns the local time of day and true, unless the local clock is wrong. It then returns the median
-// of the clocks of all nodes, and false. It does not wait for hysteresis.
+// of the clocks of all nodes, and false. Unlike the record, it changes without a delay.
 func (m *Monitor) Time() (now time.Time, local bool) {
 	now = m.o.Now()
 	offsets := slices.Collect(maps.Values(m.clockOffsets(now)))
 	deviation := medianOf(offsets).deviation(0)
-	if deviation.Abs() <= ClockTolerance {
+	limit := ClockTolerance
+	if m.wrongClock.Load() {
+		limit = clockRecovery
+	}
+	wrong := deviation.Abs() > limit
+	m.wrongClock.Store(wrong)
+	if !wrong {
 		return now, true
 	}
 	return now.Round(0).Add(-deviation), false

@@ -59,6 +59,23 @@ func TestTimeFollowsClockStepsImmediately(t *testing.T) {
 	})
 }
 
+func TestClockNearTheToleranceStaysWrong(t *testing.T) {
+	withMonitor(t, func(m *Monitor, offset *atomic.Int64, _ *atomic.Bool) {
+		for i := range 20 {
+			noise := time.Duration(1-2*(i%2)) * time.Millisecond
+			offset.Store(int64(ClockTolerance + noise))
+			now, local := m.Time()
+			require.False(t, local, i)
+			require.WithinDuration(t, time.Now(), now, 0, i)
+			time.Sleep(minInterval)
+		}
+		require.True(t, m.Records()["n1"].Has(CauseClock))
+		offset.Store(int64(clockRecovery))
+		_, local := m.Time()
+		require.True(t, local)
+	})
+}
+
 func TestClockStaysWrongWhileAnotherNodeIsDown(t *testing.T) {
 	withMonitor(t, func(m *Monitor, offset *atomic.Int64, n2Fails *atomic.Bool) {
 		offset.Store(int64(10 * time.Minute))
@@ -68,6 +85,28 @@ func TestClockStaysWrongWhileAnotherNodeIsDown(t *testing.T) {
 		require.False(t, local)
 		require.WithinDuration(t, time.Now(), now, 0)
 		require.False(t, m.Records()["n3"].Has(CauseClock))
+	})
+}
+
+func TestClockIsKnownAfterTheFirstProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		m := NewMonitor(Options{
+			Self:    "n1",
+			Members: func() []string { return []string{"n1", "n2", "n3"} },
+			Local:   func() Report { return Report{} },
+			Probe: func(context.Context, string, Report) (Report, time.Time, error) {
+				time.Sleep(time.Millisecond)
+				return Report{}, time.Now(), nil
+			},
+			Now:     func() time.Time { return time.Now().Add(time.Hour) },
+			Elapsed: func() time.Duration { return time.Since(start) },
+			Logger:  slog.New(slog.DiscardHandler),
+		})
+		go m.Run(t.Context())
+		<-m.Probed()
+		_, local := m.Time()
+		require.False(t, local)
 	})
 }
 

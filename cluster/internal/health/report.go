@@ -7,6 +7,8 @@ type Report struct {
 	Life     uint64 `json:"life"`               // random ID of the process
 	Starting bool   `json:"starting,omitempty"` // the node does not serve requests yet
 	DiskFull bool   `json:"diskFull,omitempty"`
+	// WrongClock is the result of Monitor.Time, so that all nodes agree about a clock near the tolerance.
+	WrongClock bool `json:"wrongClock,omitempty"`
 	// DiskCritical reports that the disk is so full that the node rejects replicated samples.
 	DiskCritical bool `json:"diskCritical,omitempty"`
 	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
@@ -72,6 +74,9 @@ type Record struct {
 	DiskCritical    bool      `json:"-"`                         // see Report
 	// Legacy reports that the node runs an older release, which reports no Conditions and does not act on its health.
 	Legacy bool `json:"legacy,omitempty"`
+
+	// overloaded is set if most nodes are unstable. Moving their duties would then overload the others too.
+	overloaded bool
 }
 
 // Has reports whether the node has a problem with the cause.
