@@ -20,6 +20,9 @@ type Alert struct {
 	// Renewal means that the caller does not know whether the alert still fires. It is sent only to keep an
 	// Alertmanager that has it from letting it expire, so it cannot undo a resolution from another node.
 	Renewal bool `json:"-"`
+	// LastSent is when a renewed alert was last known to fire. If it is set, the renewal is also sent to an
+	// Alertmanager that has started since, because Alertmanager keeps alerts only in memory.
+	LastSent time.Time `json:"-"`
 }
 
 // Source is the origin of queued alerts.

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,23 +26,37 @@ const (
 	deliveryMemory = 2 * time.Minute
 )
 
-// Problem returns "" if no Alertmanager is configured or at least one accepts alerts from this process.
-// Otherwise, it returns a short reason that contains no URL or credentials. It does not block.
+// Problem returns "" if every alert from this process can reach an Alertmanager, or if none is configured. Otherwise,
+// it returns a short reason that contains no URL or credentials. It does not block.
+//
+// Groups with the same relabeling rules receive the same alerts, so one working Alertmanager among them is enough.
 func (s *Sender) Problem() string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	problem := ""
 	for _, g := range s.mu.groups {
-		if g.Discovered && problem == "" {
-			problem = "service discovery has found no Alertmanager"
+		problem := g.problem()
+		replaces := func(other *activeGroup) bool {
+			return len(other.targets) > 0 && other.problem() == "" && reflect.DeepEqual(other.Relabel, g.Relabel)
 		}
-		for _, t := range g.targets {
-			err := t.health.err()
-			if err == nil {
-				return ""
-			}
-			problem = describe(err)
+		if problem != "" && !slices.ContainsFunc(s.mu.groups, replaces) {
+			return problem
 		}
+	}
+	return ""
+}
+
+// problem returns "" if an Alertmanager of the group accepts alerts, or if the group is intentionally empty.
+func (g *activeGroup) problem() string {
+	problem := ""
+	if g.Discovered {
+		problem = "service discovery has found no Alertmanager"
+	}
+	for _, t := range g.targets {
+		err := t.health.err()
+		if err == nil {
+			return ""
+		}
+		problem = describe(err)
 	}
 	return problem
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
@@ -23,7 +25,8 @@ type link struct {
 	mu       sync.Mutex
 	fault    string
 	active   []alertmanager.Alert // the response to GET
-	received []string             // alert names
+	started  time.Time
+	received []string // alert names
 }
 
 func (l *link) set(fault string) {
@@ -64,6 +67,8 @@ func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(http.StatusUnauthorized)
 	case fault == "invalid":
 		w.WriteHeader(http.StatusBadRequest)
+	case strings.HasSuffix(r.URL.Path, "/status"):
+		_ = json.NewEncoder(w).Encode(map[string]time.Time{"uptime": l.started}) // a recorder cannot fail
 	case r.Method == http.MethodGet:
 		_ = json.NewEncoder(w).Encode(l.active) // a recorder cannot fail
 	default:
@@ -108,6 +113,18 @@ func TestProblemWithoutAlerts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestProblemOfAGroupWithItsOwnAlerts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := new(link).group()
+		some := (&link{fault: "refused"}).group()
+		some.Relabel = []*relabel.Config{{Action: relabel.Keep, Regex: relabel.MustNewRegexp("b")}}
+		s := open(t, nil)
+		s.Set([]alertmanager.Group{all, some})
+		time.Sleep(time.Minute)
+		require.Equal(t, "cannot connect to Alertmanager", s.Problem())
+	})
 }
 
 func TestProblemWhenOnlyAlertsFail(t *testing.T) {
@@ -166,4 +183,21 @@ func TestRenewalOnlyExtendsAlertsThatWouldExpire(t *testing.T) {
 			require.Equal(t, want, l.take())
 		})
 	}
+}
+
+func TestRenewalRestoresAlertsAfterAlertmanagerRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &link{started: time.Now().Add(-time.Minute)}
+		s := open(t, nil)
+		s.Set([]alertmanager.Group{l.group()})
+		var list []alertmanager.Alert
+		for name, age := range map[string]time.Duration{"forgotten": 2 * time.Minute, "resolved elsewhere": time.Second} {
+			a := named(name, 4*time.Minute)
+			a.Renewal = true
+			a.LastSent = time.Now().Add(-age)
+			list = append(list, a)
+		}
+		s.Send(list)
+		require.Equal(t, []string{"forgotten"}, l.take())
+	})
 }

@@ -15,10 +15,11 @@ const activeAlertsAge = time.Second
 // activeAlerts are the alerts that fire in an Alertmanager.
 type activeAlerts struct {
 	ends    map[uint64]time.Time // by the hash of the labels; nil if the request failed
+	started time.Time            // of the Alertmanager; zero if unknown
 	fetched time.Time
 }
 
-// withoutNeedlessRenewals removes the renewals of alerts that the Alertmanager does not have, or that another node
+// withoutNeedlessRenewals removes the renewals of alerts that have ended in the Alertmanager, or that another node
 // keeps renewing. A node without a quorum cannot know whether the other nodes are down or still evaluate the rules,
 // but Alertmanager can. If it does not list its alerts, all renewals are sent.
 func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []Alert {
@@ -28,6 +29,7 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 	}
 	if time.Since(t.active.fetched) > activeAlertsAge {
 		t.active.ends = t.fetchEnds(ctx)
+		t.active.started = t.fetchStart(ctx)
 		t.active.fetched = time.Now()
 	}
 	if t.active.ends == nil {
@@ -35,9 +37,23 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 	}
 	now := t.s.o.Clock.Now()
 	return slices.DeleteFunc(batch, func(a Alert) bool {
-		end, active := t.active.ends[a.Labels.Hash()]
-		return a.Renewal && (!active || end.Sub(now) > a.EndsAt.Sub(now)/2)
+		if !a.Renewal {
+			return false
+		}
+		if end, active := t.active.ends[a.Labels.Hash()]; active {
+			return end.Sub(now) > a.EndsAt.Sub(now)/2
+		}
+		forgotten := !a.LastSent.IsZero() && t.active.started.After(a.LastSent)
+		return !forgotten
 	})
+}
+
+func (t *target) fetchStart(ctx context.Context) time.Time {
+	var status struct{ Uptime time.Time } // despite its name, this is the time of the start
+	if err := t.call(ctx, http.MethodGet, "status", nil, &status); err != nil {
+		t.s.o.Logger.Debug("failed to get the status of Alertmanager", "alertmanager", t.url, "err", err)
+	}
+	return status.Uptime
 }
 
 func (t *target) fetchEnds(ctx context.Context) map[uint64]time.Time {

@@ -83,6 +83,7 @@ func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
 			o.Leadership, o.Registerer, o.Cluster = nil, nil, n
 			o.Leased = func() bool { return !n.unleased.Load() }
 			o.Clock, o.Notifier = n, n
+			o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace, Cluster: n}
 			n.reg = prometheus.NewRegistry()
 			o.Gatherer, o.Target = n.reg, labels.FromStrings("instance", fmt.Sprint("n", len(c.nodes)))
 			m, err := New(&o)

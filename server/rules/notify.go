@@ -62,7 +62,7 @@ func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewa
 	external := g.o.ExternalLabels()
 	for _, a := range alerts {
 		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil,
-			Owner: owner, Source: source, Renewal: renewal}
+			Owner: owner, Source: source, Renewal: renewal, LastSent: a.LastSentAt}
 		// The web UI graphs the alert's own series around the time when it started firing.
 		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
 		if !a.ResolvedAt.IsZero() {

@@ -59,10 +59,14 @@ type Outages struct {
 	Tolerance time.Duration
 	// Grace is the maximum duration for which alerts stay active after an outage.
 	Grace time.Duration
+	// Cluster, if set, is used to recognize an outage that has affected only this node.
+	Cluster Cluster
 
 	mu struct {
 		sync.Mutex
 		outage
+		// The first and last of the latest series of successful checks. Both are zero after a failed one.
+		first, last time.Time
 	}
 }
 
@@ -73,10 +77,57 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 		limited, cancel := context.WithTimeout(ctx, probeInterval)
 		err := check(limited)
 		cancel()
-		o.mu.Lock()
-		o.mu.observe(start, err == nil, o.Grace)
-		o.mu.Unlock()
+		if err == nil {
+			o.forgetIfLocal(ctx, start)
+		}
+		o.record(start, err == nil)
 	}
+}
+
+func (o *Outages) record(t time.Time, available bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mu.observe(t, available, o.Grace)
+	if !available {
+		o.mu.first = time.Time{}
+		o.mu.last = time.Time{}
+		return
+	}
+	if t.Sub(o.mu.last) > 3*probeInterval { // a check has failed, or the process was paused
+		o.mu.first = t
+	}
+	o.mu.last = t
+}
+
+// forgetIfLocal discards an outage that has ended at now if another node has had the storage available throughout.
+// That node has then done the work of this one, so no samples are missing.
+func (o *Outages) forgetIfLocal(ctx context.Context, now time.Time) {
+	o.mu.Lock()
+	since := o.mu.Since
+	o.mu.Unlock()
+	if o.Cluster == nil || since.IsZero() {
+		return
+	}
+	bodies, _ := o.Cluster.AskPeers(ctx, pathAvailable, "")
+	for _, body := range bodies {
+		var available time.Duration
+		if decode(body, &available) == nil && available > now.Sub(since)+probeInterval {
+			o.mu.Lock()
+			o.mu.Since = time.Time{}
+			o.mu.Unlock()
+			return
+		}
+	}
+}
+
+// availableFor returns how long all checks have succeeded. It returns 0 if o is nil.
+func (o *Outages) availableFor() time.Duration {
+	if o == nil {
+		return 0
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mu.last.Sub(o.mu.first)
 }
 
 // affects reports whether a query at t may lack samples. It returns false if o is nil.

@@ -40,6 +40,18 @@ func (p *process) watchOutages() {
 	go p.m.o.Outages.Watch(p.t.Context(), clock.Real{}, func(ctx context.Context) error { return p.sync(ctx, nil) })
 }
 
+// watchOutages detects failures of Sync and the loss of each node's lease until the test ends.
+func (c *testCluster) watchOutages() {
+	for _, n := range c.nodes {
+		go n.api.m.o.Outages.Watch(c.p.t.Context(), clock.Real{}, func(ctx context.Context) error {
+			if n.unleased.Load() {
+				return model.ErrUnavailable
+			}
+			return c.p.sync(ctx, nil)
+		})
+	}
+}
+
 // listedAlerts returns the states and labels of the alerts in an API.
 func listedAlerts(api *API) (list []string) {
 	reports, _ := api.reports(pathRules, &filter{alerting: true}, "")
@@ -146,10 +158,10 @@ func TestMissingSamplesAreNotARecovery(t *testing.T) {
 // The owner of h fails together with the quorum, so only its record has its alert.
 func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 	inCluster(t, `groups:
-- {name: g, rules: [{alert: Own, expr: up == 0, for: 30s}]}
+- {name: g, rules: [{alert: Own, expr: up == 0, for: 30s}, {alert: Watchdog, expr: vector(1)}]}
 - {name: h, rules: [{alert: Other, expr: up == 0, for: 30s}]}
 `, func(p *process, c *testCluster) {
-		p.watchOutages()
+		c.watchOutages()
 		c.assign("g", 0)
 		c.assign("h", 1)
 		p.until(2*time.Minute, "a=0")
@@ -169,6 +181,22 @@ func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 		p.until(32 * time.Minute)
 		p.until(45*time.Minute, "a=0")
 		require.Equal(p.t, []string{"Other a"}, p.firing())
+	})
+}
+
+func TestOutageOfOneNodeDelaysNoResolution(t *testing.T) {
+	inCluster(t, outageRules, func(p *process, c *testCluster) {
+		c.watchOutages()
+		c.assign("g", 1)
+		p.until(time.Minute, "a=0")
+		c.nodes[0].unleased.Store(true)
+		p.until(10*time.Minute, "a=0")
+		c.nodes[0].unleased.Store(false)
+		p.until(11*time.Minute, "a=0")
+		c.assign("g", 0)
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+		p.until(13*time.Minute, "a=1")
+		require.Empty(p.t, p.firing())
 	})
 }
 

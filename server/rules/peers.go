@@ -23,6 +23,8 @@ const (
 	pathNext   = PeerPathPrefix + "next"   // the query is the key of a group; returns the time of its next slot
 	pathRules  = PeerPathPrefix + "rules"  // the query is that of /api/v1/rules; returns a list of groupReport
 	pathAlerts = PeerPathPrefix + "alerts" // returns a list of groupReport
+
+	pathAvailable = PeerPathPrefix + "available" // returns how long the storage has been available to the node
 )
 
 // groupReport is a group with either its rules or its alerts.
@@ -43,6 +45,8 @@ func (a *API) ServePeer(path, query string) (status int, body []byte) {
 		body, err = encode(a.m.releasedState(query))
 	case pathNext:
 		body, err = encode(a.m.localNextSlot(query))
+	case pathAvailable:
+		body, err = encode(a.m.o.Outages.availableFor())
 	case pathRules, pathAlerts:
 		var args fasthttp.Args
 		args.Parse(query)

@@ -74,7 +74,8 @@ func (g *group) resend(selected func(*Alert, time.Time) bool, source alertmanage
 	defer g.sending.Unlock()
 	now := g.o.Clock.Now()
 	for _, r := range g.rules {
-		if r.alerts == nil || r.outcome().invalid {
+		// A rule without selectors is typically a watchdog, which must expire if no node evaluates rules.
+		if r.alerts == nil || r.outcome().invalid || unassigned && r.spec.constant {
 			continue
 		}
 		var certain, uncertain []Alert
@@ -84,6 +85,9 @@ func (g *group) resend(selected func(*Alert, time.Time) bool, source alertmanage
 			}
 			// An alert of an earlier run that has expired must not fire again before it is evaluated.
 			renewal := unassigned || recalled && !now.Before(a.ValidUntil)
+			if !unassigned {
+				a.LastSentAt = time.Time{} // see alertmanager.Alert.LastSent
+			}
 			a.rewind(now, r.spec.For)
 			a.ValidUntil = now.Add(g.validity())
 			if renewal {

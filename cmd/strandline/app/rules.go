@@ -105,6 +105,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	} else if store.cluster != nil {
 		work := assignment.Work(assign.RuleGroups)
 		o.Cluster = work
+		o.Outages.Cluster = work
 		o.Leased = func() bool { return work.Epoch() != 0 }
 		o.Sync = func(ctx context.Context, w model.Applied) error {
 			ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
