@@ -179,7 +179,7 @@ func (c *coordinator) decide() {
 		for _, name := range d.nodes {
 			if p := c.peers[name]; !d.leaderOnly || name == c.o.Node {
 				nodes = append(nodes, &node{share: p.shares[kind], name: name, fitness: p.status.fitness[kind],
-					unsynchronized: p.status.unsynchronized, settled: p.status.settled})
+					unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed})
 			}
 		}
 		d.units[kind] = plan(nodes, c.o.Node, previous.units[kind])

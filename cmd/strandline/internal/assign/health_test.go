@@ -214,6 +214,28 @@ func TestReplacedOwnerIsSuperseded(t *testing.T) {
 	})
 }
 
+// A leader that cannot reach one node replaces it, and then loses the leadership because of that link.
+func TestReplacedOwnerIsSupersededUnderTheNextLeader(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.elect("n2")
+		n.after(2*time.Second, "10 10 10")
+		id, grant := firstGrant(n.grants("n1"))
+		n.set("n1", "inbound")
+		for n.work("n2").Grant(id)+n.work("n3").Grant(id) == 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		require.Equal(t, grant, n.work("n1").Grant(id))
+		n.elect("n3")
+		n.set("n1", "")
+		for range 200 {
+			superseded, err := n.work("n1").Superseded(t.Context(), id, grant)
+			require.True(t, superseded || err != nil, "the replaced owner may store a scrape")
+			time.Sleep(10 * time.Millisecond)
+		}
+		n.after(time.Second, "0 15 15")
+	})
+}
+
 // Earlier releases ignore unknown fields, and send none of the newer ones.
 func TestReportsOfEarlierReleases(t *testing.T) {
 	n := &network{penalties: map[string][kinds]int{"n1": {RuleGroups: 1}}}

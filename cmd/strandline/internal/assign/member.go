@@ -228,6 +228,7 @@ func (m *Member) report(known uint64) report {
 	r.Unsynchronized = m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay
 	r.Unhealthy = !m.mu.leaving && (m.mu.wrongClock || m.o.Cluster.Penalty(m.o.Node, Targets) > 0 || m.o.Cluster.Penalty(m.o.Node, RuleGroups) > 0)
 	r.Leaving = m.mu.leaving || r.Unhealthy
+	r.LeaseAge = time.Since(m.mu.renewed)
 	if known == r.Revision {
 		return r
 	}

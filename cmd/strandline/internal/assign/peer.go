@@ -35,6 +35,7 @@ type peer struct {
 	busy      bool   // a request is in flight
 	lagging   bool   // its last request took longer than stepTimeout, so no round waits for it
 	responded time.Time
+	renewed   time.Time // its lease, according to its latest report
 	refusals  int       // consecutive requests that have failed immediately
 	since     time.Time // of its uninterrupted responses
 }
@@ -115,6 +116,7 @@ func (p *peer) reported(r *report, now time.Time) {
 	p.responded = now
 	p.refusals = 0
 	p.clock = clockReading{r.Time, now}
+	p.renewed = now.Add(-r.LeaseAge)
 	if p.since.IsZero() {
 		p.since = now
 	}

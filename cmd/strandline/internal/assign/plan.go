@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 )
 
 const (
@@ -18,8 +19,9 @@ type node struct {
 	share
 	name           string
 	fitness        fitness
-	unsynchronized bool // may lack units that exist
-	settled        bool // has responded for long enough to take part in rebalancing
+	unsynchronized bool      // may lack units that exist
+	settled        bool      // has responded for long enough to take part in rebalancing
+	renewed        time.Time // when its lease was last renewed
 
 	load    float64 // cost of its units
 	visited float64 // cost of those that rebalance has visited
@@ -156,12 +158,18 @@ func electVersion(offering []*node, leader string, id uint64) (version uint64) {
 	return version
 }
 
-// retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit.
+// retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit. If several
+// do, an earlier leader has replaced those whose leases it could not renew, and they must not store anything more.
 func (p *placement) retain(previous unit) {
 	p.cost = previous.cost
 	for _, n := range p.candidates {
-		if n.name == previous.owner || p.owner == nil && n.runs(p.id) {
-			p.owner, p.cost = n, cmp.Or(n.Running[p.id], previous.cost)
+		latest := n.runs(p.id) && (p.owner == nil || n.renewed.After(p.owner.renewed))
+		if n.name == previous.owner || latest {
+			p.owner = n
+			p.cost = cmp.Or(n.Running[p.id], previous.cost)
+		}
+		if n.name == previous.owner {
+			return
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package assign
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // The requests of this package. Queries and responses are JSON.
 const (
@@ -34,6 +37,8 @@ type report struct {
 	Unsynchronized     bool  // its offers may be incomplete; see Discovery.Synchronized
 	Starting           bool  // see Discovery.Starting
 	Time               int64 // Cluster.Now in Unix milliseconds; 0 from earlier releases
+	// LeaseAge is the time since its lease was renewed. It is 0 from earlier releases.
+	LeaseAge time.Duration
 }
 
 // share is a node's state for one kind of work. The keys are the IDs of units.

@@ -3,7 +3,6 @@ package assign
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -74,11 +73,11 @@ func (w *Work) Fence(id uint64) (after int64, exclusive bool) {
 }
 
 // Superseded reports whether another node may have run a unit since this one received a grant. If necessary, it
-// queries the leader. Unlike Confirm, it succeeds while a new leader has not decided yet.
+// queries the leader. It fails while a new leader has not decided yet, because the previous one may have moved the unit.
 func (w *Work) Superseded(ctx context.Context, id, grant uint64) (bool, error) {
 	if _, exclusive := w.Fence(id); !exclusive && w.Grant(id) == grant {
 		owner, err := w.owner(ctx, id)
-		if err != nil && !errors.Is(err, errUndecided) {
+		if err != nil {
 			return false, err
 		}
 		if owner != "" && owner != w.m.o.Node {
