@@ -346,7 +346,41 @@ func (r *recovery) rebuild(o shard.Options, l model.Layout, t tail) ([]error, er
 			return shard.RebuildManifest(o, outdated, t.base+1, nextNo)
 		}
 	}
-	return shard.Rebuild(o, t.first, nextNo)
+	// A compaction replaces blocks without a WAL entry, so an unlisted block may have the samples of a missing one.
+	missing, unlisted, err := shard.CompareBlocks(o, m)
+	if err != nil {
+		return nil, err
+	}
+	if !unlisted || !slices.ContainsFunc(missing, func(b shard.BlockRef) bool { return b.Object == nil }) {
+		return shard.Rebuild(o, t.first, nextNo)
+	}
+	outdated := fmt.Errorf("shard %d: the manifest lists blocks that are missing and omits blocks that exist, so the shard's %w", o.ID, errInconsistent)
+	damage, err := shard.RebuildManifest(o, outdated, t.first, nextNo)
+	if err != nil {
+		return nil, err
+	}
+	return damage, r.findUnreplaced(o, m, missing)
+}
+
+// findUnreplaced reports the missing blocks of the manifest old for which the rebuilt manifest has no replacement.
+func (r *recovery) findUnreplaced(o shard.Options, old *shard.Manifest, missing []shard.BlockRef) error {
+	m, err := shard.ReadManifest(o.FS, o.Dir)
+	if err != nil {
+		return err
+	}
+	added := slices.DeleteFunc(m.Blocks, func(b shard.BlockRef) bool {
+		return slices.ContainsFunc(old.Blocks, func(listed shard.BlockRef) bool { return listed.Tier == b.Tier && listed.Name == b.Name })
+	})
+	for _, gone := range missing {
+		replaces := func(b shard.BlockRef) bool {
+			return b.FromIndex <= gone.FromIndex && gone.ToIndex <= b.ToIndex && b.MinT <= gone.MaxT && gone.MinT <= b.MaxT
+		}
+		if !slices.ContainsFunc(added, replaces) {
+			r.find(fmt.Errorf("%s/%s: the block is missing", datadir.ShardPath(o.ID), gone.Name),
+				"up to %d samples, between %s", gone.Samples, model.Span(gone.MinT, gone.MaxT))
+		}
+	}
+	return nil
 }
 
 // partitionOf returns the partition for a shard whose manifest is lost. A split that was interrupted before

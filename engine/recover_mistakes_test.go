@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
@@ -189,6 +190,63 @@ func TestRecoverFromMistakes(t *testing.T) {
 				require.Equal(t, len(h.samples), len(got), "reported as lost: %s", lost)
 				require.True(t, within(h.samples, got))
 			}
+		})
+	}
+}
+
+// A compaction writes no WAL entry, so Open accepts the manifest from before it.
+func TestRecoverManifestFromBeforeCompaction(t *testing.T) {
+	for _, mistake := range []string{"only the manifest", "served meanwhile", "another block is lost"} {
+		t.Run(mistake, func(t *testing.T) {
+			dir := t.TempDir()
+			o := diskOptions()
+			o.Shards = 1
+			db, err := Open(dir, o)
+			require.NoError(t, err)
+			flush := func(at time.Time) {
+				_, err := db.Append(t.Context(), pods("m", 0, 50, at))
+				require.NoError(t, errors.Join(err, db.Flush(t.Context())))
+			}
+			flush(start.Add(-100 * 24 * time.Hour))
+			require.NoError(t, db.shards()[0].Maintain(t.Context(), start))
+			separate := db.shards()[0].Blocks()[0]
+			for i := range 8 {
+				flush(start.Add(time.Duration(i) * time.Second))
+			}
+			manifest := filepath.Join(dir, "shards/000/MANIFEST")
+			old, err := os.ReadFile(manifest)
+			require.NoError(t, err)
+			require.NoError(t, db.shards()[0].Maintain(t.Context(), start.Add(time.Hour)))
+			require.Less(t, len(db.shards()[0].Blocks()), 9, "no compaction")
+			require.NoError(t, db.Close())
+			require.NoError(t, os.WriteFile(manifest, old, 0o644))
+
+			want, wantLost := 450, ""
+			switch mistake {
+			case "served meanwhile":
+				db, err = Open(dir, o)
+				require.NoError(t, err)
+				flush(start.Add(time.Minute))
+				require.NoError(t, db.Close())
+				want += 50
+			case "another block is lost":
+				require.NoError(t, os.Remove(filepath.Join(dir, "shards/000", separate.Tier.String(), separate.Name)))
+				want -= 50
+				wantLost = "up to 50 samples, between " + model.Span(separate.MinT, separate.MaxT)
+			}
+			found, err := Recover(t.Context(), dir, o, func([]Finding) bool { return true })
+			require.NoError(t, err)
+			lost := ""
+			for _, f := range found {
+				lost += f.Lost
+			}
+			require.Equal(t, wantLost, lost, "%+v", found)
+			db, err = Open(dir, o)
+			require.NoError(t, err)
+			defer db.Close()
+			got, _, err := everything(t, db, false)
+			require.NoError(t, err)
+			require.Len(t, got, want)
 		})
 	}
 }

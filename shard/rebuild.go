@@ -107,6 +107,27 @@ func HasNewerBlocks(o Options, m *Manifest) (bool, error) {
 	return false, nil
 }
 
+// CompareBlocks compares the manifest m of a closed shard with its directories. missing are the listed blocks that
+// do not exist. unlisted reports whether there is a block that m does not list in that tier.
+func CompareBlocks(o Options, m *Manifest) (missing []BlockRef, unlisted bool, _ error) {
+	o.EnsureDefaults()
+	missing = slices.Clone(m.Blocks)
+	for _, tier := range []Tier{Hot, Warm, Cold} {
+		names, err := o.FS.List(o.tierDir(tier))
+		if err != nil && !notExist(err) {
+			return nil, false, err
+		}
+		for _, name := range names {
+			if i := slices.IndexFunc(missing, func(b BlockRef) bool { return b.Tier == tier && b.Name == name }); i >= 0 {
+				missing = slices.Delete(missing, i, i+1)
+			} else if _, ok := blockNumber(name); ok {
+				unlisted = true
+			}
+		}
+	}
+	return missing, unlisted, nil
+}
+
 // Identify returns the shard whose files dir contains. ok is false unless its manifest is readable and belongs
 // to the other files.
 func Identify(fsys vfs.FS, dir string) (id int, ok bool) {

@@ -23,6 +23,7 @@ var (
 //
 // A listed name is kept in every tier, so that swapped or aliased directories lose nothing. While a
 // listed block is missing, unlisted blocks are kept too: they may be the only copy of its samples.
+// Their names are then reserved, so that no new block replaces them.
 func (bs *blockSet) removeStrays() error {
 	listed := map[string]bool{spareName: bs.manifest.Table.hasSpare()}
 	for _, name := range bs.manifest.names() {
@@ -31,8 +32,11 @@ func (bs *blockSet) removeStrays() error {
 	_, missing := bs.missing()
 	incomplete := slices.Max(missing[:]) > 0
 	return bs.removeFiles(func(t Tier, name string) bool {
-		_, isBlock := blockNumber(name)
-		return !listed[name] && !(isBlock && incomplete) && (strayBlock.MatchString(name) || t == Hot && strayState.MatchString(name))
+		if no, isBlock := blockNumber(name); isBlock && incomplete {
+			bs.manifest.NextBlock = max(bs.manifest.NextBlock, no+1)
+			return false
+		}
+		return !listed[name] && (strayBlock.MatchString(name) || t == Hot && strayState.MatchString(name))
 	})
 }
 
