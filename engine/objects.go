@@ -238,7 +238,7 @@ func (db *DB) prepareObjects() {
 	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
 		db.replicator = replicator.New(&replicator.Env{Store: o.Objects.Store, Name: o.Objects.Name, BackupKeep: o.Objects.BackupKeep,
 			Replicated: o.Replicate != nil, FS: o.FS, Dir: db.dir, Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Failpoint: h.failpoint,
-			MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
+			HoldsLevel: o.MaxLevel != nil, MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
 		env.Owner = db.replicator.Owner
 		if db.shipper = db.replicator.Shipper; db.shipper != nil {
 			db.meta.Observe = db.shipper.NoteMeta

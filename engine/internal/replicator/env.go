@@ -26,6 +26,7 @@ type Env struct {
 	BackupKeep  time.Duration // 0 disables continuous backup
 	MemoryBytes int64         // see engine.ObjectOptions.BackupMemoryBytes
 	Replicated  bool
+	HoldsLevel  bool // max-feature-level is set, so earlier releases must be able to read the backup
 	FS          vfs.FS
 	Dir         string // the data directory
 	Clock       clock.Clock
