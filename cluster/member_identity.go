@@ -126,7 +126,7 @@ func loadIdentity(o *Options) (*identity, error) {
 	id, s := &identity{fs: o.FS, dir: o.Dir}, &self{}
 	id.now.Store(s)
 	file := path.Join(o.Dir, identityName)
-	b, err := vfs.ReadFile(o.FS, file)
+	err := s.read(o.FS, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := o.MayForm(); err != nil {
 			return nil, err
@@ -137,9 +137,6 @@ func loadIdentity(o *Options) (*identity, error) {
 	}
 	if err != nil {
 		return nil, err
-	}
-	if err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, s)); err != nil {
-		return nil, fmt.Errorf("%w: %s is corrupt (%w); %s", ErrIdentity, file, err, identityRemedy)
 	}
 	switch {
 	case s.Version != identityVersion && s.Version != restoredVersion:
@@ -155,6 +152,46 @@ func loadIdentity(o *Options) (*identity, error) {
 		return id, o.MayForm()
 	}
 	return id, nil
+}
+
+// read decodes an identity file.
+func (s *self) read(fsys vfs.FS, file string) error {
+	b, err := vfs.ReadFile(fsys, file)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, s)); err != nil {
+		return fmt.Errorf("%w: %s is corrupt (%w); %s", ErrIdentity, file, err, identityRemedy)
+	}
+	return nil
+}
+
+// AbsentShards returns the shards, out of count, of which the data directory of a stopped server has no complete
+// replica. A standalone directory has all shards.
+func AbsentShards(fsys vfs.FS, dir string, count int) (absent []int, _ error) {
+	var s self
+	if err := s.read(fsys, path.Join(dir, identityName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for i := range count {
+		if !s.hasShard(i) {
+			absent = append(absent, i)
+		}
+	}
+	return absent, nil
+}
+
+// hasShard reports whether the data directory has a complete replica of shard i.
+func (s *self) hasShard(i int) bool {
+	switch {
+	case s.Groups != nil:
+		_, lost := s.Lost[uint64(i)]
+		return s.Groups[uint64(i)] == voter && !lost
+	case s.Restored != nil:
+		_, restored := s.Restored.Shards[i]
+		return restored
+	}
+	return true
 }
 
 // newIncarnation returns a random ID for a data directory.

@@ -14,8 +14,10 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // exportFlags are the flags of the export command.
@@ -68,6 +70,7 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+	warnOfAbsentShards(stderr, f.data, db.Stats().Shards)
 	if before := db.DownsampledBefore(); minT < before {
 		fmt.Fprintln(stderr, "note:", api.ExportWarning(before, f.format))
 	}
@@ -85,6 +88,17 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		}
 	}
 	return out.Flush()
+}
+
+// warnOfAbsentShards reports the shards that the directory of a cluster node lacks.
+func warnOfAbsentShards(stderr io.Writer, dir string, count int) {
+	switch absent, err := cluster.AbsentShards(vfs.OS{}, dir, count); {
+	case err != nil:
+		fmt.Fprintf(stderr, "warning: failed to check whether %s has all shards: %v\n", dir, err)
+	case len(absent) > 0:
+		fmt.Fprintf(stderr, "warning: the export is incomplete, because %s belongs to a cluster node that lacks the shards %v of %d; "+
+			"for all series, use /api/v1/export on the running cluster, or restore a backup without --cluster-node\n", dir, absent, count)
+	}
 }
 
 // requireStore rejects a directory in which engine.Open would create an empty store.

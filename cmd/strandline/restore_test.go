@@ -2,6 +2,7 @@ package main
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,6 +26,18 @@ func TestRestorePrintsHowToStart(t *testing.T) {
 	require.Contains(t, out, "strandline serve --data "+dir+"/n1 --cluster-node n1 --cluster-peers "+peers+" --isolated\n")
 	_, started := tryServe(t, "--data", dir+"/n1")
 	require.False(t, started, "a node's directory was served as a standalone one")
+
+	warns := func(name string) bool {
+		out, err := exec.Command(binary, "export", "--data", dir+name, "--match", "absent").CombinedOutput()
+		require.NoError(t, err, string(out))
+		return strings.Contains(string(out), "the export is incomplete")
+	}
+	require.False(t, warns("/copy"))
+	for _, node := range []string{"n1", "n2", "n3", "n4"} { // at least one of them lacks a shard
+		out, err := restore("/four-"+node, "--cluster-node", node, "--cluster-peers", peers+",n4=127.0.0.1:4")
+		require.NoError(t, err, out)
+		require.Equal(t, !strings.Contains(out, "has the shards [0 1] of 2"), warns("/four-"+node), out)
+	}
 
 	for want, args := range map[string][]string{
 		"missing [cluster-peers]":       {"--cluster-node", "n1"},
