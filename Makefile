@@ -181,7 +181,7 @@ LONG_TESTS := TestClusterRestoresEveryPointInTime TestClusterRestoresAroundMisse
 	TestRestoreTier TestGarbageCollectionCrashes TestReplicasAreEqual TestOutOfOrderModel TestTierModelWithDownsampling TestLargeTable \
 	TestSpareCrashes TestMonthsAgainstPrometheus TestChurnAgainstPrometheus TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns \
 	TestKubePrometheusNeverFallsBackForSize TestLiveBackfillAndQueryAgree TestJoinsWithChurn TestCSVStoresTruthOrAdvises TestCSVBlocksAfterHead \
-	TestIsolationInCluster
+	TestInterruptedRestoreIntoCluster TestRestoredClusterKeepsHistory TestIsolationInCluster
 LONG_PACKAGES = $(filter-out $(E2E),$(patsubst %/,%,$(sort $(dir \
 	$(shell grep -rlwF --include='*_test.go' --exclude-dir=node_modules $(LONG_TESTS:%=-e 'func %') [a-z]*)))))
 # test runs their first seeds, and test-long runs all.

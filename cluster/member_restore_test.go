@@ -150,6 +150,29 @@ func (c *restoreFleet) requireNoCluster(text string) {
 	}
 }
 
+func TestAbsentShards(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newRestoreFleet(t)
+		absent, err := AbsentShards(c.backups, "/original", 8)
+		require.NoError(t, err)
+		require.Empty(t, absent)
+		check := func() {
+			for name := range c.peers {
+				absent, err := AbsentShards(c.disks.of(name), c.dirOf(name), 8)
+				require.NoError(t, err)
+				require.ElementsMatch(t, []int{0, 1, 2, 3, 4, 5, 6, 7}, slices.Concat(absent, c.nodeOf(c.disks.of(name), name).Shards(8)), name)
+			}
+		}
+		for name := range c.peers {
+			c.fromDirectory(name, "new")
+		}
+		check()
+		c.startAll()
+		c.requireComplete()
+		check()
+	})
+}
+
 func TestRestoreIntoCluster(t *testing.T) {
 	for source, restore := range map[string]func(*restoreFleet, string){
 		"directory": func(c *restoreFleet, name string) { c.fromDirectory(name, "new") },
@@ -425,8 +448,14 @@ func TestRestoredClusterKeepsHistory(t *testing.T) {
 		c.checkAll()
 		require.True(t, suspended(), "a larger limit that is still exceeded")
 
+		setLimit(limit)
+		c.checkAll()
+		require.True(t, suspended(), "the original limit again")
+
 		setLimit(1)
-		require.False(t, suspended())
+		c.checkAll()
+		require.Contains(t, fmt.Sprint(c.nodes["n1"].db.RetentionWarnings()), "will delete the oldest samples at")
+		time.Sleep(time.Hour + 5*time.Minute)
 		require.False(t, c.holds(0, math.MaxInt64))
 	})
 }
@@ -456,6 +485,6 @@ func TestRecoveredClusterKeepsHistory(t *testing.T) {
 		db := c.nodes["n1"].db
 		require.NoError(t, db.SetRetention(t.Context(), engine.RetentionSettings{Retention: -1, Bytes: 1 << 30}))
 		c.upkeep()
-		require.Empty(t, db.Records("retention/size"), "the limit applies again once the blocks fit")
+		require.Contains(t, string(db.Records("retention/size")[0].Value), `"enforced":true`, "the limit applies again once the blocks fit")
 	})
 }

@@ -126,7 +126,7 @@ func lives(t *testing.T, fsys vfs.FS, dir string, l *ledger) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if got := db.Records(""); len(got) != 2 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 2 || got[1].Key != retention.PolicyKey {
+	if got := db.Records(""); len(got) != 3 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 2 || got[1].Key != retention.PolicyKey || got[2].Key != retention.SuspendedKey {
 		t.Fatalf("records %+v", got)
 	}
 	if got, err := db.Metadata(t.Context(), "m"); err != nil || len(got) != 1 || got[0].Help != "h" {

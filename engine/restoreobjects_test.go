@@ -238,7 +238,7 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		if r.Key != retention.PolicyKey && (db.replicator == nil || replicator.IsBackedUp(r.Key)) {
+		if r.Key != retention.PolicyKey && r.Key != retention.SuspendedKey && (db.replicator == nil || replicator.IsBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}

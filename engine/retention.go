@@ -71,7 +71,8 @@ func (r *Replicas) RetentionBytes() int64 {
 }
 
 // SuspendSizeLimit keeps the size limit from deleting samples until every member is within it, or all members
-// lower it. Only a Committer that has not started yet, and that is the only member, may call it.
+// lower it and a grace period has passed. Only a Committer that has not started yet, and that is the only member,
+// may call it.
 func (r *Replicas) SuspendSizeLimit() error {
 	_, err := r.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{retention.Suspension()}}})
 	return err

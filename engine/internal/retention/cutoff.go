@@ -44,7 +44,7 @@ func (m *Manager) retained(p *Policy, now time.Time) span {
 // predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
-	limit = m.enforcedLimit(limit)
+	limit = m.eventualLimit(limit)
 	kept = m.retained(newPolicy(noLimit, nil, limit), now)
 	if c := m.env.Node.Peers(); c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)

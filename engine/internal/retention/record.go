@@ -168,7 +168,7 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 	if err := m.recordDecision(ctx, &d, record, in.grace, graceRecord.Rev); err != nil {
 		return nil, false, err
 	}
-	if err := m.resumeSizeLimit(ctx, d.policy.bytes, peers); err != nil {
+	if err := m.updateSuspension(ctx, record.policy.bytes, d.policy.bytes, peers); err != nil {
 		return nil, false, err
 	}
 	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
@@ -191,9 +191,6 @@ func (m *Manager) recordDecision(ctx context.Context, d *policyDecision, old *po
 			c.Changes = append(c.Changes, model.Change{Key: fmt.Sprintf("%s%02d", PolicyPrefix, i), Value: data[:n], Delete: n == 0})
 			data = data[n:]
 		}
-	}
-	if m.suspended() && lowersLimit(old.policy.bytes, d.policy.bytes) {
-		c.Changes = append(c.Changes, model.Change{Key: SuspendedKey, Delete: true})
 	}
 	if d.grace != oldGrace {
 		data, err := json.Marshal(d.grace)
