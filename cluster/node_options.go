@@ -78,6 +78,8 @@ type Options struct {
 	// FetchRate is the maximum rate, in bytes per second, at which blocks are fetched from other
 	// nodes. 0: no limit.
 	FetchRate int64
+	// Isolated is the server's isolated setting. It is only reported in Status.
+	Isolated bool
 	// OnWait, if set, is called with a description of what Start is waiting for and how to resolve
 	// it, and with "" when the wait ends. It must not block.
 	OnWait func(why string)

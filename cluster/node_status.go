@@ -42,6 +42,8 @@ type Status struct {
 	Healing string `json:"healing,omitempty"`
 	// HealingPaused reports that an operator has paused automatic plans.
 	HealingPaused bool `json:"healingPaused,omitempty"`
+	// Isolated reports that the responding node has the isolated setting.
+	Isolated bool `json:"isolated,omitempty"`
 	// Split reports the number of shards and the progress of a split. SharedBytes covers all reachable nodes.
 	Split *engine.SplitStatus `json:"split,omitempty"`
 	// SettingDifferences lists the settings that must be equal on all nodes but are not.
@@ -169,6 +171,7 @@ func (n *Node) Status(ctx context.Context) Status {
 		}
 	}
 	s.DownZone = s.downZone()
+	s.Isolated = n.opts.Isolated
 	s.SettingDifferences = n.currentSettingDifferences(ctx, there)
 	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)), m.Automation.Paused
 	return s

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/server/config"
 )
 
 func newCluster() *cobra.Command {
@@ -112,6 +113,9 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		if n.State == "draining" && n.Replicas > 0 && !s.Plan.Open() {
 			fmt.Fprintf(w, "\nnode %s is marked for draining, but no plan is in progress: run `strandline cluster rebalance` to continue, or `strandline cluster add %[1]s` to keep the node\n", n.Name)
 		}
+	}
+	if s.Isolated {
+		fmt.Fprintf(w, "\nwarning: node %s: %s\n", s.Node, config.IsolatedWarning)
 	}
 	writeHealth(w, s.Nodes)
 	writeRedundancy(w, &s)

@@ -45,6 +45,16 @@ func TestStatusShowsFeatureLevel(t *testing.T) {
 	}
 }
 
+func TestStatusShowsIsolated(t *testing.T) {
+	for _, isolated := range []bool{false, true} {
+		b, err := json.Marshal(cluster.Status{Node: "n1", Isolated: isolated})
+		require.NoError(t, err)
+		var out strings.Builder
+		require.NoError(t, writeStatus(&out, b))
+		require.Equal(t, isolated, strings.Contains(out.String(), "warning: node n1: isolated is set"))
+	}
+}
+
 // TestPlanOfFew: a plan that leaves shards on two nodes, or one, says what that means.
 func TestPlanOfFew(t *testing.T) {
 	less := []cluster.Move{{Shard: 0, From: "n3"}}

@@ -219,7 +219,7 @@ func (c *Config) MapURLs(f func(string) string) *Config {
 func (c *Config) Warnings() []string {
 	warnings := append(c.retentionWarnings(), c.ignored...)
 	if c.Isolated {
-		warnings = append(warnings, isolatedWarning)
+		warnings = append(warnings, IsolatedWarning)
 	}
 	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
 		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")

@@ -1,6 +1,8 @@
 package config
 
-const isolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups and the object store are disabled"
+// IsolatedWarning describes the effects of Config.Isolated.
+const IsolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups and the object store are disabled; " +
+	"for production, restart the server without that setting"
 
 // isolate disables the settings with which a restored copy would act on the systems of the original. Stored rules
 // and alert subscriptions are not settings, so the server must check Isolated for those.

@@ -30,6 +30,8 @@ type API struct {
 	// DroppedAlertmanagers, if set before the first request, returns the URLs of the Alertmanagers that were
 	// discovered but dropped by relabeling.
 	DroppedAlertmanagers func() []string
+	// NotEvaluated, if set before the first request, replaces the warning that another node evaluates the rules.
+	NotEvaluated string
 
 	m      *Manager
 	parser parser.Parser

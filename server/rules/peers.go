@@ -150,7 +150,7 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 	list = a.localReports(path, f)
 	if a.m.o.Cluster == nil {
 		if !a.m.evaluates() {
-			warnings = []string{"rules are evaluated by another node of the cluster: query that node for their state"}
+			warnings = []string{cmp.Or(a.NotEvaluated, "rules are evaluated by another node of the cluster: query that node for their state")}
 		}
 		return list, warnings
 	}

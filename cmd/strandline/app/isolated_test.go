@@ -86,6 +86,13 @@ func testIsolatedServer(t *testing.T, extra ...string) {
 	require.Equal(t, before, lastEvaluation())
 	_, targets := f.request("GET", "/api/v1/targets", "")
 	require.NotContains(t, targets, "/metrics")
+	for _, target := range []string{"/api/v1/notifications", "/api/v1/rules", "/api/v1/alerts"} {
+		_, body := f.request("GET", target, "")
+		require.Contains(t, body, "isolated is set", target)
+	}
+	if len(extra) > 0 {
+		f.await("/api/v1/cluster/status", `"isolated":true`)
+	}
 	isolated.Store(false)
 	res, body := f.request("POST", "/-/reload", "")
 	require.NotEqual(t, 200, res.StatusCode)

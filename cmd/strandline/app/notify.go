@@ -8,6 +8,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
 )
 
 // notifyFunc adds a notification about a condition that has held since a time.
@@ -24,6 +25,9 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	_, loaded := env.reloads.last()
 	for _, text := range env.reloads.current().Ignored() {
 		add("Configuration: "+text+".", loaded)
+	}
+	if env.cfg.Isolated {
+		add("Configuration: "+config.IsolatedWarning+".", loaded)
 	}
 	tokenNotifications(env.reloads.current().Tokens, time.Now(), add)
 	healthNotifications(env.health.cluster.Load(), add)

@@ -128,6 +128,9 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	r.catalog = rules.NewCatalog(r.manager, catalog)
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
+	if c.Isolated {
+		r.api.NotEvaluated = config.IsolatedWarning
+	}
 	if store.cluster != nil {
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
