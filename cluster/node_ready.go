@@ -14,7 +14,7 @@ import (
 // Ready returns nil if this node should receive client traffic, and if another node may stop without costing
 // a quorum, as far as that depends on this one:
 //
-//  1. No other node is healthier; see CheckHealth.
+//  1. CheckHealth succeeds.
 //  2. Every group with a replica here has a leader, and this node is not far behind it.
 //  3. The cluster's map is stored.
 //  4. This node has the replicas and votes that it should.
