@@ -133,7 +133,7 @@ func (l *layout) replace(old, successor string) ([]Move, error) {
 			return nil, fmt.Errorf("%s already has a replica of shard %d, and no other member can receive it; choose a new node", successor, s)
 		default:
 			return nil, fmt.Errorf("with %s, shard %d would have too many replicas in zone %s, and no other member can receive it; "+
-				"choose a node in the zone of %s, or run `strandline cluster drain %[4]s` to give up that zone", successor, s, l.m.Zone(successor), old)
+				"choose a node in the zone of %s, or run `strandline cluster drain %[4]s` to stop using that zone", successor, s, l.m.Zone(successor), old)
 		}
 	}
 	return l.moves(), nil

@@ -38,13 +38,16 @@ func planChange(m *placement.Map, c change, nodes availability) (*placement.Prop
 		receiver = c.node
 	}
 	switch {
+	case slices.Contains(nodes.down, c.successor) && !slices.Contains(nodes.down, c.node) && m.Replicas(c.successor) > m.Replicas(c.node):
+		return nil, fmt.Errorf("%w: the new node, %s, is unreachable; start it, or run `strandline cluster replace %[2]s %s` if it is the node to be replaced",
+			wire.ErrRefused, c.successor, c.node)
 	case slices.Contains(nodes.down, receiver):
 		return nil, unreachableDestination(m, receiver)
 	case slices.Contains(nodes.full, c.successor):
 		return nil, fmt.Errorf("%w: node %s has less than min-free-bytes of disk space; free some, or choose another node", wire.ErrRefused, c.successor)
 	}
 	if c == (change{}) && !lacksReplicas(m, nodes.down) {
-		r.Down = nil // the balance depends on whether they return, so checkDestinations asks the operator
+		r.Down = nil // the balance depends on whether they return, so checkDestinations leaves the decision to the operator
 	}
 	if c.node != "" && c.successor == "" {
 		m = withState(m, c.node, c.state)
