@@ -108,7 +108,7 @@ func (st *storage) checkRestored() error {
 		return nil
 	}
 	if me.Cluster == "" && (len(o.Without) > 0 || !slices.Equal(me.Restored.Nodes, slices.Sorted(maps.Keys(o.Peers)))) {
-		return fmt.Errorf("%w: %s %v; list exactly these nodes in cluster-peers, without cluster-join and cluster-without, or restore all nodes again with the new list",
+		return fmt.Errorf("%w: %s %v; list exactly these nodes in cluster-peers, without cluster-without, or restore all nodes again with the new list",
 			ErrIdentity, o.Dir, me.Restored)
 	}
 	changed := func(id uint64) error {

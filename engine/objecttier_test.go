@@ -280,6 +280,7 @@ func TestTierWithWrongSettings(t *testing.T) {
 			want    string
 		}{
 			{ObjectOptions{}, "object-store.url is not set"},
+			{ObjectOptions{}, "do not set isolated"},
 			{ObjectOptions{Store: other, Name: "other"}, "other does not contain"},
 			{ObjectOptions{Store: other, Name: "other", TierAfter: time.Hour}, "other does not contain"},
 		} {

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -96,6 +97,18 @@ func (f *restoreFlags) nextSteps(node engine.RestoreNode, shards int) string {
 		f.node, node.Shards(shards), shards, startAdvice(fmt.Sprintf("--data %s --cluster-node %s --cluster-peers %s", f.dir, f.node, f.peers)))
 }
 
+// formatIndexes lists the last log index of each shard, with "-" for those that the node has not restored.
+func formatIndexes(indexes []uint64, node engine.RestoreNode) []string {
+	list := make([]string, len(indexes))
+	for i, index := range indexes {
+		list[i] = "-"
+		if node == nil || slices.Contains(node.Shards(len(indexes)), i) {
+			list[i] = fmt.Sprint(index)
+		}
+	}
+	return list
+}
+
 // startAdvice follows the report of every restore. flags are the flags of serve that select the restored data.
 func startAdvice(flags string) string {
 	return fmt.Sprintf(`
@@ -132,7 +145,7 @@ func (f *restoreFlags) fromBucket(cmd *cobra.Command, node engine.RestoreNode) (
 		newer = fmt.Sprintf(" (can include writes up to %s)", p.Newest.Format(time.RFC3339Nano))
 	}
 	report := fmt.Sprintf("restored store %s as of %s%s into %s: %d shards, %d bytes downloaded; last log index per shard %v\n",
-		p.Backup.StoreID, p.Time.Format(time.RFC3339Nano), newer, f.dir, len(p.Indexes), p.Downloaded, p.Indexes)
+		p.Backup.StoreID, p.Time.Format(time.RFC3339Nano), newer, f.dir, len(p.Indexes), p.Downloaded, formatIndexes(p.Indexes, node))
 	if err != nil {
 		report, err = "partially "+report, fmt.Errorf("%w; %s can be used, but lacks the data that is listed as missing", err, f.dir)
 	}

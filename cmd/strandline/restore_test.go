@@ -7,7 +7,19 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
+
+// secondShard is a node that restores only shard 1.
+type secondShard struct{ engine.RestoreNode }
+
+func (secondShard) Shards(int) []int { return []int{1} }
+
+func TestFormatIndexes(t *testing.T) {
+	require.Equal(t, []string{"0", "7"}, formatIndexes([]uint64{0, 7}, nil))
+	require.Equal(t, []string{"-", "7"}, formatIndexes([]uint64{0, 7}, secondShard{}))
+}
 
 func TestRestorePrintsHowToStart(t *testing.T) {
 	const peers = "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"

@@ -57,7 +57,7 @@ func (t *Tier) unconfigured() error {
 	}
 	if objects := t.Objects(); len(objects) > 0 {
 		return fmt.Errorf("%d blocks are in an object store, but object-store.url is not set, so queries that need their raw samples fail; "+
-			"set it to the bucket and prefix that contain %s", len(objects), objects[0].Key)
+			"set it to the bucket and prefix that contain %s, and do not set isolated, which disables it", len(objects), objects[0].Key)
 	}
 	return nil
 }
