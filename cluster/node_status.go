@@ -68,8 +68,9 @@ type NodeStatus struct {
 	Zone      string `json:"zone,omitempty"`
 	Weight    int    `json:"weight"`
 	DiskFull  bool   `json:"diskFull,omitempty"` // less than min-free-bytes is free, so the node rejects writes
-	// Health is the node's health record, as the node that reports the status sees it.
-	Health Health `json:"health"`
+	// Health is the node's health record, as the node that reports the status sees it. It is nil in the
+	// status of an older release.
+	Health *Health `json:"health,omitempty"`
 }
 
 // PeerStatus describes another node.
@@ -154,7 +155,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	explainBlockedSplit(s.Split, &s.Groups[s.Split.Next])
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 		x := nodeStatus(m, name, said)
-		x.Health = n.Health()[name]
+		x.Health = new(n.Health()[name])
 		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
 		if p := there[name].Placement; p != nil {
 			s.Healing, x.DiskFull = cmp.Or(p.Healing, s.Healing), p.Spare < 0

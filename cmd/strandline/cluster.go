@@ -152,6 +152,9 @@ func writeFeatureLevel(w io.Writer, level int) {
 func writeHealth(w io.Writer, nodes []cluster.NodeStatus) {
 	for i := range nodes {
 		n := &nodes[i]
+		if n.Health == nil {
+			continue
+		}
 		for _, p := range n.Health.Problems {
 			if p.Cause == "disk" && n.DiskFull { // writeRedundancy reports it, also for older servers
 				continue

@@ -200,12 +200,15 @@ func (s *snapshot) checkAvailable(except string) error {
 func (s *snapshot) checkHealth(node string) error {
 	var own cluster.Health
 	for i := range s.status.Nodes {
-		if n := &s.status.Nodes[i]; n.Name == node {
-			own = n.Health
+		if n := &s.status.Nodes[i]; n.Name == node && n.Health != nil {
+			own = *n.Health
 		}
 	}
 	for i := range s.status.Nodes {
 		n := &s.status.Nodes[i]
+		if n.Health == nil {
+			continue
+		}
 		if problem, blocks := n.Health.BlocksRestartOf(own); blocks {
 			return fmt.Errorf("node %s %s", n.Name, problem.Detail)
 		}

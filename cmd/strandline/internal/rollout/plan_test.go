@@ -45,7 +45,7 @@ func (s *snapshot) drained(i int) {
 
 func (s *snapshot) sick(cause cluster.Cause, nodes ...int) {
 	for _, i := range nodes {
-		s.status.Nodes[i].Health.Problems = []cluster.Problem{{Cause: cause, Detail: "is sick"}}
+		s.status.Nodes[i].Health = &cluster.Health{Problems: []cluster.Problem{{Cause: cause, Detail: "is sick"}}}
 	}
 }
 
@@ -102,7 +102,7 @@ func TestPlanRollout(t *testing.T) {
 		"the release may have the same failing discovery": {3, true, func(s *snapshot) {
 			s.sick("discovery", 2)
 			s.pods[2].outdated = false
-			s.status.Nodes[1].Health.Legacy = true
+			s.status.Nodes[1].Health = &cluster.Health{Legacy: true}
 		}, step{evict, "s-1"}},
 		"Alertmanager is down for all nodes": {3, true, func(s *snapshot) { s.sick("alertmanager", 0, 1, 2) }, step{evict, "s-2"}},
 		"sick pod first":                     {3, true, func(s *snapshot) { s.sick("alertmanager", 0) }, step{evict, "s-0"}},
