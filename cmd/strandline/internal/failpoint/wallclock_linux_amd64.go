@@ -11,7 +11,8 @@ import (
 // The assembly code uses these variables. They are set once, before the program starts.
 var (
 	vdsoClockGettime uintptr // the function that the runtime called originally
-	wallClockOffset  *int64  // seconds, in a shared mapping of the offset file
+	//lint:ignore U1000 only the assembly code reads it
+	wallClockOffset *int64 // seconds, in a shared mapping of the offset file
 )
 
 // installClockShim makes the runtime read clocks through a function that adds wallClockOffset to the wall clock.
