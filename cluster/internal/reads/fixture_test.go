@@ -66,6 +66,13 @@ func newFakeCluster(t *testing.T, shards ...string) *fakeCluster {
 		n.svc = New(t.Context(), Options{Map: c, Locator: n, Freshness: n, Liveness: c, Peers: pool, Replicas: n.replicas, Life: uint64(i + 1), Now: time.Now,
 			Logger: slog.New(slog.DiscardHandler), Heartbeat: time.Second, LivenessTimeout: 2 * time.Second, CommitTimeout: 5 * time.Second})
 	}
+	// Reads prefer connected nodes, so the choice of a replica would otherwise depend on which link is established first.
+	for _, n := range c.nodes {
+		for name := range c.nodes {
+			n.svc.opts.Peers.Link(name)
+		}
+	}
+	time.Sleep(time.Second)
 	return c
 }
 
