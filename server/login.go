@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -16,7 +17,7 @@ import (
 )
 
 // pathLogin starts a sign-in at the OpenID Connect provider, and is also the redirect URI. It must be in the
-// directory of pathSession; see setCookie.
+// directory of pathSession; see sessionCookie.set.
 const pathLogin = "/api/v1/login"
 
 // maxNext keeps the state cookie below the 4 KB that browsers store. It applies to the escaped value.
@@ -36,7 +37,7 @@ func (s *Server) login(ctx *fasthttp.RequestCtx) {
 	// The provider's redirect comes from another site, so a Strict cookie would not be sent with it.
 	cookie := func() string { return cookieOf(k, external.Scheme == "https") + "-login" }
 	setState := func(value string, life time.Duration) {
-		setCookie(ctx, cookie(), value, life, fasthttp.CookieSameSiteLaxMode)
+		setCookie(ctx, cookie(), value, "", life, http.SameSiteLaxMode)
 	}
 	var id auth.Identity
 	var location string
@@ -54,7 +55,7 @@ func (s *Server) login(ctx *fasthttp.RequestCtx) {
 		id, err = k.FinishLogin(timeout, a, l, string(args.Peek("state")), string(args.Peek("code")))
 		if err == nil && id.Role.Allows(auth.Read) {
 			setState("", -time.Second)
-			_, err = s.openSession(timeout, ctx, a, id, external.Scheme == "https")
+			_, err = s.openSession(timeout, ctx, a, id, sessionCookie{secure: external.Scheme == "https", path: s.below + "/"})
 		}
 		location = base + "/" + l.Next
 	}

@@ -87,7 +87,7 @@ func TestLoginAcrossNodes(t *testing.T) {
 	res := l.finish(p.node(), code)
 	require.Equal(t, "https://here.example/db/graph?g0.expr=up#a", string(res.Header.Peek("Location")))
 	c := newCookie(t, res)
-	require.Equal(t, []any{http.SameSiteStrictMode, true, true, 8 * 3600, ""}, []any{c.SameSite, c.Secure, c.HttpOnly, c.MaxAge, c.Path})
+	require.Equal(t, []any{http.SameSiteStrictMode, true, true, 8 * 3600, "/db/"}, []any{c.SameSite, c.Secure, c.HttpOnly, c.MaxAge, c.Path})
 	require.Less(t, len(c.Value), 100)
 	requireResponse(t, l.finish(p.node(), code), 401, "invalid_grant")
 

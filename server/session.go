@@ -1,10 +1,8 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -19,35 +17,22 @@ const pathSession = "/api/v1/session"
 // storeTimeout is how long it may take to store what becomes of a session.
 const storeTimeout = 15 * time.Second
 
-// securePrefix marks a cookie that browsers accept only over HTTPS.
-const securePrefix = "__Secure-"
-
 // SetSessions sets the store of web UI sessions. Signing in is not possible until it is called. It
 // is safe for concurrent use.
 func (s *Server) SetSessions(k *auth.Sessions) { s.sessions.Store(k) }
 
-// cookieOf names the cookie of a session. Cookies don't know ports, so that the servers of a host
-// need names of their own. One that came by HTTPS has another, since a page over plain HTTP
-// could not replace it.
-func cookieOf(k *auth.Sessions, secure bool) string {
-	if secure {
-		return securePrefix + "strandline-" + k.Name()
-	}
-	return "strandline-" + k.Name()
-}
-
-// signedIn recognises who has signed in on the page that asks.
+// signedIn returns the identity of the request's session, if the request comes from the web UI.
 func (s *Server) signedIn(a *auth.Authenticator, h *fasthttp.RequestHeader) (auth.Identity, error) {
 	k := s.sessions.Load()
 	if k == nil || !s.ownPage(h) {
 		return auth.Identity{}, auth.ErrDenied
 	}
-	if !bytes.HasPrefix(h.Peek("Origin"), []byte("http://")) {
-		if id, err := k.Identify(a, string(h.Cookie(cookieOf(k, true)))); err == nil {
+	for _, token := range sessionTokens(k, h) {
+		if id, err := k.Identify(a, token); err == nil {
 			return id, nil
 		}
 	}
-	return k.Identify(a, string(h.Cookie(cookieOf(k, false))))
+	return auth.Identity{}, auth.ErrDenied
 }
 
 // session answers pathSession.
@@ -55,6 +40,7 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	h := &ctx.Request.Header
 	ctx.Response.Header.Set("Cache-Control", "no-store")
 	a, k := s.auth.Load(), s.sessions.Load()
+	cookie, validPath := s.sessionCookieFor(ctx)
 	switch {
 	case h.IsGet() || h.IsHead():
 		id, _ := s.identify(h, ctx.Conn(), route{}) // an error: it is nobody
@@ -67,10 +53,12 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	case !s.ownPage(h):
 		s.refuse(ctx, pathSession, &refusal{code: fasthttp.StatusForbidden, kind: "forbidden",
 			text: "only this server's web UI can sign in and out; behind a proxy, forward the Host header"})
+	case !validPath:
+		httpjson.Error(ctx, fasthttp.StatusBadRequest, "bad_data", "invalid parameter "+paramCookiePath+": expected an escaped, absolute URL path without a semicolon")
 	case h.IsPost():
-		s.signIn(ctx, a)
+		s.signIn(ctx, a, cookie)
 	default:
-		s.signOut(ctx, a, k)
+		s.signOut(ctx, a, k, cookie)
 	}
 }
 
@@ -94,8 +82,8 @@ func (s *Server) writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
 		"data": sessionResponse{id.Name, id.Role.Covered(), id.InSession(), a != nil && a.HasSingleSignOn(), id.Team, id.Scope.Narrow(within).String()}})
 }
 
-// signIn gives a new session for a secret, whatever cookie came along.
-func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator) {
+// signIn exchanges credentials for a new session. It ignores any existing session.
+func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator, cookie sessionCookie) {
 	h := &ctx.Request.Header
 	id, err := a.Identify(string(h.Peek("Authorization")))
 	if why := deny(id, err, auth.Read); why != nil { // the page would have nothing to show
@@ -104,7 +92,7 @@ func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator) {
 	}
 	store, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	switch id, err = s.openSession(store, ctx, a, id, s.secure(h)); {
+	switch id, err = s.openSession(store, ctx, a, id, cookie); {
 	case errors.Is(err, auth.ErrDenied):
 		s.refuse(ctx, pathSession, deny(id, err, auth.Read))
 	case err != nil:
@@ -115,53 +103,35 @@ func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator) {
 }
 
 // openSession sets the cookie of a new session for id, and returns the identity of that session.
-func (s *Server) openSession(ctx context.Context, rc *fasthttp.RequestCtx, a *auth.Authenticator, id auth.Identity, secure bool) (auth.Identity, error) {
+func (s *Server) openSession(ctx context.Context, rc *fasthttp.RequestCtx, a *auth.Authenticator, id auth.Identity, cookie sessionCookie) (auth.Identity, error) {
 	k := s.sessions.Load()
 	token, err := k.Open(ctx, id)
 	if err == nil {
 		id, err = k.Identify(a, token)
 	}
 	if err == nil {
-		setCookie(rc, cookieOf(k, secure), token, a.SessionLength(id), fasthttp.CookieSameSiteStrictMode)
+		cookie.set(rc, k, token, a.SessionLength(id))
 		s.audit(rc, "signed in", id)
 	}
 	return id, err
 }
 
-// signOut ends the session. The browser forgets it in any case.
-func (s *Server) signOut(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *auth.Sessions) {
-	h := &ctx.Request.Header
-	setCookie(ctx, cookieOf(k, s.secure(h)), "", -time.Second, fasthttp.CookieSameSiteStrictMode)
-	id, err := s.signedIn(a, h)
-	if err != nil { // it is over
-		s.writeIdentity(ctx, auth.Identity{})
-		return
-	}
+// signOut revokes all sessions of the request, because the browser would otherwise continue with the next one.
+// It removes the cookie even if that fails.
+func (s *Server) signOut(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *auth.Sessions, cookie sessionCookie) {
+	cookie.set(ctx, k, "", -time.Second)
 	store, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	if err := k.End(store, id); err != nil {
-		httpjson.Error(ctx, fasthttp.StatusServiceUnavailable, "unavailable", "this browser is signed out, but a copy of its session cookie would still be accepted: "+err.Error())
-		return
+	for _, token := range sessionTokens(k, &ctx.Request.Header) {
+		id, err := k.Identify(a, token)
+		if err != nil { // it has already ended
+			continue
+		}
+		if err := k.End(store, id); err != nil {
+			httpjson.Error(ctx, fasthttp.StatusServiceUnavailable, "unavailable", "this browser is signed out, but a copy of its session cookie would still be accepted: "+err.Error())
+			return
+		}
+		s.audit(ctx, "signed out", id)
 	}
-	s.audit(ctx, "signed out", id)
 	s.writeIdentity(ctx, auth.Identity{})
-}
-
-// secure reports whether a page came by HTTPS, perhaps from a proxy that speaks it for us.
-func (s *Server) secure(h *fasthttp.RequestHeader) bool {
-	return s.o.TLS != nil || bytes.HasPrefix(h.Peek("Origin"), []byte("https://"))
-}
-
-// setCookie sets a cookie for the paths beside pathSession, as the browser sees them: behind a
-// proxy they may lie below another one, of which we need not know.
-func setCookie(ctx *fasthttp.RequestCtx, name, value string, life time.Duration, site fasthttp.CookieSameSite) {
-	c := fasthttp.AcquireCookie()
-	defer fasthttp.ReleaseCookie(c)
-	c.SetKey(name)
-	c.SetValue(value)
-	c.SetMaxAge(int(life.Seconds()))
-	c.SetHTTPOnly(true)
-	c.SetSameSite(site)
-	c.SetSecure(strings.HasPrefix(name, securePrefix))
-	ctx.Response.Header.SetCookie(c)
 }

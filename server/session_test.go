@@ -122,8 +122,8 @@ func TestCookie(t *testing.T) {
 	s := newGuarded(t, hooktest.NewStore())
 	cookie, res := s.signInAs(t, auth.Read, home, "")
 	name, token, _ := strings.Cut(cookie, "=")
-	const rest = "; max-age=2592000; HttpOnly; SameSite=Strict"
-	if got := string(res.Header.Peek("Set-Cookie")); got != cookie+rest || !strings.HasPrefix(name, "strandline-") || len(token) < 64 {
+	const rest = "; Path=/; Max-Age=2592000; HttpOnly; SameSite=Strict"
+	if got := setCookies(res)[0]; got != cookie+rest || !strings.HasPrefix(name, "strandline-") || len(token) < 64 {
 		t.Errorf("got %s", got)
 	}
 	if got := string(res.Header.Peek("Cache-Control")); got != "no-store" {
@@ -134,12 +134,12 @@ func TestCookie(t *testing.T) {
 		t.Errorf("got %s after %s", again, cookie)
 	}
 	overTLS, res := s.signInAs(t, auth.Read, "https://here.example:9595", "") // by a proxy
-	if got := string(res.Header.Peek("Set-Cookie")); !strings.HasPrefix(got, "__Secure-"+name+"=") || !strings.HasSuffix(got, "; HttpOnly; secure; SameSite=Strict") {
+	if got := string(res.Header.Peek("Set-Cookie")); !strings.HasPrefix(got, "__Secure-"+name+"=") || !strings.HasSuffix(got, "; HttpOnly; Secure; SameSite=Strict") {
 		t.Errorf("got %s", got)
 	}
 	s.o.TLS = &tls.Config{}
 	res = s.as("POST "+pathSession, map[string]string{headerPage: "x", "Authorization": "Bearer read"})
-	if got := string(res.Header.Peek("Set-Cookie")); !strings.HasPrefix(got, "__Secure-"+name+"=") || !strings.Contains(got, "; secure;") {
+	if got := string(res.Header.Peek("Set-Cookie")); !strings.HasPrefix(got, "__Secure-"+name+"=") || !strings.Contains(got, "; Secure;") {
 		t.Errorf("by the server's own TLS: got %s", got)
 	}
 	for origin, want := range map[string]int{"https://here.example:9595": 200, home: 401} {
@@ -165,7 +165,7 @@ func TestSignOut(t *testing.T) {
 	for range 2 { // the second time it is over already
 		res := other.as("DELETE "+pathSession, map[string]string{"Origin": home, "Cookie": cookie})
 		name, _, _ := strings.Cut(cookie, "=")
-		if got := string(res.Header.Peek("Set-Cookie")); res.StatusCode() != 200 || got != name+"=; max-age=0; HttpOnly; SameSite=Strict" {
+		if got := setCookies(res)[0]; res.StatusCode() != 200 || got != name+"=; Path=/; Max-Age=0; HttpOnly; SameSite=Strict" {
 			t.Errorf("got %d %s", res.StatusCode(), got)
 		}
 		if got := ask(cookie); !slices.Equal(got, []int{401, 401}) {
@@ -177,7 +177,7 @@ func TestSignOut(t *testing.T) {
 	}
 	store.Fail(func(*model.RecordChange) error { return model.ErrUnavailable })
 	res := s.as("DELETE "+pathSession, map[string]string{"Origin": home, "Cookie": kept})
-	if res.StatusCode() != 503 || !strings.Contains(string(res.Header.Peek("Set-Cookie")), "max-age=0") {
+	if res.StatusCode() != 503 || !strings.Contains(string(res.Header.Peek("Set-Cookie")), "Max-Age=0") {
 		t.Errorf("without a majority: got %d %s", res.StatusCode(), res.Header.Peek("Set-Cookie"))
 	}
 }
@@ -301,6 +301,7 @@ func TestCookiesOfOneHost(t *testing.T) {
 	}
 	proxy := httptest.NewServer(mux)
 	defer proxy.Close()
+	proxy.URL = strings.Replace(proxy.URL, "127.0.0.1", "localhost", 1) // a cookie for / would also be sent to the proxy's paths
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -308,7 +309,11 @@ func TestCookiesOfOneHost(t *testing.T) {
 	browser := &http.Client{Jar: jar}
 	ask := func(method, base, token string) string {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), method, base+pathSession, nil)
+		prefix := strings.TrimPrefix(base, proxy.URL)
+		if prefix == base {
+			prefix = ""
+		}
+		req, err := http.NewRequestWithContext(t.Context(), method, base+pathSession+"?cookie_path="+prefix+"/", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func TestPageBelowAPath(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for _, c := range got.Cookies {
-		if !strings.HasPrefix(c.Name, "__Secure-") || c.Path != "/kept/api/v1" && c.Path != "/taken/off/api/v1" || c.SameSite != "Strict" || !c.Secure || !c.HTTPOnly {
+		if !strings.HasPrefix(c.Name, "__Secure-") || c.Path != "/kept/" && c.Path != "/taken/off/" || c.SameSite != "Strict" || !c.Secure || !c.HTTPOnly {
 			t.Errorf("got %+v", c)
 		}
 	}
