@@ -165,7 +165,8 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 		if match != "" {
 			form.Set("match[]", match)
 		}
-		if err := f.with.get(ctx, "/api/v1/label/"+url.PathEscape(v.Label)+"/values", form, &found); err != nil {
+		name := model.EscapeName(v.Label, model.ValueEncodingEscaping) // a path segment cannot contain a slash
+		if err := f.with.get(ctx, "/api/v1/label/"+name+"/values", form, &found); err != nil {
 			return "", err
 		}
 	}

@@ -12,6 +12,7 @@ parameters:
   case_sensitive: {type: boolean, default: true, description: Whether search terms are case-sensitive}
   confirm: {type: boolean, description: Permanently discard the unreadable samples of the block}
   consistency: {enum: [stale, leader, linearizable], description: Read consistency in a cluster}
+  cookie_path: {type: string, description: "Path of the session cookie. The default is the path of external-url for requests from that origin, and otherwise /"}
   cost: {enum: [series, samples, bytes], default: series, description: Cost by which metrics are ranked}
   db: {type: string, description: Value of the db label that is added to each series}
   definition: {type: string, description: "SLO as JSON, as in the body of PUT /api/v1/slo/{name}"}
@@ -29,6 +30,7 @@ parameters:
   fuzz_alg: {enum: [subsequence, jarowinkler], description: Fuzzy matching algorithm}
   fuzz_threshold: {type: integer, minimum: 0, maximum: 100, description: "Minimum similarity of a fuzzy match, from 0 to 100"}
   granularity: {$ref: "#/components/schemas/Duration", description: Length of each window}
+  group: {type: string, description: Name of a rule group}
   group_limit: {type: integer, minimum: 1, description: Maximum number of rule groups per response}
   group_next_token: {type: string, description: Pagination token from groupNextToken of the previous response}
   id: {type: string, description: "Query ID from /api/v1/status/active_queries, or group ID from /api/v1/rule_groups"}
@@ -50,6 +52,7 @@ parameters:
   metrics: {type: string, description: Comma-separated metric names or selectors}
   mode: {type: string, description: Set to samples to receive each sample of a selector instead of evaluated steps}
   name: {type: string, description: Name of the backup}
+  namespace: {type: string, description: Namespace of stored rule groups}
   nocache: {type: boolean, description: Bypass the query cache}
   node: {type: string, description: Node name}
   open: {type: boolean, description: "Include the current, incomplete window"}

@@ -54,57 +54,53 @@ type changedGroup struct {
 
 // Handle serves the request and returns true if the path belongs to the API.
 func (r Ruler) Handle(rc *fasthttp.RequestCtx) bool {
-	path := string(rc.Path())
-	isJSON := path == pathStoredGroups || path == pathGroupVersions
-	// The original path distinguishes a separator from %2F.
-	id, isRuler := strings.CutPrefix(string(rc.URI().PathOriginal())+"/", api.RulerPrefix+"/")
-	if id = strings.TrimRight(id, "/"); !isJSON && (!isRuler || strings.Count(id, "/") > 1) {
-		return false
-	}
-	namespace, name, err := splitGroupID(id)
-	// The server has authorized the normalized path. If ".." has changed that to another route, it required only the read role.
-	isNamespace := namespace != "" && strings.HasPrefix(path, api.RulerPrefix+"/")
-	allow := []string{"GET", "POST", "DELETE", "OPTIONS"}
-	if !isNamespace {
+	var allow []string
+	// The server has authorized the normalized path, so that determines which methods are allowed.
+	switch path := string(rc.Path()); {
+	case path == pathGroupVersions, strings.TrimSuffix(path, "/") == api.RulerPrefix:
 		allow = []string{"GET", "OPTIONS"}
-	} else if name != "" {
-		allow = []string{"GET", "DELETE", "OPTIONS"}
+	case path == pathStoredGroups, strings.HasPrefix(path, api.RulerPrefix+"/"):
+		allow = []string{"GET", "POST", "DELETE", "OPTIONS"}
+	default:
+		return false
 	}
 	switch {
 	case !slices.Contains(allow, string(rc.Method())):
 		api.NotAllowed(rc, strings.Join(allow, ", "))
 	case rc.IsOptions():
 		rc.SetStatusCode(fasthttp.StatusNoContent)
-	case err != nil:
-		Fail(rc, invalid(err))
 	default:
-		if err := r.serve(rc, namespace, name); err != nil {
+		if err := r.serve(rc); err != nil {
 			Fail(rc, err)
 		}
 	}
 	return true
 }
 
-func (r Ruler) serve(rc *fasthttp.RequestCtx, namespace, name string) error {
+func (r Ruler) serve(rc *fasthttp.RequestCtx) error {
 	c, err := r.Catalog.For(rc, groupKind)
+	if err != nil {
+		return err
+	}
+	selected, err := selectionOf(rc, c)
 	if err != nil {
 		return err
 	}
 	var data any
 	status, version := fasthttp.StatusAccepted, string(rc.QueryArgs().Peek("version"))
 	switch path := string(rc.Path()); {
-	case path == pathStoredGroups:
+	case path == pathStoredGroups && rc.IsGet():
 		status = fasthttp.StatusOK
 		data, err = r.list(rc, c)
 	case path == pathGroupVersions:
 		status = fasthttp.StatusOK
 		data, err = r.versions(c, string(rc.QueryArgs().Peek("id")), version)
 	case rc.IsPost():
-		data, err = saveGroup(c, namespace, version, rc.PostBody())
+		data, err = saveGroup(c, selected.namespace, version, rc.PostBody())
 	case rc.IsDelete():
-		data, err = changedGroup{}, deleteGroups(c, namespace, name, version)
+		data, err = changedGroup{}, deleteGroups(c, selected.namespace, selected.name, version)
 	default:
-		return writeGroups(rc, c, namespace, name)
+		return writeGroups(rc, c, selected.namespace, selected.name)
 	}
 	if err == nil {
 		httpjson.Write(rc, status, map[string]any{"status": "success", "data": data})

@@ -32,6 +32,10 @@ func invalid(err error) error {
 
 // serveStored returns, saves or deletes a stored SLO of the request's team.
 func (a *API) serveStored(rc *fasthttp.RequestCtx, name string) (*storedSLO, error) {
+	// Browsers, proxies and the server normalize paths, so the request would apply to an SLO with another name.
+	if original, _ := url.PathUnescape(string(rc.URI().PathOriginal())); !strings.HasSuffix(original, "/slo/"+name) {
+		return nil, invalid(errors.New(`name: must not start with a slash, or contain two slashes in a row, or "." or ".." between slashes`))
+	}
 	collection, err := a.o.Catalog.For(rc, kindName)
 	if err != nil {
 		return nil, err
@@ -57,9 +61,6 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx, name string) (*storedSLO, err
 
 // checkSave validates the body of a request that replaces the current document, which is nil for a new SLO.
 func (a *API) checkSave(rc *fasthttp.RequestCtx, name string, current *rules.Document) error {
-	if strings.Contains(name, "/") {
-		return invalid(errors.New("name: must not contain a slash"))
-	}
 	team, _, err := versioned.TeamOf(rc)
 	if err != nil {
 		return err

@@ -212,6 +212,8 @@ func (c *responseChecker) checkChanges(f *fixture) {
 
 	c.check(f, "POST /config/v1/rules/test", "{name: deleted, rules: [{record: r, expr: m}]}", 202)
 	c.check(f, "DELETE /config/v1/rules/test", "", 202)
+	c.check(f, "POST /api/v1/rule_groups?namespace=test", "{name: deleted, rules: [{record: r, expr: m}]}", 202)
+	c.check(f, "DELETE /api/v1/rule_groups?namespace=test&group=deleted", "", 202)
 	c.check(f, "POST /config/v1/rules/test", "{name: kept, rules: [{alert: A, expr: m, for: 5m}]}", 202)
 
 	const objective = `{"target":99,"good":"m","total":"unknown"}`

@@ -37,6 +37,8 @@ func worstParameters() []worstInput {
 	add(http.MethodGet, http.StatusNotFound, "/config/v1/rules/unknown")
 	add(http.MethodDelete, http.StatusNotFound, "/config/v1/rules/unknown")
 	add(http.MethodPost, http.StatusBadRequest, "silences /config/v1/rules/unknown")
+	add(http.MethodPost, http.StatusBadRequest, "rule_groups", "namespace")
+	add(http.MethodDelete, http.StatusNotFound, "rule_groups", "namespace", "group")
 	add(http.MethodGet, http.StatusOK, "backfills")
 	add(http.MethodPost, http.StatusBadRequest, "backfills")
 	add(http.MethodGet, http.StatusNotFound, "backfills/unknown slo/unknown")

@@ -33,6 +33,9 @@ function formOf(params: Params): URLSearchParams {
   return form
 }
 
+// A proxy can strip the base, so the server may not know which path the cookie must cover.
+const sessionPath = `session?cookie_path=${encodeURIComponent(base)}`
+
 const maxReordered = 3 // search words that match in any order
 
 const permutations = (words: string[]): string[] => words.length < 2 ? words : words.flatMap((word, i) => permutations(words.toSpliced(i, 1)).map(rest => word + rest))
@@ -40,6 +43,13 @@ const permutations = (words: string[]): string[] => words.length < 2 ? words : w
 /** Returns the search parameters for names that contain all words, in any case. A term matches its characters in order, so each order of the words is one term. */
 export const searchWords = (words: string[]): Params =>
   ({ 'search[]': words.length > maxReordered ? words.join('') : permutations(words), case_sensitive: 'false', sort_by: 'score' })
+
+/** Returns the path of a label's values. It uses Prometheus' U__ escaping, because a name can contain a slash. */
+export function labelValuesPath(label: string): string {
+  if (/^(?!U__)\w+$/.test(label)) return `label/${label}/values`
+  const escaped = label.replace(/[^A-Za-z0-9]/gu, c => c === '_' ? '__' : `_${(c.codePointAt(0) ?? 0).toString(16)}_`)
+  return `label/U__${escaped}/values`
+}
 
 /** Asks the HTTP API of the server that the page comes from. A cookie that no script sees tells it who asks. */
 export class Server {
@@ -51,11 +61,11 @@ export class Server {
   /** Exchanges credentials for the cookie. */
   async signIn({ name, secret }: Credentials): Promise<Who> {
     const shown = name === '' ? `Bearer ${secret.trim()}` : `Basic ${coded(`${name}:${secret}`)}`
-    return (await this.send('session', { method: 'POST', headers: { Authorization: shown } })).data as Who
+    return (await this.send(sessionPath, { method: 'POST', headers: { Authorization: shown } })).data as Who
   }
 
   async signOut(): Promise<void> {
-    await this.send('session', { method: 'DELETE' })
+    await this.send(sessionPath, { method: 'DELETE' })
   }
 
   /** Returns the data of an answer. */

@@ -55,13 +55,17 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       fail('Enter labels as name=value, separated by commas.')
       return
     }
+    if (slo.split('/').some(part => ['', '.', '..'].includes(part))) { // browsers and proxies would normalize the path
+      fail('Enter a name that does not start or end with a slash, and has more than dots between slashes.')
+      return
+    }
     const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     server.change('PUT', path, { ...draft, labels })
       .then(() => backfill ? startBackfill(server, { slo, team: params.team ?? team, labels }, seconds(draft.window) ?? 0).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
   }
 
   return <form ref={element} class="subscribe slo-form" aria-label={isNew ? 'New SLO' : `Edit SLO ${name}`} onSubmit={submit}>
-    <label>Name <input {...field('name')} required readOnly={!isNew} maxLength={200} pattern="[^\/]+" title="Any text without a slash" /></label>
+    <label>Name <input {...field('name')} required readOnly={!isNew} maxLength={200} /></label>
     {form.kind === 'ratio'
       ? <label class="long"><span>Error ratio</span> <input {...field('error_ratio')} required placeholder="sum(rate(failures_total[$window])) / sum(rate(payments_total[$window]))" /></label>
       : <>

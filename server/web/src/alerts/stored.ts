@@ -14,13 +14,13 @@ export interface Version { id: string, version: string, saved: number, replaced:
 
 export const nameOf = (rule: StoredRule): string => rule.alert ?? rule.record ?? ''
 
-// The ruler API is not below api/v1.
-const pathOf = ({ namespace, team, version }: Stored, suffix = ''): string =>
-  `../../config/v1/rules/${encodeURIComponent(namespace)}${suffix}?${new URLSearchParams({ team, version }).toString()}`
+// The names are parameters, because proxies decode and normalize the paths of the ruler API.
+const pathOf = ({ namespace, team, version }: Stored, more: Record<string, string> = {}): string =>
+  `rule_groups?${new URLSearchParams({ namespace, ...more, team, version }).toString()}`
 
 /** Saves a group with these rules, or deletes it if there are none, unless someone else has changed it. Returns the new version. */
 export async function saveGroup(server: Server, stored: Stored, rules = stored.group.rules): Promise<string> {
-  const result = await (rules.length === 0 ? server.change('DELETE', pathOf(stored, `/${encodeURIComponent(stored.group.name)}`))
+  const result = await (rules.length === 0 ? server.change('DELETE', pathOf(stored, { group: stored.group.name }))
     : server.change('POST', pathOf(stored), { ...stored.group, rules: rules.map(r => ({ ...r, paused: r.paused === true })) })) // otherwise, a rule stays paused
   return (result as { version?: string }).version ?? '0'
 }

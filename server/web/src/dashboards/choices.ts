@@ -2,7 +2,7 @@ import { serverNow } from '../clock'
 import { defaultInterval } from '../interval'
 import { loosely, matcher } from '../matchers'
 import type { Labels } from '../result'
-import type { Server } from '../server'
+import { labelValuesPath, type Server } from '../server'
 import { stepOf, type Span } from '../span'
 import { extract, seriesText, type Option } from './grafanaregex'
 import type { Variable } from './model'
@@ -42,7 +42,7 @@ export async function choices(server: Pick<Server, 'answer'>, v: Variable, earli
   if (v.query !== undefined) return { options: await optionsOf(await evaluate(fill(v.query, scope)), v, scope, signal), truncated: false }
   const params = { start: String(end - span.range), end: String(end), limit: String(maxValues + 1), ...match === '' ? {} : { 'match[]': match } }
   const found = match.length > maxGetLength ? await evaluate(`group by (${JSON.stringify(label)}) (last_over_time(${match}[${span.range}s]))`)
-    : (await server.answer(`label/${encodeURIComponent(label)}/values`, params, signal)).data as string[]
+    : (await server.answer(labelValuesPath(label), params, signal)).data as string[]
   return { options: await optionsOf(found.slice(0, maxValues), v, scope, signal), truncated: found.length > maxValues }
 }
 

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { usePolled } from '../polled'
+import { labelValuesPath } from '../server'
 import { Pick } from './fields'
 import { Menu } from './menu'
 import { operators, parseFilter } from './selectors'
@@ -26,7 +27,7 @@ function FilterForm({ add }: { add: (filter: string) => void }): JSX.Element {
   const [operator, setOperator] = useState<string>('=')
   const [value, setValue] = useState('')
   const labels = usePolled<string[]>('labels', { limit: '1000' }, 0).data ?? []
-  const values = usePolled<string[]>(labels.includes(label) ? `label/${encodeURIComponent(label)}/values` : '', { limit: '1000' }, 0).data ?? []
+  const values = usePolled<string[]>(labels.includes(label) ? labelValuesPath(label) : '', { limit: '1000' }, 0).data ?? []
   return <form class="edit" aria-label="Add filter" onSubmit={e => {
     e.preventDefault()
     add(`${label.trim()}|${operator}|${value}`)

@@ -1,0 +1,57 @@
+package app
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestNamesWithSlashes sends the paths that a server receives from a proxy that decodes %2F.
+func TestNamesWithSlashes(t *testing.T) {
+	addr, _ := runServer(t, testConfig(t, t.TempDir()))
+	f := &fixture{t: t, url: "http://" + addr}
+	expect := func(status int, method, target, body string) string {
+		t.Helper()
+		res, text := f.request(method, target, body)
+		require.Equal(t, status, res.StatusCode, "%s %s: %s", method, target, text)
+		return text
+	}
+	const root, byParams = "/config/v1/rules/", "/api/v1/rule_groups"
+	save := func(target, name string) string {
+		t.Helper()
+		return expect(202, "POST", target, "{name: '"+name+"', rules: [{record: one, expr: vector(1)}]}")
+	}
+
+	require.Contains(t, save(root+"a/b", "c"), `"id":"a%2Fb/c"`)
+	require.Contains(t, expect(200, "GET", root+"a/b/c", ""), "name: c")
+	require.Contains(t, expect(200, "GET", root+"a/b", ""), `"a/b":`)
+	expect(404, "DELETE", root+"a/b%2Fc", "") // an escaped path is never reinterpreted
+	expect(400, "DELETE", root+"a/b/c%2F", "")
+
+	save(root+"a", "b/c")
+	expect(409, "DELETE", root+"a/b/c", "")
+	expect(202, "DELETE", root+"a/b%2Fc", "")
+
+	save(root+"a", "b")
+	expect(202, "DELETE", root+"a/b", "")
+	expect(404, "DELETE", root+"a/b", "") // a retry must not delete the namespace a/b
+	expect(200, "GET", root+"a%2Fb/c", "")
+
+	for _, params := range []string{"", "?group=c", "?namespace=a/b&group="} {
+		expect(400, "DELETE", byParams+params, "")
+	}
+	expect(405, "DELETE", root, "")
+	expect(405, "DELETE", root+"a/../../../../api/v1/rule_group_versions", "")
+	expect(202, "DELETE", byParams+"?namespace=a/b", "")
+
+	require.Contains(t, save(byParams+"?namespace=/etc//x", "/y/"), `"id":"%2Fetc%2F%2Fx/%2Fy%2F"`)
+	expect(202, "DELETE", byParams+"?namespace=/etc//x&group=/y/", "")
+	require.Equal(t, "{}\n", expect(200, "GET", root, ""))
+
+	const objective = `{"target":99,"good":"a","total":"b"}`
+	require.Contains(t, expect(200, "PUT", "/api/v1/slo/I%2FO", objective), `"name":"I/O"`)
+	for _, name := range []string{"%2FI%2FO", "I%2F%2FO", "x%2F..%2FI%2FO"} {
+		expect(400, "DELETE", "/api/v1/slo/"+name, "")
+	}
+	expect(200, "DELETE", "/api/v1/slo/I/O", "")
+}

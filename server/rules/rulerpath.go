@@ -1,0 +1,99 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
+)
+
+// selection is a group, all groups of a namespace if name is empty, or all groups if both are empty.
+type selection struct{ namespace, name string }
+
+// selectionOf returns the groups that a request to the Ruler names. Only a GET can select all groups.
+func selectionOf(rc *fasthttp.RequestCtx, c *Collection) (selection, error) {
+	if !strings.HasPrefix(string(rc.Path()), api.RulerPrefix) {
+		if rc.IsGet() {
+			return selection{}, nil
+		}
+		return selectionOfParams(rc)
+	}
+	// The original path distinguishes a separator from %2F.
+	escaped, ok := strings.CutPrefix(string(rc.URI().PathOriginal())+"/", api.RulerPrefix+"/")
+	escaped = strings.TrimRight(escaped, "/")
+	if !ok || strings.HasPrefix(escaped, "/") {
+		return selection{}, errNoGroups
+	}
+	return selectionOfPath(c, escaped, rc.IsPost())
+}
+
+// selectionOfParams returns the selection of a request to pathStoredGroups. Proxies do not change parameters.
+func selectionOfParams(rc *fasthttp.RequestCtx) (selection, error) {
+	args := rc.QueryArgs()
+	s := selection{string(args.Peek("namespace")), string(args.Peek("group"))}
+	if s.namespace == "" || args.Has("group") && s.name == "" {
+		return s, invalid(errors.New("the parameter namespace is required, and group must not be empty"))
+	}
+	return s, nil
+}
+
+// selectionOfPath returns the selection for the escaped path below api.RulerPrefix.
+//
+// Clients escape the slashes in names, but nginx decodes them when it strips a prefix. A path without an escaped
+// slash is therefore compared with the stored groups.
+func selectionOfPath(c *Collection, escaped string, isSave bool) (selection, error) {
+	namespace, name, err := splitGroupID(escaped)
+	if err != nil {
+		return selection{}, invalid(err)
+	}
+	literal := selection{namespace, name}
+	switch {
+	case name == "":
+		return literal, nil
+	case strings.Contains(strings.ToUpper(escaped), "%2F"):
+		if isSave || strings.Count(escaped, "/") > 1 {
+			return selection{}, invalid(errors.New("the path has too many segments; escape each slash in a name as %2F"))
+		}
+		return literal, nil
+	case isSave: // the name of the group is in the body
+		return selection{namespace: namespace + "/" + name}, nil
+	}
+	return resolveSlashes(c, literal)
+}
+
+// resolveSlashes returns the group or namespace whose names, joined by a slash, equal those of literal. If there is
+// none, it returns literal.
+func resolveSlashes(c *Collection, literal selection) (selection, error) {
+	path := literal.namespace + "/" + literal.name
+	var matches []selection
+	isNamespace := false
+	for _, d := range c.List() {
+		namespace, name, _ := splitGroupID(d.ID) // an invalid ID matches nothing
+		if namespace+"/"+name == path {
+			matches = append(matches, selection{namespace, name})
+		}
+		isNamespace = isNamespace || namespace == path
+	}
+	switch {
+	case len(matches) == 1 && (!isNamespace || !strings.Contains(literal.name, "/")): // NAMESPACE/GROUP keeps its meaning
+		return matches[0], nil
+	case len(matches) > 0:
+		return selection{}, &query.Error{Kind: query.Conflict,
+			Err: fmt.Errorf("the path %.200q matches more than one group or namespace; escape each slash in a name as %%2F, or use %s", path, pathStoredGroups)}
+	case !isNamespace:
+		return literal, nil
+	}
+	// A repeated request for a deleted group must not delete a whole namespace.
+	deleted, err := c.Versions("")
+	for _, version := range deleted {
+		if id, _ := url.PathUnescape(version.ID); id == path {
+			return literal, nil
+		}
+	}
+	return selection{namespace: path}, err
+}

@@ -1,1 +1,0 @@
-import{gn as e,hn as t}from"./index-DqU4veMF.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
