@@ -18,8 +18,8 @@ const maxTime = math.MaxInt64 / 4
 // Append stores a batch durably. If it returns no error, every sample that is not listed in the
 // result's Rejected field survives a machine crash. A rejected series does not affect the rest of
 // the batch; use the result's Err method to check for rejections. After an error
-// (model.ErrOverloaded, ErrReadOnly, ErrFailed or ErrClosed), any part of the batch may have been
-// stored, and it is safe to retry.
+// (model.ErrOverloaded, ErrReadOnly, ErrFailed, ErrClosed or that of ctx), any part of the batch may
+// have been stored, and it is safe to retry.
 //
 // A batch that encodes to more than model.MaxBatch bytes is stored in consecutive parts, so a
 // reader may see only some of them.
@@ -29,23 +29,37 @@ const maxTime = math.MaxInt64 / 4
 // The batch and the memory it refers to must not be modified until Append returns, and may be
 // reused afterwards. Append is safe for concurrent use.
 func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+	return db.appendIf(ctx, b, db.appendable)
+}
+
+// appendable returns the reason why Append rejects writes, or nil.
+func (db *DB) appendable() error {
 	if err := db.writable(); err != nil {
-		return res, err
+		return err
 	}
 	if db.limiter.ExcessSampleBytes()/2 > db.opts.HeadBytes {
-		return res, errHeadFull
+		return errHeadFull
 	}
-	return db.AppendUrgent(ctx, b)
+	return nil
 }
 
 // AppendUrgent is like Append, for small batches that must be stored even when the disk is nearly
 // full, such as the metrics that report free space. It may use half of Options.MinFreeBytes.
 func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	if err := db.urgentlyWritable(); err != nil || b == nil {
-		return res, err
-	}
+	return db.appendIf(ctx, b, db.urgentlyWritable)
+}
+
+// appendIf stores a batch unless check fails.
+func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error) (res model.AppendResult, err error) {
 	if ctx == nil {
 		ctx = context.Background()
+	}
+	if err := db.enter(ctx); err != nil {
+		return res, err
+	}
+	defer db.leave(ctx, &err)
+	if err := check(); err != nil || b == nil {
+		return res, err
 	}
 	if slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) {
 		if err := db.requireLevel(ctx, LevelSummaries); err != nil {

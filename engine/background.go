@@ -156,7 +156,12 @@ func appendDrop(ops []Op, i int, idle []uint32) []Op {
 
 // Flush writes the head to blocks, one shard per CPU core, and truncates the WAL. After ErrNoSpace,
 // the remaining samples are still in the WAL.
-func (db *DB) Flush(ctx context.Context) error {
+func (db *DB) Flush(ctx context.Context) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cap(db.flushing))
 	// The fullest first: the cores end together, and old segments of the log go meanwhile.
@@ -191,7 +196,7 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 		return err
 	}
 	err := db.committer.Flush(ctx, i)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
+	if err != nil && ctx.Err() == nil && db.calls.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
 		return db.fail(err)
 	}
 	return err
@@ -200,7 +205,12 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 // Maintain runs the background work that is due: it applies retention, evicts idle series from
 // memory, compacts blocks and moves them between tiers. The engine calls it every minute. Tests and
 // tools may also call it.
-func (db *DB) Maintain(ctx context.Context) error {
+func (db *DB) Maintain(ctx context.Context) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	db.tryUpkeep(ctx)
 	if f := db.failure.Load(); f != nil {
 		return *f

@@ -32,9 +32,10 @@ var (
 
 var backupNames = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 
-// BackupOptions configure one backup.
+// BackupOptions configure one backup. A nil *BackupOptions or a zero field selects the default.
 type BackupOptions struct {
-	// Dir is the directory that contains the backups, each in its own subdirectory.
+	// Dir is the directory that contains the backups, each in its own subdirectory. Default:
+	// Options.BackupDir. One of the two is required.
 	Dir string
 	// Store is the ID of the cluster on whose behalf the backup is made. It must be valid in a file
 	// name. Default: the ID of the data directory.
@@ -65,6 +66,14 @@ type BackupOptions struct {
 // from o.Sync or o.Holds, and then leaves no partial backup. After a crash, a directory with the
 // suffix .tmp remains until the next backup removes it.
 func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Backup, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
+	if o, err = db.backupOptions(o); err != nil {
+		return nil, err
+	}
 	if err := checkBackupName(name); err != nil {
 		return nil, err
 	}
@@ -72,12 +81,6 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 		return nil, ErrBackupRuns
 	}
 	defer db.backingUp.Unlock()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(db.life, func() { cancel(model.ErrClosed) })()
-	if db.life.Err() != nil {
-		return nil, model.ErrClosed
-	}
 	final := path.Join(o.Dir, name)
 	b := &backup{db: db, o: o, dir: final + unfinishedSuffix(db.BackupStore(o)), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
 		HashVersion: datadir.HashVersion(db.set.PairLabel)}}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -37,8 +38,26 @@ func (b *backup) lockDir() (io.Closer, error) {
 	return lock, err
 }
 
+// backupOptions returns a copy of o, which may be nil, with its directory set.
+func (db *DB) backupOptions(o *BackupOptions) (*BackupOptions, error) {
+	var opts BackupOptions
+	if o != nil {
+		opts = *o
+	}
+	opts.Dir = cmp.Or(opts.Dir, db.opts.BackupDir)
+	if opts.Dir == "" {
+		return nil, errors.New("no backup directory is specified; set BackupOptions.Dir or Options.BackupDir")
+	}
+	return &opts, nil
+}
+
 // BackupStore returns the Backup.Store of a backup that is made with these options.
-func (db *DB) BackupStore(o *BackupOptions) string { return cmp.Or(o.Store, db.claim.StoreID()) }
+func (db *DB) BackupStore(o *BackupOptions) string {
+	if o != nil && o.Store != "" {
+		return o.Store
+	}
+	return db.claim.StoreID()
+}
 
 // unfinishedSuffix ends the name of a backup that is being written or removed. It contains the
 // store's ID, so that ownership is established together with the directory.
@@ -52,7 +71,15 @@ func (db *DB) OwnsBackup(b *Backup, o *BackupOptions) bool {
 // RemoveBackup deletes the backup called name in o.Dir. It fails with ErrWrongDirectory unless
 // OwnsBackup reports true for it. If name is a symbolic link, only the link is removed. After a
 // crash, the next backup removes the remaining files.
-func (db *DB) RemoveBackup(name string, o *BackupOptions) error {
+func (db *DB) RemoveBackup(name string, o *BackupOptions) (err error) {
+	ctx := context.Background()
+	if err := db.enter(ctx); err != nil {
+		return err
+	}
+	defer db.leave(ctx, &err)
+	if o, err = db.backupOptions(o); err != nil {
+		return err
+	}
 	if err := checkBackupName(name); err != nil {
 		return err
 	}

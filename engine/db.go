@@ -92,9 +92,13 @@ type DB struct {
 
 	// Lifecycle.
 	failure  atomic.Pointer[error]
-	life     context.Context // until Close
+	life     context.Context // of background work, until Close
 	stop     context.CancelFunc
-	wg       sync.WaitGroup
+	calls    context.Context // of exported methods, until Close
+	endCalls context.CancelFunc
+	entering sync.RWMutex   // held for reading while a call is added to wg, and for writing during endCalls
+	wg       sync.WaitGroup // background work and calls in progress
+	released atomic.Bool    // the files are closed, or are being closed
 	closed   sync.Once
 	closeErr error
 }
@@ -102,13 +106,22 @@ type DB struct {
 // Open opens the data directory dir, which it creates if necessary, and replays the WAL. It locks
 // the data and tier directories, and verifies that they belong together before it changes any file.
 // It fails with ErrWrongDirectory or ErrTierMissing if they do not.
-func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
+//
+// Relative paths refer to the working directory at the time of the call.
+func Open(dir string, o *Options) (*DB, error) {
+	dir, opts, err := o.resolve(dir)
+	if err != nil {
+		return nil, err
+	}
+	return open(dir, opts, nil)
+}
 
 // newDB returns a DB without open files. The options must have their defaults.
 func newDB(dir string, o Options) *DB {
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
 	db := &DB{opts: o, dir: dir, disk: disk, corrupt: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		proposing: make(timing.Mutex, 1)}
+	db.calls, db.endCalls = context.WithCancel(context.Background())
 	h := newHost(db)
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: h})
 	db.limiter = &limiter.Limiter{SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
@@ -118,8 +131,8 @@ func newDB(dir string, o Options) *DB {
 	return db
 }
 
-func open(dir string, o *Options, early *early) (_ *DB, err error) {
-	db := newDB(dir, o.withDefaults())
+func open(dir string, o Options, early *early) (_ *DB, err error) {
+	db := newDB(dir, o)
 	db.early = early
 	if err := db.opts.Validate(); err != nil {
 		return nil, err
@@ -429,43 +442,4 @@ func (db *DB) fail(cause error) error {
 		}
 	}
 	return cause
-}
-
-// Close stops background work and closes all files. Samples in the head remain in the WAL and are
-// replayed by the next Open; call Flush first for a faster startup. Close is idempotent.
-func (db *DB) Close() error {
-	db.closed.Do(func() {
-		db.replicator.Stop(db.life)
-		db.stop()
-		db.backingUp.Lock() // the backup under way ends by itself now
-		defer db.backingUp.Unlock()
-		err := db.committer.Close()
-		db.wg.Wait()
-		db.feeds.Close()
-		if db.collector != nil {
-			db.opts.Registerer.Unregister(db.collector)
-		}
-		if db.failure.Load() == nil {
-			err = errors.Join(err, db.claim.Mark())
-		}
-		db.closeErr = errors.Join(err, db.closeFiles())
-	})
-	return db.closeErr
-}
-
-func (db *DB) closeFiles() error {
-	db.set.StopGrowing() // a request of another node may be adding a shard
-	var errs []error
-	if db.log != nil {
-		errs = append(errs, db.log.Close())
-	}
-	errs = append(errs, db.set.Close())
-	db.bucket.Close()
-	if db.meta != nil {
-		errs = append(errs, db.meta.Close())
-	}
-	if db.claim != nil {
-		errs = append(errs, db.claim.Release())
-	}
-	return errors.Join(errs...)
 }

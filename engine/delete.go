@@ -30,7 +30,12 @@ const (
 // returns, the delete is durable and reads no longer return the samples. Later compactions free the
 // disk space; see Purge. It fails with ErrBadDelete, ErrDeletes or the errors of Committer.Commit,
 // and is safe to retry.
-func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
+func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	if len(selectors) == 0 || minT > maxT {
 		return nil
 	}
@@ -98,7 +103,12 @@ func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) er
 // are uploaded again, and their old objects are left to garbage collection. sync must block until this
 // engine has applied every write that was acknowledged before the call; it may be nil if the engine
 // is always up to date.
-func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) error {
+func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	if db.set.Level() < LevelDeletes {
 		return nil // nothing was ever deleted
 	}

@@ -42,12 +42,17 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 	return db.caps.leveler.RequireLevel(ctx, level)
 }
 
+// enableLevel is requireLevel for exported methods.
+func (db *DB) enableLevel(ctx context.Context, level int) error {
+	return db.call(ctx, func(ctx context.Context) error { return db.requireLevel(ctx, level) })
+}
+
 // EnableDrops raises the feature level to LevelDrops, because an older binary would ignore drops. It fails
 // with model.ErrUnavailable while a node does not support that level.
-func (db *DB) EnableDrops(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
+func (db *DB) EnableDrops(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
 
 // EnableStoredRules is EnableDrops for the rules in records, which an older binary would not evaluate.
-func (db *DB) EnableStoredRules(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
+func (db *DB) EnableStoredRules(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
 
 // DropsEnabled reports whether the data directory has reached LevelDrops.
 func (db *DB) DropsEnabled() bool { return db.set.Level() >= LevelDrops }

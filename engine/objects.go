@@ -12,7 +12,6 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -148,16 +147,15 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 // SyncObjects brings the continuous backup up to date without waiting for its next interval. It uploads the
 // applied log entries, the metadata, and the changed blocks of the shards that this node uploads. It fails
 // with model.ErrUnavailable if one of this node's shards cannot be restored up to the time of the call yet.
-func (db *DB) SyncObjects(ctx context.Context) error {
+func (db *DB) SyncObjects(ctx context.Context) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	if db.shipper == nil {
 		return errors.New("continuous backup is not enabled; set Objects.BackupKeep")
 	}
-	if db.life.Err() != nil {
-		return model.ErrClosed
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(db.life, cancel)()
 	return db.replicator.Sync(ctx)
 }
 
@@ -179,7 +177,12 @@ type HeldGarbage = replicator.HeldGarbage
 // ReleaseGarbage confirms that no other copy of the data directory needs the objects in GarbageStatus.Held,
 // and returns them. The next garbage collection deletes those that are still unused. The confirmation does
 // not extend to objects that become unused later, so a later copy cannot inherit it.
-func (db *DB) ReleaseGarbage(ctx context.Context) (HeldGarbage, error) {
+func (db *DB) ReleaseGarbage(ctx context.Context) (_ HeldGarbage, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return HeldGarbage{}, err
+	}
+	defer end(&err)
 	if db.replicator == nil {
 		return HeldGarbage{}, nil
 	}

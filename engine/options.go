@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"runtime"
 	"time"
 
@@ -69,8 +70,8 @@ type Options struct {
 	// WarmDir and ColdDir place these tiers in other directories, which no other store may use.
 	// Default: inside the data directory.
 	WarmDir, ColdDir string
-	// BackupDir, if set, is the directory that will be passed to DB.Backup. Open verifies that it
-	// is not a directory of another store.
+	// BackupDir is the default for BackupOptions.Dir. Open verifies that it is not a directory of
+	// another store.
 	BackupDir string
 	// Objects configures continuous backup and the object-store tier. Default: neither.
 	Objects ObjectOptions
@@ -220,4 +221,21 @@ func (o *Options) withDefaults() (opts Options) {
 	}
 	opts.EnsureDefaults()
 	return opts
+}
+
+// resolve returns dir and the options with their defaults, and with absolute paths, so that a later
+// os.Chdir has no effect on them.
+func (o *Options) resolve(dir string) (_ string, opts Options, err error) {
+	opts = o.withDefaults()
+	for _, p := range []*string{&dir, &opts.WarmDir, &opts.ColdDir, &opts.BackupDir} {
+		if *p == "" || !datadir.OnDisk(opts.FS) {
+			continue
+		}
+		abs, err := filepath.Abs(*p)
+		if err != nil {
+			return "", opts, fmt.Errorf("cannot resolve the relative path %s: %w", *p, err)
+		}
+		*p = abs
+	}
+	return dir, opts, nil
 }

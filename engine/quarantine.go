@@ -42,7 +42,12 @@ func findBlock(shards []*shard.Shard, name string) (*shard.Shard, string, error)
 }
 
 // Damaged returns the quarantined blocks and what can still be read from each.
-func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
+func (db *DB) Damaged(ctx context.Context) (_ []Remains, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
 	out := []Remains{}
 	for _, s := range db.shards() {
 		rs, err := s.Damaged(ctx)
@@ -55,7 +60,12 @@ func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
 }
 
 // Remains reports what can still be read from a block. See ErrBlockName for the format of its name.
-func (db *DB) Remains(ctx context.Context, name string) (*Remains, error) {
+func (db *DB) Remains(ctx context.Context, name string) (_ *Remains, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
 	s, file, err := findBlock(db.shards(), name)
 	if err != nil {
 		return nil, err
@@ -66,7 +76,12 @@ func (db *DB) Remains(ctx context.Context, name string) (*Remains, error) {
 // GiveUp replaces a corrupt block with a new block that contains its readable data, and keeps the
 // corrupt file under another name. See ErrBlockName for the format of the block's name. In a
 // cluster, it fails with ErrReplicated.
-func (db *DB) GiveUp(ctx context.Context, name string) (*Remains, error) {
+func (db *DB) GiveUp(ctx context.Context, name string) (_ *Remains, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
 	if db.opts.Replicate != nil {
 		return nil, ErrReplicated
 	}

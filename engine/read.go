@@ -133,7 +133,7 @@ func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Chan
 		}
 		c.Revision[i] = s.Changes(since, req, c)
 	}
-	if len(req.Since) != len(p.shards) {
+	if len(req.Since) != len(p.shards) || p.db.checkReadable() != nil { // a cache must not hide the error
 		c.Times = []model.TimeRange{req.Within}
 	}
 	return c
@@ -272,6 +272,9 @@ func (p *part) Metadata(ctx context.Context, metric string) ([]model.Metadata, e
 
 // Metadata implements model.Reader.
 func (db *DB) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
+	if err := db.checkReadable(); err != nil {
+		return nil, err
+	}
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}

@@ -18,8 +18,11 @@ var (
 )
 
 // verify fails unless the shard at position i has the series that the reader expects there. Otherwise, the
-// read would omit series or return them twice.
+// read would omit series or return them twice. It must be called after the read has its snapshot.
 func (p *part) verify(i int, has *shard.Partition) error {
+	if err := p.db.checkReadable(); err != nil {
+		return err
+	}
 	if p.layout.Shards == 0 {
 		return nil
 	}
@@ -57,6 +60,10 @@ func (db *DB) whole() *part {
 
 // readAll calls read with all shards, and repeats it if a split interferes.
 func readAll[T any](ctx context.Context, db *DB, read func(*part) (T, error)) (T, error) {
+	if err := db.checkReadable(); err != nil {
+		var none T
+		return none, err
+	}
 	for awaited := 0; ; {
 		p := db.whole()
 		out, err := read(p)

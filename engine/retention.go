@@ -88,6 +88,9 @@ func (db *DB) RetentionWarnings() []string { return db.retention.Warnings() }
 
 // CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.
 func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
+	if db.calls.Err() != nil {
+		return ErrClosed
+	}
 	if err := model.ValidateRetentionRules(rules, db.opts.PairLabel); err != nil {
 		return err
 	}
@@ -110,12 +113,14 @@ func (db *DB) SetRetentionRules(ctx context.Context, rules []model.RetentionRule
 	return db.changeSettings(ctx, append([]model.RetentionRule{}, rules...), func(*RetentionSettings) {})
 }
 
-func (db *DB) changeSettings(ctx context.Context, rules []model.RetentionRule, change func(*RetentionSettings)) error {
-	if err := db.CheckRetentionRules(rules); err != nil {
+func (db *DB) changeSettings(ctx context.Context, rules []model.RetentionRule, change func(*RetentionSettings)) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
 		return err
 	}
-	if db.life.Err() != nil {
-		return model.ErrClosed
+	defer end(&err)
+	if err := db.CheckRetentionRules(rules); err != nil {
+		return err
 	}
 	db.proposing.Lock()
 	s := db.retention.Settings()
@@ -141,7 +146,12 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 // PreviewRetentionSettings counts what SetRetention would remove now if every member called it, and
 // changes nothing. r is the DB itself, or in a cluster a reader of all shards. Samples that have already
 // expired are not counted. The warnings are those of RetentionWarnings after a call on this node only.
-func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s RetentionSettings) (_ []RetentionEffect, warnings []string, _ error) {
+func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s RetentionSettings) (_ []RetentionEffect, warnings []string, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer end(&err)
 	if err := db.CheckRetentionRules(s.Rules); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrBadRule, err)
 	}
@@ -172,7 +182,7 @@ func (db *DB) DownsampledBefore() int64 {
 
 // KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
 // warning about late samples that have replaced all estimates of a half hour.
-func (db *DB) KeepLateSamples(ctx context.Context) error { return db.requireLevel(ctx, LevelSummaries) }
+func (db *DB) KeepLateSamples(ctx context.Context) error { return db.enableLevel(ctx, LevelSummaries) }
 
 // initRetention publishes the settings. It must run before any write reaches the WAL.
 func (db *DB) initRetention() {

@@ -46,7 +46,12 @@ type SplitStatus struct {
 // open the data directory afterwards. See SplitStatus for the progress and for the usual target.
 //
 // Split is idempotent. It fails with ErrBadSplit or the errors of Committer.Commit.
-func (db *DB) Split(ctx context.Context, target int) error {
+func (db *DB) Split(ctx context.Context, target int) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	shards := len(db.shards())
 	if target < shards || target > maxShards {
 		return fmt.Errorf("%w: %d is not between the current %d and the maximum of %d", ErrBadSplit, target, shards, maxShards)
@@ -70,7 +75,7 @@ func (db *DB) Split(ctx context.Context, target int) error {
 
 // CancelSplit stops a Split after the shard that is being split. The shards that exist remain in use, and
 // a later Split continues from there.
-func (db *DB) CancelSplit(ctx context.Context) error { return db.splitter.Cancel(ctx) }
+func (db *DB) CancelSplit(ctx context.Context) error { return db.call(ctx, db.splitter.Cancel) }
 
 // SplitStatus returns the progress of Split.
 func (db *DB) SplitStatus() SplitStatus {

@@ -22,9 +22,15 @@ type Starting struct {
 // Start runs Open in the background. The caller must call Wait, and close the DB that it returns.
 func Start(dir string, o *Options) *Starting {
 	s := &Starting{opened: make(chan struct{}), early: early{begun: make(chan struct{})}}
+	dir, opts, err := o.resolve(dir)
+	if err != nil {
+		s.err = err
+		close(s.opened)
+		return s
+	}
 	go func() {
 		defer close(s.opened)
-		s.db, s.err = open(dir, o, &s.early)
+		s.db, s.err = open(dir, opts, &s.early)
 	}()
 	return s
 }
@@ -55,7 +61,7 @@ func (s *Starting) Append(ctx context.Context, b *model.Batch) (model.AppendResu
 				return res, err
 			}
 		case <-ctx.Done():
-			return model.AppendResult{}, fmt.Errorf("%w: the storage is still opening", model.ErrOverloaded)
+			return model.AppendResult{}, interrupted(ctx, fmt.Errorf("%w: the storage is still opening", model.ErrOverloaded))
 		}
 	}
 }

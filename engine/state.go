@@ -12,7 +12,12 @@ import (
 // returns model.ErrConflict. In a cluster, records are replicated to all nodes, and the change is
 // visible on this node when the call returns. After a leader failover, a change can conflict with
 // its own first attempt, so read the records before you retry. It is safe for concurrent use.
-func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
+func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	if err := c.Validate(); err != nil {
 		return err
 	}

@@ -31,7 +31,12 @@ func (*localLog) ConfirmLocal(context.Context, int) error { return nil }
 // MaintainTier runs the work of the object-store tier that is due. It uploads old blocks of the shards
 // that this node leads, and replaces local blocks with uploaded ones. If Objects.TierAfter is 0, it
 // downloads them instead. The engine calls it in the background. Tests and tools may also call it.
-func (db *DB) MaintainTier(ctx context.Context) error {
+func (db *DB) MaintainTier(ctx context.Context) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
 	var errs []error
 	for i := range db.shards() {
 		errs = append(errs, db.tier.Maintain(ctx, i))

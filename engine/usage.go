@@ -17,7 +17,12 @@ type Usage = shard.Usage
 
 // Usage measures the series that match any of the selectors. It covers only the shards that this node
 // leads, so the usage of a cluster is the sum over its nodes. It searches the index of every block.
-func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, _ error) {
+func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return Usage{}, err
+	}
+	defer end(&err)
 	for _, s := range ledShards(db.shards(), db.committer) {
 		u, err := s.Usage(ctx, selectors, db.opts.Clock.Now())
 		if err != nil {
@@ -36,7 +41,12 @@ type MetricUsage struct {
 }
 
 // UsageByMetric measures each metric in the shards that this node leads. It reads the index of every block.
-func (db *DB) UsageByMetric(ctx context.Context) (*MetricUsage, error) {
+func (db *DB) UsageByMetric(ctx context.Context) (_ *MetricUsage, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
 	shards := db.shards()
 	u := &MetricUsage{Metrics: map[string]Usage{}, Shards: len(shards)}
 	for i, s := range shards {
@@ -52,7 +62,12 @@ func (db *DB) UsageByMetric(ctx context.Context) (*MetricUsage, error) {
 
 // LargestValues returns up to limit values of a label in the shards that this node leads, by descending
 // number of active series. It includes values that only inactive series have.
-func (db *DB) LargestValues(ctx context.Context, label string, limit int) ([]SeriesCount, error) {
+func (db *DB) LargestValues(ctx context.Context, label string, limit int) (_ []SeriesCount, err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end(&err)
 	counts := map[string]int{}
 	for _, s := range ledShards(db.shards(), db.committer) {
 		values, err := s.LabelValues(ctx, label, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
