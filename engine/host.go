@@ -88,8 +88,8 @@ func (h host) RequireLowerCutLevel(ctx context.Context) error {
 	return h.db.requireLevel(ctx, LevelLowerCut)
 }
 
-func (h host) KeepsLateSamples(ctx context.Context) bool {
-	return h.Level() >= LevelSummaries && h.db.KeepLateSamples(ctx) == nil
+func (h host) RequireDownsamplingLevel(ctx context.Context) error {
+	return h.db.requireLevel(ctx, LevelVerified)
 }
 
 func (h host) BackupKeepUnknown() (unknown bool) {

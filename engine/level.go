@@ -21,8 +21,9 @@ const (
 	LevelSplits     = 6 // shards may be split
 	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
 	LevelDrops      = 8 // records may specify rules, and metrics and labels that every node must drop on ingestion
+	LevelVerified   = 9 // downsampling keeps the samples for which estimates would mislead
 
-	LevelNewest = LevelDrops // highest level that this binary supports; equals datadir.LevelNewest
+	LevelNewest = LevelVerified // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

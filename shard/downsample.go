@@ -19,6 +19,7 @@ import (
 const (
 	downsampleVersion         = 1
 	downsampleVersionKeepLate = 2 // version 1 with Downsampling.KeepLate
+	downsampleVersionVerified = 3 // version 2 with Downsampling.Verified
 )
 
 // Downsampling is the part of a Dedup that replaces old float samples with rollups. It applies to the
@@ -31,6 +32,9 @@ type Downsampling struct {
 	// KeepLate keeps an interval whose estimates late samples have all replaced, so that reads still
 	// report them. Otherwise it is summarized again, as if the samples were retries.
 	KeepLate bool `json:"keep_late,omitempty"`
+	// Verified compares the estimates of each interval with its samples, and keeps these if the estimates
+	// would mislead.
+	Verified bool `json:"verified,omitempty"`
 }
 
 // AppendDownsampleOp appends an operation that downsamples the samples that the rules select. If label
@@ -44,13 +48,17 @@ func AppendDownsampleOp(dst []byte, rules Cutoffs, label string) []byte {
 // SetKeepLate sets Downsampling.KeepLate in a downsampling operation. It requires feature level 7.
 func SetKeepLate(op []byte) { op[1] = downsampleVersionKeepLate }
 
-// downsampling reads the operation that AppendDownsampleOp writes, after its letter.
-func (r *reader) downsampling() (rules Cutoffs, label string, keepLate bool) {
+// SetVerified sets Downsampling.Verified and KeepLate in a downsampling operation. It requires feature level 9.
+func SetVerified(op []byte) { op[1] = downsampleVersionVerified }
+
+// downsampling reads the operation that AppendDownsampleOp writes, after its letter. It does not set Latest.
+func (r *reader) downsampling() (d Downsampling, label string) {
 	version := r.Byte()
-	if keepLate = version == downsampleVersionKeepLate; version != downsampleVersion && !keepLate {
+	if version < downsampleVersion || version > downsampleVersionVerified {
 		r.Fail()
 	}
-	label, rules = string(r.Bytes()), r.cutoffs()
+	label = string(r.Bytes())
+	rules := r.cutoffs()
 	for i := range rules {
 		if t := &rules[i].T; rollup.Downsamplable(*t) {
 			*t = model.DownsampleStart(*t)
@@ -58,18 +66,18 @@ func (r *reader) downsampling() (rules Cutoffs, label string, keepLate bool) {
 			*t = math.MinInt64
 		}
 	}
-	return rules, label, keepLate
+	return Downsampling{Rules: rules, KeepLate: version >= downsampleVersionKeepLate, Verified: version >= downsampleVersionVerified}, label
 }
 
 // downsampleLocked applies a downsampling at the end of its entry.
-func (h *head) downsampleLocked(index uint64, rules Cutoffs, label string, keepLate bool) {
-	cs := h.mu.dedups
+func (h *head) downsampleLocked(index uint64, d Downsampling, label string) {
+	cs, rules := h.mu.dedups, d.Rules
 	last := latestOf(cs)
 	if last.Index > index || last.Index == index && last.Downsample != nil || rules.Latest() == math.MinInt64 {
 		return
 	}
-	c := Dedup{Index: index, T: math.MinInt64, Label: last.Label,
-		Downsample: &Downsampling{Rules: rules, Latest: max(rules.Latest(), downsampledTo(cs)), KeepLate: keepLate}}
+	d.Latest = max(rules.Latest(), downsampledTo(cs))
+	c := Dedup{Index: index, T: math.MinInt64, Label: last.Label, Downsample: &d}
 	if last.Index == index { // an entry has at most one Dedup
 		c.T = last.T
 	}

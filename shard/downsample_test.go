@@ -110,7 +110,7 @@ func (w *downsampleWorld) deduplicate(before int64) {
 
 // downsample applies an operation to the model, and returns it.
 func (w *downsampleWorld) downsample(rules Cutoffs, label string) []byte {
-	groups := w.model.groups()
+	groups, verified := w.model.groups(), w.rng.IntN(2) == 0
 	if w.latest = max(w.latest, rules.Latest()); label != "" {
 		w.deduplicate(max(w.deduped, rules.Latest()))
 	} else {
@@ -125,14 +125,18 @@ func (w *downsampleWorld) downsample(rules Cutoffs, label string) []byte {
 		}
 		for start := range starts {
 			if start < rules.Of([]byte(keys[0])) {
-				w.downsampleInterval(keys, start)
+				w.downsampleInterval(keys, start, verified)
 			}
 		}
 	}
-	return AppendDownsampleOp(nil, rules, label)
+	op := AppendDownsampleOp(nil, rules, label)
+	if verified {
+		SetVerified(op)
+	}
+	return op
 }
 
-func (w *downsampleWorld) downsampleInterval(keys []string, start int64) {
+func (w *downsampleWorld) downsampleInterval(keys []string, start int64, verified bool) {
 	inside := func(t int64, _ pairSample) bool { return t >= start && t < start+halfHour }
 	merged, owner, most, active, hasOld := pairModel{"": {}}, "", 0, 0, false
 	for _, key := range keys {
@@ -157,7 +161,7 @@ func (w *downsampleWorld) downsampleInterval(keys []string, start int64) {
 		c = w.expected(owner, start, start+halfHour-1)
 	}
 	iv, ok := rollup.Downsample(c.T, c.V, c.ST)
-	if !ok || len(slices.DeleteFunc(c.Estimates, model.Estimate.Replaced)) > 0 {
+	if !ok || verified && (len(c.Estimates) > 0 || iv.Misleads(c.T, c.V)) || len(slices.DeleteFunc(c.Estimates, model.Estimate.Replaced)) > 0 {
 		return
 	}
 	for _, key := range keys {

@@ -341,8 +341,8 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 			last = append(last, func() { h.retainLocked(idx, cut, rules) })
 			out = append(out, Result{})
 		case opDownsample:
-			rules, label, keepLate := r.downsampling()
-			last = append(last, func() { h.downsampleLocked(idx, rules, label, keepLate) })
+			d, label := r.downsampling()
+			last = append(last, func() { h.downsampleLocked(idx, d, label) })
 			out = append(out, Result{})
 		case opSeal, opAdopt, opUnseal:
 			apply := r.sealOp(kind, idx)

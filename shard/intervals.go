@@ -164,17 +164,17 @@ func dropCovered(members []*merger, t int64) {
 // downsampleStage applies the downsampling of an entry to the members of a group.
 func (g *groupScratch) downsampleStage(members []*selected, c *Dedup) {
 	if c.T > math.MinInt64 { // they have just been deduplicated, and the same rule applies to all
-		g.downsample(g.members[:len(members)], c.rules().Of(members[0].Key()), c.Downsample.KeepLate)
+		g.downsample(g.members[:len(members)], c.rules().Of(members[0].Key()), c.Downsample)
 		return
 	}
 	for i, x := range members {
-		g.downsample(g.members[i:i+1], c.rules().Of(x.Key()), c.Downsample.KeepLate)
+		g.downsample(g.members[i:i+1], c.rules().Of(x.Key()), c.Downsample)
 	}
 }
 
 // downsample replaces the raw floats before a cutoff with intervals. The senders must be finished and
 // deduplicated. Their samples are summarized together, because queries merge them.
-func (g *groupScratch) downsample(senders []*merger, cutoff int64, keepLate bool) {
+func (g *groupScratch) downsample(senders []*merger, cutoff int64, d *Downsampling) {
 	added := make([]intervals, len(senders))
 	var all intervals
 	for from := int64(math.MinInt64); ; {
@@ -191,7 +191,7 @@ func (g *groupScratch) downsample(senders []*merger, cutoff int64, keepLate bool
 			continue
 		}
 		start := model.DownsampleStart(first)
-		if owner, iv, ok := g.downsampleInterval(senders, start, keepLate); ok {
+		if owner, iv, ok := g.downsampleInterval(senders, start, d); ok {
 			added[owner], all = append(added[owner], iv), append(all, iv)
 		}
 		from = start + rollup.IntervalLength
@@ -214,7 +214,7 @@ func (g *groupScratch) downsample(senders []*merger, cutoff int64, keepLate bool
 //
 // It skips an interval with native histograms. It also skips one that is already downsampled, unless
 // its samples have been written again, so that nothing is estimated.
-func (g *groupScratch) downsampleInterval(senders []*merger, start int64, keepLate bool) (owner int, _ rollup.Interval, ok bool) {
+func (g *groupScratch) downsampleInterval(senders []*merger, start int64, d *Downsampling) (owner int, _ rollup.Interval, ok bool) {
 	end, most, active := start+rollup.IntervalLength, 0, 0
 	var old *rollup.Interval
 	var raw model.Columns
@@ -236,12 +236,15 @@ func (g *groupScratch) downsampleInterval(senders []*merger, start int64, keepLa
 	if old != nil {
 		g.merged.reset()
 		g.spreader.Append(&g.merged.cols, old, &raw)
-		if active > 1 || slices.ContainsFunc(g.merged.cols.Estimates, func(e model.Estimate) bool { return keepLate || !e.Replaced() }) {
+		if active > 1 || slices.ContainsFunc(g.merged.cols.Estimates, func(e model.Estimate) bool { return d.KeepLate || !e.Replaced() }) {
 			return 0, rollup.Interval{}, false
 		}
 	}
 	g.merged.finish()
 	iv, ok := rollup.Downsample(g.merged.cols.T, g.merged.cols.V, g.merged.cols.ST)
+	if ok && d.Verified && iv.Misleads(g.merged.cols.T, g.merged.cols.V) {
+		return 0, rollup.Interval{}, false
+	}
 	return owner, iv, ok
 }
 

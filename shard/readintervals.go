@@ -210,9 +210,10 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 	}
 	stats := chunk.StatsOf(iv.V)
 	stats.Count, stats.Resets = 0, 1 // a gauge may have dropped its decreases
+	gauge, irregular := iv.Flags&rollup.Gauge != 0, iv.Irregular()
 	for i, n := range iv.N {
 		if stats.Count += int(n); n > 1 {
-			r.noteEstimate(model.Estimate{MinT: iv.T[i] + 1, MaxT: iv.T[i+1] - 1, Last: iv.V[i], Gauge: iv.Flags&rollup.Gauge != 0})
+			r.noteEstimate(model.Estimate{MinT: iv.T[i] + 1, MaxT: iv.T[i+1] - 1, Last: iv.V[i], Gauge: gauge, Irregular: irregular})
 		}
 	}
 	return r.reducer.AddSeries(iv.Series(&r.intervals.series), 0, len(iv.T), &stats)
@@ -222,7 +223,9 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 // anywhere in the selection. To save memory, earlier ones that cause no other warnings are removed.
 func (r *windowReader) noteEstimate(e model.Estimate) {
 	if sel := r.intervals.senders[0].sel; r.reducer.Touches(e.MinT, e.MaxT) || e.Replaced() && e.MaxT >= sel.minT && e.MinT <= sel.maxT {
-		redundant := func(old model.Estimate) bool { return (e.Gauge || !old.Gauge) && (e.Replaced() || !old.Replaced()) }
+		redundant := func(old model.Estimate) bool {
+			return (e.Gauge || !old.Gauge) && (e.Irregular || !old.Irregular) && (e.Replaced() || !old.Replaced())
+		}
 		r.dst.Estimates = append(slices.DeleteFunc(r.dst.Estimates, redundant), e)
 	}
 }

@@ -74,7 +74,7 @@ func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 	require.Contains(t, combinedOutput("import", tempFile(t, "late.jsonl", late), "--server", source.url), "1 sample replaced estimates")
 	format, err := os.ReadFile(filepath.Join(dir, "FORMAT"))
 	require.NoError(t, err)
-	require.Regexp(t, `\b8\b`, string(format), "feature level 7 preserves the warning")
+	require.Contains(t, string(format), `"version":10,`, "downsampling has raised the feature level to 9, which preserves the warning")
 	want := responsesOf(source, day)
 	require.Contains(t, want[0], "downsampled data: samples before")
 

@@ -43,6 +43,9 @@ type Estimate struct {
 	Last       float64 // the value of the real sample before the range
 	Gauge      bool    // decreases were dropped, so rates cannot be estimated
 	Before     int64   // the series is downsampled up to this time
+	// Irregular means that the dropped samples are known to have been unevenly spaced, so that averages over
+	// time may be biased. A read from another node sets it for all ranges of a series if it applies to one.
+	Irregular bool
 }
 
 // Replaced reports whether the range is empty, and marks a late sample at MinT that has replaced an

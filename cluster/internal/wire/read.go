@@ -16,7 +16,7 @@ import (
 
 // A page of a series between nodes:
 //
-//	uvarint floats, byte flags: 1 if start times follow, 2 if estimates do
+//	uvarint floats, byte flags: 1 if start times follow, 2 if estimates do, 4 if one of them is irregular
 //	floats times: varint t minus the previous t, value as 8 bytes, [varint start time]
 //	uvarint histograms, each: varint t minus the previous t, varint start time, bytes
 //	if estimates, which only the last page has: uvarint n, n times: varint MinT minus the previous MaxT,
@@ -29,6 +29,7 @@ import (
 const (
 	pageStarts = 1 << iota
 	pageEstimates
+	pageIrregular // earlier releases ignore it
 )
 
 // Offset is the position in a series at which a page starts.
@@ -70,6 +71,9 @@ func PutColumns(dst []byte, c *model.Columns, at Offset, room int) (_ []byte, ne
 	more = next.Floats < len(c.T) || next.Histograms < len(c.Hist)
 	if !more && len(c.Estimates) > 0 {
 		dst[flags] |= pageEstimates
+		if slices.ContainsFunc(c.Estimates, func(e model.Estimate) bool { return e.Irregular }) {
+			dst[flags] |= pageIrregular
+		}
 		dst = putEstimates(dst, c.Estimates)
 	}
 	return PutBool(dst, more), next, more
@@ -86,8 +90,8 @@ func putEstimates(dst []byte, list []model.Estimate) []byte {
 	return dst
 }
 
-func (d *Decoder) estimates(list []model.Estimate) []model.Estimate {
-	var e model.Estimate
+func (d *Decoder) estimates(list []model.Estimate, irregular bool) []model.Estimate {
+	e := model.Estimate{Irregular: irregular}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		e.MinT = e.MaxT + d.Varint()
 		e.MaxT, e.Last, e.Gauge = e.MinT+d.Varint(), d.Float(), d.Bool()
@@ -130,7 +134,7 @@ func (d *Decoder) Columns(c *model.Columns) (more bool) {
 		c.Hist = append(c.Hist, h)
 	}
 	if flags&pageEstimates != 0 {
-		c.Estimates = d.estimates(c.Estimates)
+		c.Estimates = d.estimates(c.Estimates, flags&pageIrregular != 0)
 	}
 	return d.Bool()
 }

@@ -214,3 +214,14 @@ func TestMatchersOfPeersAreCharged(t *testing.T) {
 		t.Errorf("an invalid pattern: %v", err)
 	}
 }
+
+func TestIrregularEstimatesMarkTheSeries(t *testing.T) {
+	c, got := sampleColumns(), &model.Columns{}
+	c.Estimates[1].Irregular = true
+	b, _, _ := PutColumns(nil, c, Offset{}, 1<<20)
+	d := Decode(b)
+	d.Columns(got)
+	if d.End() != nil || !got.Estimates[0].Irregular || !got.Estimates[1].Irregular {
+		t.Errorf("the estimates are %+v, with error %v; want both irregular", got.Estimates, d.End())
+	}
+}

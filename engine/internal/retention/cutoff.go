@@ -187,7 +187,10 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 	if !withheld {
 		rules = m.ruleOps(ctx, p, now, kept.minT)
 	}
-	expire, downsample = map[int][]byte{}, map[int][]byte{}
+	expire = map[int][]byte{}
+	if m.writable() {
+		downsample = m.downsampleOps(ctx, p, now)
+	}
 	for i, s := range m.env.Shards.All() {
 		if !m.env.Node.Leads(i) {
 			continue
@@ -203,10 +206,7 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 		} else if !withheld {
 			expire[i] = m.lowerCutoffOp(ctx, p, i, kept)
 		}
-		if !m.writable() {
-			continue
-		}
-		if downsample[i] = m.downsampleOp(ctx, p, s, now); downsample[i] != nil {
+		if downsample[i] != nil {
 			deleted.addDownsampled(ctx, i, s.RoundDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel()))
 		}
 	}

@@ -29,16 +29,27 @@ func (p *Policy) DownsamplingAt(now time.Time) shard.Cutoffs {
 	return p.downsampling(func(after time.Duration) time.Time { return now.Add(-after) })
 }
 
-// downsampleOp returns the downsampling that is due in a shard, or nil.
-func (m *Manager) downsampleOp(ctx context.Context, p *Policy, s *shard.Shard, now time.Time) []byte {
-	op := s.DueDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel())
-	if op == nil || m.env.Levels.RequireRulesLevel(ctx) != nil { // ruleOps logs the error
+// downsampleOps returns the downsamplings that are due, by shard. They wait until every node can verify the
+// estimates, because the earlier versions of the operation permanently bias irregular series.
+func (m *Manager) downsampleOps(ctx context.Context, p *Policy, now time.Time) map[int][]byte {
+	ops := map[int][]byte{}
+	for i, s := range m.env.Shards.All() {
+		if !m.env.Node.Leads(i) {
+			continue
+		}
+		if op := s.DueDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel()); op != nil {
+			shard.SetVerified(op)
+			ops[i] = op
+		}
+	}
+	if len(ops) == 0 {
 		return nil
 	}
-	if m.env.Levels.KeepsLateSamples(ctx) {
-		shard.SetKeepLate(op)
+	if err := m.env.Levels.RequireDownsamplingLevel(ctx); err != nil {
+		m.env.Logger.Warn("downsampling is postponed until all nodes support it; the raw samples are kept", "err", err)
+		return nil
 	}
-	return op
+	return ops
 }
 
 // overdueDownsampling returns the cutoffs that normal aging would have reached in a shard: one block

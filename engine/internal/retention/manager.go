@@ -64,7 +64,7 @@ type Peers interface {
 type Levels interface {
 	RequireLowerCutLevel(context.Context) error
 	RequireRulesLevel(context.Context) error
-	KeepsLateSamples(context.Context) bool // whether a downsampling may use shard.SetKeepLate
+	RequireDownsamplingLevel(context.Context) error
 }
 
 // Manager is one node's view of the policy. The caller must serialize SetSettings, Now, Examine and Ops. All other

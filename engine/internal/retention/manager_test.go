@@ -61,7 +61,7 @@ func (n *fakeNode) Peers() Peers                                    { return nil
 func (n *fakeNode) BackupKeepUnknown() bool                         { return false }
 func (n *fakeNode) RequireLowerCutLevel(context.Context) error      { return nil }
 func (n *fakeNode) RequireRulesLevel(context.Context) error         { return nil }
-func (n *fakeNode) KeepsLateSamples(context.Context) bool           { return true }
+func (n *fakeNode) RequireDownsamplingLevel(context.Context) error  { return nil }
 
 func (n *fakeNode) Records(prefix string) []model.Record {
 	return slices.DeleteFunc(slices.Collect(maps.Values(n.records)), func(r model.Record) bool { return !strings.HasPrefix(r.Key, prefix) })

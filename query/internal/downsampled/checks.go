@@ -18,12 +18,17 @@ const (
 	shortExtremeRange = 12 * time.Hour
 )
 
-// A Check is an operation whose result is biased if one of its selectors reads estimates. Estimates
-// have the right mean, but they vary less than the samples that they replace.
+// A Check is a warning for a result that is biased if one of its selectors reads estimates.
 type Check struct {
-	read      string // as in Summary.reads
-	operation string
+	read    string // as in Summary.reads
+	warning string
 }
+
+const (
+	alignQuery       = "use steps on :00 and :30 UTC, in subqueries too, and ranges of 5m or multiples of 30m"
+	irregularWarning = "a series had unevenly spaced samples, but its estimates are evenly spaced, " +
+		"so values and their averages over time can be far from the original ones; " + alignQuery
+)
 
 // scope describes the expressions around a node.
 type scope struct {
@@ -85,7 +90,7 @@ func (s *scope) add(operation string) {
 	}
 }
 
-// appendCheck appends the check for a selector, unless its result is exact or nearly so.
+// appendCheck appends the checks for a selector, unless its result is exact or nearly so.
 func (s *scope) appendCheck(checks []Check, vs *parser.VectorSelector, function string, width time.Duration) []Check {
 	if vs.Timestamp != nil {
 		s.aligned = *vs.Timestamp%model.DownsampleInterval == 0
@@ -93,13 +98,20 @@ func (s *scope) appendCheck(checks []Check, vs *parser.VectorSelector, function 
 	fitted := function == "deriv" || function == "predict_linear"
 	exact := s.aligned && !fitted && vs.OriginalOffset%interval == 0 && (width%interval <= time.Minute || width%interval == 5*time.Minute)
 	long := width > shortExtremeRange || width > shortRange && preservesMean(function)
-	if s.operation == "" || exact || long || needsIndividualSamples(function) { // Read warns about the last
+	if exact || long || needsIndividualSamples(function) { // Read warns about the last
 		return checks
 	}
-	if s.individual || fitted || slices.Contains([]string{"rate", "increase", "irate", "delta", "idelta"}, function) {
-		return append(checks, Check{function, s.operation})
+	if function != "" { // a range vector has no estimates
+		checks = append(checks, Check{function + ofIrregular, irregularWarning})
 	}
-	return append(checks, Check{function + ofGauge, s.operation})
+	if s.operation == "" {
+		return checks
+	}
+	warning := s.operation + " is applied to estimates that vary less than the original samples, so its result can be far from the original one; " + alignQuery
+	if s.individual || fitted || slices.Contains([]string{"rate", "increase", "irate", "delta", "idelta"}, function) {
+		return append(checks, Check{function, warning})
+	}
+	return append(checks, Check{function + ofGauge, warning})
 }
 
 // needsIndividualSamples reports whether a function depends on the distribution of the values in a range.
@@ -129,8 +141,7 @@ func preservesMean(function string) bool {
 func (s *Summary) Checked(checks []Check) *Summary {
 	for _, c := range checks {
 		if s != nil && slices.Contains(s.reads, c.read) {
-			s = s.Merge(&Summary{Before: s.Before, warnings: []string{c.operation + " is applied to estimates that vary less than the original samples, " +
-				"so its result can be far from the original one; use steps on :00 and :30 UTC, in subqueries too, and ranges of 5m or multiples of 30m"}})
+			s = s.Merge(&Summary{Before: s.Before, warnings: []string{c.warning}})
 		}
 	}
 	return s

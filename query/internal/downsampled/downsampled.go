@@ -52,6 +52,9 @@ func Notes(all annotations.Annotations) (warnings, infos []string) {
 // ofGauge follows the name of a function that has read the estimates of a gauge.
 const ofGauge = " of a gauge"
 
+// ofIrregular follows the name of a function that has read the estimates of unevenly spaced samples.
+const ofIrregular = " of irregular samples"
+
 // warning returns the warning for a function that has read estimates, or "" if there is none.
 func warning(function string, gauge bool) string {
 	switch {
@@ -71,7 +74,7 @@ func warning(function string, gauge bool) string {
 type Summary struct {
 	Before   int64 // milliseconds; see model.Estimate
 	warnings []string
-	reads    []string // the functions that have read estimates, and again with ofGauge if that applies
+	reads    []string // the functions that have read estimates, and again with ofGauge and ofIrregular if they apply
 }
 
 // Merge returns the summary of two evaluations.
@@ -149,6 +152,9 @@ func (r *Recorder) Read(function string, estimates []model.Estimate) {
 	gauge := slices.ContainsFunc(estimates, func(e model.Estimate) bool { return e.Gauge })
 	if gauge {
 		s.reads = append(s.reads, function+ofGauge)
+	}
+	if slices.ContainsFunc(estimates, func(e model.Estimate) bool { return e.Irregular }) {
+		s.reads = append(s.reads, function+ofIrregular)
 	}
 	if text := warning(function, gauge); text != "" {
 		s.warnings = []string{text}

@@ -42,9 +42,22 @@ type realSample struct {
 // span is a run whose values are being computed. Until the last step, they are offsets from lo.
 type span struct {
 	v        []float64
+	t        []int64 // of the real sample before v, of v, and of the real sample after it
 	from, to float64 // the anchors
 	lo, hi   float64 // the bounds of the values
 	base     float64
+}
+
+// position returns how far value i is between the real samples, by time, from 0 to 1.
+func (p *span) position(i int) float64 {
+	length := p.t[len(p.t)-1] - p.t[0]
+	x := float64(p.t[i+1]-p.t[0]) / float64(length)
+	if nearest := min(p.t[i+1]-p.t[i], p.t[i+2]-p.t[i+1]); nearest<<12 < length {
+		return x // rounding would distort the rate to the nearest sample
+	}
+	// With a short binary fraction, integer counters are interpolated without rounding errors, which could
+	// otherwise put two equal buckets out of order.
+	return math.Round(x*(1<<20)) / (1 << 20)
 }
 
 // Append appends the real and estimated samples of an interval to dst, and the ranges of the estimates
@@ -61,22 +74,23 @@ func (s *Spreader) Append(dst *model.Columns, iv *Interval, late *model.Columns)
 		dst.ST = append(dst.ST, 0)
 	}
 	repeated := !slices.ContainsFunc(iv.T, func(t int64) bool { _, found := slices.BinarySearch(late.T, t); return !found })
+	gauge, irregular := iv.Flags&Gauge != 0, iv.Irregular()
 	for i, x := range s.real {
 		if x.replaces && !repeated {
-			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t, MaxT: x.t - 1, Last: x.anchor, Gauge: iv.Flags&Gauge != 0})
+			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t, MaxT: x.t - 1, Last: x.anchor, Gauge: gauge})
 		}
 		dst.T, dst.V = append(dst.T, x.t), append(append(dst.V, x.v), make([]float64, x.n)...)
 		if x.n > 0 {
 			next := s.real[i+1].t
 			dst.T = run{x.t, next, x.n}.appendTimes(dst.T)
-			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t + 1, MaxT: next - 1, Last: x.anchor, Gauge: iv.Flags&Gauge != 0})
+			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t + 1, MaxT: next - 1, Last: x.anchor, Gauge: gauge, Irregular: irregular})
 		}
 		for st := x.st; withST && len(dst.ST) < len(dst.T); st = iv.ST {
 			dst.ST = append(dst.ST, st)
 		}
 	}
 	for part := range excess {
-		whole := s.findSpans(dst.V[first:], iv, part)
+		whole := s.findSpans(dst.T[first:], dst.V[first:], iv, part)
 		s.distribute(iv, excess[part], iv.Excess[part], whole)
 	}
 }
@@ -143,9 +157,9 @@ func split(r run, samples []realSample, base float64) (excess float64) {
 	return excess
 }
 
-// findSpans fills s.spans with the runs of one part of the interval, whose values start at v. It
+// findSpans fills s.spans with the runs of one part of the interval, whose samples are t and v. It
 // reports whether they are integers.
-func (s *Spreader) findSpans(v []float64, iv *Interval, part int) (whole bool) {
+func (s *Spreader) findSpans(t []int64, v []float64, iv *Interval, part int) (whole bool) {
 	since := iv.Start() + [...]int64{0, IntervalLength - Recent}[part]
 	least, most := math.Inf(1), math.Inf(-1)
 	for _, x := range s.real {
@@ -155,11 +169,12 @@ func (s *Spreader) findSpans(v []float64, iv *Interval, part int) (whole bool) {
 	}
 	s.spans, whole = s.spans[:0], iv.Flags&Integers != 0
 	for i, x := range s.real {
-		values := v[1 : 1+x.n]
-		if v = v[1+x.n:]; x.n == 0 || (run{after: x.t}).part() != part {
+		times, values := t, v[1:1+x.n]
+		t, v = t[1+x.n:], v[1+x.n:]
+		if x.n == 0 || (run{after: x.t}).part() != part {
 			continue
 		}
-		p := span{v: values, from: x.anchor, to: s.real[i+1].anchor, lo: least, hi: most, base: x.base}
+		p := span{v: values, t: times[:x.n+2], from: x.anchor, to: s.real[i+1].anchor, lo: least, hi: most, base: x.base}
 		if math.IsNaN(p.base) || math.IsNaN(p.from) || math.IsNaN(p.to) {
 			for k := range values {
 				values[k] = math.NaN()
@@ -183,9 +198,7 @@ func (s *Spreader) distribute(iv *Interval, excess, stored float64, whole bool) 
 		n := float64(len(p.v))
 		target, capacity, floor = target-n*(p.lo-p.base), capacity+n*(p.hi-p.lo), floor+n*p.lo
 		for i := range p.v {
-			// With a short binary fraction, integer counters are interpolated without rounding
-			// errors, which could otherwise put two equal buckets out of order.
-			p.v[i] = p.from - p.lo + (p.to-p.from)*(math.Round(float64(i+1)/(n+1)*(1<<20))/(1<<20))
+			p.v[i] = p.from - p.lo + (p.to-p.from)*p.position(i)
 		}
 	}
 	if target = min(target, capacity); !(target > 0) {
@@ -336,17 +349,19 @@ func (s *Spreader) sum() (sum float64) {
 func (s *Spreader) bend(missing float64) float64 {
 	var most float64
 	for _, p := range s.spans {
-		n := float64(len(p.v))
-		most += (p.hi - p.lo) * n * (n + 2) / (6 * (n + 1)) // the sum of x(1-x)
+		for i := range p.v {
+			x := p.position(i)
+			most += (p.hi - p.lo) * x * (1 - x)
+		}
 	}
 	if most == 0 {
 		return missing
 	}
 	curvature := max(-1, min(1, missing/most))
 	for _, p := range s.spans {
-		height, step := curvature*(p.hi-p.lo), 1/float64(len(p.v)+1)
+		height := curvature * (p.hi - p.lo)
 		for i := range p.v {
-			x := step * float64(i+1)
+			x := p.position(i)
 			p.v[i] += height * x * (1 - x)
 		}
 	}
