@@ -45,6 +45,8 @@ func (db *DB) appendable() error {
 
 // AppendUrgent is like Append, for small batches that must be stored even when the disk is nearly
 // full, such as the metrics that report free space. It may use half of Options.MinFreeBytes.
+//
+// Server only.
 func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	return db.appendIf(ctx, b, db.urgentlyWritable)
 }

@@ -52,6 +52,8 @@ func (db *DB) backupOptions(o *BackupOptions) (*BackupOptions, error) {
 }
 
 // BackupStore returns the Backup.Store of a backup that is made with these options.
+//
+// Server only.
 func (db *DB) BackupStore(o *BackupOptions) string {
 	if o != nil && o.Store != "" {
 		return o.Store
@@ -64,6 +66,8 @@ func (db *DB) BackupStore(o *BackupOptions) string {
 func unfinishedSuffix(store string) string { return "." + store + vfs.TempSuffix }
 
 // OwnsBackup reports whether b was made by this store or by the cluster that o.Store identifies.
+//
+// Server only.
 func (db *DB) OwnsBackup(b *Backup, o *BackupOptions) bool {
 	return b.Store == db.BackupStore(o) || b.Store == db.claim.StoreID()
 }

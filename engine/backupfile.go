@@ -101,6 +101,7 @@ func decodeBackup(name string, b []byte) (*Backup, error) {
 
 // ReadBackup reads the description of a backup. It does not verify the backup's other files.
 func ReadBackup(fsys vfs.FS, dir string) (*Backup, error) {
+	fsys = orOS(fsys)
 	name := path.Join(dir, datadir.BackupName)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -41,7 +41,10 @@ type TierCapacity struct {
 	DaysUntilFull *float64 `json:"daysUntilFull"`
 }
 
-// SeriesCount is the number of Series of the metric, job or label with a Name.
+// SeriesCount is an entry in a list of the largest metrics, jobs or labels. It has these fields:
+//
+//   - Name (string) is the metric, job or label.
+//   - Series (int) is its number of series.
 type SeriesCount = limiter.SeriesCount
 
 // topCount is the length of the lists in a Capacity.

@@ -13,6 +13,8 @@ import (
 )
 
 // Op is one operation for one shard, and, once committed, its result.
+//
+// Cluster only.
 type Op struct {
 	Shard  int
 	Bytes  []byte // must not be modified until the commit completes
@@ -23,7 +25,9 @@ type Op struct {
 	FullNode string
 }
 
-// Result says what became of an operation, Refusal and Loss of a series in it.
+// Result is the outcome of an operation, and Refusal and Loss are that of a series in it.
+//
+// Cluster only.
 type (
 	Result  = shard.Result
 	Refusal = shard.Refusal
@@ -34,6 +38,8 @@ type (
 // Implementations must be safe for concurrent use.
 //
 // A standalone engine commits to its WAL, and a cluster commits to its Raft groups.
+//
+// Cluster only.
 type Committer interface {
 	// Commit commits operations. If it fails (model.ErrOverloaded, ErrUnavailable, ErrFailed or
 	// ErrClosed) or ctx is canceled, the outcome is unknown, and the caller must not reuse the

@@ -181,6 +181,8 @@ func (db *DB) orderAll(ctx context.Context, op []byte) error {
 }
 
 // SampleBytes returns the average number of bytes per sample on disk, or 0 if there are no samples.
+//
+// Server only.
 func (db *DB) SampleBytes() float64 {
 	var bytes, samples int64
 	for _, s := range db.shards() {

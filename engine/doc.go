@@ -1,80 +1,45 @@
-// Package engine is Strandline's storage engine, for the server and for Go programs that embed it.
-// A program opens a data directory with [Open], then appends batches, selects series and subscribes
-// to new samples through the [DB].
+// Package engine is Strandline's storage engine, for the server and for Go programs that embed it. It runs on
+// Linux and macOS, but not on Windows.
 //
-// # Writing
+// # Embedding
 //
-// Append validates a batch, splits it by the hash of each series' labels, and encodes each part once
-// as an operation of its shard. A [Committer] makes the operations durable and applies them in log
-// order. A standalone server uses localLog (commit.go), and a cluster uses cluster.Node. While the
-// shards are still loading, writes can go directly to the WAL (start.go).
+// Most programs need only these functions, each of which has an example:
 //
-// # Reading
+//   - [Open] opens or creates a data directory, as configured by [Options].
+//   - [DB.Write] stores one sample, and [DB.Append] a batch.
+//   - [DB.Select] reads raw samples, and [DB.LabelValues] lists the values of a label.
+//   - [DB.Reader] connects the DB to package query, for PromQL.
+//   - [DB.Subscribe] delivers samples as they are stored.
+//   - [DB.Delete] removes samples, and [DB.SetRetention] limits their age.
+//   - [DB.Backup] copies the data while the DB is in use, and [Restore] creates a data directory from the copy.
+//   - [DB.Close] releases the data directory.
 //
-// Select reads all shards (model.Reader). Subscribe delivers samples as they are applied
-// (model.Feeder, implemented by engine/feed). Reader streams large selections in batches (stream.go).
+// # Operating a database
 //
-// A reader sees all shards at one instant, and therefore either all of a batch or none of it. One
-// RWMutex ensures this, with its usual roles reversed: applying a batch holds the read lock, and a
-// reader briefly holds the write lock while it takes a snapshot of each shard. In a cluster, each
-// shard has its own Raft log, so the guarantee holds per shard.
+// These are for occasional use:
 //
-// # Series numbers and limits
+//   - Startup and disk space: [Start], [DB.Flush], [DB.Maintain], [DB.Purge], [DB.Split].
+//   - Monitoring: [DB.Stats], [DB.Capacity], [DB.Usage], [DB.RetentionWarnings].
+//   - Limits: [DB.SetSeriesLimits], [DB.PreviewRetentionSettings].
+//   - Backups: [ReadBackup], [VerifyBackup], [DB.RemoveBackup].
+//   - Object storage: [ObjectOptions], [DB.ObjectStatus], [RestoreFromObjects], [RestoreTier].
+//   - Corruption: [Check], [Recover], [DB.Damaged], [DB.GiveUp].
 //
-//  1. Series numbers are never reused. If an operation refers to a number that no longer exists,
-//     that series is rejected and resent with its labels.
-//  2. The limit on all series is part of the operation. Limits per metric and per selector require
-//     the counts of all shards, so they are checked before the commit (internal/limiter).
-//  3. Timestamp bounds are checked before a batch is encoded. The retention cutoff is checked when
-//     it is applied.
+// # Names for the server and the cluster
 //
-// # Splits
-//
-// Split adds shards while the engine runs (internal/splitter, and shard/SPLIT.md for the protocol). Code
-// must therefore take the list of shards once per operation, and must not assume that it is still complete
-// afterwards (internal/shardset, readall.go).
-//
-// # HA deduplication
-//
-// With Options.PairLabel, the series of an HA pair are stored in the same shard. Once a week,
-// background maintenance deduplicates the samples that are old enough (shard.Dedup).
-//
-// # Retention
-//
-// One recorded policy decides what is deleted and which writes are too old. It is replicated and backed up
-// like any record. A setting that is not set keeps the recorded value. A change that only keeps more needs one
-// node, and any other needs every member and possibly a grace period. The leader of each shard turns the policy
-// into log entries, and logs and counts the deleted samples (internal/retention).
-//
-// # Directories and disk space
-//
-// Open verifies and locks the data and tier directories before it changes any file, so that it never
-// deletes another store's blocks (internal/datadir, and FORMAT.md for the owner file). Below
-// Options.MinFreeBytes the engine rejects writes, but deletes, retention and backups continue to work
-// (internal/diskspace).
-//
-// # Continuous backup
-//
-// With Options.Objects, committed log entries and new blocks are uploaded in the background
-// (internal/replicator), and RestoreFromObjects creates a data directory from them (internal/restore).
-// objects.go has the API.
-//
-// # Object-store tier
-//
-// With Options.Objects.TierAfter, the leader of each shard uploads its old cold windows, and every
-// replica replaces them with an index (internal/tier, and shard/TIER.md for the protocol). This runs
-// in its own goroutine, and its errors never stop the engine.
-//
-// # Internal packages
-//
-// No internal package refers to the DB. Each declares the interfaces that it requires, and host.go implements
-// them. Metric metadata and records are stored by internal/metastore.
+// Names whose documentation says "Cluster only" connect the engine to package cluster. They include [Committer]
+// with its optional interfaces, [Replicas], [Replica], and the functions that examine log entries. Those marked
+// "Server only" implement features of the server. Both remain compatible, but an embedded database needs neither.
+// DESIGN.md describes the implementation.
 //
 // # Failure and concurrency
 //
 // A failed WAL write, fsync or manifest update stops the engine: every method returns
 // model.ErrFailed, and Options.OnFailure is called once. All methods are safe for concurrent use. A
 // batch must not be modified until Append returns.
+//
+// A call whose context is canceled returns the cause of the cancellation, which is normally context.Canceled. A write
+// may still take effect then. After Close, every method that returns an error returns [ErrClosed].
 //
 // # Renamed and removed names
 //

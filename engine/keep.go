@@ -12,6 +12,8 @@ import (
 )
 
 // ErrDamaged is returned by KeepShard if a block is known to be corrupt.
+//
+// Cluster only.
 var ErrDamaged = shard.ErrDamaged
 
 // KeepShard creates a standalone data directory in dir, which must not exist, that contains only

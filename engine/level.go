@@ -28,6 +28,8 @@ const (
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
 // proposed.
+//
+// Cluster only.
 type Leveler interface {
 	// RequireLevel returns nil once every current and future reader of this log supports the level.
 	// Later calls are cheap. Until then, it returns one of the errors of Commit, naming the node
@@ -50,12 +52,18 @@ func (db *DB) enableLevel(ctx context.Context, level int) error {
 
 // EnableDrops raises the feature level to LevelDrops, because an older binary would ignore drops. It fails
 // with model.ErrUnavailable while a node does not support that level.
+//
+// Server only.
 func (db *DB) EnableDrops(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
 
 // EnableStoredRules is EnableDrops for the rules in records, which an older binary would not evaluate.
+//
+// Server only.
 func (db *DB) EnableStoredRules(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
 
 // DropsEnabled reports whether the data directory has reached LevelDrops.
+//
+// Server only.
 func (db *DB) DropsEnabled() bool { return db.set.Level() >= LevelDrops }
 
 // RequireLevel implements Leveler. The only other reader is the next process that opens the directory.

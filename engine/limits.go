@@ -12,17 +12,26 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// SeriesLimits limit active series in addition to Options.MaxSeries: PerMetric for each metric name (0: no
-// limit), and Selectors for groups of series. A new series that exceeds a limit is rejected with
-// model.ErrSeriesLimit. Active series are never rejected.
+// SeriesLimits limit active series in addition to Options.MaxSeries. A new series that exceeds a limit is
+// rejected with model.ErrSeriesLimit. Active series are never rejected. It has these fields:
+//
+//   - PerMetric (int) is the limit for each metric name, or 0 for none.
+//   - Selectors ([]SelectorLimit) are the limits for groups of series.
 type SeriesLimits = limiter.SeriesLimits
 
-// SelectorLimit limits the number of active series that match its Matchers to Series.
+// SelectorLimit limits a group of active series. It has these fields:
+//
+//   - Matchers ([]*labels.Matcher) select the series.
+//   - Series (int) is their maximum number.
+//   - Setting (string) names the limit in errors and in LimitUse. Default: series-limits.
 type SelectorLimit = limiter.SelectorLimit
 
-// LimitUse reports how many active series count against a limit: Series of at most Limit, which Setting specifies.
-// Of is the metric or selector, or "" for all series, extrapolated from the fullest shard. The method Near reports
-// whether at least 80% of the limit is used.
+// LimitUse reports how many active series count against a limit. Its method Near reports whether at least 80% of
+// the limit is used. It has these fields:
+//
+//   - Setting (string) names the setting that specifies the limit.
+//   - Of (string) is the metric or selector, or "" for all series, extrapolated from the fullest shard.
+//   - Series (int) is the number of active series, and Limit (int) their maximum.
 type LimitUse = limiter.LimitUse
 
 // SetSeriesLimits replaces the limits. Active series remain active.
@@ -38,6 +47,8 @@ func (db *DB) SetSeriesLimits(limits SeriesLimits) { db.limiter.Set(limits) }
 func (db *DB) LimitUses() []LimitUse { return db.limiter.Uses() }
 
 // Holder is an optional interface of a Committer whose node may lack replicas of some shards.
+//
+// Cluster only.
 type Holder interface {
 	// Holds returns nil if this node has a replica of the shard that can serve reads. It is safe
 	// for concurrent use.
@@ -61,6 +72,8 @@ func (r *Replicas) SeriesMemory() (used, limit int64) {
 // WithoutNewSeries returns a copy of a write operation that creates no series. A write that a model.Reserve has
 // admitted, and any other operation, is returned unchanged. A leader proposes the result while a replica has no memory
 // left for series. The limit is part of the operation, so all replicas have the same result.
+//
+// Cluster only.
 func WithoutNewSeries(op []byte) []byte {
 	if shard.HasMaxSeries(op, reservedLimit) {
 		return op

@@ -64,6 +64,8 @@ func (o *Options) newBucket(dir string) *block.Bucket {
 }
 
 // Member is an optional interface of a replicated Committer. Options.Objects requires it.
+//
+// Cluster only.
 type Member interface {
 	// ClusterID returns the ID of the cluster, or "" until it has formed.
 	ClusterID() string
@@ -77,6 +79,8 @@ type Member interface {
 
 // StalenessReporter is an optional interface of a replicated Committer. Without it, continuous backup assumes
 // that a node applies each change before any node acknowledges it.
+//
+// Cluster only.
 type StalenessReporter interface {
 	// ReplicaStaleness returns a duration d such that the local replica of a shard has applied every change that
 	// was acknowledged more than d ago. Shard -1 is the metadata. It must not block, because Apply calls it.
@@ -84,6 +88,8 @@ type StalenessReporter interface {
 }
 
 // ObjectUse describes the objects that one replica needs.
+//
+// Cluster only.
 type ObjectUse struct {
 	Shard int `json:"shard"`
 	shard.ObjectUse
@@ -93,6 +99,8 @@ type ObjectUse struct {
 
 // ObjectUser is an optional interface of a replicated Committer. Without it, tier objects and backups
 // are never deleted.
+//
+// Cluster only.
 type ObjectUser interface {
 	// ObjectUses returns the results of Replicas.ObjectUses on all nodes. It fails unless every node responds.
 	ObjectUses(ctx context.Context) ([]ObjectUse, error)
@@ -168,10 +176,12 @@ type GarbageStatus struct {
 	DeletedBytes   int64 `json:"deletedBytes"`
 }
 
-// HeldGarbage describes unused objects that another copy of the data directory may still need. Objects and
-// Bytes count all of them, and TierObjects those of the object-store tier. TierShare is their part of the tier's
-// bytes, from 0 to 1, and TierDays the minimum number of days until the first is deleted. Warning explains why the
-// deletion is unusual. It is empty if objects have only expired or been replaced.
+// HeldGarbage describes unused objects that another copy of the data directory may still need. It has these fields:
+//
+//   - Objects (int) and Bytes (int64) count all of them, and TierObjects (int) those of the object-store tier.
+//   - TierShare (float64) is their part of the tier's bytes, from 0 to 1.
+//   - TierDays (int) is the minimum number of days until the first is deleted.
+//   - Warning (string) explains why the deletion is unusual. It is empty if objects have only expired or been replaced.
 type HeldGarbage = replicator.HeldGarbage
 
 // ReleaseGarbage confirms that no other copy of the data directory needs the objects in GarbageStatus.Held,

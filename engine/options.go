@@ -137,9 +137,7 @@ type Options struct {
 
 // EnsureDefaults sets zero fields to their defaults, except for the retention settings.
 func (o *Options) EnsureDefaults() {
-	if o.FS == nil {
-		o.FS = vfs.OS{}
-	}
+	o.FS = orOS(o.FS)
 	if o.Clock == nil {
 		o.Clock = clock.Real{}
 	}
@@ -159,6 +157,14 @@ func (o *Options) EnsureDefaults() {
 	def(&o.MinFreeBytes, 256<<20)
 	def(&o.Objects.CacheBytes, 1<<30)
 	def(&o.Objects.BackupMemoryBytes, 2*replicator.MaxKeptBytes)
+}
+
+// orOS returns fsys, or the operating system's file system if it is nil.
+func orOS(fsys vfs.FS) vfs.FS {
+	if fsys == nil {
+		return vfs.OS{}
+	}
+	return fsys
 }
 
 func def[T int | int64 | time.Duration](v *T, d T) {

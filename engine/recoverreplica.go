@@ -17,6 +17,8 @@ var errReplicaRecovered = errors.New("recovered")
 // all files except the WAL, which is kept up to the first corruption. It then opens the directory
 // and calls then, which must apply the rest of the log to the shards. Use a vfs.Overlay for a dry
 // run.
+//
+// Cluster only.
 func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Replicas) error) (found []Finding, err error) {
 	o.EnsureDefaults()
 	base := o

@@ -11,6 +11,8 @@ import (
 )
 
 // Replicas gives a replicated Committer access to the WAL and to this node's replica of each shard.
+//
+// Cluster only.
 type Replicas struct{ db *DB }
 
 // Load loads the shards if they are not loaded yet; see Options.ReplicateEarly. No shard may be
@@ -102,6 +104,8 @@ func (r *Replicas) Subscribe(ctx context.Context, shards []int, req *model.FeedR
 }
 
 // Replica is this node's copy of one shard.
+//
+// Cluster only.
 type Replica struct {
 	db *DB
 	s  *shard.Shard
@@ -109,9 +113,13 @@ type Replica struct {
 }
 
 // ErrSuperseded is returned by Persist if Install has replaced the replica's state since Freeze.
+//
+// Cluster only.
 var ErrSuperseded = shard.ErrSuperseded
 
-// Cut and Mark are those of a flush in two steps; see Freeze and Persist.
+// These types describe a flush in two steps; see Replica.Freeze and Replica.Persist.
+//
+// Cluster only.
 type (
 	Cut       = shard.FrozenHead
 	Mark      = shard.Mark
@@ -147,12 +155,18 @@ func (r *Replica) Persist(ctx context.Context, c *Cut, m Mark) error { return r.
 func (r *Replica) Sound() bool { return r.s.Sound() }
 
 // Offer is a snapshot of a replica's durable state that another replica can install. See Install.
+//
+// Cluster only.
 type Offer = shard.Offer
 
 // OfferedTerms returns the Mark.Terms that are stored in an offer's data.
+//
+// Cluster only.
 func OfferedTerms(data []byte) ([]TermStart, error) { return shard.OfferedTerms(data) }
 
 // Fetch reads part of another replica's block. See Install.
+//
+// Cluster only.
 type Fetch = shard.Fetch
 
 // Applied returns the last entry that was applied.
@@ -186,6 +200,8 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 }
 
 // ErrBehind is returned by Repair if one of the two replicas must catch up first.
+//
+// Cluster only.
 var ErrBehind = shard.ErrBehind
 
 // Repair replaces a corrupt block with blocks from another replica's offer.
@@ -220,6 +236,8 @@ func (r *Replica) Bytes() int64 {
 func (r *Replica) Manifest() Manifest { return r.s.Manifest() }
 
 // JoinPayload appends an operation to the payload of a log entry. Start with a nil payload.
+//
+// Cluster only.
 func JoinPayload(dst []byte, op []byte) []byte {
 	if len(dst) == 0 {
 		dst = shard.PayloadHeader(dst)
@@ -229,12 +247,18 @@ func JoinPayload(dst []byte, op []byte) []byte {
 
 // Admit validates an operation from another node; see package shard. Series that it removes from
 // the operation are identified by position, as in a Refusal.
+//
+// Cluster only.
 func Admit(op []byte) (admitted []byte, refused []int) { return shard.Admit(op) }
 
 // Evicts reports whether an operation invalidates series numbers that Replica.Translate may return.
+//
+// Cluster only.
 func Evicts(op []byte) bool { return shard.Evicts(op) }
 
 // AdmitMetadata is like Admit, for a JSON-encoded operation of the metadata group.
+//
+// Cluster only.
 func AdmitMetadata(op []byte) (admitted []byte, refused []int) {
 	var mds []model.Metadata
 	if len(op) <= model.MaxMetricName || op[0] != '[' || json.Unmarshal(op, &mds) != nil {
@@ -259,11 +283,15 @@ func AdmitMetadata(op []byte) (admitted []byte, refused []int) {
 }
 
 // AppendHistogram encodes a histogram in the format of a shard's log, without its timestamps.
+//
+// Cluster only.
 func AppendHistogram(dst []byte, h *model.HistogramSample) []byte {
 	return shard.AppendHistogram(dst, h)
 }
 
 // DecodeHistogram is the inverse of AppendHistogram, for a sample at t with the start time st.
+//
+// Cluster only.
 func DecodeHistogram(b []byte, t, st int64) (model.HistogramSample, error) {
 	return shard.DecodeHistogram(b, t, st)
 }

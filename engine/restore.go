@@ -22,6 +22,7 @@ import (
 // that Check verifies, and reports each problem with the path of its file. It returns an error only
 // if there is no backup or the verification could not run.
 func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path string, err error)) (*Backup, error) {
+	fsys = orOS(fsys)
 	b, err := ReadBackup(fsys, dir)
 	if err != nil {
 		return nil, err
@@ -80,7 +81,8 @@ var (
 )
 
 // Restore creates a standalone data directory in dir from the backup in from. dir must be empty or
-// not exist, and will contain all tiers. Each file is verified as it is copied.
+// not exist, and will contain all tiers. Each file is verified as it is copied. A nil fsys selects
+// the operating system's file system, as it does in ReadBackup and VerifyBackup.
 //
 // Restore fails with ErrBackup, a model.CorruptionError or ErrNotEmpty, and then leaves no files
 // behind. After a crash, the directory cannot be opened until Restore is run again.
@@ -89,7 +91,10 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (*Backup, error
 }
 
 // RestoreForNode is like Restore. If node is not nil, it copies only the shards of that cluster node.
+//
+// Cluster only.
 func RestoreForNode(ctx context.Context, fsys vfs.FS, from, dir string, node RestoreNode) (_ *Backup, err error) {
+	fsys = orOS(fsys)
 	b, err := ReadBackup(fsys, from)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,8 @@ import (
 )
 
 // RestoreNode limits a restore to the shards of one cluster node. See cluster.NewRestoreNode.
+//
+// Cluster only.
 type RestoreNode interface {
 	// Shards returns the shards to restore, out of count.
 	Shards(count int) []int

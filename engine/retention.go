@@ -15,38 +15,52 @@ import (
 	"github.com/strandline-db/strandline/wal"
 )
 
-// RetentionSettings are the retention settings of one node: Retention (negative: forever), Rules (empty but not
-// nil: none) and Bytes (negative: no limit). A zero field is not set, and keeps the value that the store has recorded.
+// RetentionSettings are the retention settings of one node. A zero field is not set, and keeps the value that the
+// store has recorded. It has these fields:
+//
+//   - Retention (time.Duration) is how long samples are kept. Negative: forever.
+//   - Rules ([]model.RetentionRule) override it for matching series. Empty but not nil: none.
+//   - Bytes (int64) limits the size of the blocks. Negative: no limit.
 type RetentionSettings = retention.Settings
 
-// RetentionReport is what the other members of a cluster need to know about a node's retention
-// settings. It is exchanged as JSON. The zero value represents a node that has set nothing.
+// RetentionReport is what the other members of a cluster need to know about a node's retention settings. It is
+// exchanged as JSON. The zero value represents a node that has set nothing. It has these fields:
+//
+//   - Settings (opaque) identifies the node's settings.
+//   - Harmless (opaque) identifies an agreed policy that needs no grace period for the node's samples.
+//   - New (bool) reports that the node started empty, and knows of no member that did not.
+//   - Unmatched ([]int) are the positions of the node's rules that apply to none of its series.
+//   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
+//
+// Cluster only.
 type RetentionReport = retention.Report
 
 // Withheld describes a change of the retention or of the retention rules that would delete much data,
 // and is waiting for the end of its grace period. It has these fields:
 //
-//   - Until is when it takes effect, or zero if the next maintenance run will decide.
-//   - Samples counts the samples on this node that it will delete or downsample, and Downsampled the latter.
-//   - OverLimit reports that Samples includes the oldest ones because a node exceeds retention-bytes.
-//   - NodeDown reports that the change also waits for a node that is down, even after Until.
+//   - Until (time.Time) is when it takes effect, or zero if the next maintenance run will decide.
+//   - Samples (int64) counts the samples on this node that it will delete or downsample, and Downsampled (int64) the latter.
+//   - OverLimit (bool) reports that Samples includes the oldest ones because a node exceeds retention-bytes.
+//   - NodeDown (bool) reports that the change also waits for a node that is down, even after Until.
 type Withheld = retention.Withheld
 
 // RetentionEffect is the result of a dry run for one retention rule. It has these fields:
 //
-//   - Rule is the rule, with Keep set to its effective retention. The last effect is that of the default
-//     retention, and has no matchers.
-//   - Cutoff is the time before which samples would be removed, in milliseconds, or math.MinInt64 if none would.
-//   - Matched counts the stored series to which the rule applies.
-//   - Series counts the series that would lose samples, and Samples these samples.
-//   - Bytes estimates the disk space of these samples in one replica.
-//   - Downsampled counts the remaining float samples that are due for downsampling.
+//   - Rule (model.RetentionRule) is the rule, with Keep set to its effective retention. The last effect is that of the
+//     default retention, and has no matchers.
+//   - Cutoff (int64) is the time before which samples would be removed, in milliseconds, or math.MinInt64 if none would.
+//   - Matched (int) counts the stored series to which the rule applies.
+//   - Series (int) counts the series that would lose samples, and Samples (int64) these samples.
+//   - Bytes (int64) estimates the disk space of these samples in one replica.
+//   - Downsampled (int64) counts the remaining float samples that are due for downsampling.
 type RetentionEffect = retention.Effect
 
 // ErrBadRule is returned by PreviewRetention for an invalid retention rule.
 var ErrBadRule = errors.New("invalid retention rule")
 
 // RetentionPeers is an optional interface of a Committer. Without it, the node is the only member.
+//
+// Cluster only.
 type RetentionPeers interface {
 	// RetentionReports waits until this node has applied all committed changes of records, and if shards
 	// is true, of its replicas too. It then returns the current report of every other member by name, or
@@ -165,6 +179,8 @@ func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s Re
 
 // DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
 // math.MinInt64. A node whose replicas have no such data returns an upper bound.
+//
+// Server only.
 func (db *DB) DownsampledBefore() int64 {
 	t := int64(math.MinInt64)
 	for _, s := range db.shards() {
@@ -182,6 +198,8 @@ func (db *DB) DownsampledBefore() int64 {
 
 // KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
 // warning about late samples that have replaced all estimates of a half hour.
+//
+// Server only.
 func (db *DB) KeepLateSamples(ctx context.Context) error { return db.enableLevel(ctx, LevelSummaries) }
 
 // initRetention publishes the settings. It must run before any write reaches the WAL.

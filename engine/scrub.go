@@ -14,6 +14,8 @@ const (
 )
 
 // Damage describes a corrupt block that is in quarantine.
+//
+// Cluster only.
 type Damage struct {
 	Shard int
 	Block string

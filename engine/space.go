@@ -68,9 +68,13 @@ func (r *Replica) whileSpaceLasts(fetch Fetch) Fetch {
 }
 
 // IsWrite reports whether an operation stores samples.
+//
+// Cluster only.
 func IsWrite(op []byte) bool { return shard.IsWrite(op) }
 
 // StartsWithWrite reports whether the first operation in the payload of a shard's log entry stores samples.
+//
+// Cluster only.
 func StartsWithWrite(payload []byte) bool {
 	var header [1]byte
 	op, ok := bytes.CutPrefix(payload, shard.PayloadHeader(header[:0]))

@@ -16,6 +16,8 @@ import (
 var ErrBadSplit = errors.New("invalid number of shards")
 
 // Splitter is an optional interface of a Committer. Without it, shards cannot be split.
+//
+// Cluster only.
 type Splitter interface {
 	// Split commits a payload as a log entry of its own, in a shard that this node leads. It fails like
 	// Committer.Commit. Every replica must apply the entry with Replica.Split.
@@ -92,6 +94,8 @@ func (db *DB) SplitStatus() SplitStatus {
 
 // ShardBytes returns the size of shard i on this node's disks and in memory, and its additional size in the
 // object-store tier. i must be less than the number of shards.
+//
+// Server only.
 func (db *DB) ShardBytes(i int) (local, tiered int64) {
 	s := db.shards()[i].Stats()
 	return localBytes(&s), s.Objects.Bytes
@@ -110,6 +114,8 @@ func (r *Replicas) SplitStatus() SplitStatus { return r.db.SplitStatus() }
 
 // ApplyingSplit reports whether SplitStatus already counts a shard whose split is still being applied. It is
 // meaningful only on a standalone server.
+//
+// Server only.
 func (db *DB) ApplyingSplit() bool { return db.set.LacksSplit() }
 
 // applySplit applies a log entry for which shard.IsSplit is true. With fork, the new shard gets its
@@ -149,9 +155,13 @@ func (db *DB) applyEntry(s *shard.Shard, index, term uint64, payload []byte) ([]
 }
 
 // Partition describes the series of a shard after a split.
+//
+// Cluster only.
 type Partition = shard.Partition
 
 // ParseSplit returns the partition of the shard after a log entry, or nil if the entry is not a split.
+//
+// Cluster only.
 func ParseSplit(payload []byte) (*Partition, error) {
 	if !shard.IsSplit(payload) {
 		return nil, nil
@@ -160,12 +170,18 @@ func ParseSplit(payload []byte) (*Partition, error) {
 }
 
 // WithoutFork returns a split that does not fill the new shard, because that already exists independently.
+//
+// Cluster only.
 func WithoutFork(split []byte) []byte { return shard.WithoutFork(split) }
 
 // Forks reports whether a split that ParseSplit has accepted fills the new shard.
+//
+// Cluster only.
 func Forks(split []byte) bool { return shard.Forks(split) }
 
 // OfferedPartition returns the partition of the replica that made an offer, or nil if it has none.
+//
+// Cluster only.
 func OfferedPartition(data []byte) (*Partition, error) { return shard.OfferedPartition(data) }
 
 // Split replaces Apply for an entry that ParseSplit recognizes. It also flushes the replica, with the mark

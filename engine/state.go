@@ -12,6 +12,8 @@ import (
 // returns model.ErrConflict. In a cluster, records are replicated to all nodes, and the change is
 // visible on this node when the call returns. After a leader failover, a change can conflict with
 // its own first attempt, so read the records before you retry. It is safe for concurrent use.
+//
+// Server only.
 func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) (err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
@@ -28,10 +30,14 @@ func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) (err err
 }
 
 // Records returns the records whose keys begin with prefix, sorted by key.
+//
+// Server only.
 func (db *DB) Records(prefix string) []model.Record { return db.meta.Records(prefix) }
 
 // WatchRecords returns a channel that receives a value after records whose keys begin with prefix
 // have changed. Notifications are coalesced. Call stop to cancel the watch.
+//
+// Server only.
 func (db *DB) WatchRecords(prefix string) (changed <-chan struct{}, stop func()) {
 	return db.meta.Watch(prefix)
 }
@@ -46,6 +52,8 @@ func conflict(c *model.RecordChange, failed []int) error {
 
 // Conflict returns the error in a Result of Replicas.ChangeRecords, or nil if the change was
 // applied.
+//
+// Cluster only.
 func Conflict(c *model.RecordChange, r *Result) error {
 	if len(r.Refused) == 0 {
 		return nil
@@ -92,8 +100,13 @@ func (r *Replicas) WatchRecords(prefix string) (<-chan struct{}, func()) {
 	return r.db.meta.Watch(prefix)
 }
 
-// MetaImage is a snapshot of all metric metadata and records, for transfer to another replica. Rev is the
-// revision of the records, and Applied the last entry of the metadata log that changed them.
+// MetaImage is a snapshot for transfer to another replica. It has these fields:
+//
+//   - Metadata ([]model.Metadata) and Records ([]model.Record) are all metric metadata and records.
+//   - Rev (uint64) is the revision of the records.
+//   - Applied (uint64) is the last entry of the metadata log that changed them.
+//
+// Cluster only.
 type MetaImage = metastore.Image
 
 // MetaImage returns all metadata and records, for InstallMeta on another node.

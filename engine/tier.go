@@ -11,6 +11,8 @@ import (
 )
 
 // TierCommitter is an optional interface of a Committer. The object-store tier requires it.
+//
+// Cluster only.
 type TierCommitter interface {
 	// ConfirmObject returns nil if a quorum of a shard's replicas, counting the local one, agrees that
 	// the object holds the samples of an open seal. See Replicas.VerifyObject.
@@ -20,6 +22,8 @@ type TierCommitter interface {
 }
 
 // ObjectRef identifies a block in the object store.
+//
+// Cluster only.
 type ObjectRef = shard.ObjectRef
 
 // ConfirmObject implements TierCommitter. There is no other replica.

@@ -41,6 +41,8 @@ type MetricUsage struct {
 }
 
 // UsageByMetric measures each metric in the shards that this node leads. It reads the index of every block.
+//
+// Server only.
 func (db *DB) UsageByMetric(ctx context.Context) (_ *MetricUsage, err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
@@ -62,6 +64,8 @@ func (db *DB) UsageByMetric(ctx context.Context) (_ *MetricUsage, err error) {
 
 // LargestValues returns up to limit values of a label in the shards that this node leads, by descending
 // number of active series. It includes values that only inactive series have.
+//
+// Server only.
 func (db *DB) LargestValues(ctx context.Context, label string, limit int) (_ []SeriesCount, err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
