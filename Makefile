@@ -199,7 +199,10 @@ compile-tests:
 test: compile-tests ## run the tests that need only Go; installs nothing
 	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(DEFAULT_GC)))
 
-SELECTION = -skip $(call only,$(LONG_TESTS))
+# The tests outside the end-to-end package that need root and iproute2. test-faults runs them instead of test.
+NETWORK_TESTS := TestNetworkFaults
+
+SELECTION = -skip $(call only,$(LONG_TESTS) $(NETWORK_TESTS))
 
 test/%:
 	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$* $(SELECTION)
@@ -232,6 +235,7 @@ test-integration: setup compile-tests ## run the browser, peer, fault, rehearsal
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
 test-faults: setup ## test processes under kills, power cuts, partitions and overload
+	$(GO_TEST) ./bench/peers -run $(call only,$(NETWORK_TESTS))
 	$(GO_TEST) ./$(E2E) -skip $(call only,$(E2E_BASIC) $(E2E_BROWSER) $(E2E_PEERS) $(E2E_RELEASED) $(E2E_REHEARSAL))
 
 test-rehearsal: setup ## run a production deployment through every kind of sick node; SEED=N and FAULTS=LIST select the schedule

@@ -3,6 +3,7 @@ package peers
 import (
 	"fmt"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -11,10 +12,14 @@ import (
 
 // TestNetworkFaults checks that each fault affects its flows, and only those.
 func TestNetworkFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make test-faults runs this test")
+	}
 	n, err := NewNetwork(2)
-	if err != nil {
+	if err != nil && os.Getenv("CI") != "true" {
 		t.Skip("requires root and iproute2: ", err)
 	}
+	require.NoError(t, err, "creating network namespaces requires root and iproute2")
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	listen := func(host, port int) {
 		require.NoError(t, n.onHost(host, func() error {
