@@ -58,7 +58,10 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 	}
 	logDir := path.Join(dir, "wal")
 	if err := wal.Verify(fsys, logDir, func(segment string, off int64, err error) {
-		addProblem(path.Join(logDir, path.Base(segment)), fmt.Errorf("at byte %d: %w", off, err))
+		if off > 0 {
+			err = fmt.Errorf("at byte %d: %w", off, err)
+		}
+		addProblem(path.Join(logDir, path.Base(segment)), err)
 	}); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

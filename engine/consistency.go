@@ -36,7 +36,7 @@ func checkLogEnd(m *shard.Manifest, last uint64) error {
 	if m.Applied <= last || m.Installed {
 		return nil
 	}
-	return fmt.Errorf("shard %d: the manifest covers entry %d, but the WAL ends at entry %d, so WAL segments are missing or truncated: %w",
+	return fmt.Errorf("shard %d: the manifest covers entry %d, but the WAL ends at entry %d, so the WAL's %w",
 		m.Shard, m.Applied, last, errInconsistent)
 }
 

@@ -195,6 +195,25 @@ func TestRecoverFromMistakes(t *testing.T) {
 }
 
 // A compaction writes no WAL entry, so Open accepts the manifest from before it.
+func TestRecoverDescribesMisplacedFiles(t *testing.T) {
+	h := newDirHistory(t, "m", 2)
+	for want, mistake := range map[string]func(dir string){
+		"MANIFEST: invalid manifest: it belongs to shard 1": func(dir string) {
+			copyOver(t, filepath.Join(dir, "shards/001/MANIFEST"), filepath.Join(dir, "shards/000/MANIFEST"))
+		},
+		"ends at entry 0, so the WAL's files are missing or outdated": func(dir string) {
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, "wal")))
+		},
+	} {
+		dir := filepath.Join(t.TempDir(), "data")
+		copyOver(t, h.current, dir)
+		mistake(dir)
+		found, err := Recover(t.Context(), dir, diskOptions(), func([]Finding) bool { return false })
+		require.ErrorIs(t, err, ErrDeclined)
+		require.Contains(t, fmt.Sprint(found), want)
+	}
+}
+
 func TestRecoverManifestFromBeforeCompaction(t *testing.T) {
 	for _, mistake := range []string{"only the manifest", "served meanwhile", "another block is lost"} {
 		t.Run(mistake, func(t *testing.T) {

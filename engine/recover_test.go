@@ -122,7 +122,7 @@ func recoverFolder(t *testing.T, dir string, whole map[string]uint64) {
 	} else if !strings.Contains(err.Error(), "strandline recover") || len(faults) == 0 || len(found) == 0 {
 		t.Errorf("open: %v\ncheck: %q\nrecover: %v", err, faults, found)
 	}
-	if err != nil && !strings.Contains(strings.ReplaceAll(err.Error(), probe, dir), strings.TrimPrefix(faults[0], "at byte 0: ")) {
+	if err != nil && !strings.Contains(strings.ReplaceAll(err.Error(), probe, dir), faults[0]) {
 		t.Errorf("open: %v\ncheck: %q", err, faults)
 	}
 	if _, err := Recover(t.Context(), dir, diskOptions(), func([]Finding) bool { return true }); err != nil {

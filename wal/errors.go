@@ -27,11 +27,14 @@ var (
 // CorruptionError names the place of damage that is not a torn tail.
 type CorruptionError struct {
 	Path   string
-	Offset int64
+	Offset int64 // 0 if the error concerns the whole file, such as one that is missing or misplaced
 	Err    error
 }
 
 func (e *CorruptionError) Error() string {
+	if e.Offset == 0 {
+		return fmt.Sprintf("%s: %v", e.Path, e.Err)
+	}
 	return fmt.Sprintf("%s: corrupt at byte %d: %v", e.Path, e.Offset, e.Err)
 }
 

@@ -47,7 +47,7 @@ func (l *Log) checkNewest(seqs []uint64) error {
 	}
 	if len(seqs) == 0 && seq > 0 || len(seqs) > 0 && seqs[len(seqs)-1] < seq {
 		return &CorruptionError{Path: path.Join(l.dir, segmentName(seq)),
-			Err: errors.New("the newest segment is missing: WAL segments are missing or truncated")}
+			Err: errors.New("the newest WAL segment is missing")}
 	}
 	return nil
 }

@@ -61,11 +61,14 @@ func (e *LimitError) Unwrap() error { return ErrLimit }
 // CorruptionError reports the location of corrupt data in a file.
 type CorruptionError struct {
 	Path   string
-	Offset int64
+	Offset int64 // 0 if the error concerns the whole file, such as one that is missing or misplaced
 	Err    error // the cause
 }
 
 func (e *CorruptionError) Error() string {
+	if e.Offset == 0 {
+		return fmt.Sprintf("%s: %v", e.Path, e.Err)
+	}
 	return fmt.Sprintf("%s: corrupt at byte %d: %v", e.Path, e.Offset, e.Err)
 }
 
