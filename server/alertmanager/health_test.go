@@ -201,3 +201,29 @@ func TestRenewalRestoresAlertsAfterAlertmanagerRestarts(t *testing.T) {
 		require.Equal(t, []string{"forgotten"}, l.take())
 	})
 }
+
+func TestRenewalDoesNotRestoreAlertThatEndedBeforeRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &link{started: time.Now().Add(-time.Hour), active: []alertmanager.Alert{named("firing", time.Minute)}}
+		s := open(t, nil)
+		s.Set([]alertmanager.Group{l.group()})
+		lastSent := time.Now().Add(-time.Minute)
+		renew := func() []string {
+			var list []alertmanager.Alert
+			for _, name := range []string{"firing", "resolved elsewhere"} {
+				a := named(name, 4*time.Minute)
+				a.Renewal = true
+				a.LastSent = lastSent
+				list = append(list, a)
+			}
+			s.Send(list)
+			return l.take()
+		}
+		require.Equal(t, []string{"firing"}, renew())
+
+		l.started = time.Now()
+		l.active = []alertmanager.Alert{}
+		time.Sleep(30 * time.Second)
+		require.Equal(t, []string{"firing"}, renew(), "the renewals after Alertmanager has restarted")
+	})
+}

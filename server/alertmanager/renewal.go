@@ -2,6 +2,7 @@ package alertmanager
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -11,6 +12,9 @@ import (
 
 // activeAlertsAge is how long a list of active alerts is reused, so that one round of renewals requests it once.
 const activeAlertsAge = time.Second
+
+// endedAlertsAge is how long an ended alert is remembered after its last renewal was skipped.
+const endedAlertsAge = time.Hour
 
 // activeAlerts are the alerts that fire in an Alertmanager.
 type activeAlerts struct {
@@ -27,25 +31,43 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 		t.active = activeAlerts{} // the batch makes it outdated
 		return batch
 	}
+	now := t.s.o.Clock.Now()
 	if time.Since(t.active.fetched) > activeAlertsAge {
 		t.active.ends = t.fetchEnds(ctx)
 		t.active.started = t.fetchStart(ctx)
 		t.active.fetched = time.Now()
+		maps.DeleteFunc(t.ended, func(_ uint64, checked time.Time) bool { return now.Sub(checked) > endedAlertsAge })
 	}
 	if t.active.ends == nil {
 		return batch
 	}
-	now := t.s.o.Clock.Now()
 	return slices.DeleteFunc(batch, func(a Alert) bool {
 		if !a.Renewal {
 			return false
 		}
-		if end, active := t.active.ends[a.Labels.Hash()]; active {
+		hash := a.Labels.Hash()
+		if end, active := t.active.ends[hash]; active {
+			delete(t.ended, hash)
 			return end.Sub(now) > a.EndsAt.Sub(now)/2
 		}
-		forgotten := !a.LastSent.IsZero() && t.active.started.After(a.LastSent)
-		return !forgotten
+		return t.hasEnded(hash, a.LastSent, now)
 	})
+}
+
+// hasEnded reports whether an alert that the Alertmanager does not list has ended, instead of being lost in a
+// restart. It remembers an ended alert, so that a later restart does not make it fire again.
+func (t *target) hasEnded(hash uint64, lastSent, now time.Time) bool {
+	if lastSent.IsZero() || t.active.started.IsZero() {
+		return true
+	}
+	if t.active.started.After(lastSent) && !t.ended[hash].After(lastSent) {
+		return false
+	}
+	if t.ended == nil {
+		t.ended = map[uint64]time.Time{}
+	}
+	t.ended[hash] = now
+	return true
 }
 
 func (t *target) fetchStart(ctx context.Context) time.Time {

@@ -211,7 +211,8 @@ type target struct {
 	work    chan struct{}
 	closing chan struct{} // closed when the target is removed or the Sender is closed
 	health  health
-	active  activeAlerts // used only by run
+	active  activeAlerts         // used only by run
+	ended   map[uint64]time.Time // see hasEnded; used only by run
 	mu      struct {
 		sync.Mutex
 		queue     []string
