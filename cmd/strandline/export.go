@@ -25,6 +25,7 @@ type exportFlags struct {
 	data, format      string
 	match, start, end string
 	maxRows           int
+	partial           bool
 	engine            engine.Options
 }
 
@@ -45,6 +46,7 @@ func newExport() *cobra.Command {
 	fl.StringVar(&f.start, "start", "", "start time, as RFC 3339 or Unix seconds (default: the oldest sample)")
 	fl.StringVar(&f.end, "end", "", "end time, as RFC 3339 or Unix seconds (default: the newest sample)")
 	fl.IntVar(&f.maxRows, "max-rows-per-line", 0, "maximum number of samples per line (default and upper limit: 100000)")
+	fl.BoolVar(&f.partial, "partial", false, "export the directory of a cluster node even if it has only some of the shards")
 	fl.StringVar(&f.engine.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside the data directory")
 	fl.StringVar(&f.engine.ColdDir, "cold-dir", "", "directory of the cold tier, if it is outside the data directory")
 	return cmd
@@ -70,7 +72,13 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	warnOfAbsentShards(stderr, f.data, db.Stats().Shards)
+	if err := checkAllShards(f.data, db.Stats().Shards); err != nil {
+		if !f.partial {
+			return fmt.Errorf("%w; for all series, use /api/v1/export on the running cluster, or restore a backup without --cluster-node; "+
+				"to export only the series in this directory, pass --partial", err)
+		}
+		fmt.Fprintln(stderr, "warning:", err)
+	}
 	if before := db.DownsampledBefore(); minT < before {
 		fmt.Fprintln(stderr, "note:", api.ExportWarning(before, f.format))
 	}
@@ -90,15 +98,16 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 	return out.Flush()
 }
 
-// warnOfAbsentShards reports the shards that the directory of a cluster node lacks.
-func warnOfAbsentShards(stderr io.Writer, dir string, count int) {
-	switch absent, err := cluster.AbsentShards(vfs.OS{}, dir, count); {
-	case err != nil:
-		fmt.Fprintf(stderr, "warning: failed to check whether %s has all shards: %v\n", dir, err)
-	case len(absent) > 0:
-		fmt.Fprintf(stderr, "warning: the export is incomplete, because %s belongs to a cluster node that lacks the shards %v of %d; "+
-			"for all series, use /api/v1/export on the running cluster, or restore a backup without --cluster-node\n", dir, absent, count)
+// checkAllShards fails if dir belongs to a cluster node that lacks some of the count shards.
+func checkAllShards(dir string, count int) error {
+	absent, err := cluster.AbsentShards(vfs.OS{}, dir, count)
+	if err != nil {
+		return fmt.Errorf("failed to check whether %s has all shards: %w", dir, err)
 	}
+	if len(absent) > 0 {
+		return fmt.Errorf("the export is incomplete, because %s belongs to a cluster node that lacks the shards %v of %d", dir, absent, count)
+	}
+	return nil
 }
 
 // requireStore rejects a directory in which engine.Open would create an empty store.

@@ -39,16 +39,20 @@ func TestRestorePrintsHowToStart(t *testing.T) {
 	_, started := tryServe(t, "--data", dir+"/n1")
 	require.False(t, started, "a node's directory was served as a standalone one")
 
-	warns := func(name string) bool {
-		out, err := exec.Command(binary, "export", "--data", dir+name, "--match", "absent").CombinedOutput()
+	incomplete := func(name string) bool {
+		args := []string{"export", "--data", dir + name, "--match", "absent"}
+		out, err := exec.Command(binary, append(args, "--partial")...).CombinedOutput()
 		require.NoError(t, err, string(out))
-		return strings.Contains(string(out), "the export is incomplete")
+		warned := strings.Contains(string(out), "the export is incomplete")
+		out, err = exec.Command(binary, args...).CombinedOutput()
+		require.Equal(t, warned, err != nil, "without --partial, only an incomplete export must fail: %s", out)
+		return warned
 	}
-	require.False(t, warns("/copy"))
+	require.False(t, incomplete("/copy"))
 	for _, node := range []string{"n1", "n2", "n3", "n4"} { // at least one of them lacks a shard
 		out, err := restore("/four-"+node, "--cluster-node", node, "--cluster-peers", peers+",n4=127.0.0.1:4")
 		require.NoError(t, err, out)
-		require.Equal(t, !strings.Contains(out, "has the shards [0 1] of 2"), warns("/four-"+node), out)
+		require.Equal(t, !strings.Contains(out, "has the shards [0 1] of 2"), incomplete("/four-"+node), out)
 	}
 
 	for want, args := range map[string][]string{
