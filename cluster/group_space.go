@@ -115,19 +115,37 @@ func (g *group) checkDiskQuorum(op []byte) error {
 	if !engine.IsWrite(op) || g.id >= uint64(len(m.Shards)) {
 		return nil
 	}
-	records, selfCritical := n.Health(), n.replicas.DiskCritical()
-	replicas := m.Shards[g.id].Replicas
+	if err := n.checkReplicaDisks(g.id, m.Shards[g.id].Replicas); err != nil {
+		return err
+	}
+	if n.replicas.DiskCritical() {
+		return fmt.Errorf("%w: the disk of node %s is full, and it has not transferred the leadership of %s yet", model.ErrUnavailable, n.name, g.name())
+	}
+	return nil
+}
+
+// CheckDiskQuorums returns an error that wraps model.ErrReadOnly if full disks keep any shard from accepting
+// writes, including shards that have no replica on this node. Such a shard can still be read.
+func (n *Node) CheckDiskQuorums() error {
+	for id, shard := range n.clusterMap.Current().Shards {
+		if err := n.checkReplicaDisks(uint64(id), shard.Replicas); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReplicaDisks fails if a replica of a shard is on a full disk, and the other reachable ones are not a quorum.
+func (n *Node) checkReplicaDisks(id uint64, replicas []string) error {
+	records := n.Health()
 	var full []string
 	for _, name := range replicas {
-		if name == n.name && selfCritical || name != n.name && records[name].DiskCritical {
+		if name == n.name && n.replicas.DiskCritical() || name != n.name && records[name].DiskCritical {
 			full = append(full, name)
 		}
 	}
 	if len(full) > 0 && n.countReachable(replicas, full) <= len(replicas)/2 {
-		return fmt.Errorf("%w: %s has no quorum for writes, because the disk is full on %s; free disk space there", model.ErrReadOnly, g.name(), strings.Join(full, ", "))
-	}
-	if selfCritical {
-		return wire.Unavailable("the disk of node %s is full, and it has not transferred the leadership of %s yet", n.name, g.name())
+		return fmt.Errorf("%w: %s has no quorum for writes, because the disk is full on %s; free disk space there", model.ErrReadOnly, wire.GroupName(id), strings.Join(full, ", "))
 	}
 	return nil
 }

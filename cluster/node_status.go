@@ -98,6 +98,8 @@ type GroupStatus struct {
 	Note      string   `json:"note,omitempty"` // that of the member which From is
 	// Abstains is set if the replica on From is new, and does not vote before it has caught up.
 	Abstains bool `json:"abstains,omitempty"`
+	// Corrupt is set if the replica on From has blocks that are known to be corrupt or missing.
+	Corrupt bool `json:"corrupt,omitempty"`
 	// TierBytes and TierError are those of NodeStatus, for the replica on From.
 	TierBytes int64  `json:"tierBytes,omitempty"`
 	TierError string `json:"tierError,omitempty"`
@@ -126,7 +128,8 @@ type Member struct {
 	Applied uint64 `json:"appliedIndex"`
 	Lag     uint64 `json:"lag"` // entries behind what is committed
 	Bytes   int64  `json:"bytes"`
-	Note    string `json:"note,omitempty"` // describes a replica that has diverged or was lost
+	Note    string `json:"note,omitempty"`    // describes a replica that has diverged or was lost
+	Corrupt bool   `json:"corrupt,omitempty"` // it has blocks that are known to be corrupt or missing
 }
 
 // markWaiting returns a copy of moves with Waiting set, so that clients need not parse Error. The
@@ -314,6 +317,7 @@ func joinStatuses(name string, said map[string][]GroupStatus, there map[string]h
 			x.Note = "is lost, because the node is running with a different data directory"
 		case g != nil && !(x.Voter && g.Abstains):
 			x.Answers, x.Applied, x.Bytes, x.Note = true, g.Applied, g.Bytes, g.Note
+			x.Corrupt = g.Corrupt
 			x.Lag = out.Commit - min(out.Commit, g.Applied)
 		}
 	}
@@ -336,6 +340,7 @@ func (g *group) status(now time.Time) GroupStatus {
 		Abstains: g.node.storage.abstains(g.id)}
 	if g.id != wire.MetaGroup {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
+		s.Corrupt = !g.node.replicas.Shard(int(g.id)).Sound()
 		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
 	}
 	if f := g.raft.GetConfiguration(); f.Error() == nil {

@@ -202,14 +202,19 @@ func (r *spaceReclaimer) outdatedReplicas() (replicas []outdatedReplica) {
 }
 
 // appliedByOthers returns the last entry that all voters except self have applied. It returns 0 unless they are a
-// quorum and all respond, and the status is the leader's.
+// quorum, all respond, and the status is the leader's. It also returns 0 if one of them has corrupt blocks, because
+// the replica of self may then be needed to recover those samples.
 func appliedByOthers(s *GroupStatus, self string) uint64 {
 	index, others := uint64(math.MaxUint64), 0
 	for _, m := range s.Members {
-		if m.Voter && m.Address != self {
-			index = min(index, m.Applied) // 0 if it does not respond
-			others++
+		if !m.Voter || m.Address == self {
+			continue
 		}
+		if m.Corrupt {
+			return 0
+		}
+		index = min(index, m.Applied) // 0 if it does not respond
+		others++
 	}
 	if others < 2 || s.From == self || s.From != wire.NodeName(raft.ServerID(s.Leader)) {
 		return 0

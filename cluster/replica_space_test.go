@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"math"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -207,6 +209,35 @@ func TestDeleteFreesFullFollower(t *testing.T) {
 	})
 }
 
+func TestFullFollowerKeepsOnlyIntactCopy(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newSmallDiskTrio(t, Options{})
+		c.overfill()
+		supersededShards := func() (shards []uint64) {
+			for _, r := range (&spaceReclaimer{n: c.nodes["n3"].node}).outdatedReplicas() {
+				shards = append(shards, r.shard)
+			}
+			return shards
+		}
+		before := supersededShards()
+		require.NotEmpty(t, before)
+
+		for _, name := range []string{"n1", "n2"} {
+			c.stop(name)
+		}
+		for _, name := range []string{"n1", "n2"} {
+			for _, file := range c.blocksOf(name) {
+				if strings.Contains(file, fmt.Sprintf("/shards/%03d/", before[0])) {
+					require.NoError(t, os.Truncate(file, 1))
+				}
+			}
+			c.start(name)
+		}
+		time.Sleep(time.Minute)
+		require.Equal(t, before[1:], supersededShards(), "a replica must not be discarded while the others have corrupt blocks")
+	})
+}
+
 func TestShorterRetentionFreesFullFollower(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{TrailingLogs: testTrailing})
@@ -234,6 +265,19 @@ func TestDrainFullFollower(t *testing.T) {
 }
 
 // If a quorum is full, writes must fail without blocking the delete that follows them in the Raft log.
+func TestForwardedWriteOutlastsFullLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newSmallDiskTrio(t, Options{})
+		c.leads("n3", true)
+		c.disks["n3"].leave(testMinFree / 3)
+		for !c.nodes["n3"].node.replicas.DiskCritical() {
+			time.Sleep(10 * time.Millisecond)
+		}
+		require.Positive(t, c.leading("n3"))
+		require.NoError(t, c.writeMore(), "a write must wait for the leadership transfer")
+	})
+}
+
 func TestDeleteWithFullQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{CommitTimeout: 5 * time.Second})
@@ -254,6 +298,7 @@ func TestDeleteWithFullQuorum(t *testing.T) {
 		err := c.writeMore()
 		require.ErrorIs(t, err, model.ErrReadOnly)
 		require.ErrorContains(t, err, "the disk is full on n2, n3")
+		require.ErrorIs(t, c.nodes["n1"].node.CheckDiskQuorums(), model.ErrReadOnly, "the node with space must detect the outage")
 		c.delete("n1", "1", math.MinInt64, math.MaxInt64)
 
 		for _, name := range full {
@@ -261,6 +306,7 @@ func TestDeleteWithFullQuorum(t *testing.T) {
 		}
 		c.await("a write", c.writeMore)
 		c.awaitCaughtUp("n3")
+		require.NoError(t, c.nodes["n1"].node.CheckDiskQuorums())
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster"
 )
@@ -18,7 +19,8 @@ func (s *services) reportConditions() {
 	})
 }
 
-// healthNotifications adds a notification for each problem of each member. node is nil in standalone mode.
+// healthNotifications adds a notification for each problem of each member, and for a shard that full disks have made
+// read-only. node is nil in standalone mode.
 func healthNotifications(node *cluster.Node, add notifyFunc) {
 	if node == nil {
 		return
@@ -28,5 +30,8 @@ func healthNotifications(node *cluster.Node, add notifyFunc) {
 		for _, p := range records[name].Problems {
 			add(fmt.Sprintf("Unhealthy node: %s %s.", name, p.Detail), p.Since)
 		}
+	}
+	if err := node.CheckDiskQuorums(); err != nil {
+		add(fmt.Sprintf("Samples are being rejected: %v.", err), time.Now())
 	}
 }

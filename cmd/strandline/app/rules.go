@@ -154,6 +154,9 @@ func checkStorage(ctx context.Context, store *storage, o *rules.Options) error {
 	case !o.Leased(): // scrapes need the same lease
 		return model.ErrUnavailable
 	}
+	if err := store.cluster.CheckDiskQuorums(); err != nil {
+		return err
+	}
 	return o.Sync(ctx, nil)
 }
 
