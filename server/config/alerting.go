@@ -13,11 +13,22 @@ import (
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
+// SelfAlertsWarning describes the consequence of Config.LacksSelfAlerts.
+const SelfAlertsWarning = "self-alerts is not set, so no alert reports an unhealthy node, failing rules or a storage outage, during which your alerts cannot start to fire; " +
+	"set self-alerts to true, or to false if another system monitors Strandline"
+
+// LacksSelfAlerts reports whether alerts are sent to an Alertmanager, and the operator has neither enabled nor
+// explicitly disabled the alerts that report a failure of alerting.
+func (c *Config) LacksSelfAlerts() bool {
+	_, inFile := c.alerting["alertmanagers[0]"]
+	return (len(c.Alertmanagers) > 0 || inFile) && !c.IsSet("self-alerts") && !c.Isolated
+}
+
 // alerting are the settings of rules and alerts.
 func alerting() []Setting {
 	return []Setting{
 		{Name: "rule-files", Type: "list", List: true, Reloadable: true, Help: "Prometheus rule files to load. The wildcards `*` and `?` are supported.", set: files(func(c *Config) *[]string { return &c.RuleFiles })},
-		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
+		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If an Alertmanager is configured, the server warns until you set this to true or false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
 		{Name: "rule-interval", Type: "duration", Default: "1m", Reloadable: true, Help: "Default evaluation interval for rule groups, and default step for subqueries.", set: duration(func(c *Config) *time.Duration { return &c.RuleInterval }, false)},
 		{Name: "rule-query-offset", Type: "duration", Default: "0s", Reloadable: true, Help: "Default query offset for rule groups: how far in the past their rules are evaluated.", set: duration(func(c *Config) *time.Duration { return &c.RuleQueryOffset }, true)},
 		{Name: "slo", Help: "List of SLOs, each with name, target, good and total (or error-ratio), window and labels.", Reloadable: true, FileOnly: true},

@@ -221,6 +221,9 @@ func (c *Config) Warnings() []string {
 	if c.Isolated {
 		warnings = append(warnings, IsolatedWarning)
 	}
+	if c.LacksSelfAlerts() {
+		warnings = append(warnings, SelfAlertsWarning)
+	}
 	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
 		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")
 	}

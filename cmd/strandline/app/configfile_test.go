@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -49,6 +50,23 @@ remote_write: [{url: "http://u:hunter2@example.invalid"}]
 
 	_, err := config.Load([]byte("config.file: a\nscrape-config: b"), nil)
 	require.ErrorContains(t, err, "set only one")
+}
+
+func TestWarningWithoutSelfAlerts(t *testing.T) {
+	const static = "alertmanagers: http://127.0.0.1:9093\n"
+	for text, want := range map[string]bool{
+		"":                            false,
+		static:                        true,
+		static + "self-alerts: true":  false,
+		static + "self-alerts: false": false,
+		static + "isolated: true":     false,
+		"config.file: DIR/p.yml":      true,
+	} {
+		s := loadWithFiles(t, text, "p.yml", "alerting: {alertmanagers: [{static_configs: [{targets: ['127.0.0.1:9093']}]}]}")
+		require.Equal(t, want, slices.Contains(s.Warnings(), config.SelfAlertsWarning), "the warning for %q", text)
+		started := loadWithFiles(t, fmt.Sprint("isolated: ", s.Isolated))
+		require.Equal(t, want, started.InForce(s.Config).LacksSelfAlerts(), "the notification after reloading %q", text)
+	}
 }
 
 func TestConfigFileIsComparedByContents(t *testing.T) {

@@ -29,6 +29,9 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	if env.cfg.Isolated {
 		add("Configuration: "+config.IsolatedWarning+".", loaded)
 	}
+	if env.reloads.current().LacksSelfAlerts() {
+		add("Configuration: "+config.SelfAlertsWarning+".", loaded)
+	}
 	tokenNotifications(env.reloads.current().Tokens, time.Now(), add)
 	healthNotifications(env.health.cluster.Load(), add)
 	stats := db.Stats()

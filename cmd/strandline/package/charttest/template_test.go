@@ -28,7 +28,7 @@ func TestValues(t *testing.T) {
 		"mode=standalone":                {"replicas: 1", "!cluster-", "!kind: Job", "!kind: PodDisruptionBudget", "!tls.key"},
 		"alertmanagers={http://am:9093}": {alerts},
 		"prometheusConfig.alerting.alertmanagers[0].scheme=http":                            {alerts},
-		"alertmanagers={http://am:9093},selfAlerts=false":                                   {"!" + alerts},
+		"alertmanagers={http://am:9093},selfAlerts=false":                                   {"self-alerts: false"},
 		"rollout.hooks=false,rollout.podAnnotations.inject=no":                              {"argocd.argoproj.io/hook: Sync", "!helm.sh/hook", `inject: "no"`},
 		"config.retention=null,prometheusConfig.alerting=null,enabled=true":                 {"!retention:"},
 		"config.hosts={m.example}":                                                          {"hosts:\n    - m.example\n    - x-strandline\n"},
