@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -198,5 +199,43 @@ func TestSelectLimitKeepsPairs(t *testing.T) {
 	})
 	if err != nil || first != 2*limit || all > 4*limit {
 		t.Errorf("got %d series, %d of them from the first %d pairs; error: %v", all, first, limit, err)
+	}
+}
+
+// TestSelectionIsDividedByBytes reads selections of every size in a budget that holds only the smallest ones.
+func TestSelectionIsDividedByBytes(t *testing.T) {
+	for _, c := range []struct{ series, labelBytes int }{{1000, 0}, {5000, 0}, {30_000, 0}, {400, 20_000}} {
+		f, b := newFixture(t, Options{Shards: 1}), &model.Batch{}
+		for i := range c.series {
+			b.Add(labels.FromStrings("__name__", "m", "pod", fmt.Sprint(i, strings.Repeat("x", c.labelBytes))), start, 1)
+		}
+		f.append(b)
+		f.flush()
+		ctx, _ := holdRead(t, 4<<20)
+		req, got := requestFor("m"), 0
+		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		if err == nil {
+			err = streams[0].Each(ctx, req, func(list []model.Series) { got += len(list) })
+		}
+		model.CloseStreams(streams)
+		if err != nil || got != c.series {
+			t.Errorf("%+v: read %d series; error: %v", c, got, err)
+		}
+	}
+}
+
+// TestExemplarsOfManySeries verifies that series without exemplars need no memory for long.
+func TestExemplarsOfManySeries(t *testing.T) {
+	const series, every = 40_000, 1000
+	f, b := newFixture(t, Options{Shards: 1}), pods("m", 0, series, start)
+	for i := 0; i < series; i += every {
+		b.Series[i].EFrom, b.Series[i].ETo = len(b.Exemplars), len(b.Exemplars)+1
+		b.Exemplars = append(b.Exemplars, model.Exemplar{T: start.UnixMilli(), Labels: model.AppendKeyLabel(nil, "trace", "1")})
+	}
+	f.append(b)
+	f.flush()
+	ctx, _ := holdRead(t, 12<<20)
+	if got, err := f.Exemplars(ctx, requestFor("m")); err != nil || len(got) != series/every {
+		t.Errorf("got the exemplars of %d series, want %d; error: %v", len(got), series/every, err)
 	}
 }

@@ -6,14 +6,24 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 var _ model.StreamReader = (*part)(nil)
 
 const (
-	// fewestPieces is how many pieces a selection must make to be divided. A smaller one is faster
-	// whole, since its order is remembered.
+	// fewestPieces is the number of pieces from which a selection is divided even if it fits in memory. A
+	// smaller one is faster whole, because its order is cached.
 	fewestPieces = 16
+	// pieceShare is the inverse of the share of a read's memory that one piece of each selection uses in
+	// total. A selection is divided if it makes at least two such pieces.
+	pieceShare = 16
+	// minPieceBytes keeps a read with little memory from making a piece of every few series.
+	minPieceBytes = 256 << 10
+	// sizeSamples is the number of keys from which the size of a selection is estimated.
+	sizeSamples = 32
+	// largeMatchBytes is assumed for each match, to avoid that estimate for a selection that fits anyway.
+	largeMatchBytes = 8 << 10
 	// sampledOfPiece is how many keys are looked at for each piece, to make pieces of about one size.
 	sampledOfPiece = 16
 	// placesOfSeries is in how many blocks a series is taken to lie, where that is not known.
@@ -41,18 +51,28 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 	if err != nil {
 		return nil, err
 	}
-	out := make([]*model.Stream, len(reqs))
+	out, pieceBytes := make([]*model.Stream, len(reqs)), pieceBytesOf(budget.Of(ctx), matches)
 	for k, req := range reqs {
 		without, m := together, matches[k]
 		if req.Names(together) {
 			without = ""
 		}
-		pieces := max(m.MostInOne, m.All/placesOfSeries) / p.db.opts.PieceSeries
-		if pieces < 2 || pieces < fewestPieces && !req.Limited() || req.Allows(m.MostInOne) != nil || // it may be refused before any work is done
+		if req.Allows(m.MostInOne) != nil || // it may be rejected before any work is done
 			slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return !x[k].Divisible(without) }) {
 			continue
 		}
-		if out[k], err = p.divide(ctx, parts, k, max(1, m.All/pieces/sampledOfPiece), without); err != nil {
+		bytes, err := p.estimate(ctx, parts, k, m.All, pieceBytes)
+		if err != nil {
+			return nil, err
+		}
+		pieces := max(m.MostInOne, m.All/placesOfSeries) / p.db.opts.PieceSeries
+		if pieces < fewestPieces && !req.Limited() && bytes < 2*pieceBytes {
+			continue
+		}
+		if pieces = max(pieces, int(bytes/pieceBytes)); pieces < 2 {
+			continue
+		}
+		if out[k], err = p.divide(ctx, parts, k, max(1, m.All/pieces/sampledOfPiece), pieceBytes, without); err != nil {
 			return nil, err
 		}
 		if req.Limited() {
@@ -94,14 +114,53 @@ func (p *part) find(ctx context.Context, parts [][]*shard.Selection, requests in
 	return sum, err
 }
 
-// divide makes the stream for the request with a number. All shards divide at the same keys, taken
-// from one in every so many matches. So a piece of the whole is that piece of each shard.
-func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every int, without string) (*model.Stream, error) {
-	samples, err := fanOut(ctx, p, func(ctx context.Context, i int) ([][]byte, error) { return parts[i][k].Sample(ctx, every) })
+// pieceBytesOf returns the size of a piece for selections that a read holds at the same time.
+func pieceBytesOf(read *budget.Read, matches []shard.Matches) int64 {
+	selections := int64(0)
+	for _, m := range matches {
+		if m.All > 0 {
+			selections++
+		}
+	}
+	return max(minPieceBytes, read.Remaining()/pieceShare/max(1, selections))
+}
+
+// estimate returns the memory that request k may need if it is not divided, or 0 if it is too small for
+// two pieces in any case.
+func (p *part) estimate(ctx context.Context, parts [][]*shard.Selection, k, matches int, pieceBytes int64) (int64, error) {
+	if int64(matches)*largeMatchBytes < 2*pieceBytes {
+		return 0, nil
+	}
+	every := max(1, matches/sizeSamples)
+	keys, err := p.sample(ctx, parts, k, every)
+	if err != nil || len(keys) == 0 {
+		return 0, err
+	}
+	sum := int64(0)
+	for _, key := range keys {
+		sum += int64(shard.MatchBytes(key))
+	}
+	return sum / int64(len(keys)) * int64(matches), nil
+}
+
+// sample returns the keys of about one in every so many matches of request k.
+func (p *part) sample(ctx context.Context, parts [][]*shard.Selection, k, every int) ([][]byte, error) {
+	samples := make([][][]byte, len(parts))
+	err := p.each(ctx, false, func(ctx context.Context, i int) (err error) {
+		samples[i], err = parts[i][k].Sample(ctx, every)
+		return err
+	})
+	return slices.Concat(samples...), err
+}
+
+// divide returns the stream for request k. All shards divide at the same keys, which are chosen from one
+// in every so many matches, so a piece of the stream consists of that piece of each shard.
+func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every int, pieceBytes int64, without string) (*model.Stream, error) {
+	keys, err := p.sample(ctx, parts, k, every)
 	if err != nil {
 		return nil, err
 	}
-	bounds := boundsOf(slices.Concat(samples...), without)
+	bounds := boundsOf(keys, pieceBytes/int64(every), without)
 	labelled, err := fanOut(ctx, p, func(ctx context.Context, i int) (bool, error) { return parts[i][k].Divide(ctx, bounds, without) })
 	if err != nil {
 		return nil, err
@@ -142,8 +201,9 @@ func truncate(ctx context.Context, s *model.Stream, limit int, without string) e
 	return nil
 }
 
-// boundsOf picks from a sample the keys at which pieces begin.
-func boundsOf(sample [][]byte, without string) [][]byte {
+// boundsOf chooses from a sample the keys at which pieces begin. A piece ends after sampledOfPiece keys, or
+// earlier if they are large and need maxBytes.
+func boundsOf(sample [][]byte, maxBytes int64, without string) [][]byte {
 	if without != "" {
 		for i, key := range sample {
 			sample[i] = model.AppendKeyWithout(nil, key, without)
@@ -151,8 +211,14 @@ func boundsOf(sample [][]byte, without string) [][]byte {
 	}
 	slices.SortFunc(sample, model.CompareKeys)
 	var bounds [][]byte
-	for i := sampledOfPiece; i < len(sample); i += sampledOfPiece {
-		bounds = append(bounds, sample[i])
+	keys, bytes := 0, int64(0)
+	for _, key := range sample {
+		if keys == sampledOfPiece || bytes >= maxBytes {
+			bounds = append(bounds, key)
+			keys, bytes = 0, 0
+		}
+		keys++
+		bytes += int64(shard.MatchBytes(key))
 	}
 	return bounds
 }

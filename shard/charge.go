@@ -27,6 +27,12 @@ const (
 // 0.75 and 1.5 times the charge.
 func keyBytes(key string) int { return 40 + len(key)*4/3 }
 
+// MatchBytes returns the most memory that a selection usually needs for a match with the given key. That
+// is the case if no other block has the series.
+func MatchBytes(key []byte) int {
+	return max(headSeriesBytes, int(unsafe.Sizeof(blockSeries{}))) + 2*blockPartBytes + keyBytes(string(key))
+}
+
 // chargeTo makes the read of ctx the one that pays for the selection, unless it already has one.
 func (sel *Selection) chargeTo(ctx context.Context) {
 	if sel.memory.Read == nil {

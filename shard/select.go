@@ -434,44 +434,39 @@ func anyChunk(metas []block.ChunkMeta, minT, maxT int64) bool {
 }
 
 // Exemplars returns the matching series that have exemplars in the range.
-func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []model.SeriesExemplars, err error) {
-	sel, err := s.Select(ctx, req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (out []model.SeriesExemplars, err error) {
+	sel := s.Hold().Fix([]*model.SelectRequest{req})[0]
 	defer func() {
 		if cerr := sel.Close(); err == nil {
 			err = cerr
 		}
 	}()
-	var out []model.SeriesExemplars
-	result := budget.Meter{Read: sel.memory.Read}
+	result := budget.Meter{Read: budget.Of(ctx)}
 	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true, memory: result}
 	defer r.memory.ReleaseTo(0)
-	for _, x := range sel.Series {
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		r.plan = x.(*selected).planner.plan(readKind{exemplars: true})
-		if err := x.(*selected).gather(&r); err != nil {
-			return nil, err
-		}
-		if len(r.ex) == 0 {
-			continue
+	err = sel.eachSeries(ctx, func(x *selected) error {
+		r.plan = x.planner.plan(readKind{exemplars: true})
+		if err := x.gather(&r); err != nil || len(r.ex) == 0 {
+			return err
 		}
 		r.memory.ReleaseTo(0)
-		if err := result.Add(keyBytes(x.(*selected).key) + blobsBytes(r.ex)); err != nil {
-			return nil, err
+		if err := result.Add(keyBytes(x.key) + blobsBytes(r.ex)); err != nil {
+			return err
 		}
 		se := model.SeriesExemplars{Labels: x.Labels(), Exemplars: make([]model.Exemplar, 0, len(r.ex))}
 		for _, b := range r.ex {
 			e, err := decodeExemplar(b.data, b.t)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			se.Exemplars = append(se.Exemplars, e)
 		}
 		out = append(out, se)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
+	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
 	return out, result.Flush()
 }
