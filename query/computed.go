@@ -185,12 +185,16 @@ type computedSet struct {
 	next  int
 	notes annotations.Annotations
 	cost  *footprint.Selector
+	err   error
 }
 
 // Next implements storage.SeriesSet.
 func (s *computedSet) Next() bool {
+	if s.next == 0 {
+		s.err = s.cost.Expect(len(s.list))
+	}
 	s.next++
-	return s.next <= len(s.list)
+	return s.err == nil && s.next <= len(s.list)
 }
 
 // At implements storage.SeriesSet. Unlike a stored series, the result keeps its counter reset hints.
@@ -204,7 +208,7 @@ func (s *computedSet) At() storage.Series {
 }
 
 // Err implements storage.SeriesSet.
-func (*computedSet) Err() error { return nil }
+func (s *computedSet) Err() error { return s.err }
 
 // Warnings implements storage.SeriesSet.
 func (s *computedSet) Warnings() annotations.Annotations { return s.notes }

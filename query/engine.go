@@ -273,7 +273,7 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 		res.Err = errLongLabel
 	}
 	if res.Err == nil && e.opts.Budget != nil {
-		res.Err = chargeOnly(read, res.Value, parsed)
+		res.Err = chargeOnly(read, res, parsed)
 	}
 	took := dq.cost()
 	took.objects = model.ObjectReadsOf(ctx).Take()
@@ -293,8 +293,9 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 
 // chargeOnly changes the charge of a read to the size of its result and its parsed query. That includes points
 // which are shared with the cache, because the result keeps them in memory if they are evicted.
-func chargeOnly(read *budget.Read, v parser.Value, parsed int64) error {
-	size, _ := footprint.Value(v)
+func chargeOnly(read *budget.Read, res *promql.Result, parsed int64) error {
+	size, _ := footprint.Value(res.Value)
+	size += footprint.Annotations(res.Warnings)
 	read.Release(read.Bytes() - int64(size) - parsed)
 	return read.Reserve(int64(size) + parsed - read.Bytes())
 }

@@ -52,7 +52,7 @@ func (q *chargedQuery) Exec(ctx context.Context) *promql.Result {
 	}
 	res := q.Query.Exec(ctx)
 	size, _ := footprint.Value(res.Value)
-	q.memory.ReleaseTo(int64(size))
+	q.memory.ReleaseTo(int64(size + footprint.Annotations(res.Warnings)))
 	return res
 }
 

@@ -209,7 +209,7 @@ func (s *seriesSet) found() ([]model.Series, error) {
 // Next implements storage.SeriesSet.
 func (s *seriesSet) Next() bool {
 	if list, err := s.found(); err == nil && s.next == 0 && s.cost != nil {
-		s.err = s.cost.Check(list, &model.Columns{Context: s.prior.ctx, Fill: downsampled.Fill(s.use.function)})
+		s.err = s.cost.Start(list, &model.Columns{Context: s.prior.ctx, Fill: downsampled.Fill(s.use.function)})
 	}
 	s.next++
 	return s.err == nil && s.next <= len(s.list)

@@ -10,6 +10,8 @@ const (
 	// batchPoints is the approximate number of points in a batch of series. It bounds the memory of a
 	// query that aggregates many series.
 	batchPoints = 1 << 17
+	// batchBytes is the approximate memory that a node allocates for the labels and values of a batch.
+	batchBytes = 2 * batchPoints * valueBytes
 	// histogramPoints is the number of points that a native histogram counts for in a batch.
 	histogramPoints = 8
 	// minDividedSteps and minDividedWork are the minimum number of steps, and of samples in their
@@ -68,6 +70,9 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 		r.arena, r.computed, r.load = r.arena[:0], 0, 0
 		r.memory.Read, r.results.Read = ev.read, ev.read
 		r.results.ReleaseTo(0)
+	}
+	if err := ev.chargeNotes(); err != nil { // those of the previous batch
+		return 0, err
 	}
 	if divisible && len(workers) >= 2*len(all) {
 		return len(all), ev.computeDivided(ctx, workers, all, read, finished)

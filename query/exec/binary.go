@@ -118,7 +118,10 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 	}
 	n := &mapped{from: vector, prepare: func(ctx context.Context) (err error) {
 		with, err = scalarValues(ctx, scalar, g)
-		return err
+		if swap {
+			return err
+		}
+		return firstFailure(ctx, err, vector)
 	}}
 	n.fn = func(s *series) error {
 		if s.hists != nil {

@@ -106,7 +106,7 @@ func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid, use us
 		return inner, err
 	}
 	batch := &budget.Meter{Read: ev.read}
-	return &mapped{from: &rebatched{node: inner, size: max(1, batchPoints/g.n)}, batch: batch, fn: func(s *series) error {
+	return &mapped{from: inner, batch: batch, fn: func(s *series) error {
 		once, size := s.hists, s.histogramSamples()
 		if err := batch.Add(g.n * (valueBytes + size*footprint.Point)); err != nil {
 			return err
@@ -209,8 +209,14 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 	if err != nil {
 		return nil, err
 	}
-	if len(args.nodes) > 0 {
-		n = &prepared{node: n, prepare: func(ctx context.Context) error { return args.evaluate(ctx, g) }}
+	if source := n; len(args.nodes) > 0 {
+		n = &prepared{node: source, prepare: func(ctx context.Context) error {
+			err := args.evaluate(ctx, g)
+			if q, is := source.(*subquery); is { // Prometheus evaluates it before the other arguments
+				return firstFailure(ctx, err, q.from)
+			}
+			return err
+		}}
 	}
 	if name == "rate" || name == "increase" {
 		metric := ""
@@ -220,7 +226,7 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 		n = ev.notingGauges(n, e.Args[at], metric)
 	}
 	if name == "absent_over_time" {
-		return ev.absentOverTime(n, e.Args[at], g), nil
+		return ev.absent(n, e.Args[at], g), nil
 	}
 	if keepsName(name) {
 		return n, nil
@@ -278,7 +284,7 @@ func (ev *evaluation) notingGauges(n node, arg parser.Expr, metric string) node 
 			return nil
 		}
 		if last = name; !namedLikeCounter(name) {
-			ev.notes.Add(annotations.NewPossibleNonCounterInfo(name, pos))
+			return ev.addNote(&ev.notes, annotations.NewPossibleNonCounterInfo(name, pos))
 		}
 		return nil
 	}}
@@ -366,25 +372,4 @@ func (ev *evaluation) prometheusWindow(call promql.FunctionCall, exprs parser.Ex
 			enh.Out = vec[:0]
 		}
 	}
-}
-
-// collectNotes returns the annotations that fn adds, instead of adding them to the result. Of two equal
-// annotations, Prometheus reports the position of the one that it evaluates last. An operator that
-// evaluates its right side first must therefore add the annotations of that side last.
-func (ev *evaluation) collectNotes(fn func() error) (annotations.Annotations, error) {
-	outer := ev.notes
-	ev.notes = nil
-	defer func() { ev.notes = outer }()
-	err := fn()
-	return ev.notes, err
-}
-
-// note adds notes from any worker.
-func (ev *evaluation) note(notes annotations.Annotations) {
-	if len(notes) == 0 {
-		return
-	}
-	ev.noting.Lock()
-	defer ev.noting.Unlock()
-	ev.notes.Merge(notes)
 }

@@ -14,16 +14,9 @@ import (
 	"github.com/prometheus/prometheus/schema"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
-
-// valueFunctions are those that change each value by itself.
-var valueFunctions = map[string]func(float64) float64{
-	"abs": math.Abs, "ceil": math.Ceil, "floor": math.Floor, "exp": math.Exp, "sqrt": math.Sqrt,
-	"ln": math.Log, "log2": math.Log2, "log10": math.Log10,
-	"sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": math.Asin, "acos": math.Acos, "atan": math.Atan,
-	"sinh": math.Sinh, "cosh": math.Cosh, "tanh": math.Tanh, "asinh": math.Asinh, "acosh": math.Acosh, "atanh": math.Atanh,
-}
 
 // buildFunction makes the node of a function without a range.
 func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, error) {
@@ -53,11 +46,11 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 		if args[i], err = ev.buildFor(a, g, use); err != nil {
 			return nil, err
 		}
-		if valueFunctions[name] != nil || name == "scalar" || strings.HasPrefix(name, "clamp") {
+		if changesValues(name) || name == "scalar" {
 			args[i] = withoutHistograms(args[i])
 		}
 	}
-	if fn := valueFunctions[name]; fn != nil {
+	if fn := valueFunctions[name]; fn != nil && len(args) > 0 {
 		return valuesOf(ev.nameless(args[0]), fn), nil
 	}
 	switch name {
@@ -69,11 +62,17 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 		return ev.toScalar(args[0], g), nil
 	case "clamp", "clamp_min", "clamp_max":
 		return ev.clamp(name, args, g), nil
+	case "round":
+		return ev.round(args, g), nil
+	case "timestamp":
+		return ev.stepTimes(args[0], g), nil
+	case "absent":
+		return ev.absent(args[0], e.Args[0], g), nil
 	case "label_replace":
 		return ev.labelReplace(e, args[0])
 	case "label_join":
 		return ev.labelJoin(e, args[0])
-	case "histogram_count", "histogram_sum", "histogram_avg":
+	case "histogram_count", "histogram_sum", "histogram_avg", "histogram_stddev", "histogram_stdvar":
 		return ev.nameless(&histogramField{args[0], ev, e}), nil
 	case "histogram_quantile", "histogram_fraction":
 		return ev.distribution(e, args, g), nil
@@ -117,51 +116,25 @@ func (ev *evaluation) toScalar(n node, g grid) node {
 	})
 }
 
-func (ev *evaluation) clamp(name string, args []node, g grid) node {
-	low, high := ev.constant(math.Inf(-1), g), ev.constant(math.Inf(1), g)
-	switch name {
-	case "clamp":
-		low, high = args[1], args[2]
-	case "clamp_min":
-		low = args[1]
-	case "clamp_max":
-		high = args[1]
-	}
-	var lows, highs []float64
-	return &mapped{from: ev.nameless(args[0]), prepare: func(ctx context.Context) (err error) {
-		if lows, err = scalarValues(ctx, low, g); err != nil {
-			return err
-		}
-		highs, err = scalarValues(ctx, high, g)
-		return err
-	}, fn: func(s *series) error {
-		lows, highs := lows[s.from:], highs[s.from:]
-		for i, v := range s.vals {
-			switch {
-			case isAbsent(v):
-			case highs[i] < lows[i]:
-				s.vals[i] = absent
-			default:
-				s.vals[i] = math.Max(lows[i], math.Min(highs[i], v))
-			}
-		}
-		return nil
-	}}
-}
-
 func text(e parser.Expr) string { return e.(*parser.StringLiteral).Val }
 
 // errLongLabel: labels.Labels can't hold a value, and would panic, some only when they are read.
 var errLongLabel = errors.New("label_replace or label_join produces a label of 16 MiB or more")
 
-func (s *series) setLabel(b *labels.Builder, memory *budget.Meter, name, value string) error {
+// setLabel sets a label to the result of compute, which has at most size bytes. It charges memory first,
+// for the value, the new labels and their key.
+func (s *series) setLabel(b *labels.Builder, memory *budget.Meter, name string, size int, compute func() string) error {
+	if err := memory.Add(size + 2*(int(s.labels().ByteSize())+len(name)+size)); err != nil {
+		return err
+	}
+	value := compute()
 	if len(value) >= 1<<24 {
 		return errLongLabel
 	}
 	b.Reset(s.labels())
 	b.Set(name, value)
 	s.relabel(b.Labels())
-	return memory.Add(int(s.lbls.ByteSize()))
+	return nil
 }
 
 func (ev *evaluation) labelReplace(e *parser.Call, from node) (node, error) {
@@ -173,10 +146,12 @@ func (ev *evaluation) labelReplace(e *parser.Call, from node) (node, error) {
 	b, batch := labels.NewBuilder(labels.EmptyLabels()), &budget.Meter{Read: ev.read}
 	return ev.distinct(&mapped{from: from, batch: batch, fn: func(s *series) error {
 		val := s.labels().Get(src)
-		if at := re.FindStringSubmatchIndex(val); at != nil {
-			return s.setLabel(b, batch, dst, string(re.ExpandString(nil, repl, val, at)))
+		at := re.FindStringSubmatchIndex(val)
+		if at == nil {
+			return nil
 		}
-		return nil
+		size := footprint.Expansion(repl, at)
+		return s.setLabel(b, batch, dst, size, func() string { return string(re.ExpandString(nil, repl, val, at)) })
 	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
 }
 
@@ -194,10 +169,12 @@ func (ev *evaluation) labelJoin(e *parser.Call, from node) (node, error) {
 	}
 	b, vals, batch := labels.NewBuilder(labels.EmptyLabels()), make([]string, len(src)), &budget.Meter{Read: ev.read}
 	return ev.distinct(&mapped{from: from, batch: batch, fn: func(s *series) error {
+		size := 0
 		for i, name := range src {
 			vals[i] = s.labels().Get(name)
+			size += len(sep) + len(vals[i])
 		}
-		return s.setLabel(b, batch, dst, strings.Join(vals, sep))
+		return s.setLabel(b, batch, dst, size, func() string { return strings.Join(vals, sep) })
 	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
 }
 
@@ -232,7 +209,7 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 		sweeps[i] = newSweep(in[i])
 	}
 	at := map[string]int{}
-	notes := make([]annotations.Annotations, g.n)
+	var notes stepNotes
 	var out []series
 	var buf []byte
 	for step := range g.n {
@@ -251,7 +228,9 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 		}
 		enh.Ts = g.at(step)
 		vec, annos := call(vectors, nil, e.Args, enh)
-		notes[step] = annos
+		if err := ev.charge(notes.add(annos)); err != nil {
+			return nil, err
+		}
 		for _, x := range vec {
 			if x.H != nil {
 				return nil, histogramFallback(e, fallbackResult)
@@ -271,28 +250,18 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 				return nil, err
 			}
 			if !isAbsent(s.at(step)) {
-				return nil, duplicateSeries
+				return nil, errSameLabels
 			}
 			s.vals[step-s.from] = x.F
 		}
 		enh.Out = vec[:0]
 	}
-	ev.noteSteps(notes)
+	ev.note(notes.all)
 	return out, nil
 }
 
-// noteSteps adds the notes that a function gave at each step. Some count how often they were
-// merged, so they are merged as often as Prometheus' engine does.
-func (ev *evaluation) noteSteps(notes []annotations.Annotations) {
-	var call, all annotations.Annotations
-	for _, n := range notes {
-		all.Merge(call.Merge(n))
-	}
-	ev.notes.Merge(all)
-}
-
-// absentOverTime is 1 where no series has samples in its window.
-func (ev *evaluation) absentOverTime(n node, arg parser.Expr, g grid) node {
+// absent is absent() and absent_over_time(), which are 1 where no series of n has a value.
+func (ev *evaluation) absent(n node, arg parser.Expr, g grid) node {
 	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
 		out := fill(make([]float64, g.n), 1)
 		err := each(ctx, n, func(s *series) error {
@@ -309,12 +278,15 @@ func (ev *evaluation) absentOverTime(n node, arg parser.Expr, g grid) node {
 
 // absentLabels are those that a selector names with one value.
 func absentLabels(arg parser.Expr) labels.Labels {
-	ms, ok := arg.(*parser.MatrixSelector)
+	if ms, ok := arg.(*parser.MatrixSelector); ok {
+		arg = ms.VectorSelector
+	}
+	vs, ok := arg.(*parser.VectorSelector)
 	if !ok {
 		return labels.EmptyLabels()
 	}
 	b, seen := labels.NewBuilder(labels.EmptyLabels()), map[string]bool{}
-	for _, m := range ms.VectorSelector.(*parser.VectorSelector).LabelMatchers {
+	for _, m := range vs.LabelMatchers {
 		switch {
 		case schema.IsMetadataLabel(m.Name):
 		case m.Type == labels.MatchEqual && !seen[m.Name]:

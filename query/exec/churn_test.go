@@ -32,7 +32,9 @@ func TestChurnAgainstPrometheus(t *testing.T) {
 	}
 	t.Logf("%d expressions: %v", all, by)
 	for _, kind := range []string{"narrowed: added", "narrowed: skipped", "shared: reused the result", "of another selector",
-		"duplicate series in a match group", "multiple matches for a series"} {
+		"found duplicate series for the match group", "vector cannot contain metrics with the same labelset",
+		"multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)",
+		"multiple matches for labels: grouping labels must ensure unique matches"} {
 		if by[kind] < all/200 {
 			t.Errorf("only %d evaluations with %q", by[kind], kind)
 		}
@@ -70,6 +72,10 @@ func churnStore(r *rand.Rand) model.Reader {
 		if add("owner", lives, "owner", fmt.Sprint("o", r.IntN(3))); r.IntN(20) == 0 {
 			add("owner", lives[:1], "owner", "second")
 		}
+	}
+	if r.IntN(4) == 0 { // it may differ from another series only in the reserved label
+		ls := labels.NewBuilder(model.KeyLabels(b.Series[r.IntN(len(b.Series))].Key)).Set([]string{"__type__", "__unit__"}[r.IntN(2)], "x")
+		addChurned(r, b, ls.Labels(), [][2]int64{{r.Int64N(span / 2), span}})
 	}
 	return newFixed(b)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
@@ -57,8 +58,7 @@ func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 		}
 	}
 	p.Expr = e.Expr
-	defer restoring(p.Expr)()
-	operand, err := q.Prometheus(ctx, &p)
+	operand, err := q.prepare(ctx, p)
 	if err != nil {
 		return nil
 	}
@@ -68,12 +68,25 @@ func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 		return res.Err
 	}
 	m, _ := res.Value.(promql.Matrix)
-	size := 2*footprint.EngineSeries + footprint.Point*min(steps, footprint.Preallocated)
+	size := 2*footprint.EngineSeries + footprint.Point*min(steps, footprint.Preallocated) + int64(groupLabelBytes(e, m))
 	n := int64(countDistinct(e, m, int(min(limit, read.Remaining()/size))))
 	if n > limit {
 		return promql.ErrTooManySamples("query execution")
 	}
 	return read.Reserve(n * size)
+}
+
+// groupLabelBytes returns the mean size of the labels that the series of m contribute to their groups.
+func groupLabelBytes(e *parser.AggregateExpr, m promql.Matrix) int {
+	by, total := newGrouping(e), 0
+	for _, s := range m {
+		s.Metric.Range(func(l labels.Label) {
+			if by.selects(l.Name) {
+				total += len(l.Name) + len(l.Value)
+			}
+		})
+	}
+	return total / max(1, len(m))
 }
 
 // countDistinct returns the number of output series of count_values of m. It stops above limit.

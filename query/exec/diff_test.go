@@ -22,6 +22,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 var expressions = flag.Int("expressions", 4000, "how many random expressions to compare")
@@ -50,7 +51,7 @@ func TestAgainstPrometheus(t *testing.T) {
 }
 
 // evaluations counts what evaluated expressions: "columns", "columns, parts by Prometheus", or why
-// a whole one was left to Prometheus' engine.
+// a whole one was left to Prometheus' engine. It also counts errors, by the start of their text.
 type evaluations map[string]int
 
 // comparison evaluates on both engines.
@@ -60,6 +61,8 @@ type comparison struct {
 	q  storage.Queryable
 	ng *promql.Engine
 	by evaluations
+
+	repetitions int // see varies; 0: enough for the rarest change of order
 
 	fallback string // why the last query required the Prometheus engine, as a whole or in part
 }
@@ -107,7 +110,7 @@ func (c *comparison) compareOnce(where, expr string, at times, stats bool) {
 	if gotErr == nil {
 		defer got.Close()
 	}
-	if !c.count(got, gotErr) {
+	if !c.count(got, gotErr) || budget.Exhausted(gotErr) { // the peak depends on how the workers are scheduled
 		return
 	}
 	qry, err := c.query(expr, at)
@@ -117,7 +120,7 @@ func (c *comparison) compareOnce(where, expr string, at times, stats bool) {
 	defer qry.Close()
 	anyOrder := unordered(qry.Statement()) // Exec changes it
 	want := qry.Exec(ctx)
-	if (gotErr != nil || want.Err != nil) && !c.varies(expr, at, want) {
+	if fmt.Sprint(gotErr) != fmt.Sprint(want.Err) && !c.varies(expr, at, want) {
 		c.t.Errorf("%s: %s %+v: error %v, want %v", where, expr, at, gotErr, want.Err)
 	}
 	if gotErr != nil || want.Err != nil {
@@ -164,6 +167,10 @@ func (c *comparison) count(res *query.Result, err error) bool {
 			return false
 		}
 	}
+	if err != nil {
+		kind, _, _ := strings.Cut(err.Error(), " {")
+		c.by[kind]++
+	}
 	for _, saving := range []string{"narrowed: added", "narrowed: skipped", "shared: reused the result", "of another selector"} {
 		if hasNote(trace, saving) {
 			c.by[saving]++
@@ -204,13 +211,13 @@ func (c *comparison) query(expr string, at times) (promql.Query, error) {
 // entries of a map of n slots change places in only one of n iterations, so many repetitions are needed.
 func (c *comparison) varies(expr string, at times, first *promql.Result) bool {
 	value := clone(first.Value)
-	for range 2000 {
+	for range cmp.Or(c.repetitions, 2000) {
 		qry, err := c.query(expr, at)
 		if err != nil {
 			return false
 		}
 		res := qry.Exec(context.Background())
-		differs := (res.Err == nil) != (first.Err == nil) || res.Err == nil && difference(res.Value, value, false) != ""
+		differs := fmt.Sprint(res.Err) != fmt.Sprint(first.Err) || res.Err == nil && difference(res.Value, value, false) != ""
 		qry.Close()
 		if differs {
 			return true
@@ -509,9 +516,10 @@ func (x *expressionist) vector(depth int) string {
 		return x.pick("topk"+x.grouping()+" (2, ", "bottomk"+x.grouping()+" (1, ", "quantile"+x.grouping()+" (0.3, ", `count_values`+x.grouping()+` ("v", `,
 			"topk"+x.grouping()+" ("+x.scalar(depth-1)+", ") + x.vector(depth-1) + ")"
 	case 7:
-		return x.pick("abs", "ceil", "sgn", "timestamp", "absent", "sort", "sort_desc", "hour", "round", "-", "exp") + "(" + x.vector(depth-1) + ")"
+		return x.pick("abs", "ceil", "sgn", "timestamp", "absent", "sort", "sort_desc", "hour", "round", "-", "exp", "deg", "rad", "days_in_month", "day_of_week") + "(" + x.vector(depth-1) + ")"
 	case 8:
 		return x.pick("clamp("+x.vector(depth-1)+", "+x.scalar(depth-1)+", "+x.scalar(depth-1)+")", "clamp_min("+x.vector(depth-1)+", 1)",
+			"round("+x.vector(depth-1)+", "+x.scalar(depth-1)+")", "histogram_fraction(0.5, "+x.scalar(depth-1)+", "+x.pick("latency_bucket", x.vector(depth-1))+")",
 			"histogram_quantile("+x.pick("0.9", "0.5", x.scalar(depth-1))+", "+x.pick("rate(latency_bucket[5m])", "sum by (le) (latency_bucket)", x.vector(depth-1))+")",
 			`label_replace(`+x.vector(depth-1)+`, "`+x.pick("dst", "job", "__name__")+`", "$1x", "instance", "(.*)")`,
 			`label_join(`+x.vector(depth-1)+`, "dst", "-", "job", "instance")`, "vector("+x.scalar(depth-1)+")")

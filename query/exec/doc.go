@@ -30,8 +30,8 @@
 //
 // # Fallback
 //
-// Experimental functions, queries that fail, and rare uses of native histograms (listed in
-// histograms.go, and for Prometheus' tests in testdata) are handled by the Prometheus engine, so
+// Experimental functions and rare uses of native histograms (listed in histograms.go, and for
+// Prometheus' tests in testdata) are handled by the Prometheus engine, on a copy of the syntax tree, so
 // that their exact semantics, errors and warnings are implemented only once. If an
 // unsupported subexpression returns floats, only that subexpression falls back, and it reads the
 // series that were selected for the whole query. Otherwise Run returns ErrUnsupported, and the caller
@@ -39,11 +39,16 @@
 // another unsupported subexpression. Exceeding Query.MaxSamples is an error, unless the cause is the
 // gaps in sparse series, which use no memory in the Prometheus engine.
 //
+// # Errors
+//
+// A query that fails in the Prometheus engine fails here with the same text, and is not evaluated again
+// (failure.go, match_errors.go).
+//
 // # Memory
 //
 // An evaluation charges the budget.Read of its context for the buffers of its workers, for the current
-// batches and for everything that its nodes retain. A failed charge is an error, never a fallback.
-// retained.go rejects a query early if the values that it must retain cannot fit.
+// batches, for its annotations and for everything that its nodes retain. A failed charge is an error,
+// never a fallback. retained.go rejects a query early if the values that it must retain cannot fit.
 //
 // # Files
 //
@@ -54,8 +59,9 @@
 //   - aggregate.go and topk.go accumulate series into groups (grouping.go) as they arrive. quantile
 //     needs all series of a group and buffers them (held.go, quantile.go).
 //   - binary.go, match.go and setop.go implement binary operators and vector matching.
-//   - call.go implements instant vector functions. For those without a columnar implementation, it
-//     calls Prometheus' function once per step.
+//   - call.go and values.go implement instant vector functions. Those without a columnar implementation,
+//     such as sort, hold their input and call Prometheus' function once per step.
+//   - typed.go handles series that differ only in __type__ or __unit__.
 //   - histogram_select.go, histogram_range.go and histogram_ops.go extend selectors, range functions
 //     and all other operations to native histograms. classic.go handles classic histograms.
 //   - fallback.go finds the smallest subexpression that must fall back, and part.go evaluates it.

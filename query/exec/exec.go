@@ -87,14 +87,17 @@ type evaluation struct {
 	selectors []*selection
 	// exhaustive turns off narrowing and sharing, so that every selector reads all of its series.
 	exhaustive   bool
+	typed        bool // series may have __type__ or __unit__ labels; see typedSeries
 	readers      []*selector
 	aggregations []*sharedAggregation
 	shared       int         // points in all copies
 	ids          map[any]int // by expression and by its description; see identify
 
-	noting sync.Mutex // held to change notes while workers run
-	notes  annotations.Annotations
-	order  uint64 // see Result
+	noting     sync.Mutex // held to change notes and noteBytes while workers run
+	notes      annotations.Annotations
+	noteBytes  int
+	noteMemory budget.Meter
+	order      uint64 // see Result
 
 	// tally and inside are those of what is being built.
 	tally  *tally
@@ -109,8 +112,8 @@ type evaluation struct {
 	resultBytes int          // that the caller retains per value
 }
 
-// Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
-// may be a result with it, which has Stats alone: of what was read until then.
+// Run evaluates a query. The error is ErrUnsupported, the one that the Prometheus engine would report, a
+// storage error or the context's. A result may accompany it, in which only Stats is valid.
 //
 // If ctx has a budget.Read, the evaluation is charged to it, and the value stays charged.
 func Run(ctx context.Context, q *Query) (*Result, error) {
@@ -212,10 +215,15 @@ const maxHistogramRestarts = 4
 // Prometheus engine.
 func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 	fallbacks, forget := map[parser.Expr]string{}, q.Tracer.parts()
-	for restarts, exhaustive := 0, q.StepStats; ; forget() {
-		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, ids: map[any]int{}}, drain)
-		if errors.Is(err, hiddenAnnotations) && !exhaustive {
+	exhaustive, typed := q.StepStats, false
+	for restarts := 0; ; forget() {
+		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, typed: typed, ids: map[any]int{}}, drain)
+		if errors.Is(err, omittedSeries) && !exhaustive {
 			exhaustive = true
+			continue
+		}
+		if errors.Is(err, typedSeries) && !typed {
+			typed = true
 			continue
 		}
 		var fallback *fallbackError
@@ -235,6 +243,7 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	ctx, ev.read = budget.Part(ctx)
 	defer ev.read.Close()
 	ev.memory.Read = ev.read
+	ev.noteMemory.Read = ev.read
 	q, expr := ev.q, ev.q.Stmt.Expr
 	if q.Memory != nil {
 		q.Memory.evaluations.Add(1)
@@ -288,7 +297,7 @@ func recovered(panicked any, err error) error {
 	if fault, is := panicked.(runtime.Error); is {
 		return fmt.Errorf("unexpected error: %w", fault)
 	}
-	return unsupported(fmt.Sprint(panicked))
+	return failure{errors.New(fmt.Sprint(panicked))}
 }
 
 // maxSteps bounds the steps that this package takes on: beyond it the memory of a series is no
@@ -377,6 +386,7 @@ func (ev *evaluation) release(bytes int64) { ev.memory.ReleaseTo(ev.memory.Bytes
 
 // retain counts and charges for a copy of s.
 func (ev *evaluation) retain(s *series) error {
+	s.detach()
 	return cmp.Or(ev.charge(s.bytes()), ev.holdSparse(s.size()))
 }
 

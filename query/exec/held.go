@@ -27,7 +27,7 @@ func (ev *evaluation) buildHeld(e *parser.AggregateExpr, from node, by grouping,
 	if err != nil {
 		return nil, err
 	}
-	is := from.traits()
+	is := from.traits().unsorted()
 	if e.Op == parser.QUANTILE {
 		is = traits{alike: by.keepsNames()}
 	}
@@ -39,12 +39,9 @@ func (ev *evaluation) buildHeld(e *parser.AggregateExpr, from node, by grouping,
 		if e.Op != parser.QUANTILE {
 			return ev.selectK(ctx, from, by, params, e.Op == parser.TOPK)
 		}
-		all, err := ev.gather(ctx, from)
-		if err != nil {
-			return nil, err
-		}
+		out, err := ev.quantiles(ctx, from, by, params)
 		ev.noteQuantiles(params, e.Param)
-		return ev.quantiles(all, by, params)
+		return out, err
 	}), nil
 }
 
@@ -84,14 +81,25 @@ func (ev *evaluation) noteQuantiles(params []float64, arg parser.Expr) {
 }
 
 // quantiles computes the quantile of each group at each step.
-func (ev *evaluation) quantiles(all []series, by grouping, params []float64) ([]series, error) {
+func (ev *evaluation) quantiles(ctx context.Context, from node, by grouping, params []float64) ([]series, error) {
 	groups, members := newGroups(by), [][]series(nil)
-	for i := range all {
-		k, isNew := groups.of(&all[i])
+	err := each(ctx, from, func(s *series) error {
+		k, isNew := groups.of(s)
 		if isNew {
 			members = append(members, nil)
+			if err := ev.charge(groups.newBytes()); err != nil {
+				return err
+			}
 		}
-		members[k] = append(members[k], all[i])
+		values := series{from: s.from, vals: s.vals}
+		if err := ev.retain(&values); err != nil {
+			return err
+		}
+		members[k] = append(members[k], values.clone())
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	ev.order += groups.order
 	var vals []float64

@@ -172,10 +172,23 @@ var histogramFuncs = map[string]HistogramFunc{
 	},
 }
 
+// prometheusHistogramFunc calls Prometheus' implementation of a function whose only argument is a vector
+// of native histograms, with one histogram at a time.
+func prometheusHistogramFunc(e *parser.Call) HistogramFunc {
+	call := promql.FunctionCalls[e.Func.Name]
+	return func(h *histogram.FloatHistogram, _ []float64, _ posrange.PositionRange) (float64, annotations.Annotations) {
+		out, notes := call([]promql.Vector{{{H: h}}}, nil, e.Args, &promql.EvalNodeHelper{})
+		return out[0].F, notes
+	}
+}
+
 // applyToHistograms replaces the native histograms in a batch with the results of the function e. params
 // has the values of its scalar arguments at each step.
 func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, params [][]float64, batch []series) error {
 	fn, pos := histogramFuncs[e.Func.Name], e.Args[len(params)].PositionRange()
+	if fn == nil {
+		fn = prometheusHistogramFunc(e)
+	}
 	return parallel(ctx, ev.workers, len(batch), func(_, k int) error {
 		s, args := &batch[k], make([]float64, len(params))
 		if s.hists == nil {
@@ -197,7 +210,8 @@ func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, par
 	})
 }
 
-// histogramField is histogram_count, histogram_sum and histogram_avg, which ignore floats.
+// histogramField is a function that computes a float from each native histogram and ignores floats, such as
+// histogram_count.
 type histogramField struct {
 	node
 	ev *evaluation
@@ -214,54 +228,4 @@ func (f *histogramField) next(ctx context.Context) ([]series, error) {
 			return batch, f.ev.applyToHistograms(ctx, f.e, nil, batch)
 		}
 	}
-}
-
-// distribution is histogram_quantile and histogram_fraction. It processes native histograms as they
-// arrive, and holds the buckets of classic histograms.
-func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
-	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
-		last := len(args) - 1
-		scalars := scalarArgs{nodes: args[:last]}
-		if err := scalars.evaluate(ctx, g); err != nil {
-			return nil, err
-		}
-		var all []series
-		var native, classic bool
-		err := eachBatch(ctx, args[last], func(batch []series) error {
-			for i := range batch {
-				native, classic = native || batch[i].hists != nil, classic || batch[i].hists == nil
-			}
-			if native && classic {
-				return histogramFallback(e.Args[last], mixedOperands)
-			}
-			if native {
-				if err := ev.applyToHistograms(ctx, e, scalars.vals, batch); err != nil {
-					return err
-				}
-			}
-			for i := range batch {
-				if native {
-					batch[i].dropName()
-				}
-				if err := ev.retain(&batch[i]); err != nil {
-					return err
-				}
-				all = append(all, batch[i].clone())
-			}
-			return nil
-		})
-		switch {
-		case err != nil:
-			return nil, err
-		case e.Func.Name == "histogram_quantile" && native:
-			ev.noteSteps(quantileNotes(e, scalars.vals[0]))
-			return ev.merge(all, g)
-		case e.Func.Name == "histogram_quantile":
-			return ev.classicQuantiles(e, scalars.vals[0], all, g)
-		case native:
-			return ev.merge(all, g)
-		}
-		bounds := func(i int) []series { return []series{{set: true, vals: scalars.vals[i]}} }
-		return ev.callSteps(ctx, e, [][]series{bounds(0), bounds(1), all}, g)
-	})
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/prometheus/prometheus/promql/parser"
-	"github.com/prometheus/prometheus/schema"
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -14,8 +13,8 @@ import (
 
 // join is an arithmetic or comparison operator between two vectors. It holds the "one" side of the
 // matching and streams the "many" side, which is the left one in one-to-one matching. Labels are
-// processed once per pair of series. If the matching fails, the query falls back, so that the
-// Prometheus engine reports the error.
+// processed once per pair of series. Once the matching is known to fail, it returns no more series, but
+// reads the rest to find the error that Prometheus reports.
 type join struct {
 	ev        *evaluation
 	e         *parser.BinaryExpr
@@ -35,9 +34,9 @@ type join struct {
 	bytes  int64                  // charged for groups and seen
 	notes  annotations.Annotations
 	seen   labelSteps // of the results, unless one-to-one matching already makes them unique
+	errors matchErrors
 
 	rest, out []series     // rest is what remains of the last batch of the many side
-	points    int          // in out
 	batch     budget.Meter // for out
 	base, buf []byte
 	scratch   floatHistogram
@@ -45,7 +44,7 @@ type join struct {
 
 // matchGroup is the series of the one side that have the same signature.
 type matchGroup struct {
-	ones    []series // with only the included labels
+	ones    []series // with only the included labels, once the one side has been read
 	present stepSet  // where they have values; maintained only if there are several
 	matched stepSet  // where one has matched, in one-to-one matching
 }
@@ -81,82 +80,129 @@ func (j *join) traits() traits {
 	return traits{repeats: true, alike: j.included.keepsNames() || filters(j.e) && j.many.traits().alike}
 }
 
-func (j *join) next(ctx context.Context) (_ []series, err error) {
+func (j *join) next(ctx context.Context) ([]series, error) {
 	if j.groups == nil {
 		if err := j.readOneSide(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for {
-		if j.batch.ReleaseTo(0); len(j.rest) == 0 {
-			if j.rest, err = j.many.next(ctx); err != nil {
-				return nil, err
-			}
+		more, err := j.matchBatch(ctx)
+		switch {
+		case j.errors.err != nil && exceedsLimit(err):
+			return nil, j.errors.err
+		case err != nil:
+			return nil, err
+		case !more:
+			return nil, j.finish()
 		}
-		if len(j.rest) == 0 {
-			j.ev.note(j.notes)
-			j.ev.held, j.ev.gaps = j.ev.held-j.held, j.ev.gaps-j.gaps
-			j.ev.release(j.bytes)
-			j.groups, j.seen, j.out, j.notes, j.held, j.gaps, j.bytes = map[string]*matchGroup{}, nil, nil, nil, 0, 0, 0
-			return nil, nil
-		}
-		// A series has a result for each series of its group, so a batch can grow many times over.
-		for j.out, j.points = j.out[:0], 0; len(j.rest) > 0 && j.points < 2*batchPoints; j.rest = j.rest[1:] {
-			if err := j.match(&j.rest[0]); err != nil {
-				return nil, err
-			}
-		}
-		if out, err := withValues(j.out), done(ctx); err != nil || len(out) > 0 {
-			return out, err
+		if out := withValues(j.out); len(out) > 0 && j.errors.err == nil {
+			return out, nil
 		}
 	}
 }
 
+// matchBatch replaces j.out with the results for the next series of the many side, if there are more.
+func (j *join) matchBatch(ctx context.Context) (more bool, err error) {
+	clear(j.out)
+	j.out = j.out[:0]
+	j.batch.ReleaseTo(0)
+	if len(j.rest) == 0 {
+		if j.rest, err = j.many.next(ctx); err != nil || len(j.rest) == 0 {
+			return false, err
+		}
+	}
+	// A series has a result for each series of its group, so a batch can grow many times over.
+	for ; len(j.rest) > 0 && j.batch.Bytes() < batchBytes; j.rest = j.rest[1:] {
+		if err := j.match(&j.rest[0]); err != nil {
+			return false, err
+		}
+	}
+	return true, done(ctx)
+}
+
+// finish releases the one side, and returns the error of the matching.
+func (j *join) finish() error {
+	j.ev.note(j.notes)
+	j.ev.held -= j.held
+	j.ev.gaps -= j.gaps
+	j.ev.release(j.bytes)
+	err := j.finalError()
+	*j = join{ev: j.ev, e: j.e, many: j.many, included: j.included, groups: map[string]*matchGroup{}}
+	return err
+}
+
 func (j *join) readOneSide(ctx context.Context) (err error) {
 	j.groups = map[string]*matchGroup{}
+	if err := j.narrowing.narrowHeld(ctx); err != nil {
+		return err
+	}
 	held, gaps, bytes := j.ev.held, j.ev.gaps, j.ev.memory.Bytes()
-	j.narrowing.narrowHeld()
 	read := func() error { return each(ctx, j.one, j.addOne) }
 	if j.swap {
 		err = read()
 	} else {
 		j.notes, err = j.ev.collectNotes(read)
+		err = firstFailure(ctx, err, j.many)
+	}
+	if err != nil {
+		return err
 	}
 	for _, g := range j.groups {
-		if err == nil && len(g.ones) > 1 { // series that take turns, such as those of topk, need only one pass
-			g.ones, err = j.ev.merge(g.ones, j.g)
+		if err := j.reduce(g); err != nil {
+			return err
 		}
 	}
 	j.held, j.gaps, j.bytes = j.ev.held-held, j.ev.gaps-gaps, j.ev.memory.Bytes()-bytes
-	j.narrowing.narrowStreamed(func(signature []byte) bool { return j.groups[string(signature)] != nil })
-	return err
+	j.errors.sortSteps()
+	if len(j.errors.steps) > 0 { // even a series that matches nothing makes the duplicates an error
+		return nil
+	}
+	return j.narrowing.narrowStreamed(ctx, func(signature []byte) bool { return j.groups[string(signature)] != nil })
 }
 
 func (j *join) addOne(s *series) error {
 	j.buf = j.signature.key(j.buf[:0], s)
 	g := j.groups[string(j.buf)]
 	if g == nil {
+		if err := j.ev.charge(len(j.buf)); err != nil {
+			return err
+		}
 		g = &matchGroup{}
 		j.groups[string(j.buf)] = g
 	} else {
-		if len(g.ones) == 1 {
+		if len(g.present.words) == 0 {
 			g.present.addSeries(&g.ones[0])
 		}
-		if g.present.addSeries(s) {
-			return unsupported("duplicate series in a match group")
+		if err := j.removeDuplicates(g, s); err != nil || len(s.vals) == 0 {
+			return err
 		}
+		g.present.addSeries(s)
 	}
 	if err := j.ev.retain(s); err != nil {
 		return err
 	}
-	c := s.clone()
-	j.buf = j.included.key(j.buf[:0], s)
-	g.ones = append(g.ones, series{key: slices.Clone(j.buf), from: c.from, vals: c.vals, hists: c.hists})
+	g.ones = append(g.ones, s.clone())
 	return nil
+}
+
+// reduce leaves only the included labels in the series of a group. It merges those that then take turns,
+// such as the results of topk, so that they need only one pass.
+func (j *join) reduce(g *matchGroup) (err error) {
+	for i := range g.ones {
+		s := &g.ones[i]
+		j.buf = j.included.key(j.buf[:0], s)
+		*s = series{key: slices.Clone(j.buf), from: s.from, vals: s.vals, hists: s.hists}
+	}
+	if len(g.ones) > 1 {
+		g.ones, err = j.ev.merge(g.ones, j.g)
+	}
+	return err
 }
 
 // match appends the results for a series of the many side to j.out.
 func (j *join) match(s *series) error {
+	j.checkDuplicates(s)
 	j.buf = j.signature.key(j.buf[:0], s)
 	g := j.groups[string(j.buf)]
 	if g == nil {
@@ -170,9 +216,7 @@ func (j *join) match(s *series) error {
 			continue
 		}
 		key := mergeKeys(make([]byte, 0, len(j.base)+len(one.key)), j.base, one.key)
-		if j.matchesTwice(g, key, &many, &one) {
-			return unsupported("multiple matches for a series")
-		}
+		j.checkMatch(g, key, &many, &one)
 		out := series{key: key, from: many.from, vals: many.vals}
 		if len(g.ones) > 1 || many.hists != nil || one.hists != nil { // s is still needed
 			out.vals = make([]float64, len(many.vals))
@@ -186,7 +230,7 @@ func (j *join) match(s *series) error {
 		} else if err := j.histogramValues(&out, left, right); err != nil {
 			return err
 		}
-		j.out, j.points = append(j.out, out), j.points+len(out.vals)
+		j.out = append(j.out, out)
 		matched := stepSetBytes(len(out.vals))
 		j.bytes += int64(matched)
 		if err := cmp.Or(j.ev.charge(matched), j.batch.Add(out.bytes())); err != nil {
@@ -194,20 +238,6 @@ func (j *join) match(s *series) error {
 		}
 	}
 	return nil
-}
-
-// matchesTwice records the steps at which two series match, and reports whether Prometheus would fail
-// at one of them. That does not depend on the outcome of a comparison.
-func (j *join) matchesTwice(g *matchGroup, result []byte, many, one *series) bool {
-	if m := j.e.VectorMatching; m.Card == parser.CardOneToOne {
-		if g.matched.add(many.from, many.vals, one.vals) {
-			return true
-		}
-		if !slices.ContainsFunc(m.MatchingLabels, schema.IsMetadataLabel) {
-			return false
-		}
-	}
-	return j.seen.add(result, many.from, many.vals, one.vals)
 }
 
 // values applies the operator where both operands have a value. out may be one of them.

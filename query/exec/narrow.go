@@ -1,11 +1,14 @@
 package exec
 
 import (
+	"context"
 	"slices"
-	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // narrowing avoids reading the series of a vector matching that cannot match. The held operand is the
@@ -18,7 +21,10 @@ import (
 //
 // Prometheus reports duplicate series even if they match nothing. Where that is possible, no matchers
 // are added, and a series is skipped only if no other selected series has its signature.
-type narrowing struct{ held, streamed origin }
+type narrowing struct {
+	ev             *evaluation
+	held, streamed origin
+}
 
 // origin is the selector from which all series of an operand derive.
 type origin struct {
@@ -32,10 +38,15 @@ type origin struct {
 	ambiguous, collides bool
 	// computed is set if there is an operation, which could add annotations, above the selector.
 	computed bool
+	// dropsName is set if one of those operations drops the metric name from each series.
+	dropsName bool
+	// assumesUntyped is set if the flags above hold only without __type__ and __unit__ labels.
+	assumesUntyped bool
 }
 
 // planNarrowing analyzes the operands of e, whose nodes have been built, and performs step 1.
 func (ev *evaluation) planNarrowing(e *parser.BinaryExpr) (n narrowing) {
+	n.ev = ev
 	signature := newSignature(e.VectorMatching)
 	if ev.exhaustive || signature.keepsNames() {
 		return n
@@ -67,7 +78,13 @@ func (ev *evaluation) originOf(expr parser.Expr, o origin) origin {
 		if i := slices.IndexFunc(ev.selectors, func(s *selection) bool { return s.of == vs }); i >= 0 {
 			single := oneMetric(vs.LabelMatchers) != ""
 			o.sel, o.skippable = ev.selectors[i], o.skippable && (single || !o.computed) && !o.signature.selectsNone()
-			o.ambiguous = o.ambiguous && !(single && o.signature.includes(grouping{names: reserved, without: true}))
+			if ev.typed {
+				o.collides = o.collides || o.dropsName
+				return o
+			}
+			unique := o.ambiguous && single && o.signature.includes(grouping{names: reserved, without: true})
+			o.ambiguous = o.ambiguous && !unique
+			o.assumesUntyped = single && (unique || o.dropsName)
 			return o
 		}
 	}
@@ -87,6 +104,7 @@ func (o *origin) descend(expr parser.Expr) parser.Expr {
 	o.computed = true
 	switch e := expr.(type) {
 	case *parser.UnaryExpr:
+		o.dropsName = true
 		return e.Expr
 	case *parser.AggregateExpr:
 		return o.descendAggregate(e)
@@ -98,7 +116,8 @@ func (o *origin) descend(expr parser.Expr) parser.Expr {
 			if o.collides = true; !o.signature.selects(text(e.Args[1])) {
 				return e.Args[0]
 			}
-		case valueFunctions[name] != nil, strings.HasPrefix(name, "clamp"), rangeFunctions[name] != nil && name != "absent_over_time":
+		case changesValues(name) && len(e.Args) > 0, rangeFunctions[name] != nil && name != "absent_over_time":
+			o.dropsName = o.dropsName || !keepsName(name)
 			return e.Args[0]
 		}
 	}
@@ -123,8 +142,12 @@ func (o *origin) descendAggregate(e *parser.AggregateExpr) parser.Expr {
 func (o *origin) descendBinary(e *parser.BinaryExpr) parser.Expr {
 	switch m := e.VectorMatching; {
 	case e.LHS.Type() == parser.ValueTypeScalar:
+		o.dropsName = o.dropsName || !filters(e)
 		return e.RHS
-	case e.RHS.Type() == parser.ValueTypeScalar, e.Op == parser.LAND, e.Op == parser.LUNLESS:
+	case e.RHS.Type() == parser.ValueTypeScalar:
+		o.dropsName = o.dropsName || !filters(e)
+		return e.LHS
+	case e.Op == parser.LAND, e.Op == parser.LUNLESS:
 		return e.LHS
 	case e.Op == parser.LOR || slices.ContainsFunc(m.Include, o.signature.selects):
 		return nil
@@ -173,7 +196,13 @@ func (o *origin) addMatcher(m *labels.Matcher) {
 		req.Narrowed = append(req.Narrowed, m.Name)
 	}
 	req.Matchers = append(slices.Clip(req.Matchers), m)
+	o.markNarrowed()
+}
+
+// markNarrowed records what the selector must verify because it omits series.
+func (o *origin) markNarrowed() {
 	o.sel.computed = o.sel.computed || o.computed
+	o.sel.assumesUntyped = o.sel.assumesUntyped || o.assumesUntyped
 }
 
 func sameMatcher(a, b *labels.Matcher) bool {
@@ -181,32 +210,52 @@ func sameMatcher(a, b *labels.Matcher) bool {
 }
 
 // narrowHeld performs step 2.
-func (n *narrowing) narrowHeld() {
+func (n *narrowing) narrowHeld(ctx context.Context) error {
 	held, streamed := n.held.sel, n.streamed.sel
 	if !n.held.skippable || streamed == nil || streamed.stream.Pieces > 1 ||
 		held.stream.Pieces == 1 && len(held.first) < 2*len(streamed.first) {
-		return
+		return nil
 	}
-	wanted := n.streamed.signatures()
-	n.held.filter(func(signature []byte) bool { return wanted[string(signature)] > 0 })
+	wanted, err := n.signatures(ctx, &n.streamed)
+	if err != nil {
+		return err
+	}
+	return n.filter(ctx, &n.held, func(signature []byte) bool { return wanted.of(signature) > 0 })
 }
 
 // narrowStreamed performs step 3. matches must be safe for concurrent use.
-func (n *narrowing) narrowStreamed(matches func(signature []byte) bool) {
-	if n.streamed.skippable {
-		n.streamed.filter(matches)
+func (n *narrowing) narrowStreamed(ctx context.Context, matches func(signature []byte) bool) error {
+	o := &n.streamed
+	if !o.skippable || !o.acceptsMatchers() && o.sel.stream.Pieces > 1 { // counting would cost more than it saves
+		return nil
 	}
+	return n.filter(ctx, o, matches)
 }
 
-// signatures counts the selected series by signature. The selection must have one piece.
-func (o *origin) signatures() map[string]int {
-	counts := make(map[string]int, len(o.sel.first))
+// signatureCounts counts series by the hash of their signature. A collision only prevents narrowing.
+type signatureCounts map[uint64]int32
+
+// signatureCountBytes is the memory of an entry of signatureCounts.
+const signatureCountBytes = 32
+
+func (c signatureCounts) of(signature []byte) int32 { return c[xxhash.Sum64(signature)] }
+
+// signatures counts the selected series of an operand.
+func (n *narrowing) signatures(ctx context.Context, o *origin) (signatureCounts, error) {
+	counts := make(signatureCounts, len(o.sel.first))
 	var buf []byte
-	for _, src := range o.sel.first {
-		buf = o.signature.key(buf[:0], &series{src: src})
-		counts[string(buf)]++
+	count := func(list []model.Series) {
+		for _, src := range list {
+			buf = o.signature.key(buf[:0], &series{src: src})
+			counts[xxhash.Sum64(buf)]++
+		}
 	}
-	return counts
+	if o.sel.stream.Pieces == 1 {
+		count(o.sel.first)
+	} else if err := o.sel.stream.Each(ctx, o.sel.req, count); err != nil {
+		return nil, expandingError(ctx, err)
+	}
+	return counts, n.ev.charge(signatureCountBytes * len(counts))
 }
 
 // seriesFilter decides which series of a selection are read.
@@ -215,18 +264,19 @@ type seriesFilter struct {
 	keep      func(signature []byte) bool
 }
 
-// filter makes the selector skip the series that do not match and cannot cause an error.
-func (o *origin) filter(matches func(signature []byte) bool) {
+// filter makes the selector of an operand skip the series that do not match and cannot cause an error.
+func (n *narrowing) filter(ctx context.Context, o *origin, matches func(signature []byte) bool) error {
 	keep := matches
 	if !o.acceptsMatchers() {
-		if o.sel.stream.Pieces > 1 {
-			return
+		counts, err := n.signatures(ctx, o)
+		if err != nil {
+			return err
 		}
-		counts := o.signatures()
-		keep = func(signature []byte) bool { return matches(signature) || counts[string(signature)] > 1 }
+		keep = func(signature []byte) bool { return matches(signature) || counts.of(signature) > 1 }
 	}
 	o.sel.filters = append(o.sel.filters, seriesFilter{o.signature, keep})
-	o.sel.computed = o.sel.computed || o.computed
+	o.markNarrowed()
+	return nil
 }
 
 // skips reports whether a filter rejects the series. buf is scratch memory.
@@ -245,15 +295,15 @@ func (s *selection) addedMatchers() []*labels.Matcher {
 // narrowed reports whether the selector has omitted, or may have omitted, any series so far.
 func (s *selection) narrowed() bool { return s.sources.skipped > 0 || len(s.addedMatchers()) > 0 }
 
-// hiddenAnnotations restarts the evaluation without narrowing.
-const hiddenAnnotations reason = "series that cannot match may cause annotations"
+// omittedSeries restarts the evaluation without narrowing.
+const omittedSeries reason = "series that cannot match may cause annotations or errors"
 
 // checkAnnotations is called when a selector has returned all its series. Operations on native
 // histograms add annotations that depend on the samples, and rate adds one for the first series of a
 // metric that is not named like a counter. The omitted series cause no others if the metric has floats.
 func (s *selector) checkAnnotations() error {
 	if s.sel.computed && s.sel.narrowed() && (s.sel.sources.histograms > 0 || !s.returned && !namedLikeCounter(s.metric)) {
-		return hiddenAnnotations
+		return omittedSeries
 	}
 	return nil
 }

@@ -26,6 +26,14 @@ type traits struct {
 	// repeats is set if several series can have the same labels. No two of them have a value at the same
 	// step. Most operations need not merge them, so only the root and subqueries do.
 	repeats bool
+	// sorted is set if the series are in the order of their labels, with or without the metric name.
+	sorted bool
+}
+
+// unsorted returns the traits of a node that changes only the order of the series.
+func (t traits) unsorted() traits {
+	t.sorted = false
+	return t
 }
 
 // each pulls all series of a node.
@@ -124,6 +132,8 @@ type mapped struct {
 	finish  func()
 	is      *traits       // nil: those of from
 	batch   *budget.Meter // if set, what fn has allocated for the current batch
+
+	last, rest []series // the parts of the latest batch of from that have and have not been changed
 }
 
 func (m *mapped) traits() traits {
@@ -142,90 +152,79 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 	}
 	for {
 		if m.batch != nil {
+			clear(m.last)
 			m.batch.ReleaseTo(0)
 		}
-		batch, err := m.from.next(ctx)
-		if err != nil {
-			return nil, err
+		if len(m.rest) == 0 {
+			var err error
+			if m.rest, err = m.from.next(ctx); err != nil {
+				return nil, err
+			}
 		}
-		if len(batch) == 0 {
+		if len(m.rest) == 0 {
+			m.last = nil
 			if m.finish != nil {
 				m.finish()
 				m.finish = nil
 			}
 			return nil, nil
 		}
-		for i := range batch {
-			if err := m.fn(&batch[i]); err != nil {
-				return nil, err
+		n := 0
+		for ; n < len(m.rest) && (m.batch == nil || m.batch.Bytes() < batchBytes); n++ {
+			if err := m.fn(&m.rest[n]); err != nil {
+				return nil, firstFailure(ctx, err, m.from)
 			}
 		}
-		if batch = withValues(batch); len(batch) > 0 {
+		m.last, m.rest = m.rest[:n], m.rest[n:]
+		if batch := withValues(m.last); len(batch) > 0 {
 			return batch, nil
 		}
 	}
 }
 
-// rebatched returns the series of a node in batches of at most size.
-type rebatched struct {
-	node
-	size int
-	rest []series
-}
-
-func (r *rebatched) next(ctx context.Context) (batch []series, err error) {
-	if len(r.rest) == 0 {
-		r.rest, err = r.node.next(ctx)
-	}
-	n := min(len(r.rest), r.size)
-	batch, r.rest = r.rest[:n], r.rest[n:]
-	return batch, err
-}
-
 // nameless drops the metric name from the series of a node.
 func (ev *evaluation) nameless(n node) node {
+	alike := n.traits().alike
 	dropping := &mapped{from: n, fn: func(s *series) error {
-		if s.typed() {
-			return unsupported("__type__ or __unit__ labels")
+		if !alike && !ev.typed && s.typed() {
+			return typedSeries
 		}
 		s.dropName()
 		return nil
 	}}
-	if !n.traits().alike {
+	if !alike {
 		return dropping
 	}
 	return ev.distinct(dropping, false)
 }
-
-// duplicateSeries is the reason for a fallback in which the Prometheus engine reports the error.
-const duplicateSeries reason = "multiple series with the same label set"
 
 // distinct verifies that no two series of a node have the same labels and a value at the same step.
 func (ev *evaluation) distinct(n node, alike bool) node {
 	var seen labelSteps
 	var key []byte
 	return &mapped{from: n, is: &traits{alike: alike, repeats: true}, fn: func(s *series) error {
-		if key = allLabels().key(key[:0], s); seen.add(key, s.from, s.vals, s.vals) {
-			return duplicateSeries
+		key = allLabels().key(key[:0], s)
+		if seen.add(key, s.from, s.vals, s.vals) != noStep {
+			return errSameLabels
 		}
 		return ev.charge(stepSetBytes(len(s.vals)))
 	}}
 }
 
 // labelSteps records the steps at which each label set has had a value. It stores only hashes of the
-// labels: a collision causes a fallback at worst.
+// labels, as the Prometheus engine does for the same checks.
 type labelSteps map[uint64]stepSet
 
 // add is stepSet.add for the label set with the given key.
-func (m *labelSteps) add(key []byte, from int, a, b []float64) (overlaps bool) {
+func (m *labelSteps) add(key []byte, from int, a, b []float64) (overlap int) {
 	if *m == nil {
 		*m = labelSteps{}
 	}
 	hash := xxhash.Sum64(key)
 	steps := (*m)[hash]
-	overlaps = steps.add(from, a, b)
+	overlap = steps.add(from, a, b)
 	(*m)[hash] = steps
-	return overlaps
+	return overlap
 }
 
 // merged returns a node with one series per label set.
@@ -270,7 +269,7 @@ func (ev *evaluation) merge(all []series, g grid) ([]series, error) {
 			switch {
 			case isAbsent(v):
 			case !isAbsent(vals[j]):
-				return nil, duplicateSeries
+				return nil, errSameLabels
 			default:
 				if vals[j] = v; s.hists != nil {
 					*into.histogramAt(s.from + j) = *s.histogramAt(s.from + j)

@@ -3,7 +3,6 @@ package exec
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,12 +11,12 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Part is a part of a query's expression that this package has no code for, and at which times
 // Prometheus' engine is to evaluate it.
 type Part struct {
+	// Expr is a copy that the engine may change. It shares only the label matchers with the statement.
 	Expr       parser.Expr
 	Start, End time.Time
 	Interval   time.Duration // 0: at one instant
@@ -50,8 +49,7 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if err := ev.q.CheckCountValues(ctx, *p); err != nil {
 			return nil, err
 		}
-		defer restoring(expr)()
-		qry, err := ev.q.Prometheus(ctx, p)
+		qry, err := ev.q.prepare(ctx, *p)
 		if err != nil {
 			return nil, unsupported(err.Error())
 		}
@@ -64,14 +62,11 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if err := done(ctx); err != nil {
 			return nil, err
 		}
-		if tooMany, is := errors.AsType[promql.ErrTooManySamples](res.Err); is {
-			return nil, tooMany
-		}
-		if budget.Exhausted(res.Err) {
+		if exceedsLimit(res.Err) {
 			return nil, res.Err
 		}
-		if res.Err != nil { // the whole query is to end in it
-			return nil, unsupported("a subexpression failed")
+		if res.Err != nil {
+			return nil, failure{res.Err}
 		}
 		ev.peak = max(ev.peak, ev.held+int64(took.PeakSamples))
 		ev.note(res.Warnings)
@@ -106,27 +101,59 @@ func (ev *evaluation) selectorsOf(part parser.Expr) (found []*selection) {
 	return found
 }
 
-// restoring returns what undoes that Prometheus' engine keeps series in the expressions that it
-// evaluates, and what subqueries gave.
-func restoring(part parser.Expr) func() {
-	args := map[*parser.Call]parser.Expressions{}
-	parser.Inspect(part, func(n parser.Node, _ []parser.Node) error {
-		if call, is := n.(*parser.Call); is {
-			args[call] = slices.Clone(call.Args)
+// prepare returns the Prometheus query for a copy of the part. That engine changes the tree that it
+// evaluates, and the same tree may be evaluated again.
+func (q *Query) prepare(ctx context.Context, p Part) (promql.Query, error) {
+	p.Expr = cloneExpr(p.Expr)
+	return q.Prometheus(ctx, &p)
+}
+
+// cloneExpr copies a prepared expression, except for its literals and label matchers.
+func cloneExpr(expr parser.Expr) parser.Expr {
+	switch e := expr.(type) {
+	case *parser.AggregateExpr:
+		c := *e
+		c.Expr, c.Param = cloneExpr(e.Expr), cloneExpr(e.Param)
+		c.Grouping = slices.Clone(e.Grouping)
+		return &c
+	case *parser.BinaryExpr:
+		c := *e
+		c.LHS, c.RHS = cloneExpr(e.LHS), cloneExpr(e.RHS)
+		if m := e.VectorMatching; m != nil {
+			c.VectorMatching = new(*m)
+			c.VectorMatching.MatchingLabels = slices.Clone(m.MatchingLabels)
+			c.VectorMatching.Include = slices.Clone(m.Include)
 		}
-		return nil
-	})
-	return func() {
-		for call, were := range args {
-			copy(call.Args, were)
+		return &c
+	case *parser.Call:
+		c := *e
+		c.Args = make(parser.Expressions, len(e.Args))
+		for i, arg := range e.Args {
+			c.Args[i] = cloneExpr(arg)
 		}
-		parser.Inspect(part, func(n parser.Node, _ []parser.Node) error {
-			if vs, is := n.(*parser.VectorSelector); is {
-				vs.Series, vs.UnexpandedSeriesSet = nil, nil
-			}
-			return nil
-		})
+		return &c
+	case *parser.MatrixSelector:
+		c := *e
+		c.VectorSelector = cloneExpr(e.VectorSelector)
+		return &c
+	case *parser.SubqueryExpr:
+		c := *e
+		c.Expr = cloneExpr(e.Expr)
+		return &c
+	case *parser.ParenExpr:
+		c := *e
+		c.Expr = cloneExpr(e.Expr)
+		return &c
+	case *parser.UnaryExpr:
+		c := *e
+		c.Expr = cloneExpr(e.Expr)
+		return &c
+	case *parser.StepInvariantExpr:
+		return &parser.StepInvariantExpr{Expr: cloneExpr(e.Expr)}
+	case *parser.VectorSelector:
+		return new(*e)
 	}
+	return expr
 }
 
 // columnsOf converts the result of the Prometheus engine for expr to series.

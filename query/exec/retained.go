@@ -105,9 +105,9 @@ func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) (size int, by *gr
 			passes, unchanged = true, false
 		case *parser.Call:
 			name := e.Func.Name
-			retains, unchanged = name == "histogram_quantile", unchanged && rangeFunctions[name] != nil
+			unchanged = unchanged && rangeFunctions[name] != nil
 			relabeled = relabeled || strings.HasPrefix(name, "label_")
-			passes = valueFunctions[name] != nil || strings.HasPrefix(name, "label_") || rangeFunctions[name] != nil && name != "absent_over_time"
+			passes = valueFunctions[name] != nil || name == "round" && child == e.Args[0] || strings.HasPrefix(name, "label_") || rangeFunctions[name] != nil && name != "absent_over_time"
 		case *parser.AggregateExpr:
 			if f, ok := folds[e.Op]; ok && !relabeled && !newGrouping(e).keepsNames() {
 				return f.bytes(), new(newGrouping(e)), keep

@@ -25,9 +25,10 @@ type selection struct {
 	sources sources
 	part    *Trace // that the selector belongs to; nil unless a trace is requested
 
-	filters  []seriesFilter
-	computed bool // it is narrowed below an operation; see origin
-	claimed  bool // it has started, or another node computes its series
+	filters        []seriesFilter
+	computed       bool // it is narrowed below an operation; see origin
+	assumesUntyped bool // it is narrowed in a way that typed series would invalidate
+	claimed        bool // it has started, or another node computes its series
 
 	prior priorSelection
 }
@@ -44,9 +45,13 @@ func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
 			of[i], reqs = len(reqs), append(reqs, s.req)
 		}
 	}
-	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
+	sels, err := model.SelectStreams(ctx, ev.q.Reader, ev.appendTypeProbes(reqs), "")
 	if err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
+	}
+	if err := checkTypeProbes(ctx, sels[len(reqs):]); err != nil {
+		model.CloseStreams(sels)
+		return nil, err
 	}
 	for i, s := range ev.selectors {
 		s.stream = sels[of[i]]
@@ -71,13 +76,18 @@ func (s *selection) take(ctx context.Context) (err error) {
 		err = s.req.Allows(s.series + len(s.list))
 	}
 	if err != nil {
-		return cmp.Or(done(ctx), fmt.Errorf("expanding series: %w", err))
+		return expandingError(ctx, err)
 	}
 	s.pieces, s.series = s.pieces+1, s.series+len(s.list)
 	if s.tally != nil {
 		s.tally.IncrementSeries(int64(len(s.list)))
 	}
 	return nil
+}
+
+// expandingError returns the error for a piece that could not be read, as the Prometheus engine words it.
+func expandingError(ctx context.Context, err error) error {
+	return cmp.Or(done(ctx), fmt.Errorf("expanding series: %w", err))
 }
 
 // unread reports whether any series is left. If so, s.list is not empty.

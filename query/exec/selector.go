@@ -172,7 +172,10 @@ func oneMetric(ms []*labels.Matcher) string {
 	return ""
 }
 
-func (s *selector) traits() traits { return traits{alike: s.metric == ""} }
+func (s *selector) traits() traits {
+	alike := s.metric == "" || s.ev.typed
+	return traits{alike: alike, sorted: !alike}
+}
 
 // next implements node. All workers read and compute a batch.
 func (s *selector) next(ctx context.Context) ([]series, error) {
@@ -282,6 +285,9 @@ func (s *selector) read(r *reading, i int) error {
 	r.win.src, r.win.from, r.drainAt = out, 0, batchSamples
 	r.win.hists, r.win.computed = nil, false
 	if len(s.sel.filters) > 0 && s.sel.skips(out, &r.signature) {
+		if s.sel.assumesUntyped && out.typed() {
+			return typedSeries
+		}
 		*out = series{}
 		r.sources.skipped++
 		return nil

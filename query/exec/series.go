@@ -88,6 +88,17 @@ func keyOf(s model.Series) []byte {
 	return model.AppendKey(nil, s.Labels())
 }
 
+// detach makes the series independent of its selection, whose memory it would otherwise retain.
+func (s *series) detach() {
+	if !s.set {
+		s.encoded()
+	}
+	s.src = nil
+}
+
+// identity returns the series without its values.
+func (s *series) identity() series { return series{key: s.encoded(), nameless: s.nameless} }
+
 // relabel replaces the labels of the series.
 func (s *series) relabel(ls labels.Labels) { s.lbls, s.set, s.key, s.nameless = ls, true, nil, false }
 

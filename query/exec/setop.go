@@ -59,10 +59,14 @@ func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node) node 
 	var notes annotations.Annotations
 	return &mapped{from: left, fn: p.filter(e.Op == parser.LAND), finish: func() { ev.note(notes) },
 		prepare: func(ctx context.Context) (err error) {
-			narrowing.narrowHeld()
+			if err := narrowing.narrowHeld(ctx); err != nil {
+				return err
+			}
 			notes, err = ev.collectNotes(func() error { return each(ctx, right, p.add) })
-			narrowing.narrowStreamed(func(signature []byte) bool { return p.steps[string(signature)] != nil })
-			return err
+			if err != nil {
+				return firstFailure(ctx, err, left)
+			}
+			return narrowing.narrowStreamed(ctx, func(signature []byte) bool { return p.steps[string(signature)] != nil })
 		}}
 }
 

@@ -29,7 +29,8 @@ type copies struct {
 
 // add appends a copy of s, unless it has native histograms or does not fit.
 func (c *copies) add(ev *evaluation, s *series) bool {
-	n := len(s.vals) + 16 // the series itself is as large as 16 points
+	s.detach()
+	n := s.bytes() / valueBytes
 	if s.hists != nil || ev.shared+n > maxSharedPoints || ev.allows(int64(ev.shared+n)) != nil {
 		return false
 	}
@@ -80,7 +81,7 @@ func (x *selector) receive(ctx context.Context, batch []series) (bool, error) {
 			return false, err
 		}
 		want := keyOf(x.sel.list[0])
-		for len(batch) > 0 && (batch[0].src == nil || !bytes.Equal(batch[0].encoded(), want)) { // src is nil if it was skipped
+		for len(batch) > 0 && (batch[0].encoded() == nil || !bytes.Equal(batch[0].encoded(), want)) { // nil if it was skipped
 			batch = batch[1:]
 		}
 		if len(batch) == 0 {

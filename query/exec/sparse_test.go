@@ -53,7 +53,7 @@ func checkWithLimit(t *testing.T, store model.Reader, limit int, expr string, at
 
 func TestSparseSeriesDoNotFailTheSampleLimit(t *testing.T) {
 	store, at := noiseStore(50, 2000, 500), times{end: 2000 * 60_000, step: time.Minute}
-	for _, expr := range []string{"sum by (pod) (x)", "x / x", "topk by (pod) (1, x)", "quantile by (pod) (0.5, x)", "round(x)", "x or x"} {
+	for _, expr := range []string{"sum by (pod) (x)", "x / x", "topk by (pod) (1, x)", "quantile by (pod) (0.5, x)", "sort(x)", "x or x"} {
 		if why := checkWithLimit(t, store, 10_000, expr, at); !strings.Contains(why, "sparse series") {
 			t.Errorf("%s: the reason for the fallback is %q", expr, why)
 		}

@@ -2,8 +2,12 @@ package exec
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 )
+
+// noStep is not the index of any step.
+const noStep = -1
 
 // stepSet is a set of step indexes. Its size depends only on the first and last of them.
 type stepSet struct {
@@ -15,10 +19,11 @@ type stepSet struct {
 func stepSetBytes(steps int) int { return 72 + steps/8 }
 
 // add adds the steps at which both a and b have a value. They have the same length and start at step
-// from. It reports whether any of those steps was already in the set.
-func (x *stepSet) add(from int, a, b []float64) (overlaps bool) {
+// from. It returns the first of those steps that was already in the set, or noStep.
+func (x *stepSet) add(from int, a, b []float64) (overlap int) {
+	overlap = noStep
 	if len(a) == 0 {
-		return false
+		return overlap
 	}
 	lo, hi := from/64, (from+len(a)+63)/64
 	if len(x.words) == 0 {
@@ -38,14 +43,17 @@ func (x *stepSet) add(from int, a, b []float64) (overlaps bool) {
 		}
 		word := &x.words[from/64-x.first]
 		mask <<= from % 64
-		overlaps, *word = overlaps || *word&mask != 0, *word|mask
+		if both := *word & mask; both != 0 && overlap == noStep {
+			overlap = from - from%64 + bits.TrailingZeros64(both)
+		}
+		*word |= mask
 		from, a, b = from+n, a[n:], b[n:]
 	}
-	return overlaps
+	return overlap
 }
 
-// addSeries adds the steps at which s has a value, like add.
-func (x *stepSet) addSeries(s *series) (overlaps bool) { return x.add(s.from, s.vals, s.vals) }
+// addSeries adds the steps at which s has a value.
+func (x *stepSet) addSeries(s *series) { x.add(s.from, s.vals, s.vals) }
 
 func (x *stepSet) has(step int) bool {
 	i := step/64 - x.first

@@ -68,7 +68,10 @@ type subquery struct {
 	rest    []series // of the last batch of from
 }
 
-func (q *subquery) traits() traits { return traits{alike: q.from.traits().alike} }
+func (q *subquery) traits() traits {
+	is := q.from.traits()
+	return traits{alike: is.alike, sorted: is.sorted}
+}
 
 // next implements node.
 func (q *subquery) next(ctx context.Context) (_ []series, err error) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sort"
@@ -20,6 +22,7 @@ type ranking struct {
 	// candidates are the series that have been among the best at some step, in their original order.
 	// Only those in a groupRanks.few have values.
 	candidates []series
+	entries    int // at least the number of references to candidates, and of heaps
 	heap       kHeap
 	slab       []ranked // memory for new heaps
 }
@@ -38,13 +41,13 @@ type groupRanks struct {
 // selectK keeps the values of each step that are among the largest, or smallest, of their group.
 func (ev *evaluation) selectK(ctx context.Context, from node, by grouping, params []float64, top bool) ([]series, error) {
 	if !slices.ContainsFunc(params, func(p float64) bool { return p >= 1 || math.IsNaN(p) }) {
-		return nil, eachBatch(ctx, from, func([]series) error { return nil }) // for its errors and annotations
+		return nil, discard(ctx, from)
+	}
+	if err := checkK(params); err != nil {
+		return nil, firstFailure(ctx, err, from)
 	}
 	r := &ranking{ev: ev, k: make([]int, len(params)), groups: newGroups(by), heap: kHeap{top: top}}
 	for step, param := range params {
-		if math.IsNaN(param) || param <= math.MinInt64 || param >= math.MaxInt64 {
-			return nil, unsupported("the parameter k is NaN or out of range")
-		}
 		r.k[step] = max(0, int(param))
 	}
 	if len(params) > 1 { // an instant vector is ordered by value, which requires the heaps
@@ -60,7 +63,24 @@ func (ev *evaluation) selectK(ctx context.Context, from node, by grouping, param
 	return r.columns()
 }
 
+// checkK returns the error for a parameter that cannot be converted to an integer.
+func checkK(params []float64) error {
+	const largest = 1<<63 - 1<<10 // of the floats below 2^63
+	switch low, high := slices.Min(params), slices.Max(params); {
+	case math.IsNaN(low):
+		return failure{errors.New("Parameter value is NaN")} //lint:ignore ST1005 the text is that of Prometheus
+	case low <= math.MinInt64:
+		return failure{fmt.Errorf("Scalar value %v underflows int64", low)} //lint:ignore ST1005 the text is that of Prometheus
+	case high >= largest:
+		return failure{fmt.Errorf("Scalar value %v overflows int64", high)} //lint:ignore ST1005 the text is that of Prometheus
+	}
+	return nil
+}
+
 func (r *ranking) add(s *series) error {
+	if len(r.candidates) > 2*r.entries+maxBatchSeries {
+		r.dropDisplaced()
+	}
 	k, isNew := r.groups.of(s)
 	bytes := 0
 	if isNew {
@@ -68,24 +88,64 @@ func (r *ranking) add(s *series) error {
 	}
 	g, id := &r.ranks[k], len(r.candidates)
 	if g.heaps == nil && len(g.few) < r.minK {
+		s.detach()
 		g.few, r.candidates = append(g.few, id), append(r.candidates, s.clone())
+		r.entries++
 		return cmp.Or(r.ev.charge(bytes), r.ev.retain(s))
 	}
 	heaps := len(g.heaps)
 	for _, i := range g.few {
 		added, _ := r.offer(g, i, &r.candidates[i]) // the values are already counted
 		r.candidates[i].vals, bytes = nil, bytes+added*(rankedBytes-valueBytes)
+		r.entries += added
 	}
 	g.few = nil
 	steps := len(g.heaps)
 	added, entered := r.offer(g, id, s)
 	if entered {
+		s.detach()
 		r.candidates = append(r.candidates, *s)
 		r.candidates[id].vals = nil
 		bytes += r.candidates[id].bytes()
 	}
 	bytes += (added + len(g.heaps) - heaps) * rankedBytes
+	r.entries += added + len(g.heaps) - heaps
 	return cmp.Or(r.ev.charge(bytes), r.ev.holdSparse(added, len(g.heaps)-steps))
+}
+
+// dropDisplaced removes the candidates that are no longer among the best at any step. Without it, rising
+// values would make every series a candidate.
+func (r *ranking) dropDisplaced() {
+	ids := make([]int, len(r.candidates))
+	r.eachReference(func(id *int) { ids[*id] = 1 })
+	kept, freed := 0, 0
+	for id, referenced := range ids {
+		if referenced == 0 {
+			freed += r.candidates[id].bytes()
+			continue
+		}
+		ids[id] = kept
+		r.candidates[kept] = r.candidates[id]
+		kept++
+	}
+	r.eachReference(func(id *int) { *id = ids[*id] })
+	clear(r.candidates[kept:])
+	r.candidates = r.candidates[:kept]
+	r.ev.release(int64(freed))
+}
+
+// eachReference calls fn with each stored index of a candidate.
+func (r *ranking) eachReference(fn func(id *int)) {
+	for _, g := range r.ranks {
+		for i := range g.few {
+			fn(&g.few[i])
+		}
+		for _, items := range g.heaps {
+			for i := range items {
+				fn(&items[i].series)
+			}
+		}
+	}
 }
 
 // offer ranks the values of candidate id. It returns the number of samples by which the group has grown,

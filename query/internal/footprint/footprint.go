@@ -2,10 +2,12 @@ package footprint
 
 import (
 	"math"
+	"strings"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -16,6 +18,29 @@ const Point = 16
 
 // Series is the size of a series in a result, without its labels and points.
 const Series = int(unsafe.Sizeof(promql.Series{}))
+
+// Annotation returns the size of an annotation in a set, for the length of its text. The set has the text
+// as a key, and the annotation has it twice.
+func Annotation(text int) int { return 400 + 3*text }
+
+// Annotations returns the size of a set of annotations.
+func Annotations(notes annotations.Annotations) (size int) {
+	for text := range notes {
+		size += Annotation(len(text))
+	}
+	return size
+}
+
+// Expansion returns an upper bound for the size of the template of label_replace, after its references
+// have been replaced with the submatches at the given indexes.
+func Expansion(template string, match []int) int {
+	longest := 0
+	for i := 2; i < len(match); i += 2 {
+		longest = max(longest, match[i+1]-match[i])
+	}
+	whole := strings.Count(template, "$0") + strings.Count(template, "${0")
+	return len(template) + whole*(match[1]-match[0]) + (strings.Count(template, "$")-whole)*longest
+}
 
 // Resize changes the charge of m to n bytes.
 func Resize(m *budget.Meter, n int) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,6 +42,8 @@ type Evaluation struct {
 	// uncharged is what remains of the most that the sample limit allows for points. The charges of all
 	// selectors add up, although the engine frees some before it reads others.
 	uncharged int
+
+	series, infoBytes int // the number of series so far, and the largest labels of those that info() adds
 }
 
 // Selector describes what the engine allocates for each series of a selector. A nil *Selector charges nothing.
@@ -49,7 +52,7 @@ type Selector struct {
 	grid              // of the selector
 	width       int64 // of its windows, in milliseconds
 	ranged, raw bool  // it selects a range; that range is the result
-	labelBytes  int   // that functions add
+	bucketed    bool  // its series may be read as the buckets of classic histograms
 
 	copied     bool // an operator at the same steps has a result for each series
 	outerSteps int  // the most steps of such an operator outside a subquery or a step-invariant expression
@@ -59,6 +62,9 @@ type Selector struct {
 	groupSteps int                   // the most steps of an operator from there on
 	groups     map[uint64]struct{}
 	buf        []byte
+
+	outlines *operation // nil unless an enclosing expression creates labels
+	unread   int        // series that outlines still waits for
 }
 
 // grid is the steps at which an expression is evaluated.
@@ -77,7 +83,7 @@ func Begin(ctx context.Context, m *budget.Meter, stmt *parser.EvalStmt, subquery
 		g.steps += int(stmt.End.Sub(stmt.Start) / stmt.Interval)
 	}
 	e.selectors = map[*labels.Matcher]*Selector{nil: {e: e, grid: g, width: e.lookback}}
-	e.walk(stmt.Expr, g, nil)
+	e.walk(stmt.Expr, g, nil, nil)
 	return context.WithValue(ctx, contextKey{}, e), m.Add(e.fixed + stepBytes*g.steps)
 }
 
@@ -87,7 +93,9 @@ type ancestor struct {
 	grid
 }
 
-func (e *Evaluation) walk(node parser.Node, g grid, path []ancestor) {
+// walk creates the selectors below node. parent is the operation of the enclosing expression, if any.
+func (e *Evaluation) walk(node parser.Node, g grid, path []ancestor, parent *operation) {
+	op := e.newOperation(node, g, path, parent)
 	path = append(path, ancestor{node, g})
 	switch n := node.(type) {
 	case *parser.StepInvariantExpr:
@@ -98,14 +106,14 @@ func (e *Evaluation) walk(node parser.Node, g grid, path []ancestor) {
 		g = grid{step, int(int64(g.steps-1)*g.step/step) + window}
 		e.fixed += stepBytes*g.steps + windowSample*window
 	case *parser.VectorSelector:
-		s := &Selector{e: e, grid: g, width: e.lookback, groups: map[uint64]struct{}{}}
+		s := &Selector{e: e, grid: g, width: e.lookback, groups: map[uint64]struct{}{}, outlines: op}
 		for _, a := range slices.Backward(path) {
 			s.enclose(a)
 		}
 		e.selectors[n.LabelMatchers[0]] = s
 	}
 	for child := range parser.ChildrenIter(node) {
-		e.walk(child, g, path)
+		e.walk(child, g, path, op)
 	}
 }
 
@@ -122,10 +130,8 @@ func (s *Selector) enclose(a ancestor) {
 			s.raw = false
 			return
 		}
-		if strings.HasPrefix(n.Func.Name, "label_") {
-			s.relabeled = s.relabeled || s.by == nil
-			s.labelBytes += int(n.PosRange.End - n.Args[0].PositionRange().End) // the other arguments
-		}
+		s.relabeled = s.relabeled || s.by == nil && strings.HasPrefix(n.Func.Name, "label_")
+		s.bucketed = s.bucketed || readsBuckets(n)
 	case *parser.BinaryExpr:
 		s.relabeled = s.relabeled || s.by == nil && n.VectorMatching != nil && len(n.VectorMatching.Include) > 0
 	case *parser.AggregateExpr:
@@ -191,7 +197,7 @@ func (s *Selector) Charge(series model.Series, c *model.Columns) error {
 	e, ls := s.e, series.Labels()
 	samples, span, point := extent(c)
 	points, other := s.size(samples, span, point)
-	if other += EngineSeries + int(ls.ByteSize()) + s.labelBytes; s.startsGroup(ls) {
+	if other += EngineSeries + int(ls.ByteSize()) + s.indirectBytes(ls); s.startsGroup(ls) {
 		points += 2 * s.groupSteps * point
 	}
 	if s.ranged {
@@ -201,7 +207,46 @@ func (s *Selector) Charge(series model.Series, c *model.Columns) error {
 	}
 	points = min(points, e.uncharged)
 	e.uncharged -= points
-	return e.memory.Add(points + other)
+	if err := e.memory.Add(points + other); err != nil || s.outlines == nil {
+		return err
+	}
+	if samples > 0 {
+		s.outlines.inputs[0] = append(s.outlines.inputs[0], outlineOf(ls, c))
+	}
+	return s.Expect(s.unread - 1)
+}
+
+// indirectBytes returns the memory of the annotations and labels that a series causes elsewhere.
+func (s *Selector) indirectBytes(ls labels.Labels) (bytes int) {
+	e := s.e
+	if s.bucketed {
+		le := ls.Get(labels.BucketLabel)
+		if _, err := strconv.ParseFloat(le, 64); err != nil && le != "" {
+			bytes = 2 * Annotation(len(le)) // those of the current step are a second set
+		}
+	}
+	if s != e.selectors[nil] {
+		e.series++
+		return bytes
+	}
+	growth := max(0, int(ls.ByteSize())-e.infoBytes) // info() may copy these labels to every series
+	e.infoBytes += growth
+	return labelCopies * growth * e.series
+}
+
+// Expect sets the number of series that Charge has yet to receive. After the last one, the selector
+// charges for the series and labels that the enclosing expressions create from them.
+func (s *Selector) Expect(series int) error {
+	if s == nil || s.outlines == nil {
+		return nil
+	}
+	s.unread = series
+	if series > 0 {
+		return nil
+	}
+	op := s.outlines
+	s.outlines = nil
+	return op.finish()
 }
 
 // startsGroup reports whether a series may be the first of its group.
@@ -222,10 +267,10 @@ func (s *Selector) startsGroup(ls labels.Labels) bool {
 	return !seen
 }
 
-// Check fails if a sample of the series shows that they can never fit. It reads them into c.
-func (s *Selector) Check(list []model.Series, c *model.Columns) error {
-	if s == nil {
-		return nil
+// Start calls Expect, and fails if a sample of the series shows that they can never fit. It reads them into c.
+func (s *Selector) Start(list []model.Series, c *model.Columns) error {
+	if err := s.Expect(len(list)); err != nil || s == nil {
+		return err
 	}
 	span := s.width + int64(s.steps)*s.step
 	dense, _ := s.size(int(span/time.Second.Milliseconds())+1, span, Point)

@@ -1,0 +1,52 @@
+package exec
+
+import (
+	"context"
+	"slices"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Two series of one metric can differ only in __type__ or __unit__, and then collide when those labels are
+// dropped with the metric name. Such labels are rare, so an evaluation first assumes that there are none,
+// which saves the checks for duplicates. It restarts without that assumption when it finds one.
+
+// typedSeries restarts the evaluation with evaluation.typed set.
+const typedSeries reason = "series with __type__ or __unit__ labels"
+
+// appendTypeProbes appends requests for the typed series that the matchers of narrowing could hide.
+func (ev *evaluation) appendTypeProbes(reqs []*model.SelectRequest) []*model.SelectRequest {
+	for _, s := range ev.selectors {
+		if !s.assumesUntyped || len(s.addedMatchers()) == 0 {
+			continue
+		}
+		metric := labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, oneMetric(s.of.LabelMatchers))
+		for _, name := range []string{commonmodel.MetricTypeLabel, commonmodel.MetricUnitLabel} {
+			matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, name, ""), metric}
+			probe := &model.SelectRequest{MinT: s.req.MinT, MaxT: s.req.MaxT, Matchers: matchers, Limit: 1}
+			if !slices.ContainsFunc(reqs, probe.Equal) {
+				reqs = append(reqs, probe)
+			}
+		}
+	}
+	return reqs
+}
+
+// checkTypeProbes returns typedSeries if any of the probes has selected a series.
+func checkTypeProbes(ctx context.Context, probes []*model.Stream) error {
+	for _, stream := range probes {
+		for i := range stream.Pieces {
+			list, err := stream.Piece(ctx, i)
+			if err != nil {
+				return err
+			}
+			if len(list) > 0 {
+				return typedSeries
+			}
+		}
+	}
+	return nil
+}
