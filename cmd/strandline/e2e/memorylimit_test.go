@@ -46,7 +46,9 @@ func TestMemoryLimit(t *testing.T) {
 	if race {
 		t.Skip("the race detector multiplies memory use")
 	}
-	s, now := serveInContainer(t), time.Now()
+	rules := filepath.Join(t.TempDir(), "rules.yml")
+	write(t, rules, fleetRules)
+	s, now := serveInContainer(t, program, "--rule-files", rules), time.Now()
 	loadFleet(t, s, now)
 	t.Logf("after loading: peak %d MiB", checkPeak(t, s)>>20)
 	defer inBackground(t, 300*time.Millisecond, fleetWriter(s))()
@@ -87,11 +89,10 @@ const fleetRules = `groups:
 `
 
 // serveInContainer starts a server with the Go memory limit that it derives from containerBytes.
-func serveInContainer(t *testing.T) *strandline {
+func serveInContainer(t *testing.T, binary string, flags ...string) *strandline {
 	t.Helper()
-	addr, rules := freeAddr(t), filepath.Join(t.TempDir(), "rules.yml")
-	write(t, rules, fleetRules)
-	cmd := exec.Command(program, "serve", "--data", t.TempDir(), "--listen", addr, "--rule-files", rules)
+	addr := freeAddr(t)
+	cmd := exec.Command(binary, append([]string{"serve", "--data", t.TempDir(), "--listen", addr}, flags...)...)
 	cmd.Env = append(os.Environ(), "GOGC=", fmt.Sprint("GOMEMLIMIT=", containerBytes/10*9))
 	s := &strandline{child: startCommand(t, cmd), base: "http://" + addr}
 	// A regression must kill the server and not the machine.
@@ -102,9 +103,19 @@ func serveInContainer(t *testing.T) *strandline {
 	return s
 }
 
-// checkPeak checks and returns the peak resident memory since the previous call. It excludes mapped
-// files, such as the executable, because the kernel reclaims those before it kills a process.
+// checkPeak is takePeak, and fails the test if the peak exceeds the limit.
 func checkPeak(t *testing.T, s *strandline) int64 {
+	t.Helper()
+	peak := takePeak(t, s)
+	if peak > containerBytes {
+		t.Errorf("peak memory is %d MiB, want at most %d MiB", peak>>20, containerBytes>>20)
+	}
+	return peak
+}
+
+// takePeak returns the peak resident memory since the previous call. It excludes mapped files, such as
+// the executable, because the kernel reclaims those before it kills a process.
+func takePeak(t *testing.T, s *strandline) int64 {
 	t.Helper()
 	peak, err := peers.PeakRSS(s.cmd.Process.Pid)
 	if err != nil {
@@ -116,9 +127,7 @@ func checkPeak(t *testing.T, s *strandline) int64 {
 	if _, scanErr := fmt.Sscan(string(rest), &mappedKiB); err != nil || scanErr != nil {
 		t.Fatal(err, scanErr)
 	}
-	if peak -= mappedKiB << 10; peak > containerBytes {
-		t.Errorf("peak memory is %d MiB, want at most %d MiB", peak>>20, containerBytes>>20)
-	}
+	peak -= mappedKiB << 10
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", s.cmd.Process.Pid), []byte("5"), 0); err != nil {
 		t.Logf("failed to reset the peak, so later peaks include this one: %v", err)
 	}
