@@ -67,27 +67,47 @@ func conjoin(selector, matchers []*labels.Matcher) ([]*labels.Matcher, bool) {
 	return both, true
 }
 
-// merge replaces selectors such as {a="1"} and {a="2"} with {a=~"1|2"}, which requires only one lookup.
+// merge replaces selectors such as {a="1",b="x"} and {a="2",b="x"} with {a=~"1|2",b="x"}, which requires only one
+// lookup. The selectors are sorted.
 func merge(selectors [][]*labels.Matcher) (merged [][]*labels.Matcher) {
-	label := func(ms []*labels.Matcher) string {
-		if len(ms) == 1 && ms[0].Type == labels.MatchEqual {
-			return ms[0].Name
-		}
-		return ""
-	}
 	for len(selectors) > 0 {
-		name, n := label(selectors[0]), 1
-		for name != "" && n < len(selectors) && label(selectors[n]) == name { // They are sorted.
+		first, n, at := selectors[0], 1, -1
+		if len(selectors) > 1 {
+			at = onlyDifference(first, selectors[1])
+		}
+		for at >= 0 && n < len(selectors) && onlyDifference(first, selectors[n]) == at {
 			n++
 		}
 		same := selectors[:n]
-		if selectors = selectors[n:]; n > 1 {
-			pattern := join(same, func(ms []*labels.Matcher) string { return regexp.QuoteMeta(ms[0].Value) }, "|")
-			if m, err := labels.NewMatcher(labels.MatchRegexp, name, pattern); err == nil {
-				same = [][]*labels.Matcher{{m}}
+		selectors = selectors[n:]
+		if n > 1 {
+			pattern := join(same, func(ms []*labels.Matcher) string { return regexp.QuoteMeta(ms[at].Value) }, "|")
+			if m, err := labels.NewMatcher(labels.MatchRegexp, first[at].Name, pattern); err == nil {
+				same = [][]*labels.Matcher{slices.Replace(slices.Clone(first), at, at+1, m)}
 			}
 		}
 		merged = append(merged, same...)
 	}
 	return merged
+}
+
+// onlyDifference returns the position of the equality matcher in whose value two selectors differ, or -1 if they
+// differ in anything else.
+func onlyDifference(a, b []*labels.Matcher) int {
+	if len(a) != len(b) {
+		return -1
+	}
+	at := -1
+	for i, m := range a {
+		switch other := b[i]; {
+		case m.Name != other.Name || m.Type != other.Type:
+			return -1
+		case m.Value == other.Value:
+		case m.Type != labels.MatchEqual || at >= 0:
+			return -1
+		default:
+			at = i
+		}
+	}
+	return at
 }

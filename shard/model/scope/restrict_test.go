@@ -56,7 +56,7 @@ func TestRestrictMatchesDefinition(t *testing.T) {
 func TestRestrictLimitsSelectors(t *testing.T) {
 	var values, pairs []string
 	for i := range maxSelectors + 1 {
-		values, pairs = append(values, fmt.Sprintf(`{a="%d"}`, i)), append(pairs, fmt.Sprintf(`{a="%d",b="1"}`, i))
+		values, pairs = append(values, fmt.Sprintf(`{a="%d"}`, i)), append(pairs, fmt.Sprintf(`{a="%d",b="%[1]d"}`, i))
 	}
 	one, err := parsed(t, values...).Restrict(nil)
 	require.NoError(t, err)
