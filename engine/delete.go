@@ -19,8 +19,11 @@ var (
 	ErrDeletes = errors.New("too many deletions are pending; send POST /api/v1/admin/tsdb/clean_tombstones as an admin without a scope, and retry when it has completed")
 )
 
+// MaxPendingDeletes is the limit of Stats.Deletes, at which Delete fails with ErrDeletes. Each read compares its
+// series with all of them.
+const MaxPendingDeletes = 128
+
 const (
-	maxDeletes   = 128      // not done on disk yet: each read compares its series with all
 	maxDeleteOp  = 64 << 10 // bytes of matchers
 	maxSelectors = 64
 )
@@ -44,7 +47,7 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 		return err
 	}
 	for _, s := range db.shards() {
-		if s.Stats().Deletes >= maxDeletes {
+		if s.Stats().Deletes >= MaxPendingDeletes {
 			return ErrDeletes
 		}
 	}

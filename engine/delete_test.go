@@ -118,7 +118,7 @@ func TestDeleteLimits(t *testing.T) {
 	if err := db.Purge(t.Context(), nil); err != nil || db.set.Level() != LevelFirst {
 		t.Errorf("a purge of nothing: %v", err)
 	}
-	for i := range int64(maxDeletes) {
+	for i := range int64(MaxPendingDeletes) {
 		l.delete(t, db, "2", start.UnixMilli()+i, start.UnixMilli()+i)
 	}
 	if err := db.Delete(t.Context(), matcher("s", "3"), 0, 1); !errors.Is(err, ErrDeletes) {

@@ -17,7 +17,16 @@ import (
 //
 //   - PerMetric (int) is the limit for each metric name, or 0 for none.
 //   - Selectors ([]SelectorLimit) are the limits for groups of series.
+//   - PerValue (ValueLimit) is the limit for each value of a label, such as a tenant.
 type SeriesLimits = limiter.SeriesLimits
+
+// ValueLimit limits the active series with each value of a label separately. It has these fields:
+//
+//   - Label (string) is the name of the label.
+//   - Series (int) is the limit for each value, or 0 for none.
+//   - Except ([]string) lists the values to which it does not apply.
+//   - Setting (string) names the limit in errors and in LimitUse.
+type ValueLimit = limiter.ValueLimit
 
 // SelectorLimit limits a group of active series. It has these fields:
 //

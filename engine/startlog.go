@@ -86,6 +86,9 @@ func (e *earlyLog) findRoom(limits *SeriesLimits) {
 }
 
 func (e *earlyLog) room(x limiter.Scope) int {
+	if x.Value != "" { // Its series are counted only when the shards have loaded, for which the write then waits.
+		return 0
+	}
 	if x.Metric != "" {
 		return e.metricRoom
 	}

@@ -18,7 +18,8 @@ type Reserve struct {
 	Use ReserveUse
 	// Untrusted is set for the rules of teams, so that they cannot use the capacity of the operator's rules.
 	Untrusted bool
-	// Owner is the team or the rule group. One owner can use only a part of the capacity.
+	// Owner is the team or the rule group. One owner can use only a part of the capacity. A NUL byte and a tenant can
+	// follow the team.
 	Owner string
 }
 

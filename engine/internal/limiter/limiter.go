@@ -24,6 +24,19 @@ import (
 type SeriesLimits struct {
 	PerMetric int // per metric name; 0: no limit
 	Selectors []SelectorLimit
+	PerValue  ValueLimit
+}
+
+// ValueLimit limits the number of active series with each value of a label, such as a tenant.
+type ValueLimit struct {
+	Label   string
+	Series  int      // 0: no limit
+	Except  []string // values to which it does not apply
+	Setting string   // named in errors and in LimitUse
+}
+
+func (l *ValueLimit) appliesTo(value string) bool {
+	return l.Series > 0 && value != "" && !slices.Contains(l.Except, value)
 }
 
 // SelectorLimit limits the number of active series that match a selector.
@@ -60,10 +73,11 @@ type Limiter struct {
 	}
 }
 
-// Scope is the set of series that one limit applies to: a metric or, if Metric is "", the selector with an
-// index.
+// Scope is the set of series that one limit applies to: a metric, a value of SeriesLimits.PerValue or, if both are
+// empty, the selector with an index.
 type Scope struct {
 	Metric   string
+	Value    string
 	Selector int
 }
 
@@ -97,12 +111,19 @@ func (l *SeriesLimits) matchers() []shard.Matchers {
 	return selectors
 }
 
-func (l *SeriesLimits) any() bool { return l.PerMetric > 0 || len(l.Selectors) > 0 }
+func (l *SeriesLimits) any() bool {
+	return l.PerMetric > 0 || len(l.Selectors) > 0 || l.PerValue.Series > 0
+}
 
 // of appends the scopes that contain a series.
 func (l *SeriesLimits) of(dst []Scope, key []byte) []Scope {
 	if name := model.KeyValue(key, commonmodel.MetricNameLabel); l.PerMetric > 0 && name != nil {
 		dst = append(dst, Scope{Metric: string(name)})
+	}
+	if l.PerValue.Series > 0 {
+		if value := string(model.KeyValue(key, l.PerValue.Label)); l.PerValue.appliesTo(value) {
+			dst = append(dst, Scope{Value: value})
+		}
 	}
 	for i := range l.Selectors {
 		if shard.Matchers(l.Selectors[i].Matchers).Fit(key) {
@@ -145,7 +166,11 @@ func (u *LimitUse) Near() bool { return 5*int64(u.Series) >= 4*int64(u.Limit) }
 func (l *Limiter) useLocked(x Scope, held int) LimitUse {
 	u := LimitUse{Setting: "max-series-per-metric", Of: x.Metric, Limit: l.mu.PerMetric}
 	count := func(s *shard.Shard) int { return s.SeriesWith(commonmodel.MetricNameLabel, x.Metric) }
-	if x.Metric == "" {
+	if x.Value != "" {
+		limit := &l.mu.PerValue
+		u = LimitUse{Setting: limit.Setting, Of: shard.Matchers{{Type: labels.MatchEqual, Name: limit.Label, Value: x.Value}}.String(), Limit: limit.Series}
+		count = func(s *shard.Shard) int { return s.SeriesWith(limit.Label, x.Value) }
+	} else if x.Metric == "" {
 		limit := &l.mu.Selectors[x.Selector]
 		u = LimitUse{Setting: cmp.Or(limit.Setting, "series-limits"), Of: limit.Selector(), Limit: limit.Series}
 		count = func(s *shard.Shard) int { return s.SeriesOfSelector(x.Selector) }
@@ -275,6 +300,13 @@ func (l *Limiter) Uses() (out []LimitUse) {
 	if l.mu.PerMetric > 0 {
 		for _, c := range largest {
 			out = append(out, l.useLocked(Scope{Metric: c.Name}, held))
+		}
+	}
+	if limit := &l.mu.PerValue; limit.Series > 0 {
+		for _, c := range LargestByValue(l.Shards.All(), limit.Label, reportedMetrics+len(limit.Except)) {
+			if limit.appliesTo(c.Name) {
+				out = append(out, l.useLocked(Scope{Value: c.Name}, held))
+			}
 		}
 	}
 	for i := range l.mu.Selectors {

@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ type Reserves struct {
 		sync.Mutex
 		series  map[uint64]reservedSeries // by the hash of the key
 		owners  map[model.Reserve]int64   // bytes
+		groups  map[model.Reserve]int64   // bytes, by groupOf
 		pools   map[model.Reserve]int64   // bytes, by poolOf
 		expired time.Time                 // of the last search for inactive series
 	}
@@ -45,6 +47,12 @@ type reservedSeries struct {
 
 func poolOf(r model.Reserve) model.Reserve {
 	r.Owner = ""
+	return r
+}
+
+// groupOf returns the reserve of all tenants of a team.
+func groupOf(r model.Reserve) model.Reserve {
+	r.Owner, _, _ = strings.Cut(r.Owner, "\x00")
 	return r
 }
 
@@ -84,10 +92,15 @@ func (r *Reserves) chargeLocked(reserve model.Reserve, bytes int64) {
 	if r.mu.owners[reserve] == 0 {
 		delete(r.mu.owners, reserve)
 	}
+	r.mu.groups[groupOf(reserve)] += bytes
+	if r.mu.groups[groupOf(reserve)] == 0 {
+		delete(r.mu.groups, groupOf(reserve))
+	}
 }
 
 // Admit charges a reserve for as many of the series as fit, and reports for each whether it may be created. An owner can
-// use half of what the other owners leave in its pool, so that there is always capacity for another one.
+// use half of what the other owners leave in its pool, so that there is always capacity for another one. The same
+// applies to the tenants of a team.
 func (r *Reserves) Admit(reserve model.Reserve, keys [][]byte, now time.Time) (admitted []bool) {
 	admitted = make([]bool, len(keys))
 	if r.SeriesBytes > 0 && r.UsedBytes() >= r.ceiling(reserve) {
@@ -98,10 +111,15 @@ func (r *Reserves) Admit(reserve model.Reserve, keys [][]byte, now time.Time) (a
 	if r.mu.series == nil {
 		r.mu.series = map[uint64]reservedSeries{}
 		r.mu.owners = map[model.Reserve]int64{}
+		r.mu.groups = map[model.Reserve]int64{}
 		r.mu.pools = map[model.Reserve]int64{}
 	}
-	others := r.mu.pools[poolOf(reserve)] - r.mu.owners[reserve]
-	share := (r.poolBytes() - others) / 2
+	group := r.mu.groups[groupOf(reserve)]
+	others := r.mu.pools[poolOf(reserve)] - group
+	share := (r.poolBytes()-others)/2 - (group - r.mu.owners[reserve])
+	if reserve != groupOf(reserve) {
+		share /= 2
+	}
 	for i, key := range keys {
 		hash, cost := model.HashKey(key), SeriesCost(key)
 		_, admitted[i] = r.mu.series[hash] // after a failed commit
