@@ -64,8 +64,8 @@ type User struct {
 	Name, Hash string
 	Role       Role
 	Limits     quota.Limits
-	Team       string       // owns the dashboards and subscriptions that are created with it; may be empty
-	Scope      *scope.Scope // nil: all series
+	Team       string       // owns what is stored with it; may be empty
+	Scope      *scope.Scope // nil: that of the team, or all series
 }
 
 func (u *User) entry() entry { return entryOf("user", u.Name, u.Hash) }
@@ -75,8 +75,8 @@ type Token struct {
 	Name, Hash string
 	Role       Role
 	Limits     quota.Limits
-	Team       string       // owns the dashboards and subscriptions that are created with it; may be empty
-	Scope      *scope.Scope // nil: all series
+	Team       string       // owns what is stored with it; may be empty
+	Scope      *scope.Scope // nil: that of the team, or all series
 	Expires    time.Time    // zero: never
 }
 
@@ -87,6 +87,11 @@ type Options struct {
 	Users  []User
 	Tokens []Token
 	Clock  clock.Clock // nil: the machine's
+
+	// Teams defines teams. A credential can also name another team, if it has a scope or Teams is empty.
+	Teams []Team
+	// TenantLabel is the label that separates tenants, if there is one.
+	TenantLabel string
 
 	Providers    []Provider
 	Certificates []Mapping // of client certificates
@@ -105,13 +110,16 @@ type Identity struct {
 	Role    Role
 	Limits  quota.Limits
 	Team    string
-	Scope   *scope.Scope // of the credential; scope.Of returns that of a request, which may be narrower
+	Scope   *scope.Scope // of the credential and its team; scope.Of returns the one that a request must enforce
 	Subject string       // at the provider or in the certificate; empty for users and tokens
 	entry   entry
 	source  source
 	mapping string  // see Author.Mapping
 	expires int64   // Unix seconds; 0: never
 	session session // zero: the secret itself was shown
+
+	membership *membership  // nil unless an Authenticator has returned the identity
+	narrowing  *scope.Scope // see Narrow
 }
 
 // IdentityKey is the context key of an Identity. A server sets it as a user value of a fasthttp.RequestCtx.
@@ -123,8 +131,11 @@ func Of(ctx context.Context) Identity {
 	return id
 }
 
-// Caller is how quotas know who was recognised.
+// Caller returns the account that is charged for the caller's requests.
 func (i Identity) Caller() *quota.Caller {
+	if i.membership != nil && i.membership.sharesLimits {
+		return i.membership.team.caller()
+	}
 	return &quota.Caller{ID: i.account(), Name: i.Name, Limits: i.Limits}
 }
 
@@ -160,6 +171,8 @@ type Authenticator struct {
 	nobody User // whose hash stands in for that of an unknown user
 	tokens map[[sha256.Size]byte]Token
 	known  map[entry]Identity
+	teams  map[string]*team    // by name, including the empty one
+	claims map[string][]string // see SharedSelectors
 
 	providers      map[string]*provider // by issuer
 	signIn         *provider            // nil without single sign-on
@@ -175,6 +188,8 @@ type Authenticator struct {
 		good map[[sha256.Size]byte]Identity
 		jwts map[[sha256.Size]byte]Identity
 		bad  map[[sha256.Size]byte]struct{}
+
+		accesses map[Owner]*Access
 	}
 }
 
@@ -192,6 +207,7 @@ func New(o *Options) (*Authenticator, error) {
 	a.mu.jwts, a.providers = map[[sha256.Size]byte]Identity{}, map[string]*provider{}
 	a.sessionLengths = map[source]time.Duration{
 		local: min(cmp.Or(o.SessionLength, SessionLife), SessionLife), signInProvider: min(cmp.Or(o.ProviderSessionLength, 8*time.Hour), SessionLife)}
+	a.mu.accesses = map[Owner]*Access{}
 	if _, err := rand.Read(a.key[:]); err != nil {
 		return nil, err
 	}
@@ -228,6 +244,9 @@ func New(o *Options) (*Authenticator, error) {
 	if a.certificates, err = a.addMappings(o.Certificates, external, "certificate", ""); err != nil {
 		errs = append(errs, fmt.Errorf("%w: certificates: %w", ErrBadOptions, err))
 	}
+	if err := a.addTeams(o); err != nil {
+		errs = append(errs, fmt.Errorf("%w: teams: %w", ErrBadOptions, err))
+	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -246,7 +265,7 @@ func (a *Authenticator) Holds(id Identity, need Role) bool {
 		return false
 	}
 	_, err := a.unexpired(now)
-	return ok && err == nil && now.Role.Allows(need) && now.Scope.String() == id.Scope.String()
+	return ok && err == nil && now.Role.Allows(need) && now.Reads().String() == id.Narrow(nil).Reads().String()
 }
 
 // unexpired returns id, or only its name and ErrDenied if its credential has expired.
@@ -316,14 +335,14 @@ func (a *Authenticator) password(raw []byte) (Identity, error) {
 	return id, nil
 }
 
-// remember keeps the outcome of a check in one of the caches of a.
-func remember[V any](a *Authenticator, cache map[[sha256.Size]byte]V, sum [sha256.Size]byte, outcome V) {
+// remember stores a result in one of the caches of a.
+func remember[K comparable, V any](a *Authenticator, cache map[K]V, key K, result V) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(cache) >= maxCached {
 		clear(cache)
 	}
-	cache[sum] = outcome
+	cache[key] = result
 }
 
 func (a *Authenticator) keyed(b []byte) [sha256.Size]byte {

@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"cmp"
 	"errors"
 	"hash/maphash"
 	"maps"
@@ -22,6 +23,17 @@ type Limits struct {
 	QuerySamples int     // read by one query
 }
 
+// WithDefaults returns l with the limits of defaults where it has none.
+func (l Limits) WithDefaults(defaults Limits) Limits {
+	return Limits{
+		Requests:     cmp.Or(l.Requests, defaults.Requests),
+		Samples:      cmp.Or(l.Samples, defaults.Samples),
+		Reads:        cmp.Or(l.Reads, defaults.Reads),
+		Series:       cmp.Or(l.Series, defaults.Series),
+		QuerySamples: cmp.Or(l.QuerySamples, defaults.QuerySamples),
+	}
+}
+
 // Names of the limits, as in the settings.
 const (
 	Requests     = "max-requests"
@@ -39,6 +51,7 @@ type Caller struct {
 	ID     [32]byte
 	Name   string // in metrics
 	Limits Limits
+	tenant string // if it is one
 }
 
 // Quotas know what callers have used.
@@ -48,9 +61,9 @@ type Quotas struct {
 	used    *prometheus.Desc
 	mu      struct {
 		sync.Mutex
-		by      map[[32]byte]*account
-		tenants map[string]*Caller // those with a limit
-		evicted time.Time          // see evictLocked
+		by           map[[32]byte]*account
+		tenantLimits map[string]float64 // samples per second
+		evicted      time.Time          // see evictLocked
 	}
 }
 

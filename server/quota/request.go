@@ -60,17 +60,29 @@ func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
 	return Allowance(rc).Context(context.WithValue(ctx, userKey{}, u))
 }
 
+// ContextOf is Context for work that has no request. q and c can be nil, which means no limits.
+func (q *Quotas) ContextOf(ctx context.Context, c *Caller) context.Context {
+	if q == nil || c == nil || c.Limits == (Limits{}) {
+		return ctx
+	}
+	q.mu.Lock()
+	u := &user{c.Name, c.Limits, q.accountLocked(c)}
+	q.mu.Unlock()
+	return u.allowance().Context(context.WithValue(ctx, userKey{}, u))
+}
+
 // Limited reports whether the sender of a request has any limits.
 func Limited(rc *fasthttp.RequestCtx) bool { return userOf(rc) != nil }
 
-// Allowance returns what each query may use of who sent a request. It outlives the request.
-func Allowance(rc *fasthttp.RequestCtx) (a query.Allowance) {
-	u := userOf(rc)
+// Allowance returns the limits of each query of a request's client. It outlives the request.
+func Allowance(rc *fasthttp.RequestCtx) query.Allowance { return userOf(rc).allowance() }
+
+func (u *user) allowance() (a query.Allowance) {
 	if u == nil {
 		return a
 	}
 	if u.limits.QuerySamples > 0 {
-		a = query.Allowance{Samples: int64(u.limits.QuerySamples), Setting: QuerySamples + " of this user or token", Meter: u.account}
+		a = query.Allowance{Samples: int64(u.limits.QuerySamples), Setting: QuerySamples + " of this user or token, or of its team", Meter: u.account}
 	}
 	if u.limits.Reads > 0 { // or a single query takes all processors
 		a.Workers = max(1, runtime.GOMAXPROCS(0)/2/u.limits.Reads)

@@ -1,0 +1,198 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// Errors about the owners of stored rules, SLOs and subscriptions.
+var (
+	// ErrNoTeam means that a request has a scope but no team to own what it stores. 403.
+	ErrNoTeam = errors.New("a client with a scope must have a team to change dashboards, rules or subscriptions; set team for its user, token or group")
+	// ErrSuspended means that stored work has no scope with which it could be evaluated.
+	ErrSuspended = errors.New("evaluation is suspended")
+	// ErrNarrowScope means that a request would change stored work that can read more series than the request. 403.
+	ErrNarrowScope = errors.New("it is evaluated with series outside the scope of this request; use a credential with the whole scope of its team and tenant")
+)
+
+// TeamOf returns the team whose dashboards and subscriptions a request uses. Unrestricted clients without a
+// team share those of the empty name. A request with a scope must not, so ok is false if it has no team.
+func TeamOf(ctx context.Context) (team string, ok bool) {
+	team = Of(ctx).Team
+	return team, team != "" || scope.Of(ctx) == nil
+}
+
+// ManagesAllTeams reports whether a request may access the dashboards and subscriptions of any team.
+func ManagesAllTeams(ctx context.Context) bool { return Of(ctx).Role == Admin && scope.Of(ctx) == nil }
+
+// Author identifies the client that has stored something. It contains nothing that depends on a secret. Its JSON is
+// stored in records.
+type Author struct {
+	Name string `json:"name"`
+	Team string `json:"team,omitempty"`
+	// Mapping and Subject are empty for users and tokens. Mapping names the issuer and the group or subject.
+	Mapping string `json:"mapping,omitempty"`
+	Subject string `json:"subject,omitempty"`
+}
+
+// Author returns the caller as an Author.
+func (i Identity) Author() Author {
+	return Author{Name: i.Name, Team: i.Team, Mapping: i.mapping, Subject: i.Subject}
+}
+
+// isAuthor reports whether an entry of Authenticator.known is the credential of an author.
+func (i Identity) isAuthor(author Author) bool {
+	if i.source != local {
+		i.Name = author.Name
+		i.Subject = author.Subject
+	}
+	return i.Author() == author
+}
+
+// Owner is the team of stored work, such as a rule or a subscription, with what restricts it within that team. A nil
+// *Owner is the operator, who is unrestricted. Its JSON is stored in records.
+type Owner struct {
+	Author Author `json:"author"`          // has the team; zero for an admin without one
+	Scope  string `json:"scope,omitempty"` // of the request that stored the work; see scope.Scope.String
+	// Basis is what determines the scope. It is empty for the work of versions that did not set TeamLabel.
+	Basis string `json:"basis,omitempty"`
+	// Within narrows the team's scope if that is the basis, for example to a tenant.
+	Within string `json:"within,omitempty"`
+}
+
+// The values of Owner.Basis.
+const (
+	basisTeam    = "team"    // the current scope of the team
+	basisRequest = "request" // Owner.Scope, because there is no team, or its editors have different scopes
+)
+
+// OwnerOf returns the owner of the work that a request stores, or nil for an admin without a team or scope.
+func OwnerOf(request context.Context) *Owner {
+	id := Of(request)
+	o := Owner{Scope: ScopeOf(request).String()}
+	if id.Team != "" || id.Role == Editor || id.Scope != nil {
+		o.Author = id.Author()
+	}
+	if o == (Owner{}) {
+		return nil
+	}
+	if m := id.membership; m != nil {
+		m.team.setBasis(&o, m.listed.Narrow(id.narrowing), ScopeOf(request))
+	}
+	return &o
+}
+
+// OwnerFor returns the owner of the work that an admin stores for a team, within the scope of the request.
+func OwnerFor(request context.Context, team string) (*Owner, error) {
+	id := Of(request)
+	if id.membership == nil || id.membership.teams[team] == nil {
+		return nil, fmt.Errorf("%w: team %q is not configured", ErrNoTeam, team)
+	}
+	t := id.membership.teams[team]
+	within := ScopeOf(request)
+	if !t.uniform {
+		return nil, fmt.Errorf("%w: the editors of team %q do not have one scope; define it in teams, or use a credential of that team", ErrNoTeam, team)
+	}
+	o := &Owner{Author: Author{Name: id.Name, Team: team}, Scope: t.whole.Narrow(within).String()}
+	t.setBasis(o, within, t.whole.Narrow(within))
+	return o, nil
+}
+
+// setBasis makes the work follow the scope of the team, if it has one. saved is the scope that it has now.
+func (t *team) setBasis(o *Owner, within, saved *scope.Scope) {
+	o.Basis = basisRequest
+	if t.uniform {
+		o.Basis = basisTeam
+		o.Within = within.Narrow(t.tenantOf(saved)).String()
+	}
+}
+
+// tenantOf returns the scope of the tenant to which s is restricted, or nil.
+func (t *team) tenantOf(s *scope.Scope) *scope.Scope {
+	tenant := s.Fixed().Get(t.tenantLabel)
+	if tenant == "" {
+		return nil
+	}
+	return scope.New(selector{equal(t.tenantLabel, tenant)})
+}
+
+// AccessOf returns what stored work can do with the current settings. The error wraps ErrSuspended. A nil
+// Authenticator has no teams.
+func (a *Authenticator) AccessOf(o *Owner) (*Access, error) {
+	if o == nil {
+		return &Access{}, nil
+	}
+	if a == nil {
+		return (&team{}).access(o)
+	}
+	a.mu.Lock()
+	cached := a.mu.accesses[*o]
+	a.mu.Unlock()
+	if cached != nil {
+		return cached, nil
+	}
+	access, err := cmp.Or(a.teams[o.Author.Team], &team{}).access(o)
+	if err == nil {
+		remember(a, a.mu.accesses, *o, access)
+	}
+	return access, err
+}
+
+func (t *team) access(o *Owner) (*Access, error) {
+	if t.Name != o.Author.Team {
+		return nil, fmt.Errorf("%w because team %q is not configured; add it to teams or to a credential", ErrSuspended, o.Author.Team)
+	}
+	s, err := t.currentScope(o)
+	if err != nil {
+		return nil, fmt.Errorf("%w because %w", ErrSuspended, err)
+	}
+	if s.IsEmpty() {
+		return nil, fmt.Errorf("%w because it was saved for %.300s, which is now outside the scope of its team; save it again", ErrSuspended, o.Scope)
+	}
+	shared := t.shared
+	if o.Basis == "" && t.Scope == nil { // It continues with the series that it had before the upgrade.
+		shared = nil
+	}
+	return t.newAccess(s, shared), nil
+}
+
+// currentScope returns the scope of stored work. That is the scope of the team, unless its editors differ: a
+// rule must never read more than the client that has saved it.
+func (t *team) currentScope(o *Owner) (*scope.Scope, error) {
+	saved, savedErr := scope.FromString(o.Scope)
+	within, withinErr := scope.FromString(o.Within)
+	if err := cmp.Or(savedErr, withinErr); err != nil {
+		return nil, fmt.Errorf("its stored scope is invalid: %w", err)
+	}
+	var author *scope.Scope
+	hasAuthor := false
+	for _, id := range t.editors {
+		if id.isAuthor(o.Author) {
+			author = author.Narrow(id.Scope)
+			hasAuthor = true
+		}
+	}
+	followsTeam := o.Basis == basisTeam
+	if o.Basis == "" && len(saved.Unions()) == 1 && hasAuthor && t.uniform && author.Contains(t.whole) { // saved is the scope of a credential
+		followsTeam = true
+		within = t.tenantOf(saved)
+	}
+	switch {
+	case followsTeam && t.uniform && t.whole != nil:
+		return t.whole.Narrow(within), nil
+	case followsTeam && author != nil:
+		return author.Narrow(within), nil
+	case t.Scope != nil:
+		return t.whole.Narrow(saved), nil
+	case hasAuthor:
+		return author.Narrow(saved), nil
+	case t.Name == "" || len(t.editors) == 0 || slices.ContainsFunc(t.editors, func(id Identity) bool { return id.Scope.Contains(saved) }):
+		return saved, nil
+	}
+	return nil, fmt.Errorf("no editor of team %q has the scope %.300s with which it was saved; save it again", t.Name, o.Scope)
+}

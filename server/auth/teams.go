@@ -1,0 +1,263 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// Team defines a team to which credentials refer by name.
+type Team struct {
+	Name string
+	// Scope has the series that the team owns. If it is nil, each credential has its own scope.
+	Scope *scope.Scope
+	// AlsoReads has further series that the team can only read. It requires Scope.
+	AlsoReads *scope.Scope
+	// Limits apply to the team's stored rules and to its credentials together.
+	Limits quota.Limits
+}
+
+type selector = []*labels.Matcher
+
+// team is a Team with what follows from its credentials and from the other teams. A team that only credentials name
+// has one too, and so have the credentials without a team. It is immutable once addTeams has returned.
+type team struct {
+	Team
+	tenantLabel string
+	editors     []Identity // the credentials that can store rules, with the scopes in effect
+	// whole is the scope of the team's rules. Unless Team.Scope defines it, it is the union of the editors' scopes.
+	whole *scope.Scope
+	// uniform means that whole is defined, or that all editors have it.
+	uniform bool
+	// own and shared are the selectors of the team. It only reads the shared ones.
+	own, shared []selector
+}
+
+// selectorsOf returns all selectors in a scope.
+func selectorsOf(s *scope.Scope) []selector { return slices.Concat(s.Unions()...) }
+
+// anyOf returns the scope of a list of selectors that is not empty.
+func anyOf(selectors []selector) *scope.Scope { return scope.New(selectors[0], selectors[1:]...) }
+
+func selectorText(s selector) string { return scope.New(s).String() }
+
+// addTeams connects the credentials in a.known to their teams, and gives them their effective scopes.
+func (a *Authenticator) addTeams(o *Options) error {
+	a.teams = map[string]*team{"": {tenantLabel: o.TenantLabel}}
+	var errs []error
+	for _, t := range o.Teams {
+		switch {
+		case a.teams[t.Name] != nil:
+			errs = append(errs, fmt.Errorf("the name %q is empty or listed twice", t.Name))
+		case t.Scope == nil && t.AlsoReads != nil:
+			errs = append(errs, fmt.Errorf("team %q has also-reads, which requires a scope", t.Name))
+		case len(t.Scope.Unions()) > 1 || len(t.AlsoReads.Unions()) > 1:
+			errs = append(errs, fmt.Errorf("the scopes of team %q must be lists of selectors", t.Name))
+		}
+		a.teams[t.Name] = &team{Team: t, tenantLabel: o.TenantLabel}
+	}
+	for _, id := range a.known {
+		if a.teams[id.Team] == nil && id.Scope == nil && len(o.Teams) > 0 { // A typing error must not grant access to all series.
+			errs = append(errs, fmt.Errorf("%s has no scope, and its team %q is not listed in teams", id.credential(), id.Team))
+		}
+	}
+	for _, id := range a.known {
+		if a.teams[id.Team] == nil {
+			a.teams[id.Team] = &team{Team: Team{Name: id.Team}, tenantLabel: o.TenantLabel}
+		}
+	}
+	a.divideSelectors()
+	for _, t := range a.teams {
+		t.findScope(a.known)
+	}
+	for key, id := range a.known {
+		id = a.member(id)
+		if id.membership.listed != nil && id.Scope.IsEmpty() {
+			errs = append(errs, fmt.Errorf("the scope of %s is outside that of its team %q", id.credential(), id.Team))
+		}
+		a.known[key] = id
+	}
+	slices.SortFunc(errs, func(x, y error) int { return strings.Compare(x.Error(), y.Error()) })
+	return errors.Join(errs...)
+}
+
+// HasTeams reports whether any team is defined, or named by a credential.
+func (a *Authenticator) HasTeams() bool { return a != nil && len(a.teams) > 1 }
+
+// divideSelectors decides which selectors each team owns. No team owns one that is in the scope of several teams.
+func (a *Authenticator) divideSelectors() {
+	listed := map[string]map[string]selector{} // by team and text
+	list := func(team string, s *scope.Scope) {
+		for _, ms := range selectorsOf(s) {
+			listed[team][selectorText(ms)] = ms
+		}
+	}
+	for name, t := range a.teams {
+		listed[name] = map[string]selector{}
+		list(name, t.Scope)
+	}
+	for _, id := range a.known {
+		if id.Team != "" && a.teams[id.Team].Scope == nil {
+			list(id.Team, id.Scope)
+		}
+	}
+	a.claims = map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		for text := range listed[name] {
+			a.claims[text] = append(a.claims[text], name)
+		}
+	}
+	maps.DeleteFunc(a.claims, func(_ string, teams []string) bool { return len(teams) == 1 })
+	for name, t := range a.teams {
+		t.shared = selectorsOf(t.AlsoReads)
+		for _, text := range slices.Sorted(maps.Keys(listed[name])) {
+			if a.claims[text] != nil {
+				t.shared = append(t.shared, listed[name][text])
+			} else {
+				t.own = append(t.own, listed[name][text])
+			}
+		}
+	}
+}
+
+// SharedSelectors returns the selectors that are in the scope of several teams, with the names of these teams.
+// None of them owns the matching series.
+func (a *Authenticator) SharedSelectors() map[string][]string { return maps.Clone(a.claims) }
+
+// findScope sets the editors of the team, and the scope of its rules.
+func (t *team) findScope(known map[entry]Identity) {
+	if t.Scope != nil {
+		t.whole = anyOf(slices.Concat(selectorsOf(t.Scope), selectorsOf(t.AlsoReads)))
+	}
+	for _, id := range known {
+		if id.Team == t.Name && id.Role.Allows(Editor) {
+			id.Scope = t.whole.Narrow(id.Scope)
+			t.editors = append(t.editors, id)
+		}
+	}
+	t.uniform = t.Scope != nil
+	if t.uniform || len(t.editors) == 0 || t.Name == "" {
+		return
+	}
+	first := t.editors[0].Scope
+	t.uniform = !slices.ContainsFunc(t.editors, func(id Identity) bool { return id.Scope.String() != first.String() })
+	if t.uniform {
+		t.whole = first
+		return
+	}
+	var all []selector
+	for _, id := range t.editors {
+		if id.Scope == nil {
+			return
+		}
+		all = append(all, selectorsOf(id.Scope)...)
+	}
+	t.whole = anyOf(all)
+}
+
+// membership is what a credential can do as a member of its team.
+type membership struct {
+	team                *team
+	teams               map[string]*team // all of them, for an admin who acts for one
+	listed              *scope.Scope     // the credential's own scope, if that narrows the scope of a defined team
+	reads, writes, owns *scope.Scope
+	sharesLimits        bool // it has no limits of its own, and is charged to the team
+}
+
+// member returns a credential with the scopes and limits that it has in its team.
+func (a *Authenticator) member(id Identity) Identity {
+	t := a.teams[id.Team]
+	m := &membership{team: t, teams: a.teams, reads: id.Scope, writes: t.Scope.Narrow(id.Scope), owns: id.Scope}
+	if t.Scope != nil {
+		m.listed = id.Scope
+		id.Scope = t.whole.Narrow(id.Scope)
+	}
+	if a.HasTeams() { // Otherwise, no series can have TeamLabel.
+		m.reads = t.withResults(id.Scope, nil)
+		m.owns = t.withResults(id.Scope, t.shared)
+	}
+	m.sharesLimits = id.Limits == quota.Limits{} && t.Limits != quota.Limits{}
+	id.Limits = id.Limits.WithDefaults(t.Limits)
+	id.membership = m
+	return id
+}
+
+// caller returns the account that the team's credentials and rules share.
+func (t *team) caller() *quota.Caller {
+	return &quota.Caller{ID: entryOf("team", t.Name, ""), Name: "team:" + t.Name, Limits: t.Limits}
+}
+
+// ruleLimits returns the account of the team's stored rules. Without limits of the team, a rule can read as many
+// samples as a query of the least restricted editor.
+func (t *team) ruleLimits() *quota.Caller {
+	c := t.caller()
+	if t.Limits != (quota.Limits{}) {
+		return c
+	}
+	for _, id := range t.editors {
+		switch {
+		case t.Name == "" && id.Role == Admin: // the rules of an admin without a team are the operator's
+		case id.Limits.QuerySamples == 0:
+			return t.caller()
+		default:
+			c.Limits.QuerySamples = max(c.Limits.QuerySamples, id.Limits.QuerySamples)
+		}
+	}
+	return c
+}
+
+// TeamScopes returns the selectors of each team that has any, including that of the results with TeamLabel.
+func (a *Authenticator) TeamScopes() map[string][][]*labels.Matcher {
+	scopes := map[string][][]*labels.Matcher{}
+	for name, t := range a.teams {
+		selectors := slices.Concat(t.own, t.shared[len(selectorsOf(t.AlsoReads)):])
+		if len(selectors) > 0 {
+			scopes[name] = append(selectors, selector{equal(TeamLabel, name)})
+		}
+	}
+	return scopes
+}
+
+// AccessSettings returns a description of each team's scope and of each credential's, which must be equal on all
+// nodes of a cluster. The keys are those of TeamSetting and Identity.AccessSetting. It contains no secrets.
+func (a *Authenticator) AccessSettings() map[string]string {
+	lines := map[string][]string{}
+	for _, id := range a.known {
+		key := id.AccessSetting()
+		lines[key] = append(lines[key], fmt.Sprintf("%q %s", id.Team, id.Scope))
+	}
+	for name, t := range a.teams {
+		key := TeamSetting(name)
+		lines[key] = []string{fmt.Sprint(t.uniform, " ", t.whole)}
+		for _, ms := range t.shared {
+			lines[key] = append(lines[key], selectorText(ms))
+		}
+	}
+	settings := map[string]string{}
+	for key, list := range lines {
+		slices.Sort(list)
+		settings[key] = strings.Join(slices.Compact(list), "\n")
+	}
+	return settings
+}
+
+// TeamSetting returns the key of a team in AccessSettings.
+func TeamSetting(team string) string { return fmt.Sprintf("team %q", team) }
+
+// AccessSetting returns the key of the caller's credential in AccessSettings.
+func (i Identity) AccessSetting() string { return i.credential() }
+
+// credential describes the user, token or mapping of an identity.
+func (i Identity) credential() string {
+	if i.source == local {
+		return fmt.Sprintf("user or token %q", i.Name)
+	}
+	return "mapping " + i.mapping
+}

@@ -1,0 +1,143 @@
+package auth
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+func scopeFrom(t *testing.T, text string) *scope.Scope {
+	s, err := scope.FromString(text)
+	require.NoError(t, err)
+	return s
+}
+
+// editorToken returns a token whose name is its secret.
+func editorToken(t *testing.T, name, team, scopeText string) Token {
+	return Token{Name: name, Hash: fmt.Sprintf("%x", sha256.Sum256([]byte(name))), Role: Editor, Team: team, Scope: scopeFrom(t, scopeText)}
+}
+
+func withTeams(t *testing.T, teams []Team, tokens ...Token) *Authenticator {
+	a, err := New(&Options{Teams: teams, Tokens: tokens, TenantLabel: "tenant"})
+	require.NoError(t, err)
+	return a
+}
+
+func requestOf(t *testing.T, a *Authenticator, token, narrowing string) context.Context {
+	id, err := a.Identify("Bearer " + token)
+	require.NoError(t, err)
+	id = id.Narrow(scopeFrom(t, narrowing))
+	return scope.With(context.WithValue(t.Context(), IdentityKey{}, id), id.Reads())
+}
+
+func TestScopeOfStoredWork(t *testing.T) {
+	const narrow, wide, other = `{ns=~"a.*"}`, `{ns=~"a.*|b.*"}`, `{ns=~"c.*"}`
+	shop := func(name, scopeText string) Token { return editorToken(t, name, "shop", scopeText) }
+	defined := []Team{{Name: "shop", Scope: scopeFrom(t, wide)}}
+	reader := shop("reader", other)
+	reader.Role = Read
+	one, two := withTeams(t, nil, shop("ci", narrow)), withTeams(t, nil, shop("ci", narrow), shop("dev", other))
+	released := &Owner{Author: Author{Name: "ci", Team: "shop"}, Scope: narrow}
+	for name, c := range map[string]struct {
+		owner *Owner
+		now   *Authenticator
+		want  string // "suspended", or the scope
+	}{
+		"renamed and widened":           {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("new", wide)), wide},
+		"defined later":                 {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, defined, shop("new", "")), wide},
+		"keeps the filter of a proxy":   {OwnerOf(requestOf(t, one, "ci", `{a="1"}`)), withTeams(t, nil, shop("ci", wide)), `{a="1"} and ` + wide},
+		"another editor is added":       {OwnerOf(requestOf(t, one, "ci", "")), two, narrow},
+		"only an unrestricted one left": {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("root", "")), narrow},
+		"only a reader left":            {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, reader), narrow},
+		"team removed":                  {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, editorToken(t, "ci", "bank", narrow)), "suspended"},
+		"authentication removed":        {OwnerOf(requestOf(t, one, "ci", "")), nil, "suspended"},
+		"editors differ, one renamed":   {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("new", narrow), shop("dev", other)), narrow},
+		"editors differ, one removed":   {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("dev", other)), "suspended"},
+		"tenant changed":                {OwnerOf(requestOf(t, withTeams(t, nil, shop("ci", `{tenant="a"}`)), "ci", "")), withTeams(t, nil, shop("ci", `{tenant="b"}`)), "suspended"},
+		"released":                      {released, one, narrow},
+		"released, renamed":             {released, withTeams(t, nil, shop("new", narrow)), narrow},
+		"released, widened":             {released, withTeams(t, defined, shop("ci", "")), wide},
+		"released with a filter":        {&Owner{Author: released.Author, Scope: `{a="1"} and ` + narrow}, withTeams(t, nil, shop("ci", "")), `{a="1"} and ` + narrow},
+	} {
+		access, err := c.now.AccessOf(c.owner)
+		if c.want == "suspended" {
+			require.ErrorIs(t, err, ErrSuspended, name)
+			continue
+		}
+		require.NoError(t, err, name)
+		require.Equal(t, c.want, access.Scope.String(), name)
+	}
+}
+
+func TestConfine(t *testing.T) {
+	const mixed = `({job="node"} or {ns=~"shop-.*"})`
+	a := withTeams(t, nil, editorToken(t, "shop", "shop", mixed), editorToken(t, "platform", "platform", `{job="node"}`),
+		editorToken(t, "fixed", "fixed", `{ns="f"}`), editorToken(t, "multi", "multi", `{tenant=~"a|b"}`),
+		editorToken(t, "prod", "envs", `{env="prod"}`), editorToken(t, "dev", "envs", `{env="dev"}`))
+	owner := func(token, narrowing string) *Owner { return OwnerOf(requestOf(t, a, token, narrowing)) }
+	released := &Owner{Author: Author{Name: "shop", Team: "shop"}, Scope: mixed}
+	for _, c := range []struct {
+		owner        *Owner
+		result, want string
+	}{
+		{owner("shop", ""), `{ns="shop-a"}`, `{ns="shop-a"}`},
+		{owner("shop", ""), `{}`, `{strandline_team="shop"}`},
+		{owner("shop", ""), `{job="node"}`, `{job="node", strandline_team="shop"}`},
+		{owner("shop", ""), `{job="node",ns="shop-a"}`, `{job="node", ns="shop-a", strandline_team="shop"}`},
+		{owner("shop", ""), `{ns="shop-a",strandline_team="platform"}`, `{ns="shop-a", strandline_team="shop"}`},
+		{owner("shop", `{tenant="a"}`), `{ns="shop-a"}`, `{ns="shop-a", tenant="a"}`},
+		{owner("shop", `{tenant="a"}`), `{ns="shop-a",tenant="b"}`, `{ns="shop-a", strandline_team="shop", tenant="a"}`},
+		{released, `{job="node"}`, `{job="node"}`},
+		{released, `{}`, `{strandline_team="shop"}`},
+		{owner("fixed", ""), `{}`, `{ns="f"}`},
+		{owner("fixed", ""), `{ns="other"}`, `{ns="other", strandline_team="fixed"}`},
+		{owner("multi", ""), `{tenant="c"}`, `{strandline_team="multi"}`},
+		{owner("dev", ""), `{env="prod"}`, `{env="dev", strandline_team="envs"}`},
+	} {
+		access, err := a.AccessOf(c.owner)
+		require.NoError(t, err)
+		result, err := parser.NewParser(parser.Options{}).ParseMetric(c.result)
+		require.NoError(t, err)
+		b := labels.NewBuilder(result)
+		require.NoError(t, access.Confine(b))
+		require.Equal(t, c.want, b.Labels().String(), "%s of %+v", c.result, c.owner)
+		for _, viewer := range []string{"shop", "platform", "fixed", "multi", "prod", "dev"} {
+			if sees := scope.Of(requestOf(t, a, viewer, "")).Matches(b.Labels()); b.Get(TeamLabel) != "" {
+				require.Equal(t, viewer == c.owner.Author.Name, sees, "whether %s sees %s", viewer, c.want)
+			}
+		}
+	}
+}
+
+func TestInvalidTeams(t *testing.T) {
+	shop := Team{Name: "shop", Scope: scopeFrom(t, `{ns="shop"}`)}
+	for want, o := range map[string]*Options{
+		"listed twice":             {Teams: []Team{shop, shop}},
+		"empty":                    {Teams: []Team{{}}},
+		"requires a scope":         {Teams: []Team{{Name: "a", AlsoReads: shop.Scope}}},
+		`"shpo" is not listed`:     {Teams: []Team{shop}, Tokens: []Token{editorToken(t, "ci", "shpo", "")}},
+		"outside that of its team": {Teams: []Team{shop}, Tokens: []Token{editorToken(t, "ci", "shop", `{ns="bank"}`)}},
+	} {
+		_, err := New(o)
+		require.ErrorIs(t, err, ErrBadOptions, want)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestCredentialsShareTheLimitsOfTheirTeam(t *testing.T) {
+	own := editorToken(t, "own", "shop", "")
+	own.Limits.Reads = 1
+	a := withTeams(t, []Team{{Name: "shop", Limits: quota.Limits{Requests: 5, Reads: 9}}}, editorToken(t, "a", "shop", ""), editorToken(t, "b", "shop", ""), own)
+	caller := func(token string) *quota.Caller { return Of(requestOf(t, a, token, "")).Caller() }
+	require.Equal(t, caller("a"), caller("b"))
+	require.NotEqual(t, caller("a").ID, caller("own").ID)
+	require.Equal(t, quota.Limits{Requests: 5, Reads: 1}, caller("own").Limits)
+}
