@@ -24,6 +24,16 @@ func (n *Node) SetSettings(settings map[string]Setting) { n.settings.Set(setting
 // which is at most a few seconds old, sorted by name. The caller must not modify the result.
 func (n *Node) SettingDifferences() []SettingDifference { return n.settings.Differences() }
 
+// SettingSupport returns how many reachable nodes have this node's value of a setting, including this one, and how
+// many have the most common other value. If item is not empty, it compares only that item of the setting. Nodes that
+// lack the setting or the item do not count.
+func (n *Node) SettingSupport(setting, item string) (same, other int) {
+	return n.settings.Support(setting, item)
+}
+
+// RefreshSettings fetches the settings of the other nodes now, instead of at the next check.
+func (n *Node) RefreshSettings(ctx context.Context) { n.settings.RefreshAll(ctx) }
+
 // currentSettingDifferences is like SettingDifferences, but first fetches the settings that have changed
 // according to the nodes' hello responses.
 func (n *Node) currentSettingDifferences(ctx context.Context, hellos map[string]helloAnswer) []SettingDifference {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // The maximum numbers of characters that a client can put into an attribute of the audit log.
@@ -35,7 +34,7 @@ func (s *Server) audited(r route) bool {
 // audit records an action of an authenticated client.
 func (s *Server) audit(ctx *fasthttp.RequestCtx, message string, id auth.Identity, attrs ...any) {
 	attrs = append(attrs, "name", id.Name, "remote", ctx.RemoteAddr().String())
-	for _, attr := range [][2]string{{"subject", id.Subject}, {"team", id.Team}, {"scope", truncate(id.Scope.Narrow(scope.Of(ctx)).String(), maxLoggedChange)}} {
+	for _, attr := range [][2]string{{"subject", id.Subject}, {"team", id.Team}, {"scope", truncate(id.Scope.Narrow(auth.ScopeOf(ctx)).String(), maxLoggedChange)}} {
 		if attr[1] != "" {
 			attrs = append(attrs, attr[0], attr[1])
 		}

@@ -38,6 +38,10 @@ type Options struct {
 	// TenantLabel is the label to which the headers X-Scope-OrgID and THANOS-TENANT are mapped. If it is
 	// empty, they are ignored.
 	TenantLabel string
+	// AccessDiffers reports whether more nodes of the cluster have another value of an access setting than have this
+	// node's. If permissive is set, this node's value restricts nothing, and a tie counts too. The server rejects
+	// the requests whose scope depends on such a setting. It is optional.
+	AccessDiffers func(key string, permissive bool) bool
 	// Ready returns nil if the mounted server is ready for traffic. If it is nil, the server is
 	// always ready.
 	Ready func() error

@@ -2,11 +2,18 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// Keys for Options.AccessDiffers, in addition to those of auth.Authenticator.AccessSettings.
+const (
+	TenantLabelSetting    = "tenant-label"
+	AuthenticationSetting = "authentication" // whether credentials are required
 )
 
 // attachScope makes the effective scope of a request available through scope.Of. The request body must
@@ -15,25 +22,76 @@ func (s *Server) attachScope(rc *fasthttp.RequestCtx, r route, id auth.Identity)
 	if r.role == "" {
 		return nil
 	}
-	effective, why := s.requestScope(rc, r, id)
-	if why != nil || effective == nil {
+	if why := s.denyDiffering(rc, r, id); why != nil {
 		return why
+	}
+	narrowing, why := s.requestScope(rc, r, id)
+	if why != nil {
+		return why
+	}
+	if narrowing != nil {
+		if id.Scope.Narrow(narrowing).IsEmpty() {
+			return &refusal{code: fasthttp.StatusForbidden, kind: "forbidden", name: id.Name,
+				text: fmt.Sprintf("the tenant or filter %.300s of this request excludes all series in the scope of its credentials", narrowing)}
+		}
+		id = id.Narrow(narrowing)
+		rc.SetUserValue(auth.IdentityKey{}, id)
+	}
+	var effective *scope.Scope
+	if r.role == auth.Write {
+		effective = id.Writes()
+	} else {
+		effective = id.Reads()
+	}
+	if effective == nil {
+		return nil
 	}
 	rc.SetUserValue(scope.Key{}, effective)
 	return denyScope(effective, r, id)
 }
 
-// requestScope returns the scope of the credential, narrowed by the request.
+// requestScope returns the scope to which the parameters and headers of a request narrow that of its credentials.
 func (s *Server) requestScope(rc *fasthttp.RequestCtx, r route, id auth.Identity) (*scope.Scope, *refusal) {
 	params, paramErr := paramScope(rc, r)
 	headers, headerErr := s.headerScope(rc, r)
 	if err := cmp.Or(paramErr, headerErr); err != nil {
 		return nil, &refusal{code: fasthttp.StatusBadRequest, kind: "bad_data", name: id.Name, text: err.Error()}
 	}
-	return id.Scope.Narrow(params).Narrow(headers), nil
+	return params.Narrow(headers), nil
 }
 
+// denyDiffering returns a refusal if the other nodes of the cluster would give the request another scope. The
+// status is 503, so that the client retries on one of them. Routes without a scope stay available for the repair.
+func (s *Server) denyDiffering(rc *fasthttp.RequestCtx, r route, id auth.Identity) *refusal {
+	if s.o.AccessDiffers == nil || !r.scoped {
+		return nil
+	}
+	var setting string
+	h := &rc.Request.Header
+	hasTenant := len(h.Peek(headerOrgID))+len(h.Peek(headerThanosTenant))+len(h.Peek(headerLabelPolicy)) > 0
+	switch isOpen := s.auth.Load() == nil; {
+	case hasTenant && s.o.AccessDiffers(TenantLabelSetting, s.o.TenantLabel == ""):
+		setting = "tenant-label"
+	case isOpen && s.o.AccessDiffers(AuthenticationSetting, true):
+		setting = "users and tokens"
+	case !isOpen && s.o.AccessDiffers(id.AccessSetting(), id.Scope == nil):
+		setting = "team or scope of these credentials"
+	default:
+		return nil
+	}
+	return &refusal{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", name: id.Name,
+		text: "this node does not agree with the others on the " + setting + "; retry on another node, and give all nodes the same settings"}
+}
+
+// Authenticator returns the credentials and teams in effect, or nil if there are none. It is safe for concurrent use.
+func (s *Server) Authenticator() *auth.Authenticator { return s.auth.Load() }
+
+// AccessOf is auth.Authenticator.AccessOf for the current settings. It is safe for concurrent use.
+func (s *Server) AccessOf(o *auth.Owner) (*auth.Access, error) { return s.auth.Load().AccessOf(o) }
+
 // AuthorScope is auth.Authenticator.ScopeOf for the current credentials. It is safe for concurrent use.
+//
+// Deprecated: Use AccessOf.
 func (s *Server) AuthorScope(author auth.Author) (*scope.Scope, bool) {
 	if a := s.auth.Load(); a != nil {
 		return a.ScopeOf(author)

@@ -24,11 +24,10 @@ func scopeOfRequest(s *Server, id auth.Identity, uri, form, headers string) stri
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		rc.Request.Header.Add(name, strings.TrimSpace(value))
 	}
-	effective, why := s.requestScope(rc, s.routeOfURI("POST", rc.URI()), id)
-	if why != nil {
+	if why := s.attachScope(rc, s.routeOfURI("POST", rc.URI()), id); why != nil {
 		return why.text
 	}
-	return effective.String()
+	return scope.Of(rc).String()
 }
 
 func TestRequestScope(t *testing.T) {
@@ -65,9 +64,12 @@ func TestRequestScope(t *testing.T) {
 	} {
 		require.Contains(t, scopeOfRequest(s, auth.Identity{}, c.uri, "", c.headers), c.want)
 	}
-	own, err := scope.Parse([]string{`{t="a"}`})
+	own, err := scope.Parse([]string{`{t=~"a|b"}`})
 	require.NoError(t, err)
-	require.Equal(t, `{t="a"} and {t="b"}`, scopeOfRequest(s, auth.Identity{Scope: own}, read, "", "X-Scope-OrgID: b"))
+	require.Equal(t, `{t="b"} and {t=~"a|b"}`, scopeOfRequest(s, auth.Identity{Scope: own}, read, "", "X-Scope-OrgID: b"))
+	for _, uri := range []string{read, write, "/config/v1/rules/ns"} {
+		require.Contains(t, scopeOfRequest(s, auth.Identity{Scope: own}, uri, "", "X-Scope-OrgID: c"), "excludes all series in the scope of its credentials", uri)
+	}
 }
 
 func TestSecondTenantIsReported(t *testing.T) {

@@ -14,6 +14,7 @@ type Alert struct {
 	EndsAt       time.Time     `json:"endsAt,omitzero"`
 	GeneratorURL string        `json:"generatorURL,omitempty"`
 	// Owner identifies the author of an untrusted rule, whose alerts count against Options.QueueBytes. It is not sent.
+	// A NUL byte and a tenant can follow a team.
 	Owner string `json:"-"`
 	// Source, if set, can withdraw the alert until it has been delivered.
 	Source Source `json:"-"`

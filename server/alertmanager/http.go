@@ -89,15 +89,23 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 
 func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
 	all, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(sync.OnceValue(a.activeAlerts)), nil })
-	sources := filterSilences(all.([]silenceSource), a.withinScope(scope.Of(rc)))
+	sources := filterSilences(all.([]silenceSource), scope.Of(rc), a.withinScope(scope.Of(rc), auth.Of(rc).Team))
 	limitAlerts(sources, budget.Of(api.Context(context.Background(), rc)))
 	succeed(rc, fasthttp.StatusOK, silenceList{sources, a.externalLabels()})
 }
 
+// ownedBy returns a function that reports whether a request can create or expire a silence.
+func (a *SilenceAPI) ownedBy(request context.Context) func(silence) bool {
+	return a.withinScope(auth.OwnedBy(request), auth.Of(request).Team)
+}
+
 func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 	one, err := parseSilence(rc.PostBody(), auth.Of(rc).Name, a.sender.o.Clock.Now())
-	if err == nil && !a.withinScope(scope.Of(rc))(one) {
+	if err == nil && !a.ownedBy(rc)(one) {
 		err = errOutsideScope
+	}
+	if auth.Of(rc).ExcludesOtherTeams() && !slices.ContainsFunc(one.Matchers, func(m matcher) bool { return m.Name == auth.TeamLabel && m.Value != "" }) {
+		one.added = []matcher{teamMatcher(auth.Of(rc).Team)}
 	}
 	if err == nil && len(a.sender.targets()) == 0 {
 		err = errors.New("no Alertmanager is configured; add one to the alertmanagers setting or to config.file")
@@ -121,11 +129,13 @@ func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 }
 
 func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx, id string) {
-	err := a.sender.expireSilence(id, a.withinScope(scope.Of(rc)))
+	err := a.sender.expireSilence(id, a.withinScope(scope.Of(rc), auth.Of(rc).Team), a.ownedBy(rc))
 	a.listing.Forget("")
 	switch {
 	case err == nil:
 		succeed(rc, fasthttp.StatusOK, changedSilences{[]string{id}})
+	case errors.Is(err, errNotOwned):
+		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
 	case errors.Is(err, errNoSilence):
 		httpjson.Error(rc, fasthttp.StatusNotFound, "not_found", err.Error())
 	default:

@@ -2,25 +2,47 @@ package alertmanager
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-var errOutsideScope = errors.New("it could match alerts outside your scope; include the labels that the scope requires, " +
-	"which must not be external labels or be changed by alert relabeling")
+var errOutsideScope = errors.New("it could match alerts outside your scope, or shared ones; include the labels that your scope requires, or " + auth.TeamLabel +
+	" if the alert has it. They must not be external labels or be changed by alert relabeling")
+
+// teamMatcher keeps the silence of a client with a scope from matching the alerts that have the label of another team.
+// It also records the team that owns the silence.
+func teamMatcher(team string) matcher {
+	if team == "" {
+		return matcher{Name: auth.TeamLabel}
+	}
+	return matcher{Name: auth.TeamLabel, Value: regexp.QuoteMeta(team) + "|", IsRegex: true}
+}
+
+// isOfOtherTeam reports whether the silence has the teamMatcher of another team.
+func (s silence) isOfOtherTeam(team string) bool {
+	return slices.ContainsFunc(s.Matchers, func(m matcher) bool {
+		return m.Name == auth.TeamLabel && m.IsRegex && strings.HasSuffix(m.Value, "|") && m.Value != teamMatcher(team).Value
+	})
+}
 
 // withinScope returns a function that reports whether a silence can match only alerts whose ALERTS series
-// is in s. Alertmanager receives alerts with external labels and after relabeling, so a matcher proves
-// nothing if either could have produced its label.
-func (a *SilenceAPI) withinScope(s *scope.Scope) func(silence) bool {
+// is in s, apart from those with a team label that it does not specify. Alertmanager receives alerts with external
+// labels and after relabeling, so a matcher proves nothing if either could have produced its label.
+func (a *SilenceAPI) withinScope(s *scope.Scope, team string) func(silence) bool {
 	external, targets := a.externalLabels(), a.sender.targets()
 	return func(one silence) bool {
-		known := map[string]string{}
+		if s != nil && team != "" && one.isOfOtherTeam(team) {
+			return false
+		}
+		known := map[string]string{auth.TeamLabel: ""}
 		for _, m := range one.Matchers {
 			isEquality := !m.IsRegex && (m.IsEqual == nil || *m.IsEqual)
 			isExternal := m.Value != "" && external.Get(m.Name) == m.Value
@@ -43,12 +65,22 @@ func (g *Group) changesLabel(name string) bool {
 	})
 }
 
-// filterSilences returns a copy of sources, which concurrent requests share, with only the visible silences.
-func filterSilences(sources []silenceSource, visible func(silence) bool) []silenceSource {
+// filterSilences returns a copy of sources, which concurrent requests share, with only the visible silences and
+// their alerts in s.
+func filterSilences(sources []silenceSource, s *scope.Scope, visible func(silence) bool) []silenceSource {
+	filter := func(all []silence) []silence {
+		kept := slices.DeleteFunc(slices.Clone(all), func(one silence) bool { return !visible(one) })
+		for i := 0; s != nil && i < len(kept); i++ {
+			kept[i].Alerts = slices.DeleteFunc(slices.Clone(kept[i].Alerts), func(alert labels.Labels) bool {
+				return !s.Matches(labels.NewBuilder(alert).Set(model.MetricNameLabel, "ALERTS").Labels())
+			})
+		}
+		return kept
+	}
 	sources = slices.Clone(sources)
 	for i := range sources {
-		sources[i].Silences = slices.DeleteFunc(slices.Clone(sources[i].Silences), func(one silence) bool { return !visible(one) })
-		sources[i].Pending = slices.DeleteFunc(slices.Clone(sources[i].Pending), func(one silence) bool { return !visible(one) })
+		sources[i].Silences = filter(sources[i].Silences)
+		sources[i].Pending = filter(sources[i].Pending)
 	}
 	return sources
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -240,12 +241,7 @@ func (t *target) putLocked(key string, a *queuedAlert) {
 // drops a quarter of the alerts of the largest owner at a time, starting with those that have ended.
 func (t *target) trimLocked(now time.Time) (dropped int) {
 	for t.s.o.QueueBytes > 0 {
-		total, largest := int64(0), ""
-		for owner, n := range t.mu.owned {
-			if total += n; n > t.mu.owned[largest] {
-				largest = owner
-			}
-		}
+		largest, total := largestOwner(t.mu.owned)
 		if total <= t.s.o.QueueBytes {
 			break
 		}
@@ -262,6 +258,21 @@ func (t *target) trimLocked(now time.Time) (dropped int) {
 		}
 	}
 	return dropped
+}
+
+// largestOwner returns the tenant that uses the most within the team that uses the most, and the total of all.
+func largestOwner(owned map[string]int64) (largest string, total int64) {
+	teams := map[string]int64{}
+	for owner, n := range owned {
+		teams[fair.GroupOf(owner)] += n
+		total += n
+	}
+	for owner, n := range owned {
+		if cmp.Or(cmp.Compare(teams[fair.GroupOf(owner)], teams[fair.GroupOf(largest)]), cmp.Compare(n, owned[largest])) > 0 {
+			largest = owner
+		}
+	}
+	return largest, total
 }
 
 // add queues alerts. Except for QueueBytes, it never drops one that is firing or was updated recently.

@@ -26,6 +26,9 @@ const (
 // errNoSilence means that no Alertmanager has an active silence with the requested ID.
 var errNoSilence = errors.New("silence not found or already expired")
 
+// errNotOwned means that a silence applies to alerts that the client can see but does not own.
+var errNotOwned = errors.New("the silence applies to shared alerts that your team does not own")
+
 // rejectedError means that a request is invalid for an Alertmanager, so repeating it cannot help.
 type rejectedError struct{ error }
 
@@ -47,6 +50,8 @@ type silence struct {
 	Comment   string    `json:"comment"`
 	// Alerts is not part of that API. It has the active alerts that match, if the source is Relabeled or a matcher is a regex.
 	Alerts []labels.Labels `json:"alerts,omitempty"`
+	// added are matchers that a new silence gets after the others have been translated.
+	added []matcher
 }
 
 // silenceSource has the active silences of one Alertmanager, or the reason why they are unknown.
@@ -175,6 +180,7 @@ func (t *target) createSilence(one silence, alerts func() []activeAlert) (id str
 	if one.Matchers = t.group.Load().translate(one.Matchers, alerts); len(one.Matchers) == 0 {
 		return "", rejectedError{errors.New("alert_relabel_configs removes all labels of the silence; select other labels")}
 	}
+	one.Matchers = slices.Concat(one.Matchers, one.added)
 	body, err := json.Marshal(one)
 	if err != nil {
 		return "", err
@@ -184,16 +190,21 @@ func (t *target) createSilence(one silence, alerts func() []activeAlert) (id str
 	return created.SilenceID, err
 }
 
-// expireSilence expires a silence in every Alertmanager that lists it, if it is visible.
-func (s *Sender) expireSilence(id string, visible func(silence) bool) error {
+// expireSilence expires a silence in every Alertmanager that lists it, if it is visible and owned.
+func (s *Sender) expireSilence(id string, visible, owned func(silence) bool) error {
 	var errs []error
 	found := false
 	for _, source := range s.silences(func() []activeAlert { return nil }) {
 		if source.Error != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", source.URL, source.Error))
 		}
-		if !slices.ContainsFunc(slices.Concat(source.Silences, source.Pending), func(one silence) bool { return one.ID == id && visible(one) }) {
+		all := slices.Concat(source.Silences, source.Pending)
+		i := slices.IndexFunc(all, func(one silence) bool { return one.ID == id && visible(one) })
+		if i < 0 {
 			continue
+		}
+		if !owned(all[i]) {
+			return errNotOwned
 		}
 		found = true
 		if err := source.target.call(context.Background(), http.MethodDelete, "silence/"+url.PathEscape(id), nil, nil); err != nil {

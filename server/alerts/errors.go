@@ -14,8 +14,6 @@ var (
 	ErrTooMany = errors.New("limit of alert subscriptions reached; delete some or raise alert-max-subscriptions")
 	// ErrNotFound: there is no such subscription. 404.
 	ErrNotFound = errors.New("no such alert subscription; list subscriptions with GET /api/v1/alerts/subscribe")
-	// errSuspended means that a subscription is not evaluated because its author has lost access.
-	errSuspended = errors.New("the subscription is suspended because its author is no longer an editor in its team; create it again and delete this one")
 	// errTooBig: the alerts of a subscription don't fit in its record.
 	errTooBig = errors.New("the query returns too many alerts or labels that are too long: aggregate the query")
 )

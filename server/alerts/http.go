@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -44,7 +45,8 @@ type view struct {
 	Created    time.Time         `json:"created"`
 	CreatedBy  string            `json:"createdBy,omitempty"`
 	Team       string            `json:"team,omitempty"`
-	State      string            `json:"state"` // inactive, pending, firing or, see isStateVisible, unknown
+	Tenant     string            `json:"tenant,omitempty"`
+	State      string            `json:"state"` // inactive, pending, firing, or unknown if it is suspended or has a wider scope
 	Alerts     []alert           `json:"alerts"`
 	Queued     int               `json:"queuedMessages"`
 	Dropped    uint64            `json:"droppedMessages"`
@@ -108,7 +110,7 @@ func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
 
 func (s *Service) list(rc *fasthttp.RequestCtx) {
 	views := []view{}
-	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return isVisible(rc, sub) }) {
+	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return s.isVisible(rc, sub) }) {
 		views = append(views, s.show(rc, sub))
 	}
 	succeed(rc, fasthttp.StatusOK, subscriptionList{views})
@@ -119,7 +121,7 @@ func (s *Service) list(rc *fasthttp.RequestCtx) {
 func (s *Service) visibleRecord(request context.Context, id string) (model.Record, bool) {
 	rec, ok := s.record(id)
 	sub, _ := decode(&rec)
-	return rec, ok && isVisible(request, cmp.Or(sub, &Subscription{}))
+	return rec, ok && s.isVisible(request, cmp.Or(sub, &Subscription{}))
 }
 
 func (s *Service) get(rc *fasthttp.RequestCtx, id string) {
@@ -160,6 +162,10 @@ func (s *Service) delete(ctx context.Context, rc *fasthttp.RequestCtx, id string
 		fail(rc, ErrNotFound)
 		return
 	}
+	if sub, err := decode(&rec); err == nil && !s.mayDelete(rc, sub) {
+		fail(rc, fmt.Errorf("cannot delete the subscription: %w", auth.ErrNarrowScope))
+		return
+	}
 	if err := s.remove(ctx, rec.Key, id); err != nil {
 		fail(rc, err)
 		return
@@ -177,10 +183,12 @@ func (s *Service) show(request context.Context, sub *Subscription) view {
 	if sub.Owner != nil {
 		v.CreatedBy = sub.Owner.Author.Name
 	}
-	if _, err := s.scopeOf(sub); err != nil {
-		v.LastError = err.Error()
+	access, suspended := s.accessOf(sub)
+	v.Tenant = access.Tenant
+	if suspended != nil {
+		v.LastError = suspended.Error()
 	}
-	if !isStateVisible(request, sub) {
+	if suspended != nil || !access.IsWithin(request) {
 		v.State = "unknown"
 		return v
 	}
@@ -212,8 +220,8 @@ func (s *Service) circuits(rc *fasthttp.RequestCtx) {
 		return
 	}
 	visible := map[string]bool{}
-	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return isVisible(rc, sub) }) {
-		visible[sub.ID] = isStateVisible(rc, sub)
+	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return s.isVisible(rc, sub) }) {
+		visible[sub.ID] = s.isStateVisible(rc, sub)
 	}
 	list := []webhook.Circuit{}
 	for _, c := range s.hooks.Circuits() {
@@ -238,6 +246,7 @@ func fail(rc *fasthttp.RequestCtx, err error) {
 	}{
 		{ErrBadRequest, 400, "bad_data"}, {webhook.ErrBadURL, 400, "bad_data"}, {webhook.ErrForbiddenAddress, 400, "bad_data"},
 		{ErrTooLarge, 413, "bad_data"}, {ErrTooMany, 422, "execution"}, {ErrNotFound, 404, "not_found"}, {auth.ErrNoTeam, 403, "forbidden"},
+		{auth.ErrNarrowScope, 403, "forbidden"},
 		{model.ErrUnavailable, 503, "unavailable"}, {model.ErrOverloaded, 503, "unavailable"}, {model.ErrReadOnly, 503, "unavailable"},
 		{model.ErrClosed, 503, "unavailable"}, {model.ErrFailed, 503, "unavailable"}, {context.DeadlineExceeded, 503, "unavailable"},
 	} {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -39,39 +40,74 @@ func (s *Service) record(id string) (model.Record, bool) {
 	return one(s.o.Store, prefixOwned+id)
 }
 
-// isVisible reports whether a request may see, and with the editor role delete, a subscription.
-func isVisible(request context.Context, sub *Subscription) bool {
-	team, ok := auth.TeamOf(request)
-	return ok && team == sub.team() || auth.ManagesAllTeams(request)
+// accessOf returns what a subscription can do now. If it is suspended, it also returns the access that it was created with.
+func (s *Service) accessOf(sub *Subscription) (_ *auth.Access, suspended error) {
+	access, err := s.o.AccessOf(sub.Owner)
+	if err != nil {
+		saved, _ := scope.FromString(sub.Owner.Scope) // err reports an invalid one
+		access = auth.NewAccess(sub.team(), saved)
+	}
+	return access, err
+}
+
+// isVisible reports whether a request may see a subscription.
+func (s *Service) isVisible(request context.Context, sub *Subscription) bool {
+	if auth.ManagesAllTeams(request) {
+		return true
+	}
+	if team, ok := auth.TeamOf(request); !ok || team != sub.team() {
+		return false
+	}
+	access, suspended := s.accessOf(sub)
+	return suspended != nil || access.IsVisibleTo(request)
 }
 
 // isStateVisible reports whether a request may see the alerts and errors of a visible subscription. They
-// derive from any series in its scope, so the request must have that scope, none, or be from the author.
-func isStateVisible(request context.Context, sub *Subscription) bool {
-	reader, id := scope.Of(request), auth.Of(request)
-	if reader == nil || sub.Owner == nil {
-		return reader == nil
-	}
-	stored, err := scope.FromString(sub.Owner.Scope)
-	return err == nil && reader.Narrow(stored).String() == sub.Owner.Scope ||
-		id.Author() == sub.Owner.Author && id.Role.Allows(auth.Editor) && reader.String() == id.Scope.String()
+// derive from any series in its scope, so the request must have that scope.
+func (s *Service) isStateVisible(request context.Context, sub *Subscription) bool {
+	access, _ := s.accessOf(sub)
+	return access.IsWithin(request)
 }
 
-// scopeOf returns the scope with which a subscription is evaluated now.
-func (s *Service) scopeOf(sub *Subscription) (*scope.Scope, error) {
-	return sub.Owner.CurrentScope(s.o.AuthorScope, errSuspended)
+// mayDelete reports whether a request may delete a visible subscription.
+func (s *Service) mayDelete(request context.Context, sub *Subscription) bool {
+	access, suspended := s.accessOf(sub)
+	return suspended != nil || access.IsWithin(request)
 }
 
-// slotsOf returns the semaphores that an evaluation must acquire, in order. A team runs one evaluation
-// at a time, so that its slow queries cannot occupy all slots.
-func (s *Service) slotsOf(team string) []chan struct{} {
-	if team == "" {
-		return []chan struct{}{s.slots}
+// partyOf returns the owner with whose other subscriptions one shares slots, memory and limits.
+func (s *Service) partyOf(sub *Subscription) fair.Party {
+	if sub.Owner == nil {
+		return fair.Party{}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.teamSlots[team] == nil {
-		s.mu.teamSlots[team] = make(chan struct{}, 1)
+	access, _ := s.accessOf(sub)
+	return fair.Of(sub.team(), access.Tenant)
+}
+
+// checkLimit returns ErrTooMany if the owner of a new subscription has reached its limit.
+func (s *Service) checkLimit(sub *Subscription) error {
+	tenant := s.partyOf(sub).Tenant
+	own, others := 0, 0
+	for _, other := range s.subscriptions(func(other *Subscription) bool { return other.team() == sub.team() }) {
+		if s.partyOf(other).Tenant == tenant {
+			own++
+		} else {
+			others++
+		}
 	}
-	return []chan struct{}{s.mu.teamSlots[team], s.slots}
+	if own >= fair.Share(s.o.MaxSubscriptions, others) {
+		return ErrTooMany
+	}
+	return nil
+}
+
+// Suspended returns why subscriptions are not evaluated, by name.
+func (s *Service) Suspended() map[string]error {
+	reasons := map[string]error{}
+	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return sub.Owner != nil }) {
+		if _, err := s.accessOf(sub); err != nil {
+			reasons[sub.title()+" ("+sub.ID+")"] = err
+		}
+	}
+	return reasons
 }

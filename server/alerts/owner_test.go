@@ -20,9 +20,16 @@ func (w *world) editor(name, team, scopeText string) auth.Identity {
 	return auth.Identity{Name: name, Role: auth.Editor, Team: team, Scope: s}
 }
 
-func anyAuthor(auth.Author) (*scope.Scope, bool) { return nil, true }
+// savedAccess gives a subscription the scope with which it was created.
+func savedAccess(o *auth.Owner) (*auth.Access, error) {
+	if o == nil {
+		return &auth.Access{}, nil
+	}
+	s, err := scope.FromString(o.Scope)
+	return auth.NewAccess(o.Author.Team, s), err
+}
 
-func TestSubscriptionFollowsItsAuthor(t *testing.T) {
+func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var access atomic.Pointer[auth.Authenticator]
 		rotations := 0
@@ -61,7 +68,7 @@ func TestSubscriptionFollowsItsAuthor(t *testing.T) {
 			w.values["x"] = 0
 			w.until(time.Duration(4+i) * time.Minute)
 			w.expect("while suspended", w.told(), told)
-			w.expect("error", w.show(n, id).LastError, errSuspended)
+			require.Contains(w.t, w.show(n, id).LastError, "suspended because its author")
 		}
 		reload(w.caller)
 		w.until(7 * time.Minute)
@@ -71,7 +78,7 @@ func TestSubscriptionFollowsItsAuthor(t *testing.T) {
 
 func TestTeamsHaveSeparateSubscriptions(t *testing.T) {
 	inBubble(t, func(w *world) {
-		n := w.open(true, func(o *Options) { o.AuthorScope, o.MaxSubscriptions = anyAuthor, 1 })
+		n := w.open(true, func(o *Options) { o.AccessOf, o.MaxSubscriptions = savedAccess, 1 })
 		callers := []auth.Identity{w.editor("ann", "shop", `{instance="x"}`), w.editor("ann", "bank", ""), {Role: auth.Admin}}
 		var ids []string
 		for _, w.caller = range callers {
@@ -108,14 +115,17 @@ func TestTeamsHaveSeparateSubscriptions(t *testing.T) {
 		code, _ := w.call(n, "POST", pathSubscribe, subscribe)
 		w.expect("creation without a team", code, 403)
 
-		for scopeText, want := range map[string]string{``: "firing", `{instance="x"}`: "firing", `{instance="y"}`: "unknown"} {
+		for scopeText, want := range map[string]string{``: "firing", `{instance="x"}`: "firing", `{instance="x",job="a"}`: "unknown"} {
 			w.caller = w.editor("bob", "shop", scopeText)
 			v := w.show(n, ids[0])
 			w.expect("state for "+scopeText, v.State, want)
 			w.expect("has alerts", len(v.Alerts) > 0, want == "firing")
 		}
-		w.caller.Name, w.caller.Role, w.caller.Scope = "ann", auth.Read, w.editor("", "", `{instance="y"}`).Scope
-		w.expect("state for a reader with the author's name", w.show(n, ids[0]).State, "unknown")
+		for scopeText, want := range map[string]int{`{instance="x",job="a"}`: 403, `{instance="y"}`: 404} {
+			w.caller = w.editor("ann", "shop", scopeText)
+			code, _ = w.call(n, "DELETE", pathSubscribe+"/"+ids[0], "")
+			w.expect("deletion with the scope "+scopeText, code, want)
+		}
 		w.caller = w.editor("bob", "shop", "")
 		code, _ = w.call(n, "DELETE", pathSubscribe+"/"+ids[0], "")
 		w.expect("deletion by another member", code, 200)
@@ -127,7 +137,7 @@ func TestSlowTeamDoesNotDelayOthers(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n := w.open(true, func(o *Options) {
 			query := o.Query
-			o.AuthorScope = anyAuthor
+			o.AccessOf = savedAccess
 			o.Query = func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 				if scope.Of(ctx) != nil {
 					<-ctx.Done()

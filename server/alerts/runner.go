@@ -11,7 +11,6 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // runner evaluates one subscription while this node leads.
@@ -83,15 +82,18 @@ func (r *runner) run(ctx context.Context) {
 
 // turn waits for one of the few evaluations at a time, and evaluates.
 func (r *runner) turn(ctx context.Context, ts time.Time) bool {
-	for _, slots := range r.s.slotsOf(r.sub.team()) {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			return false
-		}
-		defer func() { <-slots }()
+	release, err := r.s.ownerSlots.Acquire(ctx, r.s.partyOf(r.sub))
+	if err != nil {
+		return false
 	}
-	err := r.evaluate(ctx, ts)
+	defer release()
+	select {
+	case r.s.slots <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	defer func() { <-r.s.slots }()
+	err = r.evaluate(ctx, ts)
 	if ctx.Err() != nil {
 		return false
 	}
@@ -105,12 +107,12 @@ func (r *runner) turn(ctx context.Context, ts time.Time) bool {
 // before, and the next evaluation finds the change again.
 func (r *runner) evaluate(ctx context.Context, ts time.Time) error {
 	r.s.metrics.evaluations.Inc()
-	within, err := r.s.scopeOf(r.sub)
+	access, err := r.s.accessOf(r.sub)
 	if err == nil {
 		err = r.s.o.Sync(ctx, nil)
 	}
 	if err == nil {
-		_, err = r.alerts.Evaluate(scope.With(ctx, within), ts, 0, MaxAlerts)
+		err = r.query(r.s.o.Quotas.ContextOf(access.Context(ctx), access.Caller), ts)
 	}
 	if err == nil {
 		err = r.commit(ctx, ts)
@@ -122,6 +124,14 @@ func (r *runner) evaluate(ctx context.Context, ts time.Time) error {
 	if err != nil {
 		r.alerts.Replace(r.committed)
 	}
+	return err
+}
+
+// query updates the alerts, and charges the owner for the read.
+func (r *runner) query(ctx context.Context, ts time.Time) error {
+	ctx, read := r.s.partyOf(r.sub).Hold(ctx, r.s.o.Budget, "alerts: "+r.sub.title(), r.condition)
+	defer read.Close()
+	_, err := r.alerts.Evaluate(ctx, ts, 0, MaxAlerts)
 	return err
 }
 

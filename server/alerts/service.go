@@ -17,9 +17,12 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -38,10 +41,18 @@ type Options struct {
 	Outages    *rules.Outages   // if set, keeps alerts active while samples may be missing
 	// ExternalLabels are told with each alert that does not have them itself. Nil: none.
 	ExternalLabels func() labels.Labels
-	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the subscriptions of
-	// editors and teams are suspended.
+	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the
+	// subscriptions of teams are suspended.
+	AccessOf func(*auth.Owner) (*auth.Access, error)
+	// Budget, if set, must be the budget of Query. The subscriptions of a team are then one of its ordinary clients.
+	Budget *budget.Budget
+	// Quotas, if set, enforces the limits of teams on their subscriptions.
+	Quotas *quota.Quotas
+	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials.
+	//
+	// Deprecated: Use AccessOf.
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
-	// MaxSubscriptions limits their number per team. Default 1000.
+	// MaxSubscriptions limits their number per team or tenant. Default 1000.
 	MaxSubscriptions int
 	MaxParallel      int                   // evaluations at a time; default 4
 	Webhook          webhook.Options       // Store and Targets are filled in
@@ -58,8 +69,8 @@ func (o *Options) EnsureDefaults() {
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = labels.EmptyLabels
 	}
-	if o.AuthorScope == nil {
-		o.AuthorScope = func(auth.Author) (*scope.Scope, bool) { return nil, false }
+	if o.AccessOf == nil {
+		o.AccessOf = auth.AccessByAuthor(o.AuthorScope)
 	}
 	if o.MaxSubscriptions == 0 {
 		o.MaxSubscriptions = 1000
@@ -96,12 +107,13 @@ type Service struct {
 	hooks   *webhook.Dispatcher
 	metrics *metrics
 	slots   chan struct{}
-	cancel  context.CancelFunc
-	done    sync.WaitGroup
-	mu      struct {
+	// ownerSlots has one slot per owner, so that its slow queries cannot occupy all of slots.
+	ownerSlots fair.Slots
+	cancel     context.CancelFunc
+	done       sync.WaitGroup
+	mu         struct {
 		sync.Mutex
-		running   map[string]*running      // by id
-		teamSlots map[string]chan struct{} // see slotsOf
+		running map[string]*running // by id
 	}
 }
 
@@ -130,7 +142,8 @@ func New(opts *Options) (*Service, error) {
 		return nil, err
 	}
 	s.slots = make(chan struct{}, s.o.MaxParallel)
-	s.mu.running, s.mu.teamSlots = map[string]*running{}, map[string]chan struct{}{}
+	s.ownerSlots.PerParty = 1
+	s.mu.running = map[string]*running{}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.done.Go(func() { s.control(ctx) })
@@ -284,8 +297,8 @@ func (s *Service) create(ctx context.Context, o *auth.Owner, body []byte) (*Subs
 		return nil, err
 	}
 	sub.Owner = o
-	if len(s.subscriptions(func(other *Subscription) bool { return other.team() == sub.team() })) >= s.o.MaxSubscriptions {
-		return nil, ErrTooMany
+	if err := s.checkLimit(sub); err != nil {
+		return nil, err
 	}
 	var id [8]byte
 	rand.Read(id[:])

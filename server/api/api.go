@@ -33,6 +33,8 @@ type API struct {
 
 	openAPIOnce func() ([]byte, error) // generating the document allocates many times its size
 
+	deletes deleteShares
+
 	encoders sync.Pool // *encoder
 	packers  sync.Pool // *gzip.Writer: a new one clears more memory than most answers take
 }

@@ -3,11 +3,13 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -54,13 +56,19 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	}
 	d := &Deletion{MinT: millis(start), MaxT: millis(end)}
 	for _, ms := range sets {
-		inScope, err := scope.Of(ctx).Restrict(ms)
+		owned, err := auth.OwnedBy(f.rc).Restrict(ms)
 		if err != nil {
 			return nil, err
 		}
-		d.Selectors = append(d.Selectors, inScope...)
+		d.Selectors = append(d.Selectors, owned...)
+	}
+	if err := a.checkOwned(ctx, auth.OwnedBy(f.rc), &Deletion{Selectors: sets, MinT: d.MinT, MaxT: d.MaxT}); err != nil {
+		return nil, err
 	}
 	if !dry {
+		if err := a.admitDelete(f.rc); err != nil {
+			return nil, err
+		}
 		return nil, a.opts.Delete(ctx, d)
 	}
 	if ctx, err = a.sync(ctx, f, &spec{noWarnings: true}); err != nil {
@@ -76,6 +84,33 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 		return nil, err
 	}
 	return plain(v)
+}
+
+// checkOwned returns an error if a deletion selects series that the client can read but does not own. They would
+// remain visible to it after a successful response.
+func (a *API) checkOwned(ctx context.Context, owned *scope.Scope, d *Deletion) error {
+	if owned.String() == scope.Of(ctx).String() {
+		return nil
+	}
+	ctx, read, err := a.opts.Budget.Admit(ctx, budget.Request{})
+	if err != nil {
+		return err
+	}
+	defer read.Close()
+	filter := newSeriesFilter(ctx, len(d.Selectors))
+	defer filter.close()
+	for batch := range slices.Chunk(selectRequests(d.MinT, d.MaxT, d.Selectors), selectorBatch) {
+		err := eachSeries(ctx, a.r, batch, filter, func(_ int, _ model.Series, ls labels.Labels) error {
+			if owned.Matches(ls) {
+				return nil
+			}
+			return badParam(fmt.Errorf("it selects shared series that your team does not own, such as %.300s; add matchers that exclude them", ls), "match[]")
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (a *API) cleanTombstones(ctx context.Context, _ *form) (*answer, error) {

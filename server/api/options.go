@@ -89,6 +89,9 @@ type Options struct {
 	Splitter Splitter
 	// Backup makes a backup of all data under a name. Nil: it is turned off.
 	Backup func(ctx context.Context, name string) (any, error)
+	// PendingDeletes, if set, returns the number of deletions that have not been purged, and the maximum. Clients
+	// with a scope can then use only a share of it.
+	PendingDeletes func() (pending, limit int)
 	// Delete deletes samples durably, TryDelete tells what that would remove, and Purge frees the
 	// disk of what was deleted. Nil: nothing can be.
 	Delete    func(context.Context, *Deletion) error

@@ -28,6 +28,7 @@ type Config struct {
 	SelfAlerts                                        bool
 	Insecure                                          bool
 	Isolated                                          bool // Load has cleared the fields that it disables
+	Teams                                             []auth.Team
 	Users                                             []auth.User
 	Tokens                                            []auth.Token
 	OIDCProviders                                     []auth.Provider
@@ -258,6 +259,7 @@ func (c *Config) InForce(now *Config) *Config {
 	out.values, out.sources = maps.Clone(c.values), maps.Clone(c.sources)
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
 	out.RetentionRules, out.WriteRelabelConfigs, out.TenantLimits = now.RetentionRules, now.WriteRelabelConfigs, now.TenantLimits
+	out.Teams = now.Teams
 	out.OIDCProviders, out.ClientCertificates = now.OIDCProviders, now.ClientCertificates
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {

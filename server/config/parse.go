@@ -40,6 +40,7 @@ func (c *Config) parse(data []byte) []error {
 			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Expires: expires})
 		}, tokenFault, append(limitKeys(), "name", "sha256?", "file?", "expires?", "role", "team?", "scope?")...)
 	}
+	table["teams"] = c.teams
 	table["oidc-providers"] = c.oidcProviders
 	table["client-certificates"] = mappings("client-certificates", &c.ClientCertificates)
 	table["series-limits"] = c.seriesLimits

@@ -20,7 +20,7 @@ func (c *Config) AuthOptions() *auth.Options {
 	if len(c.Users)+len(c.Tokens)+len(c.OIDCProviders)+len(c.ClientCertificates) == 0 {
 		return nil
 	}
-	return &auth.Options{Users: c.Users, Tokens: c.Tokens, Providers: c.OIDCProviders, Certificates: c.ClientCertificates,
+	return &auth.Options{Users: c.Users, Tokens: c.Tokens, Providers: c.OIDCProviders, Certificates: c.ClientCertificates, Teams: c.Teams, TenantLabel: c.TenantLabel,
 		SessionLength: c.SessionLength, ProviderSessionLength: c.OIDCSessionLength}
 }
 
@@ -30,6 +30,13 @@ func (c *Config) checkAccess() (errs []error) {
 	}
 	if _, err := auth.New(&auth.Options{Providers: c.OIDCProviders, Certificates: c.ClientCertificates}); err != nil {
 		errs = append(errs, fmt.Errorf("oidc-providers or client-certificates: %w: %w", ErrBadValue, err))
+	}
+	if o := c.AuthOptions(); o == nil && len(c.Teams) > 0 {
+		errs = append(errs, fmt.Errorf("teams: %w: no user, token or mapping is configured, so every client would have access to all series", ErrBadValue))
+	} else if len(errs) == 0 && len(c.Teams) > 0 {
+		if _, err := auth.New(o); err != nil {
+			errs = append(errs, fmt.Errorf("%w: %w", ErrBadValue, err))
+		}
 	}
 	if c.ExternalURL == "" && slices.ContainsFunc(c.OIDCProviders, func(p auth.Provider) bool { return p.ClientID != "" }) {
 		errs = append(errs, fmt.Errorf("oidc-providers: %w: client-id requires external-url, the URL at which users open the web UI", ErrBadValue))

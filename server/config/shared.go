@@ -44,6 +44,7 @@ type SharedValue struct {
 func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]SharedValue {
 	return map[string]SharedValue{
 		// Access.
+		"teams":  c.sharedTeams(),
 		"users":  c.sharedUsers(),
 		"tokens": c.sharedTokens(),
 

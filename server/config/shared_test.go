@@ -70,6 +70,7 @@ func TestSharedValues(t *testing.T) {
 		return "[{issuer: 'https://a', audiences: [" + audiences + "], mappings: [" + mappings + "]}]"
 	}
 	tests := map[string]struct{ value, same, other, summary, context string }{
+		"teams":                    {"[{name: a}, {name: b}]", "[{name: b}, {name: a}]", `[{name: a}, {name: b, scope: ['{a="1"}']}]`, "2 teams", "tokens: " + token("1") + "\n"},
 		"users":                    {"[" + a + "," + b + "]", "[" + b + "," + a + "]", "[" + a + "," + user("b", hash("c")) + "]", "2 users", ""},
 		"tokens":                   {token("a"), token("A"), token("b"), "1 token", ""},
 		"max-body-bytes":           {"1024KB", "1Mi", "1048577", "1MiB", ""},

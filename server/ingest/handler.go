@@ -76,6 +76,8 @@ type Handler struct {
 	dropsSet   atomic.Bool
 	dropsKnown chan struct{} // closed once dropsSet is true
 
+	teamLabelReserved atomic.Bool
+
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
@@ -36,6 +37,8 @@ type Request struct {
 	stringFields  int   // of line protocol
 
 	beforeRules, afterRules policyStage // see setPolicy
+	teamLabel               policyStage // see rejectTeamLabel
+	fromOperator            bool        // the client is an admin without a scope
 
 	applied model.Applied // of all batches
 
@@ -63,6 +66,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Reque
 	}
 	defer h.leave()
 	r := h.newRequest(ctx, rc.PostBody())
+	r.fromOperator = auth.Of(rc).Role == auth.Admin && auth.Of(rc).Scope == nil
 	r.setPolicy(extra)
 	defer func() {
 		r.release()
@@ -165,10 +169,11 @@ func (r *Request) relabelAndStore(b *model.Batch) (model.AppendResult, error) {
 		return model.AppendResult{}, err
 	}
 	ctx, end := tracing.Span(ctx, "store")
-	store := func(b *model.Batch) (model.AppendResult, error) {
+	commit := func(b *model.Batch) (model.AppendResult, error) {
 		r.replaced += h.replacedEstimates(ctx, b)
 		return quota.Append(ctx, h.store, b)
 	}
+	store := func(b *model.Batch) (model.AppendResult, error) { return r.rejectTeamLabel(b, commit) }
 	res, dropped, err := h.relabeler.Append(ctx, b,
 		func(total int64) error { return r.budget.grow(&r.relabelMemory, total) },
 		func(b *model.Batch) (model.AppendResult, error) { return r.enforce(&r.afterRules, b, store) })

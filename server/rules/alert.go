@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -195,6 +196,7 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 	now, list, memory := map[string]*Alert{}, make([]*Alert, len(res)), budget.Meter{Read: budget.Of(ctx)}
 	lb := labels.NewBuilder(labels.EmptyLabels())
 	set := func(name, value string) { lb.Set(name, value) }
+	access := auth.AccessIn(ctx)
 	for i, s := range res {
 		lb.Reset(s.Metric)
 		lb.Del(commonmodel.MetricNameLabel)
@@ -202,7 +204,7 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 			return nil, err
 		}
 		lb.Set(labels.AlertName, r.spec.Name)
-		if err := confineAlert(ctx, lb); err != nil {
+		if err := confineAlert(access, lb); err != nil {
 			return nil, err
 		}
 		list[i] = &Alert{State: Pending, Labels: lb.Labels(), Value: s.F, ActiveAt: ts}
@@ -278,6 +280,11 @@ func (r *Alerts) stillKept(a *Alert, ts time.Time) bool {
 func (r *Alerts) sample(metric string, a *Alert, t int64, v float64) promql.Sample {
 	lb := labels.NewBuilder(r.spec.Labels)
 	if a != nil {
+		r.spec.Labels.Range(func(l labels.Label) {
+			if !strings.Contains(l.Value, "{{") { // confineAlert may have removed it
+				lb.Del(l.Name)
+			}
+		})
 		a.Labels.Range(func(l labels.Label) { lb.Set(l.Name, l.Value) })
 	}
 	lb.Set(commonmodel.MetricNameLabel, metric)

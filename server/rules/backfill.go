@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -211,7 +210,7 @@ func (r *backfillRun) checkUnfilled(ctx context.Context) {
 		for _, x := range g.rules {
 			for _, matchers := range x.unfilled {
 				selector := &parser.VectorSelector{LabelMatchers: matchers}
-				if v, err := run(scope.With(ctx, g.scope), "count("+selector.String()+")", x.from); err != nil || len(v) == 0 {
+				if v, err := run(g.access.Context(ctx), "count("+selector.String()+")", x.from); err != nil || len(v) == 0 {
 					r.warn("input", fmt.Sprintf("%s reads %s, for which no samples were found at %s; alerts, paused rules and rules that you cannot edit are not backfilled",
 						x.spec.Name, selector, model.Moment(x.from.UnixMilli())))
 					return
@@ -226,7 +225,7 @@ func (r *backfillRun) checkRules() error {
 	current := r.catalog.Groups()
 	for _, g := range r.plan.groups {
 		if i := slices.IndexFunc(current, func(s GroupSpec) bool { return s.Name == g.spec.Name && s.equal(g.spec) }); i >= 0 {
-			if s, err := r.catalog.ScopeOf(current[i].Origin); err == nil && s.String() == g.scope.String() {
+			if a, err := r.catalog.AccessOf(current[i].Origin); err == nil && a.Reads.String() == g.access.Reads.String() && a.Owns.String() == g.access.Owns.String() {
 				continue
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -75,7 +74,7 @@ func (b *backfillBatch) timeOf(step int) time.Time {
 
 // run evaluates and stores the batch. After an error, it can be repeated with any number of steps.
 func (b *backfillBatch) run(ctx context.Context) error {
-	ctx, read := b.o.Budget.Hold(scope.With(ctx, b.group.scope), budget.Request{Client: backfillClient, What: b.group.spec.Name})
+	ctx, read := b.o.Budget.Hold(b.group.access.Context(ctx), budget.Request{Client: backfillClient, What: b.group.spec.Name})
 	defer read.Close()
 	read.AllowRestart(nil) // it then releases its memory to queries
 	b.series, b.memory.Read = map[string]*batchSeries{}, read

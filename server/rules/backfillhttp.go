@@ -55,7 +55,7 @@ func (b *Backfills) Handle(rc *fasthttp.RequestCtx) bool {
 // only those that were started with the same one.
 func (b *Backfills) visible(request context.Context) []Backfill {
 	return slices.DeleteFunc(b.list(""), func(s Backfill) bool {
-		own := scope.Of(request)
+		own := auth.ScopeOf(request)
 		return !mayActFor(request, s.Team) || own != nil && own.String() != s.Scope
 	})
 }
@@ -111,9 +111,12 @@ func (b *Backfills) permittedGroups(request context.Context) (groups, excluded [
 		saved[&d.Origin] = time.Unix(d.Saved, 0)
 	}
 	for i, g := range slices.Concat(active, b.catalog.InactiveGroups()) {
-		s, err := b.catalog.ScopeOf(g.Origin)
-		group := &backfillGroup{spec: &g, scope: s, changed: saved[g.Origin]}
-		if i < len(active) && err == nil && scope.Of(request).Narrow(s).String() == s.String() && (g.Origin == nil || mayActFor(request, g.Origin.Team)) {
+		access, err := b.catalog.AccessOf(g.Origin)
+		if err != nil {
+			access = g.Origin.SavedAccess()
+		}
+		group := &backfillGroup{spec: &g, access: access, changed: saved[g.Origin]}
+		if i < len(active) && err == nil && scope.Of(request).Contains(access.Reads) && (g.Origin == nil || mayActFor(request, g.Origin.Team)) {
 			groups = append(groups, group)
 		} else {
 			excluded = append(excluded, group)
@@ -144,7 +147,7 @@ func (b *Backfills) start(rc *fasthttp.RequestCtx) (*Backfill, error) {
 	if err != nil {
 		return nil, &query.Error{Kind: query.BadData, Err: fmt.Errorf("cannot start the backfill: %w", err)}
 	}
-	r.mu.status = Backfill{ID: strings.ToLower(rand.Text()), Request: req, CreatedBy: auth.Of(rc).Name, Team: auth.Of(rc).Team, Scope: scope.Of(rc).String(),
+	r.mu.status = Backfill{ID: strings.ToLower(rand.Text()), Request: req, CreatedBy: auth.Of(rc).Name, Team: auth.Of(rc).Team, Scope: auth.ScopeOf(rc).String(),
 		Created: now.UTC(), State: BackfillRunning, TotalEvaluations: r.plan.evaluations}
 	for _, g := range r.plan.groups {
 		r.mu.status.Rules += len(g.rules)

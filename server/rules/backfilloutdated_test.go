@@ -80,7 +80,7 @@ func TestBackfillDoesNotAdviseDeletingResultsOfExpiredInputOrOtherScopes(t *test
 
 func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
 	start := time.Unix(0, 0)
-	g := &backfillGroup{spec: &GroupSpec{Interval: time.Minute}}
+	g := &backfillGroup{spec: &GroupSpec{Interval: time.Minute}, access: &auth.Access{}}
 	r, b := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: g, from: start}, &backfillBatch{group: g, start: start}
 	b.reportOutdated(r, 1)
 	r.exactFrom = b.timeOf(10)
@@ -179,7 +179,7 @@ func TestBackfillWarnsIfDeletionLosesResults(t *testing.T) {
 func TestAdvisedDeletionHasOneSelectorPerAlternativeOfScope(t *testing.T) {
 	s, err := scope.Parse([]string{`{job="node"}`, `{ns=~"shop-.*"}`})
 	require.NoError(t, err)
-	r := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: &backfillGroup{spec: &GroupSpec{}, scope: s}}
+	r := &backfillRule{rule: newRule(&Spec{Name: "r:x"}, nil), group: &backfillGroup{spec: &GroupSpec{}, access: auth.NewAccess("", s)}}
 	require.Equal(t, `{__name__="r:x",job="node"}, and also {__name__="r:x",ns=~"shop-.*"}`, r.deletionSelectors(nameMatcher([]*backfillRule{r})))
 }
 

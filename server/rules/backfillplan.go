@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/server/auth"
 )
 
 // maxBackfillEvaluations allows about two years of 20 rules at an interval of 15 seconds.
@@ -33,7 +33,7 @@ type backfillPlan struct {
 // backfillGroup is the part of a group that a backfill evaluates.
 type backfillGroup struct {
 	spec       *GroupSpec
-	scope      *scope.Scope
+	access     *auth.Access
 	changed    time.Time // when the stored document was saved; zero for other groups
 	rules      []*backfillRule
 	next, last time.Time // slots
@@ -231,7 +231,7 @@ func (r *backfillRule) analyze(q *query.Engine, t time.Time) error {
 	}
 	r.ranged, r.selectors = query.StepsAreIndependent(expr), parser.ExtractSelectors(expr)
 	r.selectors = append(r.selectors, query.UsageSelectors(expr)...) // for the implicit selector of info
-	r.group.scope.Fixed().Range(func(l labels.Label) {
+	r.group.access.Scope.Fixed().Range(func(l labels.Label) {
 		for i, selector := range r.selectors {
 			r.selectors[i] = append(slices.Clip(selector), &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 		}
@@ -246,7 +246,7 @@ func (r *backfillRule) analyze(q *query.Engine, t time.Time) error {
 
 // outputLabels returns the labels that all series of the rule have.
 func (r *backfillRule) outputLabels() labels.Labels {
-	b := labels.NewBuilder(r.group.scope.Fixed()).Set(commonmodel.MetricNameLabel, r.spec.Name)
+	b := labels.NewBuilder(r.group.access.Scope.Fixed()).Set(commonmodel.MetricNameLabel, r.spec.Name)
 	r.spec.Labels.Range(func(l labels.Label) { b.Set(l.Name, l.Value) })
 	return b.Labels()
 }
@@ -257,7 +257,7 @@ func (r *backfillRule) mayWrite(selector []*labels.Matcher) bool {
 		if m.Name == commonmodel.MetricNameLabel {
 			return !m.Matches(r.spec.Name)
 		}
-		value := cmp.Or(r.spec.Labels.Get(m.Name), r.group.scope.Fixed().Get(m.Name))
+		value := cmp.Or(r.spec.Labels.Get(m.Name), r.group.access.Scope.Fixed().Get(m.Name))
 		known := value != "" || m.Name == SLOTeamLabel && r.group.isSLO() // Other labels can come from the query.
 		return known && !m.Matches(value)
 	})

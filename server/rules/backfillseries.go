@@ -23,7 +23,7 @@ type namesake struct {
 // findNamesakes sets r.namesakes.
 func (p *planner) findNamesakes(r *backfillRule) {
 	own, ms := r.outputLabels(), r.outputMatchers()
-	for _, union := range r.group.scope.Unions() {
+	for _, union := range r.group.access.Scope.Unions() {
 		if len(union) == 1 {
 			ms = append(ms, union[0]...)
 		}
@@ -34,7 +34,7 @@ func (p *planner) findNamesakes(r *backfillRule) {
 		}
 		n := namesake{labels: other.outputLabels()}
 		// A warning must not reveal labels that the client cannot read.
-		if (r.group.scope == nil || i < len(p.candidates)) && other.mayWrite(ms) {
+		if (r.group.access.Scope == nil || i < len(p.candidates)) && other.mayWrite(ms) {
 			n.labels.Range(func(l labels.Label) {
 				if !own.Has(l.Name) {
 					n.distinct = append(n.distinct, l)
@@ -94,9 +94,9 @@ const maxDeletionSelectors = 8
 // alternative of its scope.
 func (r *backfillRule) deletionSelectors(ms ...*labels.Matcher) string {
 	own, all := r.outputLabels(), [][]*labels.Matcher{append(r.outputMatchers(), ms...)}
-	for _, union := range r.group.scope.Unions() {
+	for _, union := range r.group.access.Owns.Unions() {
 		if len(all)*len(union) > maxDeletionSelectors {
-			return "only those series of " + selectorOf(append(r.outputMatchers(), ms...)...) + " that are within the scope of the rule's author"
+			return "only those series of " + selectorOf(append(r.outputMatchers(), ms...)...) + " that are within the scope of the rule's team"
 		}
 		var narrowed [][]*labels.Matcher
 		for _, alternative := range union {

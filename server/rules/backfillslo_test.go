@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/auth"
 )
 
 // sloGroup returns a group like those of an SLO, whose rules read each other.
@@ -28,7 +30,7 @@ func TestBackfillRejectsAmbiguousName(t *testing.T) {
 		choose := func(req BackfillRequest) (chosen []string, _ error) {
 			var rules []*backfillRule
 			for _, g := range h.catalog.Groups() {
-				rules = append(rules, &backfillRule{rule: newRule(&g.Rules[0], nil), group: &backfillGroup{spec: &g}})
+				rules = append(rules, &backfillRule{rule: newRule(&g.Rules[0], nil), group: &backfillGroup{spec: &g, access: &auth.Access{}}})
 			}
 			rules, err := req.choose(rules)
 			for _, r := range rules {

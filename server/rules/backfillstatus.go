@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -104,19 +105,28 @@ func (b *Backfills) put(ctx context.Context, s *Backfill, revision uint64, more 
 // create stores a new status, and deletes the oldest ones of its team.
 func (b *Backfills) create(ctx context.Context, s *Backfill) error {
 	var expired []model.Change
-	running, ended := 0, 0
+	running, others, ended := 0, 0, 0
 	for _, other := range b.list("") {
 		if other.Team != s.Team {
 			continue
 		}
-		if other.State == BackfillRunning {
+		switch {
+		case other.State == BackfillRunning && other.Scope == s.Scope:
 			running++
-		} else if ended++; ended >= maxKeptBackfills {
-			expired = append(expired, model.Change{Key: backfillPrefix + other.ID, Delete: true})
+		case other.State == BackfillRunning:
+			others++
+		default:
+			ended++
+			if ended >= maxKeptBackfills {
+				expired = append(expired, model.Change{Key: backfillPrefix + other.ID, Delete: true})
+			}
 		}
 	}
-	if running >= maxRunningBackfills {
-		return fmt.Errorf("limit of running backfills reached (%d per team); wait for one to end, or cancel it", maxRunningBackfills)
+	if s.Team == "" && s.Scope == "" { // Tenants cannot block the operator.
+		others = 0
+	}
+	if running >= fair.Share(maxRunningBackfills, others) {
+		return fmt.Errorf("limit of running backfills reached (%d per team or tenant); wait for one to end, or cancel it", maxRunningBackfills)
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // findStored marks the steps that already have a result. Samples that were imported or recorded by another group
@@ -55,7 +56,7 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 		}
 		requests = append(requests, req)
 	}
-	selections, err := query.Scoped(b.Reader).SelectAll(ctx, requests)
+	selections, err := query.Scoped(b.Reader).SelectAll(scope.With(ctx, b.group.access.Owns), requests)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -138,17 +139,53 @@ func (c *Catalog) Invalid() []*Document {
 	return slices.DeleteFunc(slices.Clone(c.mu.documents), func(d *Document) bool { return d.Err == nil })
 }
 
-// Groups returns all groups that the Manager has.
+// Groups returns all valid groups that the Manager has.
 func (c *Catalog) Groups() []GroupSpec {
 	c.current()
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
-	return slices.Clone(c.m.mu.wanted)
+	return slices.DeleteFunc(slices.Clone(c.m.mu.wanted), func(g GroupSpec) bool { return g.invalid != nil })
 }
 
-// ScopeOf returns the scope with which the groups of a document are evaluated now, or an error if they are
-// suspended. A nil Origin is unrestricted.
-func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) { return c.m.o.scopeOf(o) }
+// AccessOf returns what the groups of a document can do now, or an error if they are suspended. A nil Origin is
+// unrestricted.
+func (c *Catalog) AccessOf(o *Origin) (*auth.Access, error) { return c.m.o.accessOf(o) }
+
+// ScopeOf returns the Scope of AccessOf.
+func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) {
+	access, err := c.AccessOf(o)
+	if err != nil {
+		return nil, err
+	}
+	return access.Scope, nil
+}
+
+// Context returns a context with the scope and the limits of a result of AccessOf.
+func (c *Catalog) Context(ctx context.Context, a *auth.Access) context.Context {
+	return c.m.o.contextOf(ctx, a)
+}
+
+// Visibility returns what a request can see of the groups of a document, or of configured groups if o is nil.
+func (c *Catalog) Visibility(request context.Context, o *Origin) Visibility {
+	return c.m.o.visibility(request, o)
+}
+
+// Problem returns why this node does not evaluate the rules of a document that are not paused, or nil.
+func (c *Catalog) Problem(d *Document) error {
+	if d.Err != nil || len(d.Groups) == 0 {
+		return d.Err
+	}
+	_, err := c.AccessOf(&d.Origin)
+	return err
+}
+
+// Suspended returns the documents that have a Problem.
+func (c *Catalog) Suspended() []*Document {
+	c.mu.Lock()
+	documents := slices.Clone(c.mu.documents)
+	c.mu.Unlock()
+	return slices.DeleteFunc(documents, func(d *Document) bool { return c.Problem(d) == nil })
+}
 
 func (c *Catalog) current() []*Document {
 	c.mu.Lock()
@@ -166,7 +203,8 @@ func (c *Catalog) refreshLocked(changed bool) {
 	for _, r := range c.o.Store.Records(documentPrefix) {
 		d := c.mu.byKey[r.Key]
 		if d == nil || d.Version != versioned.Version(&r) {
-			if d = decodeDocument(r.Key, versioned.Version(&r), r.Value); d.Err == nil {
+			d = c.decodeDocument(r.Key, versioned.Version(&r), r.Value)
+			if d.Err == nil {
 				d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
 			}
 			if conflict := c.kind(d).Conflict; d.Err == nil && conflict != nil {
@@ -187,12 +225,15 @@ func (c *Catalog) refreshLocked(changed bool) {
 	groups := slices.Clone(c.mu.configured)
 	for _, d := range documents {
 		groups = append(groups, d.Groups...)
+		if d.Err != nil && d.Kind == groupKind {
+			groups = append(groups, invalidGroup(d, c.mu.defaults))
+		}
 	}
 	c.m.Set(groups)
 }
 
 // decodeDocument returns the document in a record, without its groups.
-func decodeDocument(key, version string, value []byte) *Document {
+func (c *Catalog) decodeDocument(key, version string, value []byte) *Document {
 	d := &Document{Version: version, Saved: versioned.SavedAt(value)}
 	parts := strings.SplitN(strings.TrimPrefix(key, documentPrefix), "/", 4)
 	if len(parts) < 4 {
@@ -205,7 +246,10 @@ func decodeDocument(key, version string, value []byte) *Document {
 	line, text, _ := bytes.Cut(text, []byte("\n"))
 	var h documentHeader
 	d.Err = errors.Join(teamErr, tenantErr, err, json.Unmarshal(line, &h))
-	d.Origin, d.SavedBy, d.Text = Origin{parts[0], team, tenant, parts[3], h.Owner}, h.SavedBy, text
+	d.Origin = Origin{Kind: parts[0], Team: team, Tenant: tenant, ID: parts[3], Owner: h.Owner}
+	d.tenant = cmp.Or(tenant, d.SavedAccess().Scope.Fixed().Get(c.o.TenantLabel))
+	d.SavedBy = h.SavedBy
+	d.Text = text
 	return d
 }
 

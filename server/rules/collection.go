@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -30,7 +31,7 @@ const (
 	maxDocumentSize = 256 << 10
 	// maxKeySize leaves space for the version in the keys of the history.
 	maxKeySize = model.MaxRecordKey - 32
-	// The limits of each team, for all kinds together. Concurrent saves can exceed them by one document each.
+	// The limits of each owner, for all kinds together; see fair.Share. Concurrent saves can exceed them by one document each.
 	maxTeamDocuments = 2000
 	maxTeamRules     = 20_000
 	maxTeamBytes     = 8 << 20
@@ -43,26 +44,34 @@ type Collection struct {
 	request context.Context
 	origin  Origin // without an ID and owner
 	canOwn  bool
+	isAdmin bool          // it can act for any team
 	set     versioned.Set // of the team, so that its tenants share the limits of the history
 }
 
-// For returns the collection of a request, after this node has received all earlier changes.
+// For returns the collection of a request, after this node has received all earlier changes. An admin can select any
+// team with the parameter team, and the parameter tenant selects the existing documents of a tenant.
 func (c *Catalog) For(rc *fasthttp.RequestCtx, kind string) (*Collection, error) {
-	team, canOwn, err := versioned.TeamOf(rc)
-	if err != nil {
-		return nil, err
-	}
+	id, within, args := auth.Of(rc), auth.ScopeOf(rc), rc.QueryArgs()
+	origin := Origin{Kind: kind, Team: id.Team, Tenant: within.Fixed().Get(c.o.TenantLabel)}
 	// Mimir's clients select a tenant with a header, and expect each tenant to have its own namespaces.
-	var tenant string
-	if name, s := c.o.TenantLabel, scope.Of(rc); s.Fixed().Get(name) != auth.Of(rc).Scope.Fixed().Get(name) {
-		tenant = s.Fixed().Get(name)
-		whole := scope.New([]*labels.Matcher{{Type: labels.MatchEqual, Name: name, Value: tenant}})
-		canOwn = canOwn || s.String() == whole.String()
+	tenant := scope.New([]*labels.Matcher{{Type: labels.MatchEqual, Name: c.o.TenantLabel, Value: origin.Tenant}})
+	unrestricted := within == nil || id.Scope == nil && origin.Tenant != "" && within.String() == tenant.String()
+	isAdmin := unrestricted && id.Role == auth.Admin
+	if args.Has("team") {
+		origin.Team = string(args.Peek("team"))
 	}
-	path := kind + "/" + url.PathEscape(team) + "/"
-	describe := func(r *model.Record, e *versioned.Entry) { e.Author = decodeDocument(r.Key, "", r.Value).SavedBy }
+	if origin.Team != id.Team && !isAdmin {
+		return nil, versioned.ErrOtherTeam
+	}
+	if selected := string(args.Peek("tenant")); selected != "" && origin.Tenant == "" {
+		origin.Tenant = selected
+	} else if selected != "" && selected != origin.Tenant {
+		return nil, errOtherTenant
+	}
+	path := kind + "/" + url.PathEscape(origin.Team) + "/"
+	describe := func(r *model.Record, e *versioned.Entry) { e.Author = c.decodeDocument(r.Key, "", r.Value).SavedBy }
 	set := versioned.Set{Store: c.o.Store, Prefix: documentPrefix + path, HistoryPrefix: historyPrefix + path, Describe: describe}
-	return &Collection{c, rc, Origin{Kind: kind, Team: team, Tenant: tenant}, canOwn, set}, withTimeout(c.o.Sync)
+	return &Collection{c: c, request: rc, origin: origin, canOwn: id.Team != "" || unrestricted, isAdmin: isAdmin, set: set}, withTimeout(c.o.Sync)
 }
 
 func withTimeout(f func(context.Context) error) error {
@@ -71,38 +80,50 @@ func withTimeout(f func(context.Context) error) error {
 	return f(ctx)
 }
 
-// setID returns the ID of a document in c.set.
-func (c *Collection) setID(id string) string { return url.PathEscape(c.origin.Tenant) + "/" + id }
+// setID returns the ID of a document in Collection.set.
+func (o *Origin) setID() string { return url.PathEscape(o.Tenant) + "/" + o.ID }
+
+// visibility returns what the request can see of a document of any team and tenant.
+func (c *Collection) visibility(d *Document) Visibility {
+	if !c.canOwn {
+		return VisibleIfOwned
+	}
+	if c.isAdmin && (c.origin.Tenant == "" || c.origin.Tenant == d.tenant) {
+		return Visible
+	}
+	return c.c.Visibility(c.request, &d.Origin)
+}
+
+// has reports whether a document belongs to the collection.
+func (c *Collection) has(d *Document) bool {
+	return d.Team == c.origin.Team && (d.Tenant == c.origin.Tenant || d.tenant == c.origin.Tenant) && c.visibility(d) >= VisibleWithoutErrors
+}
 
 // List returns the documents, sorted by ID.
 func (c *Collection) List() []*Document {
-	return slices.DeleteFunc(c.c.Documents(c.origin.Kind), func(d *Document) bool {
-		return !c.canOwn || d.Team != c.origin.Team || d.Tenant != c.origin.Tenant
-	})
+	list := slices.DeleteFunc(c.c.Documents(c.origin.Kind), func(d *Document) bool { return !c.has(d) })
+	slices.SortStableFunc(list, func(a, b *Document) int { return strings.Compare(a.ID, b.ID) })
+	return list
 }
 
 // Get returns the current version of a document.
 func (c *Collection) Get(id string) (*Document, error) {
-	for _, d := range c.List() {
-		if d.ID == id {
+	for _, d := range c.c.Documents(c.origin.Kind) {
+		if d.ID == id && c.has(d) {
 			return d, nil
 		}
 	}
 	return nil, errNoDocument
 }
 
-// Save validates and stores a document, and makes the caller its author. Unless version is empty, it must be the
-// current version, or "0" if the document does not exist.
+// Save validates and stores a document. Unless version is empty, it must be the current version, or "0" if the
+// document does not exist.
 func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
-	if !c.canOwn {
-		return nil, auth.ErrNoTeam
-	}
-	d := &Document{Origin: c.origin, Saved: time.Now().Unix(), SavedBy: auth.Of(c.request).Name, Text: text}
-	d.ID = id
-	var err error
-	if d.Owner, err = c.newOwner(id); err != nil {
+	origin, err := c.NextOrigin(id)
+	if err != nil {
 		return nil, err
 	}
+	d := &Document{Origin: *origin, Saved: time.Now().Unix(), SavedBy: auth.Of(c.request).Name, Text: text}
 	value, err := c.encode(d)
 	if err != nil {
 		return nil, invalid(err)
@@ -113,29 +134,73 @@ func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
 	if err := withTimeout(c.c.o.CheckRelease); err != nil {
 		return nil, fmt.Errorf("rules cannot be stored yet: %w", err)
 	}
-	return d, c.change(id, version, func(ctx context.Context, rev uint64) error {
-		rev, err := c.set.Put(ctx, c.setID(id), rev, value)
+	return d, c.change(d.setID(), version, func(ctx context.Context, rev uint64) error {
+		rev, err := c.set.Put(ctx, d.setID(), rev, value)
 		d.Version = strconv.FormatUint(rev, 10)
 		return err
 	})
 }
 
-// newOwner returns the owner of the next version of a document. An admin who acts for another team keeps
-// the previous owner, because the team's expressions would otherwise read all series.
-func (c *Collection) newOwner(id string) (*auth.Owner, error) {
-	if c.origin.Team == "" || c.origin.Team == auth.Of(c.request).Team {
-		return auth.OwnerOf(c.request), nil
+// NextOrigin returns the origin that Save would give a document, or an error if the request may not save it.
+func (c *Collection) NextOrigin(id string) (*Origin, error) {
+	if !c.canOwn {
+		return nil, auth.ErrNoTeam
 	}
+	origin := c.origin
+	origin.ID = id
+	origin.tenant = origin.Tenant
 	previous, err := c.Get(id)
-	if err != nil {
-		if versions, _ := c.Versions(id); len(versions) > 0 {
-			previous, _ = c.ReadVersion(id, versions[0].Version)
+	if err == nil {
+		origin = previous.Origin
+	} else {
+		previous = c.withKey(origin.key())
+	}
+	if previous != nil && c.visibility(previous) != Visible {
+		return nil, fmt.Errorf("cannot change %.200q: %w", id, auth.ErrNarrowScope)
+	}
+	if previous == nil || !c.keepsOwner(previous) {
+		origin.Owner, err = c.newOwner(&origin)
+		return &origin, err
+	}
+	return &origin, nil
+}
+
+func (c *Collection) withKey(key string) *Document {
+	for _, d := range c.c.Documents(c.origin.Kind) {
+		if d.Team == c.origin.Team && d.key() == key {
+			return d
 		}
 	}
-	if previous == nil || previous.Owner == nil {
-		return nil, errNoAuthor
+	return nil
+}
+
+// keepsOwner reports whether a change leaves the scope of a document as it is. It does if the request has a wider one,
+// because pausing a rule for a colleague or a tenant must not make it read more series.
+func (c *Collection) keepsOwner(d *Document) bool {
+	id, within := auth.Of(c.request), auth.ScopeOf(c.request)
+	if d.Team != id.Team || d.tenant != within.Fixed().Get(c.c.o.TenantLabel) {
+		return true
 	}
-	return previous.Owner, nil
+	access, suspended := c.c.AccessOf(&d.Origin)
+	return suspended == nil && d.owner().Author != id.Author() && access.Scope.String() != within.String()
+}
+
+// newOwner returns the owner of a document that gets the scope of the request. If that is another team or tenant,
+// a deleted document gets its last owner, because its expressions would otherwise read more series.
+func (c *Collection) newOwner(o *Origin) (*auth.Owner, error) {
+	sameTenant := o.tenant == auth.ScopeOf(c.request).Fixed().Get(c.c.o.TenantLabel)
+	if sameTenant && (o.Team == "" || o.Team == auth.Of(c.request).Team) {
+		return auth.OwnerOf(c.request), nil
+	}
+	if versions, _ := c.Versions(o.ID); len(versions) > 0 {
+		if last, err := c.ReadVersion(o.ID, versions[0].Version); err == nil && c.visibility(last) == Visible {
+			return last.Owner, nil
+		}
+	}
+	if !sameTenant {
+		return nil, errOtherTenant
+	}
+	return auth.OwnerFor(c.request, o.Team)
 }
 
 // encode validates a document, sets its groups, and returns the value of its record.
@@ -165,19 +230,41 @@ func errTooLarge() error {
 	return fmt.Errorf("the maximum size is %d KiB, and %d KiB after compression; split the rules into several groups", maxDocumentSize>>10, versioned.MaxPacked>>10)
 }
 
-// checkLimits returns an error if the team's documents would exceed a limit after d is saved.
+// usage is an amount of stored documents.
+type usage struct{ documents, rules, bytes int }
+
+func (u *usage) add(d *Document) {
+	u.documents++
+	u.bytes += len(d.Text)
+	for _, g := range d.Groups {
+		u.rules += len(g.Rules)
+	}
+}
+
+// checkLimits returns an error if saving d would increase what its owner uses beyond a limit.
 func (c *Collection) checkLimits(d *Document) error {
-	var documents, rules, size int
-	others := slices.DeleteFunc(slices.Clone(c.c.current()), func(o *Document) bool { return o.Team != d.Team || o.key() == d.key() })
-	for _, o := range append(others, d) {
-		documents, size = documents+1, size+len(o.Text)
-		for _, g := range o.Groups {
-			rules += len(g.Rules)
+	var before, after, others usage
+	after.add(d)
+	for _, o := range c.c.current() {
+		switch {
+		case o.Team != d.Team:
+		case o.tenant != d.tenant:
+			others.add(o)
+		case o.key() != d.key():
+			after.add(o)
+			fallthrough
+		default:
+			before.add(o)
 		}
 	}
-	if documents > maxTeamDocuments || rules > maxTeamRules || size > maxTeamBytes {
-		return fmt.Errorf("limit of stored rules reached (%d groups, %d rules or %d MiB per team); delete some, or move them to rule-files",
-			maxTeamDocuments, maxTeamRules, maxTeamBytes>>20)
+	if d.Team == "" && d.tenant == "" { // Tenants cannot block the operator.
+		others = usage{}
+	}
+	if after.documents > max(before.documents, fair.Share(maxTeamDocuments, others.documents)) ||
+		after.rules > max(before.rules, fair.Share(maxTeamRules, others.rules)) ||
+		after.bytes > max(before.bytes, fair.Share(maxTeamBytes, others.bytes)) {
+		return fmt.Errorf("limit of stored rules reached (%d groups, %d rules or %d MiB per team or tenant, less half of what the team's other tenants use); "+
+			"delete some, or move them to rule-files", maxTeamDocuments, maxTeamRules, maxTeamBytes>>20)
 	}
 	return nil
 }
@@ -191,15 +278,18 @@ func (c *Collection) Delete(id, version string) error {
 	if err != nil {
 		return err
 	}
+	if c.visibility(d) != Visible {
+		return fmt.Errorf("cannot delete %.200q: %w", id, auth.ErrNarrowScope)
+	}
 	var sent []model.Change
 	for _, g := range d.Groups {
 		sent = append(sent, model.Change{Key: g.sentKey(), Delete: true})
 	}
-	return c.change(id, version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, c.setID(id), rev, sent...) })
+	return c.change(d.setID(), version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, d.setID(), rev, sent...) })
 }
 
 // change calls apply with the revision that a document must have. Without a version, the last writer wins.
-func (c *Collection) change(id, version string, apply func(ctx context.Context, rev uint64) error) error {
+func (c *Collection) change(setID, version string, apply func(ctx context.Context, rev uint64) error) error {
 	rev, err := strconv.ParseUint(version, 10, 64)
 	if err != nil && version != "" {
 		return api.BadParam("version", fmt.Errorf("%.60q is not a version number", version))
@@ -207,7 +297,7 @@ func (c *Collection) change(id, version string, apply func(ctx context.Context, 
 	return withTimeout(func(ctx context.Context) error {
 		for {
 			if version == "" {
-				current, _ := c.set.Get(c.setID(id))
+				current, _ := c.set.Get(setID)
 				rev = current.Rev
 			}
 			if err := apply(ctx, rev); !errors.Is(err, model.ErrConflict) {
@@ -217,36 +307,6 @@ func (c *Collection) change(id, version string, apply func(ctx context.Context, 
 			}
 		}
 	})
-}
-
-// Versions returns the earlier versions of a document or, if id is empty, the last version of each deleted document.
-// The newest is first.
-func (c *Collection) Versions(id string) ([]versioned.Entry, error) {
-	if id != "" {
-		id = c.setID(id)
-	}
-	all, err := c.set.Versions(id)
-	list := []versioned.Entry{}
-	for _, e := range all {
-		var sameTenant bool
-		if e.ID, sameTenant = strings.CutPrefix(e.ID, c.setID("")); sameTenant && c.canOwn {
-			list = append(list, e)
-		}
-	}
-	return list, err
-}
-
-// ReadVersion returns an earlier version of a document, without its groups.
-func (c *Collection) ReadVersion(id, version string) (*Document, error) {
-	if !c.canOwn {
-		return nil, versioned.ErrNoVersion
-	}
-	e, value, err := c.set.ReadVersion(c.setID(id), version)
-	if err != nil {
-		return nil, err
-	}
-	d := decodeDocument(c.set.Prefix+e.ID, e.Version, value)
-	return d, d.Err
 }
 
 func invalid(err error) error {
@@ -272,7 +332,7 @@ func Fail(rc *fasthttp.RequestCtx, err error) {
 		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 	}
 	switch {
-	case is(auth.ErrNoTeam, versioned.ErrOtherTeam, errNoAuthor):
+	case is(auth.ErrNoTeam, auth.ErrNarrowScope, versioned.ErrOtherTeam, errOtherTenant):
 		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
 		return
 	case is(errNoDocument, errNoGroups, errNoBackfill, errNoBackfillRule, versioned.ErrNoVersion):

@@ -16,8 +16,8 @@
 //  3. An outage of the storage does not resolve alerts or let them expire (outage.go, renew.go).
 //  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
 //
-// A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope of their
-// authors (origin.go). A Ruler edits them through Mimir's ruler API.
+// A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of
+// their teams (origin.go). A Ruler edits them through Mimir's ruler API.
 //
 // Backfills evaluates recording rules over stored history. It plans the order of dependent rules (backfillplan.go), and
 // runs the code of live evaluation on the steps of range queries (backfillbatch.go).

@@ -23,10 +23,6 @@ var (
 	// ErrRejected: the storage refused a sample of a rule's result.
 	ErrRejected = errors.New("failed to store rule result")
 
-	// errSuspended means that a stored group is not evaluated because its author has lost access.
-	errSuspended = errors.New("the rule is suspended because its author is no longer an editor in its team; save it again to become its author")
-	// errOutsideScope means that a stored rule has a result that its author could not read.
-	errOutsideScope = errors.New("the rule's result is outside its author's scope")
 	// errStateMemory means that a result does not fit in the statePool.
 	errStateMemory = errors.New("the rule exceeds its share of the memory for stored and Kubernetes rules")
 	// errNoDocument means that a Collection does not have an ID. Grafana and mimirtool look for the text. 404.
@@ -35,8 +31,8 @@ var (
 	errNoGroups = errors.New("no rule groups found")
 	// errChanged means that a document does not have the expected version. 409.
 	errChanged = errors.New("these rules were changed by someone else after you opened them; reload them and repeat your change")
-	// errNoAuthor means that an admin tried to create a document for a team, whose scope it would not have. 403.
-	errNoAuthor = errors.New("an admin can change the rules of another team, but cannot create them; use a credential of that team")
+	// errOtherTenant means that a request names a tenant that its scope does not select. 403.
+	errOtherTenant = errors.New("the parameter tenant can only select existing rules within the scope of the request; to create rules for a tenant, set the X-Scope-OrgID header")
 
 	// errNoBackfill means that a backfill does not exist, or that the client cannot see it. 404.
 	errNoBackfill = errors.New("the backfill does not exist")

@@ -13,9 +13,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -26,6 +25,7 @@ type group struct {
 	m     *metrics
 	rules []*rule
 	log   *slog.Logger
+	slots *fair.Slots // of the Manager; the operator's groups do not use it
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
 	staleCharge *stateCharge
@@ -73,10 +73,11 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	written := map[string]struct{}{}
 	samples := 0
 	g.busy = 0
-	within, denied := g.o.scopeOf(g.spec.Origin)
-	ctx = scope.With(ctx, within)
+	access, denied := g.o.accessOf(g.spec.Origin)
+	denied = cmp.Or(g.spec.invalid, denied)
 	var unsynced error // why a query may not see all earlier writes
 	if denied == nil {
+		ctx = g.o.contextOf(ctx, access)
 		unsynced = g.o.Sync(ctx, nil)
 	}
 	for i, r := range g.rules {
@@ -129,7 +130,11 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 // evaluateRule returns the number of samples in the rule's result, and the log entries that store them.
 func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written map[string]struct{}) (n int, applied model.Applied, err error) {
 	t := ts.Add(-g.spec.Offset)
-	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
+	releaseSlot, err := g.slots.Acquire(ctx, g.spec.party())
+	if err != nil {
+		return 0, nil, err
+	}
+	readCtx, read := g.spec.party().Hold(ctx, g.o.Budget, "rules: "+r.spec.Name, r.spec.Query)
 	defer read.Close()
 	defer r.updateCharge()
 	g.chargeLinks(r)
@@ -147,10 +152,15 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 		g.notify(r, ts)
 	}
 	g.busy += g.o.Clock.Now().Sub(start)
+	releaseSlot()
 	if err != nil {
 		return 0, nil, err
 	}
-	applied, err = r.store(ctx, g.o.Appender, v, t.UnixMilli(), written)
+	to := g.o.Appender
+	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
+		to = limitedAppender{to}
+	}
+	applied, err = r.store(ctx, to, v, t.UnixMilli(), written)
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
 		return len(v), nil, nil
 	}

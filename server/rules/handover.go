@@ -35,6 +35,18 @@ func (g *GroupSpec) unit() uint64 {
 	return xxhash.Sum64String(g.Name)
 }
 
+// offers reports whether this node can evaluate a group as the other nodes would.
+func (m *Manager) offers(g *GroupSpec) bool {
+	return g.Origin == nil || m.o.problem(g) == nil && !m.o.TeamDiffers(g.Origin.Team)
+}
+
+// offered returns the groups that the cluster may assign to this node.
+func (m *Manager) offered(groups []GroupSpec) []GroupSpec {
+	offered := slices.DeleteFunc(slices.Clone(groups), func(g GroupSpec) bool { return !m.offers(&g) })
+	m.withholds.Store(len(offered) < len(groups))
+	return offered
+}
+
 // versions returns the argument of Cluster.Offer.
 func versions(groups []GroupSpec) map[uint64]uint64 {
 	out := map[uint64]uint64{}
@@ -44,7 +56,8 @@ func versions(groups []GroupSpec) map[uint64]uint64 {
 		}
 		text := fmt.Appendf(nil, "%q %d %d %d", g.File, g.Interval, g.Offset, g.Limit)
 		if g.Origin != nil {
-			text = fmt.Appendf(text, "%q", g.Origin.owner())
+			owner := g.Origin.owner()
+			text = fmt.Appendf(text, "{%q %q}", owner.Author, owner.Scope) // the text must be the same in all releases
 		}
 		for _, r := range g.Rules {
 			text = fmt.Appendf(text, "%q %t %q %d %d %s %s", r.Name, r.Alerting, r.Query, r.For, r.KeepFiringFor, r.Labels, r.Annotations)
@@ -93,16 +106,21 @@ func (m *Manager) expireReleased(g *group) {
 	}
 }
 
-// maintain reports the costs of the groups.
+// maintain reports the costs of the groups, and updates the offer when the settings of other nodes have changed it.
 func (m *Manager) maintain() {
 	for clock.Sleep(m.ctx, m.o.Clock, costInterval) {
 		costs := map[uint64]float64{}
+		withheld := false
 		for _, g := range m.list() {
+			withheld = withheld || !m.offers(g.spec)
 			g.mu.Lock()
 			costs[g.spec.unit()] += g.mu.cost
 			g.mu.Unlock()
 		}
 		m.o.Cluster.SetCosts(costs)
+		if withheld || m.withholds.Load() {
+			m.rearrange()
+		}
 	}
 }
 

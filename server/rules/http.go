@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -70,7 +69,7 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		}
 		return true
 	}
-	key := fmt.Sprintf("%q %q %q %q", rc.Path(), rc.URI().QueryString(), scope.Of(rc).String(), auth.Of(rc).Team)
+	key := fmt.Sprintf("%q %q %s", rc.Path(), rc.URI().QueryString(), ViewerKey(rc))
 	body, err := a.share(key, func() (any, error) {
 		if listsAlerts { // The server charges the response only when it is complete.
 			read, size := budget.Of(api.Context(context.Background(), rc)), a.m.alertBytes()
@@ -343,6 +342,9 @@ func (a *API) rules(request context.Context, args *fasthttp.Args) (any, []string
 				r.Group.Rules[i] = j
 			}
 		}
+		if origin := a.m.originOf(r.Group.spec().Key()); origin != nil {
+			r.Group.Stored = origin.Listed()
+		}
 		out.Groups = append(out.Groups, r.Group)
 	}
 	if !found {
@@ -358,7 +360,8 @@ func pageToken(g *groupJSON) string {
 	return hex.EncodeToString(h[:])
 }
 
-func (f *filter) group(g *group) groupJSON {
+// group describes a group. problem is why it is not evaluated, or nil.
+func (f *filter) group(g *group, problem error) groupJSON {
 	took, at := g.timing()
 	j := groupJSON{Name: g.spec.Name, File: g.spec.File, Interval: g.spec.Interval.Seconds(), Limit: g.spec.Limit,
 		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at, Stored: g.spec.Origin}
@@ -366,11 +369,14 @@ func (f *filter) group(g *group) groupJSON {
 		if !wants(f.names, r.spec.Name) || !f.matches(r.spec.Labels) {
 			continue
 		}
+		o := r.outcome()
+		if problem != nil {
+			o = outcome{health: HealthBad, err: problem, at: o.at}
+		}
 		if r.alerts != nil && f.alerting {
-			j.Rules = append(j.Rules, f.alertingRule(r))
+			j.Rules = append(j.Rules, f.alertingRule(r, o, problem != nil))
 		}
 		if r.alerts == nil && f.recording {
-			o := r.outcome()
 			j.Rules = append(j.Rules, recordingJSON{Name: r.spec.Name, Query: r.spec.Query, Labels: r.spec.Labels, Health: o.health,
 				LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "recording"})
 		}
@@ -378,13 +384,16 @@ func (f *filter) group(g *group) groupJSON {
 	return j
 }
 
-func (f *filter) alertingRule(r *rule) alertingJSON {
-	o := r.outcome()
+func (f *filter) alertingRule(r *rule, o outcome, suspended bool) alertingJSON {
 	j := alertingJSON{State: r.state().String(), Name: r.spec.Name, Query: r.spec.Query, Duration: r.spec.For.Seconds(),
 		KeepFiringFor: r.spec.KeepFiringFor.Seconds(), Labels: r.spec.Labels, Annotations: r.spec.Annotations, Health: o.health,
 		LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
 	if !f.bare {
 		j.Alerts = alertsJSON(r.alerts.listed())
+	}
+	if suspended { // Its alerts expire in Alertmanager.
+		j.State = Unknown.String()
+		j.Alerts = j.Alerts[:0]
 	}
 	return j
 }

@@ -1,25 +1,46 @@
 package rules
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/auth"
 )
 
 // InactiveGroups returns the rules of stored groups that Groups omits, because they are paused or this node cannot
 // load them. Only the name and the origin of a group and the text of its rules are set.
 func (c *Catalog) InactiveGroups() (groups []GroupSpec) {
 	for _, d := range c.Documents(groupKind) {
-		var stored storedGroup
-		_ = json.Unmarshal(d.Text, &stored) // The error is in d.Err.
-		g := GroupSpec{Name: stored.Name, Origin: &d.Origin}
-		for _, r := range stored.Rules {
-			if r.Paused != nil || d.Err != nil {
-				g.Rules = append(g.Rules, Spec{Name: string(r.Record + r.Alert), Query: string(r.Expr),
-					Labels: merge(stored.Labels.plain(), r.Labels.plain()), Annotations: labels.FromMap(r.Annotations.plain())})
-			}
-		}
-		groups = append(groups, g)
+		groups = append(groups, textOf(d, func(r *storedRule) bool { return r.Paused != nil || d.Err != nil }))
 	}
 	return groups
+}
+
+// invalidGroup returns a group that stands for a document which this node cannot load, so that its rules are listed
+// with the error.
+func invalidGroup(d *Document, defaults Defaults) GroupSpec {
+	g := textOf(d, func(r *storedRule) bool { return r.Paused == nil })
+	g.File, _, _ = splitGroupID(d.ID) // d.Err has the error
+	g.Interval = cmp.Or(defaults.Interval, time.Minute)
+	g.invalid = fmt.Errorf("%w because the group is invalid with the current settings: %w", auth.ErrSuspended, d.Err)
+	g.untrusted = true
+	return g
+}
+
+// textOf returns the selected rules of a stored group, without validating them.
+func textOf(d *Document, selected func(*storedRule) bool) GroupSpec {
+	var stored storedGroup
+	_ = json.Unmarshal(d.Text, &stored) // The error is in d.Err.
+	g := GroupSpec{Name: stored.Name, Origin: &d.Origin}
+	for _, r := range stored.Rules {
+		if selected(&r) {
+			g.Rules = append(g.Rules, Spec{Name: string(r.Record + r.Alert), Alerting: r.Alert != "", Query: string(r.Expr),
+				Labels: merge(stored.Labels.plain(), r.Labels.plain()), Annotations: labels.FromMap(r.Annotations.plain())})
+		}
+	}
+	return g
 }

@@ -3,20 +3,28 @@ package rules
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/server/internal/fair"
 )
+
+// minPartySlots is the minimum number of concurrent queries for the rules of one owner. Some wait for other nodes.
+const minPartySlots = 4
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
 type Manager struct {
 	o       *Options
 	metrics *metrics
 	pool    *statePool // nil: no limit
+	slots   fair.Slots
 	ctx     context.Context
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
@@ -27,7 +35,8 @@ type Manager struct {
 		groups   map[string]*running // by key: those that work, or would if this node led
 		released map[string]*group   // by key: stopped groups whose state their next owner can fetch
 	}
-	first bool // no group has worked yet; control's alone
+	withholds atomic.Bool // the last offer omitted a group
+	first     bool        // no group has worked yet; control's alone
 }
 
 // running is a group with the way to end its goroutine.
@@ -47,12 +56,13 @@ func New(o *Options) (*Manager, error) {
 		return nil, err
 	}
 	m := &Manager{o: &opts, changed: make(chan struct{}, 1), first: true}
+	m.slots.PerParty = max(minPartySlots, runtime.GOMAXPROCS(0))
 	var err error
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
 		return nil, err
 	}
 	if opts.StateBytes > 0 {
-		m.pool = &statePool{size: opts.StateBytes, free: opts.StateBytes, owners: map[string]int64{}}
+		m.pool = newStatePool(opts.StateBytes)
 	}
 	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -73,6 +83,11 @@ func (m *Manager) Set(groups []GroupSpec) {
 		m.mu.wanted[i].local = g.local && m.o.Gatherer != nil
 	}
 	m.mu.Unlock()
+	m.rearrange()
+}
+
+// rearrange makes control call arrange.
+func (m *Manager) rearrange() {
 	select {
 	case m.changed <- struct{}{}:
 	default:
@@ -113,7 +128,7 @@ func (m *Manager) arrange(leads bool) {
 	wanted, old := m.mu.wanted, m.mu.groups
 	m.mu.Unlock()
 	if m.o.Cluster != nil {
-		m.o.Cluster.Offer(versions(wanted))
+		m.o.Cluster.Offer(versions(m.offered(wanted)))
 	}
 	now := make(map[string]*running, len(wanted))
 	var gone []*running
@@ -168,6 +183,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 		o = localOptions(m.o, s)
 	}
 	r := &running{group: newGroup(s, o, m.metrics)}
+	r.slots = &m.slots
 	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {
 		return r
@@ -256,6 +272,16 @@ func (m *Manager) writtenSince(ls labels.Labels, t int64) bool {
 
 // evaluates reports whether this node may evaluate groups.
 func (m *Manager) evaluates() bool { return m.o.Leadership == nil || m.o.Leadership.Leads() }
+
+// originOf returns the origin of a stored group with its owner, or nil if this node does not have the group.
+func (m *Manager) originOf(key string) *Origin {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.mu.groups[key]; r != nil {
+		return r.spec.Origin
+	}
+	return nil
+}
 
 // list returns the groups sorted by file and name.
 func (m *Manager) list() []*group {

@@ -52,7 +52,7 @@ func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewa
 	}
 	expr, owner := r.spec.Query, ""
 	if r.charge != nil {
-		owner = r.charge.owner
+		owner = r.charge.owner.Key()
 		if !r.alerts.linksCharged() {
 			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
 		}

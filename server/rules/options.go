@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -82,8 +83,17 @@ type Options struct {
 	// ExternalLabels are added to each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
-	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the stored groups of
-	// editors and teams are suspended.
+	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the stored
+	// groups of teams are suspended.
+	AccessOf func(*auth.Owner) (*auth.Access, error)
+	// TeamDiffers reports whether most nodes of the Cluster give a team another scope than this one does, which
+	// then leaves the team's groups to them. Nil means never.
+	TeamDiffers func(team string) bool
+	// Quotas, if set, enforces the limits of teams on their stored groups.
+	Quotas *quota.Quotas
+	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials.
+	//
+	// Deprecated: Use AccessOf.
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// ResendDelay is how long to wait before resending a firing alert. Default 1m.
 	ResendDelay time.Duration
@@ -109,8 +119,11 @@ func (o *Options) EnsureDefaults() {
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = labels.EmptyLabels
 	}
-	if o.AuthorScope == nil {
-		o.AuthorScope = func(auth.Author) (*scope.Scope, bool) { return nil, false }
+	if o.AccessOf == nil {
+		o.AccessOf = auth.AccessByAuthor(o.AuthorScope)
+	}
+	if o.TeamDiffers == nil {
+		o.TeamDiffers = func(string) bool { return false }
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context, model.Applied) error { return nil }

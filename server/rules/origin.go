@@ -1,14 +1,16 @@
 package rules
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"net/url"
+	"path"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -16,9 +18,12 @@ import (
 type Origin struct {
 	Kind   string      `json:"kind"`
 	Team   string      `json:"team"`
-	Tenant string      `json:"tenant,omitempty"` // set if the request that saved it selected a tenant
+	Tenant string      `json:"tenant,omitempty"` // of the request that created it
 	ID     string      `json:"id"`
 	Owner  *auth.Owner `json:"-"`
+
+	// tenant is Tenant, or the tenant in the scope of Owner. Earlier versions set Tenant only from a header.
+	tenant string
 }
 
 // key returns the key of the document's record.
@@ -26,7 +31,7 @@ func (o *Origin) key() string {
 	return documentPrefix + o.Kind + "/" + url.PathEscape(o.Team) + "/" + url.PathEscape(o.Tenant) + "/" + o.ID
 }
 
-// owner returns the zero value for an unrestricted group, including one without an Origin.
+// owner returns the zero value for a group of the operator, including one without an Origin.
 func (o *Origin) owner() auth.Owner {
 	if o == nil || o.Owner == nil {
 		return auth.Owner{}
@@ -34,40 +39,113 @@ func (o *Origin) owner() auth.Owner {
 	return *o.Owner
 }
 
-// scopeOf returns the scope with which the groups of a document are evaluated now.
-func (o *Options) scopeOf(origin *Origin) (*scope.Scope, error) {
+// Listed returns the origin for a response, with the tenant to which the document belongs.
+func (o Origin) Listed() *Origin {
+	o.Tenant = cmp.Or(o.Tenant, o.tenant)
+	return &o
+}
+
+// SavedAccess returns the team and the scope with which a document was saved, which stand for its access while it
+// is suspended.
+func (o *Origin) SavedAccess() *auth.Access {
+	saved, _ := scope.FromString(o.owner().Scope) // Catalog.AccessOf reports the error
+	return auth.NewAccess(o.Team, saved)
+}
+
+// party returns the owner with whose other groups a group shares slots, memory and limits. That of the operator's
+// groups is the zero value.
+func (g *GroupSpec) party() fair.Party {
+	switch {
+	case g.Origin != nil && g.Origin.Owner != nil:
+		return fair.Of(g.Origin.Team, g.Origin.tenant)
+	case g.Origin == nil && g.untrusted:
+		return fair.Party{Group: "namespace " + path.Dir(g.File)}
+	}
+	return fair.Party{}
+}
+
+// memoryParty is party for an untrusted group. The memory of the operator's stored groups is limited too.
+func (g *GroupSpec) memoryParty() fair.Party {
+	if p := g.party(); p != (fair.Party{}) {
+		return p
+	}
+	return fair.Party{Group: "operator"}
+}
+
+// accessOf returns what the groups of a document can do now. A nil Origin is unrestricted.
+func (o *Options) accessOf(origin *Origin) (*auth.Access, error) {
 	if origin == nil {
-		return nil, nil
+		return &auth.Access{}, nil
 	}
-	return origin.Owner.CurrentScope(o.AuthorScope, errSuspended)
+	return o.AccessOf(origin.Owner)
 }
 
-// confine applies the scope of ctx to a series that a rule writes. As for ingestion, it adds the missing labels
-// that the scope determines, and rejects a series outside the scope.
-func confine(ctx context.Context, series *labels.Builder) error {
-	s := scope.Of(ctx)
-	if s == nil {
-		return nil
+// problem returns why a group is not evaluated, or nil.
+func (o *Options) problem(g *GroupSpec) error {
+	if g.invalid != nil {
+		return g.invalid
 	}
-	s.Fixed().Range(func(l labels.Label) {
-		if series.Get(l.Name) == "" {
-			series.Set(l.Name, l.Value)
-		}
-	})
-	if ls := series.Labels(); !s.Matches(ls) {
-		return fmt.Errorf("%w: %.300s does not match %.300s; keep the labels of the scope in the expression, or add them to the rule's labels", errOutsideScope, ls, s)
-	}
-	return nil
+	_, err := o.accessOf(g.Origin)
+	return err
 }
 
-// confineAlert is confine for the labels of an alert. Both of its series must be in the scope.
-func confineAlert(ctx context.Context, alert *labels.Builder) error {
-	if scope.Of(ctx) == nil {
+// contextOf returns a context with the scope and the limits of an owner.
+func (o *Options) contextOf(ctx context.Context, a *auth.Access) context.Context {
+	return o.Quotas.ContextOf(a.Context(ctx), a.Caller)
+}
+
+// confineAlert is auth.Access.Confine for the labels of an alert, both of whose series must be in the scope.
+func confineAlert(a *auth.Access, alert *labels.Builder) error {
+	if a.Scope == nil {
 		return nil
 	}
 	defer alert.Del(commonmodel.MetricNameLabel)
-	if err := confine(ctx, alert.Set(commonmodel.MetricNameLabel, alertsMetric)); err != nil {
+	if err := a.Confine(alert.Set(commonmodel.MetricNameLabel, alertsMetric)); err != nil {
 		return err
 	}
-	return confine(ctx, alert.Set(commonmodel.MetricNameLabel, forStateMetric))
+	return a.Confine(alert.Set(commonmodel.MetricNameLabel, forStateMetric))
+}
+
+// Visibility is how much a request can see of a group or an SLO, in addition to the results in its scope.
+type Visibility int
+
+// The visibilities, in ascending order.
+const (
+	// VisibleIfOwned applies to the documents of other teams and tenants. They are visible only with a result that
+	// the request owns, and not through a shared selector.
+	VisibleIfOwned Visibility = iota
+	// VisibleIfInScope applies to the operator's groups. They are visible if they read or write only series in the scope.
+	VisibleIfInScope
+	// VisibleWithoutErrors applies to the documents of the request's team that read more series than the request.
+	VisibleWithoutErrors
+	// Visible includes errors and warnings. Such a document of its own team can also be changed by a request.
+	Visible
+)
+
+// visibility returns what a request can see of the groups of an origin, which is nil for those that are not stored.
+func (o *Options) visibility(request context.Context, origin *Origin) Visibility {
+	within, team := auth.ScopeOf(request), auth.Of(request).Team
+	if within == nil {
+		return Visible
+	}
+	if origin == nil || origin.Team == "" && origin.owner().Scope == "" {
+		return VisibleIfInScope
+	}
+	access, suspended := o.accessOf(origin)
+	if suspended != nil {
+		access = origin.SavedAccess()
+	}
+	switch {
+	case team != origin.Team && team != "":
+		return VisibleIfOwned
+	case access.IsWithin(request):
+		return Visible
+	case team == "":
+		return VisibleIfOwned
+	case suspended != nil && (origin.tenant == "" || !within.Narrow(access.Scope).IsEmpty()): // Any editor can take it over.
+		return Visible
+	case access.IsVisibleTo(request):
+		return VisibleWithoutErrors
+	}
+	return VisibleIfOwned
 }

@@ -34,6 +34,7 @@ type groupReport struct {
 	Scope   string `json:",omitempty"` // with which the group was stored
 	Local   bool   `json:",omitempty"` // every node reports its own alerts of the group
 	running bool   // on some node
+	problem error  // why this node cannot evaluate it
 	group   *group // nil if the report is from another node
 }
 
@@ -132,14 +133,15 @@ func (g *group) report(path string, f *filter) groupReport {
 	r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File, Stored: g.spec.Origin}, Scope: g.spec.Origin.owner().Scope,
 		Local: g.spec.local, running: g.mu.started, group: g}
 	g.mu.Unlock()
+	r.problem = g.o.problem(g.spec)
 	if path == pathAlerts {
 		for _, rule := range g.rules {
-			if rule.alerts != nil {
+			if rule.alerts != nil && r.problem == nil {
 				r.Alerts = append(r.Alerts, alertsJSON(rule.alerts.listed())...)
 			}
 		}
 	} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {
-		r.Group = f.group(g)
+		r.Group = f.group(g, r.problem)
 	}
 	return r
 }
@@ -189,7 +191,7 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 			list[i] = a.m.recalled(r.group.spec).report(path, f)
 		}
 	}
-	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running }); i >= 0 {
+	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running && r.problem == nil }); i >= 0 {
 		warnings = append(warnings, fmt.Sprintf("no reachable node evaluates some rule groups, such as %q, so their state is missing; retry in a few seconds", list[i].Group.Name))
 	}
 	return list, warnings

@@ -50,7 +50,7 @@ func (m *Manager) renewUnassigned() {
 func (m *Manager) recalled(s *GroupSpec) *group {
 	g := newGroup(s, m.o, m.metrics)
 	g.limitState(m.pool)
-	if !s.local {
+	if !s.local && m.o.problem(s) == nil {
 		g.recall()
 	}
 	return g

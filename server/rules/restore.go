@@ -18,7 +18,9 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // advanceRestore continues to restore the alerts of a rule after an iteration. Failed evaluations do not count,
@@ -179,7 +181,7 @@ func (r *Alerts) stored(ctx context.Context, o *Options, from, to time.Time) (ma
 	}
 	defer q.Close()
 	last := map[string]lastSample{}
-	set := q.Select(ctx, false, nil, ms...)
+	set := q.Select(scope.With(ctx, auth.AccessIn(ctx).Owns), false, nil, ms...) // Others can use the same name.
 	var it chunkenc.Iterator
 	for set.Next() {
 		s, l := set.At(), lastSample{v: staleNaN}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -101,12 +102,13 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 		return nil, err
 	}
 	lb := labels.NewBuilder(labels.EmptyLabels())
+	access := auth.AccessIn(ctx)
 	memory, state := budget.Meter{Read: budget.Of(ctx)}, int64(0)
 	for i := range v {
 		lb.Reset(v[i].Metric)
 		lb.Set(commonmodel.MetricNameLabel, r.spec.Name)
 		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, l.Value) })
-		if err := confine(ctx, lb); err != nil {
+		if err := access.Confine(lb); err != nil {
 			return nil, err
 		}
 		v[i].Metric, v[i].T = lb.Labels(), t.UnixMilli()

@@ -29,12 +29,14 @@ type Ruler struct{ Catalog *Catalog }
 type storedGroupJSON struct {
 	ID        string       `json:"id"`
 	Team      string       `json:"team"`
+	Tenant    string       `json:"tenant,omitempty"`
 	Namespace string       `json:"namespace"`
 	Version   string       `json:"version"`
-	Saved     int64        `json:"saved"` // Unix time
-	Author    string       `json:"author,omitempty"`
-	Scope     string       `json:"scope,omitempty"`
-	Error     string       `json:"error,omitempty"` // why it is not evaluated
+	Saved     int64        `json:"saved"`              // Unix time
+	Author    string       `json:"author,omitempty"`   // of the last change
+	Scope     string       `json:"scope,omitempty"`    // with which it is evaluated
+	ReadOnly  bool         `json:"readOnly,omitempty"` // its scope is wider than that of the request
+	Error     string       `json:"error,omitempty"`    // why it is not evaluated
 	Group     *storedGroup `json:"group"`
 }
 
@@ -122,7 +124,8 @@ func selectGroups(c *Collection, namespace, name string) ([]*Document, error) {
 	return list, nil
 }
 
-// writeGroups responds in Mimir's format. It omits paused, so that the result is also a valid rule file for other tools.
+// writeGroups responds in Mimir's format. It reports the rules that are not evaluated in comments, so that the result
+// is also a valid rule file for other tools.
 func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string) error {
 	list, err := selectGroups(c, namespace, name)
 	if err != nil {
@@ -134,9 +137,13 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string)
 	var body []byte
 	var previous string
 	for _, d := range list { // The encoder needs hundreds of bytes per value, so each group is encoded separately.
-		j := describeGroup(d)
+		j := c.describe(d)
+		comments := j.comments()
 		for i := range j.Group.Rules {
 			j.Group.Rules[i].Paused = nil
+		}
+		if j.Error != "" && len(rc.Response.Header.Peek("Warning")) == 0 {
+			rc.Response.Header.Set("Warning", fmt.Sprintf("299 - %+.600q", "group "+j.Group.Name+" is not evaluated: "+j.Error))
 		}
 		var out any = j.Group
 		if name == "" {
@@ -148,6 +155,7 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string)
 		if err != nil {
 			return err
 		}
+		body = append(body, comments...)
 		body = append(body, text...)
 	}
 	if len(list) == 0 {
@@ -157,6 +165,19 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string)
 	rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	rc.Response.SwapBody(body)
 	return nil
+}
+
+// comments returns a YAML comment for each reason why rules of the group are not evaluated.
+func (j *storedGroupJSON) comments() (text []byte) {
+	if j.Error != "" {
+		text = fmt.Appendf(text, "# NOT EVALUATED: %+q\n", j.Error)
+	}
+	for _, r := range j.Group.Rules {
+		if r.Paused != nil {
+			text = fmt.Appendf(text, "# PAUSED: %+q\n", r.Record+r.Alert)
+		}
+	}
+	return text
 }
 
 // reserveList charges a request for decoding documents and encoding them in its response.
@@ -176,7 +197,7 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (changedGr
 	}
 	id, previous := groupID(namespace, g.Name), &storedGroup{}
 	if d, err := c.Get(id); err == nil {
-		previous = describeGroup(d).Group
+		previous = c.describe(d).Group
 	}
 	g.keepPaused(previous)
 	text, err := json.Marshal(g)
@@ -207,18 +228,18 @@ func deleteGroups(c *Collection, namespace, name, version string) error {
 	return err
 }
 
-// list returns the groups of a collection. An admin who specifies no team gets those of all teams.
+// list returns the groups of all teams and tenants that the request can manage, unless it specifies one.
 func (r Ruler) list(rc *fasthttp.RequestCtx, c *Collection) (storedGroupList, error) {
-	documents := c.List()
-	if auth.ManagesAllTeams(rc) && !rc.QueryArgs().Has("team") {
-		documents = slices.DeleteFunc(r.Catalog.Documents(groupKind), func(d *Document) bool { return d.Tenant != "" })
-	}
+	allTeams := c.isAdmin && !rc.QueryArgs().Has("team")
+	documents := slices.DeleteFunc(r.Catalog.Documents(groupKind), func(d *Document) bool {
+		return d.Team != c.origin.Team && !allTeams || c.origin.Tenant != "" && d.tenant != c.origin.Tenant || c.visibility(d) < VisibleWithoutErrors
+	})
 	if err := reserveList(rc, documents); err != nil {
 		return storedGroupList{}, err
 	}
 	out := storedGroupList{make([]storedGroupJSON, len(documents))}
 	for i, d := range documents {
-		out.Groups[i] = describeGroup(d)
+		out.Groups[i] = c.describe(d)
 	}
 	return out, nil
 }
@@ -232,13 +253,18 @@ func (r Ruler) versions(c *Collection, id, version string) (groupVersionList, er
 	if err != nil {
 		return groupVersionList{}, err
 	}
-	return groupVersionList{Stored: new(describeGroup(d))}, nil
+	return groupVersionList{Stored: new(c.describe(d))}, nil
 }
 
-// describeGroup decodes a document. If it is corrupt, the group has only its name.
-func describeGroup(d *Document) storedGroupJSON {
+// describe decodes a document. If it is corrupt, the group has only its name.
+func (c *Collection) describe(d *Document) storedGroupJSON {
 	namespace, name, _ := splitGroupID(d.ID) // d.Err has the errors
 	g := &storedGroup{Name: name, Rules: []storedRule{}}
 	_ = json.Unmarshal(d.Text, g)
-	return storedGroupJSON{d.ID, d.Team, namespace, d.Version, d.Saved, d.SavedBy, d.owner().Scope, text(d.Err), g}
+	j := storedGroupJSON{ID: d.ID, Team: d.Team, Tenant: d.tenant, Namespace: namespace, Version: d.Version, Saved: d.Saved, Author: d.SavedBy,
+		Scope: d.owner().Scope, ReadOnly: c.visibility(d) != Visible, Error: text(c.c.Problem(d)), Group: g}
+	if access, err := c.c.AccessOf(&d.Origin); err == nil {
+		j.Scope = access.Scope.String()
+	}
+	return j
 }

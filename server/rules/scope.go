@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -17,25 +18,44 @@ import (
 // hiddenError replaces the error of a rule that reads series outside the scope, because it can name them.
 const hiddenError = "the rule failed; users without a scope can see the error"
 
+// ViewerKey returns a text that is equal for requests that can see the same rules, alerts and SLOs.
+func ViewerKey(request context.Context) string {
+	if scope.Of(request) == nil {
+		return ""
+	}
+	id := auth.Of(request)
+	return fmt.Sprintf("%q %q %q %q %q", id.Team, id.Role, auth.ScopeOf(request), scope.Of(request), auth.OwnedBy(request))
+}
+
 // restrict removes the alerts and rules that a scope may not see from the reports of all nodes, and the
 // groups that become empty. Other nodes therefore need not know the scope.
 func (a *API) restrict(request context.Context, reports []groupReport, warnings []string) ([]groupReport, []string) {
-	s, team := scope.Of(request), auth.Of(request).Team
-	if s == nil {
+	reads, owns := scope.Of(request), auth.OwnedBy(request)
+	if reads == nil {
 		return reports, warnings
 	}
 	var kept []groupReport
 	for _, r := range reports {
+		var origin *Origin
+		if r.Group.Stored != nil {
+			origin = a.m.originOf(r.Group.spec().Key())
+		}
+		if r.Group.Stored != nil && origin == nil { // This node has not loaded it yet, and does not know its owner.
+			continue
+		}
+		s, v := reads, a.m.o.visibility(request, origin)
+		if v == VisibleIfOwned {
+			s = owns
+		}
 		var visible ruleList
-		stored, _ := scope.FromString(r.Scope) // nil if it is invalid
-		confined := s.Narrow(stored).String() == r.Scope
-		isOwn := team != "" && r.Group.Stored != nil && r.Group.Stored.Team == team && r.Group.Stored.Tenant == ""
 		for _, rule := range r.Group.Rules {
-			if rule, ok := a.restrictRule(s, rule, confined); ok || isOwn && rule != nil {
+			if rule, ok := a.restrictRule(s, rule, v); ok {
 				visible = append(visible, rule)
 			}
 		}
-		if r.Group.Rules, r.Alerts = visible, restrictAlerts(s, r.Alerts); len(visible)+len(r.Alerts) > 0 {
+		r.Group.Rules = visible
+		r.Alerts = restrictAlerts(s, r.Alerts)
+		if len(visible)+len(r.Alerts) > 0 {
 			kept = append(kept, r)
 		}
 	}
@@ -52,28 +72,31 @@ func restrictAlerts(s *scope.Scope, list []alertJSON) []alertJSON {
 	})
 }
 
-// restrictRule returns an element of a ruleList as a scope sees it. A rule is visible if it reads only series
-// in the scope, writes only series in the scope, or has an active alert in the scope. confined means
-// that the rule is evaluated with a scope within s.
-func (a *API) restrictRule(s *scope.Scope, rule any, confined bool) (_ any, visible bool) {
+// restrictRule returns an element of a ruleList as a scope sees it. Any rule is visible if it has an active alert in
+// the scope, and one of the operator also if it reads or writes only series in the scope.
+func (a *API) restrictRule(s *scope.Scope, rule any, v Visibility) (_ any, visible bool) {
+	readsWithin := func(query string) bool { return v == Visible || v == VisibleIfInScope && a.readsWithin(s, query) }
+	writesWithin := func(output map[string]string) bool {
+		return v >= VisibleWithoutErrors || v == VisibleIfInScope && coversOrdinary(s, output)
+	}
 	switch r := rule.(type) {
 	case json.RawMessage: // from another node
 		var recording recordingJSON
 		var alerting alertingJSON
 		if json.Unmarshal(r, &alerting) == nil && alerting.Type == "alerting" {
-			return a.restrictRule(s, alerting, confined)
+			return a.restrictRule(s, alerting, v)
 		} else if json.Unmarshal(r, &recording) == nil {
-			return a.restrictRule(s, recording, confined)
+			return a.restrictRule(s, recording, v)
 		}
 	case recordingJSON:
-		reads, output := confined || a.readsWithin(s, r.Query), r.Labels.Map()
+		reads, output := readsWithin(r.Query), r.Labels.Map()
 		output[commonmodel.MetricNameLabel] = r.Name
 		if !reads {
 			r.LastError, r.Warnings, r.Infos = hideError(r.LastError), nil, nil
 		}
-		return r, reads || s.Covers(output)
+		return r, reads || writesWithin(output)
 	case alertingJSON:
-		reads, output := confined || a.readsWithin(s, r.Query), map[string]string{}
+		reads, output := readsWithin(r.Query), map[string]string{}
 		r.Labels.Range(func(l labels.Label) {
 			if !strings.Contains(l.Value, "{{") {
 				output[l.Name] = l.Value
@@ -92,13 +115,21 @@ func (a *API) restrictRule(s *scope.Scope, rule any, confined bool) (_ any, visi
 				r.State = alert.State
 			}
 		}
-		return r, reads || s.Covers(output) || len(r.Alerts) > 0
+		return r, reads || writesWithin(output) || len(r.Alerts) > 0
 	}
 	return nil, false
 }
 
+// coversOrdinary is scope.Scope.Covers for series that have auth.TeamLabel only if known specifies it. It modifies known.
+func coversOrdinary(s *scope.Scope, known map[string]string) bool {
+	if _, ok := known[auth.TeamLabel]; !ok {
+		known[auth.TeamLabel] = ""
+	}
+	return s.Covers(known)
+}
+
 func hideError(text string) string {
-	if text == "" || text == errSuspended.Error() {
+	if text == "" || strings.HasPrefix(text, auth.ErrSuspended.Error()) {
 		return text
 	}
 	return hiddenError
@@ -122,7 +153,7 @@ func (a *API) readsWithin(s *scope.Scope, query string) bool {
 					known[m.Name] = m.Value
 				}
 			}
-			selects, within = true, within && s.Covers(known)
+			selects, within = true, within && coversOrdinary(s, known)
 		}
 		return nil
 	})

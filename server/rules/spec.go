@@ -37,10 +37,12 @@ type GroupSpec struct {
 	// Late means that the source of the group can be slower than the first Manager.Set after a restart. The
 	// state of its alerts is then restored whenever the group is added.
 	Late bool
-	// Origin is set if the group is from a stored document, and restricts it to the scope of its author.
+	// Origin is set if the group is from a stored document, and restricts it to the scope of its owner.
 	Origin *Origin
 	// untrusted means that the author is not the operator, so the group's templates and state are limited.
 	untrusted bool
+	// invalid is why this node cannot load the document. The rules then have only their text, to be listed.
+	invalid error
 	// local means that every node evaluates the group on its own metrics; see Options.Gatherer.
 	local bool
 }
@@ -54,7 +56,7 @@ func (g *GroupSpec) Key() string {
 }
 
 func (g *GroupSpec) equal(o *GroupSpec) bool {
-	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() ||
+	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
 		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || len(g.Rules) != len(o.Rules) {
 		return false
 	}

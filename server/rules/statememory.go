@@ -1,12 +1,13 @@
 package rules
 
 import (
-	"path"
 	"sync"
 	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/internal/fair"
 )
 
 // smallState is the size up to which the state of a rule can use the memory that larger ones must leave free.
@@ -20,22 +21,19 @@ type statePool struct {
 	mu     sync.Mutex
 	free   int64 // negative if groups have arrived with more state than fits
 	large  int64 // the sum of the charges above smallState
-	owners map[string]int64
+	owners map[fair.Party]int64
+	groups map[string]int64 // by fair.Party.Group
+}
+
+func newStatePool(size int64) *statePool {
+	return &statePool{size: size, free: size, owners: map[fair.Party]int64{}, groups: map[string]int64{}}
 }
 
 // stateCharge is the part of a statePool that one rule uses. A nil *stateCharge has no limit.
 type stateCharge struct {
 	pool  *statePool
-	owner string
+	owner fair.Party
 	bytes atomic.Int64 // written under pool.mu
-}
-
-// team identifies the author of an untrusted group, for the limits that its groups share.
-func (g *GroupSpec) team() string {
-	if g.Origin != nil {
-		return documentPrefix + g.Origin.Team
-	}
-	return path.Dir(g.File) // the namespace of a Kubernetes object
 }
 
 // limitState makes the rules of an untrusted group use a pool, unless that is nil.
@@ -43,7 +41,7 @@ func (g *group) limitState(pool *statePool) {
 	if pool == nil || !g.spec.untrusted {
 		return
 	}
-	owner := g.spec.team()
+	owner := g.spec.memoryParty()
 	g.staleCharge = &stateCharge{pool: pool, owner: owner}
 	for _, r := range g.rules {
 		if r.charge = (&stateCharge{pool: pool, owner: owner}); r.alerts != nil {
@@ -72,8 +70,9 @@ func (r *Alerts) linksCharged() bool {
 	return r.linkBytes > 0
 }
 
-// grow charges n more bytes if they fit. One rule can use half of the pool, the large rules of an owner two
-// thirds, and an owner seven eighths, so that neither can take the memory of small rules and other owners.
+// grow charges n more bytes if they fit. One rule can use half of the pool, the large rules of a team two
+// thirds, and a team seven eighths, so that neither can take the memory of small rules and other teams. A tenant has the
+// same limits within the part that its team can use.
 // Small rules have a quarter of the pool even if large ones have filled it, as after the failure of another node.
 func (c *stateCharge) grow(n int64) bool {
 	if c == nil || n <= 0 {
@@ -81,11 +80,20 @@ func (c *stateCharge) grow(n int64) bool {
 	}
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()
-	rule, owner, free := c.bytes.Load()+n, c.pool.owners[c.owner]+n, c.pool.free-n
+	rule := c.bytes.Load() + n
+	team := c.pool.groups[c.owner.Group] + n
+	tenant := c.pool.owners[c.owner] + n
+	free := c.pool.free - n
 	if rule <= smallState {
 		free += max(0, c.pool.large-c.pool.size/4*3)
 	}
-	if owner/7 > free || rule > smallState && (owner+rule)/2 > free {
+	if team/7 > free {
+		return false
+	}
+	if c.owner.Tenant != "" {
+		free -= (free + team) / 8 // the part that the team must leave
+	}
+	if tenant/7 > free || rule > smallState && (tenant+rule)/2 > free {
 		return false
 	}
 	c.setLocked(rule)
@@ -111,8 +119,15 @@ func (c *stateCharge) setLocked(n int64) {
 	}
 	change := n - old
 	c.pool.free -= change
-	if c.pool.owners[c.owner] += change; c.pool.owners[c.owner] == 0 {
-		delete(c.pool.owners, c.owner)
+	addUsage(c.pool.owners, c.owner, change)
+	addUsage(c.pool.groups, c.owner.Group, change)
+}
+
+// addUsage changes an entry of a map, and deletes it if it becomes zero.
+func addUsage[K comparable](usage map[K]int64, key K, change int64) {
+	usage[key] += change
+	if usage[key] == 0 {
+		delete(usage, key)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/internal/admission"
+	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -183,7 +184,7 @@ func TestClusterChargesStateOnceUntilItIsDiscarded(t *testing.T) {
 func TestSmallRulesFitAfterLargeOnesHaveArrived(t *testing.T) {
 	withLimitedNode(t, false, func(n *limitedNode) {
 		for range 3 { // as from a node that has stopped
-			(&stateCharge{pool: n.m.pool, owner: "a"}).set(testStateBytes / 2)
+			(&stateCharge{pool: n.m.pool, owner: fair.Of("a", "")}).set(testStateBytes / 2)
 		}
 		rules := n.run(2*time.Second, alertGroup("b", "10"), alertGroup("c", "1000"))
 		require.Len(n.t, rules[0].alerts.Active(), 10)
@@ -200,7 +201,7 @@ func TestLongerExpressionIsNotCopiedToExistingAlerts(t *testing.T) {
 		require.Contains(n.t, n.mu.last.GeneratorURL, "expr=ALERTS%7Balertname%3D%22a%22%7D&")
 		n.run(2*time.Minute, alertGroup("a", "300 + 1"))
 		require.Contains(n.t, n.mu.last.GeneratorURL, "expr=300+%2B+1&")
-		require.Equal(n.t, "a", n.mu.last.Owner)
+		require.Equal(n.t, "namespace a", n.mu.last.Owner)
 	})
 }
 
@@ -233,7 +234,7 @@ func TestRestartAtTheLimitResolvesNoAlert(t *testing.T) {
 		g := alertGroup("a", "2000")
 		before := n.run(5*time.Second, g)[0].alerts.Active()
 		n.reopen(n.m.o)
-		(&stateCharge{pool: n.m.pool, owner: "b"}).set(testStateBytes / 2) // another rule was faster
+		(&stateCharge{pool: n.m.pool, owner: fair.Of("b", "")}).set(testStateBytes / 2) // another rule was faster
 		after := n.run(10*time.Second, g)[0].alerts.Active()
 		require.NotContains(n.t, strings.Join(n.sent(), ","), "resolved")
 		require.Len(n.t, after, len(before))

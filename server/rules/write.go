@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -17,6 +18,14 @@ import (
 // again when Append returns.
 type Appender interface {
 	Append(context.Context, *model.Batch) (model.AppendResult, error)
+}
+
+// limitedAppender enforces the series quota in the context of each call.
+type limitedAppender struct{ next Appender }
+
+// Append implements Appender.
+func (a limitedAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	return quota.Append(ctx, a.next, b)
 }
 
 var staleNaN = math.Float64frombits(value.StaleNaN)
@@ -56,7 +65,7 @@ func (g *GroupSpec) seriesReserve(rule *Spec) model.Reserve {
 		r.Use = model.ReserveAlerts
 	}
 	if g.untrusted {
-		r.Owner = g.team()
+		r.Owner = g.memoryParty().Key()
 	}
 	return r
 }

@@ -54,8 +54,8 @@ func TestRulesWriteWithTheirReserve(t *testing.T) {
 		require.Equal(t, map[string]model.Reserve{
 			"file_alert":  {Use: model.ReserveAlerts, Owner: file.Key()},
 			"file_record": {Use: model.ReserveRecordings, Owner: file.Key()},
-			"team_alert":  {Use: model.ReserveAlerts, Untrusted: true, Owner: "shop"},
-			"team_record": {Use: model.ReserveRecordings, Untrusted: true, Owner: "shop"},
+			"team_alert":  {Use: model.ReserveAlerts, Untrusted: true, Owner: "namespace shop"},
+			"team_record": {Use: model.ReserveRecordings, Untrusted: true, Owner: "namespace shop"},
 		}, recorder.byRule)
 	})
 }

@@ -11,10 +11,8 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const previewPath = Path + "_preview"
@@ -44,7 +42,7 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx, name string) (*storedSLO, err
 	d, err := collection.Get(id)
 	switch {
 	case rc.IsPut():
-		if err = a.checkSave(rc, name, d); err == nil {
+		if err = a.checkSave(rc, collection, name, d); err == nil {
 			d, err = collection.Save(id, version, rc.PostBody())
 		}
 	case err != nil:
@@ -60,20 +58,24 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx, name string) (*storedSLO, err
 }
 
 // checkSave validates the body of a request that replaces the current document, which is nil for a new SLO.
-func (a *API) checkSave(rc *fasthttp.RequestCtx, name string, current *rules.Document) error {
-	team, _, err := versioned.TeamOf(rc)
+func (a *API) checkSave(rc *fasthttp.RequestCtx, collection *rules.Collection, name string, current *rules.Document) error {
+	origin, err := collection.NextOrigin(url.PathEscape(name))
 	if err != nil {
 		return err
 	}
-	o, err := a.parseRequest(api.Context(context.Background(), rc), team, name, rc.PostBody())
+	access, err := a.o.Catalog.AccessOf(origin)
+	if err != nil {
+		return invalid(err)
+	}
+	o, err := a.parseRequest(api.Context(context.Background(), rc), origin.Team, name, rc.PostBody())
 	if err != nil {
 		return err
 	}
-	if err := o.checkScope(scope.Of(rc)); err != nil {
+	if err := o.checkScope(access); err != nil {
 		return invalid(err)
 	}
 	isNew := string(rc.QueryArgs().Peek("version")) == "0"
-	if isNew && current != nil || a.nameIsTaken(o.within(scope.Of(rc)), current) {
+	if isNew && current != nil || a.nameIsTaken(o.within(access), current) {
 		return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("an SLO named %q already exists; choose another name", name)}
 	}
 	return nil

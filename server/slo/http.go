@@ -1,23 +1,23 @@
 package slo
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
-	"slices"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	prommodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -97,14 +97,7 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 	case rc.IsOptions():
 		rc.SetStatusCode(fasthttp.StatusNoContent)
 	case rc.IsGet(), rc.IsHead():
-		var versions []byte // so that a client sees its own change
-		for _, d := range a.documents() {
-			versions = append(append(versions, d.Version...), ',')
-		}
-		body, err := a.cache.Get(context.Background(), versions, a.answer)
-		if s := scope.Of(rc); s != nil && err == nil {
-			body, err = restrict(body, s)
-		}
+		body, err := a.list(rc)
 		if err != nil {
 			api.Fail(rc, err)
 			break
@@ -127,52 +120,50 @@ func Schemas() map[string]any {
 	return map[string]any{"SLOs": statusList{}, "SLO": Status{}, "StoredSLO": storedSLO{}}
 }
 
-// answer computes the state of all objectives at one moment.
-func (a *API) answer(ctx context.Context) ([]byte, error) {
+// list returns the response with the SLOs that a request can see. It computes no others, and shares the work with
+// the requests that see the same.
+func (a *API) list(rc *fasthttp.RequestCtx) ([]byte, error) {
+	entries := a.visibleEntries(rc)
+	key := []byte(rules.ViewerKey(rc))
+	for _, e := range entries {
+		if e.document != nil { // so that a client sees its own change
+			key = fmt.Appendf(key, ",%s", e.document.Version)
+		}
+	}
+	within := scope.Of(rc)
+	name := client
+	if within != nil {
+		name += ": " + cmp.Or(auth.Of(rc).Team, quota.Client(rc))
+	}
+	return a.cache.Get(context.Background(), key, func(ctx context.Context) ([]byte, error) {
+		return a.encodeStatuses(context.WithValue(ctx, clientKey{}, name), within, entries)
+	})
+}
+
+// encodeStatuses computes the state of SLOs at one moment. within is the scope of the viewer.
+func (a *API) encodeStatuses(ctx context.Context, within *scope.Scope, entries []entry) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.o.Timeout)
 	defer cancel()
 	now := a.o.Clock.Now()
-	objectives := a.entries()
-	list := make([]Status, 0, len(objectives))
-	if len(objectives) > 0 {
-		recorded, err := recordedRatios(ctx, a.q, now)
+	list := make([]Status, 0, len(entries))
+	if len(entries) > 0 {
+		recorded, err := recordedRatios(scope.With(ctx, within), a.q, now)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range objectives {
+		for _, e := range entries {
 			list = append(list, a.statusOf(ctx, e, recorded, now))
 		}
 	}
 	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})
 }
 
-// restrict filters the response that all clients share. It keeps the SLOs whose recorded error ratios are all
-// in the scope. Their expressions may read other series, so it hides the errors and warnings that could name them.
-func restrict(body []byte, s *scope.Scope) ([]byte, error) {
-	var all struct{ Data statusList }
-	if err := json.Unmarshal(body, &all); err != nil {
-		return nil, err
-	}
-	list := []Status{}
-	for _, status := range all.Data.Objectives {
-		series, visible := maps.Clone(status.Labels), true
-		series[labelName] = status.Name
-		for window := range status.BurnRates {
-			series[prommodel.MetricNameLabel] = recordErrors + window
-			visible = visible && s.Matches(labels.FromMap(series))
-		}
-		if status.Error != "" && status.Error != errSuspended.Error() {
-			status.Error = "the SLO failed; users without a scope can see the error"
-		}
-		for i, text := range status.Warnings {
-			if text != excessWarning {
-				status.Warnings[i] = "the numbers may be estimates; users without a scope can see the reason"
-			}
-		}
-		status.Warnings = slices.Compact(status.Warnings)
-		if visible {
-			list = append(list, status)
-		}
-	}
-	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, all.Data.Time}})
+// client is the name of the API in the budget of reads. Each team has its own, which clientKey stores in a context.
+const client = "slo"
+
+type clientKey struct{}
+
+func queryOptions(ctx context.Context) query.QueryOptions {
+	name, _ := ctx.Value(clientKey{}).(string)
+	return query.QueryOptions{Client: cmp.Or(name, client)}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	prommodel "github.com/prometheus/common/model"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -72,7 +74,7 @@ func (r ratios) of(o *Objective) map[string][]float64 {
 
 // recordedRatios reads what the rules have recorded.
 func recordedRatios(ctx context.Context, q *query.Engine, now time.Time) (ratios, error) {
-	res, err := q.Instant(ctx, `{__name__=~"`+recordErrors+`.+",`+labelName+`!=""}`, now, query.QueryOptions{Client: "slo"})
+	res, err := q.Instant(ctx, `{__name__=~"`+recordErrors+`.+",`+labelName+`!=""}`, now, queryOptions(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -99,17 +101,36 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	if e.document != nil && now.Sub(time.Unix(e.document.Saved, 0)) < longInterval+shortInterval {
 		recorded = nil
 	}
+	if e.document != nil {
+		ctx = a.o.Catalog.Context(ctx, e.access)
+	}
 	if e.err == nil {
-		s = a.status(scope.With(ctx, e.scope), e.Objective, recorded.of(e.Objective), now)
+		s = a.status(ctx, e.Objective, recorded.of(e.Objective), now)
 	} else {
 		s = newStatus(e.Objective)
 		s.State, s.Error = "error", e.err.Error()
 		s.deriveAlerts(e.Objective)
 	}
 	if e.document != nil {
-		s.Stored = &e.document.Origin
+		s.Stored = e.document.Listed()
+	}
+	if e.restricted {
+		s.hideDetails(errors.Is(e.err, errSuspended) || errors.Is(e.err, auth.ErrSuspended))
 	}
 	return s
+}
+
+// hideDetails replaces the texts that can name series outside the viewer's scope.
+func (s *Status) hideDetails(suspended bool) {
+	if s.Error != "" && !suspended {
+		s.Error = "the SLO failed; users without a scope can see the error"
+	}
+	for i, text := range s.Warnings {
+		if text != excessWarning {
+			s.Warnings[i] = "the numbers may be estimates; users without a scope can see the reason"
+		}
+	}
+	s.Warnings = slices.Compact(s.Warnings)
 }
 
 // newStatus returns a status whose numbers are unknown.
@@ -180,9 +201,9 @@ func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Ti
 	if err != nil {
 		return err
 	}
-	within := scope.Of(ctx)
+	within, options := scope.Of(ctx), queryOptions(ctx)
 	notes, err := a.notes.Get(ctx, fmt.Appendf(nil, "%q %s", within.String(), expr), func(ctx context.Context) ([]byte, error) {
-		res, err := a.q.Instant(scope.With(ctx, within), expr, now, query.QueryOptions{Client: "slo"})
+		res, err := a.q.Instant(scope.With(ctx, within), expr, now, options)
 		if err != nil {
 			return nil, err
 		}
@@ -206,7 +227,7 @@ func (a *API) compute(ctx context.Context, o *Objective, w time.Duration, now ti
 }
 
 func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64, error) {
-	res, err := a.q.Instant(ctx, expr, now, query.QueryOptions{Client: "slo"})
+	res, err := a.q.Instant(ctx, expr, now, queryOptions(ctx))
 	if err != nil {
 		return nil, err
 	}

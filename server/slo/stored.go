@@ -2,6 +2,7 @@ package slo
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -52,7 +54,7 @@ var errSuspended = errors.New("this stored SLO is suspended because the configur
 
 // conflict implements rules.Kind.Conflict. A configured SLO takes precedence, because a reload cannot depend on stored ones.
 func conflict(d *rules.Document, configured []rules.GroupSpec) error {
-	stored := objectiveOf(&d.Groups[0]).within(savedScope(d))
+	stored := objectiveOf(&d.Groups[0]).within(d.SavedAccess())
 	if slices.ContainsFunc(configured, func(g rules.GroupSpec) bool {
 		return g.File == rules.SLOFile && g.Name == d.Groups[0].Name && len(g.Rules) > 0 && stored.collides(objectiveOf(&g))
 	}) {
@@ -64,14 +66,6 @@ func conflict(d *rules.Document, configured []rules.GroupSpec) error {
 // objectiveOf returns the name and the labels of the SLO that has generated a group.
 func objectiveOf(g *rules.GroupSpec) *Objective {
 	return &Objective{Name: g.Rules[0].Labels.Get(labelName), Labels: g.Rules[0].Labels.Map()}
-}
-
-// savedScope returns the scope that the author of a document had when it was saved.
-func savedScope(d *rules.Document) (s *scope.Scope) {
-	if d.Owner != nil {
-		s, _ = scope.FromString(d.Owner.Scope) // Catalog.ScopeOf reports the error
-	}
-	return s
 }
 
 func decodeDefinition(text []byte) (d definition, _ error) {
@@ -129,20 +123,32 @@ func parseStored(team, id string, text []byte, p parser.Parser) (*Objective, err
 	return o, nil
 }
 
-// within returns the SLO with the labels that a scope adds to the results of its rules.
-func (o Objective) within(s *scope.Scope) *Objective {
-	all := s.Fixed().Map()
-	delete(all, prommodel.MetricNameLabel)
-	maps.Copy(all, o.Labels)
-	o.Labels = all
+// confined returns the labels of one of the series that the rules of the SLO record with an access.
+func (o *Objective) confined(access *auth.Access) (labels.Labels, error) {
+	series := labels.NewBuilder(labels.FromMap(o.allLabels())).Set(prommodel.MetricNameLabel, recordLeft)
+	err := access.Confine(series)
+	return series.Labels(), err
+}
+
+// within returns the SLO with the labels that an access adds to the results of its rules.
+func (o Objective) within(access *auth.Access) *Objective {
+	series, _ := o.confined(access) // checkScope reports the error
+	o.Labels = series.Map()
+	delete(o.Labels, prommodel.MetricNameLabel)
+	delete(o.Labels, labelName)
 	return &o
 }
 
-// checkScope returns an error if the rules of the SLO could not record its series with a scope.
-func (o *Objective) checkScope(s *scope.Scope) error {
-	series := o.within(s).allLabels()
-	if series[prommodel.MetricNameLabel] = recordLeft; !s.Matches(labels.FromMap(series)) {
-		return fmt.Errorf("labels: the series of the SLO would be outside your scope %.300s; add labels that match it", s)
+// checkScope returns an error if the rules of the SLO could not record its series, or would not find them again.
+func (o *Objective) checkScope(access *auth.Access) error {
+	series, err := o.confined(access)
+	if err != nil {
+		return fmt.Errorf("labels: the series of the SLO would be outside your scope %.300s; add labels that match it", access.Scope)
+	}
+	for name, value := range o.Labels {
+		if series.Get(name) != value {
+			return fmt.Errorf("labels: %s=%.100q is outside your scope; remove this label", name, value)
+		}
 	}
 	return nil
 }
@@ -161,14 +167,16 @@ func (o *Objective) collides(other *Objective) bool {
 type entry struct {
 	*Objective
 	document *rules.Document // nil if it is from the configuration file
-	scope    *scope.Scope
+	access   *auth.Access
 	err      error // why its rules are not evaluated
+	// restricted means that the viewer cannot read all series that the SLO does, which errors and warnings can name.
+	restricted bool
 }
 
 // entries returns all SLOs.
 func (a *API) entries() (list []entry) {
 	for _, o := range *a.objectives.Load() {
-		list = append(list, entry{Objective: &o})
+		list = append(list, entry{Objective: &o, access: &auth.Access{}})
 	}
 	for _, d := range a.documents() {
 		o, err := decodeStored(d.Team, d.ID, d.Text)
@@ -176,13 +184,41 @@ func (a *API) entries() (list []entry) {
 			name, _ := url.PathUnescape(d.ID)
 			o = &Objective{Name: name, Window: DefaultWindow}
 		}
-		s, suspended := a.o.Catalog.ScopeOf(&d.Origin)
+		access, suspended := a.o.Catalog.AccessOf(&d.Origin)
 		if suspended != nil {
-			s = savedScope(d) // for the labels that decide who sees the error
+			access = d.SavedAccess()
 		}
-		list = append(list, entry{o.within(s), d, s, errors.Join(d.Err, suspended)})
+		list = append(list, entry{Objective: o.within(access), document: d, access: access, err: errors.Join(d.Err, suspended)})
 	}
 	return list
+}
+
+// visibleEntries returns the SLOs that a request can see. Unless it can read all that an SLO reads, the error
+// ratios that this records must be in its scope.
+func (a *API) visibleEntries(request context.Context) (list []entry) {
+	for _, e := range a.entries() {
+		within, v := scope.Of(request), rules.VisibleIfInScope
+		if within == nil {
+			v = rules.Visible
+		} else if e.document != nil {
+			v = a.o.Catalog.Visibility(request, &e.document.Origin)
+		}
+		if v == rules.VisibleIfOwned {
+			within = auth.OwnedBy(request)
+		}
+		e.restricted = v != rules.Visible
+		if !e.restricted || e.recordsWithin(within) {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+func (o *Objective) recordsWithin(s *scope.Scope) bool {
+	series := labels.NewBuilder(labels.FromMap(o.allLabels()))
+	return !slices.ContainsFunc(o.windows(), func(w time.Duration) bool {
+		return !s.Matches(series.Set(prommodel.MetricNameLabel, recordErrors+windowName(w)).Labels())
+	})
 }
 
 func (a *API) documents() []*rules.Document {

@@ -102,7 +102,7 @@ func TestWatcher(t *testing.T) {
 	}
 
 	w.Set(none)
-	w.refreshAll(t.Context())
+	w.RefreshAll(t.Context())
 	require.Equal(t, []string{"rules: none on n1, n3; 2 groups on n2"}, describeDifferences(w.Differences()))
 	require.Equal(t, "n2", choose("n3", true), "only n2 has the rules")
 	require.Equal(t, "n3", choose("n3", false))
@@ -112,6 +112,6 @@ func TestWatcher(t *testing.T) {
 	require.Equal(t, "n2", choose("n2", true))
 
 	delete(c, "n3")
-	w.refreshAll(t.Context())
+	w.RefreshAll(t.Context())
 	require.Empty(t, w.Differences())
 }

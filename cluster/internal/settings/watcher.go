@@ -146,6 +146,31 @@ func (w *Watcher) Differences() []Difference {
 	return w.mu.differences
 }
 
+// Support implements cluster.Node.SettingSupport.
+func (w *Watcher) Support(setting, item string) (same, other int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	digestOf := func(r Report) string {
+		if item == "" {
+			return r.Settings[setting].Digest
+		}
+		return r.Settings[setting].Items[item]
+	}
+	own := digestOf(w.mu.reports[w.peers.Self()])
+	others := map[string]int{}
+	for _, r := range w.mu.reports {
+		switch digest := digestOf(r); digest {
+		case "":
+		case own:
+			same++
+		default:
+			others[digest]++
+			other = max(other, others[digest])
+		}
+	}
+	return same, other
+}
+
 // Update fetches the reports of the other nodes that are not at the given revisions.
 func (w *Watcher) Update(ctx context.Context, revisions map[string]uint64) {
 	var wg sync.WaitGroup
@@ -159,7 +184,7 @@ func (w *Watcher) Update(ctx context.Context, revisions map[string]uint64) {
 func (w *Watcher) Run(ctx context.Context) {
 	var logged []string
 	for {
-		w.refreshAll(ctx)
+		w.RefreshAll(ctx)
 		var current []string
 		for _, d := range w.Differences() {
 			if current = append(current, d.String()); !slices.Contains(logged, d.String()) {
@@ -175,8 +200,8 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// refreshAll updates the reports of the other members, and discards those of former members.
-func (w *Watcher) refreshAll(ctx context.Context) {
+// RefreshAll updates the reports of the other members, and discards those of former members.
+func (w *Watcher) RefreshAll(ctx context.Context) {
 	var members []string
 	if w.Report(w.peers.Self()).Revision != 0 { // otherwise there is nothing to compare with
 		members = w.members.Names()

@@ -187,6 +187,7 @@ func (in *instance) finishStartup() error {
 	}
 	in.services.apply(in.settings, in.env.cfg)
 	in.services.reportConditions()
+	in.services.compareAccess()
 	in.services.mount(in.front)
 	if err := in.env.health.ready(); err != nil {
 		in.env.log.Info("started; not ready yet", "err", err)

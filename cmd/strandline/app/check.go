@@ -27,7 +27,7 @@ func Check(c *config.Config) error {
 	}
 	o := &server.Options{Insecure: c.Insecure}
 	var err error
-	if o.Auth, err = newAuthenticator(c, nil, nil); err != nil {
+	if o.Auth, err = newAuthenticator(c, c, nil, nil); err != nil {
 		errs = append(errs, err)
 	}
 	if c.TLSCert != "" {

@@ -30,6 +30,8 @@ type environment struct {
 	budget  *budget.Budget  // of all reads; set after the memory limit is known
 	reloads *reloadStatus
 	health  health
+	// accessCompared is set once this node has compared its access settings with those of the other nodes.
+	accessCompared atomic.Bool
 
 	kubernetesLog kube.ClientLog // installed only if the server owns the process
 }

@@ -73,7 +73,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	o := &server.Options{
 		Memory: f.bodies, WriteReserve: env.memory().bodies / 2, SlowBodyBytes: env.memory().bodies / 4 * 3,
 		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
-		TenantLabel: c.TenantLabel, Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
+		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers, Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
 		Budget: env.budget, QueueTimeout: c.QueryTimeout,
 		Ready: env.health.ready, Degraded: env.health.degraded, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
@@ -86,7 +86,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	if env.traces != nil {
 		o.Tracer = env.traces
 	}
-	if f.auth, err = newAuthenticator(c, nil, f.log); err != nil {
+	if f.auth, err = newAuthenticator(c, c, nil, f.log); err != nil {
 		return err
 	}
 	o.Auth = f.auth
@@ -129,6 +129,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 		return err
 	}
 	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
+	f.ingest.ReserveTeamLabel(f.server.Authenticator().HasTeams())
 	f.drops.Require(requiredLabels(env.cfg, env.cfg))
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
@@ -137,7 +138,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 
 // apply applies reloaded settings. If it fails, authentication, relabeling, hosts and origins are unchanged.
 func (f *frontend) apply(c, initial *config.Config) error {
-	a, err := newAuthenticator(c, f.auth, f.log)
+	a, err := newAuthenticator(c, initial, f.auth, f.log)
 	if err != nil {
 		return err
 	}
@@ -150,6 +151,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 		return err
 	}
 	f.auth = a
+	f.ingest.ReserveTeamLabel(a.HasTeams())
 	f.drops.Require(requiredLabels(c, initial))
 	f.ingest.SetRelabeling(c.WriteRelabelConfigs, divideMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.server.SetHosts(c.Hosts)
@@ -177,12 +179,14 @@ func (f *frontend) closeAuditLog() {
 }
 
 // newAuthenticator returns nil if no credentials are configured. previous and log may be nil.
-func newAuthenticator(c *config.Config, previous *auth.Authenticator, log *slog.Logger) (*auth.Authenticator, error) {
+func newAuthenticator(c, initial *config.Config, previous *auth.Authenticator, log *slog.Logger) (*auth.Authenticator, error) {
 	o := c.AuthOptions()
 	if o == nil {
 		return nil, nil
 	}
-	o.Previous, o.Logger = previous, log
+	o.Previous = previous
+	o.Logger = log
+	o.TenantLabel = initial.TenantLabel // A new one requires a restart.
 	return auth.New(o)
 }
 

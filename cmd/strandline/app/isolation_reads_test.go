@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -199,14 +200,20 @@ func checkDelete(w *isolation) {
 		name := "deleted_by_" + c.token
 		w.write(func(ls labels.Labels) string { return fmt.Sprintf("%s%s 1 %d\n", name, openMetricsLabels(ls), w.now) })
 		target := "/api/v1/admin/tsdb/delete_series?match[]=" + name
-		_, text := w.send(w.url, c.token, "POST", target+"&dry_run=true", "")
-		require.Contains(w.t, text, fmt.Sprintf(`"series":%d,`, len(w.visible(c))))
+		selectsShared := slices.ContainsFunc(w.series, func(ls labels.Labels) bool { return c.sees(ls) && !w.owns(c, ls) })
+		_, preview := w.send(w.url, c.token, "POST", target+"&dry_run=true", "")
 		status, text := w.send(w.url, c.token, "POST", target, "")
-		require.Equal(w.t, 204, status, text)
+		if selectsShared {
+			require.Contains(w.t, preview, "does not own")
+			require.Equal(w.t, 400, status, text)
+		} else {
+			require.Contains(w.t, preview, fmt.Sprintf(`"series":%d,`, len(w.visible(c))))
+			require.Equal(w.t, 204, status, text)
+		}
 
 		var others []string
 		for _, ls := range w.series {
-			if !c.sees(ls) {
+			if !c.sees(ls) || selectsShared {
 				others = append(others, ls.Get("id"))
 			}
 		}

@@ -108,6 +108,14 @@ func (c *scopedClient) sees(ls labels.Labels) bool {
 	})
 }
 
+// owns reports whether a series matches a selector of the client that no other client has.
+func (w *isolation) owns(c *scopedClient, ls labels.Labels) bool {
+	own := slices.DeleteFunc(slices.Clone(c.selectors), func(s string) bool {
+		return slices.ContainsFunc(w.clients, func(other *scopedClient) bool { return other != c && slices.Contains(other.selectors, s) })
+	})
+	return (&scopedClient{selectors: own}).sees(ls)
+}
+
 // seriesID matches the value of the label id, which is unique to each of isolation.series.
 var seriesID = regexp.MustCompile(`sid\d\d`)
 

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/dash"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -64,7 +65,15 @@ func seriesLimits(c *config.Config, tenantLabel string) engine.SeriesLimits {
 		limits.Selectors = append(limits.Selectors, engine.SelectorLimit{Matchers: l.Matchers, Series: l.Series})
 	}
 	for _, l := range c.TenantLimits {
-		if l.Series > 0 && tenantLabel != "" { // A new tenant-label requires a restart.
+		if tenantLabel == "" { // A new tenant-label requires a restart.
+			break
+		}
+		if l.Tenant == quota.AnyTenant {
+			limits.PerValue.Label = tenantLabel
+			limits.PerValue.Series = l.Series
+			limits.PerValue.Setting = "tenant-limits"
+		} else if l.Series > 0 {
+			limits.PerValue.Except = append(limits.PerValue.Except, l.Tenant)
 			tenant := labels.MustNewMatcher(labels.MatchEqual, tenantLabel, l.Tenant)
 			limits.Selectors = append(limits.Selectors, engine.SelectorLimit{Matchers: []*labels.Matcher{tenant}, Series: l.Series, Setting: "tenant-limits"})
 		}
@@ -142,6 +151,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Schemas:           responseSchemas(),
 	}
 	o.Recover, o.ReleaseObjects, o.Splitter = store.recover, store.releaseObjects, splitter{store}
+	o.PendingDeletes = func() (int, int) { return store.db.Stats().Deletes, engine.MaxPendingDeletes }
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot
 	o.WriteRelabelConfigs = func() []*relabel.Config { return env.reloads.current().WriteRelabelConfigs }
 	o.TryRetention = func(ctx context.Context, p *api.RetentionProposal) (*api.RetentionPreview, error) {

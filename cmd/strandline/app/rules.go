@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -19,11 +21,13 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // The values of rules.GroupSpec.File for the groups that are not from rule-files.
@@ -94,7 +98,8 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		return nil, err
 	}
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(store.db), Store: store.db, Notifier: r.sender,
-		Budget: env.budget, StateBytes: env.memory().ruleState, AuthorScope: front.server.AuthorScope,
+		Budget: env.budget, StateBytes: env.memory().ruleState, AccessOf: front.server.AccessOf, Quotas: front.server.Quotas(),
+		TeamDiffers: func(team string) bool { return env.accessDiffers(auth.TeamSetting(team), false) },
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
 		Starting: starting,
@@ -134,13 +139,17 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if store.cluster != nil {
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
-	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync, AuthorScope: front.server.AuthorScope,
+	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
+		AccessOf: front.server.AccessOf, Quotas: front.server.Quotas(), Budget: env.budget,
 		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster, c.Isolated), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Outages: o.Outages, Clock: o.Clock,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
 		return nil, err
 	}
+	env.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_rules_suspended",
+		Help: "Number of stored rule groups, SLOs and alert subscriptions that this node cannot evaluate, because they are invalid or their team is not configured."},
+		func() float64 { return float64(len(r.suspended())) }))
 	return r, nil
 }
 
@@ -160,13 +169,25 @@ func checkStorage(ctx context.Context, store *storage, o *rules.Options) error {
 	return o.Sync(ctx, nil)
 }
 
-// notifications reports the stored rules that this node cannot load, for example after a change of promql-features.
+// suspended describes each stored group, SLO and subscription that this node cannot evaluate, for example after a change
+// of promql-features or the removal of a team.
+func (r *ruleService) suspended() (list []string) {
+	for _, d := range r.catalog.Suspended() {
+		list = append(list, fmt.Sprintf("%s: %.300s", d.ID, r.catalog.Problem(d)))
+	}
+	for name, err := range r.alerts.Suspended() {
+		list = append(list, fmt.Sprintf("%s: %.300s", name, err))
+	}
+	return list
+}
+
+// notifications reports the stored rules that this node cannot evaluate.
 func (r *ruleService) notifications() []api.Notification {
-	invalid := r.catalog.Invalid()
-	if len(invalid) == 0 {
+	suspended := r.suspended()
+	if len(suspended) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%d stored rule groups or SLOs are invalid and are not evaluated, such as %s: %.300s", len(invalid), invalid[0].ID, invalid[0].Err)
+	text := fmt.Sprintf("%d stored rule groups, SLOs or alert subscriptions are not evaluated, such as %s", len(suspended), slices.Min(suspended))
 	return []api.Notification{{Text: text, Date: time.Now().UTC(), Active: true}}
 }
 
@@ -183,11 +204,14 @@ func (r *ruleService) newLeadership(node *cluster.Node, isolated bool) rules.Lea
 	return r.leads
 }
 
-// ruleQuery is rules.EngineQuery, but also uses the reserve for rules on other nodes.
+// ruleQuery is rules.EngineQuery, but the operator's rules also use the reserve for rules on other nodes.
 func ruleQuery(q *query.Engine, client string) rules.QueryFunc {
 	run := rules.EngineQuery(q, client)
 	return func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
-		return run(rpc.WithRule(ctx), expr, t)
+		if read := budget.Of(ctx); read == nil || read.HasPriority() {
+			ctx = rpc.WithRule(ctx)
+		}
+		return run(ctx, expr, t)
 	}
 }
 

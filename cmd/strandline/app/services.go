@@ -33,6 +33,7 @@ import (
 // services are the components that need the open storage.
 type services struct {
 	env        *environment
+	server     *server.Server
 	store      *storage
 	query      *query.Engine
 	tracker    *querytracker.Tracker // nil if its file could not be created
@@ -55,7 +56,7 @@ type services struct {
 
 // startServices starts all services. It takes ownership of store, and closes it if it fails.
 func startServices(env *environment, front *frontend, store *storage) (_ *services, err error) {
-	s, c := &services{env: env, store: store}, env.cfg
+	s, c := &services{env: env, server: front.server, store: store}, env.cfg
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -89,7 +90,8 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	o.Usage = s.tenants.Report
 	others := o.Notifications
 	o.Notifications = func() []api.Notification {
-		return slices.Concat(others(), s.rules.notifications(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
+		_, loaded := env.reloads.last()
+		return slices.Concat(others(), sharedSelectorNotifications(front.server.Authenticator(), loaded), s.rules.notifications(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
 	}
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err
@@ -192,11 +194,12 @@ func responseSchemas() map[string]any {
 func (s *services) apply(c *settings, initial *config.Config) {
 	if s.store.cluster != nil {
 		shared := sharedSettings(c, initial)
+		addAccessSettings(shared, s.server.Authenticator())
 		s.store.cluster.SetSettings(shared)
 		s.assignment.SetSettings(workSettingsDigest(shared))
 	}
 	s.store.db.SetSeriesLimits(seriesLimits(c.Config, initial.TenantLabel))
-	s.tenants.SetTeams(teamsOf(c.Config))
+	s.tenants.SetTeams(teamsOf(s.server.Authenticator()))
 	s.setRetention(c.Config)
 	s.query.SetSubqueryStep(c.RuleInterval)
 	s.live.api.SetOrigins(liveOrigins(c.Config, initial))

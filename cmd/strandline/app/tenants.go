@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/tenants"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -13,24 +14,25 @@ func newTenants(env *environment, front *frontend, store *storage) *tenants.Serv
 	if store.cluster != nil {
 		t.Cluster = store.cluster
 	}
-	t.SetTeams(teamsOf(env.cfg))
+	t.SetTeams(teamsOf(front.server.Authenticator()))
 	env.reg.MustRegister(t)
 	return t
 }
 
-// teamsOf returns the selectors in the scopes of each team's credentials.
-func teamsOf(c *config.Config) tenants.Teams {
-	teams, seen := tenants.Teams{}, map[[2]string]bool{}
-	eachScope(c, func(team string, s *scope.Scope) {
-		if key := [2]string{team, s.String()}; team != "" && s != nil && !seen[key] {
-			teams[team], seen[key] = append(teams[team], slices.Concat(s.Unions()...)...), true // A credential has one union.
-		}
-	})
-	return teams
+// teamsOf returns the selectors of each team's series. a may be nil.
+func teamsOf(a *auth.Authenticator) tenants.Teams {
+	if a == nil {
+		return tenants.Teams{}
+	}
+	return a.TeamScopes()
 }
 
-// eachScope calls add with the team and the scope of each credential. Either can be missing.
+// eachScope calls add with each scope of a team or a credential. The team or the scope can be missing.
 func eachScope(c *config.Config, add func(team string, s *scope.Scope)) {
+	for _, t := range c.Teams {
+		add(t.Name, t.Scope)
+		add(t.Name, t.AlsoReads)
+	}
 	for _, u := range c.Users {
 		add(u.Team, u.Scope)
 	}

@@ -189,6 +189,14 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} is failing to send alerts to {{ $labels.alertmanager }}.'
       description: Check the URL in the alertmanagers setting, and that Alertmanager is running. The server log shows the error.
+  # A cluster assigns a group to the nodes that can evaluate it, if there are any.
+  - alert: StrandlineRulesSuspended
+    expr: min without (instance, node) (strandline_rules_suspended) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} stored rule groups, SLOs or alert subscriptions are not evaluated, so their alerts cannot fire.'
+      description: Their team was removed or renamed, or they are invalid with the current settings. See the notifications in the web UI, and Alerts > Rules.
   - alert: StrandlineBackupFails
     expr: strandline_backup_last_successful == 0
     labels: {severity: warning}

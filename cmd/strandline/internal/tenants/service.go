@@ -71,13 +71,13 @@ type peerTotals = map[string]map[string]int64
 // chargePeerSamples charges the increase since the previous totals, and returns the current ones. The samples of
 // a node that was unreachable are not charged later, because the tenant's unused quota has expired by then.
 func (s *Service) chargePeerSamples(ctx context.Context, previous peerTotals) peerTotals {
-	if len(s.Quotas.TenantSamples()) == 0 {
+	if !s.Quotas.HasTenantLimits() {
 		return nil
 	}
 	current, _ := fanout.Ask[map[string]int64](ctx, s.Cluster, pathSamples, peerTimeout)
 	for node, totals := range current {
 		for tenant, total := range totals {
-			if before, ok := previous[node][tenant]; ok && total > before { // It is lower after a restart.
+			if before := previous[node][tenant]; previous[node] != nil && total > before { // It is lower after a restart.
 				s.Quotas.ChargeTenant(tenant, total-before)
 			}
 		}

@@ -1,0 +1,74 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
+)
+
+// compareTimeout limits how long a starting node waits for the settings of the others.
+const compareTimeout = time.Second
+
+// addAccessSettings adds the scope in effect of each team and credential to the items of the setting teams. They do
+// not change its digest, because the settings that they derive from are compared themselves. a may be nil.
+func addAccessSettings(shared map[string]cluster.Setting, a *auth.Authenticator) {
+	items := shared["teams"].Items
+	items[server.AuthenticationSetting] = strconv.FormatBool(a != nil)
+	if a == nil {
+		return
+	}
+	for key, contents := range a.AccessSettings() {
+		items[key] = digest(contents)
+	}
+}
+
+// compareAccess fetches the settings of the other nodes, so that accessDiffers is correct for the first request.
+func (s *services) compareAccess() {
+	if s.store.cluster != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), compareTimeout)
+		defer cancel()
+		s.store.cluster.RefreshSettings(ctx)
+	}
+	s.env.accessCompared.Store(true)
+}
+
+// accessDiffers implements server.Options.AccessDiffers.
+func (e *environment) accessDiffers(key string, permissive bool) bool {
+	if e.cfg.ClusterNode == "" {
+		return false
+	}
+	node := e.health.cluster.Load()
+	if node == nil || !e.accessCompared.Load() {
+		return key == server.TenantLabelSetting && permissive // An early write must not lose its tenant.
+	}
+	setting, item := "teams", key
+	if key == server.TenantLabelSetting {
+		setting, item = key, ""
+	}
+	same, other := node.SettingSupport(setting, item)
+	return other > same || other > 0 && other == same && permissive
+}
+
+// sharedSelectorNotifications suggests also-reads for each selector that is in the scope of several teams.
+func sharedSelectorNotifications(a *auth.Authenticator, since time.Time) (list []api.Notification) {
+	if a == nil {
+		return nil
+	}
+	shared := a.SharedSelectors()
+	for _, selector := range slices.Sorted(maps.Keys(shared)) {
+		text := fmt.Sprintf("The selector %s is in the scope of several teams (%s), so none of them owns its series: they cannot silence its alerts, "+
+			"and the results of their rules get the label %s. Define the teams in teams, with the selector in the scope of at most one and in also-reads of the others.",
+			selector, strings.Join(shared[selector], ", "), auth.TeamLabel)
+		list = append(list, api.Notification{Text: text, Date: since.UTC(), Active: true})
+	}
+	return list
+}

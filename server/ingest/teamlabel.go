@@ -1,0 +1,45 @@
+package ingest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+var errTeamLabel = fmt.Errorf("%w: the label %s is reserved for the results of a team's rules; drop or rename it, or import as an admin without a scope",
+	model.ErrBadLabels, auth.TeamLabel)
+
+// ReserveTeamLabel sets whether series with auth.TeamLabel are rejected, unless an admin without a scope sends them.
+// Otherwise, any scraped application could put series in the scope of any team. It is safe for concurrent use.
+func (h *Handler) ReserveTeamLabel(reserved bool) { h.teamLabelReserved.Store(reserved) }
+
+// mayHaveTeamLabel reports whether a key contains the name of the label after the last byte of its length, which is
+// 0 in an overlong encoding. These bytes are rare, so the search is fast.
+func mayHaveTeamLabel(s model.BatchSeries) bool {
+	const afterLength, afterOverlong = string(rune(len(auth.TeamLabel))) + auth.TeamLabel, "\x00" + auth.TeamLabel
+	return bytes.Contains(s.Key, []byte(afterLength)) || bytes.Contains(s.Key, []byte(afterOverlong))
+}
+
+// rejectTeamLabel passes the series of b that the request may write to next.
+func (r *Request) rejectTeamLabel(b *model.Batch, next func(*model.Batch) (model.AppendResult, error)) (model.AppendResult, error) {
+	if r.fromOperator || !r.h.teamLabelReserved.Load() || !slices.ContainsFunc(b.Series, mayHaveTeamLabel) {
+		return next(b)
+	}
+	without := scope.New([]*labels.Matcher{{Type: labels.MatchEqual, Name: auth.TeamLabel}})
+	r.teamLabel.policy = relabeler.NewPolicy(nil, labels.EmptyLabels(), without)
+	res, err := r.enforce(&r.teamLabel, b, next)
+	for i, x := range res.Rejected {
+		if errors.Is(x.Err, relabeler.ErrOutOfScope) {
+			res.Rejected[i].Err = errTeamLabel
+		}
+	}
+	return res, err
+}

@@ -1,0 +1,140 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// ownedGroup returns a stored group with one rule. Without a team and a tenant, it is the operator's.
+func ownedGroup(team, tenant, name, expr string) GroupSpec {
+	g := GroupSpec{Name: name, File: "ns", Interval: time.Second, Rules: []Spec{{Name: name, Query: expr}}}
+	if team+tenant != "" {
+		g.Origin = &Origin{Kind: groupKind, Team: team, Tenant: tenant, tenant: tenant, ID: name, Owner: &auth.Owner{Author: auth.Author{Team: team}}}
+		g.untrusted = true
+	}
+	return g
+}
+
+// TestOneOwnerCannotStarveOthers saturates the slots or the memory of reads with the rules of one team.
+func TestOneOwnerCannotStarveOthers(t *testing.T) {
+	const capacity = 64 << 20
+	for name, c := range map[string]struct {
+		tenants int   // over which the heavy groups are spread
+		bytes   int64 // that each of them holds
+	}{"slots": {1, 0}, "slots through many tenants": {300, 0}, "memory": {1, capacity / 5}, "memory through many tenants": {300, capacity / 9}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := budget.New(budget.Options{Bytes: capacity})
+				var mu sync.Mutex
+				finished := map[string]int{}
+				read := func(ctx context.Context, expr string, _ time.Time) (promql.Vector, error) {
+					ctx, r, err := b.Admit(ctx, budget.Request{Client: "user"})
+					if err != nil {
+						return nil, err
+					}
+					defer r.Close()
+					bytes, duration := int64(capacity/16), 10*time.Millisecond
+					if expr == "heavy" {
+						bytes, duration = c.bytes, time.Minute
+					}
+					if err := r.Reserve(bytes); err != nil {
+						return nil, err
+					}
+					select {
+					case <-time.After(duration):
+					case <-ctx.Done():
+						return nil, context.Cause(ctx)
+					}
+					mu.Lock()
+					defer mu.Unlock()
+					finished[expr]++
+					return nil, nil
+				}
+				data := querytest.New()
+				engine, err := query.New(data, nil)
+				require.NoError(t, err)
+				m, err := New(&Options{Query: read, Queryable: engine.Queryable(), Appender: data, Budget: b,
+					AccessOf: func(o *auth.Owner) (*auth.Access, error) { return auth.NewAccess(o.Author.Team, nil), nil }})
+				require.NoError(t, err)
+				defer m.Close()
+				groups := []GroupSpec{ownedGroup("bank", "", "g", "team"), ownedGroup("", "", "g", "operator")}
+				if c.tenants == 1 && c.bytes == 0 {
+					groups = append(groups, ownedGroup("shop", "quiet", "g", "tenant"))
+				}
+				for i := range 300 {
+					groups = append(groups, ownedGroup("shop", fmt.Sprint("t", i%c.tenants), fmt.Sprint("g", i), "heavy"))
+				}
+				m.Set(groups)
+				const seconds = 20
+				for range seconds {
+					time.Sleep(time.Second)
+					go read(t.Context(), "user", time.Time{}) // finished reports a failure
+				}
+				time.Sleep(time.Second / 2)
+				mu.Lock()
+				defer mu.Unlock()
+				require.Equal(t, seconds, finished["user"], "queries of a user")
+				for _, g := range groups[:len(groups)-300] {
+					require.GreaterOrEqual(t, finished[g.Rules[0].Query], seconds, "evaluations of the %s", g.Rules[0].Query)
+				}
+			})
+		})
+	}
+}
+
+func TestAlertStormLeavesStateMemoryForOthers(t *testing.T) {
+	const size, alert = 64 << 20, 2 << 10
+	for name, tenants := range map[string]int{"one tenant": 1, "many tenants": 500} {
+		pool := newStatePool(size)
+		for i := range 5000 {
+			storm := &stateCharge{pool: pool, owner: fair.Of("shop", fmt.Sprint(i%tenants))}
+			for storm.bytes.Load() < smallState-alert && storm.grow(alert) {
+			}
+		}
+		require.Less(t, pool.free, int64(size/3), "%s must have filled the pool", name)
+		others := []fair.Party{fair.Of("bank", ""), fair.Of("", "a"), (&GroupSpec{}).memoryParty()}
+		if tenants == 1 {
+			others = append(others, fair.Of("shop", "quiet"))
+		}
+		for _, p := range others {
+			require.True(t, (&stateCharge{pool: pool, owner: p}).grow(100*alert), "%v after a storm of %s", p, name)
+		}
+	}
+}
+
+func TestTenantAtItsLimitBlocksNobodyElse(t *testing.T) {
+	document := func(team, tenant, id string, rules int) *Document {
+		return &Document{Origin: Origin{Team: team, Tenant: tenant, tenant: tenant, ID: id}, Groups: []GroupSpec{{Rules: make([]Spec, rules)}}}
+	}
+	for _, team := range []string{"", "shop"} {
+		c := &Collection{c: &Catalog{}}
+		c.c.mu.documents = []*Document{document(team, "a", "full", maxTeamRules), document(team, "b", "g", 10)}
+		require.ErrorContains(t, c.checkLimits(document(team, "a", "more", 1)), "limit of stored rules")
+		require.NoError(t, c.checkLimits(document(team, "a", "full", maxTeamRules)), "a change that adds nothing")
+		for _, tenant := range []string{"", "b", "c"} {
+			require.NoError(t, c.checkLimits(document(team, tenant, "new", 5000)), "team %q, tenant %q", team, tenant)
+		}
+		require.Error(t, c.checkLimits(document(team, "c", "new", maxTeamRules)), "all tenants together are limited")
+	}
+}
+
+func TestGroupVersionIsThatOfEarlierReleases(t *testing.T) {
+	g := ownedGroup("shop", "", "g", "up")
+	g.Origin.Owner.Scope = `{a="1"}`
+	before := versions([]GroupSpec{g})
+	g.Origin.Owner.Basis = "team"
+	require.Equal(t, before, versions([]GroupSpec{g}), "earlier releases do not know the field")
+}
