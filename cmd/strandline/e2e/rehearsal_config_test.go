@@ -74,11 +74,14 @@ scrape_configs:
 	hash, err := bcrypt.GenerateFromPassword([]byte(rehearsalPassword), bcrypt.MinCost)
 	require.NoError(d.t, err)
 	config := fmt.Sprintf("users:\n- {name: %s, password-hash: %q, role: admin}\n", operator, hash)
+	teams := "teams:\n"
 	for _, team := range rehearsalTeams() {
-		const user = "- {name: %s, password-hash: %q, role: %s, team: %s, scope: ['{team=%[4]q}']}\n"
+		teams += fmt.Sprintf("- {name: %s, scope: ['{team=%[1]q}'], also-reads: ['{job=\"strandline\"}'], limits: {max-query-samples: 50000000}}\n", team)
+		const user = "- {name: %s, password-hash: %q, role: %s, team: %s}\n"
 		config += fmt.Sprintf(user, team, hash, "editor", team)
 		config += fmt.Sprintf(user, team+senderSuffix, hash, "write", team)
 	}
+	config += teams
 	for _, setting := range [][2]string{
 		{"external-url", d.ingress.externalURL},
 		{"min-free-bytes", "64MiB"},

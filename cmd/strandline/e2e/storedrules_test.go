@@ -53,11 +53,11 @@ func (c rulerClient) await(path, want string) (text string) {
 func TestStoredRules(t *testing.T) {
 	t.Parallel()
 	config, backups, restored := filepath.Join(t.TempDir(), "config.yml"), t.TempDir(), t.TempDir()
-	setRole := func(role string) {
+	setTeam := func(team string) {
 		write(t, config, fmt.Sprintf(`{tenant-label: tenant, rule-interval: 1s, tokens: [{name: admin, sha256: "%x", role: admin},
-  {name: shop, sha256: "%x", role: %s, team: shop, scope: ['{tenant="a"}']}]}`, sha256.Sum256([]byte("admin")), sha256.Sum256([]byte("shop")), role))
+  {name: shop, sha256: "%x", role: editor, team: %s, scope: ['{tenant="a"}']}]}`, sha256.Sum256([]byte("admin")), sha256.Sum256([]byte("shop")), team))
 	}
-	setRole("editor")
+	setTeam("shop")
 	s := serve(t, t.TempDir(), "--config", config, "--backup-dir", backups, "--promql-features=promql-experimental-functions")
 	admin, a, b, shop := rulerClient{t, s, "admin", ""}, rulerClient{t, s, "admin", "a"}, rulerClient{t, s, "admin", "b"}, rulerClient{t, s, "shop", ""}
 	const root, load = "/prometheus/config/v1/rules", "{name: g, rules: [{record: load, expr: vector(%d)}]}"
@@ -74,21 +74,23 @@ func TestStoredRules(t *testing.T) {
 	shop.send(202, "POST", root+"/ns", `{name: g, rules: [{alert: Own, expr: sum(load), annotations: {sum: '{{ query "sum(load)" | first | value }}'}},
   {alert: Foreign, expr: vector(1), labels: {tenant: b}}]}`)
 	require.Contains(t, shop.await("/api/v1/alerts", `{"alertname":"Own","tenant":"a"}`), `{"sum":"1"}`)
-	shop.await("/api/v1/rules", "outside its author's scope")
+	shop.await("/api/v1/alerts", `{"alertname":"Foreign","strandline_team":"shop","tenant":"a"}`)
 	require.Contains(t, b.send(200, "GET", "/api/v1/alerts", ""), `"alerts":[]`)
 
 	admin.send(202, "POST", root+"/ns", `{name: g, rules: [{record: sorted, expr: 'sort_by_label(load, "a")'}]}`)
 	admin.send(200, "POST", "/api/v1/admin/backup?name=b", "")
-	setRole("read")
+	setTeam("renamed")
 	s.signal(syscall.SIGHUP)
-	shop.await("/api/v1/rules", "the rule is suspended")
+	admin.await("/api/v1/rules", "evaluation is suspended")
 	s.terminate(t)
 
 	out, err := run(t, "restore", "--from", filepath.Join(backups, "b"), "--data", restored)
 	require.NoError(t, err, out)
-	setRole("editor")
+	setTeam("shop")
 	*s = *serve(t, restored, "--config", config)
 	b.await("/api/v1/rule_group_versions?id=ns/g", "replaced")
 	shop.await("/api/v1/alerts", `{"alertname":"Own","tenant":"a"}`)
-	admin.await("/api/v1/notifications", "invalid and are not evaluated, such as ns/g")
+	admin.await("/api/v1/notifications", "are not evaluated, such as ns/g")
+	admin.await("/api/v1/rules", "invalid with the current settings")
+	admin.await(root, "# NOT EVALUATED")
 }

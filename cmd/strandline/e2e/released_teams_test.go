@@ -1,0 +1,68 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestReleasedTeams upgrades a cluster on which the latest release has stored the rules, an SLO and a subscription of
+// teams, and rolls it back. At each step, they must be evaluated, and write the same series.
+func TestReleasedTeams(t *testing.T) {
+	t.Parallel()
+	needRelease(t, *latest)
+	config := filepath.Join(t.TempDir(), "config.yml")
+	token := func(name, more string) string {
+		return fmt.Sprintf("- {name: %s, sha256: '%x', %s}\n", name, sha256.Sum256([]byte(name)), more)
+	}
+	write(t, config, "tenant-label: tenant\nrule-interval: 1s\nquery-lookback-delta: 30m\nwebhook-allow: [127.0.0.0/8]\ntokens:\n"+token("admin", "role: admin")+
+		token("shop", `role: editor, team: shop, scope: ['{namespace=~"shop-.*"}', '{job="node"}']`)+
+		token("prod", `role: editor, team: bank, scope: ['{tenant="prod"}']`)+
+		token("dev", `role: editor, team: bank, scope: ['{tenant="dev"}']`)+
+		token("platform", `role: editor, team: platform, scope: ['{job="node"}']`))
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: []string{"--config", config}}
+	c.place(t)
+	c.form(t)
+	as := func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
+	as("admin", 0).send(204, "POST", "/api/v1/import/prometheus", "load{namespace=\"shop-a\"} 1\nload{job=\"node\"} 2\nload{tenant=\"prod\"} 4\n")
+	for _, team := range []string{"shop", "prod"} {
+		as(team, 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, rules: [{record: copy, expr: load}, {alert: Loaded, expr: load > 0}]}`)
+	}
+	as("shop", 0).send(200, "PUT", "/api/v1/slo/s", `{"target":99,"error_ratio":"sum(last_over_time(load[$window])) / 1000000","labels":{"namespace":"shop-a"}}`)
+	as("shop", 0).send(201, "POST", "/api/v1/alerts/subscribe",
+		`{"metric":"load","comparison":">","threshold":0,"interval":"1s","notification_method":"webhook","url":"`+"http://"+freeAddr(t)+`"}`)
+
+	// writtenFromNowOn waits for the results of all rules, and returns the labels of their series.
+	writtenFromNowOn := func(node int) []string {
+		expr := fmt.Sprintf(`timestamp(copy)>%d or timestamp(ALERTS)>%[1]d or timestamp(slo:objective:ratio)>%[1]d`, time.Now().Unix())
+		admin := as("admin", node)
+		admin.await("/api/v1/query?query=count("+strings.ReplaceAll(expr, " ", "+")+")", `"7"`)
+		as("shop", node).await("/api/v1/alerts/subscribe", `"state":"firing"`)
+		series := regexp.MustCompile(`\{"__name__[^}]*\}`).FindAllString(admin.send(200, "GET", "/api/v1/series?match[]=copy&match[]=ALERTS&match[]=slo:objective:ratio", ""), -1)
+		slices.Sort(series)
+		return series
+	}
+	want := writtenFromNowOn(0)
+	require.Len(t, want, 7)
+	for i := range c.nodes {
+		c.programs[i] = program
+		c.restart(t, i)
+		require.Equal(t, want, writtenFromNowOn(i), "series after the upgrade of n%d", i+1)
+	}
+	require.Contains(t, as("prod", 0).send(200, "GET", "/config/v1/rules", ""), "Loaded")
+	require.Equal(t, "{}\n", as("dev", 0).send(200, "GET", "/config/v1/rules", ""))
+	as("prod", 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, rules: [{record: copy, expr: 2 * load}, {alert: Loaded, expr: load > 0}]}`)
+	for i := range c.nodes {
+		c.programs[i] = *latest
+		c.restart(t, i)
+	}
+	require.Equal(t, want, writtenFromNowOn(0), "series after the rollback")
+	as("prod", 0).await("/api/v1/query?query=copy", `"8"`)
+}
