@@ -165,7 +165,8 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
 # The groups of end-to-end tests. test-faults runs every test that is in none of them.
-E2E_IN_PROCESS := TestQuotas TestScopedWrites TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes
+E2E_IN_PROCESS := TestQuotas TestScopedWrites TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes \
+	TestSizedReadsCoverRoutes
 E2E_BASIC := $(E2E_IN_PROCESS) TestKillUnderIngest TestFailpoints TestCleanStopKeepsAll TestReload TestDelete TestBackup TestLiveKill \
 	TestAdminOfOneNode TestRelabeling TestDashboardCommand TestClusterFaults
 E2E_BROWSER := TestPage.* TestPanels TestImportedPanels TestExploreTools TestDashboardTools TestDashboardBanner TestDashboardEditor \
@@ -181,7 +182,7 @@ LONG_TESTS := TestClusterRestoresEveryPointInTime TestClusterRestoresAroundMisse
 	TestRestoreTier TestGarbageCollectionCrashes TestReplicasAreEqual TestOutOfOrderModel TestTierModelWithDownsampling TestLargeTable \
 	TestSpareCrashes TestMonthsAgainstPrometheus TestChurnAgainstPrometheus TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns \
 	TestKubePrometheusNeverFallsBackForSize TestLiveBackfillAndQueryAgree TestJoinsWithChurn TestCSVStoresTruthOrAdvises TestCSVBlocksAfterHead \
-	TestInterruptedRestoreIntoCluster TestRestoredClusterKeepsHistory TestIsolationInCluster
+	TestInterruptedRestoreIntoCluster TestRestoredClusterKeepsHistory TestIsolationInCluster TestSmallBudgetAgainstPrometheus
 LONG_PACKAGES = $(filter-out $(E2E),$(patsubst %/,%,$(sort $(dir \
 	$(shell grep -rlwF --include='*_test.go' --exclude-dir=node_modules $(LONG_TESTS:%=-e 'func %') [a-z]*)))))
 # test runs their first seeds, and test-long runs all.

@@ -145,7 +145,8 @@ func podName(i int) string {
 
 // containerSeries returns a series with the labels of kube-prometheus, and n samples from a time on.
 func containerSeries(name string, pod int, from time.Time, interval time.Duration, n int, more ...string) prompb.TimeSeries {
-	id := fmt.Sprintf("%016x%016x", uint64(pod)*0x9e3779b97f4a7c15, uint64(pod)*0xbf58476d1ce4e5b9)
+	container := uint64(pod / 20) // about as many series share these long values in a real cluster
+	id := fmt.Sprintf("%016x%016x", container*0x9e3779b97f4a7c15, container*0xbf58476d1ce4e5b9)
 	var s prompb.TimeSeries
 	for pair := range slices.Chunk(append(more, "__name__", name, "container", "app", "endpoint", "https-metrics",
 		"id", "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod"+id+".slice/cri-containerd-"+id+id+".scope",
