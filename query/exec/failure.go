@@ -19,9 +19,9 @@ type failure struct{ error }
 func (f failure) Unwrap() error { return f.error }
 
 var (
-	errSameLabels    = failure{errors.New("vector cannot contain metrics with the same labelset")}
-	errImplicitGroup = failure{errors.New("multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)")}
-	errAmbiguous     = failure{errors.New("multiple matches for labels: grouping labels must ensure unique matches")}
+	errSameLabels    error = failure{errors.New("vector cannot contain metrics with the same labelset")}
+	errImplicitGroup error = failure{errors.New("multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)")}
+	errAmbiguous     error = failure{errors.New("multiple matches for labels: grouping labels must ensure unique matches")}
 )
 
 // firstFailure returns err, unless it is a failure and earlier, which the Prometheus engine evaluates

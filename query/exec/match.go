@@ -27,6 +27,9 @@ type join struct {
 	signature grouping
 	kept      grouping // the labels that the result has from the many side
 	included  grouping // and from the one side
+	// dropsSignature is set if the signature has a label that is dropped with the metric name. Different
+	// groups can then have the same result.
+	dropsSignature bool
 
 	groups map[string]*matchGroup // by signature; nil until the one side has been read
 	held   int64                  // samples in groups
@@ -56,6 +59,7 @@ func (ev *evaluation) newJoin(e *parser.BinaryExpr, left, right node, op operato
 	}
 	j := &join{ev: ev, e: e, g: g, op: op, many: left, one: right, swap: m.Card == parser.CardOneToMany,
 		signature: newSignature(m), kept: resultLabels(e), included: groupingOf(m.Include, false)}
+	j.dropsSignature = j.signature.keepsNames() && !filters(e)
 	if j.swap {
 		j.many, j.one = right, left
 	}

@@ -110,19 +110,17 @@ func (j *join) duplicateError(d duplicate) error {
 // checkMatch records the steps at which two series match, and an error if an earlier pair has the same
 // result at one of them. That does not depend on the outcome of a comparison. j.buf has their signature.
 func (j *join) checkMatch(g *matchGroup, result []byte, many, one *series) {
-	// The result includes the signature, unless that has a label which is dropped with the metric name.
-	dropsSignature := j.signature.keepsNames() && !filters(j.e)
 	switch {
 	case j.e.VectorMatching.Card == parser.CardOneToOne:
 		j.errors.add(g.matched.add(many.from, many.vals, one.vals), matchingSeries, errImplicitGroup)
-	case dropsSignature:
+	case j.dropsSignature:
 		const separator = 0xff // starts no label
 		pair := slices.Concat(j.buf, []byte{separator}, result)
 		j.errors.add(j.seen.add(pair, many.from, many.vals, one.vals), matchingSeries, errAmbiguous)
 	default:
 		j.errors.add(j.seen.add(result, many.from, many.vals, one.vals), matchingSeries, errAmbiguous)
 	}
-	if dropsSignature {
+	if j.dropsSignature {
 		j.errors.add(j.seen.add(result, many.from, many.vals, one.vals), checkingResult, errSameLabels)
 	}
 }
