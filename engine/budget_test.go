@@ -239,3 +239,32 @@ func TestExemplarsOfManySeries(t *testing.T) {
 		t.Errorf("got the exemplars of %d series, want %d; error: %v", len(got), series/every, err)
 	}
 }
+
+// TestStreamOfManyActiveSeries selects more series than a read could keep a snapshot of. It must succeed
+// while few of them are written to, and must fail rather than return newer samples.
+func TestStreamOfManyActiveSeries(t *testing.T) {
+	const series = 40_000
+	f := newFixture(t, Options{Shards: 2})
+	f.append(pods("m", 0, series, start))
+	for _, written := range []int{1000, series} {
+		ctx, _ := holdRead(t, 4<<20)
+		req, got := requestFor("m"), 0
+		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.append(pods("m", 0, written, start.Add(time.Duration(written)*time.Millisecond)))
+		err = streams[0].Each(ctx, req, func(list []model.Series) {
+			for _, s := range list {
+				var c model.Columns
+				if s.Read(&c) == nil && len(c.T) == 1 {
+					got++
+				}
+			}
+		})
+		model.CloseStreams(streams)
+		if written < series && (err != nil || got != series) || written == series && !budget.Exhausted(err) {
+			t.Errorf("after writes to %d series, %d series are unchanged; error: %v", written, got, err)
+		}
+	}
+}

@@ -18,6 +18,8 @@ const (
 	// pieceShare is the inverse of the share of a read's memory that one piece of each selection uses in
 	// total. A selection is divided if it makes at least two such pieces.
 	pieceShare = 16
+	// snapshotPieces is the memory, in pieces, for the old state of the series that are written to meanwhile.
+	snapshotPieces = pieceShare / 2
 	// minPieceBytes keeps a read with little memory from making a piece of every few series.
 	minPieceBytes = 256 << 10
 	// sizeSamples is the number of keys from which the size of a selection is estimated.
@@ -161,6 +163,9 @@ func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every 
 		return nil, err
 	}
 	bounds := boundsOf(keys, pieceBytes/int64(every), without)
+	for _, x := range parts {
+		x[k].LimitSnapshot(snapshotPieces * pieceBytes / int64(len(parts)))
+	}
 	labelled, err := fanOut(ctx, p, func(ctx context.Context, i int) (bool, error) { return parts[i][k].Divide(ctx, bounds, without) })
 	if err != nil {
 		return nil, err

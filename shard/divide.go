@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -44,8 +45,8 @@ func (sel *Selection) Sample(ctx context.Context, every int) (keys [][]byte, err
 // of the rest. Keys count without a label, if one is named; labelled tells whether any has it. Writes
 // keep for the selection what they change until it is closed.
 func (sel *Selection) Divide(ctx context.Context, bounds [][]byte, without string) (labelled bool, err error) {
-	if !sel.limited { // a write cannot wait for the budget, so the series that it may save are charged now
-		if err := sel.memory.Add(savedBytes * len(sel.found.head)); err != nil {
+	if !sel.limited {
+		if err := sel.chargeSnapshot(); err != nil {
 			return false, err
 		}
 	}
@@ -76,7 +77,7 @@ func (sel *Selection) Piece(ctx context.Context, i int) ([]model.KeyedSeries, er
 	before := sel.memory.Bytes()
 	defer func() { sel.pieceBytes = max(0, sel.memory.Bytes()-before) }()
 	taken, err := sel.take(ctx, sel.pieces[i].head)
-	if err != nil {
+	if err := cmp.Or(err, sel.checkSnapshot()); err != nil {
 		return nil, err
 	}
 	return sel.fill(ctx, taken, sel.pieces[i].blocks)

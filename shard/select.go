@@ -84,6 +84,7 @@ type Selection struct {
 	deleteCache    *deleteCache     // nil if the deletes must be matched one by one
 	memory         budget.Meter
 	pieceBytes     int64 // the part of memory that is for the latest piece
+	maxSaved       int   // see LimitSnapshot
 	limited        bool  // see model.SelectRequest.Limited
 }
 

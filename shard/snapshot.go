@@ -1,7 +1,10 @@
 package shard
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -23,6 +26,10 @@ type headSnapshot struct {
 	span     model.TimeRange        // of their samples
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
 	saved    map[uint32]savedSeries // series that have changed, by number
+	// maxSaved, unless it is 0, limits saved to what the read is charged for. A further change of a wanted
+	// series sets overflowed, after which the snapshot is invalid.
+	maxSaved   int
+	overflowed bool
 }
 
 // savedSeries is the state of a series when a snapshot was taken. The series may since have been evicted.
@@ -65,6 +72,10 @@ func (h *head) saveLocked(s *series) {
 		if _, has := l.saved[s.no]; has {
 			continue
 		}
+		if l.maxSaved > 0 && len(l.saved) >= l.maxSaved {
+			l.overflowed = true
+			continue
+		}
 		if l.saved == nil {
 			l.saved = map[uint32]savedSeries{}
 		}
@@ -86,6 +97,39 @@ func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, serie
 
 // takeBatch is the number of series that are copied while writes wait. That takes less than 1 ms.
 const takeBatch = 1024
+
+// chargeSnapshot charges for the series that writes may save while a divided selection is open. A write
+// cannot wait for the budget, so they are charged in advance.
+func (sel *Selection) chargeSnapshot() error {
+	series := len(sel.found.head)
+	if sel.maxSaved > 0 && sel.maxSaved < series {
+		series = sel.maxSaved
+		sel.q.head.mu.RLock()
+		sel.snapshot.maxSaved = series
+		sel.q.head.mu.RUnlock()
+	}
+	return sel.memory.Add(savedBytes * series)
+}
+
+// LimitSnapshot limits the memory for the series that are written to while the selection is read in pieces.
+// If they need more, Piece fails for lack of memory. It must be called before Divide.
+func (sel *Selection) LimitSnapshot(bytes int64) {
+	sel.maxSaved = int(min(max(1, bytes/int64(savedBytes)), math.MaxInt32))
+}
+
+// checkSnapshot fails if the series that were copied so far may be newer than the snapshot.
+func (sel *Selection) checkSnapshot() error {
+	sel.q.head.mu.RLock()
+	overflowed := sel.snapshot != nil && sel.snapshot.overflowed
+	sel.q.head.mu.RUnlock()
+	if !overflowed {
+		return nil
+	}
+	return cmp.Or(sel.memory.Read.Check(math.MaxInt64), errSnapshotOverflow)
+}
+
+// errSnapshotOverflow is the error of checkSnapshot for a read without a budget.
+var errSnapshotOverflow = fmt.Errorf("%w: too many of the selected series were written to during the read", model.ErrLimit)
 
 // Take copies the matching series from the head, after which the selection adds no work to writes.
 // Fill calls it if necessary, and returns its error.
