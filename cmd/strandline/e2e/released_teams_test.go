@@ -27,7 +27,7 @@ func TestReleasedTeams(t *testing.T) {
 		token("prod", `role: editor, team: bank, scope: ['{tenant="prod"}']`)+
 		token("dev", `role: editor, team: bank, scope: ['{tenant="dev"}']`)+
 		token("platform", `role: editor, team: platform, scope: ['{job="node"}']`))
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: []string{"--config", config}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: func(string) []string { return []string{"--config", config} }}
 	c.place(t)
 	c.form(t)
 	as := func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
