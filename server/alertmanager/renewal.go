@@ -48,7 +48,7 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 		hash := a.Labels.Hash()
 		if end, active := t.active.ends[hash]; active {
 			delete(t.ended, hash)
-			return end.Sub(now) > a.EndsAt.Sub(now)/2
+			return end.Sub(now)-t.lead() > a.EndsAt.Sub(now)/2
 		}
 		return t.hasEnded(hash, a.LastSent, now)
 	})

@@ -206,15 +206,16 @@ func (s *Sender) Close() error {
 
 // target is one Alertmanager and its queue.
 type target struct {
-	s       *Sender
-	url     string
-	group   atomic.Pointer[Group] // set before the first alert is queued
-	work    chan struct{}
-	closing chan struct{} // closed when the target is removed or the Sender is closed
-	health  health
-	active  activeAlerts         // used only by run
-	ended   map[uint64]time.Time // see hasEnded; used only by run
-	mu      struct {
+	s         *Sender
+	url       string
+	group     atomic.Pointer[Group] // set before the first alert is queued
+	work      chan struct{}
+	closing   chan struct{} // closed when the target is removed or the Sender is closed
+	health    health
+	clockLead atomic.Int64         // see lead
+	active    activeAlerts         // used only by run
+	ended     map[uint64]time.Time // see hasEnded; used only by run
+	mu        struct {
 		sync.Mutex
 		queue     []string
 		latest    map[string]*queuedAlert // for each key in queue
@@ -371,12 +372,16 @@ func (t *target) try(ctx context.Context, batch []Alert) ([]Alert, error) {
 		if len(batch) == 0 {
 			return nil, nil
 		}
-		body, err := json.Marshal(batch)
+		lead := t.lead()
+		body, err := json.Marshal(withLaterEnds(batch, t.s.o.Clock.Now(), lead))
 		if err != nil {
 			return batch, err
 		}
 		err = t.post(ctx, body)
 		t.health.observeDelivery(err)
+		if err == nil && t.lead()-lead >= minClockLead && n == 1 { // The alerts may have arrived expired.
+			continue
+		}
 		if err == nil || !retryable(err) || n >= t.s.o.Attempts {
 			return batch, err
 		}
@@ -425,6 +430,7 @@ func (t *target) post(ctx context.Context, body []byte) error {
 		return err
 	}
 	defer resp.Body.Close()
+	t.observeClock(resp.Header)
 	io.CopyN(io.Discard, resp.Body, 64<<10) // so that the connection can be used again
 	if resp.StatusCode/100 == 2 {
 		return nil

@@ -49,6 +49,7 @@ func newFake(t *testing.T, status func(int) int) *fake {
 }
 
 func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header()["Date"] = nil // Some tests give the Sender another clock.
 	if r.URL.Path != "/am/api/v2/alerts" || r.Method != http.MethodPost || r.Header.Get("Content-Type") != "application/json" {
 		f.t.Errorf("%s %s %v", r.Method, r.URL, r.Header)
 	}
