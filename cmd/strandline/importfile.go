@@ -47,6 +47,7 @@ func (f *fileFlags) register(fl *pflag.FlagSet) {
 	fl.IntVar(&f.HeaderLine, "header-line", 0, "CSV: number of the line with the column names (default: detected)")
 	fl.StringVar(&f.Timezone, "timezone", "", "CSV: time zone of dates without an offset, such as Europe/Berlin, UTC, +01:00 or local")
 	fl.StringVar(&f.DateOrder, "date-order", "", "CSV: order of day, month and year in dates such as 03/04/2026: dmy, mdy or ymd (default: detected)")
+	fl.StringVar(&f.TimeFormat, "time-format", "", `CSV: notation of the times as in strptime, such as "%d.%m.%Y %H%M%S"; two time columns are joined with a space (default: detected)`)
 	fl.StringVar(&f.RepeatedHour, "repeated-hour", "", "CSV: meaning of local times that occur twice when clocks are set back: earlier or later (default: inferred from the row order)")
 	fl.StringVar(&f.Metric, "metric", "", "CSV: metric name, or its prefix if there are several value columns (default: from the header or the metric column)")
 	fl.StringVar(&f.MetricColumn, "metric-column", "", "CSV: name or number of the column with the metric name (default: detected)")
@@ -70,7 +71,7 @@ func fileFlagNames(format ingest.Format) []string {
 }
 
 func csvFlagNames() []string {
-	return []string{"delimiter", "decimal", "header-line", "timezone", "date-order", "repeated-hour",
+	return []string{"delimiter", "decimal", "header-line", "timezone", "date-order", "time-format", "repeated-hour",
 		"metric", "metric-column", "time-column", "label-columns", "value-columns", "ignore-columns", "missing-values"}
 }
 

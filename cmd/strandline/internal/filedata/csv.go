@@ -23,6 +23,7 @@ var utcSuffix = regexp.MustCompile(`(?i)[ _(\[]utc[)\]]?$`)
 type table struct {
 	layout
 	columns     columns
+	isExport    bool
 	time, clock *column // clock is nil unless the time of day is separate
 	empty       columns
 	times       *timeParser
@@ -58,11 +59,8 @@ func openCSV(in io.Reader, head []byte, o *Options, out *output) (*csvParser, er
 	if bytes.IndexByte(head[:min(2, len(head))], 0) >= 0 {
 		return nil, errors.New("line 1: the file is binary, or UTF-16 without a byte-order mark: save it as CSV UTF-8")
 	}
-	t, err := detectTable(head, o)
+	t, err := interpret(head, partial, *o)
 	if err != nil {
-		return nil, err
-	}
-	if err := t.probe(head, partial); err != nil {
 		return nil, err
 	}
 	t.rows = nil
@@ -79,13 +77,14 @@ func detectTable(head []byte, o *Options) (t *table, err error) {
 		return nil, err
 	}
 	t.values.markers = o.MissingValues
-	if t.layout, err = findLayout(head, o); err != nil {
+	if t.layout, err = findLayout(head, o, t.times.format); err != nil {
 		return nil, err
 	}
 	var rows []row
-	if t.columns, rows, err = findColumns(&t.layout, o); err != nil {
+	if t.columns, rows, err = findColumns(&t.layout, o, t.times.format); err != nil {
 		return nil, err
 	}
+	t.isExport = t.columns.isExport()
 	t.time, t.empty = t.columns.withRole(roleTime)[0], t.columns.withRole(roleEmpty)
 	if found := t.columns.withRole(roleClock); len(found) > 0 {
 		t.clock = found[0]
@@ -104,7 +103,7 @@ func detectTable(head []byte, o *Options) (t *table, err error) {
 	if t.series, err = newSeriesNamer(t.columns, o); err != nil {
 		return nil, fmt.Errorf("line %d: %w", t.header.line, err)
 	}
-	return t, t.checkRowNumbers(rows)
+	return t, nil
 }
 
 // probe reads the start of the file without emitting samples, so that a missing flag is reported
@@ -124,8 +123,18 @@ func (t *table) probe(head []byte, partial bool) error {
 	if p.samples == 0 && out.invalid > 0 && (!partial || out.invalid > 1) {
 		return errors.New(out.examples[0])
 	}
+	rows := t.timedRows()
+	if err := t.checkLabels(rows); err != nil {
+		return err
+	}
 	overwritten, _, _ := overwrites.merge() // The import itself reports a failure of the temporary file.
-	if err := p.numbering.check(t.series.values, overwritten > 0); err != nil {
+	repeated, byClockChange := t.findRepeatedHour(rows)
+	if overwritten > 0 && byClockChange && t.times.repeatedHour == "" {
+		return needsFlag(choice{"repeated-hour", "later"}, "line %d: time %.60q occurs twice, as if clocks were set back: "+
+			"specify the zone in which it was recorded, such as --timezone Europe/Berlin, or --repeated-hour later to store only one of the rows",
+			repeated.line, t.timeCell(repeated.cells))
+	}
+	if err := p.numbering.check(t.series.values, overwritten > 0 && !byClockChange); err != nil {
 		return fmt.Errorf("line %d: %w", t.header.line, err)
 	}
 	t.roleNotes = p.numbering.notes(t.series.values)
@@ -133,7 +142,7 @@ func (t *table) probe(head []byte, partial bool) error {
 }
 
 func (t *table) newParser(in io.Reader, out *output) *csvParser {
-	p := &csvParser{table: t, in: &recordLimiter{r: in}, out: out, numbering: numbering{columns: make([]numberStats, len(t.series.values))}}
+	p := &csvParser{table: t, in: &recordLimiter{r: newTextCellReader(in, t.delimiter)}, out: out, numbering: numbering{columns: make([]numberStats, len(t.series.values))}}
 	p.records = newCSVReader(p.in, t.delimiter)
 	p.records.ReuseRecord = true
 	return p
@@ -226,7 +235,7 @@ func (p *csvParser) checkWidth(written int, cells []string) error {
 	}
 	for _, c := range p.empty {
 		if cellAt(cells, c.index) != "" {
-			return fmt.Errorf("column %s has data but no name: name it in the header, or specify --ignore-columns %[1]s", c)
+			return c.noNameError()
 		}
 	}
 	return nil
@@ -259,7 +268,10 @@ func (p *csvParser) readCell(group *rowGroup, cells []string, i int, t instant) 
 	if errors.Is(err, errNotNumber) && c.detected && !strings.EqualFold(c.name, "value") {
 		err = fmt.Errorf("%w; if the column holds labels, specify it in --label-columns", err)
 	}
-	if ok && c.units != nil && (unit != "" || x.v != 0 && !math.IsNaN(x.v)) {
+	if ok && c.detected && isLongNumber(cell) && !strings.EqualFold(c.name, "value") {
+		err = needsFlag(c.as("label-columns"), "%.60q has more digits than a float can store: specify --label-columns %s if it is an identifier, "+
+			"--ignore-columns %[2]s, or --value-columns %[2]s to store it rounded", cell, c)
+	} else if ok && c.units != nil && (unit != "" || x.v != 0 && !math.IsNaN(x.v)) {
 		err = c.checkUnit(unit, p.series.metricColumn, cells)
 	}
 	if err != nil {
@@ -273,10 +285,11 @@ func (p *csvParser) readCell(group *rowGroup, cells []string, i int, t instant) 
 	if err != nil {
 		return p.out.reject(p.line, err)
 	}
-	p.numbering.add(group, i, t.earlier, x)
-	if p.samples++; t.earlier != t.later {
+	p.samples++
+	if t.earlier != t.later {
 		return p.repeated.hold(p.line, p.lastTime.cell, key, t, x)
 	}
+	p.numbering.add(group, i, t.earlier, x)
 	return p.out.add(key, t.earlier, x)
 }
 

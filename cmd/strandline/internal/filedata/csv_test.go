@@ -165,7 +165,7 @@ func TestCSVAmbiguous(t *testing.T) {
 		"time,metric,value\nT1,m,900 ms\nT2,m,1.2 s\n":   `line 3: .*the unit is "s", but earlier values have the unit "ms"`,
 		"time,x,m\nT1,unavailable,1\n":                   `line 2: .*a label or a missing value`,
 		"time,x,m\nT1,ERR,1\nT2,1.5,1\n":                 `line 2: .*--missing-values "ERR"`,
-		"row,time,metric,value\n1,T1,m,1\n2,T2,m,1\n":    `column "row" could be a row number`,
+		"row,time,metric,value\n1,T1,m,1\n2,T2,m,1\n":    `column "row" changes too often for a label`,
 		"time,value\nT1,1\n":                             "line 1: .*--metric",
 		"time,__name__,value\nT1,,1\n":                   "line 2: .*--metric",
 		"time,m,m\nT1,1,2\n":                             "line 1: columns 2 and 3 .*--ignore-columns",

@@ -87,26 +87,42 @@ type column struct {
 	name     string
 	role     role
 	detected bool // the role is not from a flag
+	byNumber bool // the name is not unique, or cannot be written in a flag
 
-	counts      [kindCount]int
-	first       [kindCount]row // the first cell of each kind
-	filled      int
-	unixTimes   int
-	hasFraction bool // a number is not only digits
-	hasClock    bool // a date has a time of day
-	addresses   int  // IPv4 addresses, some of which are also numbers with thousands separators
-	unknown     row  // the first cell such as "unknown", which is a missing value or a label
-	suffixes    suffixStats
+	counts       [kindCount]int
+	first        [kindCount]row // the first cell of each kind
+	filled       int
+	unixTimes    int
+	longNumbers  int  // see isLongNumber
+	measurements int  // cells that are or contain a number that could be measured
+	hasFraction  bool // a number is not only digits
+	hasClock     bool // a date has a time of day
+	addresses    int  // IPv4 addresses, some of which are also numbers with thousands separators
+	unknown      row  // the first cell such as "unknown", which is a missing value or a label
+	suffixes     suffixStats
 
 	units map[string]string // by the cell of the metric column; nil unless the column is a value with units
 }
 
 // String returns the name, or else the number, for use in a flag.
 func (c *column) String() string {
-	if c.name == "" || strings.ContainsAny(c.name, `,"`) || len(c.name) > 60 {
+	if c.byNumber {
 		return strconv.Itoa(c.index + 1)
 	}
 	return strconv.Quote(c.name)
+}
+
+// isFlagValue reports whether a text can be an element of a list flag, in double quotes in a shell.
+func isFlagValue(s string) bool {
+	return s != "" && len(s) <= 60 && s == strings.TrimSpace(s) && !strings.ContainsAny(s, ",$`!") && strconv.Quote(s) == `"`+s+`"`
+}
+
+// missingValueAdvice proposes the first cell of a kind as a marker. The result is empty or ends in a comma and a space.
+func (c *column) missingValueAdvice(k kind) string {
+	if cell := c.first[k].cells[0]; isFlagValue(cell) {
+		return fmt.Sprintf("--missing-values %q if that marks a missing value, ", cell)
+	}
+	return ""
 }
 
 func (c *column) mostly(k kind) bool { return c.counts[k] > 0 && 2*c.counts[k] >= c.filled }
@@ -126,14 +142,20 @@ func (cs columns) named(name string) columns {
 	return cs.where(func(c *column) bool { return c.role == "" && strings.EqualFold(c.name, name) })
 }
 
-// measure computes the statistics of the columns.
-func (cs columns) measure(rows []row, missing markers) {
+// measure computes the statistics of the columns. Cells that have the format are dates, unless they are in a
+// column that cannot be the time column anymore.
+func (cs columns) measure(rows []row, missing markers, format timeFormat) {
+	hasTime := len(cs.withRole(roleTime)) > 0
 	for _, c := range cs {
-		*c = column{index: c.index, name: c.name, role: c.role, detected: c.detected}
+		*c = column{index: c.index, name: c.name, role: c.role, detected: c.detected, byNumber: c.byNumber}
 	}
 	for _, r := range rows {
 		for i, cell := range r.cells[:min(len(r.cells), len(cs))] {
 			c, k := cs[i], kindOf(cell)
+			hasClock := strings.Contains(cell, ":")
+			if ok, whole := format.matches(cell); ok && (!hasTime || c.role == roleTime) {
+				k, hasClock = kindDate, whole
+			}
 			if isUnknown(cell) && c.unknown.line == 0 {
 				c.unknown = row{r.line, r.cells[i : i+1]}
 			}
@@ -147,7 +169,9 @@ func (cs columns) measure(rows []row, missing markers) {
 				c.unixTimes++
 			}
 			c.hasFraction = c.hasFraction || k == kindNumber && !allDigits(cell)
-			c.hasClock = c.hasClock || k == kindDate && strings.Contains(cell, ":")
+			c.hasClock = c.hasClock || k == kindDate && hasClock
+			c.longNumbers += count(isLongNumber(cell))
+			c.measurements += count(k == kindNumber || k == kindCode || k == kindQuantity || k == kindText && len(cell) <= 64 && measurement.MatchString(cell))
 			if c.suffixes.add(k, cell); strings.Count(cell, ".") == 3 {
 				_, err := netip.ParseAddr(cell)
 				c.addresses += count(err == nil)
@@ -161,29 +185,42 @@ func (cs columns) isExport() bool {
 }
 
 // findColumns assigns a role to each column. It also returns the rows that have a time.
-func findColumns(l *layout, o *Options) (columns, []row, error) {
+func findColumns(l *layout, o *Options, format timeFormat) (columns, []row, error) {
 	cs := make(columns, len(l.header.cells))
+	uses := map[string]int{}
 	for i, cell := range l.header.cells {
 		cs[i] = &column{index: i, name: textfile.CellText(cell), detected: true}
+		uses[cs[i].name]++
+	}
+	for _, c := range cs {
+		c.byNumber = uses[c.name] > 1 || !isFlagValue(c.name)
 	}
 	if err := cs.applyFlags(o); err != nil {
 		return nil, nil, err
 	}
-	cs.measure(l.rows, o.MissingValues)
-	if err := cs.findTime(); err != nil {
+	cs.measure(l.rows, o.MissingValues, format)
+	if err := cs.findTime(format); err != nil {
 		return nil, nil, fmt.Errorf("line %d: %w", l.header.line, err)
 	}
 	at := cs.withRole(roleTime)[0].index
 	rows := slices.DeleteFunc(slices.Clone(l.rows), func(r row) bool {
 		k := kindOf(cellAt(r.cells, at))
-		return k != kindDate && k != kindNumber && k != kindCode || len(r.cells) > len(cs)
+		hasFormat, _ := format.matches(cellAt(r.cells, at))
+		return !hasFormat && k != kindDate && k != kindNumber && k != kindCode || len(r.cells) > len(cs)
 	})
-	cs.measure(rows, o.MissingValues) // without units, totals and repeated headers
+	if t := cs[at]; len(rows) == 0 && t.counts[kindText] > 0 && format == "" {
+		return nil, nil, fmt.Errorf("line %d: %.60q in column %s is not a time in a known notation: specify --time-format, such as \"%%d.%%m.%%Y %%H:%%M\", or --time-column",
+			t.first[kindText].line, t.first[kindText].cells[0], t)
+	}
+	if t := cs[at]; len(rows) == 0 && t.filled > 0 && format != "" {
+		return nil, nil, fmt.Errorf("line %d: no cell of column %s has the format %q: check --time-format and --time-column", l.header.line, t, format)
+	}
+	cs.measure(rows, o.MissingValues, format) // without units, totals and repeated headers
 	if err := cs.findRoles(o); err != nil {
 		return nil, nil, err
 	}
 	if len(cs.withRole(roleValue)) == 0 {
-		return nil, nil, fmt.Errorf("line %d: no column holds numbers: specify --value-columns, or check --delimiter", l.header.line)
+		return nil, nil, fmt.Errorf("line %d: %w", l.header.line, cs.noValuesError())
 	}
 	for _, c := range cs.withRole(roleValue) {
 		if c.hasUnits() {
@@ -191,6 +228,15 @@ func findColumns(l *layout, o *Options) (columns, []row, error) {
 		}
 	}
 	return cs, rows, nil
+}
+
+func (cs columns) noValuesError() error {
+	for _, c := range slices.Backward(cs.withRole(roleLabel)) {
+		if c.detected && c.filled > 0 && c.counts[kindNumber]+c.counts[kindCode] == c.filled {
+			return needsFlag(c.as("value-columns"), "no column was detected as a value: specify --value-columns %s if it is a measurement", c)
+		}
+	}
+	return errors.New("no column holds numbers: specify --value-columns, or check --delimiter")
 }
 
 func (cs columns) applyFlags(o *Options) error {
@@ -243,7 +289,7 @@ func (cs columns) lookup(name string) (*column, error) {
 }
 
 // findTime selects the time column, and the column with the time of day if that is separate.
-func (cs columns) findTime() error {
+func (cs columns) findTime(format timeFormat) error {
 	isUnix := func(c *column) bool { return c.unixTimes > 0 && 2*c.unixTimes >= c.filled }
 	isExport := len(cs.named(metricName)) > 0 // Its labels can have any name.
 	for _, fits := range []func(*column) bool{
@@ -259,18 +305,29 @@ func (cs columns) findTime() error {
 		switch found := cs.where(func(c *column) bool { return c.role == "" && fits(c) }); {
 		case len(found) == 1:
 			found[0].role = roleTime
+		case len(found) > 1 && found[0].filled+found[1].filled == 0:
+			return errors.New("the table has no rows with a time")
+		case len(found) > 1 && !found[0].mostly(kindDate) && !isUnix(found[0]):
+			return fmt.Errorf("neither column %s nor column %s has times in a known notation: specify --time-format, and --time-column %[1]s,%[2]s "+
+				"if they are the date and the time of day", found[0], found[1])
 		case len(found) > 1:
-			return fmt.Errorf("both column %s and column %s could hold the time: specify --time-column", found[0], found[1])
+			return needsFlag(found[0].as("time-column"), "both column %s and column %s could hold the time: specify --time-column %[1]s or --time-column %[2]s", found[0], found[1])
 		}
 	}
 	found := cs.withRole(roleTime)
 	if len(found) == 0 {
-		return errors.New("no column holds dates or Unix times: specify --time-column")
+		return errors.New("no column holds dates or Unix times: specify --time-column, and --time-format for another notation")
 	}
-	clocks := cs.where(func(c *column) bool { return c.role == "" && c.mostly(kindClock) && isTimeName(c.name) })
-	if t := found[0]; t.mostly(kindDate) && !t.hasClock && len(clocks) == 1 && len(cs.withRole(roleClock)) == 0 {
-		clocks[0].role = roleClock
+	t := found[0]
+	clocks := cs.where(func(c *column) bool { return c.role == "" && c.filled > 0 && !c.mostly(kindDate) && isTimeName(c.name) })
+	if !t.mostly(kindDate) || t.hasClock || len(clocks) != 1 || len(cs.withRole(roleClock)) > 0 {
+		return nil
 	}
+	if c := clocks[0]; format == "" && !c.mostly(kindClock) {
+		return needsFlag(c.as("ignore-columns"), "column %s could be a time of day in an unknown notation: specify --time-format for the date, a space and the time, "+
+			"such as \"%%d.%%m.%%Y %%H%%M%%S\", or else --value-columns %[1]s, --label-columns %[1]s or --ignore-columns %[1]s", c)
+	}
+	clocks[0].role = roleClock
 	return nil
 }
 
@@ -295,36 +352,41 @@ func (cs columns) findRoles(o *Options) error {
 		}
 	}
 	hasMetric := len(cs.withRole(roleMetric)) > 0
+	var errs []error
 	for _, c := range cs.withRole("") {
 		switch {
 		case c.name == "" && c.filled == 0:
 			c.role = roleEmpty
 		case c.name == "":
-			return fmt.Errorf("column %s has data but no name: name it in the header, or specify --ignore-columns %[1]s", c)
+			errs = append(errs, c.noNameError())
 		case value != nil && (isExport || c.filled == 0 || hasMetric && c.index < value.index && !c.hasFraction && c.counts[kindDate]+c.counts[kindClock] == 0):
 			c.role = roleLabel
 		default:
-			if err := c.roleFromCells(value != nil, cs); err != nil {
-				return err
-			}
+			errs = append(errs, c.roleFromCells(value != nil))
 		}
 	}
-	return nil
+	return errors.Join(errs...)
+}
+
+func (c *column) noNameError() error {
+	return needsFlag(c.as("ignore-columns"), "column %s has data but no name: name it in the header, or specify --ignore-columns %[1]s", c)
 }
 
 // roleFromCells makes a column of numbers a value and a column of text a label, and fails for any other.
-func (c *column) roleFromCells(isLong bool, all columns) error {
+func (c *column) roleFromCells(isLong bool) error {
+	likely := c.as("ignore-columns")
 	ambiguous := func(example row, why, advice string) error {
-		return fmt.Errorf("line %d: column %s contains %.60q, %s: specify %s", example.line, c, example.cells[0], why,
+		return needsFlag(likely, "line %d: column %s contains %.60q, %s: specify %s", example.line, c, example.cells[0], why,
 			cmp.Or(advice, fmt.Sprintf("--label-columns %s, --value-columns %[1]s or --ignore-columns %[1]s", c)))
 	}
 	labelOrIgnore := fmt.Sprintf("--ignore-columns %s or --label-columns %[1]s", c)
-	switch numbers := c.counts[kindNumber]; {
-	case identifierName.MatchString(c.name), c.counts[kindCode] > 0 && !c.hasFraction:
+	switch numbers := c.counts[kindNumber] + c.counts[kindCode]; {
+	case identifierName.MatchString(c.name), c.counts[kindCode] > 0 && !c.hasFraction, c.longNumbers > 0 && c.identifiesDevice():
 		c.role = roleLabel
 	case c.addresses > 0 && c.addresses >= numbers && (numbers < c.filled || deviceName.MatchString(c.name)) && c.addresses+c.counts[kindText] >= c.filled:
 		c.role = roleLabel
 	case c.addresses > 0 && c.addresses == c.filled:
+		likely = c.as("label-columns")
 		return ambiguous(c.first[kindNumber], "which could be an IP address or a number", "")
 	case c.filled == 0 && c.unknown.line > 0:
 		return ambiguous(c.unknown, "which could be a label or a missing value", "")
@@ -337,27 +399,24 @@ func (c *column) roleFromCells(isLong bool, all columns) error {
 	case c.hasUnits() && c.suffixes.mixedUnits:
 		return ambiguous(c.first[kindQuantity], "but also other units", labelOrIgnore+", or "+convertUnits)
 	case c.hasUnits():
-		var names []string
-		for _, other := range all.where(func(o *column) bool { return o.role == "" && o.hasUnits() && !o.suffixes.mixedUnits }) {
-			names = append(names, other.String())
-		}
+		likely = c.as("value-columns")
 		return ambiguous(c.first[kindQuantity], "which could be a value with a unit or a label",
-			fmt.Sprintf("--value-columns %s to store the numbers without their units, or --label-columns %s", strings.Join(names, ","), c))
+			fmt.Sprintf("--value-columns %s to store the numbers without their units, or --label-columns %[1]s", c))
 	case numbers > 0 && numbers < c.filled:
 		k := kindText
 		for c.counts[k] == 0 {
 			k--
 		}
-		return ambiguous(c.first[k], "but also numbers", fmt.Sprintf("--label-columns %s, or --missing-values %.60q if that marks a missing value", c, c.first[k].cells[0]))
-	case numbers > 0 && isLong:
-		return ambiguous(c.first[kindNumber], "but another column is named value", "")
-	case c.counts[kindText] > 0 && c.hidesValues():
-		first := c.first[kindText]
-		advice := labelOrIgnore + ", or remove the text around the numbers"
-		if c.counts[kindQuantity] > 0 {
-			advice += fmt.Sprintf(", or --missing-values %.60q if that marks a missing value", first.cells[0])
+		likely = c.as("label-columns")
+		if !c.identifiesDevice() && isFlagValue(c.first[k].cells[0]) {
+			likely = choice{"missing-values", c.first[k].cells[0]}
 		}
-		return ambiguous(first, "but it could hold values with units", advice)
+		return ambiguous(c.first[k], "but also numbers", c.missingValueAdvice(k)+labelOrIgnore)
+	case numbers > 0 && isLong:
+		if !c.hasFraction {
+			likely = c.as("label-columns")
+		}
+		return ambiguous(c.first[kindNumber], "but another column is named value", "")
 	case numbers == c.filled:
 		c.role = roleValue
 	default:
@@ -386,10 +445,10 @@ func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err err
 			case decimal == 0:
 				decimal, example, firstCell = implied, fmt.Sprintf("%.60q in line %d", cell, r.line), cell
 				if implied == ',' && !strings.Contains(cell, ",") {
-					onlyDots = fmt.Errorf("line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
+					onlyDots = needsFlag(cs[i].as("label-columns"), "line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
 				}
 			default:
-				return 0, fmt.Errorf("line %d: %.60q in column %s implies a %s, but %s implies a %s: specify --decimal, or --label-columns if they are not both values",
+				return 0, needsFlag(choice{"decimal", string(decimal)}, "line %d: %.60q in column %s implies a %s, but %s implies a %s: specify --decimal, or --label-columns if they are not both values",
 					r.line, cell, cs[i], decimalName(implied), example, decimalName(decimal))
 			}
 		}

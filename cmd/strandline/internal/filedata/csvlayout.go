@@ -9,6 +9,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -49,7 +50,7 @@ func newCSVReader(r io.Reader, delimiter rune) *csv.Reader {
 func trimCells(cells []string) []string {
 	n := 0
 	for i := range cells {
-		if cells[i] = strings.TrimSpace(cells[i]); cells[i] != "" {
+		if cells[i] = unwrapText(strings.TrimSpace(cells[i])); cells[i] != "" {
 			n = i + 1
 		}
 	}
@@ -73,10 +74,10 @@ func (r row) filled() (n int) {
 }
 
 // isData reports whether the row has a time and a number.
-func (r row) isData() bool {
-	at := slices.IndexFunc(r.cells, isTimestamp)
+func (r row) isData(format timeFormat) bool {
+	at := slices.IndexFunc(r.cells, format.isTimestamp)
 	for i, cell := range r.cells {
-		if at >= 0 && i != at && slices.Contains([]kind{kindNumber, kindQuantity}, kindOf(cell)) {
+		if at >= 0 && i != at && slices.Contains([]kind{kindNumber, kindCode, kindQuantity}, kindOf(cell)) {
 			return true
 		}
 	}
@@ -85,7 +86,7 @@ func (r row) isData() bool {
 
 // readRows returns at most limit rows, and omits those with invalid quoting.
 func readRows(head []byte, delimiter rune, limit int) (rows []row) {
-	for c := newCSVReader(bytes.NewReader(head), delimiter); len(rows) < limit; {
+	for c := newCSVReader(newTextCellReader(bytes.NewReader(head), delimiter), delimiter); len(rows) < limit; {
 		cells, err := c.Read()
 		if errors.Is(err, io.EOF) {
 			break
@@ -98,8 +99,8 @@ func readRows(head []byte, delimiter rune, limit int) (rows []row) {
 	return rows
 }
 
-func findLayout(head []byte, o *Options) (l layout, err error) {
-	if l.delimiter = detectDelimiter(head); o.Delimiter != "" {
+func findLayout(head []byte, o *Options, format timeFormat) (l layout, err error) {
+	if l.delimiter = detectDelimiter(head, format); o.Delimiter != "" {
 		if l.delimiter, err = o.delimiter(); err != nil {
 			return l, err
 		}
@@ -108,7 +109,7 @@ func findLayout(head []byte, o *Options) (l layout, err error) {
 	if separatorLine.Match(head) && len(rows) > 0 {
 		rows = rows[1:]
 	}
-	if l.above, err = findHeader(rows, o); err != nil {
+	if l.above, err = findHeader(rows, o, format); err != nil {
 		return l, err
 	}
 	l.header, l.rows = rows[l.above], rows[l.above+1:]
@@ -120,7 +121,7 @@ func findLayout(head []byte, o *Options) (l layout, err error) {
 
 // detectDelimiter returns the delimiter that yields the most data rows or, failing that, the most rows
 // with several cells. The comma comes last in a tie, because it also occurs in numbers.
-func detectDelimiter(head []byte) rune {
+func detectDelimiter(head []byte, format timeFormat) rune {
 	if m := separatorLine.FindSubmatch(head); m != nil {
 		return rune(m[1][0])
 	}
@@ -128,7 +129,7 @@ func detectDelimiter(head []byte) rune {
 	for _, delimiter := range "\t;," {
 		score := 0
 		for _, r := range readRows(head, delimiter, delimiterRows) {
-			if r.isData() {
+			if r.isData(format) {
 				score += delimiterRows
 			} else if len(r.cells) > 1 {
 				score++
@@ -142,7 +143,7 @@ func detectDelimiter(head []byte) rune {
 }
 
 // findHeader returns the position of the header in rows.
-func findHeader(rows []row, o *Options) (int, error) {
+func findHeader(rows []row, o *Options, format timeFormat) (int, error) {
 	if o.HeaderLine != 0 {
 		at := slices.IndexFunc(rows, func(r row) bool { return r.line == o.HeaderLine })
 		if at < 0 {
@@ -153,21 +154,26 @@ func findHeader(rows []row, o *Options) (int, error) {
 	if len(rows) > 0 && cellAt(rows[0].cells, 1) == metricName { // an export, whose labels can have any name
 		return 0, nil
 	}
-	if at := headerWithTimeColumn(rows, o); at >= 0 {
+	if len(rows) > 1 && rows[0].cells[0] == "TOA5" { // Campbell Scientific's format, with units below the header
+		return 1, nil
+	}
+	if at := headerWithTimeColumn(rows, o, format); at > 0 && rows[at-1].competesWith(rows[at]) {
+		return 0, twoHeadersError(rows[at-1], rows[at])
+	} else if at >= 0 {
 		return at, nil
 	}
 	if len(rows) == 0 {
 		return 0, errors.New("the file is empty, or all of its rows have invalid quotes")
 	}
-	data := slices.IndexFunc(rows, row.isData)
+	data := slices.IndexFunc(rows, func(r row) bool { return r.isData(format) })
 	if data < 0 {
-		return 0, fmt.Errorf("line %d: cannot find a header followed by rows with a time and a number: specify --delimiter, --header-line or --time-column", rows[0].line)
+		return 0, fmt.Errorf("line %d: cannot find a header followed by rows with a time and a number: specify --delimiter, --header-line, --time-column or --time-format", rows[0].line)
 	}
 	// The header is the fullest of the adjacent rows of text above the data.
 	best, tie := -1, -1
 	for i := data - 1; i >= 0 && (best < 0 || rows[i].line+1 == rows[i+1].line); i-- {
 		switch n := rows[i].filled(); {
-		case n == 0 || slices.ContainsFunc(rows[i].cells, isTimestamp) || len(rows[i].cells) < 2:
+		case n == 0 || slices.ContainsFunc(rows[i].cells, format.isTimestamp) || len(rows[i].cells) < 2:
 		case best < 0 || n > rows[best].filled():
 			best, tie = i, -1
 		case n == rows[best].filled():
@@ -178,21 +184,34 @@ func findHeader(rows []row, o *Options) (int, error) {
 	case best < 0:
 		return 0, fmt.Errorf("line %d: the data has no header: add a line with column names such as time,temperature, or specify --header-line", rows[data].line)
 	case tie >= 0:
-		return 0, fmt.Errorf("line %d: both this line and line %d could be the header: specify --header-line", rows[tie].line, rows[best].line)
+		return 0, twoHeadersError(rows[tie], rows[best])
 	}
 	return best, nil
 }
 
+// competesWith reports whether a row could be the header, and the next one a row of units. Two cells are more
+// likely a name and a value in a title, unless they name a time column.
+func (r row) competesWith(next row) bool {
+	isText := !slices.ContainsFunc(r.cells, func(cell string) bool { return kindOf(cell) != kindText && cell != "" })
+	return isText && r.line+1 == next.line && len(r.cells) == len(next.cells) && r.filled() >= next.filled() &&
+		!slices.Equal(r.cells, next.cells) && (len(r.cells) > 2 || slices.ContainsFunc(r.cells, isTimeName))
+}
+
+func twoHeadersError(upper, lower row) error {
+	return needsFlag(choice{"header-line", strconv.Itoa(upper.line)},
+		"line %d: both this line and line %d could be the header: specify --header-line %[1]d or --header-line %[2]d", upper.line, lower.line)
+}
+
 // headerWithTimeColumn returns the position of a row that names a time column and is followed by times
 // in that column, or by no data at all. It returns -1 if there is none.
-func headerWithTimeColumn(rows []row, o *Options) int {
+func headerWithTimeColumn(rows []row, o *Options, format timeFormat) int {
 	header, data := -1, 0
 	var timeColumns []int
 	for i, r := range rows {
-		if slices.ContainsFunc(timeColumns, func(c int) bool { return isTimestamp(cellAt(r.cells, c)) }) {
+		if slices.ContainsFunc(timeColumns, func(c int) bool { return format.isTimestamp(cellAt(r.cells, c)) }) {
 			return header
 		}
-		if r.isData() {
+		if r.isData(format) {
 			if data++; data > maxRowsAboveHeader {
 				return -1
 			}

@@ -6,7 +6,6 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 var (
@@ -14,9 +13,14 @@ var (
 	deviceName = regexp.MustCompile(`(?i:^(index|idx|(.*[ _.-])?(sensor|meter|device|dev|channel|ch|probe|station|site|node|host|server|instance|ip|addr|address|` +
 		`machine|inverter|unit|slot|rack|zone|room|serial|pid|gerät|zähler|kanal)([ _.-]?(id|no|nr|num|number|index|idx|#))?\.?)$)|\p{Ll}I[dD]$`)
 	rowNumberName = regexp.MustCompile(`(?i)^(#|index|idx|(row|line|record|entry|sample|seq|sequence)?[ _.-]?(id|no|nr|num|number)?\.?)$|\p{Ll}(?-i:I[dD])$`)
-	uuidName      = regexp.MustCompile(`(?i)(uu|gu)id$`)
 	calendarName  = regexp.MustCompile(`(?i)^(second|minute|hour|day|weekday|month)s?$`)
 )
+
+// isDeviceName is stricter than deviceName: a prefix without a suffix, as in gas_meter, usually names a measurement.
+func isDeviceName(s string) bool {
+	m := deviceName.FindStringSubmatch(s)
+	return m != nil && (m[2] == "" || m[4] != "")
+}
 
 // numbering finds value columns that number the devices or the rows instead of measuring something. It
 // compares each row with the previous one that has the same labels; such a pair is a step.
@@ -97,13 +101,13 @@ func (n *numbering) check(values columns, overwrites bool) error {
 	for i, c := range values {
 		s, why := &n.columns[i], ""
 		consecutive := s.increments > 0 && 4*s.increments >= 3*sum(s.steps) && len(s.distinct) == s.rows
-		name := deviceName.FindStringSubmatch(c.name) // A prefix without a suffix, as in gas_meter, usually names a measurement.
-		named := n.detailed && name != nil && (name[2] == "" || name[4] != "") && (consecutive || 2*len(s.distinct) <= s.rows+1)
+		named := n.detailed && isDeviceName(c.name) && (consecutive || 2*len(s.distinct) <= s.rows+1)
 		switch {
 		case s.ruledOut || s.rows == 0 || !c.detected || len(values) == 1:
 			continue
 		case (consecutive || s.rows >= 10) && len(s.distinct) == s.rows && !overwrites && rowNumberName.MatchString(c.name):
-			return rowNumberError(c, "--value-columns")
+			return needsFlag(c.as("ignore-columns"), "column %s could be a row number, because it is different in every row: "+
+				"specify --ignore-columns %[1]s, or --value-columns %[1]s to keep it", c)
 		case s.separatesBlocks():
 			why = "it changes where the time starts over"
 		case s.cycles() && !allCycle && !calendarName.MatchString(c.name):
@@ -117,7 +121,9 @@ func (n *numbering) check(values columns, overwrites bool) error {
 		}
 		rank := []int{count(s.separatesBlocks() || s.cycles()), count(named), count(2*s.changes[1] > s.steps[1]), -len(s.distinct)}
 		if slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = fmt.Errorf("column %s could be a label, because %s: specify --label-columns %[1]s, or --value-columns %[1]s if it is a measurement", c, why), rank
+			best = needsFlag(c.as("label-columns"), "column %s could be a label, because %s: "+
+				"specify --label-columns %[1]s, or --value-columns %[1]s if it is a measurement", c, why)
+			bestRank = rank
 		}
 	}
 	return best
@@ -134,41 +140,4 @@ func (n *numbering) notes(values columns) (notes []string) {
 		}
 	}
 	return notes
-}
-
-func rowNumberError(c *column, flag string) error {
-	return fmt.Errorf("column %s could be a row number, because it is different in every row: specify --ignore-columns %[1]s, or %s %[1]s to keep it", c, flag)
-}
-
-// checkRowNumbers returns an error if a label of numbers or IDs would give nearly every row its own series.
-func (t *table) checkRowNumbers(rows []row) error {
-	distinct := func(cs columns) int {
-		seen := map[string]bool{}
-		for _, r := range rows {
-			var cells strings.Builder
-			for _, c := range cs {
-				cells.WriteString(cellAt(r.cells, c.index) + "\xff")
-			}
-			seen[cells.String()] = true
-		}
-		return len(seen)
-	}
-	all := t.columns.where(func(c *column) bool { return c.role == roleLabel || c.role == roleMetric })
-	isID := func(c *column) bool {
-		return c.role == roleLabel && c.detected && (identifierName.MatchString(c.name) || uuidName.MatchString(c.name) || c.mostly(kindNumber) || c.mostly(kindCode))
-	}
-	ids, times := all.where(isID), t.columns.where(func(c *column) bool { return c == t.time || c == t.clock })
-	if len(ids) == 0 || t.columns.isExport() || len(rows) > 10*HeadBytes/len(all) || distinct(times) < 2 {
-		return nil
-	}
-	if series := distinct(all); 10*series < 9*len(rows) || series == distinct(slices.DeleteFunc(all, isID)) {
-		return nil
-	}
-	c := slices.MaxFunc(ids, func(a, b *column) int { return distinct(columns{a}) - distinct(columns{b}) })
-	first, _ := anyNumber(cellAt(rows[0].cells, c.index)) // 0 if it is text
-	last, _ := anyNumber(cellAt(rows[len(rows)-1].cells, c.index))
-	if len(rows) < 10 && math.Abs(last-first) != float64(distinct(columns{c})-1) { // A few rows can be one reading per device.
-		return nil
-	}
-	return fmt.Errorf("line %d: %w", t.header.line, rowNumberError(c, "--label-columns"))
 }

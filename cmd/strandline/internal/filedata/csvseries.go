@@ -55,7 +55,8 @@ func newSeriesNamer(cs columns, o *Options) (*seriesNamer, error) {
 		}
 		id := string(c.role) + c.name
 		if other := seen[id]; other != nil {
-			return nil, fmt.Errorf("columns %d and %d are both named %.60q: rename one, or specify its number in --ignore-columns", other.index+1, c.index+1, c.name)
+			return nil, needsFlag(c.as("ignore-columns"), "columns %d and %d are both named %.60q: rename one, or specify --ignore-columns %[2]d or --ignore-columns %[1]d",
+				other.index+1, c.index+1, c.name)
 		}
 		seen[id] = c
 	}
@@ -65,7 +66,7 @@ func newSeriesNamer(cs columns, o *Options) (*seriesNamer, error) {
 			header = labels.EmptyLabels()
 		}
 		if !header.Has(metricName) && n.metricColumn == nil && n.metric == "" {
-			return nil, fmt.Errorf("column %s does not name a metric: specify the name with --metric, or the column that holds it with --metric-column", c)
+			return nil, needsFlag(choice{"metric", "m"}, "column %s does not name a metric: specify the name with --metric, or the column that holds it with --metric-column", c)
 		}
 		n.headers = append(n.headers, header)
 	}
@@ -76,7 +77,7 @@ func checkUTF8(s string) error {
 	if utf8.ValidString(s) {
 		return nil
 	}
-	return needsFlag("%.60q is not valid UTF-8: specify the encoding of the file, such as --encoding windows-1252, or save it as CSV UTF-8", s)
+	return needsFlag(choice{"encoding", "windows-1252"}, "%.60q is not valid UTF-8: specify the encoding of the file, such as --encoding windows-1252, or save it as CSV UTF-8", s)
 }
 
 // parseSeries parses a selector such as up{job="node"}. Any other text is a metric name.
@@ -140,7 +141,7 @@ func (n *seriesNamer) buildKey(cells []string, i int) ([]byte, error) {
 			cell = add(parseSeries(cell))
 		}
 		if name = cmp.Or(cell, name); name == "" {
-			return nil, needsFlag("column %s has no metric name: specify one with --metric", c)
+			return nil, needsFlag(choice{"metric", "m"}, "column %s has no metric name: specify one with --metric", c)
 		}
 	}
 	if field := add(n.headers[i]); name == "" {

@@ -15,36 +15,47 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var proposedFlag = regexp.MustCompile(`(?:specify|or) --([a-z-]+) ((?:"[^"]*",?)+|[a-z0-9]+)`)
+// proposedFlag matches a flag in an error, and its values, which are alternatives.
+var proposedFlag = regexp.MustCompile(`--([a-z-]+) ("[^"]*"|[\w/+:-]+(?: or \w+)*)`)
 
-// followAdvice reads a file and, for as long as that fails, adds the first flag of the error that is
-// true of the file. facts lists those flags, such as "label-columns sensor". It returns the flags that it added.
+// proposals returns the flags in a line of an error, such as "label-columns sensor".
+func proposals(line string) (flags []string) {
+	line = strings.Replace(line, "--timezone, such as", "--timezone", 1)
+	for _, m := range proposedFlag.FindAllStringSubmatch(line, -1) {
+		for value := range strings.SplitSeq(m[2], " or ") {
+			flags = append(flags, m[1]+" "+strings.Trim(value, `"`))
+		}
+	}
+	return flags
+}
+
+// followAdvice reads a file and, if that fails, adds for each line of the error the first flag that is true of
+// the file. facts lists those flags, such as "label-columns sensor". The second attempt must succeed. It returns
+// the flags that it added.
 func followAdvice(t *testing.T, text string, o Options, facts []string) (got samples, added []string) {
 	t.Helper()
-	for {
-		got, err := readCSV(text, o)
-		if err == nil {
-			return got, added
-		}
-		require.Empty(t, got, "samples were stored before: %v\n%s", err, text)
-		before := len(added)
-		for _, m := range proposedFlag.FindAllStringSubmatch(err.Error(), -1) {
-			flag, values := m[1], strings.Split(strings.ReplaceAll(strings.TrimSuffix(m[2], ","), `"`, ""), ",")
-			if slices.ContainsFunc(values, func(v string) bool { return !slices.Contains(facts, flag+" "+v) }) {
-				continue
-			}
-			require.NotContains(t, added, m[0], "the flag did not work: %v\n%s", err, text)
-			added = append(added, m[0])
-			if list := map[string]*[]string{"label-columns": &o.LabelColumns, "value-columns": &o.ValueColumns,
-				"ignore-columns": &o.IgnoreColumns, "missing-values": &o.MissingValues}[flag]; list != nil {
-				*list = append(*list, values...)
-			} else {
-				*map[string]*string{"decimal": &o.Decimal, "date-order": &o.DateOrder, "precision": &o.Precision}[flag] = values[0]
-			}
-			break
-		}
-		require.Greater(t, len(added), before, "no proposed flag is correct: %v\n%s", err, text)
+	got, advice := readCSV(text, o)
+	if advice == nil {
+		return got, nil
 	}
+	require.Empty(t, got, "samples were stored before: %v\n%.600s", advice, text)
+	head := []byte(text)
+	for line := range strings.Lines(strings.TrimPrefix(advice.Error(), "the file requires several flags, so nothing was imported:\n")) {
+		for part := range strings.SplitSeq(line, " together with ") {
+			flags := proposals(part)
+			at := slices.IndexFunc(flags, func(flag string) bool { return slices.Contains(facts, flag) })
+			if at < 0 && part != line {
+				continue // The other part has the alternatives.
+			}
+			require.NotEqual(t, -1, at, "no proposed flag is correct in %q of: %v\n%.600s", line, advice, text)
+			added = append(added, flags[at])
+			flag, value, _ := strings.Cut(flags[at], " ")
+			head = o.assume(choice{flag, value}, head)
+		}
+	}
+	got, err := readCSV(string(head), o)
+	require.NoError(t, err, "after following: %v\n%.600s", advice, text)
+	return got, added
 }
 
 func TestCSVSampleFiles(t *testing.T) {
@@ -56,6 +67,11 @@ func TestCSVSampleFiles(t *testing.T) {
 		"grafana-formatted": {[]string{"value-columns Temp"}, "Temp T10:00:00 12.5|Temp T10:01:00 12.8"},
 		"home-assistant":    {nil, `state{entity_id="sensor.temp"} T10:00:00 21.5|state{entity_id="sensor.temp"} T10:02:00 21.7`},
 		"hour-24":           {[]string{"date-order ymd"}, "kwh T22:00:00 0.5|kwh T23:00:00 0.6|kwh 2026-11-21T00:00:00 0.7|kwh 2026-11-21T01:00:00 0.8"},
+		"idle-column":       {[]string{"value-columns id"}, "id T10:00:00 98|id T10:00:05 91|id T10:00:10 94|us T10:00:00 2|us T10:00:05 8.5|us T10:00:10 5.5"},
+		"text-cells":        {nil, `Volume{Meter="541000000000000001"} T10:00:00 0.17|Volume{Meter="541000000000000001"} T11:00:00 0.171`},
+		"units-row":         {nil, "AirTC T10:00:00 4.02|AirTC T10:01:00 4.12|BattV T10:00:00 12.01|BattV T10:01:00 12.11"},
+		"unpadded-time":     {nil, "Power T15:09:01.752 41.5|Power T15:29:11.752 43.5"},
+		"zero-padded":       {[]string{"value-columns wind"}, "temp T10:00:00 -1.5|temp T10:01:00 7|temp T10:02:00 6|wind T10:00:00 8|wind T10:01:00 12|wind T10:02:00 9"},
 		"numbered-sensors": {[]string{"label-columns sensor"},
 			`temp{sensor="1"} T10:00:01 21.5|temp{sensor="1"} T10:01:01 21.6|temp{sensor="2"} T10:00:02 -18|temp{sensor="2"} T10:01:02 -18.1`},
 		"row-number": {[]string{"ignore-columns entry_id"}, "field1 T10:00:00 21.5|field1 T10:00:20 21.6|field1 T10:00:40 21.7"},
@@ -68,7 +84,7 @@ func TestCSVSampleFiles(t *testing.T) {
 		require.NoError(t, err)
 		got, added := followAdvice(t, string(text), Options{Timezone: "UTC"}, c.facts)
 		require.Equal(t, strings.ReplaceAll(c.want, " T", " 2026-11-20T"), strings.Join(got, "|"), name)
-		require.Len(t, added, min(1, len(c.facts)), name)
+		require.ElementsMatch(t, c.facts, added, name)
 	}
 }
 

@@ -34,6 +34,9 @@ func (o dateOrder) String() string {
 	return strings.Join(names, " or ")
 }
 
+// choice returns the flag for the first order in the set.
+func (o dateOrder) choice() choice { return choice{"date-order", (o & -o).String()} }
+
 // date is a date and an optional time of day as they are written, before the order of the fields is known.
 type date struct {
 	fields, widths [3]int
@@ -58,6 +61,12 @@ func cutDigits(s string, limit int) (n, width int, rest string) {
 		width++
 	}
 	return n, width, s[width:]
+}
+
+// cutFraction splits the digits of a fraction of a second off s, and truncates it to milliseconds.
+func cutFraction(s string) (ms int, rest string) {
+	ms, width, rest := cutDigits(s, 3)
+	return ms * [...]int{0, 100, 10, 1}[width], strings.TrimLeft(rest, "0123456789")
 }
 
 // cutMonth splits an English month name or its abbreviation off s. It returns 0 if there is none.
@@ -139,13 +148,16 @@ func (d *date) wall(order dateOrder) (int64, bool) {
 		y, m, n = 2, 0, 1
 	}
 	year := d.fields[y]
-	if d.widths[y] == 2 { // 1969 to 2068, as in POSIX
-		year = 1969 + (year+31)%100
+	if d.widths[y] == 2 {
+		year = fullYear(year)
 	}
 	t := time.Date(year, time.Month(d.fields[m]), d.fields[n], 0, 0, 0, 0, time.UTC)
 	_, month, dayOfMonth := t.Date()
 	return t.UnixMilli() + d.clock.ms, int(month) == d.fields[m] && dayOfMonth == d.fields[n]
 }
+
+// fullYear returns the year from 1969 to 2068 that ends in two digits, as in POSIX.
+func fullYear(digits int) int { return 1969 + (digits+31)%100 }
 
 // validOrders returns those of the given orders in which the date exists.
 func (d *date) validOrders(orders dateOrder) (valid dateOrder) {
@@ -158,23 +170,23 @@ func (d *date) validOrders(orders dateOrder) (valid dateOrder) {
 }
 
 // parseClock parses a time of day such as 9:30, 09:30:15.250Z or 9:30 PM +01:00. Fractions are
-// truncated to milliseconds.
+// truncated to milliseconds. With seconds, the leading zeros are optional; without, 16:9 is not a time.
 func parseClock(s string) (c clock, ok bool) {
 	h, width, s := cutDigits(s, 2)
 	s, ok = strings.CutPrefix(s, ":")
 	m, minuteWidth, s := cutDigits(s, 2)
-	if width == 0 || !ok || minuteWidth != 2 || m > 59 {
+	if width == 0 || !ok || minuteWidth == 0 || minuteWidth == 1 && !strings.HasPrefix(s, ":") || m > 59 {
 		return c, false
 	}
 	if rest, ok := strings.CutPrefix(s, ":"); ok {
 		var seconds int
-		if seconds, width, s = cutDigits(rest, 2); width != 2 || seconds > 59 {
+		if seconds, width, s = cutDigits(rest, 2); width == 0 || seconds > 59 {
 			return c, false
 		}
 		if c.ms = 1000 * int64(seconds); len(s) > 1 && (s[0] == '.' || s[0] == ',') && isDigit(s[1]) {
-			ms, width, rest := cutDigits(s[1:], 3)
-			c.ms += int64(ms * [...]int{0, 100, 10, 1}[width])
-			s = strings.TrimLeft(rest, "0123456789")
+			ms, rest := cutFraction(s[1:])
+			c.ms += int64(ms)
+			s = rest
 		}
 	}
 	if s = strings.TrimSpace(s); len(s) >= 2 && (strings.EqualFold(s[:2], "am") || strings.EqualFold(s[:2], "pm")) {

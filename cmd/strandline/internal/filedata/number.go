@@ -60,6 +60,13 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
+// isLongNumber reports whether a cell has only digits, and so many that a float cannot distinguish it from its neighbors.
+func isLongNumber(s string) bool {
+	const maxExact = "9007199254740992" // 2^53
+	s = strings.TrimLeft(s, "0")
+	return (len(s) > len(maxExact) || len(s) == len(maxExact) && s > maxExact) && allDigits(s)
+}
+
 // anyNumber parses a number with either decimal separator.
 func anyNumber(s string) (float64, bool) {
 	if v, ok := parseNumber(s, '.'); ok {
@@ -179,7 +186,7 @@ func (p valueParser) number(s string) (v float64, ok bool, err error) {
 	comma, isComma := parseNumber(s, ',')
 	switch {
 	case isPoint && isComma:
-		return 0, false, needsFlag("%.60q is ambiguous: specify --decimal point to read it as %v, or --decimal comma to read it as %v", s, point, comma)
+		return 0, false, needsFlag(choice{"decimal", "point"}, "%.60q is ambiguous: specify --decimal point to read it as %v, or --decimal comma to read it as %v", s, point, comma)
 	case isPoint:
 		return point, true, nil
 	}

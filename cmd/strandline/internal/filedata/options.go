@@ -1,7 +1,6 @@
 package filedata
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -31,6 +30,7 @@ type Options struct {
 	Delimiter, Decimal                        string
 	HeaderLine                                int
 	Timezone, DateOrder, RepeatedHour         string
+	TimeFormat                                string
 	Metric, MetricColumn                      string
 	TimeColumns                               []string // a timestamp, or a date and a time of day
 	LabelColumns, ValueColumns, IgnoreColumns []string
@@ -72,14 +72,4 @@ func (o *Options) location() (*time.Location, error) {
 		return nil, fmt.Errorf("--timezone: expected a name such as Europe/Berlin, an offset such as +01:00, UTC or local: %w", err)
 	}
 	return loc, nil
-}
-
-// ambiguousError describes a cell that requires a flag. At the start of a file, it prevents the import.
-type ambiguousError struct{ error }
-
-func needsFlag(format string, args ...any) error { return ambiguousError{fmt.Errorf(format, args...)} }
-
-func isAmbiguous(err error) bool {
-	_, ok := errors.AsType[ambiguousError](err)
-	return ok
 }

@@ -117,7 +117,10 @@ func (o *output) reject(line int, reason error) error {
 	if len(text) > maxExampleBytes {
 		text = strings.ToValidUTF8(text[:maxExampleBytes], "") + "..."
 	}
-	if o.strict || o.probing && isAmbiguous(reason) {
+	if ambiguous, ok := errors.AsType[ambiguousError](reason); ok && o.probing {
+		return ambiguousError{errors.New(text), ambiguous.likely}
+	}
+	if o.strict {
 		return errors.New(text)
 	}
 	if o.needsExample() {

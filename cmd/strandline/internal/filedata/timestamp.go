@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -30,6 +31,7 @@ type instant struct{ earlier, later int64 }
 
 // timeParser parses the cells of the time column.
 type timeParser struct {
+	format       timeFormat    // if set, it replaces the detection of the unit and the order
 	unit         time.Duration // of numbers; 0 until it is detected
 	unitFromFlag bool
 	orders       dateOrder // that are still possible for dates such as 03/04/2026
@@ -45,6 +47,12 @@ func newTimeParser(o *Options) (*timeParser, error) {
 	loc, err := o.location()
 	if err != nil {
 		return nil, err
+	}
+	if p.format, err = newTimeFormat(o.TimeFormat); err != nil {
+		return nil, err
+	}
+	if p.format != "" && (p.unitFromFlag || p.orderIsSet) {
+		return nil, errors.New("--time-format cannot be combined with --precision or --date-order")
 	}
 	if loc != nil {
 		p.zone = &zone{loc: loc}
@@ -89,6 +97,9 @@ func isTimestamp(s string) bool {
 
 // learn detects the unit and the date order from the time cells at the start of the file.
 func (p *timeParser) learn(rows []row, cell func([]string) string) error {
+	if p.format != "" {
+		return nil
+	}
 	var numbers, compact, unlikely, decidedAt int
 	for _, r := range rows {
 		s := cell(r.cells)
@@ -107,7 +118,7 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 		}
 		switch valid := d.validOrders(p.orders); {
 		case valid == 0:
-			return fmt.Errorf("line %d: date %q has the order %s, but the date in line %d has the order %s: correct the file, or specify --date-order to skip the other dates",
+			return needsFlag(p.orders.choice(), "line %d: date %q has the order %s, but the date in line %d has the order %s: correct the file, or specify --date-order to skip the other dates",
 				r.line, s, d.validOrders(anyOrder), decidedAt, p.orders)
 		case valid != p.orders:
 			p.orders, decidedAt = valid, r.line
@@ -117,15 +128,16 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 	case numbers == 0 || p.unitFromFlag || p.compactDates():
 		return nil
 	case 2*compact >= numbers: // Some of the dates may be invalid.
-		return fmt.Errorf("line %d: time %.60q is ambiguous: specify --date-order ymd if it is a date without separators, or --precision s or ms if it is a Unix time",
+		return needsFlag(yearFirst.choice(), "line %d: time %.60q is ambiguous: specify --date-order ymd if it is a date without separators, or --precision s or ms if it is a Unix time",
 			rows[0].line, cell(rows[0].cells))
 	case 2*unlikely > numbers && p.unit != 0:
-		advice := "convert the column to dates"
+		advice := "--time-format if it is a date without separators, such as %y%m%d%H%M%S"
 		if p.unit == time.Nanosecond {
 			advice = "--precision filetime if it is a Windows file time"
 		}
-		return fmt.Errorf("line %d: time %.60q is ambiguous: specify --precision %s if it is in %s, or %s",
-			rows[0].line, cell(rows[0].cells), strings.NewReplacer("1", "", "µ", "u").Replace(p.unit.String()), unitName(p.unit), advice)
+		precision := strings.NewReplacer("1", "", "µ", "u").Replace(p.unit.String())
+		return needsFlag(choice{"precision", precision}, "line %d: time %.60q is ambiguous: specify --precision %s if it is in %s, or %s",
+			rows[0].line, cell(rows[0].cells), precision, unitName(p.unit), advice)
 	}
 	return nil
 }
@@ -156,6 +168,13 @@ func (p *timeParser) compactDates() bool {
 }
 
 func (p *timeParser) parse(s string) (instant, error) {
+	if p.format != "" {
+		wall, c, ok := p.format.parse(s)
+		if !ok {
+			return instant{}, fmt.Errorf("%.60q is not a valid time in the format %q; --time-format sets the format", s, p.format)
+		}
+		return p.resolve(s, wall, c)
+	}
 	if d, ok := p.parseDate(s); ok {
 		if name := d.clock.abbreviation; name != "" {
 			return instant{}, fmt.Errorf("time %q has the time zone abbreviation %s, and abbreviations are ambiguous: "+
@@ -165,10 +184,7 @@ func (p *timeParser) parse(s string) (instant, error) {
 		if err != nil {
 			return instant{}, err
 		}
-		if d.clock.hasOffset {
-			return instant{wall - d.clock.offset, wall - d.clock.offset}, nil
-		}
-		return p.local(s, wall)
+		return p.resolve(s, wall, d.clock)
 	}
 	if p.compactDates() {
 		if wall, ok := parseCompactDate(s); ok {
@@ -177,7 +193,15 @@ func (p *timeParser) parse(s string) (instant, error) {
 	} else if n, ok := anyNumber(s); ok {
 		return p.number(s, n)
 	}
-	return instant{}, fmt.Errorf("%.60q is not a time: expected a date such as 2026-04-03 10:00:00, or a Unix time; --time-column selects another column", s)
+	return instant{}, fmt.Errorf("%.60q is not a time: expected a date such as 2026-04-03 10:00:00, or a Unix time; --time-format sets another notation, and --time-column another column", s)
+}
+
+// resolve converts a wall clock time to an instant, with the offset of c if it has one.
+func (p *timeParser) resolve(s string, wall int64, c clock) (instant, error) {
+	if c.hasOffset {
+		return instant{wall - c.offset, wall - c.offset}, nil
+	}
+	return p.local(s, wall)
 }
 
 // wall returns the wall clock time of a date, which must be the same in all orders that are possible.
@@ -192,7 +216,7 @@ func (p *timeParser) wall(s string, d *date) (wall int64, err error) {
 			continue
 		}
 		if t, ok := d.wall(order); ok && found && t != wall {
-			return 0, needsFlag("date %q is ambiguous: specify --date-order %s", s, d.validOrders(orders))
+			return 0, needsFlag(d.validOrders(orders).choice(), "date %q is ambiguous: specify --date-order %s", s, d.validOrders(orders))
 		} else if ok {
 			wall, found = t, true
 		}
@@ -206,13 +230,14 @@ func (p *timeParser) wall(s string, d *date) (wall int64, err error) {
 // local converts a wall clock time to an instant.
 func (p *timeParser) local(s string, wall int64) (instant, error) {
 	if p.sawLocal = true; p.zone == nil {
-		return instant{}, needsFlag("time %q has no time zone: specify it with --timezone, such as UTC, Europe/Berlin or local", s)
+		return instant{}, needsFlag(choice{"timezone", "UTC"}, "time %q has no time zone: specify it with --timezone, such as UTC, Europe/Berlin or local", s)
 	}
 	t, ok := p.zone.instant(wall)
 	switch {
 	case !ok:
-		return t, needsFlag("time %q does not exist in %s, because clocks were set forward: if the file does not observe daylight saving time, "+
-			"specify a fixed offset such as --timezone %s", s, p.zone.loc, time.UnixMilli(wall-day).In(p.zone.loc).Format("-07:00"))
+		offset := time.UnixMilli(wall - day).In(p.zone.loc).Format("-07:00")
+		return t, needsFlag(choice{"timezone", offset}, "time %q does not exist in %s, because clocks were set forward: if the file does not observe daylight saving time, "+
+			"specify a fixed offset such as --timezone %s", s, p.zone.loc, offset)
 	case p.repeatedHour == "earlier":
 		t.later = t.earlier
 	case p.repeatedHour == "later":
@@ -235,9 +260,13 @@ func (p *timeParser) number(s string, n float64) (instant, error) {
 	switch unit := unixUnit(n); {
 	case p.unitFromFlag:
 	case p.unit == 0 || unit == 0 && n < 1e6:
-		return instant{}, needsFlag("cannot detect the unit of time %.60q: specify --precision s, ms, us or ns for a Unix time, or serial for a spreadsheet's day number", s)
+		likely := choice{"precision", "s"}
+		if n > serialUnixEpoch && n < 3*serialUnixEpoch {
+			likely.value = "serial"
+		}
+		return instant{}, needsFlag(likely, "cannot detect the unit of time %.60q: specify --precision s, ms, us or ns for a Unix time, or serial for a spreadsheet's day number", s)
 	case unit != p.unit:
-		return instant{}, needsFlag("time %.60q is not in %s like the first one: correct it, or specify --precision", s, unitName(p.unit))
+		return instant{}, needsFlag(choice{}, "time %.60q is not in %s like the first one: correct it, or specify --precision", s, unitName(p.unit))
 	}
 	ms := n * float64(p.unit) / float64(time.Millisecond)
 	epoch := int64(count(p.unit == fileTime)) * fileTimeUnixEpoch
@@ -264,6 +293,9 @@ func (p *timeParser) describe() string {
 	text := "dates"
 	if p.unit != 0 && !p.compactDates() {
 		text = unitName(p.unit)
+	}
+	if p.format != "" {
+		text += fmt.Sprintf(" in the format %q", p.format)
 	}
 	if p.sawUnordered {
 		text += " in the order " + p.orders.String()

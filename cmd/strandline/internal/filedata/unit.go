@@ -49,16 +49,9 @@ type suffixStats struct {
 	mixedUnits, mixedEndings bool // kW and W are different units with the same ending
 	unmistakable             bool // a cell has a fraction, a space or a symbol
 	bare                     bool // a number other than 0 has no unit
-	// example is the first cell with a number and other text. variants counts those that differ from it only in the number.
-	example  string
-	variants int
 }
 
 func (s *suffixStats) add(k kind, cell string) {
-	if k == kindQuantity || k == kindText && len(cell) <= 64 && measurement.MatchString(cell) {
-		s.example = cmp.Or(s.example, cell)
-		s.variants += count(cell != s.example && withoutNumbers(cell) == withoutNumbers(s.example))
-	}
 	if k == kindQuantity {
 		_, unit, _ := splitUnit(cell)
 		s.first, s.unmistakable = cmp.Or(s.first, unit), s.unmistakable || !alphanumeric.MatchString(cell)
@@ -69,16 +62,6 @@ func (s *suffixStats) add(k kind, cell string) {
 		s.bare = s.bare || v != 0
 	}
 	s.mixedUnits = s.mixedUnits || s.bare && s.first != ""
-}
-
-func withoutNumbers(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune("0123456789.,-", r) }), "")
-}
-
-// hidesValues reports whether a column of text seems to have measurements that hasUnits does not recognize.
-func (c *column) hidesValues() bool {
-	s := &c.suffixes
-	return s.variants > 0 && 10*s.variants >= c.filled && (s.unmistakable || !s.mixedEndings)
 }
 
 // hasUnits reports whether the column has numbers with units, rather than text such as 1A and 2B, or
@@ -111,7 +94,7 @@ func (c *column) checkUnit(unit string, metricColumn *column, cells []string) er
 	if !ok {
 		c.units[strings.Clone(metric)] = strings.Clone(unit)
 	} else if unit != first {
-		return needsFlag("the unit is %q, but earlier values have the unit %q: specify --ignore-columns %s, or %s", unit, first, c, convertUnits)
+		return needsFlag(c.as("ignore-columns"), "the unit is %q, but earlier values have the unit %q: specify --ignore-columns %s, or %s", unit, first, c, convertUnits)
 	}
 	return nil
 }

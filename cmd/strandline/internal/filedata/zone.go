@@ -3,6 +3,8 @@ package filedata
 import (
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -82,7 +84,8 @@ func (r *repeatedHour) hold(line int, cell string, key []byte, t instant, x samp
 }
 
 func (r *repeatedHour) ambiguous(why string) error {
-	return needsFlag("time %q occurred twice because clocks were set back, and %s: specify --repeated-hour earlier or later, or add UTC offsets to the times", r.firstCell, why)
+	return needsFlag(choice{"repeated-hour", "earlier"}, "time %q occurred twice because clocks were set back, and %s: "+
+		"specify --repeated-hour earlier or later if the file has only one of the two hours, or add UTC offsets to the times", r.firstCell, why)
 }
 
 // release passes the held samples to out. next is the time of the following row, or nil at the end of the file.
@@ -165,4 +168,32 @@ func sharesSeries(first, second []heldSample) bool {
 		}
 	}
 	return false
+}
+
+// findRepeatedHour returns the first row that repeats the series and local time of another, if all such rows are
+// in one hour in which clocks are commonly set back, and the file extends beyond it.
+func (t *table) findRepeatedHour(rows []timedRow) (first timedRow, ok bool) {
+	type slot struct {
+		series int
+		t      int64
+	}
+	seen := map[slot]bool{}
+	from, to := int64(math.MaxInt64), int64(math.MinInt64)
+	for _, r := range rows {
+		if seen[slot{r.series, r.t}] {
+			if from > to {
+				first = r
+			}
+			from, to = min(from, r.t), max(to, r.t)
+		}
+		seen[slot{r.series, r.t}] = true
+	}
+	if !t.times.sawLocal || t.times.zone == nil || from > to || to-from >= hour {
+		return first, false
+	}
+	wall := time.UnixMilli(from).In(t.times.zone.loc)
+	inSeason := slices.Contains([]time.Month{time.March, time.April, time.September, time.October, time.November}, wall.Month())
+	atNight := wall.Hour() == 23 || wall.Hour() <= 3
+	hasClock := t.time.hasClock || t.clock != nil || t.times.unit != 0
+	return first, inSeason && atNight && hasClock && slices.ContainsFunc(rows, func(r timedRow) bool { return r.t < from || r.t > to })
 }
