@@ -28,6 +28,7 @@ type blockSet struct {
 	maintain turn
 	manifest *Manifest
 	failed   error // a change of files failed, and the shard must be reopened
+	closed   bool
 }
 
 func newBlockSet(o *Options, h *head) *blockSet {

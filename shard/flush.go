@@ -30,7 +30,7 @@ func (s *Shard) Hasten() { s.compactor.awaited.Store(true) }
 // Await hastens upkeep and returns when a flush need not wait.
 func (s *Shard) Await(ctx context.Context) error {
 	s.Hasten()
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	s.blocks.maintain.give()
@@ -44,7 +44,7 @@ func (s *Shard) Await(ctx context.Context) error {
 // its end. After ErrNoSpace, the samples are still in the head. Any other failure is final: the shard
 // must be reopened.
 func (s *Shard) Flush(ctx context.Context) (uint64, error) {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return 0, err
 	}
 	defer s.blocks.maintain.give()
@@ -79,7 +79,7 @@ var ErrSuperseded = errors.New("the shard's state was replaced after the head wa
 // Failures are those of Flush; ErrNoSpace includes Unfreeze. The end of ctx is none: it counts only while the cut waits
 // for other changes of the shard's blocks. Then the cut is still to be persisted, or put back.
 func (s *Shard) Persist(ctx context.Context, c *FrozenHead, m Mark) error {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()

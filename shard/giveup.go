@@ -118,7 +118,7 @@ func (bs *blockSet) salvage(b *liveBlock) (*blockSource, error) {
 // aside. Of one that is sound nothing is lost. It is for a shard of which there is no other
 // replica, and fails with fs.ErrNotExist if there is no block of the name.
 func (s *Shard) GiveUp(ctx context.Context, name string) (_ *Remains, err error) {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.blocks.maintain.give()

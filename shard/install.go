@@ -44,7 +44,7 @@ func (s *Shard) Offer(ctx context.Context) (*Offer, error) {
 // OfferSound is Offer for Repair, which needs some of the blocks alone. The offer names all, so
 // that nothing is taken for empty, and those that are damaged can't be read.
 func (s *Shard) OfferSound(ctx context.Context) (*Offer, error) {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return nil, err
 	}
 	defer s.blocks.maintain.give()
@@ -149,7 +149,7 @@ func (o *offers) find(name string) (*view, *liveBlock) {
 // new state is durable and visible at once, or an error leaves the old one. The
 // caller resets the log to m.Applied afterwards; Open does so if a crash comes first.
 func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) error {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()

@@ -19,7 +19,7 @@ func OfferedBytes(data []byte) (bytes [3]int64, err error) {
 
 // DropFetched deletes the blocks that an interrupted Install has kept for its next attempt.
 func (s *Shard) DropFetched(ctx context.Context) error {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()

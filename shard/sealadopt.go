@@ -159,7 +159,7 @@ func (t *tierer) strip(ctx context.Context, s Seal, file string, to stagedFiles)
 // commit replaces the blocks with the staged files, unless the replacement has become obsolete.
 func (t *tierer) commit(ctx context.Context, r replacement, files stagedFiles) error {
 	bs := t.blocks
-	if err := bs.maintain.take(ctx); err != nil {
+	if err := bs.lock(ctx); err != nil {
 		return err
 	}
 	defer bs.maintain.give()

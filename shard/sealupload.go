@@ -57,14 +57,11 @@ type sealedWindow struct {
 
 // window returns the blocks of an open seal, which must be in the manifest. The caller must release its view.
 func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error) {
-	if err := t.blocks.maintain.take(ctx); err != nil {
+	if err := t.blocks.lock(ctx); err != nil {
 		return nil, err
 	}
 	defer t.blocks.maintain.give()
 	m, live := t.blocks.manifest, t.blocks.live.current().blocks
-	if len(live) != len(m.Blocks) { // the window would appear to be empty
-		return nil, model.ErrClosed
-	}
 	s := m.Seals.find(index)
 	if s == nil || !s.open() {
 		return nil, fmt.Errorf("the seal at log index %d is not open on this replica", index)

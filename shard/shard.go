@@ -192,13 +192,14 @@ func (s *Shard) eachBlock(fn func(withRollups BlockRef, rollupBytes int64)) {
 	}
 }
 
-// Close closes the shard's files. The caller has flushed it, or the log has what
-// it holds.
+// Close closes the shard's files. Samples that were not flushed must be in the WAL. Afterwards, methods
+// that would change files fail with model.ErrClosed.
 func (s *Shard) Close() error {
 	if err := s.blocks.maintain.take(context.Background()); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()
+	s.blocks.closed = true
 	old := s.blocks.live.swap(newView(nil))
 	if old == nil {
 		return nil

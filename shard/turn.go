@@ -29,6 +29,18 @@ func (t turn) take(ctx context.Context) error {
 
 func (t turn) give() { <-t }
 
+// lock takes bs.maintain. It fails if the shard is closed, because its directory may have been opened again.
+func (bs *blockSet) lock(ctx context.Context) error {
+	if err := bs.maintain.take(ctx); err != nil {
+		return err
+	}
+	if bs.closed {
+		bs.maintain.give()
+		return model.ErrClosed
+	}
+	return nil
+}
+
 // errPreempted means that a split has canceled background work. The work is still due.
 var errPreempted = fmt.Errorf("%w: interrupted by a shard split", model.ErrUnavailable)
 
@@ -51,7 +63,7 @@ func (p *preemption) update(change func()) {
 
 // takePreemptibly takes bs.maintain, and returns a context that seize cancels.
 func (bs *blockSet) takePreemptibly(ctx context.Context) (_ context.Context, release func(), _ error) {
-	if err := bs.maintain.take(ctx); err != nil {
+	if err := bs.lock(ctx); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -64,5 +76,5 @@ func (bs *blockSet) seize(ctx context.Context) error {
 	p := &bs.preempt
 	p.update(func() { p.mu.waiting = true })
 	defer p.update(func() { p.mu.waiting = false })
-	return bs.maintain.take(ctx)
+	return bs.lock(ctx)
 }

@@ -9,7 +9,7 @@ import (
 // Wipe makes the shard empty, as it was when it was made, and deletes its files. What
 // reads from them goes on until it is done. The caller resets the log. Idempotent.
 func (s *Shard) Wipe(ctx context.Context) error {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()
