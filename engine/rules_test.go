@@ -206,7 +206,7 @@ func TestRulesLimitWrites(t *testing.T) {
 		}
 	}
 	w.has(1, 1, 1)
-	if w.DB.set.Level() != LevelRules {
+	if w.DB.set.Level() != LevelVerified { // the last rule downsamples
 		t.Errorf("level %d", w.DB.set.Level())
 	}
 }
