@@ -24,7 +24,8 @@ func (c *Catalog) InactiveGroups() (groups []GroupSpec) {
 // with the error.
 func invalidGroup(d *Document, defaults Defaults) GroupSpec {
 	g := textOf(d, func(r *storedRule) bool { return r.Paused == nil })
-	g.File, _, _ = splitGroupID(d.ID) // d.Err has the error
+	namespace, _, _ := splitGroupID(d.ID) // d.Err has the error
+	g.File = namespace
 	g.Interval = cmp.Or(defaults.Interval, time.Minute)
 	g.invalid = fmt.Errorf("%w because the group is invalid with the current settings: %w", auth.ErrSuspended, d.Err)
 	g.untrusted = true
