@@ -124,7 +124,7 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 		if err = read.Send(rc); err == nil {
 			return parsing
 		}
-	} else if cause := context.Cause(ctx); rc.Response.StatusCode() == statusCanceled && errors.Is(cause, model.ErrOverloaded) {
+	} else if cause := context.Cause(ctx); rc.Response.StatusCode() == statusCanceled && (errors.Is(cause, model.ErrOverloaded) || budget.Exhausted(cause)) {
 		err = cause // The read was evicted; the client did not disconnect.
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/wal/clock"
@@ -27,9 +28,12 @@ const (
 // String returns the name of the class in metrics and in the API.
 func (c Class) String() string { return [classes]string{"client", "peer", "rule"}[c] }
 
+// unlimited is the capacity of a budget without a limit.
+const unlimited = math.MaxInt64
+
 // Options configure a Budget. A zero field selects the default.
 type Options struct {
-	// Bytes is the memory that all reads can use together. Default: no limit.
+	// Bytes is the memory that all reads can use together, until SetCapacity changes it. Default: no limit.
 	Bytes int64
 	// Slots is the number of reads of each class that run concurrently. Default: 20.
 	Slots int
@@ -53,9 +57,11 @@ type Request struct {
 
 // Budget is safe for concurrent use. A nil *Budget has no limits.
 type Budget struct {
-	opts Options
+	opts     Options
+	capacity atomic.Int64 // written under mu
 
 	mu       sync.Mutex
+	usable   int64 // the part of capacity that can be reserved now
 	lastID   uint64
 	turns    uint64 // slots granted so far
 	accounts map[*account]struct{}
@@ -80,20 +86,23 @@ type client struct {
 	bytes           int64
 	starved         int // reservations that wait for memory
 	restarted       int // accounts that repeat a failed read
+	trials          int // running accounts that are on trial
 	running, queued [slotKinds]int
 	lastTurn        uint64
 }
 
 // New returns a budget.
 func New(o Options) *Budget {
-	o.Bytes = cmp.Or(o.Bytes, math.MaxInt64)
+	o.Bytes = cmp.Or(o.Bytes, unlimited)
 	o.Slots = cmp.Or(o.Slots, 20)
 	o.Queued = max(0, cmp.Or(o.Queued, 10*o.Slots))
 	o.Wait = cmp.Or(o.Wait, 5*time.Second)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.Real{})
 	// IDs begin at random, so that an ID from another node or from before a restart matches no read.
-	return &Budget{opts: o, lastID: rand.Uint64N(1 << 62), accounts: map[*account]struct{}{}, clients: map[clientKey]*client{},
+	b := &Budget{opts: o, usable: o.Bytes, lastID: rand.Uint64N(1 << 62), accounts: map[*account]struct{}{}, clients: map[clientKey]*client{},
 		contending: map[*account]struct{}{}}
+	b.capacity.Store(o.Bytes)
+	return b
 }
 
 // Failures counts the reads that a budget has failed, by cause, including those that were then restarted.
@@ -133,10 +142,10 @@ type Status struct {
 // Status returns the current usage.
 func (b *Budget) Status() Status {
 	if b == nil {
-		return Status{Capacity: math.MaxInt64}
+		return Status{Capacity: unlimited}
 	}
 	b.mu.Lock()
-	s := Status{Capacity: b.opts.Bytes, Slots: b.opts.Slots, Failures: b.failures}
+	s := Status{Capacity: b.Capacity(), Slots: b.opts.Slots, Failures: b.failures}
 	for a := range b.accounts {
 		r := ReadStatus{Request: a.Request, ID: a.id, State: a.state, Since: a.since, Bytes: a.granted.Load()}
 		if a.starved > 0 {

@@ -16,12 +16,16 @@
 // then fails with model.ErrOverloaded. While it waits, it may evict another read by canceling its
 // context (see Budget.victim).
 //
+// The capacity can change while reads run: Budget.SetCapacity evicts the largest reads if they no longer
+// fit, and Budget.CancelLargest does so if the charges have missed some memory.
+//
 // A read that can be repeated (see Read.AllowRestart) does not fail for its client in either case. The
 // oldest of such reads keeps its memory, and the others return to the queue and then run one at a time.
 //
 // # Slots
 //
 // Each Class has its own slots and queue. A free slot goes to the client with the fewest running
-// reads, and the last tenth of the slots only to clients that have none. A read that waits for the
-// object store moves to a second set of slots, so that a slow store cannot starve reads of local data.
+// reads, and the last tenth of the slots only to clients that have none. A read that can be repeated
+// passes the larger reads of its own client, as long as it stays small (see trial.go). A read that waits for
+// the object store moves to a second set of slots, so that a slow store cannot starve reads of local data.
 package budget

@@ -21,10 +21,13 @@ const (
 )
 
 // clientLimit is the memory that one client can use.
-func (b *Budget) clientLimit() int64 { return b.opts.Bytes / 4 * 3 }
+func (b *Budget) clientLimit() int64 { return b.capacity.Load() / 4 * 3 }
 
-// sharedLimit is the memory that all reads except rules can use together.
-func (b *Budget) sharedLimit() int64 { return b.opts.Bytes / 8 * 7 }
+// sharedLimit is the memory that all reads except rules can use together. It requires b.mu.
+func (b *Budget) sharedLimit() int64 { return b.usable / 8 * 7 }
+
+// smallBytes is the maximum size of a read that should not have to wait for larger ones.
+func (b *Budget) smallBytes() int64 { return b.capacity.Load() / 64 }
 
 // slack is the memory that is granted beyond the need, so that most reservations take no lock.
 func slack(used int64) int64 { return min(max(used/16, 16<<10), 1<<20) }
@@ -45,6 +48,10 @@ func (b *Budget) grow(ctx context.Context, a *account) error {
 	defer b.mu.Unlock()
 	if done, err := b.tryGrow(a); done {
 		return err
+	}
+	if a.onTrial && a.used.Load() > b.smallBytes() {
+		a.failTrial()
+		return a.evicted
 	}
 	a.starved++
 	a.client.starved++
@@ -101,11 +108,11 @@ func (b *Budget) tryGrow(a *account) (done bool, err error) {
 	switch {
 	case a.parts == 0:
 		return true, context.Canceled
-	case a.evicted:
-		return true, errEvicted
+	case a.evicted != nil:
+		return true, a.evicted
 	case used > b.clientLimit():
 		return true, b.tooLarge()
-	case need > free:
+	case a.onTrial && used > b.smallBytes() && !b.promote(a), need > free:
 		return false, nil
 	case need > 0:
 		b.grant(a, need+min(slack(used), free-need))
@@ -121,14 +128,17 @@ func (b *Budget) tooLarge() error {
 // available returns the memory that can be granted to an account now.
 func (b *Budget) available(a *account) int64 {
 	shared := b.bytes[Client] + b.bytes[Peer]
-	free := min(b.opts.Bytes-shared-b.bytes[Rule], b.clientLimit()-a.client.bytes)
+	own := b.clientLimit() - a.client.bytes
 	if a.Class == Rule {
-		return free
+		return min(own, b.usable-b.usedLocked())
 	}
-	if a.restartable && !b.small(a) { // so that small reads rarely have to wait for an eviction
-		shared += b.opts.Bytes / 32
+	// Small reads have a margin, so that they rarely wait for an eviction or for their own client.
+	if margin := b.usable / 32; a.restartable && b.small(a) {
+		own += margin
+	} else if a.restartable {
+		shared += margin
 	}
-	return min(free, b.sharedLimit()-shared)
+	return min(own, b.usable-b.usedLocked(), b.sharedLimit()-shared)
 }
 
 // grant takes n bytes from the budget, or returns them if n is negative.
@@ -152,11 +162,11 @@ func (b *Budget) evictFor(a *account, tick int) {
 	missing := need - b.available(a)
 	ownOnly := a.client.bytes+need > b.clientLimit() // the memory of other clients would not help
 	for v := range b.accounts {
-		if v.evicted && (!ownOnly || v.client == a.client) {
+		if v.evicted != nil && (!ownOnly || v.client == a.client) {
 			missing -= v.granted.Load()
 		}
 	}
-	for missing > 0 && !a.evicted {
+	for missing > 0 && a.evicted == nil {
 		v := b.restartVictim(a, ownOnly, tick >= patientTicks)
 		if v == nil && (tick >= patientTicks || a.Class == Rule) {
 			v = b.victim(a, need, missing, ownOnly, tick >= lateTicks)
@@ -164,15 +174,20 @@ func (b *Budget) evictFor(a *account, tick int) {
 		if v == nil {
 			return
 		}
-		v.evicted = true
-		v.cancel(errEvicted)
-		b.failures.Evicted++
+		b.evict(v, errEvicted, "client "+a.Client)
 		missing -= v.granted.Load()
-		if now := b.opts.Clock.Now(); !v.restartable && b.opts.Logger != nil && now.Sub(b.logged) >= time.Second {
-			b.logged = now // The log can block, so it is written without the lock.
-			go b.opts.Logger.Warn("canceled a read to free memory for other reads", "class", v.Class.String(), "client", v.Client,
-				"read", fmt.Sprintf("%.256s", v.What), "state", v.state, "bytes", v.granted.Load(), "for_client", a.Client)
-		}
+	}
+}
+
+// evict cancels a read. neededBy describes what gets its memory, for the log.
+func (b *Budget) evict(v *account, cause error, neededBy string) {
+	v.evicted = cause
+	v.cancel(cause)
+	b.failures.Evicted++
+	if now := b.opts.Clock.Now(); (!v.restartable || v.suspected) && b.opts.Logger != nil && now.Sub(b.logged) >= time.Second {
+		b.logged = now // The log can block, so it is written without the lock.
+		go b.opts.Logger.Warn("canceled a read to free memory", "class", v.Class.String(), "client", v.Client,
+			"read", fmt.Sprintf("%.256s", v.What), "state", v.state, "bytes", v.granted.Load(), "needed_by", neededBy)
 	}
 }
 
@@ -199,7 +214,7 @@ func (b *Budget) victim(a *account, need, missing int64, ownOnly, late bool) (vi
 	}
 	share, now := b.sharedLimit()/int64(holders), b.opts.Clock.Now()
 	eligible := func(v *account) bool {
-		return v != a && !v.evicted && (!ownOnly || v.client == a.client) && (v.Class != Rule || a.Class == Rule)
+		return v != a && v.evicted == nil && (!ownOnly || v.client == a.client) && (v.Class != Rule || a.Class == Rule)
 	}
 	for v := range b.accounts {
 		if eligible(v) && v.stalled(now) {

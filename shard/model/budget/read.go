@@ -24,13 +24,16 @@ type account struct {
 	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
 	parts   int
-	starved int // reservations that wait for memory
-	evicted bool
+	starved int   // reservations that wait for memory
+	evicted error // the cause, if the read was canceled to free its memory
 	state   State
 	yielded time.Time // when the state became Sending
 
 	restartable, restarted bool // see Read.AllowRestart
 	timedOut               bool // while it waited for memory
+	onTrial, failedTrial   bool // see trial.go
+	repeatsTrial           bool // the previous attempt has failed its trial
+	suspected              bool // CancelLargest has canceled this read or a previous attempt
 }
 
 // Read is the slot and the memory of one read. It is safe for concurrent use. A nil *Read has no
@@ -168,6 +171,7 @@ func (r *Read) Yield() {
 	r.releaseSlot()
 	r.account.state, r.account.yielded = Sending, b.opts.Clock.Now()
 	r.account.restartable = false
+	r.account.setTrial(false)
 	b.stopContending(r.account)
 }
 

@@ -12,10 +12,18 @@ func (r *Read) AllowRestart(previous *Read) {
 	a := r.account
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
-	if a.restartable = true; previous != nil {
-		a.id, a.since, a.restarted = previous.account.id, previous.account.since, true
-		a.client.restarted++
+	a.restartable = true
+	if previous == nil {
+		return
 	}
+	p := previous.account
+	a.id, a.since, a.suspected = p.id, p.since, p.suspected
+	if p.failedTrial { // It has not competed for memory, so it need not run alone.
+		a.repeatsTrial = true
+		return
+	}
+	a.restarted = true
+	a.client.restarted++
 }
 
 // NeedsRestart reports whether a read that allows restarts was evicted, or has timed out waiting for memory.
@@ -26,7 +34,7 @@ func (r *Read) NeedsRestart() bool {
 	a := r.account
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
-	return a.restartable && (a.evicted || a.timedOut)
+	return a.restartable && (a.evicted != nil || a.timedOut)
 }
 
 // mayRestart reports whether it is the turn of a restarted read. Those run one at a time, and only after
@@ -48,9 +56,13 @@ func (b *Budget) stopContending(a *account) {
 	}
 }
 
-// small reports whether a's client uses and waits for so little memory that it should not have to wait.
+// small reports whether a uses and waits for so little memory that it should not have to wait. A client can
+// have any number of reads that cannot restart, such as live queries, so all of its memory counts for those.
 func (b *Budget) small(a *account) bool {
-	return a.client.bytes+a.used.Load()-a.granted.Load() <= b.opts.Bytes/64
+	if a.restartable {
+		return a.used.Load() <= b.smallBytes()
+	}
+	return a.client.bytes+a.used.Load()-a.granted.Load() <= b.smallBytes()
 }
 
 // restartVictim returns the newest read that can restart to make room for a, or nil. A small read can
@@ -58,13 +70,13 @@ func (b *Budget) small(a *account) bool {
 func (b *Budget) restartVictim(a *account, ownOnly, overdue bool) (victim *account) {
 	var oldest *account
 	for v := range b.accounts {
-		if v.restartable && v.state != Queued && !v.evicted && !b.small(v) && (oldest == nil || v.id < oldest.id) {
+		if v.restartable && v.state != Queued && v.evicted == nil && !b.small(v) && (oldest == nil || v.id < oldest.id) {
 			oldest = v
 		}
 	}
 	for v := range b.accounts {
 		switch {
-		case !v.restartable, v == a, v.evicted, v.granted.Load() == 0, ownOnly && v.client != a.client, victim != nil && v.id < victim.id:
+		case !v.restartable, v == a, v.evicted != nil, v.granted.Load() == 0, ownOnly && v.client != a.client, victim != nil && v.id < victim.id:
 		case b.small(a) && !b.small(v) && v != oldest:
 			victim = v
 		case v.starved == 0 && v.state != Queued, b.small(v) && !overdue:

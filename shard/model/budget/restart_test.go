@@ -99,3 +99,53 @@ func TestExhausted(t *testing.T) {
 		require.False(t, budget.Exhausted(err), err)
 	}
 }
+
+// TestSmallReadPassesReadsOfItsClient saturates one client, with its memory or with its slots.
+func TestSmallReadPassesReadsOfItsClient(t *testing.T) {
+	for name, c := range map[string]struct {
+		reads   int
+		size    int64
+		maxWait time.Duration
+	}{
+		"memory":         {6, 100 * mib, 50 * time.Millisecond},
+		"all its memory": {6, 120 * mib, 50 * time.Millisecond},
+		"many reads":     {50, 100 * mib, 500 * time.Millisecond},
+		"slots":          {50, mib, 500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := budget.New(budget.Options{Bytes: 160 * mib})
+				var wg sync.WaitGroup
+				for range c.reads {
+					wg.Go(func() { grow(t, b, "grafana", c.size, time.Second) })
+					synctest.Wait()
+				}
+				for range 200 {
+					began := time.Now() // simulated
+					assert.Equal(t, 1, grow(t, b, "grafana", mib/2, 0), "attempts of the small read")
+					assert.LessOrEqual(t, time.Since(began), c.maxWait, "wait of the small read")
+					time.Sleep(97 * time.Millisecond)
+				}
+				wg.Wait()
+				require.Empty(t, b.Status().Reads)
+			})
+		})
+	}
+}
+
+func TestReadsRunConcurrentlyAfterFailedTrials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, began := budget.New(budget.Options{Bytes: 160 * mib}), time.Now()
+		_, large, err := b.Admit(t.Context(), budget.Request{Client: "a"})
+		require.NoError(t, err)
+		require.NoError(t, large.Reserve(100*mib))
+		time.AfterFunc(time.Second, large.Close)
+		var wg sync.WaitGroup
+		for range 10 {
+			wg.Go(func() { assert.Equal(t, 2, grow(t, b, "a", 5*mib, 100*time.Millisecond), "attempts") })
+		}
+		wg.Wait()
+		require.Equal(t, 2*time.Second, time.Since(began), "simulated time until all reads have finished")
+		require.Zero(t, b.Status().Failures)
+	})
+}

@@ -71,7 +71,7 @@ func (r *Read) awaitSlot(ctx context.Context, kind int) error {
 	r.slot, a.state = t, Queued
 	p := &b.pools[a.Class][kind]
 	at := len(p.queue)
-	for a.restarted && at > 0 && p.queue[at-1].account.id > a.id {
+	for (a.restarted || a.repeatsTrial) && at > 0 && p.queue[at-1].account.id > a.id {
 		at--
 	}
 	p.queue = slices.Insert(p.queue, at, t)
@@ -91,6 +91,9 @@ func (r *Read) awaitSlot(ctx context.Context, kind int) error {
 			b.failures.QueueTimeout++
 		}
 	}
+	if a.onTrial {
+		go b.watchTrial(a, ctx.Done())
+	}
 	return t.err
 }
 
@@ -104,6 +107,7 @@ func (r *Read) releaseSlot() {
 	if t.running {
 		p.running--
 		r.account.client.running[t.kind]--
+		r.account.setTrial(false)
 		b.dispatch(p)
 	} else if t.err == nil {
 		p.dequeue(t, context.Canceled)
@@ -159,7 +163,11 @@ func (b *Budget) dispatch(p *pool) {
 			}
 		}
 		if next == nil {
-			return
+			next = b.nextTrial(p)
+			if next == nil {
+				return
+			}
+			next.account.setTrial(true)
 		}
 		if next.account.restarted {
 			b.contending[next.account] = struct{}{}
@@ -170,15 +178,23 @@ func (b *Budget) dispatch(p *pool) {
 	}
 }
 
-// mayStart reports whether a ticket can have a free slot. The reads of a client that is short of
-// memory stay in the queue, where they need none, until its running reads have finished.
+// mayStart reports whether a ticket can have a free slot without a trial.
 func (b *Budget) mayStart(p *pool, t *ticket) bool {
-	c := t.account.client
 	if t.kind == localSlot && t.account.restarted {
 		return b.mayRestart(t.account)
 	}
-	short := t.kind == localSlot && (c.starved > 0 || c.restarted > 0 || c.bytes > b.clientLimit()/4*3)
-	return c.running[t.kind] == 0 || !short && p.running < b.opts.Slots-b.opts.Slots/10
+	return b.mayRun(t.account.client, t.kind, p.running)
+}
+
+// mayRun reports whether a client can run another read while so many slots are in use. The reads of a client
+// that is short of memory stay in the queue, where they need none, until its running reads have finished.
+func (b *Budget) mayRun(c *client, kind, slotsInUse int) bool {
+	running, short := c.running[kind], false
+	if kind == localSlot {
+		running -= c.trials
+		short = c.starved > 0 || c.restarted > 0 || c.bytes > b.clientLimit()/4*3
+	}
+	return running == 0 || !short && slotsInUse < b.opts.Slots-b.opts.Slots/10
 }
 
 func (t *ticket) precedes(other *ticket) bool {

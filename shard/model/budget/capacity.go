@@ -1,0 +1,100 @@
+package budget
+
+import "time"
+
+// minCulpritAge is how long a read must have existed before CancelLargest considers it.
+const minCulpritAge = 50 * time.Millisecond
+
+// Capacity returns the memory for all reads in bytes, or math.MaxInt64 if there is no limit.
+func (b *Budget) Capacity() int64 {
+	if b == nil {
+		return unlimited
+	}
+	return b.capacity.Load()
+}
+
+// Used returns the memory that all reads have reserved, in bytes.
+func (b *Budget) Used() int64 {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.usedLocked()
+}
+
+func (b *Budget) usedLocked() int64 { return b.bytes[Client] + b.bytes[Peer] + b.bytes[Rule] }
+
+// SetCapacity replaces Options.Bytes with capacity, of which only usable bytes can be reserved for now. A read
+// that needs the rest waits, and is not rejected as too large. If the reads have reserved more than usable, the
+// largest ones are evicted. Rules are never evicted.
+func (b *Budget) SetCapacity(capacity, usable int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	grown := capacity > b.capacity.Load()
+	b.capacity.Store(capacity)
+	b.usable = min(usable, capacity)
+	if grown {
+		b.dispatchAll()
+	}
+	excess := b.usedLocked() - b.usable
+	if excess <= 0 {
+		return
+	}
+	for a := range b.accounts {
+		if a.evicted != nil {
+			excess -= a.granted.Load()
+		}
+	}
+	for excess > 0 {
+		victim := b.largest(func(a *account) bool { return a.Class != Rule && a.granted.Load() > 0 })
+		if victim == nil {
+			return
+		}
+		b.evict(victim, errEvicted, "series and writes")
+		excess -= victim.granted.Load()
+	}
+}
+
+// CancelLargest cancels the largest running read, and reports whether there is one. It is for a process whose
+// heap is nearly full, because some read uses more memory than it has reserved. That may be another read, so a
+// read that can restart gets a second attempt, and only then fails with a *model.LimitError. A rule is canceled
+// only if no large read of another class is running.
+func (b *Budget) CancelLargest() bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := b.opts.Clock.Now()
+	large := func(a *account) bool { return a.granted.Load() > b.smallBytes() }
+	suspect := func(a *account) bool {
+		// A streamed response is computed while it is sent, and a live query has no slot.
+		return (a.state == Running || large(a)) && now.Sub(a.since) >= minCulpritAge
+	}
+	victim := b.largest(func(a *account) bool { return suspect(a) && large(a) && a.Class != Rule })
+	if victim == nil {
+		victim = b.largest(suspect)
+	}
+	if victim == nil {
+		return false
+	}
+	cause := errEvicted
+	if victim.suspected {
+		victim.restartable = false
+		cause = b.tooLarge()
+	}
+	victim.suspected = true
+	b.evict(victim, cause, "the heap")
+	return true
+}
+
+// largest returns the eligible read with the most memory that has not been evicted, or nil. It requires b.mu.
+func (b *Budget) largest(eligible func(*account) bool) (largest *account) {
+	for a := range b.accounts {
+		if a.evicted == nil && eligible(a) && (largest == nil || a.granted.Load() > largest.granted.Load()) {
+			largest = a
+		}
+	}
+	return largest
+}
