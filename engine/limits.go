@@ -73,9 +73,9 @@ func (r *Replicas) LimitNewSeries(op []byte) []byte {
 	return WithoutNewSeries(op)
 }
 
-// SeriesMemory returns the memory of this node's series in bytes, and its limit, Options.SeriesBytes.
+// SeriesMemory returns the memory of this node's series in bytes, and its limit in effect, or 0 if there is none.
 func (r *Replicas) SeriesMemory() (used, limit int64) {
-	return r.db.limiter.Usage().Bytes, r.db.opts.SeriesBytes
+	return r.db.limiter.Usage().Bytes, r.db.limiter.MaxBytes()
 }
 
 // WithoutNewSeries returns a copy of a write operation that creates no series. A write that a model.Reserve has

@@ -18,7 +18,7 @@ const orderBytes = 256
 // of a query over many: a dashboard selects the same ones again and again, and series seldom come
 // or go. It is safe for concurrent use.
 type orders struct {
-	maxBytes int
+	maxBytes int // guarded by mu after the first use
 	mu       struct {
 		sync.Mutex
 		of    map[string]*list.Element // of *order, by the matchers
@@ -78,7 +78,20 @@ func (o *orders) put(x *order) {
 		return
 	}
 	o.mu.of[x.matchers] = o.mu.used.PushFront(x)
-	for o.mu.bytes += x.bytes; o.mu.bytes > o.maxBytes; {
+	o.mu.bytes += x.bytes
+	o.evictLocked()
+}
+
+// resize changes the maximum size, and evicts the orders that exceed it.
+func (o *orders) resize(maxBytes int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.maxBytes = max(0, maxBytes)
+	o.evictLocked()
+}
+
+func (o *orders) evictLocked() {
+	for o.mu.bytes > o.maxBytes {
 		o.dropLocked(o.mu.used.Back())
 	}
 }

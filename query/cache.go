@@ -29,6 +29,7 @@ type cache struct {
 		answers map[cacheKey]*list.Element // of *kept
 		used    list.List                  // the last one first
 		bytes   int64
+		limit   int64                      // of bytes; at most cache.most
 		busy    map[cacheKey]chan struct{} // closed when who computes steps is done
 	}
 }
@@ -72,12 +73,26 @@ func (e *Engine) CacheStats() CacheStats {
 	return CacheStats{Hits: c.hits.Load(), Misses: c.misses.Load(), Whole: c.whole.Load(), Bytes: c.mu.bytes}
 }
 
+// LimitCacheBytes sets the size of the range query cache to at most Options.CacheBytes, and evicts the entries
+// that exceed it.
+func (e *Engine) LimitCacheBytes(bytes int64) {
+	c := e.cache
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.limit = min(max(0, bytes), c.most)
+	c.growLocked(0)
+}
+
 // newCache returns a cache of so many bytes; nil for none.
 func newCache(most int64) *cache {
 	if most <= 0 {
 		return nil
 	}
 	c := &cache{most: most}
+	c.mu.limit = most
 	c.mu.answers, c.mu.busy = map[cacheKey]*list.Element{}, map[cacheKey]chan struct{}{}
 	return c
 }
@@ -117,7 +132,7 @@ func (c *cache) put(key cacheKey, a *answer) {
 	defer c.mu.Unlock()
 	c.dropLocked(c.mu.answers[key])
 	key.text = strings.Clone(key.text) // it may be a part of more
-	if a.bytes+int64(len(key.text)+len(key.scope)) > c.most {
+	if a.bytes+int64(len(key.text)+len(key.scope)) > c.mu.limit {
 		return
 	}
 	k := &kept{key: key, answer: a}
@@ -127,7 +142,8 @@ func (c *cache) put(key cacheKey, a *answer) {
 
 // growLocked adds to the size of the cache, and evicts the least recently used entries until it fits.
 func (c *cache) growLocked(bytes int64) {
-	for c.mu.bytes += bytes; c.mu.bytes > c.most; {
+	c.mu.bytes += bytes
+	for c.mu.bytes > c.mu.limit {
 		c.dropLocked(c.mu.used.Back())
 	}
 }

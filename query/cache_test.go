@@ -372,6 +372,20 @@ func TestCacheBytes(t *testing.T) {
 	runtime.KeepAlive(w)
 }
 
+func TestLimitCacheBytes(t *testing.T) {
+	w := newCacheWorld(t, 1, query.Options{CacheBytes: 1 << 20})
+	for _, c := range []struct{ limit, want int64 }{{1 << 30, 1 << 20}, {1 << 19, 1 << 19}, {0, 0}} {
+		w.cached.LimitCacheBytes(c.limit)
+		before := w.cached.CacheStats().Bytes
+		for i := range 12 {
+			w.ask(w.cached, panel{fmt.Sprintf(`requests_total + %d`, i), time.Second, 50 * time.Minute})
+		}
+		if after := w.cached.CacheStats().Bytes; before > c.want || after > c.want || after < c.want/2 {
+			t.Errorf("limit %d: the cache has %d bytes, and %d after more queries, want up to %d", c.limit, before, after, c.want)
+		}
+	}
+}
+
 // TestCacheBesideWrites: viewers ask while samples come, and once none do all see the same.
 func TestCacheBesideWrites(t *testing.T) {
 	w := newCacheWorld(t, 5, query.Options{CacheBytes: 64 << 20})

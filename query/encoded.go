@@ -46,7 +46,7 @@ func (r *Result) KeepEncoded(format string, data []byte) {
 	if k == nil {
 		return
 	}
-	if growth := int64(len(data) - len(k.encoded.data)); k.size()+growth <= c.most {
+	if growth := int64(len(data) - len(k.encoded.data)); k.size()+growth <= c.mu.limit {
 		k.encoded = e
 		c.growLocked(growth)
 	}

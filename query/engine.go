@@ -337,7 +337,7 @@ func failure(ctx context.Context, err error) *Error {
 }
 
 func causeKind(cause error) Kind {
-	if k := KindOf(cause); k == Unavailable || budget.Exhausted(cause) {
+	if k := KindOf(cause); k == Unavailable {
 		return k
 	}
 	return Canceled

@@ -57,7 +57,7 @@ func TestLimitsOfSeries(t *testing.T) {
 	write(4, 400, "raise max-series-per-metric")
 }
 
-// TestSeriesFloodUnderMemoryLimit sends 40 MB of labels to a server whose series may use 11 MB.
+// TestSeriesFloodUnderMemoryLimit sends 40 MB of labels to a server whose series may use 8 MB.
 func TestSeriesFloodUnderMemoryLimit(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "64MiB")
 	p := start(t, t.TempDir(), "--self-scrape-interval=0")
@@ -85,7 +85,7 @@ func TestSeriesFloodUnderMemoryLimit(t *testing.T) {
 	if code, body := write(0); code != http.StatusNoContent {
 		t.Errorf("active series: %d %.300s", code, body)
 	}
-	if _, body := p.get("/api/v1/status/flags"); !strings.Contains(body, `"max-series":"55924"`) {
+	if _, body := p.get("/api/v1/status/flags"); !strings.Contains(body, `"max-series":"131072"`) {
 		t.Errorf("flags: %s", body)
 	}
 }

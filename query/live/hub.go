@@ -24,8 +24,7 @@ type Hub struct {
 	ctx    context.Context // ends with Close
 	stop   context.CancelFunc
 
-	bytes    atomic.Int64 // charged to the budget by all evaluations
-	maxBytes int64        // limit of bytes; the rest of the budget is for reads that end
+	bytes atomic.Int64 // charged to the budget by all evaluations
 
 	mu struct {
 		sync.Mutex
@@ -56,7 +55,6 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	}
 	h := &Hub{opts: o, feeder: f, reader: query.Metered(query.Scoped(r)), engine: q}
 	h.ctx, h.stop = context.WithCancel(context.Background())
-	h.maxBytes = o.Budget.Status().Capacity / 4 * 3
 	h.mu.evals, h.mu.owners = map[evalKey]*evaluation{}, map[string]*owner{}
 	h.sched = newScheduler(h.ctx, o.Clock, [classes]int{light: o.Workers, heavy: o.QueryWorkers})
 	return h, nil

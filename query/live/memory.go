@@ -94,6 +94,9 @@ func (e *evaluation) addBytesLocked(n int64) {
 	e.hub.bytes.Add(n)
 }
 
+// maxBytes returns the memory for all evaluations. The rest of the budget is for reads that end.
+func (h *Hub) maxBytes() int64 { return h.opts.Budget.Capacity() / 4 * 3 }
+
 // headroom returns how many more bytes the owner can have of an amount that all evaluations share. A
 // client can have as much as it leaves free, so there is always memory for the next client.
 func (e *evaluation) headroom(shared int64) int64 {
@@ -102,7 +105,7 @@ func (e *evaluation) headroom(shared int64) int64 {
 
 // spare returns the bytes that are available for state that the evaluation can work without: windows,
 // feeds that track late samples, and a long ring. It is negative if memory is short.
-func (e *evaluation) spare() int64 { return e.headroom(e.hub.maxBytes / 2) }
+func (e *evaluation) spare() int64 { return e.headroom(e.hub.maxBytes() / 2) }
 
 // maxValues returns how many values the ring, the recent steps and the pieces may each keep now.
 func (e *evaluation) maxValues() int {
@@ -130,10 +133,10 @@ func (e *evaluation) charge() error {
 	switch missing := size - reserved; {
 	case missing <= 0:
 		a.read.Release(-missing)
-	case size > e.hub.maxBytes/2:
-		return &model.LimitError{What: "bytes of memory", Limit: e.hub.maxBytes / 2, Flag: "the server's memory limit",
+	case size > e.hub.maxBytes()/2:
+		return &model.LimitError{What: "bytes of memory", Limit: e.hub.maxBytes() / 2, Flag: "the server's memory limit",
 			Whose: "live query", Remedy: "select fewer series, increase the step, shorten the backfill"}
-	case size > a.bytes && size-a.bytes > e.headroom(e.hub.maxBytes):
+	case size > a.bytes && size-a.bytes > e.headroom(e.hub.maxBytes()):
 		return errNoMemory
 	case !a.read.TryReserve(missing) && (reserved == 0 || missing > maxDebtBytes):
 		return errNoMemory
@@ -146,7 +149,7 @@ func (e *evaluation) charge() error {
 // with a *model.LimitError instead of waiting for it.
 func (e *evaluation) reserve(ctx context.Context, n int64) error {
 	read := budget.Of(ctx)
-	if err := read.Check(n + e.hub.maxBytes/4); err != nil {
+	if err := read.Check(n + e.hub.maxBytes()/4); err != nil {
 		return err
 	}
 	return read.Reserve(n)

@@ -33,6 +33,7 @@ type Cache struct {
 		order   []*entry // by age, from head on
 		head    int
 		bytes   int64
+		limit   int64 // of bytes; at most Options.MaxBytes
 		flights map[string]*flight
 	}
 }
@@ -65,6 +66,7 @@ func New(o *Options) (*Cache, error) {
 	c := &Cache{o: o, slots: make(chan struct{}, o.MaxRunning)}
 	c.base, c.stop = context.WithCancelCause(context.Background())
 	c.mu.entries, c.mu.flights = map[string]*entry{}, map[string]*flight{}
+	c.mu.limit = o.MaxBytes
 	var err error
 	c.metrics, err = newMetrics(c)
 	return c, err
@@ -185,7 +187,7 @@ func (c *Cache) land(f *flight) {
 		delete(c.mu.flights, f.key)
 	}
 	e := &entry{key: f.key, body: f.body, expires: now.Add(c.o.Life)}
-	if f.err != nil || c.o.Life < 0 || e.size() > c.o.MaxBytes {
+	if f.err != nil || c.o.Life < 0 || e.size() > c.mu.limit {
 		return
 	}
 	if old := c.mu.entries[e.key]; old != nil {
@@ -203,7 +205,7 @@ func (c *Cache) evictLocked(now time.Time) {
 	for c.mu.head < len(c.mu.order) {
 		e := c.mu.order[c.mu.head]
 		live := !e.dropped
-		if live && now.Before(e.expires) && c.mu.bytes <= c.o.MaxBytes && len(c.mu.entries) <= c.o.MaxEntries {
+		if live && now.Before(e.expires) && c.mu.bytes <= c.mu.limit && len(c.mu.entries) <= c.o.MaxEntries {
 			break
 		}
 		if live {
@@ -213,12 +215,28 @@ func (c *Cache) evictLocked(now time.Time) {
 				c.metrics.evicted.Inc()
 			}
 		}
+		c.mu.order[c.mu.head] = nil // frees the body
 		c.mu.head++
 	}
 	if c.mu.head > len(c.mu.order)/2 {
 		c.mu.order = slices.Delete(c.mu.order, 0, c.mu.head)
 		c.mu.head = 0
 	}
+}
+
+// LimitBytes sets the size of the cache to at most Options.MaxBytes, and evicts the entries that exceed it or have expired.
+func (c *Cache) LimitBytes(bytes int64) {
+	now := c.o.Clock.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.limit = min(bytes, c.o.MaxBytes)
+	c.evictLocked(now)
+}
+
+// Bytes returns the current size of the cache.
+func (c *Cache) Bytes() int64 {
+	_, bytes := c.usage()
+	return bytes
 }
 
 // usage returns the entries and bytes that are kept.

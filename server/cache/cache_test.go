@@ -91,6 +91,21 @@ func TestAnswersLiveForAMoment(t *testing.T) {
 	}
 }
 
+func TestLimitBytes(t *testing.T) {
+	c, computed := open(t, &cache.Options{Clock: clock.NewManual(time.Unix(1000, 0))}), 0
+	for _, key := range []string{"a", "b"} {
+		if _, err := c.Get(t.Context(), []byte(key), answers(&computed, "v")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.LimitBytes(c.Bytes() - 1)
+	_, hasOld := c.Hit([]byte("a"))
+	_, hasNew := c.Hit([]byte("b"))
+	if hasOld || !hasNew {
+		t.Errorf("the old entry is cached: %t, and the new one: %t; want only the new one", hasOld, hasNew)
+	}
+}
+
 func TestOneComputationForAll(t *testing.T) {
 	c := open(t, nil)
 	var mu sync.Mutex

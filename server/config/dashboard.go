@@ -10,6 +10,6 @@ func dashboards() []Setting {
 		{Name: "dashboard-max-series", Type: "int", Default: "1000", Help: "Maximum number of series per metric at the dashboard endpoints.", set: count(func(c *Config) *int { return &c.DashboardMaxSeries }, 1, 1<<24)},
 		{Name: "dashboard-max-response-bytes", Type: "size", Default: "16MiB", Help: "Maximum size of a response from the dashboard endpoints.", set: size(func(c *Config) *int64 { return &c.DashboardMaxResponseBytes }, 1024)},
 		{Name: "dashboard-cache-life", Type: "duration", Default: "100ms", Help: "How long responses from the dashboard endpoints are cached. 0 disables the cache.", set: duration(func(c *Config) *time.Duration { return &c.DashboardCacheLife }, true)},
-		{Name: "dashboard-cache-bytes", Type: "size", Default: "16MiB", Help: "Size of the response cache of the dashboard endpoints. If it is not set, it is at most 1/128 of the memory limit.", set: size(func(c *Config) *int64 { return &c.DashboardCacheBytes }, 1024)},
+		{Name: "dashboard-cache-bytes", Type: "size", Default: "16MiB", Help: "Maximum size of the response cache of the dashboard endpoints. If it is not set, it is at most 1/32 of the memory limit.", set: size(func(c *Config) *int64 { return &c.DashboardCacheBytes }, 1024)},
 	}
 }

@@ -12,7 +12,7 @@ func scraping() []Setting {
 	return []Setting{
 		{Name: "scrape", Type: "list", List: true, Reloadable: true, Help: "Targets to scrape at `/metrics`, as host:port, such as `localhost:9100`. Their job label is `static`.", set: texts(func(c *Config) *[]string { return &c.ScrapeTargets }, checkScrapeTarget)},
 		{Name: "scrape-config", Type: "path", Reloadable: true, Help: "Prometheus configuration file whose scrape jobs the server runs. Static, file, DNS, HTTP, Kubernetes, Consul and Docker discovery are supported.", set: file(func(c *Config) *string { return &c.ScrapeConfig }, true)},
-		{Name: "scrape-memory-bytes", Type: "size", Default: "0", Help: "Part of the memory limit that is reserved for scraping. All targets together can use 3/5 of it, and one target 1/5. 0 means 1/3 of the memory limit if scraping is configured at startup.", set: size(func(c *Config) *int64 { return &c.ScrapeMemoryBytes }, 0)},
+		{Name: "scrape-memory-bytes", Type: "size", Default: "0", Help: "Maximum memory for scraping. All targets together can use 3/5 of it if the memory pool has that much free, and one target 1/5. 0 means 2/3 of the memory limit.", set: size(func(c *Config) *int64 { return &c.ScrapeMemoryBytes }, 0)},
 	}
 }
 

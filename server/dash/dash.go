@@ -57,6 +57,12 @@ func New(r model.Reader, q *query.Engine, o *Options) (*Dash, error) {
 	return &Dash{r: query.Metered(query.Scoped(r)), q: q, o: o, cache: c, start: o.Clock.Now()}, nil
 }
 
+// CacheBytes returns the current size of the response cache.
+func (d *Dash) CacheBytes() int64 { return d.cache.Bytes() }
+
+// LimitCacheBytes sets the size of the response cache to at most Options.CacheBytes.
+func (d *Dash) LimitCacheBytes(bytes int64) { d.cache.LimitBytes(bytes) }
+
 // Close ends the computations that run, with model.ErrClosed, and those to come. It
 // may be called more than once.
 func (d *Dash) Close() error { return d.cache.Close() }

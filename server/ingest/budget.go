@@ -18,6 +18,8 @@ const (
 	// minRequestMemory applies instead if it is larger, so that a low MaxBodyBytes does not
 	// reject ordinary requests.
 	minRequestMemory = 32 << 20
+	// reclaimStep is the minimum size of a reservation that waits for a Reclaimer.
+	reclaimStep = 1 << 20
 
 	// A request expands when labels that occur once in the body are repeated in many series.
 	// Ordinary requests expand to less than 30 times their decoded size. The limit is freeExpansion
@@ -70,9 +72,19 @@ func (b *budget) reserve(n int64) error {
 		}
 		acquire = 0
 	}
-	b.reserved, b.held = b.reserved+n, b.held+acquire
+	b.reserved += n
+	b.held += acquire
+	b.h.reserved.Add(n)
+	if b.usesSpare && n >= reclaimStep {
+		if r, ok := b.h.o.SpareMemory.(Reclaimer); ok {
+			r.Reclaim(b.ctx)
+		}
+	}
 	return b.ctx.Err()
 }
+
+// ReservedBytes returns the memory that the requests in flight have reserved for decoding.
+func (h *Handler) ReservedBytes() int64 { return h.reserved.Load() }
 
 // reserveSpare reserves n bytes of Options.SpareMemory, if the request is large and no other is using that. limit
 // is the maximum memory of a request. exceeds reports that the request would not fit in an unused pool either.
@@ -120,6 +132,7 @@ func (b *budget) grow(size *int64, n int64) error {
 // release returns all reserved memory to the pool.
 func (b *budget) release() {
 	b.pool.Release(b.held)
+	b.h.reserved.Add(-b.reserved)
 	if b.usesSpare {
 		b.h.spareInUse.Store(false)
 	}

@@ -291,6 +291,27 @@ type spareFunc func() int64
 
 func (f spareFunc) SpareBytes(int64) (free, idle int64) { return f(), f() }
 
+type reclaimingSpare struct {
+	spareFunc
+	reclaim func()
+}
+
+func (r reclaimingSpare) Reclaim(context.Context) { r.reclaim() }
+
+func TestLargeRequestReclaimsMemory(t *testing.T) {
+	const mib = 1 << 20
+	var h *Handler
+	var reclaimed []int64
+	spare := reclaimingSpare{func() int64 { return 200 * mib }, func() { reclaimed = append(reclaimed, h.ReservedBytes()) }}
+	h = newHandler(t, &recorder{}, &Options{Memory: semaphore.NewWeighted(64 * mib), MemoryBytes: 64 * mib, SpareMemory: spare})
+	r := h.newRequest(t.Context(), nil)
+	require.NoError(t, r.Reserve(10*mib))
+	require.NoError(t, r.Reserve(100*mib))
+	require.Equal(t, []int64{110 * mib}, reclaimed)
+	r.release()
+	require.Zero(t, h.ReservedBytes())
+}
+
 func TestLargeRequestUsesSpareMemory(t *testing.T) {
 	const mib = 1 << 20
 	pool, spare := semaphore.NewWeighted(64*mib), int64(200*mib)

@@ -68,6 +68,7 @@ type Handler struct {
 	failures   *rejectlog.Logger
 	databases  influxDatabases
 
+	reserved     atomic.Int64 // see ReservedBytes
 	spareInUse   atomic.Bool  // see Options.SpareMemory
 	spareHistory spareHistory // only for the request that has set spareInUse
 

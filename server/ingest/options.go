@@ -92,3 +92,10 @@ type SpareMemory interface {
 	// reads. It may return a low estimate if that is at least want. It must be safe for concurrent use.
 	SpareBytes(want int64) (free, idle int64)
 }
+
+// Reclaimer is an optional interface of a SpareMemory whose free bytes include memory that others have borrowed.
+type Reclaimer interface {
+	// Reclaim takes back enough memory for Handler.ReservedBytes. A request calls it before it allocates a
+	// large buffer in spare memory. It must be safe for concurrent use.
+	Reclaim(ctx context.Context)
+}

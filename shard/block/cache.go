@@ -15,7 +15,6 @@ import (
 // Cache holds the pieces of indexes that were used last, of any number of blocks, in bounded memory.
 // It is safe for concurrent use. A nil one holds nothing.
 type Cache struct {
-	most    int64
 	files   *storage.Pool // nil: every reader keeps its file open
 	readers atomic.Uint64
 	// sharedDecoder serves all readers, because a decoder retains its buffers and its last input.
@@ -25,6 +24,7 @@ type Cache struct {
 		sync.Mutex
 		of    map[cacheKey]*cacheEntry
 		queue list.List // of *cacheEntry, in the order of eviction
+		limit int64     // bytes
 		CacheStats
 	}
 }
@@ -49,7 +49,8 @@ const entryBytes = 160
 
 // NewCache returns a cache of so many bytes.
 func NewCache(bytes int64) *Cache {
-	c := &Cache{most: bytes, sharedDecoder: sync.OnceValues(newDecoder)}
+	c := &Cache{sharedDecoder: sync.OnceValues(newDecoder)}
+	c.mu.limit = bytes
 	c.mu.of = map[cacheKey]*cacheEntry{}
 	return c
 }
@@ -117,17 +118,32 @@ func (c *Cache) get(key cacheKey) any {
 	return at.value
 }
 
-// put keeps an entry, unless it would drive out much of the rest.
+// Resize changes the maximum size of the cache in bytes, and evicts the entries that exceed it.
+func (c *Cache) Resize(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.limit = max(0, bytes)
+	c.evictLocked()
+}
+
+// put adds an entry, unless it would evict more than a quarter of the cache.
 func (c *Cache) put(e *cacheEntry) {
-	if c == nil || e.bytes > c.most/4 {
+	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.of[e.key] != nil { // two have read it at the same time
+	if e.bytes > c.mu.limit/4 || c.mu.of[e.key] != nil { // Two readers can load an entry concurrently.
 		return
 	}
-	for c.mu.Bytes += e.bytes; c.mu.Bytes > c.most; {
+	c.mu.Bytes += e.bytes
+	c.evictLocked()
+	c.mu.of[e.key] = e
+	c.mu.queue.PushBack(e)
+}
+
+func (c *Cache) evictLocked() {
+	for c.mu.Bytes > c.mu.limit {
 		front := c.mu.queue.Front()
 		if oldest := front.Value.(*cacheEntry); oldest.used {
 			oldest.used = false
@@ -138,8 +154,6 @@ func (c *Cache) put(e *cacheEntry) {
 			c.mu.Bytes -= oldest.bytes
 		}
 	}
-	c.mu.of[e.key] = e
-	c.mu.queue.PushBack(e)
 }
 
 // load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.

@@ -84,7 +84,7 @@ func Run(ctx context.Context, c Config) error {
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
 		defer background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}
-	env.budget = newBudget(env.cfg, env.log)
+	env.createPool()
 	if err := env.startTracing(); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -28,6 +29,7 @@ type environment struct {
 	reg     *prometheus.Registry
 	traces  *tracing.Tracer // nil if tracing is disabled
 	budget  *budget.Budget  // of all reads; set after the memory limit is known
+	pool    *mempool.Pool   // set together with budget
 	reloads *reloadStatus
 	health  health
 	// accessCompared is set once this node has compared its access settings with those of the other nodes.

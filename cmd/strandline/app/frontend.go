@@ -121,7 +121,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 		f.drops.Sync = env.syncMetadata
 	}
 	f.ingest, err = ingest.New(db, &ingest.Options{
-		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env,
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
@@ -153,7 +153,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	f.auth = a
 	f.ingest.ReserveTeamLabel(a.HasTeams())
 	f.drops.Require(requiredLabels(c, initial))
-	f.ingest.SetRelabeling(c.WriteRelabelConfigs, divideMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
+	f.ingest.SetRelabeling(c.WriteRelabelConfigs, boundMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.server.SetHosts(c.Hosts)
 	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
 	f.server.SetOrigins(allowedOrigins(c, initial))

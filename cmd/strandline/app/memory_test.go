@@ -5,12 +5,12 @@ import (
 	"log/slog"
 	"math"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -46,96 +46,48 @@ func TestMemoryLimit(t *testing.T) {
 	}
 }
 
-func TestMemoryShort(t *testing.T) {
-	runtime.GC()
-	before := debug.SetMemoryLimit(math.MaxInt64)
-	defer debug.SetMemoryLimit(before)
-	if memoryShort() {
-		t.Error("short without a limit")
-	}
-	debug.SetMemoryLimit(1 << 10)
-	if !memoryShort() {
-		t.Error("not short with 1 KiB")
-	}
-}
-
-func TestSeriesLimitsFollowMemory(t *testing.T) {
+func TestAutomaticMaxSeries(t *testing.T) {
 	for _, c := range []struct {
-		flags       map[string]string
-		memory, mib int64
-		series      int
+		flags  map[string]string
+		memory int64
+		series int
 	}{
-		{nil, 250 << 20, 41, 218_453},
-		{nil, 5 << 30, 1834, 8_053_063},
-		{nil, 50 << 30, 20 << 10, 10_000_000},
-		{nil, math.MaxInt64, 0, 10_000_000},
-		{map[string]string{"max-series": "10000000"}, 250 << 20, 41, 10_000_000},
-		{map[string]string{"max-series": "0"}, 250 << 20, 41, 0},
+		{nil, 250 << 20, 512_000},
+		{nil, 50 << 30, 10_000_000},
+		{nil, math.MaxInt64, 10_000_000},
+		{map[string]string{"max-series": "10000000"}, 250 << 20, 10_000_000},
+		{map[string]string{"max-series": "0"}, 250 << 20, 0},
 	} {
 		cfg, err := config.Load(nil, c.flags)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m := divideMemory(cfg, c.memory); m.maxSeries != c.series || m.series>>20 != c.mib {
-			t.Errorf("flags %v, memory %d: got %d series and %d MiB, want %d and %d", c.flags, c.memory, m.maxSeries, m.series>>20, c.series, c.mib)
-		}
+		require.NoError(t, err)
+		require.Equal(t, c.series, boundMemory(cfg, c.memory).maxSeries, "flags %v, memory %d", c.flags, c.memory)
 	}
 }
 
-// TestMemorySharesAddUp checks every combination of the optional features.
-func TestMemorySharesAddUp(t *testing.T) {
-	for features := range 1 << 4 {
-		cfg, err := config.Load(nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for container := int64(512 << 20); container <= 1<<40; container += container / 2 {
-			var m memoryShares
-			var shares []*int64
-			if features&1 != 0 {
-				cfg.ScrapeConfig, shares = "scrape.yml", append(shares, &m.scrape)
-			}
-			if features&2 != 0 {
-				cfg.Kafka.Brokers, shares = []string{"broker"}, append(shares, &m.kafka)
-			}
-			if features&4 != 0 {
-				cfg.ClusterNode, shares = "n1", append(shares, &m.cluster)
-			}
-			if features&8 != 0 {
-				cfg.ObjectStore.URL, cfg.ObjectStore.BackupKeep, shares = "s3://b", time.Hour, append(shares, &m.backup)
-			}
-			limit := container / 10 * 9
-			m = divideMemory(cfg, limit)
-			sum := baseBytes + m.reads + m.bodies + 2*m.head + m.series*3/2 + m.indexCache*3/2 + m.queryCache + m.dashboardCache + m.relabelCache + m.objectBuffers
-			for _, share := range shares {
-				sum += *share
-			}
-			if sum > limit || m.series < 16<<20 || features == 0 && m.reads != limit/4 || m.maxSeries < 400_000 {
-				t.Errorf("features %04b, limit %d: the shares add up to %d: %+v", features, limit, sum, m)
-			}
-		}
-	}
+func TestSettingsAreUpperBounds(t *testing.T) {
+	cfg, err := config.Load(nil, map[string]string{"head-bytes": "48MiB", "max-body-bytes": "32MiB", "query-cache-bytes": "0",
+		"index-cache-bytes": "1GiB", "scrape-memory-bytes": "40MiB"})
+	require.NoError(t, err)
+	m := boundMemory(cfg, 460<<20)
+	require.Equal(t, []int64{48 << 20, 256 << 20, 0, 1 << 30, 40 << 20}, []int64{m.head, m.bodies, m.queryCache, m.indexCache, m.scrape})
+	require.Equal(t, boundMemory(defaultConfig(t), 460<<20).series, m.series, "memory for series")
 }
 
-func TestScrapeMemorySetting(t *testing.T) {
-	for setting, want := range map[string][2]int64{"0": {400, 200}, "40MiB": {40, 290}, "1GiB": {1024, 150}} {
-		cfg, err := config.Load(nil, map[string]string{"scrape": "localhost:9100", "scrape-memory-bytes": setting})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m := divideMemory(cfg, 1200<<20); [2]int64{m.scrape >> 20, m.reads >> 20} != want {
-			t.Errorf("%s: got %+v, want %v MiB for scraping and reads", setting, m, want)
-		}
-	}
+func defaultConfig(t *testing.T) *config.Config {
+	t.Helper()
+	cfg, err := config.Load(nil, nil)
+	require.NoError(t, err)
+	return cfg
 }
 
-func TestSettingsOverrideMemoryShares(t *testing.T) {
-	cfg, err := config.Load(nil, map[string]string{"head-bytes": "48MiB", "max-body-bytes": "32MiB", "query-cache-bytes": "0", "index-cache-bytes": "1GiB"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if m := divideMemory(cfg, 460<<20); m.head != 48<<20 || m.bodies != 256<<20 || m.queryCache != 0 || m.indexCache != 1<<30 || m.series < 80<<20 {
-		t.Errorf("%+v", m)
+func TestDerivedValues(t *testing.T) {
+	cfg := defaultConfig(t)
+	require.Equal(t, map[string]string{"max-series": "7", "max-connections": "512", "index-cache-bytes": "134217728"},
+		derivedValues(cfg, math.MaxInt64, 1024, 7), "without a memory limit")
+
+	reported := cfg.WithValues(derivedValues(cfg, 512<<20/10*9, 65536, 7)).YAML()
+	for _, line := range []string{"max-connections: '1843'", "head-bytes: '30198988'", "query-cache-bytes: '30198988'", "max-series: '7'", "flush-interval: '2h'"} {
+		require.Contains(t, reported, "\n"+line+"\n")
 	}
 }
 
@@ -157,18 +109,5 @@ func TestMaxConnections(t *testing.T) {
 		if cfg.TLSCert = c.cert; maxConnections(cfg, c.limit) != c.want {
 			t.Errorf("%+v: got %d", c, maxConnections(cfg, c.limit))
 		}
-	}
-}
-
-func TestSpareBytesIgnoresGarbage(t *testing.T) {
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(4 << 30))
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	e := &environment{cfg: &config.Config{MaxBodyBytes: 32 << 20}}
-	previousRequest := make([]byte, 128<<20)
-	runtime.GC()
-	runtime.KeepAlive(previousRequest)
-	stale, _ := e.SpareBytes(0)
-	if free, _ := e.SpareBytes(stale + 64<<20); free < stale+64<<20 {
-		t.Errorf("%d bytes are free, and %d were while 128 MiB more were in use", free, stale)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/prometheus/model/relabel"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
@@ -40,7 +38,7 @@ func engineOptions(env *environment) *engine.Options {
 		Logger: env.log, Registerer: env.reg,
 		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
-		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: memoryShort, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
+		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: env.pool.Short, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
 		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		MaxLevel:       c.MaxFeatureLevel,
@@ -129,9 +127,9 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Clock:            env.clock(),
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
-		Config:           func() string { return env.reloads.current().MapURLs(redact.Value).YAML() },
+		Config:           func() string { return env.reportedSettings(store.db.MaxSeries()).YAML() },
 		Flags: func() map[string]string {
-			return withRecordedRetention(env.flags(store.db), env.reloads.current(), store.db.Retention())
+			return withRecordedRetention(env.reportedSettings(store.db.MaxSeries()).Values(), env.reloads.current(), store.db.Retention())
 		},
 		Reloads:           env.reloads.last,
 		CurrentRetention:  func() string { return retention(store.db.Retention()) },
@@ -178,13 +176,6 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		o.Warnings, o.Age = cluster.Warnings, cluster.Age
 	}
 	return o
-}
-
-// flags returns the settings in effect, with the number that an automatic max-series stands for.
-func (e *environment) flags(db *engine.DB) map[string]string {
-	values := e.reloads.current().MapURLs(redact.Value).Values()
-	values["max-series"] = strconv.Itoa(db.MaxSeries())
-	return values
 }
 
 // classifySyncError reports a consistency token from another cluster as a client error.

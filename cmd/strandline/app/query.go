@@ -17,7 +17,7 @@ func queryOptions(c *config.Config, log *slog.Logger) *query.Options {
 	o := &query.Options{
 		Timeout: c.QueryTimeout, MaxSamples: c.QueryMaxSamples, MaxSeries: c.QueryMaxSeries, MaxConcurrent: c.QueryMaxConcurrent,
 		LookbackDelta: c.QueryLookbackDelta, SubqueryStep: c.RuleInterval, Logger: log,
-		CacheBytes: divideMemory(c, debug.SetMemoryLimit(-1)).queryCache,
+		CacheBytes: boundMemory(c, debug.SetMemoryLimit(-1)).queryCache,
 	}
 	_ = o.Enable(c.PromQLFeatures...) // validated by config.Load
 	return o

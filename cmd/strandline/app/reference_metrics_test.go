@@ -37,6 +37,9 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 
 	all, kinds := standalone.describeMetrics(), map[string]string{}
 	kinds["strandline_cluster_node_unhealthy"] = "gauge" // absent while all nodes are healthy
+	for _, name := range []string{"strandline_memory_pool_used_bytes", "strandline_memory_pool_limit_bytes"} {
+		kinds[name] = "gauge" // absent without a memory limit
+	}
 	clusterOnly := node.describeMetrics()
 	for name := range all {
 		delete(clusterOnly, name)

@@ -63,9 +63,6 @@ func (in *instance) reload() error {
 	env.reloads.succeeded(env.cfg.InForce(next.Config))
 	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
-	if scrapes(next.Config) && !scrapes(env.cfg) && env.cfg.ScrapeMemoryBytes == 0 {
-		env.log.Warn("no memory is reserved for scraping, because it was disabled at startup; restart the server to reserve it")
-	}
 	if in.services != nil {
 		in.services.store.checkShardsSetting(env.log, next.Shards)
 	}

@@ -133,6 +133,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		startBackups(env, store),
 		startSelfScrape(env, front, store, s.query),
 		startSessions(env, front, store, s.live),
+		s.shareMemory(front),
 	)
 	return s, nil
 }

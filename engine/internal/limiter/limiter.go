@@ -59,12 +59,14 @@ type Shards interface {
 // Limiter decides which new series a write may create. The exported fields must be set before its first use.
 type Limiter struct {
 	MaxSeries   atomic.Int64 // see engine.DB.MaxSeries; only reported, because Apply enforces it
-	SeriesBytes int64        // see engine.Options
+	SeriesBytes int64        // see engine.Options, and LimitBytes
 	Shards      Shards
 	Symbols     *shard.Symbols
 
-	on        atomic.Bool // there are SeriesLimits
-	recording atomic.Bool // see RecordUsage
+	lowered   atomic.Int64 // the memory for series of LimitBytes; 0 until it is called
+	samples   atomic.Int64 // its memory for samples
+	on        atomic.Bool  // there are SeriesLimits
+	recording atomic.Bool  // see RecordUsage
 	mu        struct {
 		sync.Mutex
 		SeriesLimits

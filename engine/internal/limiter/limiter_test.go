@@ -73,6 +73,16 @@ func TestRejectOverMemory(t *testing.T) {
 	require.ErrorIs(t, rejected[3], ErrMemory)
 }
 
+func TestLimitBytes(t *testing.T) {
+	l := newLimiter(t)
+	l.SeriesBytes = l.Usage().Bytes + 700
+	l.LimitBytes(l.Usage().Bytes, 100)
+	require.Len(t, l.RejectOverMemory(write(1, 2), nil), 2)
+	require.Zero(t, l.FreeRatio())
+	l.LimitBytes(1<<30, 100)
+	require.Len(t, l.RejectOverMemory(write(1, 2, 3), nil), 1, "SeriesBytes is the upper bound")
+}
+
 func TestUsageIsRecordedInSteps(t *testing.T) {
 	log, err := wal.Open("wal", &wal.Options{FS: vfs.NewMem(), SegmentSize: 64 << 10})
 	require.NoError(t, err)

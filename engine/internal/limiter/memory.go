@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -67,17 +68,34 @@ func (l *Limiter) Usage() Usage {
 	return u
 }
 
-// FreeBytes returns the memory that is left for new series. SeriesBytes must be set.
-func (l *Limiter) FreeBytes() int64 {
-	return l.SeriesBytes - l.Usage().Bytes
+// LimitBytes sets the memory for series to a value between 1 and SeriesBytes, and that for their newest samples.
+func (l *Limiter) LimitBytes(series, samples int64) {
+	l.samples.Store(max(1, samples))
+	l.lowered.Store(min(max(1, series), l.SeriesBytes))
 }
 
-// FreeRatio returns the fraction of SeriesBytes that is left for new series, or 1 if there is no limit.
+// MaxBytes returns the memory for series that is in effect, or 0 if there is no limit.
+func (l *Limiter) MaxBytes() int64 { return cmp.Or(l.lowered.Load(), l.SeriesBytes) }
+
+// FreeBytes returns the memory that is left for new series. SeriesBytes must be set.
+func (l *Limiter) FreeBytes() int64 {
+	return l.MaxBytes() - l.Usage().Bytes
+}
+
+// FreeRatio returns the fraction of MaxBytes that is left for new series, or 1 if there is no limit.
 func (l *Limiter) FreeRatio() float64 {
 	if l.SeriesBytes <= 0 {
 		return 1
 	}
-	return float64(max(0, l.FreeBytes())) / float64(l.SeriesBytes)
+	return float64(max(0, l.FreeBytes())) / float64(l.MaxBytes())
+}
+
+// SampleBytes returns the memory of the samples in the head.
+func (l *Limiter) SampleBytes() (bytes int64) {
+	for _, s := range l.Shards.All() {
+		bytes += s.SampleBytes()
+	}
+	return bytes
 }
 
 // ExcessSampleBytes returns the memory of the samples in the head that does not fit in the share of the
@@ -86,14 +104,11 @@ func (l *Limiter) ExcessSampleBytes() int64 {
 	if l.SeriesBytes <= 0 {
 		return 0
 	}
-	var samples int64
-	for _, s := range l.Shards.All() {
-		samples += s.SampleBytes()
-	}
-	if samples -= l.SeriesBytes / 2; samples <= 0 {
+	excess := l.SampleBytes() - cmp.Or(l.samples.Load(), l.SeriesBytes/2)
+	if excess <= 0 {
 		return 0
 	}
-	return samples - max(0, l.FreeBytes())
+	return excess - max(0, l.FreeBytes())
 }
 
 // RejectOverMemory adds the new series that do not fit in memory to rejected, by position in the
@@ -111,7 +126,8 @@ func (l *Limiter) RejectOverMemory(ops []shard.Op, rejected map[int]error) map[i
 	if cost == 0 {
 		return rejected
 	}
-	free := l.FreeBytes()
+	limit := l.MaxBytes()
+	free := limit - l.Usage().Bytes
 	if cost <= free {
 		return rejected
 	}
@@ -119,7 +135,7 @@ func (l *Limiter) RejectOverMemory(ops []shard.Op, rejected map[int]error) map[i
 		rejected = map[int]error{}
 	}
 	noMemory := fmt.Errorf("%w: series use %d bytes, and their share of the memory limit is %d; samples of active series are still accepted",
-		ErrMemory, l.SeriesBytes-free, l.SeriesBytes)
+		ErrMemory, limit-free, limit)
 	admitted := map[uint64]bool{} // a batch can repeat a series
 	labels := sharedLabels{}
 	for k := range ops {
@@ -151,7 +167,7 @@ func (l *Limiter) memoryUse() LimitUse {
 		u.Series += int(series)
 	}
 	used := max(1, l.Usage().Bytes)
-	u.Limit = max(1, int(float64(u.Series)*float64(l.SeriesBytes)/float64(used)))
+	u.Limit = max(1, int(float64(u.Series)*float64(l.MaxBytes())/float64(used)))
 	return u
 }
 

@@ -133,7 +133,7 @@ func (a *appender) Rollback() error {
 		}
 		a.batch = nil
 		<-a.scraper.slots
-		a.scraper.memory.writes.Release(a.weight)
+		a.scraper.memory.endWrite(a.weight)
 	}
 	return nil
 }

@@ -182,3 +182,16 @@ func TestMemoryBudget(t *testing.T) {
 	require.False(t, m.writes.TryAcquire(11<<20), "large scrapes are written one after another")
 	require.NoError(t, set("d", 40), "only b is retained")
 }
+
+func TestLimitTargetBytes(t *testing.T) {
+	s := New(Options{MemoryBytes: 200 << 20})
+	set := func(host string, mib int64) error { return s.memory.set(targetKey{"job", "http://" + host}, mib<<20) }
+	require.NoError(t, set("a", 40))
+	s.LimitTargetBytes(30 << 20)
+	require.NoError(t, set("a", 40), "a target keeps its memory")
+	require.ErrorContains(t, set("b", 10), "series use the rest")
+	s.LimitTargetBytes(1 << 30)
+	require.NoError(t, set("b", 40))
+	require.ErrorContains(t, set("c", 40), "raise scrape-memory-bytes")
+	require.EqualValues(t, 80<<20, s.TargetBytes())
+}

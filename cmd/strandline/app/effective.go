@@ -1,0 +1,39 @@
+package app
+
+import (
+	"runtime/debug"
+	"strconv"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
+	"github.com/strandline-db/strandline/server/config"
+)
+
+// reportedSettings returns the settings in effect for the API, without secrets. maxSeries is the series limit in effect.
+func (e *environment) reportedSettings(maxSeries int) *config.Config {
+	c := e.reloads.current().MapURLs(redact.Value)
+	return c.WithValues(derivedValues(c, debug.SetMemoryLimit(-1), maxOpenFiles(), maxSeries))
+}
+
+// derivedValues returns the values of the settings that the limits on memory and open files have changed.
+func derivedValues(c *config.Config, limit int64, files uint64, maxSeries int) map[string]string {
+	m := boundMemory(c, limit)
+	values := map[string]string{"max-series": strconv.Itoa(maxSeries)}
+	for _, s := range []struct {
+		name               string
+		configured, actual int64
+	}{
+		{"max-connections", int64(c.MaxConnections), int64(connectionsWithin(maxConnections(c, limit), files))},
+		{"live-max-connections", int64(c.LiveMaxConnections), int64(min(c.LiveMaxConnections, c.MaxConnections))},
+		{"head-bytes", c.HeadBytes, m.head},
+		{"index-cache-bytes", c.IndexCacheBytes, m.indexCache},
+		{"query-cache-bytes", c.QueryCacheBytes, m.queryCache},
+		{"dashboard-cache-bytes", c.DashboardCacheBytes, m.dashboardCache},
+		{"write-relabel-cache-bytes", c.WriteRelabelCacheBytes, m.relabelCache},
+		{"scrape-memory-bytes", c.ScrapeMemoryBytes, m.scrape},
+	} {
+		if s.actual != s.configured {
+			values[s.name] = strconv.FormatInt(s.actual, 10)
+		}
+	}
+	return values
+}

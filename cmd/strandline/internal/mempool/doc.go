@@ -1,0 +1,19 @@
+// Package mempool shares the memory limit of a server between its consumers.
+//
+// Each consumer enforces its own limit. The Pool measures all of them many times per second, and sets each limit
+// to the consumer's floor plus what the others leave free. No write or read takes a lock of the pool.
+//
+// In order of priority, memory goes to:
+//
+//  1. The floors of reads, writes and caches. State cannot use them, because it cannot be taken back.
+//  2. State: series, scrape targets and the state of rules. Series also leave the others room to grow by half.
+//  3. Writes and scrapes in flight.
+//  4. Reads. If the consumers above need their memory, the largest are canceled.
+//  5. Caches, which shrink first.
+//
+// Memory that no consumer reports, such as Kubernetes objects or the Raft log cache, is measured on the heap and
+// counts as state. A feature therefore costs only the memory that it uses.
+//
+// An eighth of the limit is headroom for the garbage collector and for the time between two measurements. If the
+// heap uses it up nevertheless, the pool cancels the largest running read.
+package mempool

@@ -1,0 +1,90 @@
+package mempool
+
+import (
+	"runtime/metrics"
+	"time"
+)
+
+// Heap is a measurement of the Go heap and the goroutine stacks.
+type Heap struct {
+	Live   int64  // bytes, as of the last garbage collection
+	InUse  int64  // bytes now, including garbage, fragmentation and metadata
+	Cycles uint64 // completed collections
+}
+
+// ReadHeap measures the heap of this process.
+func ReadHeap() Heap {
+	samples := []metrics.Sample{
+		{Name: "/gc/cycles/total:gc-cycles"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/stacks:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return Heap{Cycles: uint64(value(0)), Live: value(1) + value(2), InUse: value(3) - value(4) - value(5)}
+}
+
+// Memory counts as unreported only after it has been live for this long, and in this many collections.
+const (
+	unreportedAfter  = 30 * time.Second
+	unreportedCycles = 3
+)
+
+// unreported estimates the long-lived memory that no consumer reports. It ignores peaks, because senders drop
+// the series that are rejected during one.
+type unreported struct {
+	bytes  int64
+	cycles uint64       // of the last observation
+	recent []lowerBound // oldest first
+}
+
+type lowerBound struct {
+	at    time.Time
+	bytes int64
+}
+
+// observe updates the estimate after each garbage collection. The real size of reads and writes is uncertain, so a
+// collection gives only bounds, and the estimate changes only if it is outside them.
+func (e *unreported) observe(now time.Time, h Heap, u *usage) {
+	if h.Cycles == e.cycles {
+		return
+	}
+	e.cycles = h.Cycles
+	upper := h.Live - u.Series - u.Samples - sumUsed(u.state) - sumUsed(u.caches)
+	e.recent = append(e.recent, lowerBound{now, upper - u.writes - u.reads/2*3})
+	for len(e.recent) > unreportedCycles && now.Sub(e.recent[1].at) >= unreportedAfter {
+		e.recent = e.recent[1:]
+	}
+	if len(e.recent) >= unreportedCycles && now.Sub(e.recent[0].at) >= unreportedAfter {
+		lower := upper
+		for _, b := range e.recent {
+			lower = min(lower, b.bytes)
+		}
+		e.bytes = max(e.bytes, lower)
+	}
+	e.bytes = max(0, min(e.bytes, upper))
+}
+
+// guard decides when to cancel a read because the heap is nearly full.
+type guard struct {
+	// staleUntil is the first collection whose result no longer includes the last canceled read.
+	staleUntil uint64
+	inUse      int64 // at the last cancellation
+}
+
+// overfull reports whether the live heap leaves the collector too little headroom, or the collector has fallen behind.
+func overfull(h Heap, limit int64) bool { return h.Live > limit/10*9 || h.InUse > limit+limit/50 }
+
+// due reports whether to cancel a read. It does not if the consumers that cannot be canceled explain the size of the heap.
+func (g *guard) due(h Heap, u *usage, limit int64) bool {
+	if !overfull(h, limit) || max(h.Live, h.InUse-limit/8)-u.held()-u.writes < limit/16 {
+		return false
+	}
+	return h.Cycles >= g.staleUntil || h.InUse > max(g.inUse, limit)+limit/50
+}
+
+// canceled records a cancellation. The collection in progress may already have marked the memory of the read.
+func (g *guard) canceled(h Heap) { *g = guard{staleUntil: h.Cycles + 2, inUse: h.InUse} }

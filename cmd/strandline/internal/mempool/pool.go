@@ -1,0 +1,156 @@
+package mempool
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	// The pool measures more often while reads are running, because they can allocate hundreds of MiB per second.
+	idleInterval, busyInterval = 100 * time.Millisecond, 20 * time.Millisecond
+	// reclaimTimeout is the maximum time that a write waits for canceled reads to release their memory.
+	reclaimTimeout = time.Second
+)
+
+// Consumer is a component with an adjustable limit. Its functions must be fast and safe for concurrent use.
+type Consumer struct {
+	Name     string // in metrics
+	Max      int64  // upper bound of the limit, in bytes
+	Used     func() int64
+	SetLimit func(bytes int64)
+}
+
+// Consumers are the components that share a pool with its reads.
+type Consumers struct {
+	Series         func() SeriesUsage
+	SetSeriesLimit func(series, samples int64) // see engine.DB.LimitSeriesBytes
+	// Writes returns the memory of the writes and scrapes in flight.
+	Writes func() int64
+	State  []Consumer // keep their memory if their limit falls below it
+	Caches []Consumer // release memory if their limit falls below it
+}
+
+// Pool is safe for concurrent use.
+type Pool struct {
+	sizes    Sizes
+	reads    *budget.Budget
+	clock    clock.Clock
+	readHeap func() Heap
+
+	mu struct {
+		sync.Mutex
+		consumers  *Consumers // nil until Attach
+		usage      usage
+		limits     limits
+		unreported unreported
+		guard      guard
+		canceled   int64 // reads, by the guard
+	}
+}
+
+// New returns a pool that sets the capacity of reads. It changes no limit until Attach is called.
+func New(s Sizes, reads *budget.Budget) *Pool {
+	return &Pool{sizes: s, reads: reads, clock: clock.Real{}, readHeap: ReadHeap}
+}
+
+// Attach adds the consumers and sets their limits. It must be called once, before Run.
+func (p *Pool) Attach(c *Consumers) {
+	p.mu.Lock()
+	p.mu.consumers = c
+	p.mu.Unlock()
+	p.balance()
+}
+
+// Run adjusts the limits until ctx is canceled.
+func (p *Pool) Run(ctx context.Context) {
+	for interval := idleInterval; clock.Sleep(ctx, p.clock, interval); {
+		p.balance()
+		interval = idleInterval
+		if p.reads.Used() > 0 {
+			interval = busyInterval
+		}
+	}
+}
+
+// balance measures the consumers and sets their limits. It reports whether the reads are within theirs.
+func (p *Pool) balance() (fits bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.mu.consumers
+	if c == nil {
+		return true
+	}
+	heap := p.readHeap()
+	u := usage{SeriesUsage: c.Series(), state: measure(c.State), caches: measure(c.Caches), writes: c.Writes(), reads: p.reads.Used()}
+	p.mu.unreported.observe(p.clock.Now(), heap, &u)
+	u.other = p.mu.unreported.bytes
+
+	l := p.sizes.divide(u)
+	if overfull(heap, p.sizes.Limit) {
+		l.caches = p.sizes.divideCaches(u.caches, 0)
+	}
+	setLimits(c.Caches, l.caches)
+	setLimits(c.State, l.state)
+	c.SetSeriesLimit(l.series, l.samples)
+	p.reads.SetCapacity(l.reads, l.usableReads)
+	if p.mu.guard.due(heap, &u, p.sizes.Limit) && p.reads.CancelLargest() {
+		p.mu.guard.canceled(heap)
+		p.mu.canceled++
+	}
+	p.mu.usage = u
+	p.mu.limits = l
+	return u.reads <= l.usableReads
+}
+
+func measure(consumers []Consumer) []share {
+	shares := make([]share, len(consumers))
+	for i, c := range consumers {
+		shares[i] = share{used: c.Used(), max: c.Max}
+	}
+	return shares
+}
+
+func setLimits(consumers []Consumer, limits []int64) {
+	for i, c := range consumers {
+		c.SetLimit(limits[i])
+	}
+}
+
+// Reclaim takes back the memory that the writes in flight have reserved, and waits briefly until it is released.
+func (p *Pool) Reclaim(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, reclaimTimeout)
+	defer cancel()
+	for !p.balance() {
+		if !clock.Sleep(ctx, p.clock, busyInterval) {
+			return
+		}
+	}
+}
+
+// SpareBytes returns the memory that writes can have after Reclaim, and what they could have if nothing but state
+// used any. If the first is less than want, it collects the garbage and measures again.
+func (p *Pool) SpareBytes(want int64) (free, idle int64) {
+	free, idle = p.spareBytes()
+	if free < min(want, idle) {
+		runtime.GC() // The last collection may have counted the previous large request as live.
+		free, idle = p.spareBytes()
+	}
+	return free, idle
+}
+
+func (p *Pool) spareBytes() (free, idle int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	u := &p.mu.usage
+	lendable := p.sizes.Limit - realReadBytes(p.sizes.ReadFloor()) - p.sizes.cacheFloor()
+	measured := p.readHeap().Live - u.reads - sumUsed(u.caches)
+	return lendable - max(u.held(), measured), lendable - u.held()
+}
+
+// Short reports whether the live heap exceeded the capacity of the pool at the last garbage collection.
+func (p *Pool) Short() bool { return p.readHeap().Live > p.sizes.capacity() }

@@ -1,0 +1,146 @@
+package mempool
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// fixture is the pool of a 512 MiB container with a simulated heap. It must be used in a synctest bubble.
+type fixture struct {
+	*Pool
+	t                       *testing.T
+	heap                    Heap
+	series                  SeriesUsage
+	writes                  int64
+	seriesLimit, cacheLimit int64
+}
+
+func newFixture(t *testing.T) *fixture {
+	f := &fixture{t: t, Pool: New(container(512*mib), budget.New(budget.Options{Bytes: mib}))}
+	f.readHeap = func() Heap { return f.heap }
+	f.Attach(&Consumers{
+		Series:         func() SeriesUsage { return f.series },
+		SetSeriesLimit: func(series, _ int64) { f.seriesLimit = series },
+		Writes:         func() int64 { return f.writes },
+		Caches:         []Consumer{{Max: 30 * mib, Used: func() int64 { return 0 }, SetLimit: func(n int64) { f.cacheLimit = n }}},
+	})
+	return f
+}
+
+// collect simulates a garbage collection a second later.
+func (f *fixture) collect(live int64) {
+	time.Sleep(time.Second)
+	f.heap = Heap{Live: live, InUse: live, Cycles: f.heap.Cycles + 1}
+	f.balance()
+}
+
+// read begins a read that ends 100 ms after it is canceled.
+func (f *fixture) read(client string, bytes int64) context.Context {
+	ctx, r, err := f.reads.Admit(context.Background(), budget.Request{Client: client})
+	require.NoError(f.t, err)
+	require.NoError(f.t, r.Reserve(bytes))
+	context.AfterFunc(ctx, func() { time.AfterFunc(100*time.Millisecond, r.Close) })
+	f.t.Cleanup(r.Close)
+	return ctx
+}
+
+func TestSeriesTakeMemoryFromTheLargestRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		large, small := f.read("a", 180*mib), f.read("b", 20*mib)
+		f.balance()
+		require.NoError(t, large.Err())
+		f.series = seriesOf(400_000)
+		f.balance()
+		require.Greater(t, f.seriesLimit, f.series.Series)
+		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
+		require.NoError(t, small.Err())
+	})
+}
+
+func TestReclaimWaitsForCanceledReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.read("a", 180*mib)
+		f.collect(200 * mib)
+		free, _ := f.SpareBytes(0)
+		require.Greater(t, free, int64(300*mib), "the memory of reads counts as spare")
+		f.writes = 200 * mib
+		f.Reclaim(t.Context())
+		require.Zero(t, f.reads.Used())
+	})
+}
+
+func TestUnreportedMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		initial := f.seriesLimit
+		for i := range 120 {
+			f.collect(10*mib + int64(i%20)*10*mib)
+			require.Equal(t, initial, f.seriesLimit, "the limit of series during peaks")
+		}
+		for range 35 {
+			f.collect(96 * mib)
+		}
+		lowered := initial - 80*mib/8*7
+		require.InDelta(t, lowered, f.seriesLimit, mib, "the limit of series with lasting memory")
+
+		f.read("a", 100*mib) // It has not allocated that memory.
+		f.collect(96 * mib)
+		require.InDelta(t, lowered, f.seriesLimit, mib, "the limit of series during a read")
+		f.collect(10 * mib)
+		require.Equal(t, initial, f.seriesLimit, "the limit of series after the memory is freed")
+	})
+}
+
+func TestFullHeapCancelsTheLargestRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		large, medium, small := f.read("a", 20*mib), f.read("b", 10*mib), f.read("c", mib)
+		f.collect(400 * mib)
+		require.NoError(t, large.Err())
+
+		f.collect(420 * mib)
+		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
+		require.Equal(t, f.sizes.cacheFloor(), f.cacheLimit)
+		f.collect(420 * mib)
+		require.NoError(t, medium.Err(), "this collection may have begun before the cancellation")
+
+		f.heap.InUse = 480 * mib
+		f.balance()
+		require.Error(t, medium.Err(), "the heap keeps growing")
+		f.collect(100 * mib)
+		f.collect(100 * mib)
+		require.NoError(t, small.Err())
+	})
+}
+
+func TestReadsContinueIfSeriesFillTheHeap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.series = seriesOf(800_000) // for example, after the memory limit was lowered
+		small := f.read("a", mib)
+		f.collect(430 * mib)
+		require.NoError(t, small.Err())
+	})
+}
+
+func TestSpareBytesIgnoresGarbage(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	p := New(container(4<<30), nil)
+	previousRequest := make([]byte, 128*mib)
+	runtime.GC()
+	runtime.KeepAlive(previousRequest)
+	stale, _ := p.SpareBytes(0)
+	free, _ := p.SpareBytes(stale + 64*mib)
+	require.GreaterOrEqual(t, free, stale+64*mib)
+}

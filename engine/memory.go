@@ -1,0 +1,36 @@
+package engine
+
+// MemoryUsage is the approximate memory of an engine, in bytes.
+type MemoryUsage struct {
+	Count   int64 // number of active series
+	Series  int64 // labels and indexes of the series in the head; see Options.SeriesBytes
+	Samples int64 // in the head, excluding those that are being flushed
+	Caches  int64 // see Options.IndexCacheBytes
+}
+
+// MemoryUsage returns the current usage. It does not wait for writes.
+func (db *DB) MemoryUsage() MemoryUsage {
+	var count int64
+	for _, s := range db.shards() {
+		n, _ := s.SeriesUsage()
+		count += n
+	}
+	return MemoryUsage{
+		Count:   count,
+		Series:  db.limiter.Usage().Bytes,
+		Samples: db.limiter.SampleBytes(),
+		Caches:  db.indexCache.Stats().Bytes + db.orders.size(),
+	}
+}
+
+// LimitSeriesBytes sets the memory for series to at most Options.SeriesBytes, and that for their newest samples, for
+// a process in which other components need the rest. Active series remain active, and a model.Reserve keeps its size.
+func (db *DB) LimitSeriesBytes(series, samples int64) { db.limiter.LimitBytes(series, samples) }
+
+// LimitCacheBytes sets the total size of the caches, and evicts the entries that exceed it. It cannot raise their
+// size above that of Options.IndexCacheBytes.
+func (db *DB) LimitCacheBytes(bytes int64) {
+	index := min(bytes/3*2, db.opts.IndexCacheBytes)
+	db.indexCache.Resize(index)
+	db.orders.resize(int(index / 2))
+}
