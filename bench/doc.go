@@ -5,6 +5,7 @@
 //	go run ./bench ingest [--quick] [--set FILE]        ingestion rate, CPU time, memory and disk usage
 //	go run ./bench replay [--series N] [--scrapes N]    time to ready and memory after SIGKILL
 //	go run ./bench series [--cases LIST] [--series N]   high cardinality and series churn
+//	go run ./bench capacity [--limits LIST]             series with the labels of Kubernetes that fit in a memory limit
 //	go run ./bench query [--quick] [--sets LIST]        query latency and CPU time, on recent and on flushed data
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes

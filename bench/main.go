@@ -26,7 +26,7 @@ func run(ctx context.Context, args []string) error {
 		"ingest": ingest, "replay": replay, "series": seriesBench, "query": queryBench, "cluster": clusterBench,
 		"live": liveBench, "pair": pairBench, "flood": floodBench, "import": importBench, "months": monthsBench,
 		"histograms": histogramsBench, "objects": runObjectsBench, "scaling": runScalingBench, "write-path": writePathBench,
-		"scrape": scrapeBench, "files": filesBench, "split": runSplitBench, "kubernetes": kubernetesBench,
+		"scrape": scrapeBench, "files": filesBench, "split": runSplitBench, "kubernetes": kubernetesBench, "capacity": capacityBench,
 	}
 	if len(args) > 0 && args[0] == "hops" { // a child process of the cluster benchmark
 		return runHops(args[1:])

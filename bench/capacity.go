@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/bench/load"
+	"github.com/strandline-db/strandline/bench/peers"
+	"github.com/strandline-db/strandline/bench/workload"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	capacityInterval = 30 * time.Second
+	// capacityScrapes fill the buffer in which Strandline keeps the newest samples of each series.
+	capacityScrapes = 40
+	scrapesPerBody  = 10
+	podsPerBody     = 50
+	// minBytesPerPod bounds the number of pods for a server that never rejects series.
+	minBytesPerPod = 16 * 512
+)
+
+// capacityBench measures how many series with the labels of kube-prometheus fit in a memory limit.
+func capacityBench(ctx context.Context, out *report, args []string) (err error) {
+	fs := out.flags()
+	var servers serverFlags
+	servers.register(fs, "strandline,victoria-metrics")
+	limits := fs.String("limits", "512,1024,2048", "comma-separated list of memory limits of a standalone server, in MiB")
+	clusterLimit := fs.Int64("cluster-limit", 2048, "memory limit of each node of the cluster that scrapes, in MiB; 0 skips the cluster")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	specs, err := servers.specs("-search.maxUniqueTimeseries=100000000", "-search.maxQueryDuration=10m")
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "strandline-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := os.WriteFile(filepath.Join(dir, capacityRulesFile), []byte(capacityRules), 0o644); err != nil {
+		return err
+	}
+	out.begin("Series per memory limit")
+	out.printf(`
+The series have the labels of kube-prometheus. Pods are added until Strandline rejects a series, and VictoriaMetrics then receives
+the same pods. It rejects nothing, so its count is where its memory first exceeded the limit. All series then receive at least %d samples,
+and one client requests the %d panels of a dashboard concurrently. Strandline also evaluates rules.
+
+The limits are not enforced. Strandline has a GOMEMLIMIT of 90%% and VictoriaMetrics has -memory.allowedBytes of 60%%, which are their
+defaults in a container. Memory is in MiB. RSS includes mapped files, which the kernel can reclaim.
+`, capacityScrapes, len(capacityPanels()))
+	out.table("Limit", "Server", "Series", "Peak anonymous memory, ingestion", "With the dashboard", "Peak RSS", "Panels served", "Rules")
+	for text := range strings.FieldsFuncSeq(*limits, func(r rune) bool { return r == ',' }) {
+		limit, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return fmt.Errorf("--limits: %w", err)
+		}
+		run := capacityRun{limit: limit << 20, dir: dir, maxPods: int(limit << 20 / minBytesPerPod)}
+		for _, spec := range specs {
+			if err := run.measure(ctx, out, spec); err != nil {
+				return fmt.Errorf("%s with %d MiB: %w", spec.Name, limit, err)
+			}
+		}
+	}
+	if *clusterLimit == 0 || specs[0].Name != strandlineName {
+		return nil
+	}
+	return measureScrapingCluster(ctx, out, specs[0].Binary, servers.serveArgs, *clusterLimit<<20, dir)
+}
+
+// withinLimit returns a server that is configured as in a container with a memory limit. dir contains the rule file.
+func withinLimit(s peers.Spec, limit int64, dir string) peers.Spec {
+	if strings.HasPrefix(s.Name, victoriaName) {
+		return s.WithArgs(fmt.Sprint("-memory.allowedBytes=", limit/10*6))
+	}
+	s.Wrapper = []string{"env", "GOGC=", fmt.Sprint("GOMEMLIMIT=", limit/10*9)}
+	return s.WithArgs("--rule-files", filepath.Join(dir, capacityRulesFile))
+}
+
+// capacityRun measures standalone servers under one memory limit.
+type capacityRun struct {
+	limit   int64
+	dir     string
+	maxPods int // lowered to the number that a server has accepted
+}
+
+func (r *capacityRun) measure(ctx context.Context, out *report, spec peers.Spec) (err error) {
+	p, err := peers.Start(ctx, withinLimit(spec, r.limit, r.dir), filepath.Join(r.dir, "server"))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.Kill(), os.RemoveAll(p.Dir)) }()
+	start := time.Now().Add(-capacityScrapes * capacityInterval)
+	pods := workload.NewPods(int(r.limit/minBytesPerPod), start, capacityInterval)
+	count, err := r.fill(ctx, p, pods)
+	if err != nil {
+		return err
+	}
+	// The samples must reach the present, where the rules read them.
+	for from := 1; ; {
+		to := min(from+scrapesPerBody, int(time.Since(start)/capacityInterval))
+		if from > capacityScrapes && to-from < scrapesPerBody/2 {
+			break
+		}
+		to = max(to, from+1)
+		if err := r.sendScrapes(ctx, p, pods, from, to); err != nil {
+			return err
+		}
+		from = to
+	}
+	ingestion := p.PeakAnon()
+	served, rules := requestPanels(ctx, p), "not evaluated"
+	if spec.Name == strandlineName {
+		rules = awaitRules(ctx, p)
+	}
+	rss, err := p.PeakRSS()
+	out.printf("| %.0f | %s | %s | %.0f | %.0f | %.0f | %s | %s |\n", mib(r.limit), spec.Name, count, mib(ingestion), mib(p.PeakAnon()), mib(rss), served, rules)
+	return err
+}
+
+// fill adds pods until the server rejects one, or until there are maxPods. It describes the number of series that fit.
+func (r *capacityRun) fill(ctx context.Context, p *peers.Process, pods *workload.Pods) (string, error) {
+	var sent, fit int
+	for pods.Len() < r.maxPods {
+		first := pods.Len()
+		sent += pods.Add(podsPerBody)
+		err := postRetrying(ctx, p, pods.Body(first, pods.Len(), 0, 1))
+		if errors.Is(err, load.ErrRefused) && strings.Contains(err.Error(), "series") {
+			r.maxPods = first
+			return strconv.Itoa(fit), nil
+		}
+		if err != nil {
+			return "", err
+		}
+		if p.PeakAnon() <= r.limit {
+			fit = sent
+		}
+	}
+	if fit == sent {
+		return fmt.Sprint(fit, " or more"), nil
+	}
+	return strconv.Itoa(fit), nil
+}
+
+func (r *capacityRun) sendScrapes(ctx context.Context, p *peers.Process, pods *workload.Pods, from, to int) error {
+	for first := 0; first < r.maxPods; first += podsPerBody {
+		if err := postRetrying(ctx, p, pods.Body(first, first+podsPerBody, from, to)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// postRetrying sends a remote write request, and repeats it after 5xx as a sender does.
+func postRetrying(ctx context.Context, p *peers.Process, body []byte) error {
+	for {
+		status, err := load.Post(ctx, http.DefaultClient, p.Base, body)
+		if err != nil || status < http.StatusInternalServerError {
+			return err
+		}
+		if !clock.Sleep(ctx, clock.Real{}, time.Second) {
+			return ctx.Err()
+		}
+	}
+}
