@@ -380,8 +380,9 @@ bench: build setup peers ## compare ingestion with VictoriaMetrics and Prometheu
 	go run ./bench ingest $(call save,fleet)
 	go run ./bench replay --serve-args "--head-bytes=4GiB --flush-interval=24h" $(call save,replay)
 
-bench-series: build peers ## compare high cardinality and series churn with VictoriaMetrics
+bench-series: build peers ## compare high cardinality, series churn and series per memory limit with VictoriaMetrics
 	for c in $$(tr , ' ' <<<'$(CASES)'); do go run ./bench series --cases $$c --series $(SERIES) --scrapes $(SCRAPES) $(call save,series-$$c); done
+	go run ./bench capacity $(call save,capacity)
 
 bench-query: build setup peers ## compare queries with VictoriaMetrics and Prometheus
 	go run ./bench query $(call save,query)

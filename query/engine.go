@@ -337,7 +337,7 @@ func failure(ctx context.Context, err error) *Error {
 }
 
 func causeKind(cause error) Kind {
-	if k := KindOf(cause); k == Unavailable {
+	if k := KindOf(cause); k == Unavailable || budget.Exhausted(cause) {
 		return k
 	}
 	return Canceled

@@ -17,8 +17,8 @@ const smallState = 64 << 10
 // they must mark as stale. It is separate from the read budget, because that memory cannot be freed by
 // canceling a read. It is safe for concurrent use.
 type statePool struct {
-	size   int64
 	mu     sync.Mutex
+	size   int64 // at most Options.StateBytes
 	free   int64 // negative if groups have arrived with more state than fits
 	large  int64 // the sum of the charges above smallState
 	owners map[fair.Party]int64
@@ -27,6 +27,29 @@ type statePool struct {
 
 func newStatePool(size int64) *statePool {
 	return &statePool{size: size, free: size, owners: map[fair.Party]int64{}, groups: map[string]int64{}}
+}
+
+// StateBytes returns the memory that counts against Options.StateBytes, or 0 if there is no limit.
+func (m *Manager) StateBytes() int64 {
+	if m.pool == nil {
+		return 0
+	}
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	return m.pool.size - m.pool.free
+}
+
+// LimitStateBytes sets the memory for the state of rules to at most Options.StateBytes, unless there is no limit.
+// Rules keep the state that they have.
+func (m *Manager) LimitStateBytes(bytes int64) {
+	if m.pool == nil {
+		return
+	}
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	size := min(bytes, m.o.StateBytes)
+	m.pool.free += size - m.pool.size
+	m.pool.size = size
 }
 
 // stateCharge is the part of a statePool that one rule uses. A nil *stateCharge has no limit.

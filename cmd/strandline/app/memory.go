@@ -107,7 +107,8 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 		SetSeriesLimit: db.LimitSeriesBytes,
 		Writes:         func() int64 { return front.ingest.ReservedBytes() + s.scraper.WriteBytes() },
 		State: []mempool.Consumer{
-			{Name: "scrape_targets", Max: s.scraper.MaxTargetBytes(), Used: s.scraper.TargetBytes, SetLimit: s.scraper.LimitTargetBytes},
+			{Name: "scrape_targets", Floor: m.limit / 32, Max: s.scraper.MaxTargetBytes(), Used: s.scraper.TargetBytes, SetLimit: s.scraper.LimitTargetBytes},
+			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.rules.manager.StateBytes, SetLimit: s.rules.manager.LimitStateBytes},
 		},
 		Caches: []mempool.Consumer{
 			{Name: "index_cache", Max: m.indexCache / 2 * 3, Used: func() int64 { return db.MemoryUsage().Caches }, SetLimit: db.LimitCacheBytes},

@@ -27,7 +27,7 @@ func (b *Budget) usedLocked() int64 { return b.bytes[Client] + b.bytes[Peer] + b
 
 // SetCapacity replaces Options.Bytes with capacity, of which only usable bytes can be reserved for now. A read
 // that needs the rest waits, and is not rejected as too large. If the reads have reserved more than usable, the
-// largest ones are evicted. Rules are never evicted.
+// largest ones are evicted, starting with those that can restart. The class Rule is never evicted.
 func (b *Budget) SetCapacity(capacity, usable int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,7 +47,10 @@ func (b *Budget) SetCapacity(capacity, usable int64) {
 		}
 	}
 	for excess > 0 {
-		victim := b.largest(func(a *account) bool { return a.Class != Rule && a.granted.Load() > 0 })
+		victim := b.largest(func(a *account) bool { return a.restartable && a.granted.Load() > b.smallBytes() })
+		if victim == nil {
+			victim = b.largest(func(a *account) bool { return a.Class != Rule && a.granted.Load() > 0 })
+		}
 		if victim == nil {
 			return
 		}

@@ -33,6 +33,17 @@ func TestSetCapacityEvictsLargestReads(t *testing.T) {
 	})
 }
 
+func TestSetCapacityPrefersReadsThatRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(budget.Options{Bytes: 200 * mib})
+		teamRule, _ := hold(t, b, budget.Client, "team", 50*mib)
+		query, _ := run(t, b, budget.Client, 30*mib, nil)
+		b.SetCapacity(60*mib, 60*mib)
+		require.Error(t, query.Err())
+		require.NoError(t, teamRule.Err())
+	})
+}
+
 func TestReadWaitsForUsableCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(budget.Options{Bytes: 40 * mib})

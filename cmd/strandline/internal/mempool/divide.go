@@ -32,10 +32,6 @@ func (s Sizes) cacheFloor() int64 { return s.Limit / 64 }
 // seriesFloor is for series and their newest samples.
 func (s Sizes) seriesFloor() int64 { return s.Limit / 8 }
 
-// stateFloor is the floor of each other kind of state. It comes out of the headroom if the pool is full, so that
-// an unused feature costs nothing.
-func (s Sizes) stateFloor() int64 { return s.Limit / 32 }
-
 // flushBytes is the working memory of flushes and compactions, and also what is set aside for compressed samples.
 func (s Sizes) flushBytes() int64 { return min(s.Head, s.Limit/16) }
 
@@ -48,8 +44,8 @@ type SeriesUsage struct {
 	Series, Samples int64 // bytes; Series is for labels and indexes
 }
 
-// share is the memory of a consumer that has an upper bound.
-type share struct{ used, max int64 }
+// share is the memory of a Consumer, and the bounds of its limit.
+type share struct{ used, floor, max int64 }
 
 // usage is a measurement of all consumers, in bytes.
 type usage struct {
@@ -97,7 +93,7 @@ func (s Sizes) divide(u usage) limits {
 	l.series = forSeries - l.samples
 	l.samples = max(l.samples, tails) // The limit can be below the usage, and active series must keep working.
 	for _, c := range u.state {
-		l.state = append(l.state, min(c.max, max(s.stateFloor(), c.used+free)))
+		l.state = append(l.state, min(c.max, max(c.floor, c.used+free)))
 	}
 
 	l.reads = s.ReadFloor() + reservableBytes(max(0, free))

@@ -27,7 +27,7 @@ func TestSeriesTargetsFit(t *testing.T) {
 func TestUnusedConsumersCostNothing(t *testing.T) {
 	s := container(512 * mib)
 	alone := s.divide(usage{SeriesUsage: seriesOf(1000)})
-	shared := s.divide(usage{SeriesUsage: seriesOf(1000), state: []share{{max: 200 * mib}, {max: 60 * mib}}, caches: []share{{max: 60 * mib}}})
+	shared := s.divide(usage{SeriesUsage: seriesOf(1000), state: []share{{floor: 14 * mib, max: 200 * mib}, {floor: 28 * mib, max: 60 * mib}}, caches: []share{{max: 60 * mib}}})
 	require.Equal(t, alone.series, shared.series)
 	require.Equal(t, alone.reads, shared.reads)
 	require.Greater(t, shared.reads, s.Limit/2, "reads borrow the memory of series")
@@ -35,7 +35,7 @@ func TestUnusedConsumersCostNothing(t *testing.T) {
 
 func TestWritesReclaimCachesBeforeReads(t *testing.T) {
 	s := container(512 * mib)
-	u := usage{SeriesUsage: seriesOf(100_000), reads: 120 * mib, caches: []share{{40 * mib, 40 * mib}, {20 * mib, 20 * mib}}}
+	u := usage{SeriesUsage: seriesOf(100_000), reads: 120 * mib, caches: []share{{used: 40 * mib, max: 40 * mib}, {used: 20 * mib, max: 20 * mib}}}
 	require.Equal(t, []int64{40 * mib, 20 * mib}, s.divide(u).caches)
 	idle := s.divide(u)
 	for ; s.divide(u).usableReads >= u.reads; u.writes += mib {
@@ -49,7 +49,7 @@ func TestWritesReclaimCachesBeforeReads(t *testing.T) {
 
 func TestTargetsCanGrowWhenSeriesAreFull(t *testing.T) {
 	s := container(2048 * mib)
-	u := usage{SeriesUsage: seriesOf(1000), state: []share{{400 * mib, 1024 * mib}}}
+	u := usage{SeriesUsage: seriesOf(1000), state: []share{{used: 400 * mib, max: 1024 * mib}}}
 	for s.divide(u).series > u.Series {
 		u.SeriesUsage = seriesOf(u.Count + 1000)
 	}
@@ -65,7 +65,7 @@ func TestLimitsAddUp(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		s := container(512 * mib << rng.IntN(8))
-		u := usage{other: rng.Int64N(s.Limit / 8), state: []share{{max: s.Limit / 5 * 2}}, caches: []share{{max: s.Limit / 8}, {max: s.Limit / 16}}}
+		u := usage{other: rng.Int64N(s.Limit / 8), state: []share{{floor: s.Limit / 32, max: s.Limit / 5 * 2}}, caches: []share{{max: s.Limit / 8}, {max: s.Limit / 16}}}
 		for range 30 {
 			l := s.divide(u)
 			switch rng.IntN(5) {
@@ -86,7 +86,7 @@ func TestLimitsAddUp(t *testing.T) {
 				u.caches[i].used = min(u.caches[i].used, limit)
 			}
 			total := u.held() + s.flushBytes() + u.writes + realReadBytes(u.reads) + sumUsed(u.caches)
-			require.LessOrEqual(t, total, s.capacity()+s.cacheFloor()+s.stateFloor(), "total of %+v with %+v", u, s)
+			require.LessOrEqual(t, total, s.capacity()+s.cacheFloor()+u.state[0].floor, "total of %+v with %+v", u, s)
 			require.GreaterOrEqual(t, l.usableReads, s.ReadFloor())
 		}
 	}

@@ -19,10 +19,12 @@ const (
 
 // Consumer is a component with an adjustable limit. Its functions must be fast and safe for concurrent use.
 type Consumer struct {
-	Name     string // in metrics
-	Max      int64  // upper bound of the limit, in bytes
-	Used     func() int64
-	SetLimit func(bytes int64)
+	Name string // in metrics
+	// Floor and Max are the bounds of the limit, in bytes. Floor applies only to state. It comes out of the headroom if
+	// the pool is full, so that an unused feature costs nothing.
+	Floor, Max int64
+	Used       func() int64
+	SetLimit   func(bytes int64)
 }
 
 // Consumers are the components that share a pool with its reads.
@@ -110,7 +112,7 @@ func (p *Pool) balance() (fits bool) {
 func measure(consumers []Consumer) []share {
 	shares := make([]share, len(consumers))
 	for i, c := range consumers {
-		shares[i] = share{used: c.Used(), max: c.Max}
+		shares[i] = share{used: c.Used(), floor: c.Floor, max: c.Max}
 	}
 	return shares
 }
