@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	commonmodel "github.com/prometheus/common/model"
+
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -45,9 +47,13 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			p.releaseAll(parts, reqs)
 		}
 	}()
-	unlabelled := make([]bool, len(reqs))
-	for k := range reqs {
-		unlabelled[k] = together != "" && !slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return x[k].MayHave(together) })
+	absent := make([]struct{ together, types bool }, len(reqs))
+	for k, req := range reqs {
+		lack := func(name string) bool {
+			return !slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return x[k].MayHave(name) })
+		}
+		absent[k].together = together != "" && lack(together)
+		absent[k].types = len(req.Narrowed) > 0 && lack(commonmodel.MetricTypeLabel) && lack(commonmodel.MetricUnitLabel)
 	}
 	matches, err := p.find(ctx, parts, len(reqs))
 	if err != nil {
@@ -94,7 +100,7 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 		if out[k] == nil {
 			out[k] = p.ordered(parts, k, req).Stream()
 		}
-		out[k].Unlabelled = unlabelled[k]
+		out[k].Unlabelled, out[k].Untyped = absent[k].together, absent[k].types
 	}
 	return out, nil
 }

@@ -52,3 +52,25 @@ func TestStreamOfAnInstant(t *testing.T) {
 		t.Errorf("%d series are missing: %v", len(want), err)
 	}
 }
+
+func TestStreamReportsUntyped(t *testing.T) {
+	for _, name := range []string{"other", "__type__", "__unit__"} {
+		f, b := newFixture(t, Options{}), pods("m", 0, 3, start)
+		b.Add(labels.FromStrings("__name__", "unselected", name, "x"), start, 1)
+		f.append(b)
+		req := requestFor("m")
+		req.Narrowed = []string{"pod"}
+		for _, place := range []string{"head", "blocks"} {
+			streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			// A block that has not been loaded may have any label.
+			if got := streams[0].Untyped; got && name != "other" || !got && name == "other" && place == "head" {
+				t.Errorf("with the label %s in the %s, Untyped is %t", name, place, got)
+			}
+			model.CloseStreams(streams)
+			f.flush()
+		}
+	}
+}

@@ -38,13 +38,14 @@ func mergeStreams(streams []*model.Stream, req *model.SelectRequest, together st
 	if !req.Names(together) {
 		u.together = together
 	}
-	out := &model.Stream{Pieces: 1, Piece: u.piece, Unlabelled: true, Release: func() { model.CloseStreams(streams) }}
+	out := &model.Stream{Pieces: 1, Piece: u.piece, Unlabelled: true, Untyped: true, Release: func() { model.CloseStreams(streams) }}
 	for _, s := range streams {
 		out.Pieces += s.Pieces - 1
 	}
 	for _, s := range streams { // Labelled can be false in any stream of one piece.
 		out.Labelled = out.Labelled || s.Labelled || s.Pieces == 1 && out.Pieces > 1 && !s.Unlabelled
 		out.Unlabelled = out.Unlabelled && s.Unlabelled
+		out.Untyped = out.Untyped && s.Untyped
 	}
 	return out
 }

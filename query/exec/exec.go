@@ -271,6 +271,9 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 		return nil, err
 	}
 	defer model.CloseStreams(sels)
+	if err := ev.checkHiddenTypes(ctx); err != nil {
+		return nil, err
+	}
 	defer func() {
 		for _, s := range ev.selectors {
 			if s.prior.sel != nil {

@@ -45,13 +45,9 @@ func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
 			of[i], reqs = len(reqs), append(reqs, s.req)
 		}
 	}
-	sels, err := model.SelectStreams(ctx, ev.q.Reader, ev.appendTypeProbes(reqs), "")
+	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
 	if err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
-	}
-	if err := checkTypeProbes(ctx, sels[len(reqs):]); err != nil {
-		model.CloseStreams(sels)
-		return nil, err
 	}
 	for i, s := range ev.selectors {
 		s.stream = sels[of[i]]

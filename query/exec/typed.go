@@ -17,10 +17,10 @@ import (
 // typedSeries restarts the evaluation with evaluation.typed set.
 const typedSeries reason = "series with __type__ or __unit__ labels"
 
-// appendTypeProbes appends requests for the typed series that the matchers of narrowing could hide.
-func (ev *evaluation) appendTypeProbes(reqs []*model.SelectRequest) []*model.SelectRequest {
+// typeProbes returns requests for the typed series that the matchers of narrowing could have hidden.
+func (ev *evaluation) typeProbes() (reqs []*model.SelectRequest) {
 	for _, s := range ev.selectors {
-		if !s.assumesUntyped || len(s.addedMatchers()) == 0 {
+		if !s.assumesUntyped || len(s.addedMatchers()) == 0 || s.stream.Untyped {
 			continue
 		}
 		metric := labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, oneMetric(s.of.LabelMatchers))
@@ -35,13 +35,22 @@ func (ev *evaluation) appendTypeProbes(reqs []*model.SelectRequest) []*model.Sel
 	return reqs
 }
 
-// checkTypeProbes returns typedSeries if any of the probes has selected a series.
-func checkTypeProbes(ctx context.Context, probes []*model.Stream) error {
+// checkHiddenTypes returns typedSeries if any of the probes selects a series.
+func (ev *evaluation) checkHiddenTypes(ctx context.Context) error {
+	reqs := ev.typeProbes()
+	if len(reqs) == 0 {
+		return nil
+	}
+	probes, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
+	if err != nil {
+		return expandingError(ctx, err)
+	}
+	defer model.CloseStreams(probes)
 	for _, stream := range probes {
 		for i := range stream.Pieces {
 			list, err := stream.Piece(ctx, i)
 			if err != nil {
-				return err
+				return expandingError(ctx, err)
 			}
 			if len(list) > 0 {
 				return typedSeries

@@ -35,6 +35,9 @@ type Stream struct {
 	Labelled bool
 	// Unlabelled reports that no series has that label. It may be false even then.
 	Unlabelled bool
+	// Untyped reports that no series in the time range has a __type__ or __unit__ label, whether it matches
+	// or not. It may be false even then, and is determined only for a request with Narrowed.
+	Untyped bool
 	// Release, if set, releases the pinned data. Close calls it once.
 	Release func()
 }
