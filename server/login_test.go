@@ -124,6 +124,8 @@ func TestLoginFailures(t *testing.T) {
 		"too late":          {nil, func(*pendingLogin) { p.clock.Advance(auth.LoginTimeout) }, 401, "has expired"},
 		"provider down":     {nil, func(*pendingLogin) { p.down = true }, 503, "temporarily unavailable"},
 		"another nonce":     {claims{"nonce": "x"}, nil, 401, "nonce"},
+		"another client":    {claims{"aud": []string{"client", "app"}, "azp": "app"}, nil, 401, "issued to another client"},
+		"group overage":     {overageClaims(), func(*pendingLogin) { p.userInfo = nil }, 403, "group overage"},
 		"bearer audience":   {claims{"aud": "metrics"}, nil, 401, "audience"},
 		"another issuer":    {claims{"iss": "https://elsewhere.example"}, nil, 401, "different provider"},
 		"no mapping":        {claims{"groups": "guests"}, nil, 403, `no mapping grants access to this subject or its groups: subject "u1", groups ["guests"]`},

@@ -3,10 +3,12 @@ package server
 import (
 	"errors"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -17,7 +19,16 @@ type metrics struct {
 	seconds  *prometheus.HistogramVec
 }
 
-func newMetrics(reg prometheus.Registerer, b *budget.Budget) (*metrics, error) {
+// providerMetrics collects the metrics of the OpenID Connect providers that are in effect.
+type providerMetrics struct {
+	current *atomic.Pointer[auth.Authenticator]
+}
+
+func (providerMetrics) Describe(ch chan<- *prometheus.Desc) { auth.DescribeMetrics(ch) }
+
+func (m providerMetrics) Collect(ch chan<- prometheus.Metric) { m.current.Load().CollectMetrics(ch) }
+
+func newMetrics(reg prometheus.Registerer, b *budget.Budget, providers providerMetrics) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "strandline_http_requests_total", Help: "Total number of HTTP requests, by route and status code."}, []string{"route", "code"}),
@@ -32,7 +43,7 @@ func newMetrics(reg prometheus.Registerer, b *budget.Budget) (*metrics, error) {
 	if reg == nil {
 		return m, nil
 	}
-	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds), reg.Register(newReadMetrics(b)))
+	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds), reg.Register(newReadMetrics(b)), reg.Register(providers))
 }
 
 func (m *metrics) observe(route string, code int, d time.Duration) {

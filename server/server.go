@@ -96,7 +96,7 @@ func New(o *Options) (*Server, error) {
 	}
 	s.rejectedWrites, s.slowBodies = rejectlog.New(s.o.Logger), semaphore.NewWeighted(s.o.SlowBodyBytes)
 	var err error
-	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget); err != nil {
+	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget, providerMetrics{&s.auth}); err != nil {
 		return nil, err
 	}
 	s.conns = &connLimiter{limit: s.o.MaxConns, log: s.o.Logger, closed: s.metrics.limited, warnings: rate.Sometimes{Interval: time.Minute}}

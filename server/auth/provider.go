@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/strandline-db/strandline/server/internal/openid"
 )
 
@@ -114,8 +116,38 @@ func (a *Authenticator) matchClaims(p *provider, c *openid.Claims) (Identity, er
 	if names := c.Strings(p.NameClaim); len(names) == 1 && len(names[0]) <= maxClaim {
 		name = names[0]
 	}
-	return a.match(p.mappings, name, []string{c.Subject}, c.Strings(p.GroupsClaim))
+	id, err := a.match(p.mappings, name, []string{c.Subject}, c.Strings(p.GroupsClaim))
+	switch {
+	case err != nil && c.IsUnverified(p.GroupsClaim):
+		err = fmt.Errorf("%w: the provider has not verified the claim %q of the subject %q", ErrNoMapping, p.GroupsClaim, c.Subject)
+	case err != nil && c.IsOmitted(p.GroupsClaim):
+		err = overageError{c.Subject}
+	}
+	return id, err
 }
+
+// overageError is an ErrNoMapping for a subject whose groups are unknown.
+type overageError struct{ subject string }
+
+func (e overageError) Error() string {
+	return fmt.Sprintf("the provider has omitted the groups of the subject %q because there are too many (group overage); "+
+		"configure it to send only the groups that are assigned to the application, or use app roles with groups-claim: roles", e.subject)
+}
+
+func (overageError) Unwrap() error { return ErrNoMapping }
+
+// CollectMetrics sends the metrics of the providers, which DescribeMetrics describes. a may be nil.
+func (a *Authenticator) CollectMetrics(ch chan<- prometheus.Metric) {
+	if a == nil {
+		return
+	}
+	for _, p := range a.providers {
+		p.client.CollectMetrics(ch)
+	}
+}
+
+// DescribeMetrics sends the descriptions of the metrics of any Authenticator.
+func DescribeMetrics(ch chan<- *prometheus.Desc) { openid.DescribeMetrics(ch) }
 
 // providerError wraps an error of the package openid in ErrDenied, unless it is ErrUnavailable.
 func providerError(err error) error {

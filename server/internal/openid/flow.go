@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"net/http"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
@@ -57,7 +57,10 @@ func (p *Provider) Exchange(ctx context.Context, f *Flow, code, optional, requir
 			break
 		}
 	}
-	if rejected != nil && rejected.Response.StatusCode < 500 {
+	isRejected := rejected != nil && rejected.Response.StatusCode < 500
+	// Anyone can present an invalid code, so that is not a failure of the provider.
+	p.token.count(err != nil && (!isRejected || rejectsClient(rejected)))
+	if isRejected {
 		return nil, fmt.Errorf("the provider rejected the authorization code: %s %.100q", rejected.Response.Status, rejected.ErrorCode)
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -74,13 +77,26 @@ func (p *Provider) Exchange(ctx context.Context, f *Flow, code, optional, requir
 	if c.nonce != f.Nonce {
 		return nil, errors.New("the ID token has the nonce of another sign-in")
 	}
-	incomplete := required != "" && len(c.Strings(required)) == 0
-	if (incomplete || len(c.Strings(optional)) == 0) && discovery.UserInfoEndpoint() != "" {
-		if err := c.addUserInfo(ctx, discovery, tokens); incomplete { // AD FS rejects its own access tokens there.
+	if party, _ := c.token["azp"].(string); party != "" && party != f.ClientID {
+		return nil, fmt.Errorf("the ID token was issued to another client (azp is %.100q)", party)
+	}
+	incomplete := required != "" && len(c.Strings(required)) == 0 && !c.IsOmitted(required) && !c.IsUnverified(required)
+	if (incomplete || len(c.Strings(optional)) == 0 || c.IsOmitted(required)) && discovery.UserInfoEndpoint() != "" {
+		err := c.addUserInfo(ctx, discovery, tokens)
+		p.userInfo.count(err != nil && incomplete)
+		if incomplete { // AD FS rejects its own access tokens there.
 			return c, err
 		}
 	}
 	return c, nil
+}
+
+// rejectsClient reports whether the token endpoint would reject any code, for example because the client secret has expired.
+func rejectsClient(e *oauth2.RetrieveError) bool {
+	if e.ErrorCode == "" {
+		return e.Response.StatusCode != http.StatusBadRequest
+	}
+	return e.ErrorCode == "invalid_client" || e.ErrorCode == "unauthorized_client"
 }
 
 func (c *Claims) addUserInfo(ctx context.Context, discovery *oidc.Provider, tokens *oauth2.Token) error {
@@ -91,9 +107,5 @@ func (c *Claims) addUserInfo(ctx context.Context, discovery *oidc.Provider, toke
 	if info.Subject != c.Subject {
 		return errors.New("the UserInfo response is for another subject")
 	}
-	signed := c.all
-	c.all = map[string]any{}
-	err = info.Claims(&c.all)
-	maps.Copy(c.all, signed)
-	return err
+	return info.Claims(&c.userInfo)
 }

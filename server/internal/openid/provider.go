@@ -53,6 +53,8 @@ type Provider struct {
 	exchanges *rate.Limiter
 	state     atomic.Pointer[state]
 	fetching  sync.Mutex // held by the writer of state
+
+	keys, token, userInfo requestCounter
 }
 
 // state is immutable. A failed attempt keeps the results of the last successful one.
@@ -108,6 +110,7 @@ func (p *Provider) fetchLocked() *state {
 	}
 	s := *old
 	discovery, keys, err := p.fetch()
+	p.keys.count(err != nil)
 	if s.err, s.attempted = err, p.clock.Now(); err != nil {
 		p.log.Warn("failed to fetch the keys of an OpenID Connect provider", "issuer", p.issuer, "err", fmt.Sprintf("%.500s", err))
 	} else {

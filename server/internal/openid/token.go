@@ -42,15 +42,42 @@ func Parse(text string) (*JWT, error) {
 
 // Claims are the contents of a verified token.
 type Claims struct {
-	Subject string
-	Expiry  time.Time
-	nonce   string
-	all     map[string]any
+	Subject  string
+	Expiry   time.Time
+	nonce    string
+	token    map[string]any
+	userInfo map[string]any // nil unless it was requested
 }
 
 // Strings returns a claim that is a string or a list of strings. The name of a nested claim is a path
-// such as realm_access.roles, whose parts may contain dots themselves.
-func (c *Claims) Strings(name string) []string { return stringsAt(c.all, name) }
+// such as realm_access.roles, whose parts may contain dots themselves. UserInfo provides the claims that
+// are missing or empty in the token. An unverified claim is empty.
+func (c *Claims) Strings(name string) []string {
+	if c.IsUnverified(name) {
+		return nil
+	}
+	if list := stringsAt(c.token, name); len(list) > 0 {
+		return list
+	}
+	return stringsAt(c.userInfo, name)
+}
+
+// IsUnverified reports whether the provider states that it has not verified a claim, as email_verified does
+// for email. Some providers never state it, and Amazon Cognito uses strings.
+func (c *Claims) IsUnverified(name string) bool {
+	return slices.ContainsFunc([]map[string]any{c.token, c.userInfo}, func(claims map[string]any) bool {
+		verified := claims[name+"_verified"]
+		return verified != nil && verified != true && verified != "true"
+	})
+}
+
+// IsOmitted reports whether the provider has omitted a claim because of its size. Microsoft Entra ID calls that
+// a group overage, and refers to its Graph API instead.
+func (c *Claims) IsOmitted(name string) bool {
+	references, _ := c.token["_claim_names"].(map[string]any)
+	hasOverage := references[name] != nil || name == "groups" && c.token["hasgroups"] == true
+	return hasOverage && len(c.Strings(name)) == 0
+}
 
 func stringsAt(object map[string]any, name string) (list []string) {
 	items, isList := object[name].([]any)
@@ -86,7 +113,7 @@ func (p *Provider) Verify(t *JWT, audiences []string) (*Claims, error) {
 		return nil, fmt.Errorf("the token's audience %.100q is not accepted", token.Audience)
 	}
 	c := &Claims{Subject: token.Subject, Expiry: token.Expiry, nonce: token.Nonce}
-	return c, token.Claims(&c.all)
+	return c, token.Claims(&c.token)
 }
 
 // signingKey returns the key that has signed t. An unknown key proves that a token is invalid only if the
