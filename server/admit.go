@@ -37,6 +37,9 @@ func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r route) (id a
 		return id, nil
 	}
 	id, err := s.identify(h, c, r)
+	if err == nil {
+		id, err = s.chooseTeam(h, r, id)
+	}
 	return id, cmp.Or(deny(id, err, r.role), denyScope(id.Scope, r, id))
 }
 
@@ -66,7 +69,7 @@ func deny(id auth.Identity, err error, need auth.Role) *refusal {
 	switch {
 	case errors.Is(err, auth.ErrGuessed), errors.Is(err, auth.ErrUnavailable): // a writer drops for ever what is answered 4xx
 		return &refusal{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error()}
-	case errors.Is(err, auth.ErrNoMapping):
+	case errors.Is(err, auth.ErrNoMapping), errors.Is(err, auth.ErrNotMember):
 		return &refusal{code: fasthttp.StatusForbidden, kind: "forbidden", text: err.Error(), name: id.Name}
 	case err != nil:
 		return &refusal{code: fasthttp.StatusUnauthorized, kind: "unauthorized", text: err.Error(), name: id.Name}

@@ -17,6 +17,9 @@ const (
 	securePrefix = "__Secure-"
 	// paramCookiePath is the path of the web UI in the browser. A proxy can hide it from the server.
 	paramCookiePath = "cookie_path"
+	// teamsSuffix ends the name of the cookie with the second part of a token; see auth.TeamsSeparator. It is
+	// separate, so that the nodes of earlier releases accept the session.
+	teamsSuffix = "-teams"
 	// maxSessionCookies limits the signature checks of a request.
 	maxSessionCookies = 4
 )
@@ -43,7 +46,7 @@ func sessionTokens(k *auth.Sessions, h *fasthttp.RequestHeader) (tokens []string
 	for _, wanted := range names {
 		for name, value := range h.Cookies() {
 			if string(name) == wanted && len(tokens) < maxSessionCookies {
-				tokens = append(tokens, string(value))
+				tokens = append(tokens, string(value)+auth.TeamsSeparator+string(h.Cookie(wanted+teamsSuffix)))
 			}
 		}
 	}
@@ -75,7 +78,12 @@ func (s *Server) sessionCookieFor(ctx *fasthttp.RequestCtx) (c sessionCookie, ok
 // set stores a session token in the browser, or removes it if life is negative.
 func (c sessionCookie) set(ctx *fasthttp.RequestCtx, k *auth.Sessions, token string, life time.Duration) {
 	name := cookieOf(k, c.secure)
+	token, teams, hasTeams := strings.Cut(token, auth.TeamsSeparator)
 	setCookie(ctx, name, token, c.path, life, http.SameSiteStrictMode)
+	if !hasTeams {
+		life = -time.Second
+	}
+	setCookie(ctx, name+teamsSuffix, teams, c.path, life, http.SameSiteStrictMode)
 	// Earlier releases set no path. Their cookie would take precedence below /api/v1.
 	setCookie(ctx, name, "", "", -time.Second, http.SameSiteStrictMode)
 }

@@ -33,7 +33,7 @@ func (s *Server) crossOrigin(ctx *fasthttp.RequestCtx, r route) bool {
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
 	h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Last-Event-ID, Origin, Traceparent, Tracestate, X-Request-Id, "+
-		headerOrgID+", "+headerThanosTenant+", "+headerLabelPolicy)
+		headerOrgID+", "+headerThanosTenant+", "+headerLabelPolicy+", "+headerTeam)
 	h.Set("Access-Control-Allow-Methods", "GET, POST, OPTIONS")
 	h.Set("Access-Control-Expose-Headers", "Date, Retry-After, X-Request-Id")
 	if ctx.IsOptions() {

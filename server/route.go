@@ -135,6 +135,9 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		s.refuse(ctx, path, why)
 		return
 	}
+	if r.name == routeLive {
+		ctx.QueryArgs().Del(paramTeam) // It has been applied, and the handlers reject unknown parameters.
+	}
 	if s.audited(r) { // before the action, which may never finish
 		s.audit(ctx, "admin", id, "method", string(ctx.Method()), "path", path)
 	}

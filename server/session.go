@@ -44,6 +44,10 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	switch {
 	case h.IsGet() || h.IsHead():
 		id, _ := s.identify(h, ctx.Conn(), route{}) // an error: it is nobody
+		// The response reports the default team instead of an unavailable one, so that the web UI can recover.
+		if chosen, err := s.chooseTeam(h, route{}, id); err == nil && chosen.Role.Allows(auth.Read) {
+			id = chosen
+		}
 		s.writeIdentity(ctx, id)
 	case !h.IsPost() && !h.IsDelete():
 		httpjson.Error(ctx, fasthttp.StatusMethodNotAllowed, "bad_data", "only GET, POST and DELETE requests are allowed")
@@ -68,6 +72,7 @@ type sessionResponse struct {
 	SignedIn bool        `json:"signedIn"`
 	SSO      bool        `json:"sso,omitempty"` // whether pathLogin is available
 	Team     string      `json:"team,omitempty"`
+	Teams    []string    `json:"teams,omitempty"` // the values of headerTeam, if there is a choice
 	Scope    string      `json:"scope,omitempty"` // of a read with the same headers and parameters
 }
 
@@ -79,7 +84,7 @@ func (s *Server) writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
 	a := s.auth.Load()
 	within, _ := s.requestScope(ctx, route{role: auth.Read}, id) // each read reports an invalid filter
 	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success",
-		"data": sessionResponse{id.Name, id.Role.Covered(), id.InSession(), a != nil && a.HasSingleSignOn(), id.Team, id.Scope.Narrow(within).String()}})
+		"data": sessionResponse{id.Name, id.Role.Covered(), id.InSession(), a != nil && a.HasSingleSignOn(), id.Team, readableTeams(a, id), id.Scope.Narrow(within).String()}})
 }
 
 // signIn exchanges credentials for a new session. It ignores any existing session.

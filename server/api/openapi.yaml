@@ -82,7 +82,7 @@ parameters:
   stats: {type: string, description: "Include query statistics: true, or all for per-step statistics"}
   step: {$ref: "#/components/schemas/Duration", description: Time between evaluations}
   target: {type: integer, description: "Number of shards after the split; at most status.doubled of the split plan"}
-  team: {type: string, description: "Team whose dashboards or rules are used; defaults to the caller's. Another team requires the admin role and no scope"}
+  team: {type: string, description: "Team whose dashboards or rules are used; defaults to the caller's. Another team requires the admin role and no scope. For a live query, one of the caller's teams"}
   tenant: {type: string, description: "Tenant whose existing rules are used; defaults to the one in the scope of the request"}
   time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}
   timeout: {$ref: "#/components/schemas/Duration", description: Evaluation timeout}

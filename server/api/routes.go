@@ -126,11 +126,11 @@ func pushRoutes() (routes []Route) {
 func liveRoutes() []Route {
 	return []Route{
 		delegate("GET", "/api/v1/live", auth.Read, ServiceLive, "Stream live queries over WebSocket",
-			spec{scoped: true, group: "live", admission: QueuedByHandler, status: 101}),
+			spec{scoped: true, group: "live", admission: QueuedByHandler, params: "team", status: 101}),
 		delegate("GET", "/api/v1/live/sse", auth.Read, ServiceLive, "Stream live queries as server-sent events",
-			spec{scoped: true, group: "live", admission: QueuedByHandler, params: "query! step backfill mode applied last_event_id lastEventId", content: "text/event-stream"}),
+			spec{scoped: true, group: "live", admission: QueuedByHandler, params: "query! step backfill mode applied last_event_id lastEventId team", content: "text/event-stream"}),
 		delegate("GET", "/api/v1/metrics/stream", auth.Read, ServiceLive, "Stream live metrics over WebSocket (legacy protocol)",
-			spec{scoped: true, group: "live", admission: QueuedByHandler, status: 101}),
+			spec{scoped: true, group: "live", admission: QueuedByHandler, params: "team", status: 101}),
 		delegate("GET", "/api/v1/metrics/realtime", auth.Read, ServiceValues, "Get the latest values as plain JSON",
 			spec{scoped: true, group: "dashboard", admission: QueuedByHandler, params: "metrics! reduce partial", content: jsonType, data: ref("RealtimeValues")}),
 		delegate("GET", "/api/v1/metrics/historical", auth.Read, ServiceValues, "Get values over a time range as plain JSON",

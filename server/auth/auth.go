@@ -118,6 +118,7 @@ type Identity struct {
 	expires int64   // Unix seconds; 0: never
 	session session // zero: the secret itself was shown
 
+	matches    *matches     // nil if only one mapping matches, or none; see Authenticator.Choices
 	membership *membership  // nil unless an Authenticator has returned the identity
 	narrowing  *scope.Scope // see Narrow
 }
@@ -265,7 +266,7 @@ func (a *Authenticator) Holds(id Identity, need Role) bool {
 		return false
 	}
 	_, err := a.unexpired(now)
-	return ok && err == nil && now.Role.Allows(need) && now.Reads().String() == id.Narrow(nil).Reads().String()
+	return ok && err == nil && a.holdsChoice(id) && now.Role.Allows(need) && now.Reads().String() == id.Narrow(nil).Reads().String()
 }
 
 // unexpired returns id, or only its name and ErrDenied if its credential has expired.

@@ -10,7 +10,8 @@ import (
 )
 
 // Mapping grants access to the clients that a provider or a CA has authenticated. Exactly one of Group and
-// Subject is set. Only the first matching mapping of a list applies, so roles and scopes are never combined.
+// Subject is set. Only one mapping of a list applies to a request, so roles and scopes are never combined. That is
+// the first match, unless the request chooses a team; see Authenticator.Choices.
 type Mapping struct {
 	Group, Subject string
 	Role           Role
@@ -56,14 +57,25 @@ func (a *Authenticator) addMappings(list []Mapping, from source, issuer, seed st
 
 // match returns the identity for the first matching mapping. With ErrNoMapping, it returns only the name.
 func (a *Authenticator) match(list []mapping, name string, subjects, groups []string) (Identity, error) {
+	var entries []entry
 	for _, m := range list {
 		if m.Subject != "" && slices.Contains(subjects, m.Subject) || m.Group != "" && slices.Contains(groups, m.Group) {
-			id := a.known[m.entry]
-			id.Name, id.Subject = name, subjects[0]
-			return id, nil
+			entries = append(entries, m.entry)
+			if !a.allowsChoice(a.known[m.entry]) || len(entries) == maxMatches {
+				break
+			}
 		}
 	}
-	return Identity{Name: name}, fmt.Errorf("%w: subject %q, groups %.500s", ErrNoMapping, subjects[0], fmt.Sprintf("%q", groups))
+	if entries == nil {
+		return Identity{Name: name}, fmt.Errorf("%w: subject %q, groups %.500s", ErrNoMapping, subjects[0], fmt.Sprintf("%q", groups))
+	}
+	id := a.known[entries[0]]
+	id.Name = name
+	id.Subject = subjects[0]
+	if len(entries) > 1 {
+		id.matches = &matches{entries}
+	}
+	return id, nil
 }
 
 // HasMappings reports whether any provider or client certificate grants access.

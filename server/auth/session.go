@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -68,6 +69,8 @@ type session struct {
 	expires int64 // Unix seconds: the start plus SessionLife
 	// shortBy is not in the token, so that a new session length applies to existing sessions.
 	shortBy time.Duration
+	// account has the revocations. It is that of the first matching mapping, whichever team a request chooses.
+	account entry
 }
 
 const (
@@ -126,6 +129,10 @@ func (s *Sessions) Name() string {
 	return hex.EncodeToString(sum[:4])
 }
 
+// TeamsSeparator precedes the optional second part of a session token, which has the teams that the user can
+// choose. The first part is also valid alone, and is all that earlier releases accept.
+const TeamsSeparator = "."
+
 // Open begins a session for a user, a token or the result of FinishLogin, and returns its token. It fails
 // with ErrDenied for a JWT or certificate, which the session could outlive.
 func (s *Sessions) Open(ctx context.Context, who Identity) (string, error) {
@@ -143,12 +150,18 @@ func (s *Sessions) Open(ctx context.Context, who Identity) (string, error) {
 	var id [16]byte
 	rand.Read(id[:])
 	b := binary.BigEndian.AppendUint64(id[:], uint64(s.clock.Now().Add(SessionLife).Unix()))
-	return base64.RawURLEncoding.EncodeToString(slices.Concat(b, signSession(key, &who, b, user), user)), nil
+	signature := signSession(key, &who, b, user)
+	token := base64.RawURLEncoding.EncodeToString(slices.Concat(b, signature, user))
+	if who.matches != nil && who.entry == who.matches.entries[0] {
+		token += TeamsSeparator + proveMatches(key, signature, who.matches)
+	}
+	return token, nil
 }
 
 // Identify recognises who began the session of a token, or fails with ErrDenied: the session is
 // over, or a does not list the user or token with the same secret, or the mapping.
 func (s *Sessions) Identify(a *Authenticator, token string) (Identity, error) {
+	token, proofs, _ := strings.Cut(token, TeamsSeparator)
 	b, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	key := s.records().key
 	if err != nil || len(b) < tokenSize || key == nil {
@@ -166,8 +179,9 @@ func (s *Sessions) Identify(a *Authenticator, token string) (Identity, error) {
 		if from == signInProvider {
 			end := min(1+int(user[0]), len(user))
 			who.Subject, who.Name = string(user[1:end]), string(user[end:])
+			who.matches = provenMatches(key, signature, who.entry, a.signIn.mappings, proofs)
 		}
-		who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:])), SessionLife - a.SessionLength(who)}
+		who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:])), SessionLife - a.SessionLength(who), who.account()}
 		if _, err := a.unexpired(who); err == nil && s.Holds(who) {
 			return who, nil
 		}
@@ -290,8 +304,7 @@ func endedOf(r *model.Record) ended {
 }
 
 func recordOf(who Identity) string {
-	account := who.account()
-	return endedRecords + hex.EncodeToString(account[:8])
+	return endedRecords + hex.EncodeToString(who.session.account[:8])
 }
 
 func (s session) text() string { return base64.RawURLEncoding.EncodeToString(s.id[:]) }

@@ -276,7 +276,7 @@ func FuzzSession(f *testing.F) {
 	f.Add(token[1:])
 	f.Add(base64.RawURLEncoding.EncodeToString(make([]byte, tokenSize)))
 	f.Fuzz(func(t *testing.T, shown string) {
-		if got := n.who(t, shown); got != "" && shown != token {
+		if got := n.who(t, shown); got != "" && strings.Split(shown, TeamsSeparator)[0] != token {
 			t.Fatalf("%q is %q", shown, got)
 		}
 	})

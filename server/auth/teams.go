@@ -30,6 +30,7 @@ type selector = []*labels.Matcher
 // has one too, and so have the credentials without a team. It is immutable once addTeams has returned.
 type team struct {
 	Team
+	isListed    bool // in Options.Teams
 	tenantLabel string
 	editors     []Identity // the credentials that can store rules, with the scopes in effect
 	// whole is the scope of the team's rules. Unless Team.Scope defines it, it is the union of the editors' scopes.
@@ -61,7 +62,7 @@ func (a *Authenticator) addTeams(o *Options) error {
 		case len(t.Scope.Unions()) > 1 || len(t.AlsoReads.Unions()) > 1:
 			errs = append(errs, fmt.Errorf("the scopes of team %q must be lists of selectors", t.Name))
 		}
-		a.teams[t.Name] = &team{Team: t, tenantLabel: o.TenantLabel}
+		a.teams[t.Name] = &team{Team: t, isListed: true, tenantLabel: o.TenantLabel}
 	}
 	for _, id := range a.known {
 		if a.teams[id.Team] == nil && id.Scope == nil && len(o.Teams) > 0 { // A typing error must not grant access to all series.
