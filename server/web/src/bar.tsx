@@ -8,6 +8,7 @@ import { nameOf, places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
 import { useSession } from './session'
 import { pausedAt, type Span } from './span'
+import { switchTeam } from './team'
 import { TimePicker, ZonePicker } from './timepicker'
 
 /** The time that a view shows, and how to change it. */
@@ -24,11 +25,21 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
     <a class="brand" href={base}>Strandline</a>
     <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{nameOf(p, scoped)}{p.badge && <p.badge />}</a>)}</nav>
     <span class="room" />
+    <TeamPicker />
     <FindButton />
     {time && <TimePicker span={time.span} go={time.go} />}
     {time && <LiveStatus {...time} />}
     <PreferenceButtons />
   </header>
+}
+
+/** Lets a member of several teams choose one. */
+function TeamPicker(): JSX.Element | null {
+  const { who, team } = useSession()
+  if (!who?.teams) return null
+  return <select class="team" aria-label="Team" title="The team whose series, rules and dashboards you see" value={team} onChange={e => switchTeam(e.currentTarget.value)}>
+    {who.teams.map(name => <option key={name} value={name}>Team: {name}</option>)}
+  </select>
 }
 
 const themes = { '': ['◐', 'system'], dark: ['☾', 'dark'], light: ['☀', 'light'] } as const

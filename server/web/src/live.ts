@@ -93,6 +93,7 @@ export class Live {
   private connect(): void {
     const url = new URL(`${base}api/v1/live`, location.href)
     url.protocol = url.protocol.replace('http', 'ws')
+    if (this.server.team !== '') url.searchParams.set('team', this.server.team) // a WebSocket cannot have headers
     const ws = new WebSocket(url, 'strandline.v1')
     let opened = false
     this.socket = ws
@@ -145,8 +146,9 @@ export class Live {
     this.timer = setTimeout(() => this.retry(), wait)
     this.set({ is: 'reconnecting', at: Date.now() + wait })
     if (!refused) return
-    this.server.who().then(({ roles }) => {
-      if (roles.includes('read') || this.socket) return
+    this.server.who().then(({ roles, team }) => {
+      const hasTeam = this.server.team === '' || this.server.team === team
+      if (roles.includes('read') && hasTeam || this.socket) return
       clearTimeout(this.timer)
       this.timer = 0
       this.set({ is: 'denied' })

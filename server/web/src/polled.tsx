@@ -43,7 +43,7 @@ class Poll {
   readonly again = (): void => {
     clearTimeout(this.timer)
     this.abort.abort()
-    if (!this.ended) void this.ask()
+    if (!this.ended && this.path !== '') void this.ask()
   }
 
   close(): void {
@@ -95,7 +95,7 @@ export function usePolled<T>(path: string, params: Params = {}, every = 5000, un
     return before.current = next
   }, [key])
   useEffect(() => {
-    if (path !== '') poll.again()
+    poll.again()
     return () => poll.close()
   }, [poll])
   const { data, warnings, infos, at, error, again } = poll

@@ -1,5 +1,6 @@
 import { base } from './address'
 import { observeClock } from './clock'
+import { storedTeam } from './team'
 
 /** An error of the server, in its own words. */
 export class ServerError extends Error {
@@ -21,8 +22,8 @@ export interface Credentials { name: string, secret: string }
 
 export type Role = 'read' | 'write' | 'editor' | 'admin'
 
-/** Who asks, and what they may do: nobody, nothing. */
-export interface Who { name: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, scope?: string }
+/** The caller and their roles. teams is set if they can choose among several. */
+export interface Who { name: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, teams?: string[], scope?: string }
 
 /** Base64 of a text in UTF-8. */
 const coded = (text: string): string => btoa(Array.from(new TextEncoder().encode(text), b => String.fromCharCode(b)).join(''))
@@ -53,6 +54,8 @@ export function labelValuesPath(label: string): string {
 
 /** Asks the HTTP API of the server that the page comes from. A cookie that no script sees tells it who asks. */
 export class Server {
+  team = storedTeam() // for which requests are sent; empty unless the user has several
+
   /** Tells who is signed in. */
   async who(): Promise<Who> {
     return await this.ask('session') as Who
@@ -85,9 +88,9 @@ export class Server {
     return (await this.send(path, what ? { method, headers, body: typeof what === 'string' ? what : JSON.stringify(what) } : { method })).data
   }
 
-  /** Returns the file that the server makes of something. */
-  async file(path: string, what: object): Promise<Blob> {
-    const res = await fetch(`${base}api/v1/${path}`, { method: 'POST', headers: { 'X-Requested-With': 'Strandline', 'Content-Type': 'application/json' }, body: JSON.stringify(what) })
+  /** Downloads a file. With a body, the server converts that to the file. */
+  async file(path: string, body?: object): Promise<Blob> {
+    const res = await this.request(path, body ? { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) } : {})
     if (res.ok) return res.blob()
     const { errorType = '', error = `Request failed (HTTP ${res.status}).` } = await res.json() as Envelope
     throw new ServerError(res.status, errorType, error)
@@ -95,18 +98,23 @@ export class Server {
 
   /** Returns what a search finds: the server answers it line by line. */
   async search(what: 'metric_names' | 'label_names' | 'label_values', params: Params, signal?: AbortSignal): Promise<{ results: unknown[], more: boolean }> {
-    const res = await fetch(`${base}api/v1/search/${what}?${formOf(params).toString()}`, { headers: { 'X-Requested-With': 'Strandline' }, signal: signal ?? null })
+    const res = await this.request(`search/${what}?${formOf(params).toString()}`, { signal: signal ?? null })
     const lines = (await res.text()).trim().split('\n').map(l => JSON.parse(l) as Envelope & { results?: unknown[], has_more?: boolean })
     const last = lines.at(-1)
     if (last?.status !== 'success') throw new ServerError(res.status, last?.errorType ?? '', last?.error ?? `Request failed (HTTP ${res.status}).`)
     return { results: lines.flatMap(l => l.results ?? []), more: last.has_more === true }
   }
 
-  private async send(path: string, init: RequestInit): Promise<Envelope> {
+  private request(path: string, init: RequestInit): Promise<Response> {
     const headers = new Headers(init.headers)
     headers.set('X-Requested-With', 'Strandline') // the cookie counts only with it where browsers don't say which site asks
+    if (this.team !== '') headers.set('X-Strandline-Team', encodeURIComponent(this.team))
+    return fetch(`${base}api/v1/${path}`, { ...init, headers, cache: 'no-store' })
+  }
+
+  private async send(path: string, init: RequestInit): Promise<Envelope> {
     const sent = Date.now()
-    const res = await fetch(`${base}api/v1/${path}`, { ...init, headers, cache: 'no-store' })
+    const res = await this.request(path, init)
     // The Date header is rounded down to a second, and the server updates it once per second.
     observeClock(Date.parse(res.headers.get('Date') ?? '') / 1000, (Date.now() - sent) / 1000 + 3)
     let answer: Envelope

@@ -3,6 +3,7 @@ import { useContext, useLayoutEffect, useState } from 'preact/hooks'
 import { Live } from './live'
 import { denied, Server, type Role, type Who } from './server'
 import type { MetadataUnits } from './suggest'
+import { keepTeam } from './team'
 
 /** What all views share: the server, one connection for live queries, and who is signed in. */
 export class Session {
@@ -75,9 +76,10 @@ export class Session {
 
   /** Lets all views go on as who has signed in. */
   admit(who: Who): void {
-    const returns = this.denied && who.roles.includes('read')
+    const returns = (this.denied || this.live.state.is === 'denied') && who.roles.includes('read')
     this.who = who
     if (!this.denied) [this.team, this.scope] = [who.team ?? '', who.scope ?? '']
+    if (!this.denied) this.adoptTeam(who)
     this.entered ||= !this.denied
     if (returns) this.live.retry()
     this.changed()
@@ -87,6 +89,12 @@ export class Session {
   polls(more: number): void {
     this.polled += more
     this.changed()
+  }
+
+  /** Uses the team that the server reports, which is the first one if the chosen team is no longer available. */
+  private adoptTeam(who: Who): void {
+    this.server.team = who.teams ? who.team ?? '' : ''
+    keepTeam(this.server.team)
   }
 
   private changed(): void {

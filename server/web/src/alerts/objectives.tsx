@@ -9,6 +9,7 @@ import { graphOf, Marks } from '../parts'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { BackfillStatus, startBackfill, useBackfills, type BackfillTarget } from './backfill'
+import { OwnerBadge } from './owner'
 import { RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 
@@ -48,12 +49,12 @@ export function Objectives(): JSX.Element {
       </tr></thead>
       <tbody>{list.map(o => <tr key={keyOf(o)}>
         <td class="word"><SLOState of={o} /></td>
-        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} /><SLOProblems of={o} /><BackfillStatus target={targetOf(o)} backfills={backfills} /></th>
+        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> {o.stored && <OwnerBadge of={o.stored} />}<Marks labels={o.labels} names={Object.keys(o.labels)} /><SLOProblems of={o} /><BackfillStatus target={targetOf(o)} backfills={backfills} /></th>
         <td class="wide" title={exact(o.ratio)}>{successRate(o)}</td>
         <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), seconds(o.window) ?? 0)} /></td>
         {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
         {session.mayStore && <td class="word">{mayChange(o) && <>
-          {o.stored && !o.stored.tenant && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => edit({ of: o })}>Edit</button>}
+          {o.stored && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => edit({ of: o })}>Edit</button>}
           <button class="quiet" disabled={backfills.latest(targetOf(o))?.state === 'running'} title={`Evaluate ${o.name} over the last ${o.window}. Stored results are kept.`} onClick={() => backfill(o)}>Backfill</button>
         </>}</td>}
       </tr>)}</tbody>

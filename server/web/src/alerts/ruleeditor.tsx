@@ -6,7 +6,7 @@ import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { Backtest } from './ruleform'
-import { nameOf, readVersion, saveGroup, type Listed, type Stored, type StoredRule, type Version } from './stored'
+import { nameOf, ownerParams, ownerText, readVersion, saveGroup, type Listed, type Stored, type StoredRule, type Version } from './stored'
 
 type Pairs = [string, string][]
 interface Draft { rule: StoredRule, labels: Pairs, annotations: Pairs }
@@ -16,7 +16,7 @@ const filled = (pairs: Pairs): Pairs => pairs.filter(([name, value]) => name + v
 
 /** Edits one rule of a stored group, and restores earlier versions of the rule or the group. */
 export function RuleEditor({ stored, rule, done }: { stored: Listed, rule: StoredRule, done: () => void }): JSX.Element {
-  const { server } = useSession()
+  const { server, team } = useSession()
   const [draft, set] = useState(draftOf(rule))
   const [earlier, setEarlier] = useState<Stored | null>(null)
   const [error, setError] = useState('')
@@ -24,13 +24,14 @@ export function RuleEditor({ stored, rule, done }: { stored: Listed, rule: Store
   useEffect(() => first.current?.focus(), [])
   const fail = (e: unknown): void => setError(errorMessage(e))
   const change = (fields: Partial<StoredRule>): void => set({ ...draft, rule: { ...draft.rule, ...fields } })
-  const { id, team, group } = stored
-  const history = usePolled<{ versions: Version[] }>('rule_group_versions', { id, team }, 0)
+  const { id, group } = stored
+  const owner = ownerText(stored, team)
+  const history = usePolled<{ versions: Version[] }>('rule_group_versions', { id, ...ownerParams(stored) }, 0)
   const versions = history.data?.versions ?? []
   const expr = useSettled(draft.rule.expr)
   const pending = draft.rule.for ? seconds(draft.rule.for) : 0
   const load = async (version: Version | undefined): Promise<void> => {
-    const loaded = version ? await readVersion(server, team, version) : null
+    const loaded = version ? await readVersion(server, stored, version) : null
     const named = (s: Stored): StoredRule[] => s.group.rules.filter(r => nameOf(r) === nameOf(rule))
     const found = named(loaded ?? stored)[named(stored).indexOf(rule)]
     setEarlier(loaded)
@@ -45,7 +46,7 @@ export function RuleEditor({ stored, rule, done }: { stored: Listed, rule: Store
     else saveGroup(server, stored, group.rules.map(r => r === rule ? edited : r)).then(done, fail)
   }
   return <form class="subscribe rule-form" aria-label="Edit rule" onSubmit={save}>
-    <p class="long"><b>Edit {nameOf(rule)}</b> <span class="note">in {stored.namespace} / {group.name}</span></p>
+    <p class="long"><b>Edit {nameOf(rule)}</b> <span class="note">in {stored.namespace} / {group.name}{owner && ` (${owner})`}</span></p>
     <label class="long">Expression <textarea name="query" ref={first} required value={draft.rule.expr} onInput={e => change({ expr: e.currentTarget.value })} /></label>
     <label>Name <input name="name" required value={nameOf(draft.rule)} onInput={e => change({ [rule.alert ? 'alert' : 'record']: e.currentTarget.value })} /></label>
     {rule.alert && <label>Pending period <input size={6} value={draft.rule.for ?? ''} onInput={e => change({ for: e.currentTarget.value })} /></label>}

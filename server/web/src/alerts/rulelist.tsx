@@ -7,6 +7,7 @@ import { PollStatus, usePolled } from '../polled'
 import { Rows } from '../rows'
 import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '../parts'
 import { BackfillRule } from './backfill'
+import { OwnerBadge } from './owner'
 import type { Group, Groups, Placed, Rule } from './rules'
 import { linkTo, type Show, type View } from './state'
 import { useStoredRules } from './storedrules'
@@ -36,13 +37,13 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
   }, [polled.data, view.state])
   const lines = useMemo(() => {
     const has = labelFilter(view.search)
-    return linesOf(groups, ({ rule, group }) => (view.state === '' || stateOf(rule) === view.state) && has(rule.labels ?? {}, rule.name, rule.query, group.name, group.file))
+    return linesOf(groups, ({ rule, group }) => (view.state === '' || stateOf(rule) === view.state) && has(rule.labels ?? {}, rule.name, rule.query, group.name, group.file, group.stored?.team ?? '', group.stored?.tenant ?? ''))
   }, [polled.data, view.search, view.state])
 
   const draw = ({ key, group, rule }: Line, open: boolean): JSX.Element => rule === null
     ? <div class="row group" tabIndex={-1}>
-        <span class="name"><b>{group.name}</b> <i>{group.file}</i></span>
-        <GroupTiming group={group} />
+        <span class="name"><b>{group.name}</b> <i>{group.file}</i> {group.stored && <OwnerBadge of={group.stored} />}</span>
+        {group.stored && stored.find(group.stored)?.error ? <span class="error">Not evaluated</span> : <GroupTiming group={group} />}
       </div>
     : <button class="row rule" aria-expanded={open} onClick={() => show({ open: open ? '' : key })}>
         {rule.type === 'recording' && rule.health !== 'err' ? <span class="is">recording</span> : <State is={stateOf(rule)} />}
@@ -62,7 +63,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
     <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
       <Details rule={l.rule} view={view} />
       {l.rule.type === 'recording' && <BackfillRule target={{ rule: l.rule.name, group: l.group.name, file: l.group.file, team: l.group.stored?.team ?? '' }} isStored={l.group.stored !== undefined} />}
-      {l.group.stored?.kind === 'groups' && !l.group.stored.tenant && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule)}
+      {l.group.stored?.kind === 'groups' && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule)}
     </>} />
     {stored.deleted}
   </>
@@ -87,7 +88,7 @@ function Details({ rule, view }: { rule: Rule, view: View }): JSX.Element {
     {(rule.keepFiringFor ?? 0) > 0 && <p><i>Keep firing for:</i> {duration(rule.keepFiringFor ?? 0)}</p>}
     {Object.keys(rule.labels ?? {}).length > 0 && <p><i>Labels:</i> <Marks labels={rule.labels ?? {}} names={Object.keys(rule.labels ?? {})} /></p>}
     {Object.entries(rule.annotations ?? {}).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
-    {rule.type === 'alerting' && <p><a href={base + linkTo({ ...view, tab: 'alerts', search: `alertname="${rule.name}"`, state: '', open: '' })}>View alerts from this rule</a></p>}
+    {rule.type === 'alerting' && <p><a href={base + linkTo({ ...view, tab: 'alerts', search: `alertname=${JSON.stringify(rule.name)}`, state: '', open: '' })}>View alerts from this rule</a></p>}
     {rule.type === 'recording' && <p><i>Recorded series:</i> <Expression query={rule.name} /></p>}
   </>
 }

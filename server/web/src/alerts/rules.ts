@@ -28,7 +28,7 @@ export interface Rule {
   evaluationTime: number
   lastEvaluation: string
   // Of alerting rules alone:
-  state?: 'firing' | 'pending' | 'inactive'
+  state?: 'firing' | 'pending' | 'inactive' | 'unknown'
   duration?: number
   keepFiringFor?: number
   annotations?: Labels

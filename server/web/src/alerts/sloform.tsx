@@ -8,6 +8,7 @@ import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { startBackfill } from './backfill'
 import { RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
+import { ownerParams } from './stored'
 
 /** The response of /api/v1/slo/{name}. */
 interface StoredSLO {
@@ -23,10 +24,10 @@ const pathOf = (name: string): string => `slo/${encodeURIComponent(name)}`
 
 /** Creates an SLO, or edits a stored one. */
 export function SLOEditor({ of, done }: { of: Objective | null, done: Done }): JSX.Element {
-  const team = of?.stored ? { team: of.stored.team } : {}
-  const polled = usePolled<StoredSLO>(of ? pathOf(of.name) : '', team, 0)
+  const owner = of?.stored ? ownerParams(of.stored) : {}
+  const polled = usePolled<StoredSLO>(of ? pathOf(of.name) : '', owner, 0)
   const stored = of ? polled.data : { name: '', version: '0', definition: { target: 99.9 } }
-  return stored ? <Form stored={stored} params={{ ...team, version: stored.version }} done={done} /> : <PollStatus on={polled} />
+  return stored ? <Form stored={stored} params={{ ...owner, version: stored.version }} done={done} /> : <PollStatus on={polled} />
 }
 
 function Form({ stored: { name, version, definition: d }, params, done }: { stored: StoredSLO, params: Record<string, string>, done: Done }): JSX.Element {

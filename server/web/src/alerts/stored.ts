@@ -3,11 +3,23 @@ import type { Server } from '../server'
 
 export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, labels?: Labels, annotations?: Labels, paused?: boolean }
 
+/** The team and tenant to which a stored group or SLO belongs. */
+export interface Owner { team: string, tenant?: string }
+
+/** Returns the parameters that select the documents of an owner. */
+export const ownerParams = ({ team, tenant }: Owner): Record<string, string> => tenant ? { team, tenant } : { team }
+
+/** Describes an owner to a member of a team, or returns '' if it is just that team. */
+export function ownerText({ team, tenant }: Owner, ownTeam: string): string {
+  const parts = [team !== ownTeam && (team === '' ? 'no team' : `team ${team}`), tenant && `tenant ${tenant}`]
+  return parts.filter(Boolean).join(', ')
+}
+
 /** A group in the format of the ruler API, with its location. The version "0" means that it must not exist yet. */
-export interface Stored { namespace: string, team: string, version: string, group: { name: string, rules: StoredRule[] } }
+export interface Stored extends Owner { namespace: string, version: string, group: { name: string, rules: StoredRule[] } }
 
 /** A group as the server lists it. */
-export interface Listed extends Stored { id: string, author?: string, scope?: string, error?: string }
+export interface Listed extends Stored { id: string, author?: string, scope?: string, readOnly?: boolean, error?: string }
 
 /** An earlier version of a group. Times are in seconds. */
 export interface Version { id: string, version: string, saved: number, replaced: number, author?: string }
@@ -15,8 +27,8 @@ export interface Version { id: string, version: string, saved: number, replaced:
 export const nameOf = (rule: StoredRule): string => rule.alert ?? rule.record ?? ''
 
 // The names are parameters, because proxies decode and normalize the paths of the ruler API.
-const pathOf = ({ namespace, team, version }: Stored, more: Record<string, string> = {}): string =>
-  `rule_groups?${new URLSearchParams({ namespace, ...more, team, version }).toString()}`
+const pathOf = (stored: Stored, more: Record<string, string> = {}): string =>
+  `rule_groups?${new URLSearchParams({ namespace: stored.namespace, ...more, ...ownerParams(stored), version: stored.version }).toString()}`
 
 /** Saves a group with these rules, or deletes it if there are none, unless someone else has changed it. Returns the new version. */
 export async function saveGroup(server: Server, stored: Stored, rules = stored.group.rules): Promise<string> {
@@ -25,5 +37,5 @@ export async function saveGroup(server: Server, stored: Stored, rules = stored.g
   return (result as { version?: string }).version ?? '0'
 }
 
-export const readVersion = async (server: Server, team: string, { id, version }: Version): Promise<Stored> =>
-  (await server.ask('rule_group_versions', { id, team, version }) as { stored: Stored }).stored
+export const readVersion = async (server: Server, owner: Owner, { id, version }: Version): Promise<Stored> =>
+  (await server.ask('rule_group_versions', { id, ...ownerParams(owner), version }) as { stored: Stored }).stored

@@ -1,17 +1,22 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { time } from '../format'
+import { plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { RuleEditor } from './ruleeditor'
 import type { Rule } from './rules'
-import { nameOf, readVersion, saveGroup, type Listed, type Stored, type StoredRule, type Version } from './stored'
+import { nameOf, ownerText, readVersion, saveGroup, type Listed, type Owner, type Stored, type StoredRule, type Version } from './stored'
+
+type Origin = Owner & { id: string }
+
+const keyOf = ({ team, tenant = '', id }: Origin): string => JSON.stringify([team, tenant, id])
 
 interface StoredRules {
   status: JSX.Element // the editor, and the rules that are not evaluated
   deleted: JSX.Element | false
-  actions: (origin: { team: string, id: string }, index: number, shown: Rule) => JSX.Element | null // index counts only the rules that are evaluated
+  find: (origin: Origin) => Listed | undefined
+  actions: (origin: Origin, index: number, shown: Rule) => JSX.Element | null // index counts only the rules that are evaluated
 }
 
 /** The stored groups, and the changes that the rule list offers for them. */
@@ -31,36 +36,59 @@ export function useStoredRules(changed: () => void): StoredRules {
     change.catch((e: unknown) => set({ error: errorMessage(e) })).finally(refresh)
   }
   const button = (text: string, change: () => Promise<unknown>, style = ''): JSX.Element => <><button class={style} disabled={state.busy === true || state.outdated === polled.data} onClick={() => run(change())}>{text}</button>{' '}</>
-  const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && <>
+  const remove = async (s: Listed, name: string, remaining: StoredRule[]): Promise<void> => {
+    const version = await saveGroup(server, s, remaining)
+    set({ undo: { name, stored: { ...s, version } } })
+  }
+  const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && !s.readOnly && <>
     {button('Edit', () => import('./ruleeditor').then(m => edit({ Editor: m.RuleEditor, stored: s, rule })))}
     {button(rule.paused ? 'Resume' : 'Pause', () => saveGroup(server, s, s.group.rules.map(r => r === rule ? { ...r, paused: !r.paused } : r)))}
-    {button('Delete rule', () => saveGroup(server, s, s.group.rules.filter(r => r !== rule)).then(version => set({ undo: { name: nameOf(rule), stored: { ...s, version } } })), 'danger')}
+    {button('Delete rule', () => remove(s, nameOf(rule), s.group.rules.filter(r => r !== rule)), 'danger')}
   </>
+  const deleteGroup = (s: Listed): JSX.Element | false => mayStore && !s.readOnly && button(`Delete group and ${plural(s.group.rules.length, 'rule')}`, () => remove(s, s.group.name, []), 'danger')
+  const location = (s: Listed): string => {
+    const owner = ownerText(s, team)
+    return `${s.namespace} / ${s.group.name}${owner && ` (${owner})`}`
+  }
+  const suspended = (s: Listed): JSX.Element => <div key={keyOf(s)} class="note stopped">
+    <p><b>{location(s)}</b> <span class="error">is not evaluated: {s.error}</span> {deleteGroup(s)}</p>
+    <details><summary>Rules ({s.group.rules.length})</summary>{s.group.rules.map((r, i) => <p key={i}><b>{nameOf(r)}</b> {buttons(s, r)}</p>)}</details>
+  </div>
+  const paused = (s: Listed): (JSX.Element | undefined | false)[] => s.group.rules.map((r, i) => r.paused && <p key={`${keyOf(s)} ${i}`} class="note stopped">
+    <b>{nameOf(r)}</b> in {location(s)} is paused. {buttons(s, r)}
+  </p>)
+  const byKey = new Map(groups.map(g => [keyOf(g), g]))
+  const find = (origin: Origin): Listed | undefined => byKey.get(keyOf(origin))
   const { undo, error } = state
   const versions = deleted.data?.versions ?? []
   return {
     status: <>
       <PollStatus on={polled} />
-      {editing && <editing.Editor key={JSON.stringify([editing.stored.id, editing.rule])} stored={editing.stored} rule={editing.rule} done={() => { edit(null); refresh() }} />}
+      {editing && <editing.Editor key={JSON.stringify([keyOf(editing.stored), editing.rule])} stored={editing.stored} rule={editing.rule} done={() => { edit(null); refresh() }} />}
       {error && <p class="error" role="alert">{error}</p>}
       {undo && <p class="undo" role="status">Deleted <b>{undo.name}</b>. {button('Undo', () => saveGroup(server, undo.stored))}</p>}
-      {groups.flatMap(s => s.group.rules.map((r, i) => (r.paused === true || s.error) && <p key={`${s.team} ${s.id} ${i}`} class="note stopped">
-        <b>{nameOf(r)}</b> in {s.namespace} / {s.group.name} {s.error ? <span class="error">is not evaluated: {s.error}</span> : 'is paused.'} {buttons(s, r)}
-      </p>))}
+      {groups.map(s => s.error ? suspended(s) : paused(s))}
     </>,
     deleted: versions.length > 0 && <details class="deleted">
       <summary>Deleted groups ({versions.length})</summary>
       {versions.slice(0, 200).map(v => <p key={v.id}>
         <b>{v.id.split('/').map(decodeURIComponent).join(' / ')}</b>, deleted {time(v.replaced)}{' '}
-        {button('Restore', () => readVersion(server, team, v).then(s => saveGroup(server, { ...s, version: '0' })))}
+        {button('Restore', () => readVersion(server, { team }, v).then(s => saveGroup(server, { ...s, version: '0' })))}
       </p>)}
     </details>,
+    find,
     actions: (origin, index, shown) => {
-      const s = groups.find(g => g.team === origin.team && g.id === origin.id)
+      const s = find(origin)
       const rule = s?.group.rules.filter(r => !r.paused)[index]
       // The two lists are polled separately, and several rules can have the same name.
       if (!s || !rule || nameOf(rule) !== shown.name || Object.entries(rule.labels ?? {}).some(([name, value]) => (shown.labels?.[name] ?? '') !== value)) return null
-      return <p>{buttons(s, rule)}{s.author && <span class="note">Saved by {s.author}. {s.scope && <>Reads and writes only <code>{s.scope}</code></>}</span>}</p>
+      return <>
+        <p>{buttons(s, rule)}{s.group.rules.length > 1 && deleteGroup(s)}</p>
+        <p class="note">
+          {s.team !== '' && `Owned by team ${s.team}. `}{s.author && `Last saved by ${s.author}. `}{s.scope && <>Reads only <code>{s.scope}</code>. </>}
+          {s.readOnly && 'You cannot change it, because it reads series outside your scope.'}
+        </p>
+      </>
     },
   }
 }

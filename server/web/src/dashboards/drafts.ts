@@ -1,3 +1,4 @@
+import { storedTeam } from '../team'
 import type { Dashboard, Panel, Read, Row, Taken } from './model'
 import { columns, place, settle, type Place } from './place'
 
@@ -8,7 +9,8 @@ export interface Draft extends Omit<Read, 'source'> {
   restores?: boolean // the draft is an earlier version
 }
 
-const key = (id: string): string => `strandline dashboard ${id}`
+// Teams can have dashboards with the same ID.
+const key = (id: string): string => `strandline dashboard ${id} ${storedTeam()}`.trimEnd()
 
 export function draftOf(id: string): Draft | null {
   try {

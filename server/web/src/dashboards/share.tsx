@@ -2,17 +2,26 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { serverNow } from '../clock'
+import { download } from '../download'
+import { errorMessage } from '../server'
+import { useSession } from '../session'
 import { pausedAt, putSpan, type Span } from '../span'
 import { Check } from './fields'
 import { Menu } from './menu'
 
 /** Offers a link to the current view of a dashboard, and the dashboard as a file. staleSince returns 0 while the data is current. */
 export function Share({ id, span, staleSince }: { id: string, span: Span, staleSince: () => number }): JSX.Element {
-  const file = `${base}api/v1/dashboards/${encodeURIComponent(id)}?format=`
+  const { server } = useSession()
+  const [error, fail] = useState('')
+  const save = (format: string, name: string): void => {
+    fail('')
+    server.file(`dashboards/${encodeURIComponent(id)}?format=${format}`).then(file => download(name, file), (e: unknown) => fail(errorMessage(e)))
+  }
   return <Menu stays text="Share">{() => <>
     <ShareLink span={span} staleSince={staleSince} />
-    <a href={`${file}yaml`} download={`${id}.yaml`}>Export YAML</a>
-    <a href={`${file}grafana`} download={`${id}.json`}>Export for Grafana</a>
+    <button onClick={() => save('yaml', `${id}.yaml`)}>Export YAML</button>
+    <button onClick={() => save('grafana', `${id}.json`)}>Export for Grafana</button>
+    {error !== '' && <p class="error" role="alert">{error}</p>}
   </>}</Menu>
 }
 

@@ -1,1 +1,0 @@
-import{_n as e,gn as t}from"./index-CxyLsZ6U.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};

@@ -1,0 +1,28 @@
+import { base } from './address'
+
+// Each tab keeps its own team, so that a choice in another tab does not change where this one saves. A new tab
+// starts with the last choice.
+const key = `strandline team ${base}`
+
+/** Returns the team that this tab has chosen, or '' for the user's first one. */
+export function storedTeam(): string {
+  try {
+    return sessionStorage.getItem(key) ?? localStorage.getItem(key) ?? ''
+  } catch { // storage is disabled
+    return ''
+  }
+}
+
+/** Keeps a team for this tab. */
+export function keepTeam(team: string): void {
+  try {
+    sessionStorage.setItem(key, team)
+  } catch { /* storage is disabled */ }
+}
+
+/** Reloads the page as a member of another team, which discards all data of the current one. Throws if storage is disabled. */
+export function switchTeam(team: string): void {
+  sessionStorage.setItem(key, team)
+  localStorage.setItem(key, team)
+  location.reload()
+}
