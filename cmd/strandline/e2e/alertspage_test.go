@@ -22,7 +22,7 @@ func TestPageAlerts(t *testing.T) {
 	if err := os.WriteFile(rules, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--rule-files", rules, "--alertmanagers", r.URL, "--webhook-allow", "127.0.0.1")
+	s := servePage(t, t.TempDir(), "--rule-files", rules, "--alertmanagers", r.URL, "--webhook-allow", "127.0.0.1")
 	req := &prompb.WriteRequest{}
 	for _, label := range []string{evil, "other"} {
 		req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
@@ -94,7 +94,7 @@ func TestPageManyAlerts(t *testing.T) {
 	if err := os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n  - alert: Crowd\n    expr: crowd > 0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--rule-files", rules)
+	s := servePage(t, t.TempDir(), "--rule-files", rules)
 	req := &prompb.WriteRequest{}
 	for i := range 3000 {
 		req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
@@ -122,8 +122,8 @@ func TestPageAlertsReaders(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "password")
-	s := serve(t, t.TempDir(), "--config", file)
-	p := newTab(t)
+	s := behindProxy(t, serve(t, t.TempDir(), "--config", file))
+	p := newSignedOutTab(t)
 	p.open(s.base + "/alerts?show=subscriptions")
 	p.signIn("read", "password")
 	p.await("the role that it takes", `document.querySelector('main').innerText.includes('requires the editor role')`)

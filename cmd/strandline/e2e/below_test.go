@@ -41,7 +41,7 @@ func TestPageBelowAPath(t *testing.T) {
 	proxy.StartTLS()
 	t.Cleanup(proxy.Close)
 	serveAt(t, addr, t.TempDir(), "--config", file, "--external-url", proxy.URL+"/kept/")
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.call("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true})
 	for below, first := range map[string]string{"/taken/off": "/taken/off/", "/kept": "/kept"} {
 		p.open(proxy.URL + first)

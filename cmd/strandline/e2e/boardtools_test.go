@@ -79,7 +79,7 @@ func TestDashboardTools(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "variables.yaml"), []byte(variablesDashboard), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", dir)
+	s := servePage(t, t.TempDir(), "--dashboards", dir)
 	p := newTab(t)
 	p.resize(1280, 900)
 	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": longTimers})

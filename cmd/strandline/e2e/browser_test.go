@@ -95,8 +95,8 @@ func connect(t *testing.T, url string) *tab {
 	return &tab{t: t, ws: ws}
 }
 
-// newTab opens an empty page in a new browser context, which has its own cookies, storage and cache.
-func newTab(t *testing.T) *tab {
+// newSignedOutTab opens an empty page in a new browser context, which has its own cookies, storage and cache.
+func newSignedOutTab(t *testing.T) *tab {
 	t.Helper()
 	host, path := browser.devTools(t)
 	control := connect(t, "ws://"+host+path)

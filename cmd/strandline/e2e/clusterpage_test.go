@@ -22,7 +22,7 @@ func TestPageEndsQuery(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "password")
-	s := serve(t, t.TempDir(), "--config", file)
+	s := behindProxy(t, serve(t, t.TempDir(), "--config", file))
 	var samples strings.Builder
 	for i := range 200 {
 		fmt.Fprintf(&samples, "slow{i=\"%d\"} %[1]d %d\n", i, time.Now().Add(-20*time.Hour).UnixMilli())
@@ -55,7 +55,7 @@ func TestPageEndsQuery(t *testing.T) {
 		answers <- string(body)
 	}()
 
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	const row = `[...document.querySelectorAll('[aria-label="Active queries"] tr')].find(r => r.innerText.includes('[12h:1s]'))`
 	p.open(s.base + "/cluster")
 	p.signIn("read", "password")
@@ -82,9 +82,9 @@ func TestPageEndsQuery(t *testing.T) {
 // what to do.
 func TestPageCluster(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, func(string) []string { return selfScraping() })
+	c := newTrio(t, func(string) []string { return withAdmin(t, selfScraping()...) })
 	p := newTab(t)
-	p.open(c.nodes[0].base + "/status")
+	p.open(behindProxy(t, c.nodes[0]).base + "/status")
 	const cells = `[...document.querySelectorAll('[aria-label=Servers] tbody tr')].map(r => r.innerText)`
 	p.await("three nodes with their memory", cells+`.filter(t => t.includes('up') && t.includes('MiB')).length === 3`)
 	p.await("a leader of each group", `[...document.querySelectorAll('[aria-label=Shards] tbody tr')].every(r => r.innerText.split(/\tleader/).length === 2)`)
@@ -107,8 +107,8 @@ func TestPageQuotas(t *testing.T) {
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--config", file)
-	p := newTab(t)
+	s := behindProxy(t, serve(t, t.TempDir(), "--config", file))
+	p := newSignedOutTab(t)
 	p.open(s.base + "/cluster")
 	p.signIn("", secret("admin"))
 	const limits = `document.querySelector('[aria-label="Per-client limits"] tbody')`
@@ -121,13 +121,15 @@ func TestPageQuotas(t *testing.T) {
 func TestPageSeriesMemory(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
-	start(t, "env", "GOMEMLIMIT=256MiB", program, "serve", "--data", t.TempDir(), "--listen", addr)
+	start(t, "env", withAdmin(t, "GOMEMLIMIT=256MiB", program, "serve", "--data", t.TempDir(), "--listen", addr)...)
+	base := prefixProxy(t, addr)
 	await(t, "the server", func() error {
-		_, err := instant(t.Context(), "http://"+addr, "vector(1)", 0)
+		_, err := instant(t.Context(), base, "vector(1)", 0)
 		return err
 	})
 	p := newTab(t)
-	p.open("http://" + addr + "/cluster")
+	p.open(base + "/cluster")
+	p.awaitText("main", "Memory for series")
 	p.read(`fetch('api/v1/import', { method: 'POST', body: Array.from({ length: 500 }, (_, i) => 'm{a="' + 'x'.repeat(10000) + i + '"} 1\n').join('') }).then(() => location.reload()); 0`)
 	p.await("5 of 45 MB", `/Memory for series\s+1[123]\s%/.test(document.body.innerText)`)
 }
@@ -137,32 +139,33 @@ func TestPageSeriesMemory(t *testing.T) {
 func TestPageMove(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, func(string) []string {
-		return []string{"--shards=1", "--flush-interval=1h", "--head-bytes=256KiB", "--cluster-fetch-rate=1KiB"}
+		return withAdmin(t, "--shards=1", "--flush-interval=1h", "--head-bytes=256KiB", "--cluster-fetch-rate=1KiB")
 	})
+	s := behindProxy(t, c.nodes[0])
 	for i := range 1300 { // more entries than a log keeps, and more bytes than are fetched at once
 		noise := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "noise"}, {Name: "i", Value: fmt.Sprint(i)}}}
 		for at := range int64(250) {
 			noise.Samples = append(noise.Samples, prompb.Sample{Timestamp: at, Value: rand.Float64()})
 		}
 		await(t, "a write", func() error {
-			if status, text := sendV1(t, c.nodes[0].base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{noise}}); status/100 != 2 {
+			if status, text := sendV1(t, s.base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{noise}}); status/100 != 2 {
 				return errors.New(text)
 			}
 			return nil
 		})
 	}
-	if out, err := clusterCommand(t, c.fourth(t), "drain", "n3", "--yes"); err != nil {
+	if out, err := clusterCommand(t, behindProxy(t, c.fourth(t)), "drain", "n3", "--yes"); err != nil {
 		t.Fatal(err, out)
 	}
 	await(t, "the server's word that the move waits", func() error {
-		status, err := get(t.Context(), c.nodes[0].base+"/api/v1/cluster/status")
+		status, err := get(t.Context(), s.base+"/api/v1/cluster/status")
 		if err == nil && !strings.Contains(status, `"phase":"catching up","error"`) {
 			err = errors.New(status)
 		}
 		return err
 	})
 	p := newTab(t)
-	p.open(c.nodes[0].base + "/cluster")
+	p.open(s.base + "/cluster")
 	const moves = `document.querySelector('[aria-label="Shard moves"]')`
 	p.await("the move, and no error", moves+`.innerText.includes('shard 0 from n3 to n4: catching up') &&
 		document.querySelector('[aria-label=Shards]').innerText.includes('catching up') && !document.querySelector('.error')`)

@@ -20,7 +20,7 @@ func TestPageShowsBackupStatus(t *testing.T) {
 	bucket, dir, addr := s3test.New(t, s3test.Versitygw), filepath.Join(t.TempDir(), "data"), freeAddr(t)
 	launch := func() *strandline {
 		args := append(bucket.Env(), program, "serve", "--data", dir, "--listen", addr, "--shards=2", "--object-store-url", s3test.URL("p"), "--object-store-backup-keep=1d")
-		s := &strandline{child: start(t, "env", args...), base: "http://" + addr}
+		s := &strandline{child: start(t, "env", withAdmin(t, args...)...), base: prefixProxy(t, addr)}
 		awaitReady(t, s.child, s.base+"/-/ready")
 		return s
 	}

@@ -2,6 +2,7 @@
 // as sender and reference, and cover SIGKILL under load, lost responses, malformed requests and
 // graceful shutdown. Tests that use only the API run the server in the test process instead
 // (serveInProcess). Browser tests share one Chromium, in which each tab has its own cookies and storage.
+// By default, they are signed in and behind a proxy that strips a path prefix (servePage and newTab).
 //
 // The Makefile divides the tests into groups. `make test` runs E2E_BASIC, which needs only Go, and
 // `make test-integration` runs the others.

@@ -13,7 +13,7 @@ import (
 func TestPageTypingBeforeEditorLoads(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
-	base := proxyWith(t, serve(t, t.TempDir()), func(server http.Handler) *http.ServeMux {
+	base := proxyWith(t, serve(t, t.TempDir(), withAdmin(t)...), func(server http.Handler) *http.ServeMux {
 		mux := http.NewServeMux()
 		mux.HandleFunc("/assets/", func(w http.ResponseWriter, r *http.Request) {
 			if strings.Contains(r.URL.Path, "codemirror") {

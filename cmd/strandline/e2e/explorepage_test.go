@@ -50,7 +50,7 @@ func TestPageReading(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(folder, "fleet.yaml"), []byte(board), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", folder)
+	s := servePage(t, t.TempDir(), "--dashboards", folder)
 	end := time.Now().UTC().Truncate(time.Minute)
 	if status, text := sendV1(t, s.base, fleet(end)); status/100 != 2 {
 		t.Fatal(status, text)

@@ -68,7 +68,7 @@ func TestExploreTools(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "slow.yaml"), []byte(slowScrapesDashboard), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", dir, "--self-scrape-interval=1h") // the server is the third target in up
+	s := servePage(t, t.TempDir(), "--dashboards", dir, "--self-scrape-interval=1h") // the server is the third target in up
 	if status, text := sendV1(t, s.base, slowScrapes(time.Now())); status/100 != 2 {
 		t.Fatal(status, text)
 	}

@@ -30,7 +30,7 @@ func lastTenMinutes(value func(minute int) float64, pairs ...string) prompb.Time
 // serveHosts starts a server with the load of three hosts, a metric with a dotted name, and a restart of three services.
 func serveHosts(t *testing.T) *strandline {
 	t.Helper()
-	s, req := serve(t, t.TempDir()), &prompb.WriteRequest{}
+	s, req := servePage(t, t.TempDir()), &prompb.WriteRequest{}
 	for instance, load := range map[string]float64{"web-1:9100": 1, "web-2:9100": 2, "db:9187": 40} {
 		req.Timeseries = append(req.Timeseries, lastTenMinutes(func(int) float64 { return load }, "__name__", "host_load", "instance", instance))
 	}
@@ -90,7 +90,7 @@ func TestPageGrafanaImport(t *testing.T) {
 	p.await("the saved dashboard", `!document.querySelector('.editbar')`)
 
 	p.open(s.base + "/d/hosts/host-load?orgId=1&from=now-8m&to=now&var-web=All")
-	p.await("the time range of the link", `location.pathname === '/dashboards' && new URLSearchParams(location.search).get('range') === '8m'`)
+	p.await("the time range of the link", `location.pathname === '`+pagePrefix+`/dashboards' && new URLSearchParams(location.search).get('range') === '8m'`)
 	p.awaitStat(s.base, "Web", `sum(host_load{instance=~"web.*"})`)
 	p.awaitStat(s.base, "Any case", `sum(host_load{instance=~"web.*"})`)
 	p.awaitStat(s.base, "Host db", `host_load{instance="db:9187"}`)
@@ -162,7 +162,7 @@ func TestPageAlertsAfterRestart(t *testing.T) {
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n"+
 		"  - {alert: Old, expr: old > 0}\n  - {alert: New, expr: new > 0}\n"), 0o600))
-	s := serve(t, t.TempDir(), "--rule-files", rules)
+	s := servePage(t, t.TempDir(), "--rule-files", rules)
 	activeAt := time.Now().Add(-15 * time.Minute).Unix()
 	one := func(int) float64 { return 1 }
 	write := func(series ...prompb.TimeSeries) {

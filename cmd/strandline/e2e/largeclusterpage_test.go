@@ -16,7 +16,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// proxyWith returns the URL of a reverse proxy for a server. The routes of mux take precedence.
+// proxyWith returns the URL of a prefixProxy for a server. The routes of mux take precedence.
 func proxyWith(t *testing.T, s *strandline, mux func(server http.Handler) *http.ServeMux) string {
 	target, err := url.Parse(s.base)
 	require.NoError(t, err)
@@ -26,7 +26,7 @@ func proxyWith(t *testing.T, s *strandline, mux func(server http.Handler) *http.
 	routes.Handle("/", server)
 	proxy := httptest.NewServer(routes)
 	t.Cleanup(proxy.Close)
-	return proxy.URL
+	return prefixProxy(t, proxy.Listener.Addr().String())
 }
 
 // mockCluster returns the URL of a proxy that presents a standalone server as a node of a cluster. A
@@ -86,7 +86,7 @@ func degradedCluster(shards int) cluster.Status {
 func TestPageLargeCluster(t *testing.T) {
 	t.Parallel()
 	var finished atomic.Bool
-	base := mockCluster(t, serve(t, t.TempDir()), func() cluster.Status {
+	base := mockCluster(t, serve(t, t.TempDir(), withAdmin(t)...), func() cluster.Status {
 		if finished.Load() {
 			return degradedCluster(128)
 		}

@@ -166,7 +166,7 @@ func TestLiveBrowser(t *testing.T) {
 	writing.Go(func() { w.run(t.Context(), stop) })
 	page := httptest.NewServer(b)
 	t.Cleanup(page.Close) // after the tab has closed
-	newTab(t).open(page.URL)
+	newSignedOutTab(t).open(page.URL)
 	b.awaitStep(t, time.Now())
 	for i := range 4 {
 		w.correct(t.Context())

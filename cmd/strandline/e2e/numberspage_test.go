@@ -116,7 +116,7 @@ func TestPageNumbers(t *testing.T) {
 	for id, text := range map[string]string{"numbers": numbersDashboard, "backtracking": backtrackingDashboard, "regexes": panelRegexDashboard, "anchored": anchoredDashboard} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, id+".yaml"), []byte(text), 0o600))
 	}
-	s := serve(t, t.TempDir(), "--dashboards", dir)
+	s := servePage(t, t.TempDir(), "--dashboards", dir)
 	var w gaugeWriter
 	for ago := 48 * time.Hour; ago > 0; ago -= 5 * time.Minute {
 		w.add("queue_length", ago, 1000)
@@ -250,7 +250,7 @@ func TestPageLongRange(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "long.yaml"), []byte(longRangeDashboard), 0o600))
-	s := serve(t, t.TempDir(), "--dashboards", dir)
+	s := servePage(t, t.TempDir(), "--dashboards", dir)
 	p := newTab(t)
 	p.resize(1280, 1200)
 	p.open(s.base + "/dashboards?id=long")

@@ -18,12 +18,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const singleSignOnConfig = `oidc-providers:
+const singleSignOnConfig = `teams:
+- {name: shop, scope: ['{namespace="shop"}']}
+- {name: bank, scope: ['{namespace="bank"}']}
+oidc-providers:
 - issuer: http://localhost:%s
   client-id: strandline
   client-secret-file: %s
   oauth-scopes: [email, groups]
-  mappings: [{group: shop, role: editor, team: shop, scope: ['{namespace="shop"}']}]
+  mappings: [{group: shop, role: editor, team: shop}, {group: bank, role: editor, team: bank}]
 `
 
 // TestPageSingleSignOn signs in through a real provider on another site. The cluster starts before the provider, and is
@@ -37,7 +40,7 @@ func TestPageSingleSignOn(t *testing.T) {
 		_, err := os.Stat(path)
 		return path, err
 	})
-	p, dir, providerAddr := newTab(t), t.TempDir(), freeAddr(t)
+	p, dir, providerAddr := newSignedOutTab(t), t.TempDir(), freeAddr(t)
 	_, port, err := net.SplitHostPort(providerAddr)
 	require.NoError(t, err)
 	write(t, filepath.Join(dir, "secret"), "s3cret")
@@ -79,10 +82,58 @@ func TestPageSingleSignOn(t *testing.T) {
 	require.Contains(t, p.read(person), "Signed in as shop@example.org (editor).")
 	require.Equal(t, "403", p.status("GET", "status/config"), "the scope applies")
 	require.Empty(t, p.read(`faults.join()`))
+	require.Equal(t, "null", p.read(`String(document.querySelector('header .team'))`), "the team picker for a member of one team")
 	p.click(".person button", "Sign out")
 	p.await("the sign-in form", `document.querySelector('.signin') !== null && document.querySelector('.legend') === null`)
 
-	guest := newTab(t)
+	member := newSignedOutTab(t)
+	signIn(member, "bank-shop")
+	checkTeamChoice(member, base)
+
+	guest := newSignedOutTab(t)
 	signIn(guest, "guests")
 	guest.awaitText("body", "Sign-in failed: no mapping grants access")
+}
+
+// checkTeamChoice requires that live queries, saving and downloads follow the team that a member of shop and bank selects.
+func checkTeamChoice(p *tab, base string) {
+	p.resize(1280, 800)
+	p.awaitText("footer", "Team: shop")
+	p.await("the team picker", `document.querySelector('header .team').focus(); true`)
+	p.press("ArrowDown", 40, "")
+	p.awaitText("footer", "Team: bank", `{namespace="bank"}`)
+
+	// The result of a rule gets the labels that the scope fixes, so each team can read only its own.
+	p.await("a rule of the team", `{
+		const request = new XMLHttpRequest()
+		request.open('POST', 'api/v1/rule_groups?namespace=ns', false)
+		request.setRequestHeader('X-Strandline-Team', 'bank')
+		request.send('{name: g, interval: 1s, rules: [{record: clock, expr: vector(time())}]}')
+		request.status === 202 || request.responseText
+	}`)
+	p.open(base + "graph?g0.expr=clock&g0.range_input=1m")
+	p.await("the team's series", state+` === 'live' && document.querySelector('.legend').innerText.includes('bank')`)
+	const values = `document.querySelector('.legend tbody').innerText`
+	p.await("a live update", values+` !== `+quote(p.read(values)))
+	if *screenshots != "" {
+		p.screenshot(filepath.Join(*screenshots, "team-picker.png"))
+		p.resize(390, 700)
+		p.screenshot(filepath.Join(*screenshots, "team-picker-phone.png"))
+		p.resize(1280, 800)
+	}
+
+	p.click("header nav a", "Dashboards")
+	p.click("main button", "New dashboard")
+	p.click("main button.primary", "Save")
+	p.await("the saved dashboard", `!document.querySelector('.editbar') && location.search.includes('id=new-dashboard')`)
+	dir, id := p.t.TempDir(), p.read(`new URLSearchParams(location.search).get('id')`)
+	p.call("Page.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	p.click("button", "Share")
+	p.click("button", "Export YAML")
+	await(p.t, "the exported dashboard", func() error {
+		_, err := os.Stat(filepath.Join(dir, id+".yaml"))
+		return err
+	})
+	require.Equal(p.t, "404", p.status("GET", "dashboards/"+id), "the status of the dashboard for the first team")
+	require.Empty(p.t, p.read(`faults.join()`))
 }

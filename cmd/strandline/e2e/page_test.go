@@ -51,11 +51,12 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr, dir := freeAddr(t), t.TempDir()
-	args := []string{"--rule-files", rules, "--alertmanagers", manager.URL, "--external-url", "http://" + addr}
+	base := prefixProxy(t, addr)
+	args := withAdmin(t, "--rule-files", rules, "--alertmanagers", manager.URL, "--external-url", base)
 	s := serveAt(t, addr, dir, args...)
 	write := func(v float64, ago time.Duration) {
 		t.Helper()
-		if status, text := sendV1(t, s.base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{
+		if status, text := sendV1(t, base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{
 			Labels:  []prompb.Label{{Name: "__name__", Value: "harm"}, {Name: "text", Value: evil}},
 			Samples: []prompb.Sample{{Value: v, Timestamp: time.Now().Add(-ago).UnixMilli()}},
 		}}}); status/100 != 2 {
@@ -65,7 +66,7 @@ func TestPage(t *testing.T) {
 	write(42, time.Minute)
 
 	p := newTab(t)
-	p.open(s.base)
+	p.open(base)
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	const offered = `document.querySelector('.cm-tooltip-autocomplete')?.innerText ?? ''`
 	p.fill("hrm")
@@ -135,7 +136,8 @@ func quote(s string) string {
 // beside its query; back and forward lead through the states.
 func TestPageLinks(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	addr, dir, args := freeAddr(t), t.TempDir(), withAdmin(t)
+	s := behindProxy(t, serveAt(t, addr, dir, args...))
 	p := newTab(t)
 	p.open(s.base + "/query?g0.expr=vector(2)&g0.range_input=1h&g0.end_input=2020-02-02%2010%3A00%3A00&g0.tab=graph&g1.expr=vector(3&g2.expr=vector(4)")
 	const rows = `document.querySelectorAll('.legend tbody tr').length`
@@ -153,7 +155,7 @@ func TestPageLinks(t *testing.T) {
 	p.read(`document.querySelector('.state').click()`)
 	p.await("a pause", state+`.startsWith('paused')`)
 	s.kill(t) // nothing live is shown, and nothing needs the connection
-	serveAt(t, strings.TrimPrefix(s.base, "http://"), t.TempDir())
+	serveAt(t, addr, dir, args...)
 	p.read(`document.querySelector('.state').click()`)
 	p.await("a new connection", rows+` === 2 && `+state+` === 'live'`)
 	if got := p.read(`faults.join()`); got != "" {
@@ -168,7 +170,7 @@ func TestPageLinks(t *testing.T) {
 // TestPageDrawsOnce: a graph that comes into view is drawn once. Of a thousand lines, each time counts.
 func TestPageDrawsOnce(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := servePage(t, t.TempDir())
 	p := newTab(t)
 	p.open(s.base + "/graph?g0.expr=vector(2)&g0.tab=values&g0.end_input=2020-02-02T10:00:00")
 	p.await("the values", `document.querySelectorAll('.values tbody td').length > 10`)
@@ -186,7 +188,7 @@ func TestPageDrawsOnce(t *testing.T) {
 // TestPageHeatmap: beside the pointer stands how much fell into the bucket under it.
 func TestPageHeatmap(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := servePage(t, t.TempDir())
 	req := &prompb.WriteRequest{}
 	for le, v := range map[string]float64{"1": 2, "2": 5, "+Inf": 5} {
 		req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
@@ -210,7 +212,7 @@ func TestPageHeatmap(t *testing.T) {
 // TestPageBrowse: a metric can be found by its help text and opened, and appears under Cardinality.
 func TestPageBrowse(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := servePage(t, t.TempDir())
 	if status, text := sendV1(t, s.base, &prompb.WriteRequest{
 		Timeseries: []prompb.TimeSeries{{
 			Labels:  []prompb.Label{{Name: "__name__", Value: "harm"}, {Name: "text", Value: evil}},
@@ -240,14 +242,14 @@ func TestPageBrowse(t *testing.T) {
 // TestPageFind: Ctrl-K leads to a metric, a setting in the manual and a dashboard, by keyboard alone.
 func TestPageFind(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir(), "--self-scrape-interval=1s")
+	s := servePage(t, t.TempDir(), "--self-scrape-interval=1s")
 	p := newTab(t)
 	p.open(s.base)
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	for _, x := range []struct{ typed, kind, there string }{
 		{"gorout", "Metric", `location.search === '?metric=go_goroutines' && document.querySelector('.metric h1').innerText === 'go_goroutines'`},
 		{"min-free", "Setting", `location.search.startsWith('?page=configuration') && document.querySelector('.markdown').innerText.includes('min-free-bytes')`},
-		{"node exporter", "Dashboard", `location.pathname === '/dashboards' && document.querySelector('h1') !== null`},
+		{"node exporter", "Dashboard", `location.pathname === '` + pagePrefix + `/dashboards' && document.querySelector('h1') !== null`},
 	} {
 		p.await("the page", `document.readyState === 'complete' && document.querySelector('.find') !== null`)
 		press := `dispatchEvent(new KeyboardEvent('keydown', {key: 'k', ctrlKey: true, bubbles: true}))`

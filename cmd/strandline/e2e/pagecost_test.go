@@ -32,7 +32,7 @@ func TestPageCost(t *testing.T) {
 // firstView measures the first page load with an empty cache.
 func firstView(t *testing.T) {
 	s := serve(t, t.TempDir())
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
 	// The page records the time itself, because polling would delay it.
 	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `new MutationObserver((_, observer) => {
@@ -61,7 +61,7 @@ func manySeries(t *testing.T) {
 	if status, body := sendV1(t, s.base, req); status/100 != 2 {
 		t.Fatal(status, body)
 	}
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
 	p.open(s.base + "/graph?g0.expr=none")
 	p.click(".tabs button", "Values")
@@ -165,7 +165,7 @@ func livePanels(t *testing.T) {
 	if status, body := sendV1(t, s.base, load(0, 900)); status/100 != 2 {
 		t.Fatal(status, body)
 	}
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.resize(1920, 1400)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"}) // CPU time: other processes don't count
 	for step, span := range ranges {

@@ -67,7 +67,7 @@ func TestPanels(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := serve(t, t.TempDir(), "--dashboards", folder)
+	s := servePage(t, t.TempDir(), "--dashboards", folder)
 	sell(t, s.base, 10)
 	p := newTab(t)
 	p.open(s.base + "/dashboards?search=region")
@@ -107,7 +107,7 @@ func TestPanels(t *testing.T) {
 	p.read(`document.querySelector('[aria-label="Menu for Over time"]').click()`)
 	p.await("the menu", `document.activeElement.innerText === 'Open in Explore'`)
 	p.read(`document.activeElement.click()`)
-	p.await("its query in Explore", `location.pathname === '/graph' && document.querySelector('.cm-content').innerText === 'sales'`)
+	p.await("its query in Explore", `location.pathname === '`+pagePrefix+`/graph' && document.querySelector('.cm-content').innerText === 'sales'`)
 	if got := p.read(`faults.join()`); got != "" {
 		t.Errorf("the page did what it must not: %s", strings.TrimSpace(got))
 	}
@@ -122,7 +122,7 @@ func TestDashboardOverfull(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(folder, "full.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", folder, "--live-max-subscriptions", "3", "--live-max-series", "1")
+	s := servePage(t, t.TempDir(), "--dashboards", folder, "--live-max-subscriptions", "3", "--live-max-series", "1")
 	sell(t, s.base, 10)
 	p := newTab(t)
 	p.open(s.base + "/dashboards?id=full")
@@ -144,7 +144,7 @@ func TestDashboardOverfull(t *testing.T) {
 // old, once its own server can't be reached.
 func TestDashboardBanner(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir(), "--self-scrape-interval=1s")
+	s := servePage(t, t.TempDir(), "--self-scrape-interval=1s")
 	now := time.Now()
 	full := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "strandline_read_only"}, {Name: "instance", Value: "n1"}}}
 	for ago := 10 * time.Minute; ago >= 0; ago -= time.Minute {
@@ -189,7 +189,7 @@ func (p *tab) set(form, label, text string) {
 // opens with the list of what is missing.
 func TestDashboardEditor(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := servePage(t, t.TempDir())
 	sell(t, s.base, 10)
 	p := newTab(t)
 	p.open(s.base + "/dashboards")

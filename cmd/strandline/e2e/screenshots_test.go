@@ -108,7 +108,7 @@ func TestScreenshots(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: make screenshots installs it", err)
 	}
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	for _, look := range looks {
 		p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": look.width, "height": look.height, "deviceScaleFactor": 1, "mobile": look.name == "phone"})
 		p.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": look.scheme}}})

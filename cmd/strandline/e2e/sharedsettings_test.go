@@ -72,17 +72,17 @@ func TestDifferingSettings(t *testing.T) {
 func TestPageDifferingSettings(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	const config = "retention-rules: [{match: kept, keep: 5y}]\nexternal-labels: {cluster: eu}"
+	config := adminConfig() + "retention-rules: [{match: kept, keep: 5y}]\nexternal-labels: {cluster: eu}"
 	write(t, filepath.Join(dir, "n1"), config)
-	write(t, filepath.Join(dir, "n2"), "")
+	write(t, filepath.Join(dir, "n2"), adminConfig())
 	write(t, filepath.Join(dir, "n3"), config)
 	c := newTrio(t, func(name string) []string { return selfScraping("--shards=2", "--config", filepath.Join(dir, name)) })
 	p := newTab(t)
-	p.open(c.nodes[0].base + "/cluster")
+	p.open(behindProxy(t, c.nodes[0]).base + "/cluster")
 	const table = `[aria-label="Differing settings"]`
 	p.awaitText(".problems", "Settings differ between nodes: external-labels, retention-rules.")
 	p.awaitText(table, "cluster=eu", "n1, n3", "not set", "no rules", `{__name__="kept"}`)
-	reloadWith(t, c.nodes[1], filepath.Join(dir, "n2"), config)
+	reloadWith(t, behindProxy(t, c.nodes[1]), filepath.Join(dir, "n2"), config)
 	p.await("equal settings", `document.querySelector('`+table+`') === null`)
 	require.Empty(t, p.read(`faults.join()`))
 }

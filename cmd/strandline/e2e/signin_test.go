@@ -69,10 +69,10 @@ func TestSignIn(t *testing.T) {
 	file, addr, dir := filepath.Join(t.TempDir(), "config.yml"), freeAddr(t), t.TempDir()
 	passwords(t, file, "pässword")
 	s := serveAt(t, addr, dir, "--config", file)
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.open(s.base + "/graph?g0.expr=vector(7)")
 	p.await("the question", asked)
-	if got := p.read(`performance.getEntriesByType('resource').filter(e => e.name.includes('/api/') && !e.name.endsWith('/session')).length`); got != "0" {
+	if got := p.read(`performance.getEntriesByType('resource').filter(e => e.name.includes('/api/') && !e.name.includes('/session')).length`); got != "0" {
 		t.Errorf("the page asked %s times in vain", got)
 	}
 	p.signIn("read", "wrong")
@@ -238,7 +238,7 @@ func TestSessionIsNoneOfOthers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "pw")
 	s := serve(t, t.TempDir(), "--config", file, "--live-origins", "*")
-	p := newTab(t)
+	p := newSignedOutTab(t)
 	p.open(s.base + "/graph?g0.expr=vector(7)")
 	p.signIn("admin", "pw")
 	p.await("live data", shown)

@@ -31,7 +31,7 @@ func writeLatencies(t *testing.T, s *strandline) {
 // TestPageDefinesSLO defines an SLO and graphs last month's budget in eight actions, apart from a typo.
 func TestPageDefinesSLO(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := servePage(t, t.TempDir())
 	writeLatencies(t, s)
 	p := newTab(t)
 	p.resize(1280, 800)

@@ -20,6 +20,8 @@ type tab struct {
 	id int
 
 	cookies func() json.RawMessage // returns the cookies of the tab's browser context
+	// sessions has the origins at which the tab has signed in. It is nil if the tab does not sign in automatically.
+	sessions map[string]bool
 }
 
 // watch notes in a page what it must not do.
@@ -69,6 +71,9 @@ func (p *tab) try(method string, params any) (json.RawMessage, error) {
 
 func (p *tab) open(url string) {
 	p.t.Helper()
+	if p.sessions != nil {
+		p.ensureSession(url)
+	}
 	p.call("Page.navigate", map[string]any{"url": url})
 }
 

@@ -43,9 +43,9 @@ func scrapeTargets(t *testing.T, count int) string {
 // TestPageTargets follows a down target from the status view to its error, and filters a long list.
 func TestPageTargets(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir(), scrapeTargets(t, 200))
+	s := servePage(t, t.TempDir(), scrapeTargets(t, 200))
 	p := newTab(t)
-	p.open(serve(t, t.TempDir()).base)
+	p.open(servePage(t, t.TempDir()).base)
 	p.click("nav a", "Targets")
 	p.awaitText("main", "no scrape jobs", "--scrape-config")
 

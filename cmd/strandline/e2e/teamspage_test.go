@@ -71,7 +71,7 @@ func TestPageForTeam(t *testing.T) {
 		}
 	}
 
-	p, base := newTab(t), c.nodes[0].base
+	p, base := newSignedOutTab(t), behindProxy(t, c.nodes[0]).base
 	p.open(base + "/alerts")
 	p.signIn("", secret("shop"))
 	p.awaitText("footer", "Team: shop", `{namespace="shop"}`)

@@ -44,7 +44,7 @@ func writePodLoad(t *testing.T, base string, end time.Time) {
 // TestImportedPanels checks what the panels of a Grafana dashboard display, and uses their controls.
 func TestImportedPanels(t *testing.T) {
 	t.Parallel()
-	s, dir, end := serve(t, t.TempDir()), t.TempDir(), time.Now().Add(-time.Minute)
+	s, dir, end := servePage(t, t.TempDir()), t.TempDir(), time.Now().Add(-time.Minute)
 	writePodLoad(t, s.base, end)
 	file := filepath.Join(dir, "imported.json")
 	if err := os.WriteFile(file, []byte(importedPanels), 0o600); err != nil {

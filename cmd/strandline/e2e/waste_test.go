@@ -202,7 +202,7 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	t.Parallel()
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	write(t, rules, "groups: [{name: shop, interval: 1h, rules: [{alert: ZoneBusy, expr: 'sum by (zone) (orders) > 1e9'}]}]")
-	s := serve(t, t.TempDir(), "--rule-files", rules)
+	s := servePage(t, t.TempDir(), "--rule-files", rules)
 	writeMetrics(t, s, map[string]int{"orders": 1500, "visits": 1400, "latency": 1300, "cache_debug": 1200, "spare": 2})
 	for request, body := range map[string]string{"POST admin/tsdb/snapshot": "", "GET query?query=count(latency)": "",
 		"PUT dashboards/shop": "title: Shop\nrows: [{panels: [{type: graph, queries: [{expr: visits + orders}]}]}]\n"} {

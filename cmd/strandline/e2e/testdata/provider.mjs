@@ -1,5 +1,5 @@
 // An OpenID Connect provider on loopback. Arguments: the file of the oidc-provider module, the port and the redirect URI.
-// A user's only group is their name. The module's own pages are replaced, because they load fonts from the internet.
+// A user's name lists their groups, separated by hyphens. The module's own pages are replaced, because they load fonts from the internet.
 import { createServer } from 'node:http'
 
 const [module, port, redirect] = process.argv.slice(2)
@@ -9,7 +9,7 @@ const provider = new Provider(`http://localhost:${port}`, {
   claims: { email: ['email'], groups: ['groups'] },
   pkce: { required: () => true },
   features: { devInteractions: { enabled: false } },
-  findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, email: `${sub}@example.org`, groups: [sub] }) }),
+  findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, email: `${sub}@example.org`, groups: sub.split('-') }) }),
   renderError: (ctx, out) => { ctx.body = out },
 })
 const protocol = provider.callback()
