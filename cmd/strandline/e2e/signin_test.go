@@ -126,6 +126,26 @@ func TestSignIn(t *testing.T) {
 	}
 }
 
+// TestPageSignOutWithoutQuorum receives the response of a server that removes the cookie but cannot revoke the session.
+func TestPageSignOutWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	base := proxyWith(t, serve(t, t.TempDir(), withAdmin(t)...), func(server http.Handler) *http.ServeMux {
+		mux := http.NewServeMux()
+		mux.HandleFunc("DELETE /api/v1/session", func(w http.ResponseWriter, r *http.Request) {
+			response := httptest.NewRecorder()
+			server.ServeHTTP(response, r)
+			w.Header()["Set-Cookie"] = response.Header()["Set-Cookie"]
+			http.Error(w, `{"status": "error", "error": "not revoked"}`, http.StatusServiceUnavailable)
+		})
+		return mux
+	})
+	p := newTab(t)
+	p.open(base + "/graph?g0.expr=vector(7)")
+	p.await("live data", shown)
+	p.click(".person button", "Sign out")
+	p.await("a warning, and no data", `document.querySelector('.signin').innerText.includes('not revoked') && document.querySelector('.legend') === null`)
+}
+
 // cookie returns what the browser sends to the server's API.
 func (p *tab) cookie() string {
 	p.t.Helper()

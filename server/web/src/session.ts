@@ -1,7 +1,7 @@
 import { createContext } from 'preact'
 import { useContext, useLayoutEffect, useState } from 'preact/hooks'
 import { Live } from './live'
-import { denied, Server, type Role, type Who } from './server'
+import { denied, errorMessage, Server, type Role, type Who } from './server'
 import type { MetadataUnits } from './suggest'
 import { keepTeam } from './team'
 
@@ -11,6 +11,7 @@ export class Session {
   entered = false // there is, or was, somebody to show something to
   team = '' // with scope, of the last user who could read; views keep their data when the session expires
   scope = ''
+  signOutError = '' // why the last session was not revoked
   polled = 0 // live queries that are asked again and again, as the server follows no more
   readonly server = new Server()
   readonly live: Live
@@ -69,6 +70,21 @@ export class Session {
     }
   }
 
+  /** Signs out and removes all data from the screen. Throws if the browser is still signed in. */
+  async signOut(): Promise<void> {
+    try {
+      await this.server.signOut()
+      location.reload() // keeps the URL
+    } catch (e) {
+      const who = await this.server.who()
+      if (who.signedIn) throw e
+      // The server has removed the cookie, but failed to revoke the session. A reload would hide that.
+      this.signOutError = errorMessage(e)
+      this.entered = false
+      this.admit(who)
+    }
+  }
+
   /** Looks whether an error means that someone has to sign in. */
   judge(e: unknown): void {
     if (denied(e) && !this.denied) void this.check()
@@ -79,7 +95,10 @@ export class Session {
     const returns = (this.denied || this.live.state.is === 'denied') && who.roles.includes('read')
     this.who = who
     if (!this.denied) [this.team, this.scope] = [who.team ?? '', who.scope ?? '']
-    if (!this.denied) this.adoptTeam(who)
+    if (!this.denied) {
+      this.adoptTeam(who)
+      this.signOutError = ''
+    }
     this.entered ||= !this.denied
     if (returns) this.live.retry()
     this.changed()

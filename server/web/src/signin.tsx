@@ -28,6 +28,7 @@ export function SignIn({ session }: { session: Session }): JSX.Element {
   }
   return <form class="signin" aria-label="Sign in" onSubmit={submit}>
     <p>{session.entered ? 'Your session has expired. Sign in again to continue.' : 'Sign in to Strandline.'}</p>
+    {session.signOutError !== '' && <p class="warning" role="alert">Warning: {session.signOutError}</p>}
     {session.who?.sso && <p><button ref={sso} type="button" onClick={openProvider}>Sign in with single sign-on</button></p>}
     <div>
       <label>Username <input ref={name} name="username" autocomplete="username" autocapitalize="none" spellcheck={false} /></label>
@@ -41,11 +42,11 @@ export function SignIn({ session }: { session: Session }): JSX.Element {
 
 /** Shows the current user and a sign-out button. */
 export function SignedIn(): JSX.Element | null {
-  const { who, server } = useSession()
+  const session = useSession()
+  const { who } = session
   const [error, fail] = useState('')
   if (!who?.signedIn) return null
-  // Reloading clears all displayed data and keeps the URL.
-  const signOut = (): void => void server.signOut().then(() => location.reload(), (x: unknown) => fail(errorMessage(x)))
+  const signOut = (): void => void session.signOut().catch((x: unknown) => fail(errorMessage(x)))
   return <span class="person">
     Signed in {who.name === '' ? 'with a token' : `as ${who.name}`} ({who.roles.at(-1)}). <button class="quiet" onClick={signOut}>Sign out</button>
     {error !== '' && <span class="error" role="alert">{error} </span>}
