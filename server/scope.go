@@ -69,8 +69,9 @@ func (s *Server) denyDiffering(rc *fasthttp.RequestCtx, r route, id auth.Identit
 	var setting string
 	h := &rc.Request.Header
 	hasTenant := len(h.Peek(headerOrgID))+len(h.Peek(headerThanosTenant))+len(h.Peek(headerLabelPolicy)) > 0
+	storesRules := r.role == auth.Editor && id.Scope != nil // under the tenant of its scope
 	switch isOpen := s.auth.Load() == nil; {
-	case hasTenant && s.o.AccessDiffers(TenantLabelSetting, s.o.TenantLabel == ""):
+	case (hasTenant || storesRules) && s.o.AccessDiffers(TenantLabelSetting, s.o.TenantLabel == ""):
 		setting = "tenant-label"
 	case isOpen && s.o.AccessDiffers(AuthenticationSetting, true):
 		setting = "users and tokens"

@@ -94,18 +94,21 @@ func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
 	succeed(rc, fasthttp.StatusOK, silenceList{sources, a.externalLabels()})
 }
 
-// ownedBy returns a function that reports whether a request can create or expire a silence.
+// ownedBy returns a function that reports whether a request can expire a silence that it sees.
 func (a *SilenceAPI) ownedBy(request context.Context) func(silence) bool {
-	return a.withinScope(auth.OwnedBy(request), auth.Of(request).Team)
+	team := auth.Of(request).Team
+	isOwned := a.withinScope(auth.OwnedBy(request), team)
+	return func(one silence) bool { return one.isOfTeam(team) || isOwned(one) }
 }
 
 func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 	one, err := parseSilence(rc.PostBody(), auth.Of(rc).Name, a.sender.o.Clock.Now())
-	if err == nil && !a.ownedBy(rc)(one) {
+	if err == nil && !a.withinScope(auth.SilencedBy(rc), auth.Of(rc).Team)(one) {
 		err = errOutsideScope
 	}
-	if auth.Of(rc).ExcludesOtherTeams() && !slices.ContainsFunc(one.Matchers, func(m matcher) bool { return m.Name == auth.TeamLabel && m.Value != "" }) {
-		one.added = []matcher{teamMatcher(auth.Of(rc).Team)}
+	value, isRestricted := auth.Of(rc).ResultLabel()
+	if isRestricted && !slices.ContainsFunc(one.Matchers, func(m matcher) bool { return m.Name == auth.TeamLabel && m.Value != "" }) {
+		one.added = []matcher{teamMatcher(value)}
 	}
 	if err == nil && len(a.sender.targets()) == 0 {
 		err = errors.New("no Alertmanager is configured; add one to the alertmanagers setting or to config.file")

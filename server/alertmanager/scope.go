@@ -17,20 +17,28 @@ import (
 var errOutsideScope = errors.New("it could match alerts outside your scope, or shared ones; include the labels that your scope requires, or " + auth.TeamLabel +
 	" if the alert has it. They must not be external labels or be changed by alert relabeling")
 
-// teamMatcher keeps the silence of a client with a scope from matching the alerts that have the label of another team.
-// It also records the team that owns the silence.
-func teamMatcher(team string) matcher {
-	if team == "" {
+// teamMatcher keeps the silence of a client with a scope from matching the alerts that have another value of
+// auth.TeamLabel than its own. It also records the team that owns the silence.
+func teamMatcher(value string) matcher {
+	if value == "" {
 		return matcher{Name: auth.TeamLabel}
 	}
-	return matcher{Name: auth.TeamLabel, Value: regexp.QuoteMeta(team) + "|", IsRegex: true}
+	return matcher{Name: auth.TeamLabel, Value: regexp.QuoteMeta(value) + "|", IsRegex: true}
 }
 
-// isOfOtherTeam reports whether the silence has the teamMatcher of another team.
-func (s silence) isOfOtherTeam(team string) bool {
-	return slices.ContainsFunc(s.Matchers, func(m matcher) bool {
-		return m.Name == auth.TeamLabel && m.IsRegex && strings.HasSuffix(m.Value, "|") && m.Value != teamMatcher(team).Value
-	})
+// owner returns the quoted value in the teamMatcher of a silence, or "" if it has none.
+func (s silence) owner() string {
+	for _, m := range s.Matchers {
+		if value, ok := strings.CutSuffix(m.Value, "|"); ok && m.Name == auth.TeamLabel && m.IsRegex {
+			return value
+		}
+	}
+	return ""
+}
+
+// isOfTeam reports whether a member of a team has created the silence. A narrower scope adds a suffix to the name.
+func (s silence) isOfTeam(team string) bool {
+	return team != "" && strings.HasPrefix(s.owner()+"/", regexp.QuoteMeta(team)+"/")
 }
 
 // withinScope returns a function that reports whether a silence can match only alerts whose ALERTS series
@@ -39,7 +47,7 @@ func (s silence) isOfOtherTeam(team string) bool {
 func (a *SilenceAPI) withinScope(s *scope.Scope, team string) func(silence) bool {
 	external, targets := a.externalLabels(), a.sender.targets()
 	return func(one silence) bool {
-		if s != nil && team != "" && one.isOfOtherTeam(team) {
+		if s != nil && team != "" && one.owner() != "" && !one.isOfTeam(team) {
 			return false
 		}
 		known := map[string]string{auth.TeamLabel: ""}

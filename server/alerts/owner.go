@@ -6,7 +6,6 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // ownerOf returns the owner of a new subscription.
@@ -41,11 +40,14 @@ func (s *Service) record(id string) (model.Record, bool) {
 }
 
 // accessOf returns what a subscription can do now. If it is suspended, it also returns the access that it was created with.
+// Subscriptions cannot move to another node, so one whose settings for the team differ from the others' uses that too.
 func (s *Service) accessOf(sub *Subscription) (_ *auth.Access, suspended error) {
+	if sub.team() != "" && s.o.TeamDiffers(sub.team()) {
+		return sub.Owner.SavedAccess()
+	}
 	access, err := s.o.AccessOf(sub.Owner)
 	if err != nil {
-		saved, _ := scope.FromString(sub.Owner.Scope) // err reports an invalid one
-		access = auth.NewAccess(sub.team(), saved)
+		access, _ = sub.Owner.SavedAccess() // err also reports an invalid scope
 	}
 	return access, err
 }

@@ -133,6 +133,25 @@ func TestTeamsHaveSeparateSubscriptions(t *testing.T) {
 	})
 }
 
+func TestNodeWithOtherTeamsUsesTheSavedScope(t *testing.T) {
+	for name, accessOf := range map[string]func(*auth.Owner) (*auth.Access, error){
+		"team is missing":   (*auth.Authenticator)(nil).AccessOf,
+		"team has no scope": func(*auth.Owner) (*auth.Access, error) { return &auth.Access{}, nil },
+	} {
+		inBubble(t, func(w *world) {
+			n := w.open(true, func(o *Options) {
+				o.AccessOf = accessOf
+				o.TeamDiffers = func(string) bool { return true }
+			})
+			w.caller = w.editor("ann", "shop", `{instance="x"}`)
+			w.subscribe(n, subscribe)
+			w.values = map[string]float64{"x": 11, "y": 12}
+			w.until(time.Minute)
+			w.expect("notifications if the "+name, w.told(), []string{"1: firing x 11"})
+		})
+	}
+}
+
 func TestSlowTeamDoesNotDelayOthers(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n := w.open(true, func(o *Options) {

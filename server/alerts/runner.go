@@ -112,7 +112,7 @@ func (r *runner) evaluate(ctx context.Context, ts time.Time) error {
 		err = r.s.o.Sync(ctx, nil)
 	}
 	if err == nil {
-		err = r.query(r.s.o.Quotas.ContextOf(access.Context(ctx), access.Caller), ts)
+		err = r.query(r.s.o.Quotas.ContextOf(access.For(r.condition).Context(ctx), access.Caller), ts)
 	}
 	if err == nil {
 		err = r.commit(ctx, ts)

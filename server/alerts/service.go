@@ -44,6 +44,8 @@ type Options struct {
 	// AccessOf is auth.Authenticator.AccessOf for the current settings. If it and AuthorScope are nil, the
 	// subscriptions of teams are suspended.
 	AccessOf func(*auth.Owner) (*auth.Access, error)
+	// TeamDiffers is rules.Options.TeamDiffers. Nil means never.
+	TeamDiffers func(team string) bool
 	// Budget, if set, must be the budget of Query. The subscriptions of a team are then one of its ordinary clients.
 	Budget *budget.Budget
 	// Quotas, if set, enforces the limits of teams on their subscriptions.
@@ -71,6 +73,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.AccessOf == nil {
 		o.AccessOf = auth.AccessByAuthor(o.AuthorScope)
+	}
+	if o.TeamDiffers == nil {
+		o.TeamDiffers = func(string) bool { return false }
 	}
 	if o.MaxSubscriptions == 0 {
 		o.MaxSubscriptions = 1000

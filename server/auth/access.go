@@ -2,31 +2,13 @@ package auth
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
+	"strings"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
-
-// TeamLabel names the team whose rule has produced a series or an alert outside the selectors that the team owns.
-// The label puts it in the scope of that team, and takes it out of the scopes of all others.
-const TeamLabel = "strandline_team"
-
-// ErrOutsideScope means that a rule without a team has a result that it could not read.
-var ErrOutsideScope = errors.New("the rule's result is outside its scope")
-
-func equal(name, value string) *labels.Matcher {
-	return labels.MustNewMatcher(labels.MatchEqual, name, value) // Only a regular expression can be invalid.
-}
-
-func names(s selector, label string) bool {
-	return slices.ContainsFunc(s, func(m *labels.Matcher) bool { return m.Name == label })
-}
 
 // Narrow returns the identity of a request that restricts itself to s with headers or parameters.
 func (i Identity) Narrow(s *scope.Scope) Identity {
@@ -50,9 +32,13 @@ func (i Identity) Writes() *scope.Scope {
 	return i.membership.writes.Narrow(i.narrowing)
 }
 
-// ExcludesOtherTeams reports whether the caller's scope omits the series that have the TeamLabel of other teams.
-func (i Identity) ExcludesOtherTeams() bool {
-	return i.Scope != nil && i.membership != nil && len(i.membership.teams) > 1
+// ResultLabel returns the value of TeamLabel that the caller's scope includes, which is empty without a team. If ok is
+// false, the scope does not depend on that label.
+func (i Identity) ResultLabel() (value string, ok bool) {
+	if i.Scope == nil || i.membership == nil {
+		return "", false
+	}
+	return i.membership.label, i.membership.team.hasTeams
 }
 
 // ScopeOf returns the scope of a request as it is configured and narrowed. Unlike scope.Of, it has no matchers
@@ -65,7 +51,7 @@ func ScopeOf(request context.Context) *scope.Scope {
 	return id.Scope.Narrow(id.narrowing)
 }
 
-// OwnedBy returns the series that a request can delete, and whose alerts it can silence.
+// OwnedBy returns the series that a request owns, and can therefore delete.
 func OwnedBy(request context.Context) *scope.Scope {
 	id := Of(request)
 	if id.membership == nil {
@@ -74,54 +60,16 @@ func OwnedBy(request context.Context) *scope.Scope {
 	return id.membership.owns.Narrow(id.narrowing)
 }
 
-// withResults returns s without the excluded selectors and the results of other teams, and with those of t. A
-// selector that has its own matcher for TeamLabel remains as it is.
-func (t *team) withResults(s *scope.Scope, excluded []selector) (all *scope.Scope) {
-	for _, union := range s.Unions() {
-		var selectors []selector
-		for _, ms := range union {
-			selectors = append(selectors, t.resultSelectors(s, ms)...)
-			text := selectorText(ms)
-			switch {
-			case slices.ContainsFunc(excluded, func(other selector) bool { return selectorText(other) == text }):
-			case names(ms, TeamLabel):
-				selectors = append(selectors, ms)
-			default:
-				selectors = append(selectors, append(slices.Clip(ms), equal(TeamLabel, "")))
-			}
-		}
-		all = all.Narrow(anyOf(selectors))
+// SilencedBy returns the series of the alerts that a request can silence. A team without a definition can also silence
+// shared alerts, which would otherwise have no owner at all.
+func SilencedBy(request context.Context) *scope.Scope {
+	if m := Of(request).membership; m != nil && m.team.Scope == nil {
+		return scope.Of(request)
 	}
-	return all
+	return OwnedBy(request)
 }
 
-// resultSelectors selects the results with the team's label that one selector of s may see: those with its
-// resultLabels, and of none but its tenants.
-func (t *team) resultSelectors(s *scope.Scope, ms selector) []selector {
-	if t.Name == "" {
-		return nil
-	}
-	var required selector
-	t.resultLabels(s).Range(func(l labels.Label) { required = append(required, equal(l.Name, l.Value)) })
-	tenants := slices.DeleteFunc(slices.Clone(ms), func(m *labels.Matcher) bool { return m.Name != t.tenantLabel })
-	if len(tenants) == 0 || names(required, t.tenantLabel) {
-		return []selector{required}
-	}
-	return []selector{slices.Concat(required, tenants), slices.Concat(required, selector{equal(t.tenantLabel, "")})}
-}
-
-// resultLabels returns TeamLabel and the labels that separate s from the rest of the team, such as its tenant.
-func (t *team) resultLabels(s *scope.Scope) labels.Labels {
-	b := labels.NewBuilder(labels.EmptyLabels())
-	s.Fixed().Range(func(l labels.Label) {
-		if l.Name == t.tenantLabel || l.Name != model.MetricNameLabel && t.whole.Fixed().Get(l.Name) != l.Value {
-			b.Set(l.Name, l.Value)
-		}
-	})
-	return b.Set(TeamLabel, t.Name).Labels()
-}
-
-// Access is what a stored rule, SLO or subscription can do. It is immutable. The zero value is that of the operator.
+// Access is what a stored rule, SLO or subscription can do. It is immutable. The zero value is unrestricted.
 type Access struct {
 	Team, Tenant string
 	Scope        *scope.Scope  // as it is configured; see ScopeOf
@@ -130,8 +78,11 @@ type Access struct {
 	Caller       *quota.Caller // the account for its limits; nil for the operator
 
 	tenantLabel  string
-	resultLabels labels.Labels // empty without a team
-	own, shared  []selector
+	resultLabels labels.Labels // empty unless it has a team and a scope
+	ownFixed     labels.Labels // the labels that all series have which it owns without TeamLabel
+	guardsLabel  bool          // it has no resultLabels, and must not set TeamLabel either
+	// These are the selectors of the team; see its fields with the same names.
+	own, shared, foreign, nested []selector
 }
 
 // NewAccess returns the access of work that has a scope, but no label for results outside it.
@@ -143,57 +94,38 @@ func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 	a := NewAccess(t.Name, s)
 	a.Tenant = s.Fixed().Get(t.tenantLabel)
 	a.Caller = t.ruleLimits()
-	if t.Name != "" {
+	switch {
+	case t.Name != "" && s != nil:
 		a.Reads = t.withResults(s, nil)
 		a.Owns = t.withResults(s, shared)
 		a.tenantLabel = t.tenantLabel
 		a.resultLabels = t.resultLabels(s)
+		a.ownFixed = fixedWithout(s, shared)
 		a.own = t.own
 		a.shared = shared
+		a.foreign = t.foreign
+		a.nested = t.nested
+	case t.hasTeams: // A team's results must not change those of the operator.
+		a.Reads = s.Narrow(scope.New(selector{equal(TeamLabel, "")}))
+		a.Owns = a.Reads
+		a.guardsLabel = true
 	}
 	return a
 }
 
-// Confine puts a result of a rule in a.Owns. As for ingestion, it adds the missing labels that the scope fixes. A
-// result that the team does not own then gets TeamLabel. Without a team, the error wraps ErrOutsideScope.
-func (a *Access) Confine(result *labels.Builder) error {
-	if a.Scope == nil {
-		return nil
-	}
-	a.Scope.Fixed().Range(func(l labels.Label) {
-		if result.Get(l.Name) == "" {
-			result.Set(l.Name, l.Value)
-		}
-	})
-	ls := result.Labels()
-	switch {
-	case a.resultLabels.IsEmpty() && !a.Owns.Matches(ls):
-		return fmt.Errorf("%w: %.300s does not match %.300s; keep the labels of the scope in the expression, or add them to the rule's labels", ErrOutsideScope, ls, a.Scope)
-	case a.resultLabels.IsEmpty(), a.keepsLabels(ls):
-		return nil
-	}
-	a.resultLabels.Range(func(l labels.Label) { result.Set(l.Name, l.Value) })
-	if !a.Owns.Matches(result.Labels()) { // It names a tenant of someone else.
-		result.Del(a.tenantLabel)
-	}
-	return nil
-}
+// ResultLabel returns the value of TeamLabel for the results that the work does not own, or "" if they get no label.
+func (a *Access) ResultLabel() string { return a.resultLabels.Get(TeamLabel) }
 
-// keepsLabels reports whether the team owns a series without TeamLabel. It does not if the series also matches a shared
-// selector by another label, because label_replace could otherwise add series to the sums of other teams.
-func (a *Access) keepsLabels(ls labels.Labels) bool {
-	if ls.Has(TeamLabel) || !a.Owns.Matches(ls) {
-		return false
+// For returns the access for evaluating an expression. Work without a scope reads the results with TeamLabel only if
+// its expression names that label.
+func (a *Access) For(expr string) *Access {
+	if a.Scope != nil || a.Reads == nil || !strings.Contains(expr, TeamLabel) {
+		return a
 	}
-	for _, shared := range a.shared {
-		hasSameLabels := func(own selector) bool {
-			return labels.Selector(own).Matches(ls) && !slices.ContainsFunc(shared, func(m *labels.Matcher) bool { return !names(own, m.Name) })
-		}
-		if labels.Selector(shared).Matches(ls) && !slices.ContainsFunc(a.own, hasSameLabels) {
-			return false
-		}
-	}
-	return true
+	unfiltered := *a
+	unfiltered.Reads = nil
+	unfiltered.Owns = nil
+	return &unfiltered
 }
 
 type accessKey struct{}

@@ -168,12 +168,13 @@ const (
 
 // Authenticator recognises callers by their Authorization header.
 type Authenticator struct {
-	users  map[string]User
-	nobody User // whose hash stands in for that of an unknown user
-	tokens map[[sha256.Size]byte]Token
-	known  map[entry]Identity
-	teams  map[string]*team    // by name, including the empty one
-	claims map[string][]string // see SharedSelectors
+	users    map[string]User
+	nobody   User // whose hash stands in for that of an unknown user
+	tokens   map[[sha256.Size]byte]Token
+	known    map[entry]Identity
+	teams    map[string]*team    // by name, including the empty one
+	claims   map[string][]string // see SharedSelectors
+	operator *Access
 
 	providers      map[string]*provider // by issuer
 	signIn         *provider            // nil without single sign-on

@@ -4,7 +4,7 @@
 // password, a token or a sign-in at a provider for a browser token that expires and can be revoked.
 //
 // Credentials belong to teams (teams.go). Stored work has an Owner (owner.go), from which the current settings
-// determine its Access: the series that it reads, and the labels that its results get (access.go).
+// determine its Access: the series that it reads (access.go), and the labels that its results get (results.go).
 //
 // The package stores no plaintext passwords or tokens, and includes no secrets in its errors. It connects
 // only to the configured providers. An Authenticator is safe for concurrent use; a configuration reload

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -14,6 +13,8 @@ import (
 var (
 	// ErrNoTeam means that a request has a scope but no team to own what it stores. 403.
 	ErrNoTeam = errors.New("a client with a scope must have a team to change dashboards, rules or subscriptions; set team for its user, token or group")
+	// ErrNoTeamScope means that an admin has tried to create work for a team whose scope is not known. 403.
+	ErrNoTeamScope = errors.New("cannot create rules for another team")
 	// ErrSuspended means that stored work has no scope with which it could be evaluated.
 	ErrSuspended = errors.New("evaluation is suspended")
 	// ErrNarrowScope means that a request would change stored work that can read more series than the request. 403.
@@ -87,16 +88,26 @@ func OwnerOf(request context.Context) *Owner {
 	return &o
 }
 
+// OwnerAfter is OwnerOf for a request that changes the work of previous. Work from before TeamLabel keeps the labels of
+// its results until its team is defined, because other rules may depend on them.
+func OwnerAfter(request context.Context, previous *Owner) *Owner {
+	o, m := OwnerOf(request), Of(request).membership
+	if o != nil && previous != nil && previous.Basis == "" && m != nil && m.team.Scope == nil && len(m.team.shared)+len(m.team.nested) > 0 {
+		return &Owner{Author: o.Author, Scope: o.Scope}
+	}
+	return o
+}
+
 // OwnerFor returns the owner of the work that an admin stores for a team, within the scope of the request.
 func OwnerFor(request context.Context, team string) (*Owner, error) {
 	id := Of(request)
 	if id.membership == nil || id.membership.teams[team] == nil {
-		return nil, fmt.Errorf("%w: team %q is not configured", ErrNoTeam, team)
+		return nil, fmt.Errorf("%w: team %q is not configured", ErrNoTeamScope, team)
 	}
 	t := id.membership.teams[team]
 	within := ScopeOf(request)
 	if !t.uniform {
-		return nil, fmt.Errorf("%w: the editors of team %q do not have one scope; define it in teams, or use a credential of that team", ErrNoTeam, team)
+		return nil, fmt.Errorf("%w: the editors of team %q do not have one scope; define it in teams, or use a credential of that team", ErrNoTeamScope, team)
 	}
 	o := &Owner{Author: Author{Name: id.Name, Team: team}, Scope: t.whole.Narrow(within).String()}
 	t.setBasis(o, within, t.whole.Narrow(within))
@@ -124,10 +135,12 @@ func (t *team) tenantOf(s *scope.Scope) *scope.Scope {
 // AccessOf returns what stored work can do with the current settings. The error wraps ErrSuspended. A nil
 // Authenticator has no teams.
 func (a *Authenticator) AccessOf(o *Owner) (*Access, error) {
-	if o == nil {
+	switch {
+	case o == nil && a == nil:
 		return &Access{}, nil
-	}
-	if a == nil {
+	case o == nil:
+		return a.operator, nil
+	case a == nil:
 		return (&team{}).access(o)
 	}
 	a.mu.Lock()
@@ -154,15 +167,27 @@ func (t *team) access(o *Owner) (*Access, error) {
 	if s.IsEmpty() {
 		return nil, fmt.Errorf("%w because it was saved for %.300s, which is now outside the scope of its team; save it again", ErrSuspended, o.Scope)
 	}
-	shared := t.shared
 	if o.Basis == "" && t.Scope == nil { // It continues with the series that it had before the upgrade.
-		shared = nil
+		access := t.newAccess(s, nil)
+		access.nested = nil
+		return access, nil
 	}
-	return t.newAccess(s, shared), nil
+	return t.newAccess(s, t.shared), nil
 }
 
-// currentScope returns the scope of stored work. That is the scope of the team, unless its editors differ: a
-// rule must never read more than the client that has saved it.
+// SavedAccess returns the access of stored work according to the scope with which it was saved, for when the settings
+// of its team are missing or cannot be trusted.
+func (o *Owner) SavedAccess() (*Access, error) {
+	if o == nil {
+		return &Access{}, nil
+	}
+	saved, err := scope.FromString(o.Scope)
+	t := &team{Team: Team{Name: o.Author.Team}, widest: saved, own: selectorsOf(saved)}
+	return t.newAccess(saved, nil), err
+}
+
+// currentScope returns the scope of stored work. That is the scope of the team, unless the work was saved with a
+// narrower one, or its author has one now: that client could otherwise use it to read more.
 func (t *team) currentScope(o *Owner) (*scope.Scope, error) {
 	saved, savedErr := scope.FromString(o.Scope)
 	within, withinErr := scope.FromString(o.Within)
@@ -184,15 +209,13 @@ func (t *team) currentScope(o *Owner) (*scope.Scope, error) {
 	}
 	switch {
 	case followsTeam && t.uniform && t.whole != nil:
-		return t.whole.Narrow(within), nil
+		return t.whole.Narrow(within).Narrow(author), nil
 	case followsTeam && author != nil:
 		return author.Narrow(within), nil
 	case t.Scope != nil:
 		return t.whole.Narrow(saved), nil
 	case hasAuthor:
 		return author.Narrow(saved), nil
-	case t.Name == "" || len(t.editors) == 0 || slices.ContainsFunc(t.editors, func(id Identity) bool { return id.Scope.Contains(saved) }):
-		return saved, nil
 	}
-	return nil, fmt.Errorf("no editor of team %q has the scope %.300s with which it was saved; save it again", t.Name, o.Scope)
+	return saved, nil
 }

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,7 +21,7 @@ type Team struct {
 	Scope *scope.Scope
 	// AlsoReads has further series that the team can only read. It requires Scope.
 	AlsoReads *scope.Scope
-	// Limits apply to the team's stored rules and to its credentials together.
+	// Limits apply to the team's credentials together, and separately to its stored rules.
 	Limits quota.Limits
 }
 
@@ -35,10 +36,15 @@ type team struct {
 	editors     []Identity // the credentials that can store rules, with the scopes in effect
 	// whole is the scope of the team's rules. Unless Team.Scope defines it, it is the union of the editors' scopes.
 	whole *scope.Scope
+	// widest is like whole, but ignores the editors without a scope, whose results get no label.
+	widest *scope.Scope
 	// uniform means that whole is defined, or that all editors have it.
 	uniform bool
 	// own and shared are the selectors of the team. It only reads the shared ones.
 	own, shared []selector
+	// foreign are the selectors of other teams, and nested those of them that lie within one of own.
+	foreign, nested []selector
+	hasTeams        bool // any team is configured, so that series can have TeamLabel
 }
 
 // selectorsOf returns all selectors in a scope.
@@ -76,8 +82,12 @@ func (a *Authenticator) addTeams(o *Options) error {
 	}
 	a.divideSelectors()
 	for _, t := range a.teams {
+		t.hasTeams = a.HasTeams()
 		t.findScope(a.known)
 	}
+	a.operator = a.teams[""].newAccess(nil, nil)
+	a.operator.Caller = nil
+	a.operator.guardsLabel = false
 	for key, id := range a.known {
 		id = a.member(id)
 		if id.membership.listed != nil && id.Scope.IsEmpty() {
@@ -92,44 +102,90 @@ func (a *Authenticator) addTeams(o *Options) error {
 // HasTeams reports whether any team is defined, or named by a credential.
 func (a *Authenticator) HasTeams() bool { return a != nil && len(a.teams) > 1 }
 
-// divideSelectors decides which selectors each team owns. No team owns one that is in the scope of several teams.
-func (a *Authenticator) divideSelectors() {
-	listed := map[string]map[string]selector{} // by team and text
-	list := func(team string, s *scope.Scope) {
+// claim is a selector in the scope of a team.
+type claim struct {
+	selector
+	text, team string
+	strength   int
+}
+
+// The strengths of a claim. Of several teams that list a selector, the one with the strongest claim owns it.
+const (
+	claimToRead = iota // only credentials that can change nothing list it
+	claimOfCredential
+	claimOfDefinition
+)
+
+// listClaims returns the strongest claim of each team to each of its selectors, sorted by team.
+func (a *Authenticator) listClaims() []claim {
+	var claims []claim
+	add := func(team string, s *scope.Scope, strength int) {
 		for _, ms := range selectorsOf(s) {
-			listed[team][selectorText(ms)] = ms
+			claims = append(claims, claim{ms, selectorText(ms), team, strength})
 		}
 	}
 	for name, t := range a.teams {
-		listed[name] = map[string]selector{}
-		list(name, t.Scope)
+		add(name, t.Scope, claimOfDefinition)
 	}
 	for _, id := range a.known {
-		if id.Team != "" && a.teams[id.Team].Scope == nil {
-			list(id.Team, id.Scope)
+		switch {
+		case id.Team == "" || a.teams[id.Team].Scope != nil:
+		case id.Role == Read:
+			add(id.Team, id.Scope, claimToRead)
+		default:
+			add(id.Team, id.Scope, claimOfCredential)
 		}
+	}
+	slices.SortFunc(claims, func(x, y claim) int {
+		return cmp.Or(strings.Compare(x.team, y.team), strings.Compare(x.text, y.text), y.strength-x.strength)
+	})
+	return slices.CompactFunc(claims, func(x, y claim) bool { return x.team == y.team && x.text == y.text })
+}
+
+// divideSelectors decides which selectors each team owns. None owns a selector to which several have the same claim.
+func (a *Authenticator) divideSelectors() {
+	claims := a.listClaims()
+	byText := map[string][]claim{}
+	for _, c := range claims {
+		byText[c.text] = append(byText[c.text], c)
+	}
+	for _, t := range a.teams {
+		t.shared = selectorsOf(t.AlsoReads)
 	}
 	a.claims = map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(listed)) {
-		for text := range listed[name] {
-			a.claims[text] = append(a.claims[text], name)
+	for _, c := range claims {
+		t := a.teams[c.team]
+		rival := func(other claim) bool { return other.team != c.team && other.strength >= c.strength }
+		if !slices.ContainsFunc(byText[c.text], rival) {
+			t.own = append(t.own, c.selector)
+			continue
+		}
+		t.shared = append(t.shared, c.selector)
+		if c.strength > claimToRead {
+			a.claims[c.text] = append(a.claims[c.text], c.team)
 		}
 	}
-	maps.DeleteFunc(a.claims, func(_ string, teams []string) bool { return len(teams) == 1 })
-	for name, t := range a.teams {
-		t.shared = selectorsOf(t.AlsoReads)
-		for _, text := range slices.Sorted(maps.Keys(listed[name])) {
-			if a.claims[text] != nil {
-				t.shared = append(t.shared, listed[name][text])
-			} else {
-				t.own = append(t.own, listed[name][text])
-			}
+	for _, t := range a.teams {
+		t.findForeign(claims)
+	}
+}
+
+// findForeign sets the selectors of other teams, once the team's own are known.
+func (t *team) findForeign(claims []claim) {
+	for _, c := range claims {
+		if c.team == t.Name || c.strength == claimToRead {
+			continue
+		}
+		t.foreign = append(t.foreign, c.selector)
+		inner := scope.New(c.selector)
+		if slices.ContainsFunc(t.own, func(own selector) bool { return selectorText(own) != c.text && scope.New(own).Contains(inner) }) {
+			t.nested = append(t.nested, c.selector)
 		}
 	}
 }
 
-// SharedSelectors returns the selectors that are in the scope of several teams, with the names of these teams.
-// None of them owns the matching series.
+// SharedSelectors returns the selectors that are in the scope of several teams, with the names of the teams that
+// therefore do not own them.
 func (a *Authenticator) SharedSelectors() map[string][]string { return maps.Clone(a.claims) }
 
 // findScope sets the editors of the team, and the scope of its rules.
@@ -144,6 +200,7 @@ func (t *team) findScope(known map[entry]Identity) {
 		}
 	}
 	t.uniform = t.Scope != nil
+	t.widest = t.whole
 	if t.uniform || len(t.editors) == 0 || t.Name == "" {
 		return
 	}
@@ -151,16 +208,17 @@ func (t *team) findScope(known map[entry]Identity) {
 	t.uniform = !slices.ContainsFunc(t.editors, func(id Identity) bool { return id.Scope.String() != first.String() })
 	if t.uniform {
 		t.whole = first
+		t.widest = first
 		return
 	}
 	var all []selector
 	for _, id := range t.editors {
-		if id.Scope == nil {
-			return
-		}
 		all = append(all, selectorsOf(id.Scope)...)
 	}
-	t.whole = anyOf(all)
+	t.widest = anyOf(all) // The editors differ, so at least one has a scope.
+	if !slices.ContainsFunc(t.editors, func(id Identity) bool { return id.Scope == nil }) {
+		t.whole = t.widest
+	}
 }
 
 // membership is what a credential can do as a member of its team.
@@ -169,7 +227,8 @@ type membership struct {
 	teams               map[string]*team // all of them, for an admin who acts for one
 	listed              *scope.Scope     // the credential's own scope, if that narrows the scope of a defined team
 	reads, writes, owns *scope.Scope
-	sharesLimits        bool // it has no limits of its own, and is charged to the team
+	label               string // the value of TeamLabel that it reads
+	sharesLimits        bool   // it has no limits of its own, and is charged to the team
 }
 
 // member returns a credential with the scopes and limits that it has in its team.
@@ -183,6 +242,7 @@ func (a *Authenticator) member(id Identity) Identity {
 	if a.HasTeams() { // Otherwise, no series can have TeamLabel.
 		m.reads = t.withResults(id.Scope, nil)
 		m.owns = t.withResults(id.Scope, t.shared)
+		m.label = t.resultLabels(id.Scope).Get(TeamLabel)
 	}
 	m.sharesLimits = id.Limits == quota.Limits{} && t.Limits != quota.Limits{}
 	id.Limits = id.Limits.WithDefaults(t.Limits)
@@ -190,15 +250,15 @@ func (a *Authenticator) member(id Identity) Identity {
 	return id
 }
 
-// caller returns the account that the team's credentials and rules share.
+// caller returns the account that the team's credentials share.
 func (t *team) caller() *quota.Caller {
 	return &quota.Caller{ID: entryOf("team", t.Name, ""), Name: "team:" + t.Name, Limits: t.Limits}
 }
 
-// ruleLimits returns the account of the team's stored rules. Without limits of the team, a rule can read as many
-// samples as a query of the least restricted editor.
+// ruleLimits returns the account of the team's stored rules, which its senders cannot use up. Without limits of the
+// team, a rule can read as many samples as a query of the least restricted editor.
 func (t *team) ruleLimits() *quota.Caller {
-	c := t.caller()
+	c := &quota.Caller{ID: entryOf("rules", t.Name, ""), Name: "rules:" + t.Name, Limits: t.Limits}
 	if t.Limits != (quota.Limits{}) {
 		return c
 	}
@@ -206,7 +266,8 @@ func (t *team) ruleLimits() *quota.Caller {
 		switch {
 		case t.Name == "" && id.Role == Admin: // the rules of an admin without a team are the operator's
 		case id.Limits.QuerySamples == 0:
-			return t.caller()
+			c.Limits.QuerySamples = 0
+			return c
 		default:
 			c.Limits.QuerySamples = max(c.Limits.QuerySamples, id.Limits.QuerySamples)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -51,21 +52,22 @@ func TestScopeOfStoredWork(t *testing.T) {
 		now   *Authenticator
 		want  string // "suspended", or the scope
 	}{
-		"renamed and widened":           {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("new", wide)), wide},
-		"defined later":                 {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, defined, shop("new", "")), wide},
-		"keeps the filter of a proxy":   {OwnerOf(requestOf(t, one, "ci", `{a="1"}`)), withTeams(t, nil, shop("ci", wide)), `{a="1"} and ` + wide},
-		"another editor is added":       {OwnerOf(requestOf(t, one, "ci", "")), two, narrow},
-		"only an unrestricted one left": {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("root", "")), narrow},
-		"only a reader left":            {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, reader), narrow},
-		"team removed":                  {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, editorToken(t, "ci", "bank", narrow)), "suspended"},
-		"authentication removed":        {OwnerOf(requestOf(t, one, "ci", "")), nil, "suspended"},
-		"editors differ, one renamed":   {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("new", narrow), shop("dev", other)), narrow},
-		"editors differ, one removed":   {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("dev", other)), "suspended"},
-		"tenant changed":                {OwnerOf(requestOf(t, withTeams(t, nil, shop("ci", `{tenant="a"}`)), "ci", "")), withTeams(t, nil, shop("ci", `{tenant="b"}`)), "suspended"},
-		"released":                      {released, one, narrow},
-		"released, renamed":             {released, withTeams(t, nil, shop("new", narrow)), narrow},
-		"released, widened":             {released, withTeams(t, defined, shop("ci", "")), wide},
-		"released with a filter":        {&Owner{Author: released.Author, Scope: `{a="1"} and ` + narrow}, withTeams(t, nil, shop("ci", "")), `{a="1"} and ` + narrow},
+		"renamed and widened":            {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("new", wide)), wide},
+		"defined later":                  {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, defined, shop("new", "")), wide},
+		"keeps the filter of a proxy":    {OwnerOf(requestOf(t, one, "ci", `{a="1"}`)), withTeams(t, nil, shop("ci", wide)), `{a="1"} and ` + wide},
+		"another editor is added":        {OwnerOf(requestOf(t, one, "ci", "")), two, narrow},
+		"only an unrestricted one left":  {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, shop("root", "")), narrow},
+		"only a reader left":             {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, reader), narrow},
+		"team removed":                   {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, nil, editorToken(t, "ci", "bank", narrow)), "suspended"},
+		"authentication removed":         {OwnerOf(requestOf(t, one, "ci", "")), nil, "suspended"},
+		"editors differ, one renamed":    {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("new", narrow), shop("dev", other)), narrow},
+		"editors differ, one removed":    {OwnerOf(requestOf(t, two, "ci", "")), withTeams(t, nil, shop("dev", other)), narrow},
+		"defined with a narrower author": {OwnerOf(requestOf(t, one, "ci", "")), withTeams(t, defined, shop("ci", narrow)), narrow + " and " + wide},
+		"tenant changed":                 {OwnerOf(requestOf(t, withTeams(t, nil, shop("ci", `{tenant="a"}`)), "ci", "")), withTeams(t, nil, shop("ci", `{tenant="b"}`)), "suspended"},
+		"released":                       {released, one, narrow},
+		"released, renamed":              {released, withTeams(t, nil, shop("new", narrow)), narrow},
+		"released, widened":              {released, withTeams(t, defined, shop("ci", "")), wide},
+		"released with a filter":         {&Owner{Author: released.Author, Scope: `{a="1"} and ` + narrow}, withTeams(t, nil, shop("ci", "")), `{a="1"} and ` + narrow},
 	} {
 		access, err := c.now.AccessOf(c.owner)
 		if c.want == "suspended" {
@@ -79,9 +81,13 @@ func TestScopeOfStoredWork(t *testing.T) {
 
 func TestConfine(t *testing.T) {
 	const mixed = `({job="node"} or {ns=~"shop-.*"})`
+	support := editorToken(t, "support", "support", `{ns="f"}`)
+	support.Role = Read // It does not take the selector from its owner.
 	a := withTeams(t, nil, editorToken(t, "shop", "shop", mixed), editorToken(t, "platform", "platform", `{job="node"}`),
 		editorToken(t, "fixed", "fixed", `{ns="f"}`), editorToken(t, "multi", "multi", `{tenant=~"a|b"}`),
-		editorToken(t, "prod", "envs", `{env="prod"}`), editorToken(t, "dev", "envs", `{env="dev"}`))
+		editorToken(t, "prod", "envs", `{env="prod"}`), editorToken(t, "dev", "envs", `{env="dev"}`),
+		editorToken(t, "ab", "saas", `{org=~"a|b"}`), editorToken(t, "cd", "saas", `{org=~"c|d"}`), editorToken(t, "broad", "broad", `{app=~"x|y"}`), editorToken(t, "y", "y", `{app="y"}`),
+		editorToken(t, "one", "one", `({job="node"} or {ns="one"})`), editorToken(t, "mixed", "mixed", `({job="m"} or {ns=~"m.*"})`), support)
 	owner := func(token, narrowing string) *Owner { return OwnerOf(requestOf(t, a, token, narrowing)) }
 	released := &Owner{Author: Author{Name: "shop", Team: "shop"}, Scope: mixed}
 	for _, c := range []struct {
@@ -94,13 +100,24 @@ func TestConfine(t *testing.T) {
 		{owner("shop", ""), `{job="node",ns="shop-a"}`, `{job="node", ns="shop-a", strandline_team="shop"}`},
 		{owner("shop", ""), `{ns="shop-a",strandline_team="platform"}`, `{ns="shop-a", strandline_team="shop"}`},
 		{owner("shop", `{tenant="a"}`), `{ns="shop-a"}`, `{ns="shop-a", tenant="a"}`},
-		{owner("shop", `{tenant="a"}`), `{ns="shop-a",tenant="b"}`, `{ns="shop-a", strandline_team="shop", tenant="a"}`},
+		{owner("shop", `{tenant="a"}`), `{ns="shop-a",tenant="b"}`, `{exported_tenant="b", ns="shop-a", tenant="a"}`},
 		{released, `{job="node"}`, `{job="node"}`},
 		{released, `{}`, `{strandline_team="shop"}`},
 		{owner("fixed", ""), `{}`, `{ns="f"}`},
-		{owner("fixed", ""), `{ns="other"}`, `{ns="other", strandline_team="fixed"}`},
-		{owner("multi", ""), `{tenant="c"}`, `{strandline_team="multi"}`},
-		{owner("dev", ""), `{env="prod"}`, `{env="dev", strandline_team="envs"}`},
+		{owner("fixed", ""), `{ns="other"}`, `{exported_ns="other", ns="f"}`},
+		{owner("multi", ""), `{tenant="c"}`, `{exported_tenant="c", strandline_team="multi"}`},
+		{owner("dev", ""), `{env="prod"}`, `{env="dev", exported_env="prod"}`},
+		{owner("shop", ""), `{ns="pay"}`, `{exported_ns="pay", strandline_team="shop"}`},
+		{owner("shop", ""), `{job="node",ns="pay"}`, `{job="node", ns="pay", strandline_team="shop"}`},
+		{owner("ab", ""), `{}`, `{strandline_team="saas/DIGEST"}`},
+		{owner("broad", ""), `{app="x"}`, `{app="x"}`},
+		{owner("broad", ""), `{app="y"}`, `{app="y", strandline_team="broad"}`},
+		{owner("y", ""), `{app="y"}`, `{app="y"}`},
+		{owner("one", ""), `{}`, `{ns="one"}`},
+		{owner("one", ""), `{job="node"}`, `{job="node", strandline_team="one"}`},
+		{owner("mixed", ""), `{job="api"}`, `{job="api", strandline_team="mixed"}`},
+		{owner("mixed", ""), `{ns="f"}`, `{exported_ns="f", strandline_team="mixed"}`},
+		{OwnerAfter(requestOf(t, a, "shop", ""), released), `{job="node"}`, `{job="node"}`},
 	} {
 		access, err := a.AccessOf(c.owner)
 		require.NoError(t, err)
@@ -108,8 +125,8 @@ func TestConfine(t *testing.T) {
 		require.NoError(t, err)
 		b := labels.NewBuilder(result)
 		require.NoError(t, access.Confine(b))
-		require.Equal(t, c.want, b.Labels().String(), "%s of %+v", c.result, c.owner)
-		for _, viewer := range []string{"shop", "platform", "fixed", "multi", "prod", "dev"} {
+		require.Equal(t, c.want, regexp.MustCompile(`/[0-9a-f]{8}`).ReplaceAllString(b.Labels().String(), "/DIGEST"), "%s of %+v", c.result, c.owner)
+		for _, viewer := range []string{"shop", "platform", "fixed", "multi", "prod", "dev", "ab", "cd", "broad", "y", "one", "mixed"} {
 			if sees := scope.Of(requestOf(t, a, viewer, "")).Matches(b.Labels()); b.Get(TeamLabel) != "" {
 				require.Equal(t, viewer == c.owner.Author.Name, sees, "whether %s sees %s", viewer, c.want)
 			}

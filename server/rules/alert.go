@@ -125,7 +125,7 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 // evaluate implements Evaluate. If the samples may be incomplete, alerts that the query does not return keep their state.
 func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, incomplete bool) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
-	res, err := r.env.Query(ctx, r.spec.Query, ts.Add(-offset))
+	res, err := r.env.Query(ctx, r.spec.expression(ctx), ts.Add(-offset))
 	if err != nil {
 		return nil, err
 	}

@@ -210,7 +210,7 @@ func (r *backfillRun) checkUnfilled(ctx context.Context) {
 		for _, x := range g.rules {
 			for _, matchers := range x.unfilled {
 				selector := &parser.VectorSelector{LabelMatchers: matchers}
-				if v, err := run(g.access.Context(ctx), "count("+selector.String()+")", x.from); err != nil || len(v) == 0 {
+				if v, err := run(g.access.For(x.spec.Query).Context(ctx), "count("+selector.String()+")", x.from); err != nil || len(v) == 0 {
 					r.warn("input", fmt.Sprintf("%s reads %s, for which no samples were found at %s; alerts, paused rules and rules that you cannot edit are not backfilled",
 						x.spec.Name, selector, model.Moment(x.from.UnixMilli())))
 					return

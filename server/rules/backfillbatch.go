@@ -74,7 +74,7 @@ func (b *backfillBatch) timeOf(step int) time.Time {
 
 // run evaluates and stores the batch. After an error, it can be repeated with any number of steps.
 func (b *backfillBatch) run(ctx context.Context) error {
-	ctx, read := b.o.Budget.Hold(b.group.access.Context(ctx), budget.Request{Client: backfillClient, What: b.group.spec.Name})
+	ctx, read := b.o.Budget.Hold(ctx, budget.Request{Client: backfillClient, What: b.group.spec.Name})
 	defer read.Close()
 	read.AllowRestart(nil) // it then releases its memory to queries
 	b.series, b.memory.Read = map[string]*batchSeries{}, read
@@ -115,10 +115,10 @@ func (b *backfillBatch) seriesOf(key []byte) (s *batchSeries, relabeled bool, er
 // evaluate runs a rule at each step and stores the results. state is updated as by live evaluation.
 func (b *backfillBatch) evaluate(ctx context.Context, r *backfillRule, state *rule) error {
 	var downsampled notes
-	ctx = context.WithValue(ctx, notesKey{}, &downsampled)
+	ctx = context.WithValue(b.group.access.For(r.spec.Query).Context(ctx), notesKey{}, &downsampled)
 	run := EngineQuery(b.Engine, backfillClient)
 	if r.ranged && b.steps > 1 && !b.timeOf(b.steps).Before(r.from) {
-		res, err := b.Engine.Range(ctx, r.spec.Query, b.start, b.timeOf(b.steps-1), b.group.spec.Interval,
+		res, err := b.Engine.Range(ctx, r.spec.expression(ctx), b.start, b.timeOf(b.steps-1), b.group.spec.Interval,
 			query.QueryOptions{Client: backfillClient, Source: query.SourceRule, Rule: r.spec.Name, NoCache: true})
 		if err == nil {
 			defer res.Close()

@@ -94,7 +94,7 @@ const maxDeletionSelectors = 8
 // alternative of its scope.
 func (r *backfillRule) deletionSelectors(ms ...*labels.Matcher) string {
 	own, all := r.outputLabels(), [][]*labels.Matcher{append(r.outputMatchers(), ms...)}
-	for _, union := range r.group.access.Owns.Unions() {
+	for _, union := range r.group.access.For(r.spec.Query).Owns.Unions() {
 		if len(all)*len(union) > maxDeletionSelectors {
 			return "only those series of " + selectorOf(append(r.outputMatchers(), ms...)...) + " that are within the scope of the rule's team"
 		}

@@ -32,9 +32,11 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 	before := b.timeOf(-1).UnixMilli()
 	lookback := b.Engine.Options().LookbackDelta.Milliseconds()
 	var requests []*model.SelectRequest
+	access := b.group.access
 	kept := make([]labels.Labels, len(b.group.rules)) // the labels of each rule that are not dropped
 	for i, r := range b.group.rules {
 		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
+		access = access.For(r.spec.Query)
 		own := r.outputLabels()
 		kept[i] = own
 		if stored := b.StoredKey(model.AppendKey(nil, own)); stored == nil {
@@ -56,7 +58,7 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 		}
 		requests = append(requests, req)
 	}
-	selections, err := query.Scoped(b.Reader).SelectAll(scope.With(ctx, b.group.access.Owns), requests)
+	selections, err := query.Scoped(b.Reader).SelectAll(scope.With(ctx, access.Owns), requests)
 	if err != nil {
 		return err
 	}

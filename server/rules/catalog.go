@@ -218,18 +218,45 @@ func (c *Catalog) refreshLocked(changed bool) {
 		}
 		documents, byKey[r.Key] = append(documents, d), d
 	}
+	c.mu.byKey = byKey
+	documents = slices.DeleteFunc(documents, func(d *Document) bool { return isNewer(c.twinLocked(d), d) })
 	if !changed && slices.Equal(documents, c.mu.documents) {
 		return
 	}
-	c.mu.documents, c.mu.byKey = documents, byKey
+	c.mu.documents = documents
 	groups := slices.Clone(c.mu.configured)
+	recorded := recordedNames(documents)
 	for _, d := range documents {
-		groups = append(groups, d.Groups...)
+		for _, g := range d.Groups {
+			groups = append(groups, g.withOwnResults(recorded[d.Team]))
+		}
 		if d.Err != nil && d.Kind == groupKind {
 			groups = append(groups, invalidGroup(d, c.mu.defaults))
 		}
 	}
 	c.m.Set(groups)
+}
+
+// twinLocked returns the document with the same ID and tenant as d, but another key, or nil. A release that ignores
+// the tenant in a credential's scope creates one if it saves the document again.
+func (c *Catalog) twinLocked(d *Document) *Document {
+	if d.tenant == "" {
+		return nil
+	}
+	other := d.Origin
+	other.Tenant = ""
+	if d.Tenant == "" {
+		other.Tenant = d.tenant
+	}
+	if twin := c.mu.byKey[other.key()]; twin != nil && twin.tenant == d.tenant {
+		return twin
+	}
+	return nil
+}
+
+// isNewer reports whether a, which may be nil, was saved after b. Versions are decimal numbers.
+func isNewer(a, b *Document) bool {
+	return a != nil && cmp.Or(len(a.Version)-len(b.Version), strings.Compare(a.Version, b.Version)) > 0
 }
 
 // decodeDocument returns the document in a record, without its groups.
@@ -279,7 +306,11 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 		return nil, err
 	}
 	for i := range groups {
-		groups[i].Origin, groups[i].untrusted = &d.Origin, true
+		groups[i].Origin = &d.Origin
+		groups[i].untrusted = true
+		if d.Team != "" {
+			groups[i].findSelectors(p)
+		}
 	}
 	return groups, nil
 }

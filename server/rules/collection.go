@@ -190,7 +190,7 @@ func (c *Collection) keepsOwner(d *Document) bool {
 func (c *Collection) newOwner(o *Origin) (*auth.Owner, error) {
 	sameTenant := o.tenant == auth.ScopeOf(c.request).Fixed().Get(c.c.o.TenantLabel)
 	if sameTenant && (o.Team == "" || o.Team == auth.Of(c.request).Team) {
-		return auth.OwnerOf(c.request), nil
+		return auth.OwnerAfter(c.request, o.Owner), nil
 	}
 	if versions, _ := c.Versions(o.ID); len(versions) > 0 {
 		if last, err := c.ReadVersion(o.ID, versions[0].Version); err == nil && c.visibility(last) == Visible {
@@ -263,7 +263,7 @@ func (c *Collection) checkLimits(d *Document) error {
 	if after.documents > max(before.documents, fair.Share(maxTeamDocuments, others.documents)) ||
 		after.rules > max(before.rules, fair.Share(maxTeamRules, others.rules)) ||
 		after.bytes > max(before.bytes, fair.Share(maxTeamBytes, others.bytes)) {
-		return fmt.Errorf("limit of stored rules reached (%d groups, %d rules or %d MiB per team or tenant, less half of what the team's other tenants use); "+
+		return fmt.Errorf("limit of stored rules reached (%d groups, %d rules or %d MiB per team or tenant, or fewer if the team's other tenants have many); "+
 			"delete some, or move them to rule-files", maxTeamDocuments, maxTeamRules, maxTeamBytes>>20)
 	}
 	return nil
@@ -281,11 +281,16 @@ func (c *Collection) Delete(id, version string) error {
 	if c.visibility(d) != Visible {
 		return fmt.Errorf("cannot delete %.200q: %w", id, auth.ErrNarrowScope)
 	}
-	var sent []model.Change
-	for _, g := range d.Groups {
-		sent = append(sent, model.Change{Key: g.sentKey(), Delete: true})
+	var related []model.Change
+	c.c.mu.Lock()
+	if twin := c.c.twinLocked(d); twin != nil {
+		related = append(related, model.Change{Key: twin.key(), Delete: true})
 	}
-	return c.change(d.setID(), version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, d.setID(), rev, sent...) })
+	c.c.mu.Unlock()
+	for _, g := range d.Groups {
+		related = append(related, model.Change{Key: g.sentKey(), Delete: true})
+	}
+	return c.change(d.setID(), version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, d.setID(), rev, related...) })
 }
 
 // change calls apply with the revision that a document must have. Without a version, the last writer wins.
@@ -332,7 +337,7 @@ func Fail(rc *fasthttp.RequestCtx, err error) {
 		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 	}
 	switch {
-	case is(auth.ErrNoTeam, auth.ErrNarrowScope, versioned.ErrOtherTeam, errOtherTenant):
+	case is(auth.ErrNoTeam, auth.ErrNoTeamScope, auth.ErrNarrowScope, versioned.ErrOtherTeam, errOtherTenant):
 		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
 		return
 	case is(errNoDocument, errNoGroups, errNoBackfill, errNoBackfillRule, versioned.ErrNoVersion):

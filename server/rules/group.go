@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
-	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -25,7 +24,7 @@ type group struct {
 	m     *metrics
 	rules []*rule
 	log   *slog.Logger
-	slots *fair.Slots // of the Manager; the operator's groups do not use it
+	slots *ruleSlots // of the Manager; the operator's groups do not use it
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
 	staleCharge *stateCharge
@@ -77,21 +76,24 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	denied = cmp.Or(g.spec.invalid, denied)
 	var unsynced error // why a query may not see all earlier writes
 	if denied == nil {
-		ctx = g.o.contextOf(ctx, access)
 		unsynced = g.o.Sync(ctx, nil)
 	}
 	for i, r := range g.rules {
 		if ctx.Err() != nil {
 			return
 		}
+		ruleCtx := ctx
 		err := denied
+		if err == nil {
+			ruleCtx = g.o.contextOf(ctx, access.For(r.spec.Query))
+		}
 		if err == nil && !r.spec.constant {
 			err = unsynced
 		}
 		if denied == nil && unsynced == nil {
-			g.skipEmptyRestore(ctx, r)
+			g.skipEmptyRestore(ruleCtx, r)
 			if r.skipped {
-				g.continueAlerts(ctx, r, ts)
+				g.continueAlerts(ruleCtx, r, ts)
 			}
 		}
 		at := g.o.Clock.Now()
@@ -99,7 +101,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		o := outcome{health: HealthGood, at: at, invalid: denied != nil}
 		if err == nil {
 			var applied model.Applied
-			n, applied, err = g.evaluateRule(context.WithValue(ctx, notesKey{}, &o.notes), r, ts, written)
+			n, applied, err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, ts, written)
 			o.invalid = err != nil && !isOutage(err)
 			if unsynced == nil && len(applied) > 0 {
 				unsynced = g.o.Sync(ctx, applied)
@@ -130,7 +132,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 // evaluateRule returns the number of samples in the rule's result, and the log entries that store them.
 func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written map[string]struct{}) (n int, applied model.Applied, err error) {
 	t := ts.Add(-g.spec.Offset)
-	releaseSlot, err := g.slots.Acquire(ctx, g.spec.party())
+	releaseSlot, err := g.slots.acquire(ctx, g.spec.party(), r)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -151,7 +153,9 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 		r.incomplete = incomplete
 		g.notify(r, ts)
 	}
-	g.busy += g.o.Clock.Now().Sub(start)
+	took := g.o.Clock.Now().Sub(start)
+	g.busy += took
+	r.wasQuick = err == nil && took < min(quickRule, g.spec.Interval/10)
 	releaseSlot()
 	if err != nil {
 		return 0, nil, err

@@ -3,7 +3,6 @@ package rules
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -12,19 +11,14 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
-
-	"github.com/strandline-db/strandline/server/internal/fair"
 )
-
-// minPartySlots is the minimum number of concurrent queries for the rules of one owner. Some wait for other nodes.
-const minPartySlots = 4
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
 type Manager struct {
 	o       *Options
 	metrics *metrics
 	pool    *statePool // nil: no limit
-	slots   fair.Slots
+	slots   *ruleSlots
 	ctx     context.Context
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
@@ -56,7 +50,7 @@ func New(o *Options) (*Manager, error) {
 		return nil, err
 	}
 	m := &Manager{o: &opts, changed: make(chan struct{}, 1), first: true}
-	m.slots.PerParty = max(minPartySlots, runtime.GOMAXPROCS(0))
+	m.slots = newRuleSlots()
 	var err error
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
 		return nil, err
@@ -183,7 +177,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 		o = localOptions(m.o, s)
 	}
 	r := &running{group: newGroup(s, o, m.metrics)}
-	r.slots = &m.slots
+	r.slots = m.slots
 	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {
 		return r

@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Origin identifies a stored document and its owner. It is immutable.
@@ -48,8 +47,8 @@ func (o Origin) Listed() *Origin {
 // SavedAccess returns the team and the scope with which a document was saved, which stand for its access while it
 // is suspended.
 func (o *Origin) SavedAccess() *auth.Access {
-	saved, _ := scope.FromString(o.owner().Scope) // Catalog.AccessOf reports the error
-	return auth.NewAccess(o.Team, saved)
+	access, _ := o.Owner.SavedAccess() // Catalog.AccessOf reports the error
+	return access
 }
 
 // party returns the owner with whose other groups a group shares slots, memory and limits. That of the operator's
@@ -72,10 +71,10 @@ func (g *GroupSpec) memoryParty() fair.Party {
 	return fair.Party{Group: "operator"}
 }
 
-// accessOf returns what the groups of a document can do now. A nil Origin is unrestricted.
+// accessOf returns what the groups of a document can do now. A nil Origin is the operator.
 func (o *Options) accessOf(origin *Origin) (*auth.Access, error) {
 	if origin == nil {
-		return &auth.Access{}, nil
+		return o.AccessOf(nil)
 	}
 	return o.AccessOf(origin.Owner)
 }
@@ -94,16 +93,13 @@ func (o *Options) contextOf(ctx context.Context, a *auth.Access) context.Context
 	return o.Quotas.ContextOf(a.Context(ctx), a.Caller)
 }
 
-// confineAlert is auth.Access.Confine for the labels of an alert, both of whose series must be in the scope.
+// confineAlert is auth.Access.ConfineAlert for the labels of an alert, both of whose series must be in the scope.
 func confineAlert(a *auth.Access, alert *labels.Builder) error {
-	if a.Scope == nil {
-		return nil
-	}
 	defer alert.Del(commonmodel.MetricNameLabel)
-	if err := a.Confine(alert.Set(commonmodel.MetricNameLabel, alertsMetric)); err != nil {
+	if err := a.ConfineAlert(alert.Set(commonmodel.MetricNameLabel, alertsMetric)); err != nil {
 		return err
 	}
-	return a.Confine(alert.Set(commonmodel.MetricNameLabel, forStateMetric))
+	return a.ConfineAlert(alert.Set(commonmodel.MetricNameLabel, forStateMetric))
 }
 
 // Visibility is how much a request can see of a group or an SLO, in addition to the results in its scope.

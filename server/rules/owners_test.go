@@ -10,11 +10,14 @@ import (
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -67,12 +70,14 @@ func TestOneOwnerCannotStarveOthers(t *testing.T) {
 				engine, err := query.New(data, nil)
 				require.NoError(t, err)
 				m, err := New(&Options{Query: read, Queryable: engine.Queryable(), Appender: data, Budget: b,
-					AccessOf: func(o *auth.Owner) (*auth.Access, error) { return auth.NewAccess(o.Author.Team, nil), nil }})
+					AccessOf: func(*auth.Owner) (*auth.Access, error) { return &auth.Access{}, nil }})
 				require.NoError(t, err)
 				defer m.Close()
 				groups := []GroupSpec{ownedGroup("bank", "", "g", "team"), ownedGroup("", "", "g", "operator")}
 				if c.tenants == 1 && c.bytes == 0 {
-					groups = append(groups, ownedGroup("shop", "quiet", "g", "tenant"))
+					watchdog := ownedGroup("shop", "t0", "watchdog", "same owner")
+					watchdog.Rules[0].constant = true
+					groups = append(groups, ownedGroup("shop", "quiet", "g", "tenant"), watchdog)
 				}
 				for i := range 300 {
 					groups = append(groups, ownedGroup("shop", fmt.Sprint("t", i%c.tenants), fmt.Sprint("g", i), "heavy"))
@@ -129,6 +134,29 @@ func TestTenantAtItsLimitBlocksNobodyElse(t *testing.T) {
 		}
 		require.Error(t, c.checkLimits(document(team, "c", "new", maxTeamRules)), "all tenants together are limited")
 	}
+}
+
+func TestGroupThatWasSavedTwiceForOneTenant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, "groups: []", &query.Options{})
+		c, store := h.catalog, h.catalog.o.Store
+		c.o.TenantLabel = "tenant"
+		c.SetDefaults(h.engine.Parser(), Defaults{Interval: time.Minute})
+		for i, key := range []string{"stored/groups//prod/ns/g", "stored/groups///ns/g"} { // by a new node, and then by an old one
+			value, err := versioned.Pack(fmt.Appendf(nil, `{"owner":{"scope":"{tenant=\"prod\"}"}}`+"\n"+`{"name":"g","rules":[{"record":"r","expr":"%d"}]}`, i))
+			require.NoError(t, err)
+			require.NoError(t, store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: key, Value: value}}}))
+		}
+		require.Len(t, c.Groups(), 1)
+		require.Equal(t, "1", c.Groups()[0].Rules[0].Query, "the later version must run")
+
+		rc := &fasthttp.RequestCtx{}
+		rc.QueryArgs().Set("tenant", "prod")
+		collection, err := c.For(rc, groupKind)
+		require.NoError(t, err)
+		require.NoError(t, collection.Delete("ns/g", ""))
+		require.Empty(t, c.Groups(), "the earlier version must not return")
+	})
 }
 
 func TestGroupVersionIsThatOfEarlierReleases(t *testing.T) {

@@ -37,6 +37,7 @@ type rule struct {
 	adopted     []labels.Labels // series of a failed node, until the first successful evaluation
 	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
 	incomplete  bool            // that query may have lacked samples because of an outage
+	wasQuick    bool            // the last evaluation; see ruleSlots
 	outage      outage          // of the rule's own writes, which can fail on shards whose state this node does not know
 	mu          struct {
 		sync.Mutex
@@ -97,7 +98,7 @@ func (r *rule) state() State {
 
 // record evaluates a recording rule at t.
 func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit int) (promql.Vector, error) {
-	v, err := query(context.WithValue(ctx, nameKey{}, r.spec.Name), r.spec.Query, t)
+	v, err := query(context.WithValue(ctx, nameKey{}, r.spec.Name), r.spec.expression(ctx), t)
 	if err != nil {
 		return nil, err
 	}

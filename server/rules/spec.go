@@ -17,6 +17,9 @@ type Spec struct {
 	Labels, Annotations labels.Labels
 	// constant means that the expression has no selectors, so it can be evaluated without the storage.
 	constant bool
+	// selectors and withOwnResults are set for the stored rules of teams; see ownresults.go.
+	selectors      *namedSelectors
+	withOwnResults string
 }
 
 // identity is what makes a rule the same one after a reload.
@@ -61,7 +64,7 @@ func (g *GroupSpec) equal(o *GroupSpec) bool {
 		return false
 	}
 	for i := range g.Rules {
-		if !g.Rules[i].equal(&o.Rules[i]) {
+		if !g.Rules[i].equal(&o.Rules[i]) || g.Rules[i].withOwnResults != o.Rules[i].withOwnResults {
 			return false
 		}
 	}

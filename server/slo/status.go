@@ -101,8 +101,8 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	if e.document != nil && now.Sub(time.Unix(e.document.Saved, 0)) < longInterval+shortInterval {
 		recorded = nil
 	}
-	if e.document != nil {
-		ctx = a.o.Catalog.Context(ctx, e.access)
+	if a.o.Catalog != nil {
+		ctx = a.o.Catalog.Context(ctx, e.access.For(e.Good+e.Total+e.ErrorRatio))
 	}
 	if e.err == nil {
 		s = a.status(ctx, e.Objective, recorded.of(e.Objective), now)

@@ -175,8 +175,12 @@ type entry struct {
 
 // entries returns all SLOs.
 func (a *API) entries() (list []entry) {
+	operator := &auth.Access{}
+	if a.o.Catalog != nil {
+		operator, _ = a.o.Catalog.AccessOf(nil) // The operator is never suspended.
+	}
 	for _, o := range *a.objectives.Load() {
-		list = append(list, entry{Objective: &o, access: &auth.Access{}})
+		list = append(list, entry{Objective: &o, access: operator})
 	}
 	for _, d := range a.documents() {
 		o, err := decodeStored(d.Team, d.ID, d.Text)

@@ -163,7 +163,7 @@ func (w *teamIsolation) checkSilenceCreation() {
 	for _, c := range w.clients {
 		for _, ls := range w.series {
 			body := `{"duration":"1h","comment":"c","labels":` + w.json(silenceLabels(ls)) + "}"
-			w.expect(c.token, map[bool]int{true: 201, false: 400}[w.owns(c, ls)], "POST", "/api/v1/silences", body)
+			w.expect(c.token, map[bool]int{true: 201, false: 400}[c.sees(ls)], "POST", "/api/v1/silences", body)
 		}
 	}
 }

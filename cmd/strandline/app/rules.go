@@ -140,7 +140,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
 	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
-		AccessOf: front.server.AccessOf, Quotas: front.server.Quotas(), Budget: env.budget,
+		AccessOf: front.server.AccessOf, TeamDiffers: o.TeamDiffers, Quotas: front.server.Quotas(), Budget: env.budget,
 		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster, c.Isolated), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Outages: o.Outages, Clock: o.Clock,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})

@@ -65,8 +65,8 @@ func sharedSelectorNotifications(a *auth.Authenticator, since time.Time) (list [
 	}
 	shared := a.SharedSelectors()
 	for _, selector := range slices.Sorted(maps.Keys(shared)) {
-		text := fmt.Sprintf("The selector %s is in the scope of several teams (%s), so none of them owns its series: they cannot silence its alerts, "+
-			"and the results of their rules get the label %s. Define the teams in teams, with the selector in the scope of at most one and in also-reads of the others.",
+		text := fmt.Sprintf("The selector %s is in the scope of several teams, so it counts as shared for %s: the results of new rules get the label %s. "+
+			"Define the teams in teams, with the selector in the scope of at most one and in also-reads of the others.",
 			selector, strings.Join(shared[selector], ", "), auth.TeamLabel)
 		list = append(list, api.Notification{Text: text, Date: since.UTC(), Active: true})
 	}

@@ -76,6 +76,37 @@ func TestTeamCannotChangeSharedSeries(t *testing.T) {
 	admin.write(forged)
 }
 
+// TestSameRulesInSeveralTeams installs the same chain of rules for two teams and for the operator.
+func TestSameRulesInSeveralTeams(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop")+token("platform", "editor", "team: platform")+token("root", "editor", ""))
+	c.as("admin").write(`load{job="node",instance="a"} 4`, `cpu{job="node",instance="a"} 1`)
+	const rules = `{record: cpus, expr: sum without (cpu) (cpu)}, {alert: Loaded, expr: load / cpus > 1, annotations: {from: %s}}`
+	const alert = `{alertname="Loaded", instance="a", job="node"`
+	c.as("shop").save(202, "g", fmt.Sprintf(rules, "shop")+`, {record: total, expr: sum(cpus)}, {record: heartbeat, expr: vector(1), labels: {namespace: pay}}`)
+	c.awaitNotified("shop", alert+`, strandline_team="shop"}`)
+	c.as("platform").save(202, "g", fmt.Sprintf(rules, "platform"))
+	c.as("admin").save(202, "g", `{record: ratio, expr: load / on (instance) cpus}, {alert: Missing, expr: absent(heartbeat), annotations: {from: operator}},
+	  {record: of_teams, expr: 'count(cpus{strandline_team!=""})'}`)
+	c.as("root").save(202, "forged", `{record: forged, expr: vector(1), labels: {strandline_team: shop}}`)
+	c.awaitNotified("platform", alert+"}")
+	c.awaitNotified("operator", `{alertname="Missing"}`)
+	c.awaitEvaluations(2)
+	for _, g := range c.as("admin").groups() {
+		for _, r := range g.Rules {
+			require.Equal(t, "ok", r.Health, "%s: %s", r.Name, r.LastError)
+		}
+	}
+	require.Equal(t, []string{alert + `, strandline_team="shop"}`}, c.am.notified("shop"))
+	require.Equal(t, []string{
+		`{__name__="forged", exported_strandline_team="shop"} 1`,
+		`{__name__="heartbeat", exported_namespace="pay", strandline_team="shop"} 1`,
+		`{__name__="of_teams"} 1`,
+		`{__name__="ratio", instance="a"} 4`,
+		`{__name__="total", strandline_team="shop"} 1`,
+	}, c.as("admin").query(`{__name__=~"total|ratio|of_teams|heartbeat|forged"}`))
+}
+
 func TestSelectorOfSeveralTeamsIsShared(t *testing.T) {
 	t.Parallel()
 	const scope = `team: %s, scope: ['{namespace="%[1]s"}', '{job="node"}']`
@@ -84,7 +115,7 @@ func TestSelectorOfSeveralTeamsIsShared(t *testing.T) {
 	c.as("shop").save(202, "g", `{record: copy, expr: load}`)
 	c.as("shop").awaitResult("copy", `{__name__="copy", job="node", strandline_team="shop"} 1`)
 	require.Empty(t, c.as("bank").query("copy"))
-	require.Contains(t, c.as("admin").get("/api/v1/notifications"), "several teams (bank, shop)")
+	require.Contains(t, c.as("admin").get("/api/v1/notifications"), "counts as shared for bank, shop")
 }
 
 func TestTenantsOfOneTeam(t *testing.T) {

@@ -59,6 +59,9 @@ func TestReleasedTeams(t *testing.T) {
 	require.Contains(t, as("prod", 0).send(200, "GET", "/config/v1/rules", ""), "Loaded")
 	require.Equal(t, "{}\n", as("dev", 0).send(200, "GET", "/config/v1/rules", ""))
 	as("prod", 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, rules: [{record: copy, expr: 2 * load}, {alert: Loaded, expr: load > 0}]}`)
+	as("shop", 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, limit: 9, rules: [{record: copy, expr: load}, {alert: Loaded, expr: load > 0}]}`)
+	as("shop", 0).await("/api/v1/rules", `"limit":9`)
+	require.Equal(t, want, writtenFromNowOn(0), "series after the groups were saved again")
 	for i := range c.nodes {
 		c.programs[i] = *latest
 		c.restart(t, i)

@@ -74,7 +74,7 @@ func TestStoredRules(t *testing.T) {
 	shop.send(202, "POST", root+"/ns", `{name: g, rules: [{alert: Own, expr: sum(load), annotations: {sum: '{{ query "sum(load)" | first | value }}'}},
   {alert: Foreign, expr: vector(1), labels: {tenant: b}}]}`)
 	require.Contains(t, shop.await("/api/v1/alerts", `{"alertname":"Own","tenant":"a"}`), `{"sum":"1"}`)
-	shop.await("/api/v1/alerts", `{"alertname":"Foreign","strandline_team":"shop","tenant":"a"}`)
+	shop.await("/api/v1/alerts", `{"alertname":"Foreign","exported_tenant":"b","tenant":"a"}`)
 	require.Contains(t, b.send(200, "GET", "/api/v1/alerts", ""), `"alerts":[]`)
 
 	admin.send(202, "POST", root+"/ns", `{name: g, rules: [{record: sorted, expr: 'sort_by_label(load, "a")'}]}`)
