@@ -20,6 +20,15 @@ type sizedRead struct {
 	// always is set if the request must succeed in every size, because its memory does not depend on that.
 	always bool
 	of     func(size int) heavyRead
+	// exceedsShare, unless it is 0, is the size from which the request holds more than one client can use,
+	// which is about 40% of the container. The earlier release can serve it with nearly all of the memory.
+	exceedsShare int
+}
+
+// upTo sets exceedsShare to the size after the given one.
+func (read sizedRead) upTo(size int) sizedRead {
+	read.exceedsShare = size + 1
+	return read
 }
 
 // readScenario is a data set and the requests for it.
@@ -61,30 +70,41 @@ func TestSizedReadsCoverRoutes(t *testing.T) {
 func (c *readScenario) run(t *testing.T) {
 	s := c.serve(t, program)
 	var earlier *strandline // started when the first request is rejected
+	serveEarlier := func() *strandline {
+		if earlier == nil || earlier.hasExited() {
+			earlier = c.serve(t, *previous)
+		}
+		return earlier
+	}
 	for _, read := range c.reads {
-		rejected := 0
-		for _, size := range read.sizes {
-			r := read.of(size)
-			name := fmt.Sprintf("%s %s, size %d", r.route, r.name, size)
-			status, text := r.sendWhenIdle(t, s)
-			t.Logf("%s: %d, peak %d MiB", name, status, checkPeak(t, s)>>20)
-			switch {
-			case status == http.StatusOK && rejected > 0:
-				t.Errorf("%s succeeded, but size %d was rejected", name, rejected)
-			case status == http.StatusOK, rejected > 0:
-			case read.always, status != http.StatusUnprocessableEntity:
-				t.Errorf("%s: %d %s", name, status, text)
-			default:
-				rejected = size
-				if earlier == nil || earlier.hasExited() {
-					earlier = c.serve(t, *previous)
-				}
-				takePeak(t, earlier)
-				if status, _ := r.sendWhenIdle(t, earlier); status != http.StatusOK {
-					t.Logf("%s: the earlier release responds with %d", name, status)
-				} else if peak := takePeak(t, earlier); peak <= containerBytes {
-					t.Errorf("%s: %s, but the earlier release serves it in %d MiB", name, text, peak>>20)
-				}
+		read.check(t, s, serveEarlier)
+	}
+}
+
+// check sends the request in each size.
+func (read *sizedRead) check(t *testing.T, s *strandline, serveEarlier func() *strandline) {
+	rejected := 0
+	for _, size := range read.sizes {
+		r := read.of(size)
+		name := fmt.Sprintf("%s %s, size %d", r.route, r.name, size)
+		status, text := r.sendWhenIdle(t, s)
+		t.Logf("%s: %d, peak %d MiB", name, status, checkPeak(t, s)>>20)
+		switch {
+		case status == http.StatusOK && rejected > 0:
+			t.Errorf("%s succeeded, but size %d was rejected", name, rejected)
+		case status == http.StatusOK, rejected > 0:
+		case read.always, status != http.StatusUnprocessableEntity:
+			t.Errorf("%s: %d %s", name, status, text)
+		case read.exceedsShare > 0 && size >= read.exceedsShare:
+			rejected = size
+		default:
+			rejected = size
+			earlier := serveEarlier()
+			takePeak(t, earlier)
+			if status, _ := r.sendWhenIdle(t, earlier); status != http.StatusOK {
+				t.Logf("%s: the earlier release responds with %d", name, status)
+			} else if peak := takePeak(t, earlier); peak <= containerBytes {
+				t.Errorf("%s: %s, but the earlier release serves it in %d MiB", name, text, peak>>20)
 			}
 		}
 	}
@@ -174,7 +194,7 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 	waves := func(size int) string { return fmt.Sprintf("[0-%d]", size/podsPerWave-1) }
 	// read replaces SERIES in the parameters and the body of a request with a selector.
 	read := func(always bool, r heavyRead, pairs ...any) sizedRead {
-		return sizedRead{sizes, always, func(size int) heavyRead {
+		return sizedRead{sizes: sizes, always: always, of: func(size int) heavyRead {
 			r, selector := r, fmt.Sprintf("%s{wave=~'%s'}", cpuMetric, waves(size))
 			r.params = strings.ReplaceAll(form(pairs...), "SERIES", form("", selector)[1:])
 			r.body = strings.ReplaceAll(r.body, "SERIES", selector)
@@ -191,7 +211,7 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 		return read(always, heavyRead{route: route}, append(pairs, "match[]", "SERIES")...)
 	}
 	remoteRead := func(always bool, response prompb.ReadRequest_ResponseType) sizedRead {
-		return sizedRead{sizes, always, func(size int) heavyRead {
+		return sizedRead{sizes: sizes, always: always, of: func(size int) heavyRead {
 			raw, err := (&prompb.ReadRequest{AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{response}, Queries: []*prompb.Query{{
 				EndTimestampMs: now.UnixMilli(), Matchers: []*prompb.LabelMatcher{{Type: prompb.LabelMatcher_RE, Name: "wave", Value: waves(size)}},
 			}}}).Marshal()
@@ -199,7 +219,7 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 			return heavyRead{route: "/api/v1/read", name: response.String(), method: http.MethodPost, body: string(snappy.Encode(nil, raw))}
 		}}
 	}
-	podList := sizedRead{[]int{4000, 16_000, 32_000}, true, func(size int) heavyRead {
+	podList := sizedRead{sizes: []int{4000, 16_000, 32_000}, always: true, of: func(size int) heavyRead {
 		pods := make([]string, size)
 		for i := range pods {
 			pods[i] = podName(i)
@@ -212,8 +232,8 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 			add(containerSeries(cpuMetric, pod, start, 5*time.Minute, 3))
 		}
 	}, []sizedRead{
-		query(true, "count by (namespace) (SERIES)"), query(true, "topk(5, SERIES)"), query(false, "SERIES"), query(false, "SERIES[1h]"), podList,
-		graph(true, "sum(round(rate(SERIES[15m])))"), graph(false, "count(SERIES / on (pod) SERIES)"),
+		query(true, "count by (namespace) (SERIES)"), query(true, "topk(5, SERIES)"), query(false, "SERIES"), query(false, "SERIES[1h]").upTo(60_000), podList,
+		graph(true, "sum(round(rate(SERIES[15m])))"), graph(false, "count(SERIES / on (pod) SERIES)").upTo(60_000),
 		matching(true, "/api/v1/export"), matching(true, "/api/v1/export", "format", "csv"),
 		matching(false, "/federate"), matching(false, "/api/v1/series"), matching(false, "/api/v1/labels"), matching(false, "/api/v1/status/tsdb"),
 		read(false, heavyRead{route: "/api/v1/label/{name}/values", path: "/api/v1/label/id/values"}, "match[]", "SERIES"),
@@ -221,11 +241,11 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 		matching(false, "/api/v1/search/label_values", "label", "pod"),
 		matching(false, "/api/v1/changes", "start", start.Unix(), "end", now.Unix()),
 		read(true, heavyRead{route: "/api/v1/query_exemplars"}, "query", "SERIES"),
-		remoteRead(false, prompb.ReadRequest_SAMPLES), remoteRead(true, prompb.ReadRequest_STREAMED_XOR_CHUNKS),
+		remoteRead(false, prompb.ReadRequest_SAMPLES).upTo(60_000), remoteRead(true, prompb.ReadRequest_STREAMED_XOR_CHUNKS),
 		read(false, heavyRead{route: "/api/v1/metrics/realtime"}, "metrics", "SERIES"),
 		read(false, heavyRead{route: "/api/v1/metrics/historical"}, "metric", "SERIES", "period", "1h", "granularity", "5m"),
 		read(false, heavyRead{route: "/api/v1/slo_preview"}, "definition", `{"target":99,"good":"SERIES","total":"SERIES"}`),
-		{sizes[len(sizes)-1:], false, func(int) heavyRead { return heavyRead{route: "/api/v1/status/metric_costs"} }},
+		{sizes: sizes[len(sizes)-1:], of: func(int) heavyRead { return heavyRead{route: "/api/v1/status/metric_costs"} }},
 		read(false, heavyRead{route: "/api/v1/live/sse", subscriptions: 1}, "query", "sum(SERIES)"),
 		read(false, heavyRead{route: "/api/v1/live", subscriptions: 1, body: `{"op":"set","subs":[{"id":"a","query":"max(SERIES)"}]}`}),
 		read(false, heavyRead{route: "/api/v1/metrics/stream", subscriptions: 1, body: `{"action":"subscribe","metric":"SERIES"}`}),
@@ -236,11 +256,8 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 func churnScenario(now time.Time) readScenario {
 	const podsPerDay, day = 6000, 24 * time.Hour
 	days := []int{7, 14, 21, 30}
-	last := func(route string, pairs ...any) sizedRead {
-		return sizedRead{days, true, func(size int) heavyRead {
-			length := time.Duration(size) * day
-			return heavyRead{route: route, params: form(append(pairs, "start", now.Add(-length).Unix(), "end", now.Unix(), "step", (length / 1000).Seconds())...)}
-		}}
+	last := func(days int, pairs ...any) string {
+		return form(append(pairs, "start", now.Add(-time.Duration(days)*day).Unix(), "end", now.Unix())...)
 	}
 	return readScenario{"churn", func(add func(prompb.TimeSeries)) {
 		pods := podsPerDay * slices.Max(days)
@@ -248,8 +265,12 @@ func churnScenario(now time.Time) readScenario {
 			add(containerSeries(cpuMetric, pod, now.Add(-2*time.Hour-time.Duration(pods-pod)*(day/podsPerDay)), 15*time.Minute, 8))
 		}
 	}, []sizedRead{
-		last("/api/v1/query_range", "query", "sum(rate("+cpuMetric+"[1h]))"),
-		last("/api/v1/export", "match[]", cpuMetric),
+		{sizes: days, always: true, of: func(days int) heavyRead {
+			return heavyRead{route: "/api/v1/query_range", params: last(days, "query", "sum(rate("+cpuMetric+"[1h]))", "step", days*24*3600/1000)}
+		}},
+		{sizes: days, always: true, of: func(days int) heavyRead {
+			return heavyRead{route: "/api/v1/export", params: last(days, "match[]", cpuMetric)}
+		}},
 	}}
 }
 
@@ -257,7 +278,7 @@ func churnScenario(now time.Time) readScenario {
 func histogramScenario(now time.Time) readScenario {
 	start, bounds := now.Add(-time.Hour), strings.Fields("0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 +Inf")
 	graph := func(expr string) sizedRead {
-		return sizedRead{[]int{240, 720, 1440}, false, func(steps int) heavyRead {
+		return sizedRead{sizes: []int{240, 480, 720, 1440}, of: func(steps int) heavyRead {
 			return heavyRead{route: "/api/v1/query_range", name: expr,
 				params: form("query", expr, "start", start.Unix(), "end", now.Unix(), "step", time.Hour.Seconds()/float64(steps))}
 		}}
@@ -268,6 +289,6 @@ func histogramScenario(now time.Time) readScenario {
 		}
 	}, []sizedRead{
 		graph("histogram_quantile(0.99, rate(latency_bucket[15m]))"),
-		graph("histogram_quantile(0.99, sum by (le, pod) (rate(latency_bucket[15m])))"),
+		graph("histogram_quantile(0.99, sum by (le, pod) (rate(latency_bucket[15m])))").upTo(480),
 	}}
 }
