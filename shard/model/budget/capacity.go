@@ -61,9 +61,9 @@ func (b *Budget) SetCapacity(capacity, usable int64) {
 
 // CancelLargest cancels the largest running read, and reports whether there is one. It is for a process whose
 // heap is nearly full, because some read uses more memory than it has reserved. That may be another read, so a
-// read that can restart gets a second attempt, and only then fails with a *model.LimitError. A rule is canceled
-// only if no large read of another class is running.
-func (b *Budget) CancelLargest() bool {
+// read that can restart gets a second attempt, and only then fails with a *model.LimitError. Small reads and
+// the class Rule are canceled only if urgent is set and no other read is running.
+func (b *Budget) CancelLargest(urgent bool) bool {
 	if b == nil {
 		return false
 	}
@@ -76,7 +76,7 @@ func (b *Budget) CancelLargest() bool {
 		return (a.state == Running || large(a)) && now.Sub(a.since) >= minCulpritAge
 	}
 	victim := b.largest(func(a *account) bool { return suspect(a) && large(a) && a.Class != Rule })
-	if victim == nil {
+	if victim == nil && urgent {
 		victim = b.largest(suspect)
 	}
 	if victim == nil {

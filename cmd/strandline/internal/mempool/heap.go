@@ -75,8 +75,11 @@ type guard struct {
 	inUse      int64 // at the last cancellation
 }
 
-// overfull reports whether the live heap leaves the collector too little headroom, or the collector has fallen behind.
-func overfull(h Heap, limit int64) bool { return h.Live > limit/10*9 || h.InUse > limit+limit/50 }
+// overfull reports whether the live heap leaves the collector too little headroom, or the heap has exceeded the limit.
+func overfull(h Heap, limit int64) bool { return h.Live > limit/10*9 || exceeded(h, limit) }
+
+// exceeded reports whether the collector has failed to keep the heap within the limit.
+func exceeded(h Heap, limit int64) bool { return h.InUse > limit+limit/50 }
 
 // due reports whether to cancel a read. It does not if the consumers that cannot be canceled explain the size of the heap.
 func (g *guard) due(h Heap, u *usage, limit int64) bool {

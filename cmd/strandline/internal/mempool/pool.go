@@ -100,7 +100,8 @@ func (p *Pool) balance() (fits bool) {
 	setLimits(c.State, l.state)
 	c.SetSeriesLimit(l.series, l.samples)
 	p.reads.SetCapacity(l.reads, l.usableReads)
-	if p.mu.guard.due(heap, &u, p.sizes.Limit) && p.reads.CancelLargest() {
+	// A flush or a compaction can make the heap of a full server overfull, which must not stop rules and small queries.
+	if p.mu.guard.due(heap, &u, p.sizes.Limit) && p.reads.CancelLargest(exceeded(heap, p.sizes.Limit)) {
 		p.mu.guard.canceled(heap)
 		p.mu.canceled++
 	}

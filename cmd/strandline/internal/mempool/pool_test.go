@@ -124,6 +124,19 @@ func TestFullHeapCancelsTheLargestRead(t *testing.T) {
 	})
 }
 
+func TestRuleIsCanceledOnlyAboveTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		ctx, rule, err := f.reads.Admit(t.Context(), budget.Request{Class: budget.Rule})
+		require.NoError(t, err)
+		defer rule.Close()
+		f.collect(430 * mib)
+		require.NoError(t, ctx.Err())
+		f.collect(480 * mib)
+		require.Error(t, ctx.Err())
+	})
+}
+
 func TestReadsContinueIfSeriesFillTheHeap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
