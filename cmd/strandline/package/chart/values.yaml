@@ -12,8 +12,8 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The server divides its memory limit between series, scraping and queries. The minimum is 512Mi.
-# Three pods with 2Gi hold about 750,000 series, enough to monitor 1,500 pods. With 512Mi, they hold only 60,000.
+# Series, scraping and queries share the memory limit. The minimum is 512Mi.
+# Three pods with 2Gi hold about 1.2 million series, enough to monitor 2,000 pods.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
