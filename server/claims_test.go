@@ -24,6 +24,7 @@ func TestUnverifiedEmail(t *testing.T) {
 		{claims{"email_verified": "true"}, nil, 303},
 		{nil, nil, 303},
 		{claims{"email_verified": false}, nil, 403},
+		{nil, claims{"sub": "u1", "email_verified": false}, 403},
 		{claims{"email_verified": "false"}, nil, 403},
 		{claims{"email_verified": false}, claims{"sub": "u1", "email": "ann@example.org"}, 403},
 		{claims{"email": nil, "email_verified": true}, claims{"sub": "u1", "email": "ann@example.org", "email_verified": false}, 403},

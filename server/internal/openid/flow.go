@@ -81,7 +81,8 @@ func (p *Provider) Exchange(ctx context.Context, f *Flow, code, optional, requir
 		return nil, fmt.Errorf("the ID token was issued to another client (azp is %.100q)", party)
 	}
 	incomplete := required != "" && len(c.Strings(required)) == 0 && !c.IsOmitted(required) && !c.IsUnverified(required)
-	if (incomplete || len(c.Strings(optional)) == 0 || c.IsOmitted(required)) && discovery.UserInfoEndpoint() != "" {
+	mayBeUnverified := required == "email" && c.token["email_verified"] == nil
+	if (incomplete || mayBeUnverified || len(c.Strings(optional)) == 0 || c.IsOmitted(required)) && discovery.UserInfoEndpoint() != "" {
 		err := c.addUserInfo(ctx, discovery, tokens)
 		p.userInfo.count(err != nil && incomplete)
 		if incomplete { // AD FS rejects its own access tokens there.
