@@ -82,7 +82,7 @@ type Access struct {
 	ownFixed     labels.Labels // the labels that all series have which it owns without TeamLabel
 	guardsLabel  bool          // it has no resultLabels, and must not set TeamLabel either
 	// These are the selectors of the team; see its fields with the same names.
-	own, shared, foreign, nested []selector
+	own, shared, foreign, nested, crossing []selector
 }
 
 // NewAccess returns the access of work that has a scope, but no label for results outside it.
@@ -105,6 +105,7 @@ func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 		a.shared = shared
 		a.foreign = t.foreign
 		a.nested = t.nested
+		a.crossing = t.crossing
 	case t.hasTeams: // A team's results must not change those of the operator.
 		a.Reads = s.Narrow(scope.New(selector{equal(TeamLabel, "")}))
 		a.Owns = a.Reads

@@ -92,7 +92,7 @@ func OwnerOf(request context.Context) *Owner {
 // its results until its team is defined, because other rules may depend on them.
 func OwnerAfter(request context.Context, previous *Owner) *Owner {
 	o, m := OwnerOf(request), Of(request).membership
-	if o != nil && previous != nil && previous.Basis == "" && m != nil && m.team.Scope == nil && len(m.team.shared)+len(m.team.nested) > 0 {
+	if o != nil && previous != nil && previous.Basis == "" && m != nil && m.team.Scope == nil && len(m.team.shared)+len(m.team.foreign) > 0 {
 		return &Owner{Author: o.Author, Scope: o.Scope}
 	}
 	return o
@@ -170,6 +170,7 @@ func (t *team) access(o *Owner) (*Access, error) {
 	if o.Basis == "" && t.Scope == nil { // It continues with the series that it had before the upgrade.
 		access := t.newAccess(s, nil)
 		access.nested = nil
+		access.crossing = nil
 		return access, nil
 	}
 	return t.newAccess(s, t.shared), nil

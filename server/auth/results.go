@@ -131,7 +131,7 @@ func (a *Access) confine(result *labels.Builder, isAlert bool) error {
 	switch {
 	case a.resultLabels.IsEmpty() && !a.Owns.Matches(ls):
 		return fmt.Errorf("%w: %.300s does not match %.300s; keep the labels of the scope in the expression, or add them to the rule's labels", ErrOutsideScope, ls, a.Scope)
-	case a.resultLabels.IsEmpty(), a.keepsLabels(ls):
+	case a.resultLabels.IsEmpty(), a.keepsLabels(ls, isAlert):
 		return nil
 	}
 	// A copy of a shared series keeps its labels for joins. Those of an alert would route it to another team.
@@ -141,7 +141,7 @@ func (a *Access) confine(result *labels.Builder, isAlert bool) error {
 			export(result, l.Name)
 		}
 	})
-	if !a.keepsLabels(a.addFixed(result)) {
+	if !a.keepsLabels(a.addFixed(result), isAlert) {
 		a.resultLabels.Range(func(l labels.Label) { result.Set(l.Name, l.Value) })
 	}
 	return nil
@@ -184,8 +184,11 @@ func (a *Access) isForeign(l labels.Label) bool {
 // keepsLabels reports whether the team owns a series without TeamLabel. It does not if another team has a narrower
 // selector for it. Neither does it if the series also matches a shared selector by another label, because label_replace
 // could otherwise add series to the sums of other teams.
-func (a *Access) keepsLabels(ls labels.Labels) bool {
+func (a *Access) keepsLabels(ls labels.Labels, isAlert bool) bool {
 	if ls.Has(TeamLabel) || !a.Owns.Matches(ls) || matchesAny(a.nested, ls) {
+		return false
+	}
+	if isAlert && matchesAny(a.crossing, ls) { // Two teams own it, and each could resolve the other's alert.
 		return false
 	}
 	for _, shared := range a.shared {

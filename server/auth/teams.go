@@ -42,9 +42,9 @@ type team struct {
 	uniform bool
 	// own and shared are the selectors of the team. It only reads the shared ones.
 	own, shared []selector
-	// foreign are the selectors of other teams, and nested those of them that lie within one of own.
-	foreign, nested []selector
-	hasTeams        bool // any team is configured, so that series can have TeamLabel
+	// foreign are the selectors of other teams. Of these, nested lie within one of own, and crossing contain none of own.
+	foreign, nested, crossing []selector
+	hasTeams                  bool // any team is configured, so that series can have TeamLabel
 }
 
 // selectorsOf returns all selectors in a scope.
@@ -177,9 +177,12 @@ func (t *team) findForeign(claims []claim) {
 			continue
 		}
 		t.foreign = append(t.foreign, c.selector)
-		inner := scope.New(c.selector)
-		if slices.ContainsFunc(t.own, func(own selector) bool { return selectorText(own) != c.text && scope.New(own).Contains(inner) }) {
+		other := scope.New(c.selector)
+		if slices.ContainsFunc(t.own, func(own selector) bool { return selectorText(own) != c.text && scope.New(own).Contains(other) }) {
 			t.nested = append(t.nested, c.selector)
+		}
+		if !slices.ContainsFunc(t.own, func(own selector) bool { return other.Contains(scope.New(own)) }) {
+			t.crossing = append(t.crossing, c.selector)
 		}
 	}
 }

@@ -134,6 +134,17 @@ func TestConfine(t *testing.T) {
 	}
 }
 
+func TestAlertThatTwoTeamsOwn(t *testing.T) {
+	a := withTeams(t, nil, editorToken(t, "shop", "shop", `{ns="shop"}`), editorToken(t, "db", "db", `{job="postgres"}`), editorToken(t, "sre", "sre", `{ns=~".+"}`))
+	for _, c := range []struct{ team, job, want string }{{"shop", "postgres", "shop"}, {"db", "postgres", "db"}, {"shop", "api", ""}} {
+		access, err := a.AccessOf(OwnerOf(requestOf(t, a, c.team, "")))
+		require.NoError(t, err)
+		alert := labels.NewBuilder(labels.FromStrings("ns", "shop", "job", c.job))
+		require.NoError(t, access.ConfineAlert(alert))
+		require.Equal(t, c.want, alert.Get(TeamLabel), "the label of an alert of %s about %s", c.team, c.job)
+	}
+}
+
 func TestInvalidTeams(t *testing.T) {
 	shop := Team{Name: "shop", Scope: scopeFrom(t, `{ns="shop"}`)}
 	for want, o := range map[string]*Options{

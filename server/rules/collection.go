@@ -119,7 +119,12 @@ func (c *Collection) Get(id string) (*Document, error) {
 // Save validates and stores a document. Unless version is empty, it must be the current version, or "0" if the
 // document does not exist.
 func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
-	origin, err := c.NextOrigin(id)
+	return c.save(id, version, text, false)
+}
+
+// save implements Save. sameExpressions means that the change only pauses rules or edits their other fields.
+func (c *Collection) save(id, version string, text []byte, sameExpressions bool) (*Document, error) {
+	origin, err := c.nextOrigin(id, sameExpressions)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +147,9 @@ func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
 }
 
 // NextOrigin returns the origin that Save would give a document, or an error if the request may not save it.
-func (c *Collection) NextOrigin(id string) (*Origin, error) {
+func (c *Collection) NextOrigin(id string) (*Origin, error) { return c.nextOrigin(id, false) }
+
+func (c *Collection) nextOrigin(id string, sameExpressions bool) (*Origin, error) {
 	if !c.canOwn {
 		return nil, auth.ErrNoTeam
 	}
@@ -158,7 +165,7 @@ func (c *Collection) NextOrigin(id string) (*Origin, error) {
 	if previous != nil && c.visibility(previous) != Visible {
 		return nil, fmt.Errorf("cannot change %.200q: %w", id, auth.ErrNarrowScope)
 	}
-	if previous == nil || !c.keepsOwner(previous) {
+	if previous == nil || !c.keepsOwner(previous, sameExpressions) {
 		origin.Owner, err = c.newOwner(&origin)
 		return &origin, err
 	}
@@ -174,15 +181,16 @@ func (c *Collection) withKey(key string) *Document {
 	return nil
 }
 
-// keepsOwner reports whether a change leaves the scope of a document as it is. It does if the request has a wider one,
-// because pausing a rule for a colleague or a tenant must not make it read more series.
-func (c *Collection) keepsOwner(d *Document) bool {
+// keepsOwner reports whether a change leaves the scope of a document as it is. Pausing a rule for a colleague,
+// or acting for another team or tenant, must not make it read more series. New expressions otherwise get the scope of
+// the request, in which their author has tested them.
+func (c *Collection) keepsOwner(d *Document, sameExpressions bool) bool {
 	id, within := auth.Of(c.request), auth.ScopeOf(c.request)
 	if d.Team != id.Team || d.tenant != within.Fixed().Get(c.c.o.TenantLabel) {
 		return true
 	}
 	access, suspended := c.c.AccessOf(&d.Origin)
-	return suspended == nil && d.owner().Author != id.Author() && access.Scope.String() != within.String()
+	return sameExpressions && suspended == nil && d.owner().Author != id.Author() && access.Scope.String() != within.String()
 }
 
 // newOwner returns the owner of a document that gets the scope of the request. If that is another team or tenant,

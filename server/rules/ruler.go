@@ -204,7 +204,8 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (changedGr
 	if err != nil {
 		return changedGroup{}, err
 	}
-	d, err := c.Save(id, version, text)
+	sameExpressions := slices.EqualFunc(g.Rules, previous.Rules, func(a, b storedRule) bool { return a.Expr == b.Expr })
+	d, err := c.save(id, version, text, sameExpressions)
 	if err != nil {
 		return changedGroup{}, err
 	}

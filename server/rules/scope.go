@@ -110,6 +110,9 @@ func (a *API) restrictRule(s *scope.Scope, rule any, v Visibility) (_ any, visib
 		if r.State != Unknown.String() {
 			r.State = Inactive.String()
 		}
+		if v == VisibleWithoutErrors { // It may have alerts that the viewer cannot see.
+			r.State = Unknown.String()
+		}
 		for _, alert := range r.Alerts {
 			if r.State != Firing.String() {
 				r.State = alert.State

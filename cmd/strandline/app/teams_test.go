@@ -174,6 +174,22 @@ func TestRulesFollowTheirTeam(t *testing.T) {
 	require.Contains(t, admin.get("/metrics"), "\nstrandline_rules_suspended 3\n")
 }
 
+func TestNarrowerMemberOfTeam(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("ci", "editor", "team: shop")+token("dev", "editor", `team: shop, scope: ['{namespace="shop-dev"}']`))
+	ci, dev := c.as("ci"), c.as("dev")
+	c.as("admin").write(`errors{namespace="shop-dev"} 1`, `errors{namespace="shop-prod"} 20`)
+	dev.save(202, "g", `{record: total, expr: sum(errors)}`)
+	ci.save(202, "g", `{record: renamed, expr: sum(errors)}`)
+	ci.awaitResult("sum(renamed)", "{} 1")
+
+	ci.save(202, "g", `{alert: Errors, expr: errors > 10}`)
+	c.awaitNotified("", `{alertname="Errors", namespace="shop-prod"}`)
+	require.Equal(t, "unknown", dev.groups()[0].Rules[0].State, "dev cannot see the alert, but it is not inactive")
+	dev.save(403, "g", `{alert: Errors, expr: errors > 99}`)
+	dev.expect(403, "DELETE", "/config/v1/rules/ns/g", "")
+}
+
 func TestTeamLimitsApplyToRules(t *testing.T) {
 	t.Parallel()
 	c := startCompany(t, "teams: [{name: shop, limits: {max-query-samples: 2}}, {name: small, limits: {max-series: 1}}]\ntokens:\n"+token("shop", "editor", "team: shop")+
