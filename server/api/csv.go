@@ -34,27 +34,31 @@ func ExportCSV(ctx context.Context, r model.Reader, minT, maxT int64, selectors 
 	})
 }
 
+// exportCSV reads the series twice from one snapshot, because the header needs all label names.
 func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, selectors [][]*labels.Matcher, write func([]byte) error) error {
-	sels, err := r.SelectAll(ctx, reqs)
+	streams, err := model.SelectStreams(ctx, r, reqs, "")
 	if err != nil {
 		return err
 	}
-	defer model.CloseAll(sels)
-	var series []model.Series
-	for i, sel := range sels {
-		for _, s := range sel.Series {
-			if !listed(selectors[:i], s.Labels()) {
-				series = append(series, s)
+	defer model.CloseStreams(streams)
+	series := distinctSeries(ctx, streams, selectors)
+	var readErr error
+	enc, err := ingest.NewCSVEncoder(func(yield func(labels.Labels) bool) {
+		for s, err := range series {
+			if readErr = err; err != nil || !yield(s.Labels()) {
+				return
 			}
 		}
-	}
-	enc, err := ingest.NewCSVEncoder(labelsOf(series, model.Series.Labels))
-	if err != nil {
+	})
+	if err := errors.Join(readErr, err); err != nil {
 		return err
 	}
 	rows, cols := enc.AppendHeader(nil), model.Columns{Context: ctx}
 	memory := budget.Meter{Read: budget.Of(ctx)}
-	for _, s := range series {
+	for s, err := range series {
+		if err != nil {
+			return err
+		}
 		if err := readSeries(s, &cols, &memory); err != nil {
 			return err
 		}
@@ -80,6 +84,27 @@ func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest,
 		}
 	}
 	return write(rows)
+}
+
+// distinctSeries yields each series of the streams for the first of their selectors that matches it. It
+// ends after an error, and can be used repeatedly.
+func distinctSeries(ctx context.Context, streams []*model.Stream, selectors [][]*labels.Matcher) iter.Seq2[model.Series, error] {
+	return func(yield func(model.Series, error) bool) {
+		for i, stream := range streams {
+			for piece := range stream.Pieces {
+				list, err := stream.Piece(ctx, piece)
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				for _, s := range list {
+					if !listed(selectors[:i], s.Labels()) && !yield(s, nil) {
+						return
+					}
+				}
+			}
+		}
+	}
 }
 
 func labelsOf[S any](series []S, get func(S) labels.Labels) iter.Seq[labels.Labels] {
