@@ -97,7 +97,7 @@ func (l *sampleLedger) awaitWritesAndReads(nodes []*rehearsalNode) {
 
 // checkCluster checks the written and the scraped samples on every node, and that each team sees only its own.
 func (l *sampleLedger) checkCluster() {
-	l.awaitWritesAndReads(l.nodes) // every replica has then applied the earlier writes
+	l.awaitWritesAndReads(l.nodes)          // every replica has then applied the earlier writes
 	for _, team := range rehearsalTeams() { // first, because reading an hour of samples can outlast the lookback delta
 		require.NoError(l.t, expectSeries(l.t, l.ingress.url(team), "ledger", senderSeries))
 		require.NoError(l.t, expectSeries(l.t, l.ingress.url(team), "requests_total", conditionGroups/2))

@@ -197,7 +197,8 @@ func (s *Selector) Charge(series model.Series, c *model.Columns) error {
 	e, ls := s.e, series.Labels()
 	samples, span, point := extent(c)
 	points, other := s.size(samples, span, point)
-	if other += EngineSeries + int(ls.ByteSize()) + s.indirectBytes(ls); s.startsGroup(ls) {
+	other += EngineSeries + int(ls.ByteSize()) + s.indirectBytes(ls)
+	if s.startsGroup(ls) {
 		points += 2 * s.groupSteps * point
 	}
 	if s.ranged {
