@@ -80,7 +80,11 @@ type Access struct {
 	tenantLabel  string
 	resultLabels labels.Labels // empty unless it has a team and a scope
 	ownFixed     labels.Labels // the labels that all series have which it owns without TeamLabel
+	ownsNow      *scope.Scope  // Owns without the series of earlierRules
 	guardsLabel  bool          // it has no resultLabels, and must not set TeamLabel either
+	// earlier determines the labels of the results of earlierRules; see Owner.Earlier.
+	earlier      *Access
+	earlierRules []string
 	// These are the selectors of the team; see its fields with the same names.
 	own, shared, foreign, nested, crossing []selector
 }
@@ -98,6 +102,7 @@ func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 	case t.Name != "" && s != nil:
 		a.Reads = t.withResults(s, nil)
 		a.Owns = t.withResults(s, shared)
+		a.ownsNow = a.Owns
 		a.tenantLabel = t.tenantLabel
 		a.resultLabels = t.resultLabels(s)
 		a.ownFixed = fixedWithout(s, shared)

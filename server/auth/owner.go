@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -64,6 +65,8 @@ type Owner struct {
 	Basis string `json:"basis,omitempty"`
 	// Within narrows the team's scope if that is the basis, for example to a tenant.
 	Within string `json:"within,omitempty"`
+	// Earlier has the names of the rules that the work had while Basis was empty, one per line; see OwnerAfter.
+	Earlier string `json:"earlier,omitempty"`
 }
 
 // The values of Owner.Basis.
@@ -88,12 +91,16 @@ func OwnerOf(request context.Context) *Owner {
 	return &o
 }
 
-// OwnerAfter is OwnerOf for a request that changes the work of previous. Work from before TeamLabel keeps the labels of
-// its results until its team is defined, because other rules may depend on them.
-func OwnerAfter(request context.Context, previous *Owner) *Owner {
+// OwnerAfter is OwnerOf for a request that changes the work of previous, which has rules with the given names. Rules
+// from before TeamLabel keep the labels of their results until their team is defined, because others may depend on them.
+func OwnerAfter(request context.Context, previous *Owner, rules []string) *Owner {
 	o, m := OwnerOf(request), Of(request).membership
-	if o != nil && previous != nil && previous.Basis == "" && m != nil && m.team.Scope == nil && len(m.team.shared)+len(m.team.foreign) > 0 {
-		return &Owner{Author: o.Author, Scope: o.Scope}
+	if o == nil || previous == nil || m == nil || m.team.Name == "" || m.team.Scope != nil {
+		return o
+	}
+	o.Earlier = previous.Earlier
+	if previous.Basis == "" {
+		o.Earlier = strings.Join(rules, "\n")
 	}
 	return o
 }
@@ -167,13 +174,20 @@ func (t *team) access(o *Owner) (*Access, error) {
 	if s.IsEmpty() {
 		return nil, fmt.Errorf("%w because it was saved for %.300s, which is now outside the scope of its team; save it again", ErrSuspended, o.Scope)
 	}
-	if o.Basis == "" && t.Scope == nil { // It continues with the series that it had before the upgrade.
-		access := t.newAccess(s, nil)
-		access.nested = nil
-		access.crossing = nil
+	access := t.newAccess(s, t.shared)
+	if t.Scope != nil || o.Basis != "" && o.Earlier == "" {
 		return access, nil
 	}
-	return t.newAccess(s, t.shared), nil
+	earlier := t.newAccess(s, nil) // for the series that it had before the upgrade
+	earlier.nested = nil
+	earlier.crossing = nil
+	if o.Basis == "" {
+		return earlier, nil
+	}
+	access.Owns = earlier.Owns
+	access.earlier = earlier
+	access.earlierRules = strings.Split(o.Earlier, "\n")
+	return access, nil
 }
 
 // SavedAccess returns the access of stored work according to the scope with which it was saved, for when the settings

@@ -121,6 +121,13 @@ func (a *Access) Confine(result *labels.Builder) error { return a.confine(result
 func (a *Access) ConfineAlert(result *labels.Builder) error { return a.confine(result, true) }
 
 func (a *Access) confine(result *labels.Builder, isAlert bool) error {
+	rule := result.Get(model.MetricNameLabel)
+	if isAlert {
+		rule = result.Get(model.AlertNameLabel)
+	}
+	if slices.Contains(a.earlierRules, rule) {
+		return a.earlier.confine(result, isAlert)
+	}
 	if a.guardsLabel {
 		export(result, TeamLabel)
 	}
@@ -185,7 +192,7 @@ func (a *Access) isForeign(l labels.Label) bool {
 // selector for it. Neither does it if the series also matches a shared selector by another label, because label_replace
 // could otherwise add series to the sums of other teams.
 func (a *Access) keepsLabels(ls labels.Labels, isAlert bool) bool {
-	if ls.Has(TeamLabel) || !a.Owns.Matches(ls) || matchesAny(a.nested, ls) {
+	if ls.Has(TeamLabel) || !a.ownsNow.Matches(ls) || matchesAny(a.nested, ls) {
 		return false
 	}
 	if isAlert && matchesAny(a.crossing, ls) { // Two teams own it, and each could resolve the other's alert.

@@ -191,6 +191,18 @@ func (t *team) findForeign(claims []claim) {
 // therefore do not own them.
 func (a *Authenticator) SharedSelectors() map[string][]string { return maps.Clone(a.claims) }
 
+// DividedTeams returns the sorted names of the teams without a definition in which an editor has its own value of TeamLabel.
+func (a *Authenticator) DividedTeams() (names []string) {
+	for name, t := range a.teams {
+		hasOwnValue := func(id Identity) bool { return id.Scope != nil && t.resultLabels(id.Scope).Get(TeamLabel) != name }
+		if t.Scope == nil && slices.ContainsFunc(t.editors, hasOwnValue) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // findScope sets the editors of the team, and the scope of its rules.
 func (t *team) findScope(known map[entry]Identity) {
 	if t.Scope != nil {

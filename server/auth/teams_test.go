@@ -90,6 +90,9 @@ func TestConfine(t *testing.T) {
 		editorToken(t, "one", "one", `({job="node"} or {ns="one"})`), editorToken(t, "mixed", "mixed", `({job="m"} or {ns=~"m.*"})`), support)
 	owner := func(token, narrowing string) *Owner { return OwnerOf(requestOf(t, a, token, narrowing)) }
 	released := &Owner{Author: Author{Name: "shop", Team: "shop"}, Scope: mixed}
+	savedAgain := OwnerAfter(requestOf(t, a, "shop", ""), released, []string{"old"})
+	savedAgain = OwnerAfter(requestOf(t, a, "shop", ""), savedAgain, []string{"old", "added"})
+	require.Equal(t, []string{"saas"}, a.DividedTeams())
 	for _, c := range []struct {
 		owner        *Owner
 		result, want string
@@ -117,7 +120,8 @@ func TestConfine(t *testing.T) {
 		{owner("one", ""), `{job="node"}`, `{job="node", strandline_team="one"}`},
 		{owner("mixed", ""), `{job="api"}`, `{job="api", strandline_team="mixed"}`},
 		{owner("mixed", ""), `{ns="f"}`, `{exported_ns="f", strandline_team="mixed"}`},
-		{OwnerAfter(requestOf(t, a, "shop", ""), released), `{job="node"}`, `{job="node"}`},
+		{savedAgain, `old{job="node"}`, `{__name__="old", job="node"}`},
+		{savedAgain, `added{job="node"}`, `{__name__="added", job="node", strandline_team="shop"}`},
 	} {
 		access, err := a.AccessOf(c.owner)
 		require.NoError(t, err)

@@ -226,6 +226,7 @@ func (c *Catalog) refreshLocked(changed bool) {
 	c.mu.documents = documents
 	groups := slices.Clone(c.mu.configured)
 	recorded := recordedNames(documents)
+	c.m.teamMetrics.byTeam.Store(&recorded)
 	for _, d := range documents {
 		for _, g := range d.Groups {
 			groups = append(groups, g.withOwnResults(recorded[d.Team]))

@@ -166,7 +166,7 @@ func (c *Collection) nextOrigin(id string, sameExpressions bool) (*Origin, error
 		return nil, fmt.Errorf("cannot change %.200q: %w", id, auth.ErrNarrowScope)
 	}
 	if previous == nil || !c.keepsOwner(previous, sameExpressions) {
-		origin.Owner, err = c.newOwner(&origin)
+		origin.Owner, err = c.newOwner(&origin, ruleNames(previous))
 		return &origin, err
 	}
 	return &origin, nil
@@ -195,10 +195,10 @@ func (c *Collection) keepsOwner(d *Document, sameExpressions bool) bool {
 
 // newOwner returns the owner of a document that gets the scope of the request. If that is another team or tenant,
 // a deleted document gets its last owner, because its expressions would otherwise read more series.
-func (c *Collection) newOwner(o *Origin) (*auth.Owner, error) {
+func (c *Collection) newOwner(o *Origin, previousRules []string) (*auth.Owner, error) {
 	sameTenant := o.tenant == auth.ScopeOf(c.request).Fixed().Get(c.c.o.TenantLabel)
 	if sameTenant && (o.Team == "" || o.Team == auth.Of(c.request).Team) {
-		return auth.OwnerAfter(c.request, o.Owner), nil
+		return auth.OwnerAfter(c.request, o.Owner, previousRules), nil
 	}
 	if versions, _ := c.Versions(o.ID); len(versions) > 0 {
 		if last, err := c.ReadVersion(o.ID, versions[0].Version); err == nil && c.visibility(last) == Visible {

@@ -19,12 +19,13 @@ import (
 
 // group is a group of rules at work. run owns it; the methods that look may be called meanwhile.
 type group struct {
-	spec  *GroupSpec
-	o     *Options
-	m     *metrics
-	rules []*rule
-	log   *slog.Logger
-	slots *ruleSlots // of the Manager; the operator's groups do not use it
+	spec        *GroupSpec
+	o           *Options
+	m           *metrics
+	rules       []*rule
+	log         *slog.Logger
+	teamMetrics *teamMetrics // of the Manager
+	slots       *ruleSlots   // of the Manager; the operator's groups do not use it
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
 	staleCharge *stateCharge
@@ -109,6 +110,9 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		}
 		if err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
 			return
+		}
+		if err == nil && n == 0 {
+			o.warnings = append(o.warnings, g.hiddenInput(ctx, r, access.For(r.spec.Query), ts)...)
 		}
 		o.took = g.o.Clock.Now().Sub(at)
 		samples += n

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -44,4 +45,18 @@ func textOf(d *Document, selected func(*storedRule) bool) GroupSpec {
 		}
 	}
 	return g
+}
+
+// ruleNames returns the sorted names of the rules of a document, including the inactive ones. d may be nil.
+func ruleNames(d *Document) (names []string) {
+	if d == nil {
+		return nil
+	}
+	for _, g := range append(slices.Clip(d.Groups), textOf(d, func(*storedRule) bool { return true })) {
+		for _, r := range g.Rules {
+			names = append(names, r.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

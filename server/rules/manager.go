@@ -15,15 +15,16 @@ import (
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
 type Manager struct {
-	o       *Options
-	metrics *metrics
-	pool    *statePool // nil: no limit
-	slots   *ruleSlots
-	ctx     context.Context
-	cancel  context.CancelFunc
-	done    sync.WaitGroup
-	changed chan struct{} // the wanted groups are others than those at work
-	mu      struct {
+	o           *Options
+	metrics     *metrics
+	pool        *statePool // nil: no limit
+	slots       *ruleSlots
+	teamMetrics teamMetrics // set by the Catalog
+	ctx         context.Context
+	cancel      context.CancelFunc
+	done        sync.WaitGroup
+	changed     chan struct{} // the wanted groups are others than those at work
+	mu          struct {
 		sync.Mutex
 		wanted   []GroupSpec
 		groups   map[string]*running // by key: those that work, or would if this node led
@@ -178,6 +179,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	}
 	r := &running{group: newGroup(s, o, m.metrics)}
 	r.slots = m.slots
+	r.teamMetrics = &m.teamMetrics
 	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {
 		return r

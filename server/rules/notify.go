@@ -58,6 +58,9 @@ func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewa
 		}
 	}
 	link := g.link(expr)
+	if origin := g.spec.Origin; origin != nil && origin.Team != "" { // for a user who is in several teams
+		link += "&team=" + url.QueryEscape(origin.Team)
+	}
 	out := make([]alertmanager.Alert, 0, len(alerts))
 	external := g.o.ExternalLabels()
 	for _, a := range alerts {

@@ -91,7 +91,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	others := o.Notifications
 	o.Notifications = func() []api.Notification {
 		_, loaded := env.reloads.last()
-		return slices.Concat(others(), sharedSelectorNotifications(front.server.Authenticator(), loaded), s.rules.notifications(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
+		return slices.Concat(others(), teamNotifications(front.server.Authenticator(), loaded), s.rules.notifications(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
 	}
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err

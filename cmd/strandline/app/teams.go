@@ -58,15 +58,20 @@ func (e *environment) accessDiffers(key string, permissive bool) bool {
 	return other > same || other > 0 && other == same && permissive
 }
 
-// sharedSelectorNotifications suggests also-reads for each selector that is in the scope of several teams.
-func sharedSelectorNotifications(a *auth.Authenticator, since time.Time) (list []api.Notification) {
+// teamNotifications suggests defining the teams whose credentials do not determine what they own.
+func teamNotifications(a *auth.Authenticator, since time.Time) (list []api.Notification) {
 	if a == nil {
 		return nil
 	}
+	for _, team := range a.DividedTeams() {
+		text := fmt.Sprintf("The editors of team %q have different scopes, so their results get different values of the label %s. "+
+			"Give them the same scope, or put them in separate teams.", team, auth.TeamLabel)
+		list = append(list, api.Notification{Text: text, Date: since.UTC(), Active: true})
+	}
 	shared := a.SharedSelectors()
 	for _, selector := range slices.Sorted(maps.Keys(shared)) {
-		text := fmt.Sprintf("The selector %s is in the scope of several teams, so it counts as shared for %s: the results of new rules get the label %s. "+
-			"Define the teams in teams, with the selector in the scope of at most one and in also-reads of the others.",
+		text := fmt.Sprintf("The selector %s is in the scope of several teams, so it counts as shared for %s: the results of new rules get the label %s, "+
+			"but older rules and silences can still affect the other teams. Define the teams in teams, with the selector in the scope of at most one and in also-reads of the others.",
 			selector, strings.Join(shared[selector], ", "), auth.TeamLabel)
 		list = append(list, api.Notification{Text: text, Date: since.UTC(), Active: true})
 	}

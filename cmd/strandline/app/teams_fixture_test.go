@@ -34,6 +34,7 @@ type fakeAlertmanager struct {
 type receivedAlert struct {
 	Labels, Annotations labels.Labels
 	EndsAt              time.Time
+	GeneratorURL        string
 }
 
 type fakeSilence struct {

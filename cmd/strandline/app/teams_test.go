@@ -24,6 +24,10 @@ func TestAlertsOutsideOwnSelectorsFire(t *testing.T) {
 	c.awaitNotified("", `{alertname="Absent", strandline_team="shop"}`, `{alertname="Own", namespace="shop-b"}`, `{alertname="Total", strandline_team="shop"}`)
 	shop.awaitResult("total", `{__name__="total", strandline_team="shop"} 15`)
 	shop.awaitResult("count(ALERTS)", "{} 3")
+	c.am.mu.Lock()
+	link := c.am.alerts[`{alertname="Total", strandline_team="shop"}`].GeneratorURL
+	c.am.mu.Unlock()
+	require.Contains(t, link, "&team=shop&")
 	require.Empty(t, c.as("bank").query("total or ALERTS"), "the selector of bank matches any series without a namespace")
 
 	shop.expect(200, "PUT", "/api/v1/slo/s", `{"target":99,"error_ratio":"sum(last_over_time(errors[$window])) / 100"}`)
@@ -87,7 +91,7 @@ func TestSameRulesInSeveralTeams(t *testing.T) {
 	c.awaitNotified("shop", alert+`, strandline_team="shop"}`)
 	c.as("platform").save(202, "g", fmt.Sprintf(rules, "platform"))
 	c.as("admin").save(202, "g", `{record: ratio, expr: load / on (instance) cpus}, {alert: Missing, expr: absent(heartbeat), annotations: {from: operator}},
-	  {record: of_teams, expr: 'count(cpus{strandline_team!=""})'}`)
+	  {alert: Blind, expr: total > 0}, {record: of_teams, expr: 'count(cpus{strandline_team!=""})'}`)
 	c.as("root").save(202, "forged", `{record: forged, expr: vector(1), labels: {strandline_team: shop}}`)
 	c.awaitNotified("platform", alert+"}")
 	c.awaitNotified("operator", `{alertname="Missing"}`)
@@ -97,6 +101,7 @@ func TestSameRulesInSeveralTeams(t *testing.T) {
 			require.Equal(t, "ok", r.Health, "%s: %s", r.Name, r.LastError)
 		}
 	}
+	c.as("admin").await("/api/v1/rules?rule_name[]=Blind", "total exists only as the results of a team")
 	require.Equal(t, []string{alert + `, strandline_team="shop"}`}, c.am.notified("shop"))
 	require.Equal(t, []string{
 		`{__name__="forged", exported_strandline_team="shop"} 1`,

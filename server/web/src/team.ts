@@ -4,8 +4,10 @@ import { base } from './address'
 // starts with the last choice.
 const key = `strandline team ${base}`
 
-/** Returns the team that this tab has chosen, or '' for the user's first one. */
+/** Returns the team that the link of an alert names or that this tab has chosen, or '' for the user's first one. */
 export function storedTeam(): string {
+  const linked = new URLSearchParams(location.search).get('team')
+  if (linked !== null) return linked
   try {
     return sessionStorage.getItem(key) ?? localStorage.getItem(key) ?? ''
   } catch { // storage is disabled
@@ -24,5 +26,8 @@ export function keepTeam(team: string): void {
 export function switchTeam(team: string): void {
   sessionStorage.setItem(key, team)
   localStorage.setItem(key, team)
+  const url = new URL(location.href)
+  url.searchParams.delete('team')
+  history.replaceState(history.state, '', url)
   location.reload()
 }
