@@ -63,7 +63,7 @@ func TestPageAlertWorkflows(t *testing.T) {
 	require.NoError(t, os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n  - {alert: QueueFull, expr: queue > 10, labels: {severity: page}}\n"), 0o600))
 	started := time.Now()
 	s := servePage(t, t.TempDir(), "--config", config, "--rule-files", rules, "--alertmanagers", managerURL, "--alert-resend-delay=1s",
-		"--max-future=1h", "--rule-interval=1s", "--self-scrape-interval=0s")
+		"--max-future=1h", "--rule-interval=1s", "--self-scrape-interval=0s", "--self-alerts=false")
 	spikes := func(age int) float64 { // above 100 for 10 minutes, and later for 2 minutes
 		if age >= 60 && age < 70 || age >= 30 && age < 32 {
 			return 500
