@@ -62,10 +62,12 @@ export function Plot(props: Props): JSX.Element {
       drawn.current = now.current.drawn
     }
     build()
-    const size = new ResizeObserver(() => { // which also tells the size that the graph was made with
+    const fit = (): void => {
       const [width, height] = [at.clientWidth, at.clientHeight]
       if (plot.current?.width !== width || plot.current.height !== height) plot.current?.setSize({ width, height })
-    })
+    }
+    // Resizing can change the layout again, which browsers report as an error within an observer's callback.
+    const size = new ResizeObserver(() => requestAnimationFrame(fit))
     size.observe(at)
     const dark = matchMedia('(prefers-color-scheme: dark)')
     dark.addEventListener('change', build)
