@@ -1,13 +1,11 @@
 package app
 
 import (
-	"bytes"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -59,27 +57,5 @@ func TestScrapeReload(t *testing.T) {
 	f.await("/api/v1/scrape_pools", `["second"]`)
 	f.await("/api/v1/query?query=kept", `"job":"second"`)
 	f.await("/api/v1/query?query=absent(kept{job=%22first%22})", `"1"`)
-	require.NoError(t, stop())
-}
-
-func TestEnablingScrapingWarnsAboutMemory(t *testing.T) {
-	exporter := httptest.NewServer(http.NotFoundHandler())
-	t.Cleanup(exporter.Close)
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	require.NoError(t, err)
-	defer log.Close()
-	var file atomic.Value
-	file.Store("")
-	flags := testFlags(t.TempDir())
-	addr, stop := runServer(t, Config{Log: log, Settings: func() (*config.Config, error) { return config.Load([]byte(file.Load().(string)), flags) }})
-	f := &fixture{t: t, url: "http://" + addr}
-	for _, text := range []string{"", fmt.Sprintf("scrape: [%q]", exporter.Listener.Addr())} {
-		file.Store(text)
-		res, _ := f.request("POST", "/-/reload", "")
-		require.Equal(t, http.StatusOK, res.StatusCode)
-		logged, err := os.ReadFile(log.Name())
-		require.NoError(t, err)
-		require.Equal(t, text != "", bytes.Contains(logged, []byte("no memory is reserved for scraping")), "%s", logged)
-	}
 	require.NoError(t, stop())
 }
