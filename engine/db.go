@@ -125,6 +125,9 @@ func newDB(dir string, o Options) *DB {
 	h := newHost(db)
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: h})
 	db.limiter = &limiter.Limiter{SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
+	if o.InitialSeriesBytes > 0 && o.SeriesBytes > 0 {
+		db.limiter.LimitBytes(o.InitialSeriesBytes, o.InitialSeriesBytes/2)
+	}
 	db.reserves = &limiter.Reserves{SeriesBytes: o.SeriesBytes, UsedBytes: func() int64 { return db.limiter.Usage().Bytes }, Expiry: 2 * o.IdleAfter}
 	db.setMaxSeries(o.MaxSeries)
 	db.splitter = splitter.New(splitter.Env{Passive: o.Passive, Clock: o.Clock, Logger: o.Logger, Shards: db.set, Records: h, Committer: h})

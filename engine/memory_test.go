@@ -155,6 +155,10 @@ func TestCrashesAdmitNoMoreSeries(t *testing.T) {
 	for name, limit := range map[string]func(*Options){
 		"count":  func(o *Options) { o.MaxSeries = 100 },
 		"memory": func(o *Options) { o.SeriesBytes = 1_000_000 },
+		"initial memory": func(o *Options) {
+			o.SeriesBytes = 1_500_000
+			o.InitialSeriesBytes = 1_000_000
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem, rng, next := vfs.NewMem(), rand.New(rand.NewPCG(1, 1)), 0

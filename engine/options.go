@@ -95,6 +95,9 @@ type Options struct {
 	// newest samples of the series may use half as much again. While samples exceed that by twice
 	// HeadBytes, Append fails with model.ErrOverloaded. 0: no limit.
 	SeriesBytes int64
+	// InitialSeriesBytes lowers SeriesBytes until DB.LimitSeriesBytes is called, which includes the writes that
+	// Starting accepts. 0: SeriesBytes.
+	InitialSeriesBytes int64
 	// SeriesLimits limit the active series per metric and per selector. See DB.SetSeriesLimits.
 	SeriesLimits SeriesLimits
 	// IdleAfter is how long a series stays active without a new sample, measured by the timestamps
@@ -196,6 +199,9 @@ func (o *Options) Validate() error {
 	}
 	if o.MaxOpenFiles < 0 {
 		errs = append(errs, fmt.Errorf("MaxOpenFiles must not be negative, got %d", o.MaxOpenFiles))
+	}
+	if o.InitialSeriesBytes < 0 {
+		errs = append(errs, fmt.Errorf("InitialSeriesBytes is %d; it must not be negative", o.InitialSeriesBytes))
 	}
 	if o.SeriesBytes < 0 {
 		errs = append(errs, fmt.Errorf("SeriesBytes is %d; it must not be negative", o.SeriesBytes))

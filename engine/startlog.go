@@ -144,7 +144,7 @@ func (e *earlyLog) enter(a *appender, size, maxSeries int) (wal.Pending, error) 
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	fits := e.mu.bytes+size <= earlyBytes
-	if limit := e.db.opts.SeriesBytes; limit > 0 {
+	if limit := e.db.limiter.MaxBytes(); limit > 0 {
 		fits = fits && e.mu.memory+memory <= limit
 	}
 	for _, c := range a.commits {

@@ -106,6 +106,7 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
 		Writes:         func() int64 { return front.ingest.ReservedBytes() + s.scraper.WriteBytes() },
+		Degraded:       s.store.degraded,
 		State: []mempool.Consumer{
 			{Name: "scrape_targets", Floor: m.limit / 32, Max: s.scraper.MaxTargetBytes(), Used: s.scraper.TargetBytes, SetLimit: s.scraper.LimitTargetBytes},
 			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.rules.manager.StateBytes, SetLimit: s.rules.manager.LimitStateBytes},
@@ -116,7 +117,11 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 			{Name: "dashboard_cache", Max: m.dashboardCache, Used: s.dash.CacheBytes, SetLimit: s.dash.LimitCacheBytes},
 		},
 	})
-	return background(s.env.pool.Run)
+	stopPool, stopSaving := background(s.env.pool.Run), background(s.env.saveReserve)
+	return func() {
+		stopSaving()
+		stopPool()
+	}
 }
 
 // spareMemory lends a large write the memory that the other writes cannot claim. It implements

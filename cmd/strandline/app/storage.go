@@ -34,6 +34,7 @@ type startedNode struct {
 func startEngine(env *environment) (*startingStorage, error) {
 	s := &startingStorage{failed: make(chan error, 1), replicas: make(chan *engine.Replicas), resume: make(chan startedNode)}
 	o := engineOptions(env)
+	o.InitialSeriesBytes = env.restoreReserve()
 	var err error
 	if o.Objects, err = objectOptions(&env.cfg.ObjectStore, env.reg); err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func (p Party) Hold(ctx context.Context, b *budget.Budget, rule, expr string) (c
 	if p == (Party{}) {
 		return b.Hold(ctx, budget.Request{Class: budget.Rule, Client: rule, What: expr})
 	}
-	return b.Hold(ctx, budget.Request{Client: "rules of " + p.Group, What: expr})
+	return b.Hold(ctx, budget.Request{Client: "rules of " + p.Group, What: expr, Periodic: true})
 }
 
 // Share returns how much of a resource a tenant can use while the other tenants of its team use others. A single

@@ -53,6 +53,8 @@ type Request struct {
 	Class  Class
 	Client string // reads with the same class and client have one share of the budget
 	What   string // an expression or a path, for Status
+	// Periodic marks a rule that is not in the class Rule. See TakeRulePeak.
+	Periodic bool
 }
 
 // Budget is safe for concurrent use. A nil *Budget has no limits.
@@ -70,6 +72,7 @@ type Budget struct {
 	bytes    [classes]int64
 	freed    chan struct{} // closed when memory is released; nil if no read waits for that
 	failures Failures
+	rulePeak int64     // see TakeRulePeak
 	logged   time.Time // of the last eviction in the log
 	// contending has the restartable reads that have waited for memory, or are running after a restart.
 	contending map[*account]struct{}
@@ -232,6 +235,9 @@ func (b *Budget) open(req Request) *account {
 func (b *Budget) close(a *account) {
 	if a.restarted {
 		a.client.restarted--
+	}
+	if (a.Class == Rule || a.Periodic) && !a.oversized {
+		b.rulePeak = max(b.rulePeak, a.peak)
 	}
 	b.grant(a, -a.granted.Load())
 	b.stopContending(a)

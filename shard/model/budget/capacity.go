@@ -25,6 +25,16 @@ func (b *Budget) Used() int64 {
 
 func (b *Budget) usedLocked() int64 { return b.bytes[Client] + b.bytes[Peer] + b.bytes[Rule] }
 
+// TakeRulePeak returns the capacity that the largest rule evaluation since the previous call has required. It
+// ignores evaluations that have failed as too large.
+func (b *Budget) TakeRulePeak() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	peak := b.rulePeak
+	b.rulePeak = 0
+	return peak / 3 * 4 // see clientLimit
+}
+
 // SetCapacity replaces Options.Bytes with capacity, of which only usable bytes can be reserved for now. A read
 // that needs the rest waits, and is not rejected as too large. If the reads have reserved more than usable, the
 // largest ones are evicted, starting with those that can restart. The class Rule is never evicted.
@@ -85,7 +95,7 @@ func (b *Budget) CancelLargest(urgent bool) bool {
 	cause := errEvicted
 	if victim.suspected {
 		victim.restartable = false
-		cause = b.tooLarge()
+		cause = b.tooLarge(victim)
 	}
 	victim.suspected = true
 	b.evict(victim, cause, "the heap")

@@ -111,7 +111,7 @@ func (b *Budget) tryGrow(a *account) (done bool, err error) {
 	case a.evicted != nil:
 		return true, a.evicted
 	case used > b.clientLimit():
-		return true, b.tooLarge()
+		return true, b.tooLarge(a)
 	case a.onTrial && used > b.smallBytes() && !b.promote(a), need > free:
 		return false, nil
 	case need > 0:
@@ -120,7 +120,8 @@ func (b *Budget) tryGrow(a *account) (done bool, err error) {
 	return true, nil
 }
 
-func (b *Budget) tooLarge() error {
+func (b *Budget) tooLarge(a *account) error {
+	a.oversized = true
 	b.failures.TooLarge++
 	return memoryError{&model.LimitError{What: "bytes of memory", Limit: b.clientLimit(), Flag: "the server's memory limit", Remedy: tooLargeRemedy}}
 }
@@ -144,6 +145,7 @@ func (b *Budget) available(a *account) int64 {
 // grant takes n bytes from the budget, or returns them if n is negative.
 func (b *Budget) grant(a *account, n int64) {
 	a.granted.Add(n)
+	a.peak = max(a.peak, a.granted.Load())
 	a.client.bytes += n
 	b.bytes[a.Class] += n
 	if n >= 0 {

@@ -24,6 +24,7 @@ type account struct {
 	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
 	parts   int
+	peak    int64 // of granted
 	starved int   // reservations that wait for memory
 	evicted error // the cause, if the read was canceled to free its memory
 	state   State
@@ -33,6 +34,7 @@ type account struct {
 	timedOut               bool // while it waited for memory
 	onTrial, failedTrial   bool // see trial.go
 	repeatsTrial           bool // the previous attempt has failed its trial
+	oversized              bool // it has required more memory than a read can have
 	suspected              bool // CancelLargest has canceled this read or a previous attempt
 }
 
@@ -93,7 +95,7 @@ func (r *Read) Check(n int64) error {
 	b := r.account.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.tooLarge()
+	return b.tooLarge(r.account)
 }
 
 // Reserve charges the read for n bytes that it is about to allocate. It may block, so the caller

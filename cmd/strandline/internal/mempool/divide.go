@@ -55,6 +55,7 @@ type usage struct {
 	writes int64
 	reads  int64 // reserved
 	caches []share
+	demand
 }
 
 func sumUsed(shares []share) (sum int64) {
@@ -71,6 +72,7 @@ func (u *usage) held() int64 {
 
 // limits are the limits of all consumers, in bytes.
 type limits struct {
+	reserved    int64 // left free by series; see Sizes.reserve
 	series      int64
 	samples     int64 // the newest of each series
 	state       []int64
@@ -85,8 +87,9 @@ func (s Sizes) divide(u usage) limits {
 	free := shared - u.held()
 	var l limits
 
-	// The other state can grow by half, for example when a node takes over the targets of a failed one.
-	forSeries := max(s.seriesFloor(), shared-s.flushBytes()-max(u.other, baseBytes)-sumUsed(u.state)/2*3)
+	available := shared - s.flushBytes()
+	l.reserved = s.reserve(&u, available)
+	forSeries := max(s.seriesFloor(), available-l.reserved)
 	// New series are assumed to be as large as the current ones.
 	tails := u.Count * tailBytes
 	l.samples = max(forSeries/8, int64(float64(forSeries)*float64(tails)/float64(max(1, u.Series+tails))))

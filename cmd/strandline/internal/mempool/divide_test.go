@@ -49,7 +49,7 @@ func TestWritesReclaimCachesBeforeReads(t *testing.T) {
 
 func TestTargetsCanGrowWhenSeriesAreFull(t *testing.T) {
 	s := container(2048 * mib)
-	u := usage{SeriesUsage: seriesOf(1000), state: []share{{used: 400 * mib, max: 1024 * mib}}}
+	u := usage{SeriesUsage: seriesOf(1000), state: []share{{used: 400 * mib, max: 1024 * mib}}, demand: demand{usualState: 400 * mib}}
 	for s.divide(u).series > u.Series {
 		u.SeriesUsage = seriesOf(u.Count + 1000)
 	}

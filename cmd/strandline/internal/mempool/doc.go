@@ -6,7 +6,8 @@
 // In order of priority, memory goes to:
 //
 //  1. The floors of reads, writes and caches. State cannot use them, because it cannot be taken back.
-//  2. State: series, scrape targets and the state of rules. Series also leave the others room to grow by half.
+//  2. State: series, scrape targets and the state of rules. Series also leave the others room to grow by half,
+//     and leave room for the largest rule evaluation (reserve.go).
 //  3. Writes and scrapes in flight.
 //  4. Reads. If the consumers above need their memory, the largest are canceled.
 //  5. Caches, which shrink first.

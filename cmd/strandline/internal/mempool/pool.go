@@ -33,8 +33,10 @@ type Consumers struct {
 	SetSeriesLimit func(series, samples int64) // see engine.DB.LimitSeriesBytes
 	// Writes returns the memory of the writes and scrapes in flight.
 	Writes func() int64
-	State  []Consumer // keep their memory if their limit falls below it
-	Caches []Consumer // release memory if their limit falls below it
+	// Degraded reports whether this node may have to do the work of another one. It is optional.
+	Degraded func() bool
+	State    []Consumer // keep their memory if their limit falls below it
+	Caches   []Consumer // release memory if their limit falls below it
 }
 
 // Pool is safe for concurrent use.
@@ -50,6 +52,7 @@ type Pool struct {
 		usage      usage
 		limits     limits
 		unreported unreported
+		history    history
 		guard      guard
 		canceled   int64 // reads, by the guard
 	}
@@ -91,6 +94,8 @@ func (p *Pool) balance() (fits bool) {
 	u := usage{SeriesUsage: c.Series(), state: measure(c.State), caches: measure(c.Caches), writes: c.Writes(), reads: p.reads.Used()}
 	p.mu.unreported.observe(p.clock.Now(), heap, &u)
 	u.other = p.mu.unreported.bytes
+	degraded := c.Degraded != nil && c.Degraded()
+	u.demand = p.mu.history.observe(p.clock.Now(), sumUsed(u.state), p.reads.TakeRulePeak(), degraded)
 
 	l := p.sizes.divide(u)
 	if overfull(heap, p.sizes.Limit) {

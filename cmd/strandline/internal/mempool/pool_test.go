@@ -20,7 +20,9 @@ type fixture struct {
 	t                       *testing.T
 	heap                    Heap
 	series                  SeriesUsage
-	writes                  int64
+	writes, targets         int64
+	degraded                bool
+	targetLimit             int64
 	seriesLimit, cacheLimit int64
 }
 
@@ -31,6 +33,8 @@ func newFixture(t *testing.T) *fixture {
 		Series:         func() SeriesUsage { return f.series },
 		SetSeriesLimit: func(series, _ int64) { f.seriesLimit = series },
 		Writes:         func() int64 { return f.writes },
+		Degraded:       func() bool { return f.degraded },
+		State:          []Consumer{{Max: 180 * mib, Used: func() int64 { return f.targets }, SetLimit: func(n int64) { f.targetLimit = n }}},
 		Caches:         []Consumer{{Max: 30 * mib, Used: func() int64 { return 0 }, SetLimit: func(n int64) { f.cacheLimit = n }}},
 	})
 	return f
