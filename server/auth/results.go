@@ -143,8 +143,9 @@ func (a *Access) confine(result *labels.Builder, isAlert bool) error {
 	}
 	// A copy of a shared series keeps its labels for joins. Those of an alert would route it to another team.
 	isCopy := !isAlert && matchesAny(a.shared, ls)
+	isOwned := !ls.Has(TeamLabel) && a.ownsNow.Matches(ls) // together with another team
 	ls.Range(func(l labels.Label) {
-		if (!isCopy || l.Name == a.tenantLabel) && a.isForeign(l) {
+		if !isOwned && (!isCopy || l.Name == a.tenantLabel) && a.isForeign(l) {
 			export(result, l.Name)
 		}
 	})
