@@ -264,20 +264,25 @@ func TestDrainFullFollower(t *testing.T) {
 	})
 }
 
-// If a quorum is full, writes must fail without blocking the delete that follows them in the Raft log.
+// The check of the disk and the transfer of leaderships can run at the same virtual time, in either order. The test
+// repeats until the write has found the full node still leading.
 func TestForwardedWriteOutlastsFullLeader(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newSmallDiskTrio(t, Options{})
-		c.leads("n3", true)
-		c.disks["n3"].leave(testMinFree / 3)
-		for !c.nodes["n3"].node.replicas.DiskCritical() {
-			time.Sleep(10 * time.Millisecond)
-		}
-		require.Positive(t, c.leading("n3"))
-		require.NoError(t, c.writeMore(), "a write must wait for the leadership transfer")
-	})
+	for attempt, stillLeading := 0, false; !stillLeading && !t.Failed(); attempt++ {
+		require.Less(t, attempt, 50, "the leaderships were always transferred before the write")
+		inVirtualTime(t, func(t *testing.T) {
+			c := newSmallDiskTrio(t, Options{})
+			c.leads("n3", true)
+			c.disks["n3"].leave(testMinFree / 3)
+			for !c.nodes["n3"].node.replicas.DiskCritical() {
+				time.Sleep(time.Millisecond)
+			}
+			stillLeading = c.leading("n3") > 0
+			require.NoError(t, c.writeMore(), "a write must wait for the leadership transfer")
+		})
+	}
 }
 
+// If a quorum is full, writes must fail without blocking the delete that follows them in the Raft log.
 func TestDeleteWithFullQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{CommitTimeout: 5 * time.Second})
