@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -267,9 +268,10 @@ func TestDrainFullFollower(t *testing.T) {
 // The check of the disk and the transfer of leaderships can run at the same virtual time, in either order. The test
 // repeats until the write has found the full node still leading.
 func TestForwardedWriteOutlastsFullLeader(t *testing.T) {
+	t.Parallel()
 	for attempt, stillLeading := 0, false; !stillLeading && !t.Failed(); attempt++ {
 		require.Less(t, attempt, 50, "the leaderships were always transferred before the write")
-		inVirtualTime(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newSmallDiskTrio(t, Options{})
 			c.leads("n3", true)
 			c.disks["n3"].leave(testMinFree / 3)
