@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"flag"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -37,6 +38,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
+		"RulesSuspended": removeTeam,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -233,6 +235,31 @@ func reloadWith(t *testing.T, s *strandline, file, text string) {
 	t.Helper()
 	write(t, file, text)
 	s.signal(syscall.SIGHUP)
+}
+
+func removeTeam(t *testing.T, d *drill) {
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	write(t, file, "log-level: info")
+	s := d.single(t, t.TempDir(), "--config", file)
+	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
+	require.NoError(t, err)
+	users := func(team string) string {
+		return fmt.Sprintf("users: [{name: ann, password-hash: %q, role: editor, team: %s}]\n", hash, team)
+	}
+	d.inside = "http://ann:pw@" + s.addr()
+	d.outside = "" // Prometheus has no credentials.
+	reloadWith(t, s, file, users("shop"))
+	await(t, "the reload", func() error {
+		if _, body := (call{path: "/api/v1/session"}).send(t, d.inside); !strings.Contains(body, `"team":"shop"`) {
+			return errors.New(body)
+		}
+		return nil
+	})
+	status, body := call{"/config/v1/rules/ns", "application/yaml", "{name: g, rules: [{record: r, expr: up}]}"}.send(t, d.inside)
+	require.Equal(t, http.StatusAccepted, status, body)
+	reloadWith(t, s, file, users("renamed"))
+	d.fires(t)
+	reloadWith(t, s, file, users("shop"))
 }
 
 func addFailingRule(t *testing.T, d *drill) {
