@@ -2,8 +2,8 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"errors"
+	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
