@@ -104,12 +104,15 @@ func TestLargeResponsesAreStreamed(t *testing.T) {
 func TestHandlersChargeTheirMemory(t *testing.T) {
 	a, b := newAPI(t, wideStore(t), &api.Options{}), budget.New(budget.Options{Bytes: 512 << 10})
 	for _, uri := range []string{"/api/v1/series?match[]=m", "/api/v1/label/i/values?limit=0", "/api/v1/search/label_values?label=i",
-		"/api/v1/status/tsdb", "/federate?match[]=m", "/api/v1/export?match[]=m&match[]=n&format=csv"} {
+		"/api/v1/status/tsdb", "/federate?match[]=m"} {
 		res := &begin(t, a, b, "GET", uri, "").Response
 		require.Equal(t, 422, res.StatusCode(), uri)
 		require.Contains(t, string(res.Body()), "bytes of memory", uri)
 	}
 	require.Equal(t, 200, begin(t, a, b, "GET", "/api/v1/series?match[]=m&limit=10", "").Response.StatusCode())
+	export := &begin(t, a, b, "GET", "/api/v1/export?match[]=m&match[]=n&format=csv", "").Response
+	require.Equal(t, 200, export.StatusCode(), "a CSV export reads its series in pieces")
+	require.Greater(t, len(export.Body()), 512<<10, "the export is larger than the budget")
 }
 
 func TestPausedExportIsListedAndKilled(t *testing.T) {
