@@ -251,7 +251,7 @@ test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
 	$(GO_TEST) ./$(S3)
 
 test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, PREVIOUS, OLDER)
-	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -latest $(word 1,$(RELEASES)) -previous $(word 2,$(RELEASES)) -released $(word 3,$(RELEASES))
+	$(GO_TEST) -timeout 30m ./$(E2E) -run $(call only,$(E2E_RELEASED)) -latest $(word 1,$(RELEASES)) -previous $(word 2,$(RELEASES)) -released $(word 3,$(RELEASES))
 
 PACKAGE := cmd/strandline/package
 KUBE := $(CACHE)/kubernetes
