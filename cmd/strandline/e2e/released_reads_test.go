@@ -108,13 +108,17 @@ func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
 	return int(placement.PreferredLeaders(voters)[shards][1] - '1')
 }
 
-// TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than their new share of memory.
+// TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than its new memory limit leaves for them.
 func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 	needRelease(t, *previous)
 	dir, addr := t.TempDir(), freeAddr(t)
 	launch := func(binary string) *strandline {
 		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
-		cmd.Env = append(os.Environ(), "GOMEMLIMIT=256MiB")
+		limit := "256MiB"
+		if binary == program {
+			limit = "144MiB"
+		}
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+limit)
 		s := &strandline{child: startCommand(t, cmd), base: "http://" + addr}
 		awaitReady(t, s.child, s.base+"/-/ready")
 		return s
@@ -127,7 +131,7 @@ func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 		}
 		return writeRetrying(t.Context(), s, series)
 	}
-	const batches = 48 // of 1 MB; the new share is 45 MB
+	const batches = 48 // of 1 MB; the new limit of series is below 40 MB
 	var s *strandline
 	for _, binary := range []string{*previous, program} {
 		if s != nil {
@@ -140,5 +144,5 @@ func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 	}
 	err := send(s, batches)
 	require.ErrorContains(t, err, fmt.Sprint("write: ", http.StatusBadRequest))
-	require.ErrorContains(t, err, "their share of the memory limit")
+	require.ErrorContains(t, err, "not enough memory for new series")
 }

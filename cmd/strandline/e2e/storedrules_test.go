@@ -21,7 +21,22 @@ type rulerClient struct {
 	token, tenant string
 }
 
-func (c rulerClient) send(status int, method, path, body string) string {
+// send requires a status and returns the body. It retries while a cluster is electing leaders.
+func (c rulerClient) send(status int, method, path, body string) (text string) {
+	c.t.Helper()
+	var got int
+	await(c.t, method+" "+path, func() error {
+		got, text = c.sendOnce(method, path, body)
+		if got == http.StatusServiceUnavailable && got != status {
+			return errors.New(text)
+		}
+		return nil
+	})
+	require.Equal(c.t, status, got, "%s %s: %s", method, path, text)
+	return text
+}
+
+func (c rulerClient) sendOnce(method, path, body string) (int, string) {
 	c.t.Helper()
 	req, err := http.NewRequest(method, c.s.base+path, strings.NewReader(body))
 	require.NoError(c.t, err)
@@ -34,8 +49,7 @@ func (c rulerClient) send(status int, method, path, body string) string {
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
 	require.NoError(c.t, err)
-	require.Equal(c.t, status, res.StatusCode, "%s %s: %s", method, path, text)
-	return string(text)
+	return res.StatusCode, string(text)
 }
 
 func (c rulerClient) await(path, want string) (text string) {
