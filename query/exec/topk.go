@@ -68,11 +68,14 @@ func checkK(params []float64) error {
 	const largest = 1<<63 - 1<<10 // of the floats below 2^63
 	switch low, high := slices.Min(params), slices.Max(params); {
 	case math.IsNaN(low):
-		return failure{errors.New("Parameter value is NaN")} //lint:ignore ST1005 the text is that of Prometheus
+		//lint:ignore ST1005 the text is that of Prometheus
+		return failure{errors.New("Parameter value is NaN")}
 	case low <= math.MinInt64:
-		return failure{fmt.Errorf("Scalar value %v underflows int64", low)} //lint:ignore ST1005 the text is that of Prometheus
+		//lint:ignore ST1005 the text is that of Prometheus
+		return failure{fmt.Errorf("Scalar value %v underflows int64", low)}
 	case high >= largest:
-		return failure{fmt.Errorf("Scalar value %v overflows int64", high)} //lint:ignore ST1005 the text is that of Prometheus
+		//lint:ignore ST1005 the text is that of Prometheus
+		return failure{fmt.Errorf("Scalar value %v overflows int64", high)}
 	}
 	return nil
 }

@@ -43,6 +43,7 @@ func TestSubscriptionFollowsItsAuthorWithAuthorScope(t *testing.T) {
 		w.caller = w.editor("ann", "shop", `{instance=~"x|y"}`)
 		reload(w.caller)
 		n := w.open(true, func(o *Options) {
+			//lint:ignore SA1019 the deprecated option must keep working
 			o.AuthorScope = func(a auth.Author) (*scope.Scope, bool) { return access.Load().ScopeOf(a) }
 		})
 		id := w.subscribe(n, subscribe)
