@@ -131,7 +131,7 @@ func TestPageSeriesMemory(t *testing.T) {
 	p.open(base + "/cluster")
 	p.awaitText("main", "Memory for series")
 	p.read(`fetch('api/v1/import', { method: 'POST', body: Array.from({ length: 500 }, (_, i) => 'm{a="' + 'x'.repeat(10000) + i + '"} 1\n').join('') }).then(() => location.reload()); 0`)
-	p.await("5 of 45 MB", `/Memory for series\s+1[123]\s%/.test(document.body.innerText)`)
+	p.await("5 of 95 MB", `/Memory for series\s+[567]\s%/.test(document.body.innerText)`)
 }
 
 // TestPageMove: a new replica that fetches its blocks is no trouble; the page pauses its move, and

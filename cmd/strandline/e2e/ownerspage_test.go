@@ -41,6 +41,7 @@ func TestPageManagesGroupsOfTeams(t *testing.T) {
 	require.Contains(t, admin.await(prod, "vector(2)"), `namespace=\"shop\"`, "the scope after an admin's change")
 	require.Contains(t, admin.send(200, "GET", dev, ""), "vector(1)", "the group of the other tenant")
 
+	p.await("the editor to close", `!document.querySelector(".rule-form")`) // the page has the new version
 	p.click(".details button", "Delete group and 2 rules")
 	admin.await(prod, `"groups":[]`)
 	p.click(".undo button", "Undo")
