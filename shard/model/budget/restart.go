@@ -17,7 +17,9 @@ func (r *Read) AllowRestart(previous *Read) {
 		return
 	}
 	p := previous.account
-	a.id, a.since, a.suspected = p.id, p.since, p.suspected
+	a.id = p.id
+	a.since = p.since
+	a.suspected = p.suspected
 	if p.failedTrial { // It has not competed for memory, so it need not run alone.
 		a.repeatsTrial = true
 		return
