@@ -42,6 +42,8 @@ type helloAnswer struct {
 	// FreeSeriesBytes is the memory left for new series, which can be negative. It is nil if there is no limit,
 	// if the disk is full, and in older versions.
 	FreeSeriesBytes *int64 `json:"freeSeriesBytes,omitempty"`
+	// HistoryFull reports that imports must wait until the node has flushed. It is false if the disk is full.
+	HistoryFull bool `json:"historyFull,omitempty"`
 	// Health is set only in the response to a member's probe. It is nil in older versions.
 	Health *health.Report `json:"health,omitempty"`
 }
@@ -61,7 +63,7 @@ func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	}
 	a, err := helloOn(ctx, n.peers.Link(to))
 	if err == nil {
-		n.seriesMemory.record(to, a.FreeSeriesBytes)
+		n.seriesMemory.record(to, a.FreeSeriesBytes, a.HistoryFull)
 	}
 	return a, err
 }
@@ -92,6 +94,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 	}
 	a.ExtendedFragments, a.AskNode = !n.opts.old, !n.opts.old
 	a.Retention, a.FreeSeriesBytes = *n.replicas.RetentionReport(), n.seriesMemory.localFree()
+	a.HistoryFull = n.replicas.HistoryFull() && n.replicas.SpareBytes() >= 0
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

@@ -26,6 +26,9 @@ func (g *group) admit(p *proposal) error {
 	default: // the local copy of the cluster map may not list this replica yet
 		p.op = g.node.replicas.LimitNewSeries(p.op)
 	}
+	if g.id != wire.MetaGroup {
+		p.op = g.node.replicas.LimitHistory(int(g.id), p.op, func() bool { return g.node.seriesMemory.peerHistoryFull(g.id) })
+	}
 	if err := g.checkDiskQuorum(p.op); err != nil {
 		return err
 	}

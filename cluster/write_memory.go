@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ type memoryReport struct {
 	received  time.Time
 	requested time.Time // when a newer report was last requested, or zero
 	localUsed int64     // bytes of this node's series at the last request
+
+	historyFull bool // helloAnswer.HistoryFull
 }
 
 func newSeriesMemory(n *Node) *seriesMemory {
@@ -49,11 +52,11 @@ func (r *memoryReport) due(localUsed int64) bool {
 	return time.Since(r.received) >= memoryReportEvery || r.free != nil && *r.free > 0 && localUsed-r.localUsed > *r.free/4
 }
 
-// record stores another node's helloAnswer.FreeSeriesBytes.
-func (m *seriesMemory) record(name string, free *int64) {
+// record stores another node's helloAnswer.FreeSeriesBytes and helloAnswer.HistoryFull.
+func (m *seriesMemory) record(name string, free *int64, historyFull bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.reports[name] = memoryReport{free: free, received: time.Now(), localUsed: m.mu.reports[name].localUsed}
+	m.mu.reports[name] = memoryReport{free: free, historyFull: historyFull, received: time.Now(), localUsed: m.mu.reports[name].localUsed}
 }
 
 // localFree returns this node's helloAnswer.FreeSeriesBytes. A node with a full disk reports nothing. It may be unable
@@ -108,4 +111,21 @@ func (m *seriesMemory) peerFull(name string, localUsed int64) bool {
 		go m.request(name)
 	}
 	return r.free != nil && *r.free <= 0 && time.Since(r.received) < memoryReportTTL
+}
+
+// peerHistoryFull reports whether another node with a replica of a shard has recently reported that imports must wait.
+// It relies on fullReplica to request newer reports and to remove those of unreachable nodes.
+func (m *seriesMemory) peerHistoryFull(shard uint64) bool {
+	current := m.currentMap()
+	if current == nil || shard >= uint64(len(current.Shards)) {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	full := func(name string) bool {
+		r := m.mu.reports[name]
+		return r.historyFull && time.Since(r.received) < memoryReportTTL
+	}
+	s := &current.Shards[shard]
+	return slices.ContainsFunc(s.Replicas, full) || full(s.Learner)
 }

@@ -26,6 +26,8 @@ const maxTime = math.MaxInt64 / 4
 // reader may see only some of them.
 //
 // With a context from model.WithReserve, a bounded number of new series is stored beyond the series limits.
+// With one from model.WithHistory, series whose samples are all older than Options.IdleAfter count against no
+// limit, and Append fails with model.ErrHistoryFull while too many of them are in memory.
 //
 // The batch and the memory it refers to must not be modified until Append returns, and may be
 // reused afterwards. Append is safe for concurrent use.
@@ -73,7 +75,11 @@ func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error) 
 	if err != nil {
 		return res, err
 	}
-	if res, err = db.store(ctx, b); err != nil {
+	store := db.store
+	if model.IsHistory(ctx) {
+		store = db.storeHistory
+	}
+	if res, err = store(ctx, b); err != nil {
 		return model.AppendResult{}, err
 	}
 	if reserve, ok := model.ReserveOf(ctx); ok {
@@ -197,7 +203,7 @@ func (db *DB) limits() shard.Limits {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}
 	if n, limit := db.set.Layout().Round(), db.MaxSeries(); limit > 0 { // see seriesLimit
-		lim.MaxSeries = min((limit+n-1)/n, reservedLimit-1)
+		lim.MaxSeries = min((limit+n-1)/n, maxActiveLimit)
 	}
 	return lim
 }

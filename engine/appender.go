@@ -103,7 +103,7 @@ func (a *appender) encode(b *model.Batch, lim *shard.Limits, res *model.AppendRe
 
 // seriesLimit returns a shard's series limit. While only some shards are split, these get half of the limit.
 func (a *appender) seriesLimit(shard, limit int) int {
-	if limit != reservedLimit && a.layout.Share(shard) > a.layout.Round() {
+	if limit < historyLimit && a.layout.Share(shard) > a.layout.Round() {
 		return (limit + 1) / 2
 	}
 	return limit

@@ -60,10 +60,12 @@ func (db *DB) background(ctx context.Context) {
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	now, full, crowded := db.opts.Clock.Now(), shardsOverHeadBytes(db.shards(), db.opts.HeadBytes, db.opts.MemoryShort), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
 	freeRatio := db.limiter.FreeRatio()
+	historyFull := db.limiter.HistoryFull()
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.disk.ReadOnly()
-		if !freesSpace && !crowded && !slices.Contains(full, i) && !evictionDue(s, freeRatio, now.Sub(flushed[i])) && now.Sub(flushed[i]) < db.opts.FlushInterval {
+		freesHistory := historyFull && s.History().Ended > 0
+		if !freesSpace && !freesHistory && !crowded && !slices.Contains(full, i) && !evictionDue(s, freeRatio, now.Sub(flushed[i])) && now.Sub(flushed[i]) < db.opts.FlushInterval {
 			continue
 		}
 		if s.Busy() {
@@ -125,7 +127,7 @@ func evictionDue(s *shard.Shard, freeRatio float64, sinceFlush time.Duration) bo
 // so that a new leader goes on where the old one was.
 func (db *DB) sweep(ctx context.Context) error {
 	db.symbols.SetScarce(db.limiter.FreeRatio() < scarceRatio)
-	var ops []Op
+	ops := db.historyEvictions()
 	for i, s := range db.shards() {
 		if s.Sweep(db.opts.Clock.Now(), db.opts.IdleAfter) && db.committer.Leads(i) && db.writable() == nil {
 			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))

@@ -207,6 +207,9 @@ func (l *localLog) Time(_ context.Context, now time.Time) time.Time { return now
 
 // Commit implements Committer.
 func (l *localLog) Commit(ctx context.Context, ops []Op) error {
+	for i := range ops {
+		ops[i].Bytes = l.db.limitHistory(ops[i].Shard, ops[i].Bytes, nil)
+	}
 	return l.submit(ctx, &request{ops: ops, done: make(chan error, 1)})
 }
 

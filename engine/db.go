@@ -73,6 +73,7 @@ type DB struct {
 	reserves        *limiter.Reserves
 	writeClock      atomic.Pointer[func() time.Time] // see Replicas.SetWriteClock
 	seriesErr       atomic.Pointer[error]            // see seriesLimitError
+	historyWritten  atomic.Pointer[time.Time]        // when this node last proposed historical series; nil after importPause
 	metadataRefused atomic.Int64                     // see Replicas.StoreMetadata
 	orders          orders
 	feeds           *feed.Feeds

@@ -79,12 +79,12 @@ func (r *Replicas) SeriesMemory() (used, limit int64) {
 }
 
 // WithoutNewSeries returns a copy of a write operation that creates no series. A write that a model.Reserve has
-// admitted, and any other operation, is returned unchanged. A leader proposes the result while a replica has no memory
-// left for series. The limit is part of the operation, so all replicas have the same result.
+// admitted, a write of history and any other operation are returned unchanged. A leader proposes the result while a replica
+// has no memory left for series. The limit is part of the operation, so all replicas have the same result.
 //
 // Cluster only.
 func WithoutNewSeries(op []byte) []byte {
-	if shard.HasMaxSeries(op, reservedLimit) {
+	if shard.HasMaxSeries(op, reservedLimit) || shard.HasMaxSeries(op, historyLimit) {
 		return op
 	}
 	return shard.WithMaxSeries(op, knownSeriesOnly)

@@ -23,13 +23,14 @@ func (db *DB) MemoryUsage() MemoryUsage {
 		n, _ := s.SeriesUsage()
 		count += n
 		if s.Busy() {
-			rewritten += n
+			history := s.History()
+			rewritten += n + int64(history.Series+history.Ended)
 		}
 	}
 	series := db.limiter.Usage()
 	return MemoryUsage{
 		Count:          count,
-		Series:         series.Bytes,
+		Series:         series.Bytes + db.limiter.HistoryBytes(),
 		Samples:        db.limiter.SampleBytes(),
 		Caches:         db.indexCache.Stats().Bytes + db.orders.size(),
 		Rewrites:       rewritten * rewriteBytesPerSeries,

@@ -47,20 +47,22 @@ func (db *DB) storeInReserve(ctx context.Context, reserve model.Reserve, b *mode
 			res.Rejected = append(res.Rejected, r)
 		}
 	}
-	more, err := db.storeUnlimited(ctx, &retry)
+	more, err := db.storeWithLimit(ctx, &retry, reservedLimit)
 	addResult(res, &more, func(series int) int { return positions[series] })
 	return err
 }
 
-// storeUnlimited is store without series limits.
-func (db *DB) storeUnlimited(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+// storeWithLimit is store with reservedLimit or historyLimit instead of the series limits.
+func (db *DB) storeWithLimit(ctx context.Context, b *model.Batch, limit int) (res model.AppendResult, err error) {
 	a, lim := newAppender(db.set), db.limits()
-	lim.MaxSeries = reservedLimit
+	lim.MaxSeries = limit
 	a.routeAll(b, &res)
 	a.encode(b, &lim, &res)
 	err = db.commitAll(ctx, a, b, &lim, &res)
 	if errors.Is(err, errLarge) {
-		return storeHalves(ctx, b, db.storeUnlimited)
+		return storeHalves(ctx, b, func(ctx context.Context, half *model.Batch) (model.AppendResult, error) {
+			return db.storeWithLimit(ctx, half, limit)
+		})
 	}
 	return res, err
 }

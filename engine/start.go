@@ -115,7 +115,7 @@ func (e *early) begin(db *DB, commit func(context.Context, *appender, shard.Limi
 
 func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	db := e.db
-	if b == nil || db.writable() != nil || slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) || !db.meta.Has(b.Metadata) {
+	if b == nil || model.IsHistory(ctx) || db.writable() != nil || slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) || !db.meta.Has(b.Metadata) {
 		return res, errNotEarly
 	}
 	a, lim := newAppender(db.set), db.limits()

@@ -50,9 +50,8 @@ func WithMaxSeries(op []byte, maxSeries int) []byte {
 
 // HasMaxSeries reports whether op is a write operation with the given series limit.
 func HasMaxSeries(op []byte, maxSeries int) bool {
-	r := newReader(op)
-	kind, limit := r.Byte(), r.Uvarint()
-	return kind == opWrite && limit == uint64(maxSeries) && !r.Bad
+	limit, ok := MaxSeriesOf(op)
+	return ok && limit == uint64(maxSeries)
 }
 
 // passSamples passes the samples of one series, and tells whether one is longer than may be.

@@ -57,7 +57,7 @@ func (s *Shard) CountSelectors(selectors []Matchers) {
 	for i, ms := range selectors {
 		ids, _ := index.Select(h.mu.postings, ms) // an index in memory has no errors
 		for _, id := range ids {
-			if h.mu.byNo.get(id) != nil {
+			if x := h.mu.byNo.get(id); x != nil && !x.historical {
 				h.mu.counted.series[i]++
 			}
 		}
@@ -133,7 +133,8 @@ func (s *Shard) SampleBytes() int64 { return s.head.usage.samples.Load() }
 
 func (h *head) publishUsageLocked() {
 	m := h.memoryLocked()
-	h.usage.series.Store(int64(h.mu.byNo.live))
+	h.publishHistoryLocked()
+	h.usage.series.Store(int64(h.mu.byNo.live - h.mu.history.Series))
 	h.usage.bytes.Store(m.Total() - m.Samples)
 	h.usage.samples.Store(m.Samples)
 }
@@ -150,6 +151,6 @@ func (s *Shard) FlushBytes() int64 {
 func (h *head) stats() Stats {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return Stats{Counts: h.mu.counts, Series: h.mu.byNo.live, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
+	return Stats{Counts: h.mu.counts, Series: h.mu.byNo.live - h.mu.history.Series, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
 		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
 }

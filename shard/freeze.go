@@ -28,6 +28,7 @@ type FrozenHead struct {
 	table        []tableEntry // live series, by number; nil if they are those of the manifest's table
 	numbered     uint64       // of the head
 	active       *Active
+	history      []NumberRange
 	series       []frozenSeries
 	samples      int64
 	bytes, tails int64 // of headMem
@@ -41,6 +42,7 @@ func (h *head) freeze() *FrozenHead {
 	c := &FrozenHead{logState: h.mu.logState, epoch: h.mu.epoch, nextNo: h.mu.nextNo, numbered: h.mu.numbered,
 		samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
 		keys: h.mu.keys.Packed, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
+	c.history = h.historyRangesLocked()
 	if c.numbered != h.mu.tabled {
 		c.table = make([]tableEntry, 0, h.mu.byNo.live)
 	}
@@ -77,6 +79,7 @@ func (h *head) freezeAll() *FrozenHead {
 func (c *FrozenHead) record(m *Manifest, at *Mark) {
 	m.NextNo, m.Cut, m.Dedups, m.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
 	m.Deletes, m.Purge, m.Active, m.Retention, m.Seals = c.deletes, c.purge, c.active, c.retention, c.seals
+	m.History = c.history
 	m.setMark(at)
 	m.Installed = false
 }

@@ -56,6 +56,7 @@ type head struct {
 		clocks    dataClocks
 		emptied   bool // a delete has made series idle since the last Sweep
 		counted   counted
+		history   HistoryUsage
 		counts    Counts
 		changes   changes
 		watch     watching
@@ -67,6 +68,8 @@ type head struct {
 	shown     atomic.Uint64                                 // mu.applied, once what it brought has been handed to the watchers, or waits for them
 	waits     atomic.Bool                                   // something does: see HandOver
 	usage     struct{ series, bytes, samples atomic.Int64 } // see SeriesUsage and SampleBytes
+
+	publishedHistory atomic.Pointer[HistoryUsage] // mu.history, for Shard.History
 }
 
 // Counts are totals since the shard was opened.
@@ -88,6 +91,7 @@ func (h *head) clearLocked() {
 	h.mu.byKey, h.mu.byNo = serieshash.Table{}, numbers{}
 	h.mu.numbering = new(numbering)
 	clear(h.mu.counted.series)
+	h.mu.history = HistoryUsage{}
 	h.mu.keys.Reset()
 	h.mu.postings, h.mu.gone = index.NewMem(), nil
 	h.snapshots.all = nil // nothing will change what they look at
@@ -112,6 +116,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 		byKey.Add(h.hashEntry(no, key))
 	})
 	h.mu.byKey = byKey.Build()
+	h.restoreHistoryLocked(m.History)
 	h.publishUsageLocked()
 	h.mu.nextNo, h.mu.tabled = max(h.mu.nextNo, m.NextNo), h.mu.numbered
 	if h.anyWatchLocked() {
@@ -229,8 +234,12 @@ func (h *head) removeLocked(numbers []uint32) {
 		}
 		key = h.mu.keys.Append(key[:0], s.key)
 		h.mu.byKey.Remove(h.seededHash(key), no)
-		h.mu.counted.add(key, -1)
-		h.mu.keys.Deactivate(s.key)
+		if s.historical {
+			h.mu.history.Series--
+			h.mu.history.Ended++
+		} else {
+			h.uncountLocked(s, key)
+		}
 	}
 	h.purgeLocked(numbers)
 }
@@ -249,6 +258,9 @@ func (h *head) purgeLocked(numbers []uint32) {
 		s := h.mu.byNo.seen(no)
 		if s == nil || !s.dropped || s.active.any() || s.older != nil {
 			continue
+		}
+		if s.historical {
+			h.releaseHistoricalLocked(s)
 		}
 		h.mu.byNo.forget(no)
 		h.mu.keys.Remove(s.key)
@@ -418,6 +430,9 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 		return nil, Refusal{}
 	}
 	s := h.insertLocked(h.mu.nextNo, key)
+	if limit == HistoryLimit {
+		h.markHistoricalLocked(s, key)
+	}
 	if h.anyWatchLocked() {
 		h.watchNewLocked(s)
 	}

@@ -86,6 +86,8 @@ type Manifest struct {
 	Blocks    []BlockRef `json:"blocks"`
 	// Active counts the table's series for limits; nil in a manifest of an earlier version.
 	Active *Active `json:"active,omitempty"`
+	// History has the numbers of the table's historical series; see HistoryLimit. Earlier versions ignore it.
+	History []NumberRange `json:"history,omitempty"`
 	// Dedups are deduplications up to Applied: the last, and those that are not done in all blocks.
 	Dedups []Dedup `json:"choices,omitempty"`
 	// Keeps are those made up to Applied which a block must still hear of.

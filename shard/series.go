@@ -91,8 +91,11 @@ type series struct {
 	hidden  bool     // what is at lastT is not lastV alone: it has a start time, or a histogram has replaced it
 	dropped bool     // payloads may not name it any more
 	watched interest // whether someone wants to hear of its samples
-	active  store
-	older   *generation // ended and not yet in live blocks, oldest first; usually nil
+
+	historical bool // see HistoryLimit
+
+	active store
+	older  *generation // ended and not yet in live blocks, oldest first; usually nil
 }
 
 func newSeries(no uint32, key serieskeys.Ref) *series {

@@ -131,7 +131,7 @@ func (s *Shard) Applied() uint64 {
 // Stats describe a shard at one moment.
 type Stats struct {
 	Counts
-	Series      int   // known to the head
+	Series      int   // active; see also Shard.History
 	HeadSamples int64 // not yet flushed
 	HeadBytes   int64 // taken by them, roughly
 	HeadMinT    int64 // oldest of them, in milliseconds; math.MaxInt64 if there is none

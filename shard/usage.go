@@ -191,7 +191,7 @@ func (h *head) countActive(ids []uint32) (n int) {
 	for some := range slices.Chunk(ids, takeBatch) {
 		h.mu.RLock()
 		for _, id := range some {
-			if h.mu.byNo.get(id) != nil {
+			if x := h.mu.byNo.get(id); x != nil && !x.historical {
 				n++
 			}
 		}

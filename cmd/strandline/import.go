@@ -89,7 +89,7 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.checkFlags(cmd.Flags(), args); err != nil {
 		return err
 	}
-	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize})
+	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize, History: true})
 	defer s.Close()
 	var name string
 	var notes []string

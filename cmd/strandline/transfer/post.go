@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -30,7 +31,7 @@ func (s *Sender) postWithRetries(packed []byte, r *request) error {
 	begin := time.Now()
 	for attempt := 1; ; attempt++ {
 		again, after, err := s.post(packed, r)
-		if err == nil || !again || time.Since(begin) > s.patience() {
+		if err == nil || !again || time.Since(begin) > s.patience(err) {
 			return err
 		}
 		if !clock.Sleep(s.ctx, clock.Real{}, max(clock.Backoff(100*time.Millisecond, 5*time.Second, attempt), after)) {
@@ -39,8 +40,14 @@ func (s *Sender) postWithRetries(packed []byte, r *request) error {
 	}
 }
 
-// patience is short while the server may never have been there.
-func (s *Sender) patience() time.Duration {
+// flushPatience is how long a request is retried while the server must flush imported series, which can wait for a compaction.
+const flushPatience = time.Hour
+
+// patience returns how long a request is retried after an error. It is short until the server has responded.
+func (s *Sender) patience(err error) time.Duration {
+	if strings.Contains(err.Error(), model.ErrHistoryFull.Error()) {
+		return flushPatience
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.answered {
@@ -66,6 +73,9 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	}
 	if r.summaries { // so that a receiver that would store them as exemplars rejects them
 		req.Header.Set("Content-Type", "application/x-protobuf;proto=strandline.downsampled."+message)
+	}
+	if s.o.History {
+		req.Header.Set(model.HeaderHistory, "1")
 	}
 	if s.o.Sign != nil {
 		if err := s.o.Sign(req); err != nil {

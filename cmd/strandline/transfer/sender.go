@@ -36,6 +36,8 @@ type Options struct {
 	// Patience is how long a request is sent again that gets no answer or a 5xx. Default 2m. Until
 	// the server has answered anything, it is a twentieth of that.
 	Patience time.Duration
+	// History marks the requests as an import, whose old series count against no series limit.
+	History bool
 }
 
 // Sender sends batches to a server.

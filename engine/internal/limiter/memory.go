@@ -55,7 +55,7 @@ func (s sharedLabels) add(shard int, key []byte) int64 {
 // Usage is what counts against MaxSeries and SeriesBytes.
 type Usage struct {
 	Fullest int64 // active series in the shard that has the most
-	Bytes   int64 // of all series in memory, without their samples
+	Bytes   int64 // of the series in memory that are not historical, without their samples
 }
 
 // Usage returns the current usage.
@@ -65,6 +65,7 @@ func (l *Limiter) Usage() Usage {
 		series, bytes := s.SeriesUsage()
 		u.Fullest, u.Bytes = max(u.Fullest, series), u.Bytes+bytes
 	}
+	u.Bytes = l.withoutHistory(u.Bytes)
 	return u
 }
 

@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// historyLimit is the series limit of an operation that creates historical series.
+	historyLimit = shard.HistoryLimit
+	// maxActiveLimit is the highest series limit of an operation that creates active series.
+	maxActiveLimit = historyLimit - 1
+	// importPause is the time without a write of history after which the historical series are evicted.
+	importPause = 5 * time.Second
+)
+
+// storeHistory is store for a batch of an import. Series that would be inactive by now are stored as historical ones.
+func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+	recent, old := divideByAge(b, db.writeTime().Add(-db.opts.IdleAfter).UnixMilli())
+	if len(recent) > 0 {
+		more, err := db.store(ctx, subset(b, recent))
+		if err != nil {
+			return res, err
+		}
+		addResult(&res, &more, func(series int) int { return recent[series] })
+	}
+	if len(old) == 0 {
+		return res, nil
+	}
+	more, err := db.storeWithLimit(ctx, subset(b, old), historyLimit)
+	if err != nil {
+		return res, err
+	}
+	// The client waits instead of this call, which would occupy one of the slots that all writes share.
+	if errors.Is(more.Err(), model.ErrSeriesLimit) {
+		return res, model.ErrHistoryFull
+	}
+	addResult(&res, &more, func(series int) int { return old[series] })
+	return res, nil
+}
+
+// divideByAge returns the positions of the series that have a sample from cutoff on, and those of the others. All
+// entries with one key are in the same list, so that they keep their order.
+func divideByAge(b *model.Batch, cutoff int64) (recent, old []int) {
+	isRecent := map[uint64]bool{}
+	for i := range b.Series {
+		if !b.EndsBefore(i, cutoff) {
+			isRecent[model.HashKey(b.Series[i].Key)] = true
+		}
+	}
+	for i := range b.Series {
+		if len(isRecent) > 0 && isRecent[model.HashKey(b.Series[i].Key)] {
+			recent = append(recent, i)
+		} else {
+			old = append(old, i)
+		}
+	}
+	return recent, old
+}
+
+// subset returns a batch with the series at some positions. It shares the columns of b.
+func subset(b *model.Batch, positions []int) *model.Batch {
+	part := *b
+	part.Series = make([]model.BatchSeries, len(positions))
+	for i, position := range positions {
+		part.Series[i] = b.Series[position]
+	}
+	return &part
+}
+
+// LimitHistory returns the operation that the leader of a shard proposes instead of op, so that imports and other
+// writes do not use each other's capacity. otherFull reports whether HistoryFull is true on another replica.
+func (r *Replicas) LimitHistory(i int, op []byte, otherFull func() bool) []byte {
+	return r.db.limitHistory(i, op, otherFull)
+}
+
+// HistoryFull reports whether this node must flush before it can store more series of an import.
+func (r *Replicas) HistoryFull() bool { return r.db.historyFull() }
+
+// historyFull is also true when samples accumulate, well before appendable rejects all writes for that reason.
+func (db *DB) historyFull() bool {
+	return db.limiter.HistoryFull() || db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
+}
+
+// limitHistory implements Replicas.LimitHistory. otherFull is nil on a standalone node.
+func (db *DB) limitHistory(i int, op []byte, otherFull func() bool) []byte {
+	limit, isWrite := shard.MaxSeriesOf(op)
+	switch {
+	case !isWrite || i >= len(db.shards()):
+		return op
+	case limit == historyLimit:
+		if db.historyFull() || otherFull != nil && otherFull() {
+			return shard.WithMaxSeries(op, knownSeriesOnly)
+		}
+		db.historyWritten.Store(new(db.opts.Clock.Now()))
+		return op
+	case limit <= knownSeriesOnly || limit >= maxActiveLimit:
+		return op
+	}
+	s := db.shards()[i]
+	if db.historyWritten.Load() == nil && s.History().Series == 0 {
+		return op
+	}
+	// Apply would count the historical series against the limit, including those of operations in flight, so the
+	// leader checks it instead. The operations that pass can exceed the limit by their own new series.
+	if active, _ := s.SeriesUsage(); uint64(active) >= limit {
+		return shard.WithMaxSeries(op, knownSeriesOnly)
+	}
+	return shard.WithMaxSeries(op, maxActiveLimit)
+}
+
+// historyEvictions returns the operations that evict the historical series from the shards that this node leads, if
+// their memory is full or the imports have paused. Until then, an import can refer to its series by number.
+func (db *DB) historyEvictions() (ops []Op) {
+	if written := db.historyWritten.Load(); written != nil && db.opts.Clock.Now().Sub(*written).Abs() >= importPause {
+		db.historyWritten.CompareAndSwap(written, nil)
+	}
+	if db.historyWritten.Load() != nil && !db.limiter.HistoryFull() {
+		return nil
+	}
+	for i, s := range db.shards() {
+		if s.History().Series > 0 && db.committer.Leads(i) && db.writable() == nil {
+			ops = appendDrop(ops, i, s.HistoricalSeries())
+		}
+	}
+	return ops
+}
