@@ -18,7 +18,6 @@ import (
 	"github.com/strandline-db/strandline/server/remote"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
-	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 const (
@@ -44,13 +43,8 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 		return nil, badData(err)
 	}
 	if q := req.Queries; len(q) == 1 && len(f.rc.Request.Header.Peek(headerAcceptLines)) > 0 {
-		deltas, err := a.r.Metadata(ctx, temporality.DeltaKey(""))
-		if err != nil {
-			return nil, err
-		}
-		if a.warnIfDownsampled(f, q[0].StartTimestampMs, "jsonl") || len(deltas) > 0 {
-			return a.readLines(ctx, f, q[0])
-		}
+		a.warnIfDownsampled(f, q[0].StartTimestampMs, "jsonl")
+		return a.readLines(ctx, f, q[0])
 	}
 	for _, q := range req.Queries {
 		a.warnIfDownsampled(f, q.StartTimestampMs, "remote read")
@@ -64,8 +58,8 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	}}, nil
 }
 
-// headerAcceptLines allows JSON lines as the response to a remote read, because only they can represent
-// downsampled data and the start timestamps of deltas.
+// headerAcceptLines requests JSON lines as the response to a remote read, because only they can represent
+// downsampled data and start timestamps.
 const headerAcceptLines = "X-Strandline-Accept-JSON-Lines"
 
 // readLines responds to a remote read with an export.

@@ -37,6 +37,14 @@ func (b *Batch) Add(ls labels.Labels, t time.Time, v float64) {
 	b.Series = append(b.Series, BatchSeries{Key: AppendKey(nil, ls), From: n, To: n + 1})
 }
 
+// StartAt returns the start timestamp of the float sample at position k, or 0 if it has none.
+func (b *Batch) StartAt(k int) int64 {
+	if len(b.ST) == 0 {
+		return 0
+	}
+	return b.ST[k]
+}
+
 // BatchSeries is one series of a Batch: its key and its half-open ranges in the columns.
 type BatchSeries struct {
 	Key        []byte // labels encoded as in remote write 1.0; need not be canonical

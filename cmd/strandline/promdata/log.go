@@ -46,7 +46,7 @@ type log struct {
 // sample is a float, a histogram or an exemplar of the log.
 type sample struct {
 	ref      chunks.HeadSeriesRef
-	t        int64
+	st, t    int64 // st is the start timestamp of a float, or 0
 	v        float64
 	hist     *model.HistogramSample
 	exemplar *model.Exemplar
@@ -197,19 +197,19 @@ func (l *log) take(rec []byte, minT int64) error {
 		var list []record.RefSample
 		list, err = l.decoder.Samples(rec, nil)
 		for _, s := range list {
-			l.gather(sample{ref: s.Ref, t: s.T, v: s.V}, minT)
+			l.gather(sample{ref: s.Ref, st: s.ST, t: s.T, v: s.V}, minT)
 		}
 	case record.HistogramSamples, record.CustomBucketsHistogramSamples, record.HistogramSamplesV2:
 		var list []record.RefHistogramSample
 		list, err = l.decoder.HistogramSamples(rec, nil)
 		for _, s := range list {
-			l.gather(sample{ref: s.Ref, t: s.T, hist: &model.HistogramSample{H: s.H}}, minT)
+			l.gather(sample{ref: s.Ref, t: s.T, hist: &model.HistogramSample{T: s.T, ST: s.ST, H: s.H}}, minT)
 		}
 	case record.FloatHistogramSamples, record.CustomBucketsFloatHistogramSamples, record.FloatHistogramSamplesV2:
 		var list []record.RefFloatHistogramSample
 		list, err = l.decoder.FloatHistogramSamples(rec, nil)
 		for _, s := range list {
-			l.gather(sample{ref: s.Ref, t: s.T, hist: &model.HistogramSample{FH: s.FH}}, minT)
+			l.gather(sample{ref: s.Ref, t: s.T, hist: &model.HistogramSample{T: s.T, ST: s.ST, FH: s.FH}}, minT)
 		}
 	case record.Exemplars:
 		var list []record.RefExemplar
@@ -262,9 +262,9 @@ func (l *log) flush() error {
 		case s.exemplar != nil:
 			l.series.AddExemplar(*s.exemplar)
 		case s.hist != nil:
-			l.series.AddHistogram(s.t, s.hist.H, s.hist.FH)
+			l.series.AddHistogramSample(*s.hist)
 		default:
-			l.series.Add(s.t, s.v)
+			l.series.AddWithStart(s.st, s.t, s.v)
 		}
 		if i+1 == len(l.samples) || l.samples[i+1].ref != s.ref {
 			l.series.Key = l.keys[s.ref]

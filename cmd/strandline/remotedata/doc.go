@@ -5,6 +5,8 @@
 // A window that the server rejects as too large is halved, and every window is verified against the
 // server's own count.
 //
+// Remote read adds the server's external labels to each series. DropExternalLabels removes them again.
+//
 // A Server's parts must be read one at a time.
 //
 // This package is not meant for embedders.

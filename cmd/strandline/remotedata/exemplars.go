@@ -40,9 +40,7 @@ func (s *Server) exemplars(ctx context.Context, minT, maxT int64, emit func(*mod
 	}
 	var series transfer.Series
 	for _, x := range a.Data {
-		all := labels.NewBuilder(labels.FromMap(s.external))
-		x.SeriesLabels.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
-		series.Key = model.AppendKey(series.Key[:0], all.Labels())
+		series.Key = model.AppendKey(series.Key[:0], s.withExternal(x.SeriesLabels))
 		for _, e := range x.Exemplars {
 			series.AddExemplar(model.Exemplar{T: int64(e.Timestamp), Value: float64(e.Value), Labels: model.AppendKey(nil, e.Labels)})
 		}

@@ -18,6 +18,8 @@ func (s *Server) findExternal(ctx context.Context) error {
 		return err
 	}
 	s.external = ExternalLabels(a.Data.YAML)
+	// No other server has this setting, and every release reports its default.
+	s.strandline = strings.Contains(a.Data.YAML, "\nseries-idle-after: ")
 	s.o.Match = slices.Clone(s.o.Match)
 	for i, m := range s.o.Match {
 		if value, is := s.external[m.Name]; is && m.Type == labels.MatchEqual && m.Value == value {

@@ -60,6 +60,7 @@ func (s *Server) remoteRead(ctx context.Context, minT, maxT int64, emit func(*mo
 			return ingest.ParseJSONLines(res.Body, emit)
 		}
 		s.lossy = s.lossy || s.estimated
+		s.withoutStarts = s.strandline
 		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/x-streamed-protobuf") {
 			return readStream(res.Body, minT, maxT, emit)
 		}
@@ -162,39 +163,58 @@ func keyOf(dst []byte, ls []prompb.Label) []byte {
 }
 
 // export reads the JSON lines of VictoriaMetrics. Its only NaN is the stale marker, written as null.
+// The request must not set reduce_mem_usage, which bypasses deduplication.
 func (s *Server) export(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-	var series transfer.Series
+	emit = trimmed(minT, maxT, emit)
 	return s.get(ctx, "/api/v1/export", exportForm(s.selector(), minT, maxT), func(r io.Reader) error {
-		return ingest.ParseJSONLines(r, func(b *model.Batch) error {
-			for _, x := range b.Series {
-				series.Key = x.Key
-				for k := x.From; k < x.To; k++ {
-					if math.IsNaN(b.V[k]) {
-						b.V[k] = math.Float64frombits(value.StaleNaN)
-					}
-					if minT <= b.T[k] && b.T[k] <= maxT {
-						series.Add(b.T[k], b.V[k])
-					}
-				}
-				for _, h := range b.Hist[x.HFrom:x.HTo] {
-					if minT <= h.T && h.T <= maxT {
-						series.AddHistogram(h.T, h.H, h.FH)
-					}
-				}
-				if err := series.Emit(emit); err != nil {
-					return err
+		return ingest.ParseJSONLinesLimit(r, math.MaxInt32, func(b *model.Batch) error {
+			for k, v := range b.V {
+				if math.IsNaN(v) {
+					b.V[k] = math.Float64frombits(value.StaleNaN)
 				}
 			}
-			return nil
+			return emit(b)
 		})
 	})
 }
 
+// trimmed returns a function that passes the samples from minT to maxT to emit, one series at a time.
+func trimmed(minT, maxT int64, emit func(*model.Batch) error) func(*model.Batch) error {
+	var series transfer.Series
+	return func(b *model.Batch) error {
+		for _, x := range b.Series {
+			series.Key = x.Key
+			for k := x.From; k < x.To; k++ {
+				if minT <= b.T[k] && b.T[k] <= maxT {
+					series.AddWithStart(b.StartAt(k), b.T[k], b.V[k])
+				}
+			}
+			for _, h := range b.Hist[x.HFrom:x.HTo] {
+				if minT <= h.T && h.T <= maxT {
+					series.AddHistogramSample(h)
+				}
+			}
+			if err := series.Emit(emit); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// toWholeSecond extends the range of a reader to the end that an export uses. VictoriaMetrics deduplicates only
+// within the requested range, so a count and an export agree only if they end at the same time.
+func toWholeSecond(read reader) reader {
+	return func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+		return read(ctx, minT, exportEnd(maxT)*1000, trimmed(minT, maxT, emit))
+	}
+}
+
+// exportEnd rounds a time in milliseconds up to a positive number of seconds.
+func exportEnd(maxT int64) int64 { return max(1, (maxT+999)/1000) }
+
 // exportForm widens a range to whole seconds, because VictoriaMetrics may truncate a fraction to the
 // millisecond before it.
 func exportForm(selector string, minT, maxT int64) url.Values {
-	return url.Values{
-		"match[]": {selector}, "start": {strconv.FormatInt(minT/1000, 10)}, "end": {strconv.FormatInt(maxT/1000+1, 10)},
-		"reduce_mem_usage": {"1"},
-	}
+	return url.Values{"match[]": {selector}, "start": {strconv.FormatInt(minT/1000, 10)}, "end": {strconv.FormatInt(exportEnd(maxT), 10)}}
 }

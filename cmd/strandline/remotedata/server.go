@@ -70,6 +70,9 @@ type Server struct {
 	countErr     error   // why a window could not be verified with a query
 	estimated    bool    // the last query read downsampled data
 	lossy        bool    // such data was read as plain samples
+
+	strandline    bool // the server is a Strandline server
+	withoutStarts bool // it is an earlier release, which sent samples without start timestamps
 }
 
 // reader reads what there is between two times, both included.
@@ -121,7 +124,7 @@ func (s *Server) detectProtocol(ctx context.Context) error {
 	if exportErr := s.export(ctx, 0, 1, discard); exportErr != nil {
 		return fmt.Errorf("%w: %w; %w", ErrNoWay, err, exportErr)
 	}
-	s.readers, s.exports = []reader{s.verified(s.export)}, true
+	s.readers, s.exports = []reader{toWholeSecond(s.verified(s.export))}, true
 	return nil
 }
 
@@ -152,7 +155,8 @@ func (s *Server) Parts() []transfer.Part {
 	if len(s.windows)+len(s.skipped) == 0 {
 		return nil
 	}
-	parts := []transfer.Part{{Name: "metadata", Read: s.metadata}}
+	// A resumed import reads the metadata again, because relabeling copies it for the metrics that it renames.
+	parts := []transfer.Part{{Name: fmt.Sprintf("metadata at %d", s.opened), Read: s.metadata}}
 	for _, err := range s.skipped {
 		parts = append(parts, transfer.Part{Name: "skipped", Read: func(context.Context, func(*model.Batch) error, func(int64)) error {
 			return fmt.Errorf("%w: %w", transfer.ErrIncomplete, err)

@@ -110,6 +110,9 @@ func (s *Server) Notes() (notes []string) {
 	if s.countErr != nil {
 		notes = append(notes, fmt.Sprintf("the source could not count some time ranges, so they were verified only by reading them twice: %v", s.countErr))
 	}
+	if s.withoutStarts {
+		notes = append(notes, "the source is an earlier release, which sent no start timestamps; to copy them, upgrade it and import again")
+	}
 	if s.lossy {
 		notes = append(notes, "the source has downsampled data, but sent only the samples that it kept, so counts and averages in the copy are wrong; "+
 			"upgrade the source, delete the copied series and import again")

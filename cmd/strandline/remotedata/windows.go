@@ -74,7 +74,9 @@ func (s *Server) hasSamples(ctx context.Context, minT, maxT int64) (found bool, 
 
 // exportHead returns the first bytes of an export and abandons the rest.
 func (s *Server) exportHead(ctx context.Context, selector string, minT, maxT int64) (head []byte, err error) {
-	err = s.get(ctx, "/api/v1/export", exportForm(selector, minT, maxT), func(r io.Reader) (err error) {
+	form := exportForm(selector, minT, maxT)
+	form.Set("reduce_mem_usage", "1") // The server then responds before it has read the whole range.
+	err = s.get(ctx, "/api/v1/export", form, func(r io.Reader) (err error) {
 		head, err = io.ReadAll(io.LimitReader(r, 512))
 		return err
 	})

@@ -35,6 +35,7 @@ type Part struct {
 // Run sends parts.
 type Run struct {
 	Sender *Sender
+	Filter Filter            // nil: none
 	State  *State            // remembers which parts are done
 	Strict bool              // damage ends the run
 	Damage func(error)       // is told of damage, unless that ends the run
@@ -51,10 +52,8 @@ func (r *Run) Do(ctx context.Context, parts []Part) error {
 		}
 		var w Witness
 		whole, left, rejected := true, p.Size, r.Sender.rejections()
-		err := p.Read(ctx, func(b *model.Batch) error {
-			w.see(b)
-			return r.Sender.Send(b)
-		}, func(n int64) {
+		emit, flush := r.sink(ctx, &w)
+		err := p.Read(ctx, emit, func(n int64) {
 			n = min(n, left)
 			left -= n
 			r.Done(n)
@@ -66,7 +65,7 @@ func (r *Run) Do(ctx context.Context, parts []Part) error {
 		if err != nil {
 			return err
 		}
-		if err := r.Sender.Flush(); err != nil {
+		if err := flush(); err != nil {
 			return err
 		}
 		r.Done(left)
@@ -85,13 +84,18 @@ type Witness struct {
 	T   int64  // milliseconds
 }
 
-// see takes the last float of a batch that a query would show.
+// see records the last float or downsampled half hour of a batch, if a query would return it.
 func (w *Witness) see(b *model.Batch) {
 	if len(b.Series) == 0 {
 		return
 	}
 	x := &b.Series[len(b.Series)-1]
-	if k := x.To - 1; k >= x.From && math.Float64bits(b.V[k]) != value.StaleNaN && !bytes.Contains(x.Key, []byte("__replica__")) {
-		w.Key, w.T = append(w.Key[:0], x.Key...), b.T[k]
+	last := model.Summary{T: b.T[x.From:x.To], V: b.V[x.From:x.To]}
+	if len(last.T) == 0 && x.EFrom < x.ETo {
+		last = b.Exemplars[x.ETo-1].Summary()
+	}
+	if k := len(last.T) - 1; k >= 0 && math.Float64bits(last.V[k]) != value.StaleNaN && !bytes.Contains(x.Key, []byte("__replica__")) {
+		w.Key = append(w.Key[:0], x.Key...)
+		w.T = last.T[k]
 	}
 }

@@ -15,15 +15,27 @@ type Series struct {
 	batch model.Batch
 }
 
-// Add adds a float.
-func (s *Series) Add(t int64, v float64) {
-	s.batch.T, s.batch.V = append(s.batch.T, t), append(s.batch.V, v)
+// Add adds a float without a start timestamp.
+func (s *Series) Add(t int64, v float64) { s.AddWithStart(0, t, v) }
+
+// AddWithStart adds a float with a start timestamp, which is 0 if it is unknown.
+func (s *Series) AddWithStart(st, t int64, v float64) {
+	b := &s.batch
+	if st != 0 || len(b.ST) > 0 {
+		b.ST = append(b.ST, make([]int64, len(b.T)-len(b.ST))...)
+		b.ST = append(b.ST, st)
+	}
+	b.T = append(b.T, t)
+	b.V = append(b.V, v)
 }
 
 // AddHistogram adds a native histogram: one of h and fh is not nil.
 func (s *Series) AddHistogram(t int64, h *histogram.Histogram, fh *histogram.FloatHistogram) {
-	s.batch.Hist = append(s.batch.Hist, model.HistogramSample{T: t, H: h, FH: fh})
+	s.AddHistogramSample(model.HistogramSample{T: t, H: h, FH: fh})
 }
+
+// AddHistogramSample adds a native histogram that may have a start timestamp.
+func (s *Series) AddHistogramSample(h model.HistogramSample) { s.batch.Hist = append(s.batch.Hist, h) }
 
 // AddExemplar adds an exemplar.
 func (s *Series) AddExemplar(e model.Exemplar) { s.batch.Exemplars = append(s.batch.Exemplars, e) }
@@ -40,13 +52,13 @@ func (s *Series) AddChunk(c chunkenc.Chunk, it chunkenc.Iterator, minT, maxT int
 		switch kind {
 		case chunkenc.ValFloat:
 			_, v := it.At()
-			s.Add(t, v)
+			s.AddWithStart(it.AtST(), t, v)
 		case chunkenc.ValHistogram:
 			_, h := it.AtHistogram(nil)
-			s.AddHistogram(t, h, nil)
+			s.AddHistogramSample(model.HistogramSample{T: t, ST: it.AtST(), H: h})
 		case chunkenc.ValFloatHistogram:
 			_, h := it.AtFloatHistogram(nil)
-			s.AddHistogram(t, nil, h)
+			s.AddHistogramSample(model.HistogramSample{T: t, ST: it.AtST(), FH: h})
 		}
 	}
 	return it, it.Err()

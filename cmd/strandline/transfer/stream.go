@@ -15,15 +15,12 @@ type Stream interface {
 	ReadPart(emit func(*model.Batch) error) (last, complete bool, err error)
 }
 
-// Stream is Do for a Stream. It uses only the Sender and the State, which is nil if the source cannot
+// Stream is Do for a Stream. It uses only the Sender, the Filter and the State, which is nil if the source cannot
 // be read again. If reading fails, the samples before the failure are still sent.
 func (r *Run) Stream(ctx context.Context, source Stream) error {
 	for n, last := 1, false; !last; n++ {
 		var w Witness
-		emit := func(b *model.Batch) error {
-			w.see(b)
-			return r.Sender.Send(b)
-		}
+		emit, flush := r.sink(ctx, &w)
 		name, rejected := "part "+strconv.Itoa(n), r.Sender.rejections()
 		if r.State != nil && r.State.Has(name) {
 			emit = nil
@@ -31,7 +28,7 @@ func (r *Run) Stream(ctx context.Context, source Stream) error {
 		var complete bool
 		var err error
 		last, complete, err = source.ReadPart(emit)
-		if sendErr := r.Sender.Flush(); sendErr != nil && !errors.Is(err, sendErr) {
+		if sendErr := flush(); sendErr != nil && !errors.Is(err, sendErr) {
 			err = errors.Join(err, sendErr)
 		}
 		if err == nil && r.State != nil && emit != nil && !last && complete && r.Sender.rejections() == rejected {

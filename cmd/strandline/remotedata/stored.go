@@ -1,0 +1,165 @@
+package remotedata
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// exampleCandidates is the number of series from which RecentSeries chooses.
+const exampleCandidates = 1000
+
+// ExternalLabels returns the labels that the server adds to the series that lack them. The result must not be modified.
+func (s *Server) ExternalLabels() map[string]string { return s.external }
+
+// IsStrandline reports whether the server is a Strandline server.
+func (s *Server) IsStrandline() bool { return s.strandline }
+
+// RecentSeries returns up to n of the newest selected series as the server stores them, without external labels.
+// It prefers the metric up, which identifies the scrape targets.
+func (s *Server) RecentSeries(ctx context.Context, n int) ([]labels.Labels, error) {
+	if len(s.windows) == 0 {
+		return nil, nil
+	}
+	// The last probeWindows windows include one that has samples.
+	recent := span{s.windows[max(0, len(s.windows)-probeWindows)].from, s.windows[len(s.windows)-1].to}
+	up := append(slices.Clone(s.o.Match), labels.MustNewMatcher(labels.MatchEqual, nameLabel, "up"))
+	var all []labels.Labels
+	for _, match := range [][]*labels.Matcher{up, s.o.Match} {
+		err := s.eachSeries(ctx, match, recent, exampleCandidates, func(ls labels.Labels) {
+			if len(all) < exampleCandidates { // Older servers ignore the limit.
+				all = append(all, ls)
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(all) > 0 {
+			break
+		}
+	}
+	chosen := make([]labels.Labels, min(n, len(all)))
+	for i := range chosen {
+		chosen[i] = all[i*len(all)/len(chosen)]
+	}
+	return chosen, nil
+}
+
+// DropExternalLabels makes the parts omit some of the external labels. A series keeps a label that the server has
+// stored with it, even if the value is the same. It must be called before a part is read.
+func (s *Server) DropExternalLabels(names []string) {
+	if len(names) == 0 {
+		return
+	}
+	for i, read := range s.readers {
+		s.readers[i] = s.withoutExternal(read, names)
+	}
+}
+
+func (s *Server) withoutExternal(read reader, names []string) reader {
+	return func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+		stored := map[string]map[uint64]bool{}
+		for _, name := range names {
+			var err error
+			if stored[name], err = s.seriesThatStore(ctx, name, span{minT, maxT}); err != nil {
+				return err
+			}
+		}
+		var series []model.BatchSeries
+		return read(ctx, minT, maxT, func(b *model.Batch) error {
+			series = append(series[:0], b.Series...)
+			for i := range series {
+				x := &series[i]
+				hash := model.HashKey(x.Key)
+				for _, name := range names {
+					if string(model.KeyValue(x.Key, name)) == s.external[name] && !stored[name][hash] {
+						x.Key = model.AppendKeyWithout(nil, x.Key, name)
+					}
+				}
+			}
+			changed := *b
+			changed.Series = series
+			return emit(&changed)
+		})
+	}
+}
+
+// seriesThatStore returns the series that have an external label and its value in storage. It identifies each by the
+// hash of the key that remote read returns.
+func (s *Server) seriesThatStore(ctx context.Context, name string, within span) (map[uint64]bool, error) {
+	hashes := map[uint64]bool{}
+	match := append(slices.Clone(s.o.Match), labels.MustNewMatcher(labels.MatchEqual, name, s.external[name]))
+	err := s.eachSeries(ctx, match, within, 0, func(ls labels.Labels) {
+		hashes[model.HashKey(model.AppendKey(nil, s.withExternal(ls)))] = true
+	})
+	return hashes, err
+}
+
+// withExternal adds the external labels that a series lacks, as remote read does.
+func (s *Server) withExternal(ls labels.Labels) labels.Labels {
+	all := labels.NewBuilder(labels.FromMap(s.external))
+	ls.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
+	return all.Labels()
+}
+
+// eachSeries lists series through the series API, which adds no external labels. A limit of 0 means none.
+func (s *Server) eachSeries(ctx context.Context, match []*labels.Matcher, within span, limit int, visit func(labels.Labels)) error {
+	form := url.Values{"match[]": {selectorOf(match)}, "start": {seconds(within.from)}, "end": {seconds(within.to)}}
+	if limit > 0 {
+		form.Set("limit", strconv.Itoa(limit))
+	}
+	return s.get(ctx, "/api/v1/series", form, func(r io.Reader) error { return decodeSeries(r, visit) })
+}
+
+// decodeSeries decodes a response of the series API, one series at a time.
+func decodeSeries(r io.Reader, visit func(labels.Labels)) error {
+	d := json.NewDecoder(r)
+	if err := skipToData(d); err != nil {
+		return fmt.Errorf("invalid response from /api/v1/series: %w", err)
+	}
+	for d.More() {
+		var series map[string]string
+		if err := d.Decode(&series); err != nil {
+			return err
+		}
+		size := 0
+		for name, value := range series {
+			size += len(name) + len(value)
+		}
+		if size <= model.MaxLabels { // labels.FromMap panics on very long labels.
+			visit(labels.FromMap(series))
+		}
+	}
+	_, err := d.Token() // fails if the response is truncated
+	return err
+}
+
+// skipToData reads a JSON object up to the first element of its array "data".
+func skipToData(d *json.Decoder) error {
+	if _, err := d.Token(); err != nil {
+		return err
+	}
+	for d.More() {
+		key, err := d.Token()
+		if err != nil {
+			return err
+		}
+		if key == "data" {
+			_, err := d.Token()
+			return err
+		}
+		if err := d.Decode(new(json.RawMessage)); err != nil {
+			return err
+		}
+	}
+	return errors.New("it has no data")
+}
