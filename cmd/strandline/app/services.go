@@ -117,6 +117,7 @@ func (s *services) startTasks() {
 		s.scraper.Close,
 		s.alertmanagers.Close,
 		background(s.tenants.Measure),
+		background(s.checkExternalLabels),
 		startBackups(s.env, s.store),
 		startSelfScrape(s.env, s.front, s.store, s.query),
 		startSessions(s.env, s.front, s.store, &s.live),
