@@ -184,5 +184,5 @@ func TestImportReportsDownsampledDataThatRelabelingLoses(t *testing.T) {
 	require.Regexp(t, `stored\n<nil>$`, combinedOutput("import", tempFile(t, "aa.jsonl", a+a), "--server", p.url))
 	both := tempFile(t, "ab.jsonl", a+b)
 	require.Regexp(t, `(?s)3 samples were merged.*overwritten.*exit status 1`, combinedOutput("import", both, "--server", p.url))
-	require.Regexp(t, `(?s)m\{instance="b"\} +\S+:00:02Z +3\n.*6 samples in 2 series`, combinedOutput("import", both, "--dry-run"))
+	require.Regexp(t, `(?s)m\{instance="b"\} +\S+:00:02Z +3\n.*6 samples in 2 series`, combinedOutput("import", both, "--dry-run", "--server", p.url))
 }

@@ -29,6 +29,7 @@ const (
 // importFlags are the flags of the import command.
 type importFlags struct {
 	apiClient
+	importPipeline
 	format                   string
 	from, fromToken          string
 	fromHeaders              headerFlag
@@ -36,7 +37,7 @@ type importFlags struct {
 	labels                   map[string]string
 	blockLabels, strict, all bool
 	file                     fileFlags
-	preview                  importPreview // how a file was read
+	preview                  importPreview // the plan, how a file was read, and the result of a dry run
 }
 
 func newImport() *cobra.Command {
@@ -56,9 +57,13 @@ rejected, corrupt or missing, or if samples of a file overwrite each other. An i
 directory, a server, or a CSV or line protocol file resumes where it stopped. Repeating an import stores
 nothing twice, except lines without a timestamp, which get the time of each import.
 
-For line protocol, --dry-run contacts --server to get its settings for metric names. If that fails, it
-prints a note and assumes the defaults.`,
+By default, an import from a directory, a server or JSON lines skips the periods in which the destination has
+its own samples of a series, and follows the destination's labels. See "strandline manual import".
+
+--dry-run reads the whole source and compares it with --server. If it cannot read from that server, it
+prints a note and describes only the source.`,
 		Example: `  strandline import /var/lib/prometheus
+  strandline import --from http://victoria:8428 --relabel rules.yml --dry-run
   strandline import readings.csv --timezone Europe/Berlin --dry-run
   strandline import --from http://prometheus:9090 --match '{job="node"}' --start 2025-01-01T00:00:00Z`,
 		Args: cobra.MaximumNArgs(1),
@@ -78,6 +83,7 @@ prints a note and assumes the defaults.`,
 	fl.BoolVar(&f.blockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json")
 	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory, or at an invalid line of CSV or line protocol, instead of skipping it")
 	fl.BoolVar(&f.all, "restart", false, "import everything again instead of resuming an interrupted import")
+	f.importPipeline.register(fl)
 	f.file.register(fl)
 	return cmd
 }
@@ -87,6 +93,9 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		return errors.New("specify exactly one source: a file, a directory, or a server with --from")
 	}
 	if err := f.checkFlags(cmd.Flags(), args); err != nil {
+		return err
+	}
+	if err := f.load(); err != nil {
 		return err
 	}
 	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize, History: true})
@@ -105,7 +114,14 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		name = args[0]
 		notes, err = f.importFile(cmd, s, name)
 	}
-	if !f.file.dryRun {
+	failed := err != nil && !transfer.IsPartial(err)
+	omitted := 0
+	if f.filter != nil && !failed {
+		f.reportFindings(cmd.Context())
+		omitted = f.filter.Omitted()
+	}
+	notes = append(notes, f.notes...)
+	if !f.dryRun {
 		_ = f.preview.writeInterpretation(cmd.ErrOrStderr()) // A failure of standard error cannot be reported.
 	}
 	if n := s.Dropped(); n > 0 {
@@ -124,18 +140,18 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		notes = append(notes, fmt.Sprintf("%s replaced estimates in downsampled data, as retries do; if they are new, counts and sums are too low "+
 			"until you import all samples of those half hours again (see `strandline manual downsampling`)", english.Plural(n, "sample", "")))
 	}
-	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
+	if s.Stored()+s.Dropped()+omitted+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)
 	}
 	for _, note := range notes {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
-	switch failed := err != nil && !transfer.IsPartial(err); {
-	case failed && f.file.dryRun:
+	switch {
+	case failed && f.dryRun:
 		return fmt.Errorf("%s: %w", name, err)
 	case failed:
 		return errors.Join(fmt.Errorf("%s: after %s: %w", name, english.Plural(s.Stored(), "sample", ""), err), s.Refusals())
-	case f.file.dryRun:
+	case f.dryRun:
 		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
 	}
 	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
@@ -147,17 +163,17 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
 	switch {
 	case f.from != "":
-		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "match", "start", "end", "restart"})
+		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
 	case f.isFolder(args[0]):
 		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
 	}
 	return nil
 }
 
-// onlyFlags returns an error if a flag is set that is neither allowed nor about the destination.
+// onlyFlags returns an error if a flag is set that is neither allowed nor shared by all sources.
 func onlyFlags(given *pflag.FlagSet, source string, allowed []string) (err error) {
 	given.Visit(func(flag *pflag.Flag) {
-		if !slices.Contains(allowed, flag.Name) && !slices.Contains([]string{"server", "token-file"}, flag.Name) && flag.Value.String() != "" {
+		if !slices.Contains(allowed, flag.Name) && !slices.Contains(sharedImportFlags(), flag.Name) && flag.Value.String() != "" {
 			err = fmt.Errorf("--%s does not apply to %s: see strandline help import", flag.Name, source)
 		}
 	})
@@ -214,7 +230,15 @@ func (f *importFlags) importServer(cmd *cobra.Command, s *transfer.Sender, name 
 	if err != nil {
 		return err
 	}
-	err = f.transfer(cmd, s, name, from.Parts())
+	if err := f.openPipeline(cmd.Context(), sourceDatabase); err != nil {
+		return err
+	}
+	dropped, err := f.externalLabelsToDrop(cmd.Context(), from)
+	if err != nil {
+		return err
+	}
+	from.DropExternalLabels(dropped)
+	err = f.transfer(cmd, s, fmt.Sprint(name, dropped), from.Parts())
 	for _, note := range from.Notes() {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
@@ -229,20 +253,30 @@ func withoutPassword(text string) string {
 	return text
 }
 
-// transfer sends the parts of a source, and goes on where it was broken off.
+// transfer prints the plan and sends the parts of a source through the pipeline, or describes them in a dry run.
+// It resumes an interrupted import with the same source and flags.
 func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source string, parts []transfer.Part) error {
-	state, err := f.state(cmd, source)
-	if err != nil {
+	if err := f.openPipeline(cmd.Context(), sourceDatabase); err != nil {
+		return err
+	}
+	if err := f.printPlan(cmd); err != nil {
 		return err
 	}
 	var total int64
 	for _, p := range parts {
 		total += p.Size
 	}
+	if f.dryRun {
+		return f.previewParts(cmd, parts, total)
+	}
+	state, err := f.state(cmd, source)
+	if err != nil {
+		return err
+	}
 	done, end := progressOfParts(total, s.Stored, cmd.ErrOrStderr())
 	defer end()
 	var damaged []error
-	r := transfer.Run{Sender: s, State: state, Strict: f.strict, Done: done, Damage: func(err error) { damaged = append(damaged, err) }}
+	r := transfer.Run{Sender: s, Filter: f.filter, State: state, Strict: f.strict, Done: done, Damage: func(err error) { damaged = append(damaged, err) }}
 	if err := r.Do(cmd.Context(), parts); err != nil && state.Len() > 0 {
 		return fmt.Errorf("%w\nrun the same command again to resume", err)
 	} else if err != nil {
@@ -255,7 +289,7 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 // server does not have the last sample that was sent, for example because its data was removed.
 func (f *importFlags) state(cmd *cobra.Command, source string) (*transfer.State, error) {
 	source += f.fromHeaders.String() // A header can select the tenant.
-	state, err := transfer.OpenState(statePath(source, f.server, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels)))
+	state, err := transfer.OpenState(statePath(source, f.server, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels), f.importPipeline.id()))
 	if err != nil || state.Len() == 0 {
 		return state, err
 	}

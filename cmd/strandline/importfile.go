@@ -33,13 +33,11 @@ import (
 type fileFlags struct {
 	filedata.Options
 	encoding string
-	dryRun   bool
 	// knowsRelabeling is set if the check for overwritten samples applies the server's relabeling rules.
 	knowsRelabeling bool
 }
 
 func (f *fileFlags) register(fl *pflag.FlagSet) {
-	fl.BoolVar(&f.dryRun, "dry-run", false, "read a file and print how it is interpreted, without storing anything")
 	fl.StringVar(&f.encoding, "encoding", "", "encoding of a file that is not UTF-8 or UTF-16, such as windows-1252")
 	fl.StringVar(&f.Precision, "precision", "", "unit of the timestamps in line protocol or CSV: ns, us, ms, s, m, h, or in CSV also serial (a spreadsheet's day numbers) or filetime (Windows) (default: detected)")
 	fl.StringVar(&f.Delimiter, "delimiter", "", `CSV: cell delimiter: comma, semicolon, tab or "|" (default: detected)`)
@@ -60,7 +58,7 @@ func (f *fileFlags) register(fl *pflag.FlagSet) {
 
 // fileFlagNames returns the flags that apply to a file of the given format.
 func fileFlagNames(format ingest.Format) []string {
-	names := []string{"format", "dry-run", "encoding"}
+	names := []string{"format", "encoding"}
 	if format == filedata.CSV || format == ingest.LineProtocol {
 		names = append(names, "precision", "label", "strict", "restart")
 	}
@@ -111,16 +109,26 @@ func (f *importFlags) importFile(cmd *cobra.Command, s *transfer.Sender, name st
 
 // importText imports an open file, prints its interpretation and checks for overwritten samples.
 func (f *importFlags) importText(cmd *cobra.Command, s *transfer.Sender, in *textInput) (notes []string, err error) {
+	ctx, kind := cmd.Context(), sourceFile
+	if in.format == ingest.JSONLines {
+		kind = sourceExport
+	}
+	if err := f.openPipeline(ctx, kind); err != nil {
+		return nil, err
+	}
 	var overwrites filedata.Overwrites
 	defer overwrites.Close()
 	emit := f.preview.add
-	if !f.file.dryRun {
+	if !f.dryRun {
 		emit = s.Send
-		overwrites.Rules, f.file.knowsRelabeling = f.relabelRules(cmd.Context())
+		overwrites.Rules, f.file.knowsRelabeling = f.relabelRules(ctx)
 	}
+	overwrites.Rules = slices.Concat(f.rules, overwrites.Rules)
 	observe := func(b *model.Batch) {
 		overwrites.Add(b)
-		f.preview.count(b)
+		if !f.dryRun { // A dry run counts the output of the pipeline.
+			f.preview.count(b)
+		}
 	}
 	if in.format == filedata.CSV || in.format == ingest.LineProtocol {
 		notes, err = f.importParts(cmd, s, in, observe)
@@ -128,8 +136,8 @@ func (f *importFlags) importText(cmd *cobra.Command, s *transfer.Sender, in *tex
 		f.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
 		err = errors.Join(parseText(in, func(b *model.Batch) error {
 			observe(b)
-			return emit(b)
-		}), s.Flush())
+			return f.filter.Add(ctx, b, emit)
+		}), f.filter.Flush(ctx, emit), s.Flush())
 	}
 	if err != nil && !transfer.IsPartial(err) {
 		return notes, err
@@ -205,7 +213,7 @@ func parseText(in *textInput, emit func(*model.Batch) error) error {
 func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *textInput, observe func(*model.Batch)) (notes []string, err error) {
 	o := f.file.Options
 	if _, o.OmitDB = f.labels["db"]; in.format == ingest.LineProtocol {
-		if o.Naming, err = f.influxNaming(cmd.Context()); err != nil && !f.file.dryRun {
+		if o.Naming, err = f.influxNaming(cmd.Context()); err != nil && !f.dryRun {
 			return nil, err
 		} else if err != nil {
 			notes = append(notes, fmt.Sprintf("assuming the default metric names: %v", err))
@@ -217,10 +225,8 @@ func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *te
 	if err != nil {
 		return notes, err
 	}
-	if f.file.dryRun {
-		for last := false; !last && err == nil; {
-			last, _, err = r.ReadPart(f.preview.add)
-		}
+	if f.dryRun {
+		err = f.previewStream(cmd.Context(), r)
 	} else {
 		err = f.sendParts(cmd, s, r, in.id, settings)
 	}
@@ -231,8 +237,16 @@ func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *te
 	return append(notes, r.Notes()...), cmp.Or(err, r.Err())
 }
 
+// previewStream is the dry run of CSV or line protocol.
+func (f *importFlags) previewStream(ctx context.Context, r *filedata.Reader) (err error) {
+	for last := false; !last && err == nil; {
+		last, _, err = r.ReadPart(func(b *model.Batch) error { return f.filter.Add(ctx, b, f.preview.add) })
+	}
+	return cmp.Or(err, f.filter.Flush(ctx, f.preview.add))
+}
+
 func (f *importFlags) sendParts(cmd *cobra.Command, s *transfer.Sender, r *filedata.Reader, id, settings string) (err error) {
-	run := transfer.Run{Sender: s}
+	run := transfer.Run{Sender: s, Filter: f.filter}
 	if id != "" {
 		if run.State, err = f.state(cmd, id+"\n"+settings); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/importplan"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -20,16 +21,21 @@ const (
 	previewMaxSeries = 1_000_000
 )
 
-// importPreview collects the interpretation of a file, and the examples for a dry run.
+// importPreview collects the plan or the interpretation of a file, and the result of a dry run.
 type importPreview struct {
 	properties []filedata.Property
+	findings   []filedata.Property // of the comparison with the destination
+	contents   previewContents
+	times      []int64             // reused by count
 	series     map[uint64]struct{} // hashes of the keys
 	examples   []point
 	samples    int
 	minT, maxT int64
 }
 
+// add receives the batches that a dry run would send.
 func (p *importPreview) add(b *model.Batch) error {
+	p.count(b)
 	if p.series == nil {
 		p.series = map[uint64]struct{}{}
 	}
@@ -41,7 +47,11 @@ func (p *importPreview) add(b *model.Batch) error {
 		if before < previewMaxSeries && (len(first.T) > 0 || s.HFrom < s.HTo) {
 			p.series[model.HashKey(s.Key)] = struct{}{}
 		}
-		if len(p.series) == before || len(p.examples) == previewExamples {
+		if len(p.series) == before {
+			continue
+		}
+		p.contents.addSeries(s.Key)
+		if len(p.examples) == previewExamples {
 			continue
 		}
 		example := point{series: seriesName(model.KeyLabels(s.Key).Map())}
@@ -57,14 +67,9 @@ func (p *importPreview) add(b *model.Batch) error {
 
 // count adds the samples of a batch to their number and the time range.
 func (p *importPreview) count(b *model.Batch) {
-	for _, t := range b.T {
-		p.countSample(t)
-	}
-	for _, h := range b.Hist {
-		p.countSample(h.T)
-	}
-	for _, e := range b.Exemplars {
-		for _, t := range e.Summary().T {
+	for i := range b.Series {
+		p.times = importplan.AppendTimes(p.times[:0], b, &b.Series[i])
+		for _, t := range p.times {
 			p.countSample(t)
 		}
 	}
@@ -75,6 +80,7 @@ func (p *importPreview) countSample(t int64) {
 		p.minT, p.maxT = t, t
 	}
 	p.minT, p.maxT = min(p.minT, t), max(p.maxT, t)
+	p.contents.addTime(t)
 }
 
 func previewTime(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339Nano) }
@@ -97,7 +103,12 @@ func (p *importPreview) write(w io.Writer) error {
 		return err
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	p.contents.writeRanges(t)
+	for _, x := range p.findings {
+		fmt.Fprintf(t, "%s:\t%s\n", x.Name, x.Value)
+	}
 	if p.samples > 0 {
+		p.contents.writeLabels(t)
 		fmt.Fprint(t, "\nSERIES\tTIME\tVALUE\n")
 	}
 	for _, x := range p.examples {

@@ -22,12 +22,31 @@ func relabeling() []Setting {
 
 // relabelConfigs reads the list of write-relabel-configs.
 func (c *Config) relabelConfigs(n *yaml.Node) (errs []error) {
-	const where = "write-relabel-configs: "
 	if n.Tag == "!!null" { // All rules are commented out.
 		return nil
 	}
+	rules, errs := readRelabelRules(n, "write-relabel-configs: ")
+	c.WriteRelabelConfigs = append(c.WriteRelabelConfigs, rules...)
+	return errs
+}
+
+// ParseRelabelConfigs parses a YAML list of one or more relabeling rules, and validates them like write-relabel-configs.
+func ParseRelabelConfigs(text []byte) ([]*relabel.Config, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(text, &document); err != nil {
+		return nil, err
+	}
+	if len(document.Content) == 0 || len(document.Content[0].Content) == 0 {
+		return nil, fmt.Errorf("%w: expected a list of relabeling rules", ErrBadValue)
+	}
+	rules, errs := readRelabelRules(document.Content[0], "")
+	return rules, errors.Join(errs...)
+}
+
+// readRelabelRules reads a list of rules. Its errors have the prefix where.
+func readRelabelRules(n *yaml.Node, where string) (rules []*relabel.Config, errs []error) {
 	if n.Kind != yaml.SequenceNode {
-		return []error{fmt.Errorf("line %d: %s%w: expected a list", n.Line, where, ErrBadValue)}
+		return nil, []error{fmt.Errorf("line %d: %s%w: expected a list", n.Line, where, ErrBadValue)}
 	}
 	keys := map[string]func(*yaml.Node) []error{}
 	for _, key := range []string{"source_labels", "separator", "regex", "modulus", "target_label", "replacement", "action"} {
@@ -44,17 +63,17 @@ func (c *Config) relabelConfigs(n *yaml.Node) (errs []error) {
 		} else if err := readRelabelRule(item, rule); err != nil {
 			invalid(i, err)
 		}
-		c.WriteRelabelConfigs = append(c.WriteRelabelConfigs, rule)
+		rules = append(rules, rule)
 	}
 	if len(errs) > 0 {
-		return errs
+		return rules, errs
 	}
-	for i, rule := range c.WriteRelabelConfigs {
-		if removesName(rule) && !slices.ContainsFunc(c.WriteRelabelConfigs[i+1:], maySetName) {
+	for i, rule := range rules {
+		if removesName(rule) && !slices.ContainsFunc(rules[i+1:], maySetName) {
 			invalid(i, fmt.Errorf("%s would remove __name__, so every series would be rejected; change its regex", rule.Action))
 		}
 	}
-	return errs
+	return rules, errs
 }
 
 func readRelabelRule(n *yaml.Node, rule *relabel.Config) error {

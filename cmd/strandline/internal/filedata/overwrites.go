@@ -30,7 +30,7 @@ import (
 // that its key shares with the previous one, the length of the rest, and the number of samples) and the
 // rest of the key. Each sample is a varint (the change of the interval) and a 32-bit hash of the value.
 type Overwrites struct {
-	Rules []*relabel.Config // that the server applies to the series
+	Rules []*relabel.Config // that the import and then the server apply to the series
 
 	pending buffer
 	file    *os.File
@@ -149,7 +149,7 @@ func (o *Overwrites) Check() error {
 	case count == 0:
 		return nil
 	case len(o.Rules) > 0:
-		example += " (after the server's write-relabel-configs, which must keep the labels that distinguish the series)"
+		example += " (after --relabel and the server's write-relabel-configs, which must keep the labels that distinguish the series)"
 	}
 	return fmt.Errorf("%w: %s overwritten by a later value for the same series and millisecond, such as %s; "+
 		"remove the duplicates, or add a label that distinguishes them (in CSV, with --label-columns), and check that the times include seconds",

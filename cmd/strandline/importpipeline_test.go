@@ -1,0 +1,185 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// startForImport starts a server that stores only what a test sends to it.
+func startForImport(t *testing.T, flags ...string) *process {
+	t.Helper()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	return start(t, t.TempDir(), append([]string{"--self-scrape-interval=0"}, flags...)...)
+}
+
+// scrapeLine returns a JSON line with n samples, one every 15 seconds. metric is the contents of a JSON object.
+func scrapeLine(metric string, first time.Time, n int) string {
+	var times []string
+	for i := range n {
+		times = append(times, fmt.Sprint(first.UnixMilli()+int64(i)*15_000))
+	}
+	return fmt.Sprintf(`{"metric":{%s},"values":[1%s],"timestamps":[%s]}`+"\n", metric, strings.Repeat(",1", n-1), strings.Join(times, ","))
+}
+
+func (p *process) postLines(lines ...string) {
+	p.t.Helper()
+	res, err := http.Post(p.url+"/api/v1/import", "application/stream+json", strings.NewReader(strings.Join(lines, "")))
+	require.NoError(p.t, err)
+	require.NoError(p.t, res.Body.Close())
+	require.Less(p.t, res.StatusCode, 300, "status of a write")
+}
+
+// samplesBySeries returns the number of samples of each stored series.
+func (p *process) samplesBySeries() map[string]int {
+	p.t.Helper()
+	_, body := p.get("/api/v1/export?match[]=" + url.QueryEscape(`{__name__!=""}`))
+	counts := map[string]int{}
+	for text := range strings.Lines(body) {
+		var line struct {
+			Metric     map[string]string
+			Timestamps []int64
+		}
+		require.NoError(p.t, json.Unmarshal([]byte(text), &line))
+		counts[seriesName(line.Metric)] += len(line.Timestamps)
+	}
+	return counts
+}
+
+func mustImport(t *testing.T, args ...string) string {
+	t.Helper()
+	out, ok := importOutput(args...)
+	require.True(t, ok, "the import failed: %s", out)
+	return out
+}
+
+// twoHoursAgo is early enough for all samples of a test to be history.
+func twoHoursAgo() time.Time { return time.Now().Add(-2 * time.Hour).Truncate(time.Second) }
+
+func TestImportSkipsOverlap(t *testing.T) {
+	source, destination, first := startForImport(t), startForImport(t), twoHoursAgo()
+	const both, onlySource = `"__name__":"up","instance":"a"`, `"__name__":"up","instance":"b"`
+	source.postLines(scrapeLine(both, first, 100), scrapeLine(onlySource, first, 100))
+	destination.postLines(scrapeLine(both, first.Add(59*15*time.Second+7*time.Second), 50))
+	args := []string{"--from", source.url, "--server", destination.url}
+
+	out := mustImport(t, append(args, "--dry-run")...)
+	require.Regexp(t, `(?s)Overlap: +the destination has its own samples of 1 series.*skips 40 samples.*instance +2 +"[ab]", "[ab]".*160 samples in 2 series`, out)
+	require.Equal(t, map[string]int{`up{instance="a"}`: 50}, destination.samplesBySeries(), "after a dry run")
+	for range 2 {
+		require.Contains(t, mustImport(t, args...), "skips 40 samples")
+		require.Equal(t, map[string]int{`up{instance="a"}`: 110, `up{instance="b"}`: 100}, destination.samplesBySeries())
+	}
+	mustImport(t, append(args, "--overlap=keep")...)
+	require.Equal(t, 150, destination.samplesBySeries()[`up{instance="a"}`], "with --overlap=keep")
+}
+
+func TestImportFromServerRequiresReadAccess(t *testing.T) {
+	source, destination := startForImport(t), startForImport(t)
+	source.postLines(scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3))
+	target, err := url.Parse(destination.url)
+	require.NoError(t, err)
+	mux := http.NewServeMux()
+	mux.Handle("/api/v1/write", httputil.NewSingleHostReverseProxy(target))
+	writeOnly := httptest.NewServer(mux)
+	defer writeOnly.Close()
+
+	out, ok := importOutput("--from", source.url, "--server", writeOnly.URL)
+	require.False(t, ok, out)
+	require.Contains(t, out, "cannot check the destination for overlapping samples")
+	require.Contains(t, mustImport(t, "--from", source.url, "--server", writeOnly.URL, "--overlap=keep"), "3 samples stored")
+}
+
+func TestImportFollowsExternalLabelsOfTheDestination(t *testing.T) {
+	source, first := startForImport(t, "--external-labels=site=eu"), twoHoursAgo()
+	source.postLines(scrapeLine(`"__name__":"up","instance":"a"`, first, 3), scrapeLine(`"__name__":"own","site":"eu"`, first, 3))
+
+	empty := startForImport(t)
+	require.Contains(t, mustImport(t, "--from", source.url, "--server", empty.url), `site="eu" is dropped`)
+	require.Equal(t, source.samplesBySeries(), empty.samplesBySeries(), "a copy has the stored labels")
+
+	receiver := startForImport(t)
+	receiver.postLines(scrapeLine(`"__name__":"up","instance":"a","site":"eu"`, first.Add(time.Hour), 1))
+	args := []string{"--from", source.url, "--server", receiver.url}
+	require.Regexp(t, `Label conflicts: .*additional labels \{site="eu"\}`, mustImport(t, append(args, "--external-labels=drop", "--dry-run")...))
+	require.Contains(t, mustImport(t, args...), `site="eu" is kept`)
+	got := receiver.samplesBySeries()
+	require.Len(t, got, 2, "series after remote write and an import: %v", got)
+	require.Equal(t, 4, got[seriesName(map[string]string{"__name__": "up", "instance": "a", "site": "eu"})])
+}
+
+func TestServerWarnsOfStoredExternalLabels(t *testing.T) {
+	dir := t.TempDir()
+	p := start(t, dir, "--self-scrape-interval=0")
+	p.postLines(scrapeLine(`"__name__":"up","job":"node","site":"eu"`, twoHoursAgo(), 1))
+	p.stop()
+	p = start(t, dir, "--self-scrape-interval=0", "--config.file", tempFile(t, "prometheus.yml", "global: {external_labels: {site: eu}}"))
+	const warning = "stored series have this server's external labels"
+	if !strings.Contains(p.seen.String(), warning) {
+		p.waitFor(warning)
+	}
+}
+
+func TestImportFollowsBucketFormatOfTheDestination(t *testing.T) {
+	destination, first := startForImport(t), twoHoursAgo()
+	destination.postLines(scrapeLine(`"__name__":"scraped_bucket","le":"1.0"`, first.Add(time.Hour), 1),
+		scrapeLine(`"__name__":"pushed_bucket","le":"1"`, first.Add(time.Hour), 1))
+	var lines string
+	for _, metric := range []string{"scraped_bucket", "pushed_bucket", "ended_bucket"} {
+		lines += scrapeLine(fmt.Sprintf(`"__name__":%q,"le":"1"`, metric), first, 2)
+	}
+	out := mustImport(t, tempFile(t, "export.jsonl", lines), "--server", destination.url)
+	require.Regexp(t, `"ended_bucket".*--le-format=float`, out)
+	require.Equal(t, map[string]int{`scraped_bucket{le="1.0"}`: 3, `pushed_bucket{le="1"}`: 3, `ended_bucket{le="1"}`: 2}, destination.samplesBySeries())
+}
+
+func TestImportCopiesStartTimestamps(t *testing.T) {
+	source, destination, at := startForImport(t), startForImport(t), twoHoursAgo().UnixMilli()
+	line := fmt.Sprintf(`{"metric":{"__name__":"m_total"},"values":[1],"timestamps":[%d],"start_timestamps":[%d]}`+"\n", at, at-5000)
+	source.postLines(line)
+	mustImport(t, "--from", source.url, "--server", destination.url)
+	_, body := destination.get("/api/v1/export?match[]=m_total")
+	require.Equal(t, line, body)
+}
+
+func TestImportRenamesStoredSeries(t *testing.T) {
+	p, first := startForImport(t), twoHoursAgo()
+	p.postLines(scrapeLine(`"__name__":"old","pod":"a"`, first, 4), scrapeLine(`"__name__":"old","pod":"b"`, first.Add(time.Second), 4))
+	relabel := func(rules string) (string, bool) {
+		return importOutput("--from", p.url, "--server", p.url, "--match", "old", "--relabel", tempFile(t, "rules.yml", rules))
+	}
+	out, ok := relabel("- {source_labels: [pod], regex: b, action: drop}\n- {target_label: __name__, replacement: new}\n")
+	require.True(t, ok, out)
+	require.Contains(t, out, "--relabel dropped 4 samples")
+	require.Equal(t, map[string]int{`old{pod="a"}`: 4, `old{pod="b"}`: 4, `new{pod="a"}`: 4}, p.samplesBySeries())
+
+	for rules, message := range map[string]string{
+		"- {regex: pod, action: labeldrop}": "would be merged",
+		"- {regexp: pod}":                   "regexp",
+		"# no rules":                        "expected a list of relabeling rules",
+	} {
+		out, ok = relabel(rules)
+		require.False(t, ok, rules)
+		require.Contains(t, out, message)
+	}
+}
+
+func TestImportOfMoreSeriesThanTheLimit(t *testing.T) {
+	const limit = 200
+	p, first := startForImport(t, fmt.Sprint("--max-series=", limit)), twoHoursAgo()
+	var lines strings.Builder
+	for i := range 10 * limit {
+		lines.WriteString(scrapeLine(fmt.Sprintf(`"__name__":"m","pod":"%d"`, i), first, 1))
+	}
+	require.Contains(t, mustImport(t, tempFile(t, "export.jsonl", lines.String()), "--server", p.url), " samples stored")
+	p.write("live", time.Now(), 1)
+	require.Len(t, p.samplesBySeries(), 10*limit+1)
+}

@@ -1,0 +1,98 @@
+package importplan
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	common "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// BoundFormat selects the format of the labels le and quantile. Scraping stores le="1" as le="1.0", as Prometheus 3
+// does, but VictoriaMetrics and Prometheus 2 keep the text of the target.
+type BoundFormat string
+
+// The values of the flag --le-format.
+const (
+	BoundsAuto  BoundFormat = "auto"  // convert a value if the destination has the result for the same metric
+	BoundsKeep  BoundFormat = "keep"  // convert nothing
+	BoundsFloat BoundFormat = "float" // convert all values
+)
+
+// boundConverter applies a BoundFormat.
+type boundConverter struct {
+	format      BoundFormat
+	destination *Destination // nil if it cannot be read
+	stored      map[string][]string
+
+	// Sets of metric names.
+	converted map[string]bool
+	split     map[string]bool // not converted, although the destination has the float format
+	undecided map[string]bool // not converted, because the destination does not have the metric
+}
+
+func newBoundConverter(format BoundFormat, destination *Destination) *boundConverter {
+	return &boundConverter{format: format, destination: destination, stored: map[string][]string{},
+		converted: map[string]bool{}, split: map[string]bool{}, undecided: map[string]bool{}}
+}
+
+// boundOf returns the label with the bucket bound or the quantile of a series, if it has one.
+func boundOf(key []byte) (bound labels.Label, ok bool) {
+	name := common.QuantileLabel
+	if strings.HasSuffix(string(model.KeyValue(key, metricName)), "_bucket") {
+		name = common.BucketLabel
+	}
+	value := model.KeyValue(key, name)
+	return labels.Label{Name: name, Value: string(value)}, value != nil
+}
+
+// convert returns the key of a series that has a bound.
+func (c *boundConverter) convert(ctx context.Context, key []byte, bound labels.Label) ([]byte, error) {
+	float, ok := floatFormat(bound.Value)
+	if !ok || float == bound.Value {
+		return key, nil
+	}
+	metric := string(model.KeyValue(key, metricName))
+	if c.format != BoundsFloat {
+		stored, err := c.storedValues(ctx, metric, bound.Name)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the values of %s from the destination: %w", bound.Name, err)
+		}
+		switch {
+		case len(stored) == 0 && c.format == BoundsAuto:
+			c.undecided[metric] = true
+			return key, nil
+		case !slices.Contains(stored, float):
+			return key, nil
+		case c.format == BoundsKeep:
+			c.split[metric] = true
+			return key, nil
+		}
+	}
+	c.converted[metric] = true
+	return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Set(bound.Name, float).Labels()), nil
+}
+
+// floatFormat returns a number as scraping stores it. ok is false if the text is not a number.
+func floatFormat(text string) (float string, ok bool) {
+	number, err := strconv.ParseFloat(text, 64)
+	return labels.FormatOpenMetricsFloat(number), err == nil
+}
+
+// storedValues requests the values only once per metric, so that the import's own series do not change the decision.
+func (c *boundConverter) storedValues(ctx context.Context, metric, name string) ([]string, error) {
+	values, known := c.stored[metric]
+	if known || c.destination == nil {
+		return values, nil
+	}
+	values, err := c.destination.labelValues(ctx, metric, name)
+	if err == nil {
+		c.stored[metric] = values
+	}
+	return values, err
+}

@@ -1,0 +1,50 @@
+package importplan
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// every returns timestamps from first to last with a step, all given in seconds.
+func every(step, first, last int64) (times []int64) {
+	for t := first; t <= last; t += step {
+		times = append(times, t*1000)
+	}
+	return times
+}
+
+func TestCoverage(t *testing.T) {
+	for name, c := range map[string]struct {
+		source, stored, covered []int64
+		imported                span
+	}{
+		"empty destination":      {source: every(15, 0, 300)},
+		"remote write":           {source: every(15, 0, 300), stored: every(15, 150, 600)},
+		"remote write with loss": {source: every(15, 0, 300), stored: every(45, 0, 600)},
+		"scraping alongside":     {source: every(15, 0, 300), stored: every(15, 157, 600), covered: every(15, 165, 300)},
+		"longer interval":        {source: every(15, 0, 300), stored: every(60, 157, 600), covered: every(15, 165, 300)},
+		"next scrape is pending": {source: every(15, 0, 300), stored: every(15, 157, 292), covered: every(15, 165, 300)},
+		"repeated import": {source: every(15, 0, 300), stored: slices.Concat(every(15, 0, 150), every(60, 157, 600)),
+			covered: every(15, 165, 300)},
+		"outage of the destination": {source: every(15, 15, 300), stored: slices.Concat(every(15, 7, 97), every(15, 202, 600)),
+			covered: slices.Concat(every(15, 15, 90), every(15, 210, 300))},
+		"continuation of an import": {source: every(15, 300, 600), stored: every(15, 0, 285)},
+		"gap between two imports":   {source: every(15, 300, 300), stored: slices.Concat(every(15, 0, 285), every(15, 315, 600))},
+		"out-of-order samples":      {source: every(60, 7, 300), stored: every(15, 0, 300), imported: span{0, 300_000}},
+		"unrelated late samples":    {source: every(15, 0, 9000), stored: every(3600, 7, 9000)},
+	} {
+		if c.imported == (span{}) {
+			c.imported = noTime()
+		}
+		var covered []int64
+		coverage := newCoverage(c.source, c.stored, c.imported.contains)
+		for _, at := range c.source {
+			if coverage.covers(at) {
+				covered = append(covered, at)
+			}
+		}
+		require.Equal(t, c.covered, covered, "overlapping timestamps: %s", name)
+	}
+}

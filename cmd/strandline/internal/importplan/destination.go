@@ -1,0 +1,224 @@
+package importplan
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	// maxAttempts limits the attempts of a request that fails temporarily. They take about two minutes.
+	maxAttempts = 30
+	// oldestPrecision is the precision of Destination.Oldest, in milliseconds.
+	oldestPrecision = int64(time.Hour / time.Millisecond)
+	// maxListedSeries limits the response to a search for the counterparts of one series.
+	maxListedSeries = 100
+	// defaultReplicaLabel is assumed if the settings of the destination cannot be read.
+	defaultReplicaLabel = "__replica__"
+)
+
+// Client sends a request to a path of the destination's HTTP API. The caller closes the body of the response.
+type Client func(ctx context.Context, method, path, contentType string, body io.Reader) (*http.Response, error)
+
+// Destination reads from the server that receives an import.
+type Destination struct {
+	// Rules are the server's write-relabel-configs, if they are known.
+	Rules []*relabel.Config
+
+	send         Client
+	responded    bool // a request has received a response, so a network error is likely to be temporary
+	external     map[string]string
+	replicaLabel string
+	oldest       int64
+	empty        bool
+}
+
+// statusError is a response with a status other than 2xx.
+type statusError struct {
+	code int
+	text string
+}
+
+func (e *statusError) Error() string { return e.text }
+
+// OpenDestination reads the settings of a server and finds its oldest sample. It must be called before the import sends anything.
+func OpenDestination(ctx context.Context, send Client) (*Destination, error) {
+	d := &Destination{send: send}
+	if err := d.findOldest(ctx); err != nil {
+		return nil, err
+	}
+	return d, d.readSettings(ctx)
+}
+
+// Oldest returns a time, in Unix milliseconds, before which the server had no samples when it was opened.
+// ok is false if it had none at all.
+func (d *Destination) Oldest() (t int64, ok bool) { return d.oldest, !d.empty }
+
+func (d *Destination) readSettings(ctx context.Context) error {
+	var status struct{ YAML string }
+	err := d.getData(ctx, "/api/v1/status/config", nil, &status)
+	if _, rejected := errors.AsType[*statusError](err); rejected && !d.isTemporary(err) { // for example, for a scoped token
+		d.replicaLabel = defaultReplicaLabel
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var settings struct {
+		ReplicaLabel string `yaml:"replica-label"`
+	}
+	if err := yaml.Unmarshal([]byte(status.YAML), &settings); err != nil {
+		return fmt.Errorf("invalid settings in /api/v1/status/config: %w", err)
+	}
+	d.replicaLabel = settings.ReplicaLabel
+	d.external = remotedata.ExternalLabels(status.YAML)
+	return nil
+}
+
+func (d *Destination) findOldest(ctx context.Context) error {
+	now := time.Now().UnixMilli()
+	found, err := d.hasSamples(ctx, allTime())
+	if err != nil || !found {
+		d.oldest = now
+		d.empty = true
+		return err
+	}
+	if found, err = d.hasSamples(ctx, span{math.MinInt64, -1}); err != nil || found {
+		d.oldest = math.MinInt64
+		return err
+	}
+	for end := now; end-d.oldest > oldestPrecision; {
+		middle := d.oldest + (end-d.oldest)/2
+		if found, err = d.hasSamples(ctx, span{d.oldest, middle}); err != nil {
+			return err
+		}
+		if found {
+			end = middle
+		} else {
+			d.oldest = middle + 1
+		}
+	}
+	return nil
+}
+
+// hasSamples reports whether the server may have samples in a time range.
+func (d *Destination) hasSamples(ctx context.Context, within span) (bool, error) {
+	form := rangeForm(within)
+	form.Set("limit", "1")
+	var names []string
+	err := d.getData(ctx, "/api/v1/labels", form, &names)
+	return len(names) > 0, err
+}
+
+// series returns some of the series that match a selector.
+func (d *Destination) series(ctx context.Context, selector string) (list []labels.Labels, err error) {
+	form := url.Values{"match[]": {selector}, "limit": {strconv.Itoa(maxListedSeries)}}
+	err = d.getData(ctx, "/api/v1/series", form, &list)
+	return list, err
+}
+
+// labelValues returns the values of a label in the series of a metric. The label name must be safe in a URL path.
+func (d *Destination) labelValues(ctx context.Context, metric, name string) (values []string, err error) {
+	form := url.Values{"match[]": {selectorOf(labels.FromStrings(metricName, metric))}}
+	err = d.getData(ctx, "/api/v1/label/"+name+"/values", form, &values)
+	return values, err
+}
+
+// export passes the samples of the series that match any selector to visit. After a retry, it repeats some of them.
+func (d *Destination) export(ctx context.Context, selectors []string, within span, visit func(*model.Batch)) error {
+	form := rangeForm(within)
+	form["match[]"] = selectors
+	return d.request(ctx, http.MethodPost, "/api/v1/export", form, func(body io.Reader) error {
+		return ingest.ParseJSONLinesLimit(body, math.MaxInt32, func(b *model.Batch) error {
+			visit(b)
+			return nil
+		})
+	})
+}
+
+// storedKey returns the key under which the server returns a series after it has received it, or nil if it drops the series.
+func (d *Destination) storedKey(key []byte) []byte {
+	key = relabelKey(key, d.Rules)
+	if d.replicaLabel != "" && model.KeyHas(key, d.replicaLabel) {
+		return model.AppendKeyWithout(nil, key, d.replicaLabel)
+	}
+	return key
+}
+
+func rangeForm(within span) url.Values {
+	seconds := func(t int64) string { return strconv.FormatFloat(float64(t)/1000, 'f', 3, 64) }
+	form := url.Values{}
+	if within.from != math.MinInt64 {
+		form.Set("start", seconds(within.from))
+	}
+	if within.to != math.MaxInt64 {
+		form.Set("end", seconds(within.to))
+	}
+	return form
+}
+
+// getData sends a GET request and decodes the data field of the response.
+func (d *Destination) getData(ctx context.Context, path string, form url.Values, data any) error {
+	return d.request(ctx, http.MethodGet, path, form, func(body io.Reader) error {
+		return json.NewDecoder(body).Decode(&struct{ Data any }{data})
+	})
+}
+
+// request calls read with the body of a successful response, and retries temporary failures.
+func (d *Destination) request(ctx context.Context, method, path string, form url.Values, read func(io.Reader) error) error {
+	for attempt := 1; ; attempt++ {
+		err := d.requestOnce(ctx, method, path, form, read)
+		if err == nil || attempt == maxAttempts || !d.isTemporary(err) {
+			return err
+		}
+		if !clock.Sleep(ctx, clock.Real{}, clock.Backoff(100*time.Millisecond, 5*time.Second, attempt)) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (d *Destination) isTemporary(err error) bool {
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return status.code == http.StatusTooManyRequests || status.code >= 500 && status.code != http.StatusNotImplemented
+	}
+	_, noResponse := errors.AsType[*url.Error](err)
+	return d.responded && (noResponse || errors.Is(err, io.ErrUnexpectedEOF))
+}
+
+func (d *Destination) requestOnce(ctx context.Context, method, path string, form url.Values, read func(io.Reader) error) (err error) {
+	var res *http.Response
+	if method == http.MethodGet {
+		res, err = d.send(ctx, method, path+"?"+form.Encode(), "", nil)
+	} else {
+		res, err = d.send(ctx, method, path, "application/x-www-form-urlencoded", strings.NewReader(form.Encode()))
+	}
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	d.responded = true
+	if res.StatusCode/100 != 2 {
+		text, _ := io.ReadAll(io.LimitReader(res.Body, 1024)) // The status is enough if this fails.
+		return &statusError{res.StatusCode, fmt.Sprintf("%s returned %s: %s", path, res.Status, strings.TrimSpace(string(text)))}
+	}
+	if err := read(res.Body); err != nil {
+		return fmt.Errorf("invalid response from %s: %w", path, err)
+	}
+	return nil
+}
