@@ -9,8 +9,8 @@ import "math"
 // result of Apply never depends on which series are historical, because older versions do not track that.
 const HistoryLimit = math.MaxInt32 - 2
 
-// historicalSeriesBytes is a high estimate of the memory of a series, without the text of its labels.
-const historicalSeriesBytes = 256
+// historicalSeriesBytes is a high estimate of the memory of a series with a few unique labels, without their text.
+const historicalSeriesBytes = 512
 
 // HistoryUsage describes the historical series in a head.
 type HistoryUsage struct {

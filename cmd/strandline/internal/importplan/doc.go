@@ -9,7 +9,7 @@
 //  4. It omits the samples from periods in which the destination has its own samples of the series.
 //
 // A dry run uses the same Pipeline, and counts its output instead of sending it. DecideExternalLabels runs before
-// the Pipeline, because only the source can tell an external label from a stored one.
+// the Pipeline, because only the source can distinguish an external label from a stored one.
 //
 // The package only reads from the destination, through its HTTP API. Its memory does not grow with the size of
 // the import. Nothing in it is safe for concurrent use.
