@@ -123,7 +123,10 @@ func (f *Folder) add(dir string) {
 		err = fmt.Errorf("unsupported meta.json version %d; only version 1 is supported", b.Version)
 	}
 	if err == nil && b.Thanos.Downsample.Resolution > 0 {
-		err = errors.New("downsampled blocks are not supported; import the raw blocks instead")
+		if b.MaxTime <= f.o.MinT || b.MinTime > f.o.MaxT {
+			return
+		}
+		err = errors.New("downsampled blocks cannot be imported together with a WAL; move them to their own directory")
 	}
 	if err == nil {
 		b.size, err = dirSize(filepath.Join(dir, "chunks"))
@@ -186,13 +189,12 @@ func (f *Folder) Close() error {
 func (o *Options) key(dst []byte, ls, more labels.Labels) ([]byte, bool) {
 	if !o.Labels.IsEmpty() || !more.IsEmpty() {
 		b := labels.NewBuilder(ls)
-		for _, add := range []labels.Labels{more, o.Labels} {
-			add.Range(func(l labels.Label) {
-				if b.Get(l.Name) == "" {
-					b.Set(l.Name, l.Value)
-				}
-			})
-		}
+		more.Range(func(l labels.Label) { b.Set(l.Name, l.Value) }) // They override the series' own, as in Thanos.
+		o.Labels.Range(func(l labels.Label) {
+			if b.Get(l.Name) == "" {
+				b.Set(l.Name, l.Value)
+			}
+		})
 		ls = b.Labels()
 	}
 	for _, m := range o.Match {
