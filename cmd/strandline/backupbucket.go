@@ -14,25 +14,30 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
-// bucketFlags are the flags of the commands that read a continuous backup.
+// bucketFlags are the flags of the commands that read a bucket, such as a continuous backup.
 type bucketFlags struct {
 	s3      s3.Options
 	storeID string
 }
 
 func (f *bucketFlags) add(cmd *cobra.Command) {
-	fl := cmd.Flags()
+	f.addConnection(cmd.Flags())
+	cmd.Flags().StringVar(&f.storeID, "store-id", "", "store ID of the backup, if the prefix contains more than one")
+}
+
+// addConnection adds the flags that apply to any bucket.
+func (f *bucketFlags) addConnection(fl *pflag.FlagSet) {
 	fl.StringVar(&f.s3.Endpoint, "endpoint", "", "URL of an S3-compatible service (default: AWS_ENDPOINT_URL, or Amazon S3)")
 	fl.StringVar(&f.s3.Region, "region", "", "region of the bucket (default: AWS_REGION, or as reported by the service)")
 	fl.StringVar(&f.s3.AddressingStyle, "addressing-style", "auto", "how requests name the bucket: path, virtual (in the host name) or auto")
 	fl.BoolVar(&f.s3.InstanceCredentials, "instance-credentials", false, "request credentials from the EC2, ECS or EKS metadata service")
-	fl.StringVar(&f.storeID, "store-id", "", "store ID of the backup, if the prefix contains more than one")
 }
 
 func (f *bucketFlags) open(url string) (objstore.Store, error) {

@@ -37,19 +37,21 @@ type importFlags struct {
 	labels                   map[string]string
 	blockLabels, strict, all bool
 	file                     fileFlags
+	bucket                   bucketImportFlags
 	preview                  importPreview // the plan, how a file was read, and the result of a dry run
 }
 
 func newImport() *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
-		Use:   "import {FILE | DIR | --from URL}",
-		Short: "Import samples into a running server from a file, a Prometheus data directory or another server",
+		Use:   "import {FILE | DIR | s3://BUCKET/PREFIX | --from URL}",
+		Short: "Import samples into a running server from a file, a Prometheus data directory, a bucket or another server",
 		Long: `Import samples into a running server. The source is one of:
 
   - a file of CSV, InfluxDB line protocol (including influx_inspect export), JSON lines, OpenMetrics or
     Prometheus text; - reads standard input
   - a Prometheus data directory or snapshot
+  - the bucket of Thanos or Mimir, or a directory with its blocks; see "strandline manual thanos-mimir"
   - another server, read through remote read or the VictoriaMetrics export API
 
 Data read from a server is verified against that server's own counts. The exit status is 1 if anything was
@@ -63,6 +65,7 @@ its own samples of a series, and follows the destination's labels. See "strandli
 --dry-run reads the whole source and compares it with --server. If it cannot read from that server, it
 prints a note and describes only the source.`,
 		Example: `  strandline import /var/lib/prometheus
+  strandline import s3://thanos --replica-label prometheus_replica
   strandline import --from http://victoria:8428 --relabel rules.yml --dry-run
   strandline import readings.csv --timezone Europe/Berlin --dry-run
   strandline import --from http://prometheus:9090 --match '{job="node"}' --start 2025-01-01T00:00:00Z`,
@@ -76,21 +79,22 @@ prints a note and describes only the source.`,
 	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
 	fl.StringVar(&f.fromToken, "from-token-file", "", "file that contains a bearer token for --from")
 	fl.Var(&f.fromHeaders, "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
-	fl.StringVar(&f.match, "match", "", "series selector, for a directory or --from (default: all series)")
-	fl.StringVar(&f.start, "start", "", "start time for a directory or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
-	fl.StringVar(&f.end, "end", "", "end time for a directory or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
-	fl.StringToStringVar(&f.labels, "label", nil, "name=value label to add to the series from a directory, CSV or line protocol that lack it")
-	fl.BoolVar(&f.blockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json")
-	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory, or at an invalid line of CSV or line protocol, instead of skipping it")
+	fl.StringVar(&f.match, "match", "", "series selector, for a directory, a bucket or --from (default: all series)")
+	fl.StringVar(&f.start, "start", "", "start time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
+	fl.StringVar(&f.end, "end", "", "end time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
+	fl.StringToStringVar(&f.labels, "label", nil, "name=value label to add to the series from a directory, a bucket, CSV or line protocol that lack it")
+	fl.BoolVar(&f.blockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json (default: true, except in a directory with a WAL)")
+	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory or bucket, or at an invalid line of CSV or line protocol, instead of skipping it")
 	fl.BoolVar(&f.all, "restart", false, "import everything again instead of resuming an interrupted import")
 	f.importPipeline.register(fl)
 	f.file.register(fl)
+	f.bucket.register(fl)
 	return cmd
 }
 
 func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if (len(args) == 0) == (f.from == "") {
-		return errors.New("specify exactly one source: a file, a directory, or a server with --from")
+		return errors.New("specify exactly one source: a file, a directory, a bucket, or a server with --from")
 	}
 	if err := f.checkFlags(cmd.Flags(), args); err != nil {
 		return err
@@ -107,6 +111,9 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	case f.from != "":
 		name = withoutPassword(f.from)
 		err = f.importServer(cmd, s, name)
+	case f.isBucket(cmd.Flags(), args[0]):
+		name = withoutPassword(args[0])
+		notes, err = f.importBucket(cmd, s, args[0])
 	case f.isFolder(args[0]):
 		name = args[0]
 		err = f.importFolder(cmd, s, name)
@@ -164,6 +171,8 @@ func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
 	switch {
 	case f.from != "":
 		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
+	case f.isBucket(given, args[0]):
+		return checkBucketFlags(given, args[0])
 	case f.isFolder(args[0]):
 		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
 	}
@@ -282,7 +291,8 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 	} else if err != nil {
 		return err
 	}
-	return errors.Join(damaged...)
+	// A corrupt index affects all parts that read it.
+	return errors.Join(slices.CompactFunc(damaged, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
 // state returns the progress of an earlier run of the same command. The progress is discarded if the

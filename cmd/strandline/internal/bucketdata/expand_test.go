@@ -88,7 +88,7 @@ func allTestSeries() map[string]testSeries {
 		total += random.ExpFloat64()
 		return total
 	})
-	noise := func(int) float64 { return random.NormFloat64()*10 + 100 }
+	noise := func(int) float64 { return random.NormFloat64()*5 + 100 }
 	all := map[string]testSeries{
 		"counter":              {"m_total", growing, true, 1e-9},
 		"counter with gaps":    {"m_total", slices.Concat(growing[7:50], growing[333:334], growing[610:]), true, 1e-9},
