@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -20,13 +21,23 @@ const (
 
 // storeHistory is store for a batch of an import. Series that would be inactive by now are stored as historical ones.
 func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	recent, old := divideByAge(b, db.writeTime().Add(-db.opts.IdleAfter).UnixMilli())
-	if len(recent) > 0 {
-		more, err := db.store(ctx, subset(b, recent))
+	cutoff := db.writeTime().Add(-db.opts.IdleAfter).UnixMilli()
+	isLimited := func([]byte) bool { return false }
+	if model.IsLimitedHistory(ctx) {
+		isLimited = db.limiter.LimitedSeries()
+	}
+	active, old := divideSeries(b, func(i int) bool { return !b.EndsBefore(i, cutoff) || isLimited(b.Series[i].Key) })
+	if len(active) > 0 {
+		more, err := db.store(ctx, subset(b, active))
 		if err != nil {
 			return res, err
 		}
-		addResult(&res, &more, func(series int) int { return recent[series] })
+		addResult(&res, &more, func(series int) int { return active[series] })
+	}
+	for i, r := range res.Rejected {
+		if errors.Is(r.Err, model.ErrSeriesLimit) && b.EndsBefore(r.Series, cutoff) && isLimited(b.Series[r.Series].Key) {
+			res.Rejected[i].Err = fmt.Errorf("%w; imported history is exempt only for an admin without a scope", r.Err)
+		}
 	}
 	if len(old) == 0 {
 		return res, nil
@@ -43,23 +54,23 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 	return res, nil
 }
 
-// divideByAge returns the positions of the series that have a sample from cutoff on, and those of the others. All
-// entries with one key are in the same list, so that they keep their order.
-func divideByAge(b *model.Batch, cutoff int64) (recent, old []int) {
-	isRecent := map[uint64]bool{}
+// divideSeries returns the positions of the series for which isActive is true, and those of the others. All entries
+// with one key are in the same list, so that they keep their order.
+func divideSeries(b *model.Batch, isActive func(position int) bool) (active, others []int) {
+	activeKeys := map[uint64]bool{}
 	for i := range b.Series {
-		if !b.EndsBefore(i, cutoff) {
-			isRecent[model.HashKey(b.Series[i].Key)] = true
+		if isActive(i) {
+			activeKeys[model.HashKey(b.Series[i].Key)] = true
 		}
 	}
 	for i := range b.Series {
-		if len(isRecent) > 0 && isRecent[model.HashKey(b.Series[i].Key)] {
-			recent = append(recent, i)
+		if len(activeKeys) > 0 && activeKeys[model.HashKey(b.Series[i].Key)] {
+			active = append(active, i)
 		} else {
-			old = append(old, i)
+			others = append(others, i)
 		}
 	}
-	return recent, old
+	return active, others
 }
 
 // subset returns a batch with the series at some positions. It shares the columns of b.

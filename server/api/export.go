@@ -65,14 +65,12 @@ func ExportWarning(before int64, format string) string {
 	return text + "only the kept samples are included, so counts and averages will be wrong; to copy to Strandline, use JSON lines or import --from"
 }
 
-// warnIfDownsampled adds a warning header and returns true if an export from minT on may include
-// downsampled data.
-func (a *API) warnIfDownsampled(f *form, minT int64, format string) bool {
+// warnIfDownsampled adds a warning header if an export from minT on may include downsampled data.
+func (a *API) warnIfDownsampled(f *form, minT int64, format string) {
 	if a.opts.DownsampledBefore == nil || minT >= a.opts.DownsampledBefore() {
-		return false
+		return
 	}
 	f.rc.Response.Header.Set(HeaderWarning, strconv.QuoteToASCII(ExportWarning(a.opts.DownsampledBefore(), format)))
-	return true
 }
 
 // ExportLines yields the samples and exemplars from minT to maxT (milliseconds, inclusive) of the

@@ -60,9 +60,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Reque
 	}
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
-	if len(rc.Request.Header.Peek(model.HeaderHistory)) > 0 {
-		ctx = model.WithHistory(ctx)
-	}
+	ctx = historyContext(ctx, rc)
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
 	if err := h.enter(ctx, h.o.MaxWait); err != nil {
 		return err

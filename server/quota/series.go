@@ -45,17 +45,13 @@ func (s *activeSeries) expireLocked(now time.Time) {
 }
 
 // admit notes that series are written, and returns the places of the new ones that there is no room
-// for, ascending. In an import, it skips the series whose samples are too old to count.
-func (s *activeSeries) admit(b *model.Batch, isHistory bool, limit int, now time.Time) (refused []int) {
+// for, ascending.
+func (s *activeSeries) admit(series []model.BatchSeries, limit int, now time.Time) (refused []int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expireLocked(now)
-	cutoff := now.Add(-activeMinutes * time.Minute).UnixMilli()
-	for i := range b.Series {
-		if isHistory && b.EndsBefore(i, cutoff) {
-			continue
-		}
-		if !s.admitLocked(b.Series[i].Key, limit) {
+	for i := range series {
+		if !s.admitLocked(series[i].Key, limit) {
 			refused = append(refused, i)
 		}
 	}
@@ -91,7 +87,7 @@ func Append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResul
 	if u == nil || u.limits.Series == 0 {
 		return to.Append(ctx, b)
 	}
-	refused := u.account.series.admit(b, model.IsHistory(ctx), u.limits.Series, u.account.q.clock.Now())
+	refused := u.account.series.admit(b.Series, u.limits.Series, u.account.q.clock.Now())
 	if len(refused) == 0 {
 		return to.Append(ctx, b)
 	}

@@ -14,14 +14,31 @@ var ErrHistoryFull = fmt.Errorf("%w: the import must wait until earlier series a
 
 type historyKey struct{}
 
+// historyKind is the value of historyKey.
+type historyKind int
+
+const (
+	unlimitedHistory historyKind = iota
+	limitedHistory
+)
+
 // WithHistory returns a context for the writes of an import. A new series that has only old samples in such a write is
 // historical: it counts against no series limit, and is evicted from memory within seconds after the import.
 func WithHistory(ctx context.Context) context.Context {
-	return context.WithValue(ctx, historyKey{}, true)
+	return context.WithValue(ctx, historyKey{}, unlimitedHistory)
 }
 
-// IsHistory reports whether a context is from WithHistory.
+// WithLimitedHistory is WithHistory for a client that must not exceed the limits per metric, per selector and per
+// tenant. A series to which such a limit applies is stored as in any other write.
+func WithLimitedHistory(ctx context.Context) context.Context {
+	return context.WithValue(ctx, historyKey{}, limitedHistory)
+}
+
+// IsHistory reports whether a context is from WithHistory or WithLimitedHistory.
 func IsHistory(ctx context.Context) bool { return ctx.Value(historyKey{}) != nil }
+
+// IsLimitedHistory reports whether a context is from WithLimitedHistory.
+func IsLimitedHistory(ctx context.Context) bool { return ctx.Value(historyKey{}) == limitedHistory }
 
 // EndsBefore reports whether Series[i] is valid, and all its samples and exemplars are older than t (Unix milliseconds).
 func (b *Batch) EndsBefore(i int, t int64) bool {
