@@ -35,7 +35,8 @@ const (
 type sourceKind int
 
 const (
-	// sourceDatabase is a server, a directory or a bucket. The import fails if it cannot check for overlaps.
+	// sourceDatabase is a server, a directory or a bucket. The import fails if the destination is unavailable
+	// for the check for overlaps, but only warns if it rejects reads.
 	sourceDatabase sourceKind = iota
 	// sourceExport is a file of JSON lines. The import checks for overlaps if it can read the destination.
 	sourceExport
@@ -116,8 +117,7 @@ func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
 		CountOverlap: f.dryRun,
 	}
 	if f.dryRun || kind == sourceDatabase || o.SkipOverlap || o.Bounds == importplan.BoundsAuto {
-		required := !f.dryRun && o.SkipOverlap && (kind == sourceDatabase || f.overlap == choiceSkip)
-		if err := f.openDestination(ctx, required); err != nil {
+		if err := f.openDestination(ctx, kind); err != nil {
 			return err
 		}
 	}
@@ -126,17 +126,23 @@ func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
 	return nil
 }
 
-func (f *importFlags) openDestination(ctx context.Context, required bool) error {
+// openDestination sets f.destination if it can be read. Otherwise, it fails or records a warning.
+func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) error {
 	d, err := importplan.OpenDestination(ctx, f.send)
-	switch {
-	case err != nil && required:
-		return fmt.Errorf("cannot check the destination for overlapping samples: %w; check --server, use credentials that can also read, or set --overlap=keep", err)
-	case err != nil:
-		f.notes = append(f.notes, fmt.Sprintf("overlaps and label conflicts were not checked, because the destination cannot be read: %v", err))
-	default:
+	if err == nil {
 		d.Rules, _ = f.relabelRules(ctx) // Without them, the series that they change are not found.
 		f.destination = d
+		return nil
 	}
+	checksByDefault := kind == sourceDatabase && f.overlap == "" && !f.dryRun
+	if f.overlap == choiceSkip && !f.dryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
+		return fmt.Errorf("cannot check the destination for overlapping samples: %w; check --server, use credentials that can also read, or set --overlap=keep", err)
+	}
+	if checksByDefault { // The import can take hours, so the user must be able to stop it in time.
+		f.describe("Warning", "the destination cannot be read, so periods that it has scraped itself will be stored twice; "+
+			"to prevent that, use credentials that can also read, or set --end (see `strandline manual import`)")
+	}
+	f.notes = append(f.notes, fmt.Sprintf("overlaps and label conflicts were not checked: %v", err))
 	return nil
 }
 
@@ -195,8 +201,10 @@ func (f *importFlags) decideExternalLabels(ctx context.Context, from *remotedata
 	if len(source.External) == 0 {
 		return nil, nil
 	}
-	if source.Examples, err = from.RecentSeries(ctx, importplan.ComparedSeries); err != nil {
-		return nil, fmt.Errorf("cannot list series to compare the external labels: %w; set --external-labels to keep or drop", err)
+	if f.destination != nil {
+		if source.Examples, err = from.RecentSeries(ctx, importplan.ComparedSeries); err != nil {
+			return nil, fmt.Errorf("cannot list series to compare the external labels: %w; set --external-labels to keep or drop", err)
+		}
 	}
 	return importplan.DecideExternalLabels(ctx, f.destination, &source)
 }

@@ -1,11 +1,10 @@
 package main
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
 	"net/url"
 	"strings"
 	"testing"
@@ -82,20 +81,42 @@ func TestImportSkipsOverlap(t *testing.T) {
 	require.Equal(t, 150, destination.samplesBySeries()[`up{instance="a"}`], "with --overlap=keep")
 }
 
-func TestImportFromServerRequiresReadAccess(t *testing.T) {
-	source, destination := startForImport(t), startForImport(t)
-	source.postLines(scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3))
-	target, err := url.Parse(destination.url)
-	require.NoError(t, err)
-	mux := http.NewServeMux()
-	mux.Handle("/api/v1/write", httputil.NewSingleHostReverseProxy(target))
-	writeOnly := httptest.NewServer(mux)
-	defer writeOnly.Close()
+// startWithTokens starts a server with further settings, and returns the files with the tokens of a writer and of an admin.
+func startWithTokens(t *testing.T, settings string) (p *process, writer, admin string) {
+	t.Helper()
+	const writerToken, adminToken = "secret-of-the-writer-0123456789abcdef", "secret-of-the-admin-0123456789abcdef"
+	settings += fmt.Sprintf("tokens:\n- {name: writer, sha256: '%x', role: write}\n- {name: admin, sha256: '%x', role: admin}\n",
+		sha256.Sum256([]byte(writerToken)), sha256.Sum256([]byte(adminToken)))
+	p = startForImport(t, "--config", tempFile(t, "config.yml", settings))
+	return p, tempFile(t, "writer", writerToken), tempFile(t, "admin", adminToken)
+}
 
-	out, ok := importOutput("--from", source.url, "--server", writeOnly.URL)
+func TestImportWithWriteOnlyToken(t *testing.T) {
+	source := startForImport(t)
+	source.postLines(scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3))
+	destination, writer, admin := startWithTokens(t, "")
+	args := []string{"--from", source.url, "--server", destination.url, "--token-file"}
+
+	require.Regexp(t, `(?s)Warning: +the destination cannot be read.*note: overlaps and label conflicts were not checked.*3 samples stored`,
+		mustImport(t, append(args, writer)...))
+	require.NotContains(t, mustImport(t, append(args, admin)...), "not checked")
+
+	out, ok := importOutput(append(args, writer, "--overlap=skip")...)
 	require.False(t, ok, out)
 	require.Contains(t, out, "cannot check the destination for overlapping samples")
-	require.Contains(t, mustImport(t, "--from", source.url, "--server", writeOnly.URL, "--overlap=keep"), "3 samples stored")
+}
+
+func TestOnlyAdminsImportBeyondSeriesLimits(t *testing.T) {
+	p, writer, admin := startWithTokens(t, "series-limits: [{selector: '{team=\"a\"}', series: 5}]\n")
+	var lines strings.Builder
+	for i := range 20 {
+		lines.WriteString(scrapeLine(fmt.Sprintf(`"__name__":"m","team":"a","pod":"%d"`, i), twoHoursAgo(), 1))
+	}
+	args := []string{tempFile(t, "export.jsonl", lines.String()), "--server", p.url, "--token-file"}
+	out, ok := importOutput(append(args, writer)...)
+	require.False(t, ok, out)
+	require.Regexp(t, `(?s)\n5 samples stored.*exempt only for an admin`, out)
+	require.Contains(t, mustImport(t, append(args, admin)...), "20 samples stored")
 }
 
 func TestImportFollowsExternalLabelsOfTheDestination(t *testing.T) {

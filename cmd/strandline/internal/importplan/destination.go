@@ -34,6 +34,9 @@ const (
 	defaultReplicaLabel = "__replica__"
 )
 
+// ErrUnreadable means that the destination rejects reads, as it does for credentials that can only write.
+var ErrUnreadable = errors.New("the destination cannot be read")
+
 // Client sends a request to a path of the destination's HTTP API. The caller closes the body of the response.
 type Client func(ctx context.Context, method, path, contentType string, body io.Reader) (*http.Response, error)
 
@@ -59,12 +62,20 @@ type statusError struct {
 func (e *statusError) Error() string { return e.text }
 
 // OpenDestination reads the settings of a server and finds its oldest sample. It must be called before the import sends anything.
+// The error wraps ErrUnreadable unless the server is unreachable or has failed temporarily.
 func OpenDestination(ctx context.Context, send Client) (*Destination, error) {
 	d := &Destination{send: send}
-	if err := d.findOldest(ctx); err != nil {
-		return nil, err
+	err := d.findOldest(ctx)
+	if err == nil {
+		err = d.readSettings(ctx)
 	}
-	return d, d.readSettings(ctx)
+	switch {
+	case err == nil:
+		return d, nil
+	case d.responded && !d.isTemporary(err) && ctx.Err() == nil:
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	return nil, err
 }
 
 // Oldest returns a time, in Unix milliseconds, before which the server had no samples when it was opened.

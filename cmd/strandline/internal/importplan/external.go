@@ -35,6 +35,7 @@ type evidence struct {
 	configured     string // the value among the destination's own external labels
 	isReplicaLabel bool
 	fromStrandline bool
+	unreadable     bool // the destination could not be searched
 }
 
 // DecideExternalLabels decides for each external label whether the import drops it, so that the imported series continue
@@ -46,7 +47,7 @@ func DecideExternalLabels(ctx context.Context, d *Destination, source *Source) (
 		return nil, fmt.Errorf("cannot compare the external labels with the destination: %w; set --external-labels to keep or drop", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(source.External)) {
-		e := evidence{label: labels.Label{Name: name, Value: source.External[name]}, fromStrandline: source.IsStrandline}
+		e := evidence{label: labels.Label{Name: name, Value: source.External[name]}, fromStrandline: source.IsStrandline, unreadable: d == nil}
 		if d != nil {
 			e.configured = d.external[name]
 			e.isReplicaLabel = name == d.replicaLabel
@@ -120,6 +121,9 @@ func (e *evidence) decide() (Decision, error) {
 		return d, fmt.Errorf("cannot decide whether to import the external label %s=%q, because the destination has only %d of %d example series "+
 			"without it; set --external-labels=drop if it scrapes the same targets as the source, or else --external-labels=keep",
 			e.label.Name, e.label.Value, e.without, e.examples)
+	case e.unreadable:
+		d.Reason = "the destination cannot be read"
+		d.SplitsScrapes = true
 	default:
 		d.Reason = "no series of the source was found in the destination"
 		d.SplitsScrapes = true

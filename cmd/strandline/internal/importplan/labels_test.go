@@ -18,6 +18,7 @@ func TestExternalLabelDecision(t *testing.T) {
 		drop, warn, fail bool
 	}{
 		"empty destination":               {evidence: evidence{}, warn: true},
+		"unreadable destination":          {evidence: evidence{unreadable: true}, warn: true},
 		"remote write":                    {evidence: evidence{with: 20}, warn: true},
 		"scraping":                        {evidence: evidence{without: 19}, drop: true},
 		"remote write, and then scraping": {evidence: evidence{with: 20, without: 20}, drop: true},
