@@ -247,7 +247,8 @@ func (f *importFlags) previewStream(ctx context.Context, r *filedata.Reader) (er
 
 func (f *importFlags) sendParts(cmd *cobra.Command, s *transfer.Sender, r *filedata.Reader, id, settings string) (err error) {
 	run := transfer.Run{Sender: s, Filter: f.filter}
-	if id != "" {
+	// After skipping parts, the check for overlaps would mistake their samples for the destination's own.
+	if id != "" && f.overlap != choiceSkip {
 		if run.State, err = f.state(cmd, id+"\n"+settings); err != nil {
 			return err
 		}

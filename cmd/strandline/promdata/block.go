@@ -50,6 +50,7 @@ func (b *block) parts() []transfer.Part {
 			Read: func(ctx context.Context, emit func(*model.Batch) error, done func(int64)) error {
 				return b.read(ctx, from, to, emit, done)
 			},
+			Period: func(context.Context) (int64, int64) { return from, to },
 		})
 	}
 	return parts

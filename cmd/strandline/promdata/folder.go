@@ -172,7 +172,7 @@ func (f *Folder) Parts() []transfer.Part {
 	}
 	if f.log {
 		l := &log{dir: f.dir, o: f.o, minT: logged}
-		parts = append(parts, transfer.Part{Name: "log", Size: l.size(), Read: l.read})
+		parts = append(parts, transfer.Part{Name: "log", Size: l.size(), Read: l.read, Period: l.period})
 	}
 	return parts
 }

@@ -30,6 +30,9 @@ type Part struct {
 	// Read emits the samples in batches that are valid until emit returns. An error for which
 	// IsPartial is true describes what was skipped.
 	Read func(ctx context.Context, emit func(*model.Batch) error, done func(n int64)) error
+	// Period returns the inclusive time range of the samples in milliseconds. It is called only when a run resumes.
+	// It may be nil if no other part has samples of the same series in that range.
+	Period func(ctx context.Context) (minT, maxT int64)
 }
 
 // Run sends parts.
@@ -45,11 +48,7 @@ type Run struct {
 // Do sends the parts that are not done, and clears the state after the last. A part is done only if
 // it was read and stored completely, so that a resumed run cannot hide an earlier loss.
 func (r *Run) Do(ctx context.Context, parts []Part) error {
-	for _, p := range parts {
-		if r.State.Has(p.Name) {
-			r.Done(p.Size)
-			continue
-		}
+	for _, p := range r.remaining(ctx, parts) {
 		var w Witness
 		whole, left, rejected := true, p.Size, r.Sender.rejections()
 		emit, flush := r.sink(ctx, &w)

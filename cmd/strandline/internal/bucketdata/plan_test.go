@@ -279,6 +279,25 @@ func TestStepsContainOnlyRelatedBlocks(t *testing.T) {
 	require.Equal(t, [][]string{{"A", "B"}, {"A", "C"}, {"D"}, {"E"}, {"F"}}, got, "blocks of each step")
 }
 
+func TestOnlyStepsOfDifferentSplitsAreInterleaved(t *testing.T) {
+	store := describedBucket(t,
+		describedBlock("x/A", 0, 2, 0, nil, shardLabel, "1_of_2"),
+		describedBlock("x/B", 0, 2, 0, nil, shardLabel, "2_of_2"),
+		describedBlock("x/C", 2, 4, 0, nil, shardLabel, "1_of_2"),
+		describedBlock("x/D", 2, 4, 0, nil, "__out_of_order__", "true"),
+		describedBlock("y/E", 0, 4, 0, nil),
+	)
+	b, err := Open(t.Context(), store, withRange(Options{TenantLabel: "tenant"}))
+	require.NoError(t, err)
+	var got []string
+	for _, s := range b.steps {
+		if b.partsOf(s)[0].Period != nil {
+			got = append(got, dirsOf(s.blocks)...)
+		}
+	}
+	require.ElementsMatch(t, []string{"x/C", "x/D"}, got, "blocks whose parts have a period")
+}
+
 func FuzzParseMeta(f *testing.F) {
 	f.Add(describedBlock("A", 0, 2, fiveMinutes, []string{"B", "A"}, "cluster", "x").Meta(f))
 	f.Add([]byte(`{"version":1,"maxTime":1,"thanos":{"files":[{"rel_path":"index","size_bytes":7}]}}`))

@@ -35,6 +35,8 @@ type step struct {
 	// these steps together, so that each block is downloaded once.
 	chainStart int64
 	before     int64 // as in model.Summary
+	// interleaved is set if another step can have samples of the same series in the same period.
+	interleaved bool
 }
 
 // planSteps returns the steps for the inclusive range from minT to maxT.
@@ -44,6 +46,7 @@ func planSteps(blocks []*block, minT, maxT int64) []*step {
 		steps = append(steps, sliceStream(stream, minT, maxT)...)
 	}
 	slices.SortStableFunc(steps, func(a, b *step) int { return cmp.Compare(a.chainStart, b.chainStart) })
+	markInterleaved(steps)
 	// The destination records each increase of Summary.Before, so the whole import uses one value.
 	end, _ := downsampledEnd(blocks)
 	for i, s := range steps {
@@ -51,6 +54,37 @@ func planSteps(blocks []*block, minT, maxT int64) []*step {
 		s.before = ceil(min(end, maxT+1), model.DownsampleInterval)
 	}
 	return steps
+}
+
+// markInterleaved finds the steps that overlap with a step of another split. Mimir's shards of one split have
+// different series, but a block that is not split yet, such as one with out-of-order samples, can have any of them.
+func markInterleaved(steps []*step) {
+	families := map[string]map[string][]*step{} // by family, and by the number of shards
+	for _, s := range steps {
+		family := s.blocks[0].family()
+		if families[family] == nil {
+			families[family] = map[string][]*step{}
+		}
+		_, shards, _ := strings.Cut(s.blocks[0].shard, "_of_")
+		families[family][shards] = append(families[family][shards], s)
+	}
+	for _, splits := range families {
+		for shards, own := range splits {
+			for otherShards, others := range splits {
+				if otherShards != shards {
+					markOverlapping(own, others)
+				}
+			}
+		}
+	}
+}
+
+func markOverlapping(steps, others []*step) {
+	for _, s := range steps {
+		if slices.ContainsFunc(others, func(other *step) bool { return other.minT < s.maxT && s.minT < other.maxT }) {
+			s.interleaved = true
+		}
+	}
 }
 
 // downsampledEnd returns the latest maxT of the downsampled blocks, and false if there are none.
@@ -125,6 +159,9 @@ func (b *Bucket) partsOf(s *step) []transfer.Part {
 			Read: func(ctx context.Context, emit func(*model.Batch) error, done func(int64)) error {
 				return b.readPart(ctx, s, i, count, emit, done)
 			},
+		}
+		if s.interleaved {
+			parts[i].Period = func(context.Context) (int64, int64) { return s.minT, s.maxT - 1 }
 		}
 	}
 	if b.cache.localDir == "" {

@@ -6,6 +6,7 @@ const cacheGeneration = 1 << 20
 // seriesCache maps the hashes of the most recently stored series to values. The zero value is empty.
 type seriesCache[V any] struct {
 	current, previous map[uint64]V
+	evicted           bool // some series may have been removed
 }
 
 func (c *seriesCache[V]) get(hash uint64) (V, bool) {
@@ -18,6 +19,7 @@ func (c *seriesCache[V]) get(hash uint64) (V, bool) {
 
 func (c *seriesCache[V]) put(hash uint64, v V) {
 	if c.current == nil || len(c.current) >= cacheGeneration {
+		c.evicted = c.previous != nil
 		c.previous = c.current
 		c.current = map[uint64]V{}
 	}

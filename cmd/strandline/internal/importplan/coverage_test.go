@@ -48,3 +48,13 @@ func TestCoverage(t *testing.T) {
 		require.Equal(t, c.covered, covered, "overlapping timestamps: %s", name)
 	}
 }
+
+func TestOverlapWarnsAfterSeriesWereEvicted(t *testing.T) {
+	f := overlapFilter{skip: true, samples: 1, series: 1}
+	for hash := range uint64(2 * cacheGeneration) {
+		f.progress.put(hash, seriesProgress{})
+	}
+	require.NotContains(t, f.finding().Text, "out-of-order")
+	f.progress.put(2*cacheGeneration, seriesProgress{})
+	require.Contains(t, f.finding().Text, "can include out-of-order samples")
+}

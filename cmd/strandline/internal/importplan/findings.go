@@ -55,10 +55,13 @@ func (f *overlapFilter) finding() Finding {
 	}
 	text := fmt.Sprintf("the destination has its own samples of %d series between %s, so the import ", f.series, model.Span(f.period.from, f.period.to))
 	samples := english.Plural(f.samples, "sample", "")
+	if f.progress.evicted {
+		samples += ", which can include out-of-order samples, because the import has too many series to track (select fewer with --match)"
+	}
 	if f.skip {
 		return Finding{Topic: topic, Text: text + "skips " + samples + "; --overlap=keep stores them too"}
 	}
-	return Finding{Topic: topic, Text: text + "adds " + samples + " between them; --overlap=skip omits those"}
+	return Finding{Topic: topic, Text: text + "interleaves " + samples + "; --overlap=skip omits those"}
 }
 
 func (c *conflictCheck) findings(ctx context.Context) (findings []Finding) {
