@@ -62,8 +62,8 @@ nothing twice, except lines without a timestamp, which get the time of each impo
 By default, an import from a directory, a server or JSON lines skips the periods in which the destination has
 its own samples of a series, and follows the destination's labels. See "strandline manual import".
 
---dry-run reads the whole source and compares it with --server. If it cannot read from that server, it
-prints a note and describes only the source.`,
+--dry-run reads the whole source, or the newest blocks of a bucket, and compares the data with --server. If it
+cannot read from that server, it prints a note and describes only the source.`,
 		Example: `  strandline import /var/lib/prometheus
   strandline import s3://thanos --replica-label prometheus_replica
   strandline import --from http://victoria:8428 --relabel rules.yml --dry-run
@@ -102,6 +102,10 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.load(); err != nil {
 		return err
 	}
+	if f.from == "" && f.isBucket(args[0]) {
+		stop := cancelOnSignal(cmd) // This must precede the sender, which can retry a request for a long time.
+		defer stop()
+	}
 	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize, History: true})
 	defer s.Close()
 	var name string
@@ -111,7 +115,7 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	case f.from != "":
 		name = withoutPassword(f.from)
 		err = f.importServer(cmd, s, name)
-	case f.isBucket(cmd.Flags(), args[0]):
+	case f.isBucket(args[0]):
 		name = withoutPassword(args[0])
 		notes, err = f.importBucket(cmd, s, args[0])
 	case f.isFolder(args[0]):
@@ -171,7 +175,7 @@ func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
 	switch {
 	case f.from != "":
 		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
-	case f.isBucket(given, args[0]):
+	case f.isBucket(args[0]):
 		return checkBucketFlags(given, args[0])
 	case f.isFolder(args[0]):
 		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
@@ -219,6 +223,7 @@ func (f *importFlags) importFolder(cmd *cobra.Command, s *transfer.Sender, dir s
 	if err := folder.Faults(); err != nil && f.strict {
 		return err
 	}
+	f.warnOfBucketBlocks(dir)
 	err = f.transfer(cmd, s, dir, folder.Parts())
 	if err != nil && !transfer.IsPartial(err) {
 		return err

@@ -37,12 +37,29 @@ func (f *bucketImportFlags) register(fl *pflag.FlagSet) {
 }
 
 // isBucket reports whether a source is an object store, or a directory with the blocks of Thanos or Mimir.
-// A Prometheus data directory that also has such blocks is read as Prometheus data if --block-labels is set.
-func (f *importFlags) isBucket(given *pflag.FlagSet, name string) bool {
+// A directory with a WAL is read as Prometheus reads it, even if it also has such blocks.
+func (f *importFlags) isBucket(name string) bool {
 	if s3.IsURL(name) {
 		return true
 	}
-	return f.isFolder(name) && bucketdata.HasBlocks(name) && !(hasWAL(name) && given.Changed("block-labels"))
+	return f.isFolder(name) && !hasWAL(name) && bucketdata.HasBlocks(name)
+}
+
+// warnOfBucketBlocks adds a warning to the plan if a Prometheus data directory has blocks of Thanos or Mimir.
+func (f *importFlags) warnOfBucketBlocks(dir string) {
+	if bucketdata.HasBlocks(dir) {
+		f.describe("Warning", "the directory has both a WAL and blocks of Thanos or Mimir, and is read as Prometheus data, "+
+			"which ignores replicas and deletion marks, and without --block-labels also external labels; move those blocks to their own directory")
+	}
+}
+
+// cancelOnSignal makes the first signal cancel the context of a command, so that it can remove its temporary files.
+// A second signal ends the process. The caller must call stop.
+func cancelOnSignal(cmd *cobra.Command) (stop func()) {
+	ctx, cancel := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, cancel)
+	cmd.SetContext(ctx)
+	return cancel
 }
 
 func hasWAL(dir string) bool {
@@ -70,14 +87,7 @@ func (f *importFlags) importBucket(cmd *cobra.Command, s *transfer.Sender, sourc
 			return nil, err
 		}
 	}
-	// The first signal cancels the import, so that the downloaded blocks are removed. A second one ends the process.
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	context.AfterFunc(ctx, stop)
-	defer cmd.SetContext(cmd.Context())
-	cmd.SetContext(ctx)
-
-	bucket, err := f.openBucket(ctx, source, o)
+	bucket, err := f.openBucket(cmd.Context(), source, o)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +96,12 @@ func (f *importFlags) importBucket(cmd *cobra.Command, s *transfer.Sender, sourc
 		return nil, err
 	}
 	bucket.Describe(f.describe)
+	parts := bucket.Parts()
+	if f.dryRun {
+		parts, f.preview.limitation = bucket.PreviewParts()
+	}
 	id := fmt.Sprintf("%s %s %#v %q %q %t", source, f.bucket.store.s3.Endpoint, o.ReplicaLabels, o.Tenants, o.TenantLabel, o.OmitExternalLabels)
-	err = f.transfer(cmd, s, id, bucket.Parts())
+	err = f.transfer(cmd, s, id, parts)
 	if err != nil && !transfer.IsPartial(err) {
 		return bucket.Notes(), err
 	}
@@ -126,10 +140,6 @@ func (f *importFlags) openBucket(ctx context.Context, source string, o bucketdat
 			return nil, err
 		}
 		return bucketdata.Open(ctx, store, o)
-	}
-	if hasWAL(source) {
-		return nil, errors.New("the directory has both a WAL and blocks of Thanos or Mimir; move those blocks to their own directory, " +
-			"or set --block-labels to true or false to read everything as Prometheus data, which ignores replicas and deletion marks")
 	}
 	return bucketdata.OpenDir(ctx, source, o)
 }

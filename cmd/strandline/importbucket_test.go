@@ -88,10 +88,23 @@ func TestImportThanosDirectory(t *testing.T) {
 	requireThanosResults(t, p, from)
 
 	require.Contains(t, combinedOutput("import", dir, "--server", p.url, "--region", "x"), "--region does not apply")
+
+	wal := filepath.Join(dir, "wal")
+	require.NoError(t, os.Mkdir(wal, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(wal, "00000000"), nil, 0o600))
+	require.Regexp(t, `(?s)Warning: +the directory has both a WAL and blocks.*3840 samples in 2 series`, tool(t, "import", dir, "--server", p.url, "--dry-run"))
+	require.NoError(t, os.RemoveAll(wal))
+
 	require.NoError(t, os.Remove(filepath.Join(dir, "C", "index")))
 	require.Regexp(t, `(?s)block C: the file index is missing.*exit status 1`, combinedOutput("import", dir, "--server", p.url))
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "wal", "checkpoint.00000001"), 0o700))
-	require.Regexp(t, `(?s)both a WAL and blocks.*exit status 1`, combinedOutput("import", dir, "--server", p.url))
+}
+
+func TestDryRunOfBucketIsPartial(t *testing.T) {
+	dir, from := t.TempDir(), bucketStart()
+	buckettest.Write(t, dir, bucketBlock("A", from, 0, 0, 1, "cluster", "a"), bucketBlock("B", from.Add(2*time.Hour), 0, 0, 1, "cluster", "a"))
+	p := startForImport(t)
+	require.Regexp(t, `(?s)Blocks: +2 raw.*\n960 samples in 2 series; nothing was stored\nPartial dry run: .*1 of 2 blocks`,
+		tool(t, "import", "file://"+dir, "--server", p.url, "--dry-run"))
 }
 
 // TestImportThanosBucketFromS3 reads the bucket through a local S3 server.

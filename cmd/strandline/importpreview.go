@@ -25,6 +25,7 @@ const (
 type importPreview struct {
 	properties []filedata.Property
 	findings   []filedata.Property // of the comparison with the destination
+	limitation string              // describes the data that a dry run has read, unless that is everything
 	contents   previewContents
 	times      []int64             // reused by count
 	series     map[uint64]struct{} // hashes of the keys
@@ -119,5 +120,8 @@ func (p *importPreview) write(w io.Writer) error {
 		series = "at least " + series
 	}
 	fmt.Fprintf(t, "\n%s in %s series; nothing was stored\n", english.Plural(p.samples, "sample", ""), series)
+	if p.limitation != "" {
+		fmt.Fprintf(t, "Partial dry run: %s\n", p.limitation)
+	}
 	return t.Flush()
 }

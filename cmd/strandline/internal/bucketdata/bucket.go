@@ -103,9 +103,12 @@ func (b *Bucket) Parts() []transfer.Part {
 	return parts
 }
 
-// Notes describes the limitations of the data that has been read.
+// Notes describes the blocks in subdirectories, and the limitations of the data that has been read.
 func (b *Bucket) Notes() []string {
 	var notes []string
+	if len(b.plan.nested) > 0 {
+		notes = append(notes, b.plan.describeNested())
+	}
 	if n := b.counts.merged; n > 0 {
 		notes = append(notes, fmt.Sprintf("in %s, series differed only in a label that an external label overrides, "+
 			"and were deduplicated as Thanos does (see `strandline manual thanos-mimir`)", english.Plural(n, "case", "")))

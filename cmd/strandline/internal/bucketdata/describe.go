@@ -20,8 +20,7 @@ func (b *Bucket) Describe(add func(name, value string)) {
 		add("Skipped blocks", text)
 	}
 	if len(p.nested) > 0 {
-		add("Subdirectories", fmt.Sprintf("%s not imported, such as %s; import each subdirectory separately",
-			english.Plural(len(p.nested), "block is", "blocks are"), p.nested[0]))
+		add("Subdirectories", p.describeNested())
 	}
 	if tenants := tenantsOf(p.blocks); b.options.TenantLabel != "" {
 		add("Tenants", fmt.Sprintf("%s, in the label %s", abbreviate(tenants), b.options.TenantLabel))
@@ -46,6 +45,11 @@ func (b *Bucket) Describe(add func(name, value string)) {
 		}
 		add("Disk space", fmt.Sprintf("%s in %s (TMPDIR)", humanize.IBytes(uint64(largest)), os.TempDir()))
 	}
+}
+
+func (p *plan) describeNested() string {
+	return fmt.Sprintf("%s not imported, such as %s; import each subdirectory separately",
+		english.Plural(len(p.nested), "block is", "blocks are"), p.nested[0])
 }
 
 func (p *plan) describeSkipped() string {

@@ -6,7 +6,8 @@
 // Open lists the source and reads each meta.json (list.go, block.go). It skips the blocks that are marked
 // for deletion, that a compaction has replaced, or that exist at a finer resolution (plan.go). The remaining
 // blocks form steps: a step is a range of whole hours, with the blocks that can contain the same series
-// in it (step.go). Only the blocks of one step are on the local disk at a time (cache.go).
+// in it (step.go). Only the blocks of one step are on the local disk at a time (cache.go). A dry run
+// downloads only the newest steps (preview.go).
 //
 // # Reading
 //

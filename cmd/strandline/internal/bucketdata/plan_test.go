@@ -249,6 +249,12 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestBlocksInSubdirectoriesAreReported(t *testing.T) {
+	b, err := Open(t.Context(), describedBucket(t, describedBlock("A", 0, 2, 0, nil), describedBlock("x/B", 0, 2, 0, nil)), withRange(Options{}))
+	require.NoError(t, err)
+	require.Equal(t, []string{"1 block is not imported, such as x/B; import each subdirectory separately"}, b.Notes())
+}
+
 func TestPlanFailsIfMetaIsUnavailable(t *testing.T) {
 	store := describedBucket(t, describedBlock("A", 0, 2, 0, nil))
 	store.Inject(func(_ context.Context, r objstoretest.Request) objstoretest.Fault {
