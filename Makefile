@@ -393,8 +393,9 @@ bench-scrape: build setup ## compare the CPU time and memory of scraping with Pr
 bench-objects: build setup ## measure continuous backup and the object-store tier; DATA=DIR as for bench-months
 	go run ./bench objects $(if $(DATA),--data $(DATA)) $(call save,objects)
 
-bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus with VictoriaMetrics and vmctl
+bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus with VictoriaMetrics and vmctl, and import ten times max-series
 	go run ./bench import $(call save,import)
+	go run ./bench import-history $(call save,import-history)
 
 bench-write-path: build ## compare the CPU time of relabeling and of Kafka with plain remote write
 	go run ./bench write-path $(call save,write-path)

@@ -22,6 +22,7 @@
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
 //	go run ./bench flood                                one user's latency while another overloads the server
 //	go run ./bench import                               migration of a Prometheus data directory, compared with vmctl
+//	go run ./bench import-history [--factor N]          import of ten times max-series under a memory limit, during live ingestion
 //	go run ./bench files [--size-mb N] [--files LIST]   memory while importing line protocol and CSV files
 //
 // Each subcommand prints a Markdown report with its command, the hardware and the versions of the

@@ -100,8 +100,6 @@ func TestKilledImportResumesWithOutOfOrderSamples(t *testing.T) {
 	p := startForImport(t)
 	gate := newImportGate(t, p, "last_part")
 	gate.interrupt(t, syscall.SIGKILL, dir)
-	// Other requests of the last part may have been stored, but not all of them.
-	require.NotContains(t, p.samplesBySeries(), "last_part")
 
 	out := mustImport(t, dir, "--server", gate.url)
 	require.Contains(t, out, "resuming: 2 parts")

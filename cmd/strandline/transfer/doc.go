@@ -3,7 +3,8 @@
 // A source is a list of parts, such as a Prometheus block or a time window. Each part is read and
 // acknowledged as a whole. Run reads the parts in order and records the completed ones, so that an
 // interrupted run can resume. A Stream is a source whose parts are not known in advance, such as a file.
-// A Filter can change or omit samples before they are sent.
+// A Filter can change or omit samples before they are sent. With one, a resumed run repeats the completed parts that
+// overlap in time with the remaining ones.
 //
 // A Sender encodes batches as remote write requests (1.0, or 2.0 for start
 // timestamps) and keeps several in flight. All samples of a series use the same connection in order, so
