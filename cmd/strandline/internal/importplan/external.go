@@ -107,7 +107,7 @@ func (e *evidence) decide() (Decision, error) {
 		d.Reason = "the destination has the same series with it"
 		d.SplitsScrapes = true
 	case e.fromStrandline:
-		d.Reason = "the source is a Strandline server, which does not store it"
+		d.Reason = "the source is a Strandline server, which does not store it; to combine several servers, set --external-labels=keep"
 		d.Drop = true
 	case e.configured == e.label.Value:
 		d.Reason = "it is also an external label of the destination"
