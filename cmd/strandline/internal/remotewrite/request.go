@@ -1,0 +1,115 @@
+package remotewrite
+
+import (
+	"iter"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// maxRequestBytes is the approximate uncompressed size at which a request ends.
+	maxRequestBytes = 1 << 20
+	// floatBytes is the approximate encoded size of a float sample.
+	floatBytes = 18
+)
+
+// Counts are numbers of float samples, native histograms and exemplars.
+type Counts struct{ Samples, Histograms, Exemplars int }
+
+func (c Counts) plus(x Counts) Counts {
+	return Counts{c.Samples + x.Samples, c.Histograms + x.Histograms, c.Exemplars + x.Exemplars}
+}
+
+func (c Counts) total() int { return c.Samples + c.Histograms + c.Exemplars }
+
+// request is the part of a batch that is sent in one HTTP request.
+type request struct {
+	batch  *model.Batch
+	series []model.BatchSeries // ranges in the columns of batch, without summaries
+	counts Counts
+	bytes  int
+}
+
+// split divides series into requests of at most limit samples, histograms and exemplars. It preserves their order and
+// omits summaries. A request is valid until the next one is yielded.
+func split(b *model.Batch, series []model.BatchSeries, limit int) iter.Seq[*request] {
+	return func(yield func(*request) bool) {
+		r := &request{batch: b, series: make([]model.BatchSeries, 0, min(len(series), limit))}
+		for _, rest := range series {
+			for rest.From < rest.To || rest.HFrom < rest.HTo || rest.EFrom < rest.ETo {
+				r.take(&rest, limit)
+				if !r.full(limit) {
+					continue
+				}
+				if !yield(r) {
+					return
+				}
+				*r = request{batch: b, series: r.series[:0]}
+			}
+		}
+		if len(r.series) > 0 {
+			yield(r)
+		}
+	}
+}
+
+func (r *request) full(limit int) bool {
+	return r.counts.total() >= limit || r.bytes >= maxRequestBytes
+}
+
+// take moves the beginning of a series to the request, which must not be full.
+func (r *request) take(rest *model.BatchSeries, limit int) {
+	part := *rest
+	before := r.counts.total()
+	floats := min(rest.To-rest.From, limit-before)
+	rest.From += floats
+	r.counts.Samples += floats
+	r.bytes += floats * floatBytes
+	for ; rest.HFrom < rest.HTo && !r.full(limit); rest.HFrom++ {
+		r.counts.Histograms++
+		r.bytes += r.batch.Hist[rest.HFrom].Size()
+	}
+	for ; rest.EFrom < rest.ETo && !r.full(limit) && !r.batch.Exemplars[rest.EFrom].IsSummary(); rest.EFrom++ {
+		r.counts.Exemplars++
+		r.bytes += floatBytes + len(r.batch.Exemplars[rest.EFrom].Labels)
+	}
+	part.To = rest.From
+	part.HTo = rest.HFrom
+	part.ETo = rest.EFrom
+	for rest.EFrom < rest.ETo && r.batch.Exemplars[rest.EFrom].IsSummary() {
+		rest.EFrom++
+	}
+	if r.counts.total() > before {
+		r.series = append(r.series, part)
+		r.bytes += len(part.Key)
+	}
+}
+
+// startTimestamps returns the number of samples and histograms that have a start timestamp.
+func (r *request) startTimestamps() (n int) {
+	for _, s := range r.series {
+		for i := s.From; i < s.To && len(r.batch.ST) > 0; i++ {
+			if r.batch.ST[i] != 0 {
+				n++
+			}
+		}
+		for _, h := range r.batch.Hist[s.HFrom:s.HTo] {
+			if h.ST != 0 {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// countSummaries returns the number of downsampled intervals in a batch.
+func countSummaries(b *model.Batch) (n int) {
+	for _, s := range b.Series {
+		for _, e := range b.Exemplars[s.EFrom:s.ETo] {
+			if e.IsSummary() {
+				n++
+			}
+		}
+	}
+	return n
+}

@@ -1,0 +1,226 @@
+package remotewrite
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Protocol is a version of remote write.
+type Protocol uint8
+
+// The versions of remote write.
+const (
+	V2 Protocol = iota
+	V1
+)
+
+func (p Protocol) String() string {
+	if p == V1 {
+		return "1.0"
+	}
+	return "2.0"
+}
+
+// renegotiateAfter is how long a receiver is assumed to lack 2.0. It may be upgraded, or a proxy may have responded.
+const renegotiateAfter = 10 * time.Minute
+
+// Client sends HTTP requests concurrently. *http.Client implements it.
+type Client interface {
+	Do(*http.Request) (*http.Response, error)
+}
+
+// Options configure a Sender. Only URL is required. The functions are called concurrently.
+type Options struct {
+	URL      string                    // of the write endpoint
+	Client   Client                    // default: http.DefaultClient
+	Prepare  func(*http.Request) error // adds headers, such as credentials, to each attempt
+	Protocol Protocol                  // the preferred version
+	// MaxSamples is the maximum number of samples, histograms and exemplars per request. Default: 2,000.
+	MaxSamples int
+	Timeout    time.Duration // of one attempt; default: 30s
+	// Patience is how long a request is retried after a network error or the status 408, 429 or 5xx. Default: 2m.
+	Patience time.Duration
+	// RetryAll also retries the errors that usually require a change of configuration, such as the status 401.
+	RetryAll               bool
+	MinBackoff, MaxBackoff time.Duration // defaults: 100ms and 5s
+	// Observe is called after each attempt. The header is nil if there was no response. A rejection is not an error.
+	Observe func(ctx context.Context, header http.Header, err error)
+}
+
+// EnsureDefaults sets zero fields to their defaults.
+func (o *Options) EnsureDefaults() {
+	if o.Client == nil {
+		o.Client = http.DefaultClient
+	}
+	if o.Prepare == nil {
+		o.Prepare = func(*http.Request) error { return nil }
+	}
+	if o.Observe == nil {
+		o.Observe = func(context.Context, http.Header, error) {}
+	}
+	if o.MaxSamples <= 0 {
+		o.MaxSamples = 2000
+	}
+	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
+	o.Patience = cmp.Or(o.Patience, 2*time.Minute)
+	o.MinBackoff = cmp.Or(o.MinBackoff, 100*time.Millisecond)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, 5*time.Second)
+}
+
+// Result describes what a receiver has done with a batch.
+type Result struct {
+	Written Counts
+	// Rejected includes all samples of a rejected request whose response does not report how many were written.
+	Rejected Counts
+	Reason   string // of the first rejection
+	// Unconfirmed is the number of samples and histograms in Written for which the only evidence is a 2xx status.
+	Unconfirmed int
+	// StartTimestamps is the number of start timestamps that were omitted, because 1.0 cannot represent them.
+	StartTimestamps int
+	// Summaries is the number of downsampled intervals that were omitted, because neither version can represent them.
+	Summaries int
+}
+
+// Add adds another result to r.
+func (r *Result) Add(x Result) {
+	r.Written = r.Written.plus(x.Written)
+	r.Rejected = r.Rejected.plus(x.Rejected)
+	r.Reason = cmp.Or(r.Reason, x.Reason)
+	r.Unconfirmed += x.Unconfirmed
+	r.StartTimestamps += x.StartTimestamps
+	r.Summaries += x.Summaries
+}
+
+// Sender sends batches to one receiver.
+type Sender struct {
+	o        Options
+	encoders sync.Pool
+	lackedV2 atomic.Pointer[time.Time] // when the receiver last failed to understand 2.0
+}
+
+// NewSender returns a Sender.
+func NewSender(o Options) *Sender {
+	o.EnsureDefaults()
+	s := &Sender{o: o}
+	s.encoders.New = func() any { return new(encoder) }
+	return s
+}
+
+// Protocol returns the version of the next request.
+func (s *Sender) Protocol() Protocol {
+	if s.lacksV2() {
+		return V1
+	}
+	return s.o.Protocol
+}
+
+func (s *Sender) lacksV2() bool {
+	at := s.lackedV2.Load()
+	return at != nil && time.Since(*at) < renegotiateAfter
+}
+
+// Send sends a batch, whose keys must be canonical, in consecutive requests. Rejected samples are not an error. After
+// an error, the result covers only the completed requests. Metadata is always sent in 1.0.
+func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
+	result := Result{Summaries: countSummaries(b)}
+	if err := s.sendSeries(ctx, b, b.Series, s.o.MaxSamples, &result); err != nil {
+		return result, err
+	}
+	for list := range slices.Chunk(b.Metadata, s.o.MaxSamples) {
+		res, err := s.encodeAndPost(ctx, V1, func(e *encoder) ([]byte, error) { return e.encodeMetadata(list) })
+		if err != nil {
+			return result, err
+		}
+		if !res.accepted() {
+			result.Reason = cmp.Or(result.Reason, "metadata: "+res.reason())
+		}
+	}
+	return result, nil
+}
+
+func (s *Sender) sendSeries(ctx context.Context, b *model.Batch, series []model.BatchSeries, limit int, result *Result) error {
+	for r := range split(b, series, limit) {
+		res, p, err := s.negotiate(ctx, r)
+		if err != nil {
+			return err
+		}
+		if res.code != http.StatusRequestEntityTooLarge || r.counts.total() == 1 {
+			result.Add(resultOf(r, p, res))
+		} else if err := s.sendSeries(ctx, b, r.series, (r.counts.total()+1)/2, result); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// negotiate sends a request in one or both versions, as the package documentation describes. It returns the
+// response that counts, and its version.
+func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol, error) {
+	send := func(p Protocol) (*response, error) {
+		return s.encodeAndPost(ctx, p, func(e *encoder) ([]byte, error) { return e.encode(r, p) })
+	}
+	p := s.Protocol()
+	first, err := send(p)
+	switch {
+	case err != nil:
+		return nil, p, err
+	case p == V2 && first.lacksV2():
+		s.lackedV2.Store(new(time.Now()))
+		second, err := send(V1)
+		return second, V1, err
+	case p == V1 && first.rejected() && first.written.total() == 0 && !s.lacksV2():
+		second, err := send(V2)
+		if err == nil && !second.lacksV2() {
+			return second, V2, nil
+		}
+		// This includes errors, or a receiver that fails on every 2.0 request would block the caller permanently.
+		s.lackedV2.Store(new(time.Now()))
+		return first, V1, err
+	}
+	return first, p, nil
+}
+
+func (s *Sender) encodeAndPost(ctx context.Context, p Protocol, encode func(*encoder) ([]byte, error)) (*response, error) {
+	e := s.encoders.Get().(*encoder)
+	body, err := encode(e)
+	s.encoders.Put(e)
+	if err != nil {
+		return nil, err
+	}
+	return s.post(ctx, body, p)
+}
+
+func resultOf(r *request, p Protocol, res *response) (result Result) {
+	sent := r.counts
+	if p == V1 {
+		result.StartTimestamps = r.startTimestamps()
+	}
+	// Some versions of Prometheus report 0 written samples for every 1.0 request.
+	if p == V1 && res.accepted() && res.written.total() == 0 {
+		result.Written = sent
+		result.Unconfirmed = sent.Samples + sent.Histograms
+		return result
+	}
+	written := Counts{min(sent.Samples, res.written.Samples), min(sent.Histograms, res.written.Histograms), min(sent.Exemplars, res.written.Exemplars)}
+	result.Written = written
+	result.Rejected = Counts{sent.Samples - written.Samples, sent.Histograms - written.Histograms, sent.Exemplars - written.Exemplars}
+	if result.Rejected.total() > 0 {
+		result.Reason = res.reason()
+	}
+	return result
+}
+
+// reason describes why a receiver has not stored all of a request.
+func (r *response) reason() string {
+	if r.accepted() {
+		return "the receiver accepted the request, but reported that it wrote only part of it"
+	}
+	return (&StatusError{Code: r.code, Body: r.text}).Error()
+}
