@@ -41,6 +41,8 @@ func (p boundedParser) ParseExpr(text string) (parser.Expr, error) {
 	if err != nil {
 		if strings.Contains(err.Error(), "enabled") {
 			err = fmt.Errorf("%w; enable experimental features with the promql-features setting", err)
+		} else if hint := metricsQLHint(text, err); hint != "" {
+			err = fmt.Errorf("%w; %s", err, hint)
 		}
 		return expr, err
 	}
