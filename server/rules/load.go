@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -90,7 +88,7 @@ func Parse(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, 
 }
 
 func parseGroups(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
-	parsed, faults := rulefmt.Parse(data, false, model.UTF8Validation, p, slog.New(slog.DiscardHandler))
+	parsed, faults := parseRuleFile(data, p)
 	if len(faults) > 0 {
 		errs, groups := make([]error, 0, len(faults)), groupNodes(data)
 		for i, err := range faults {

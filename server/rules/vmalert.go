@@ -1,0 +1,63 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"regexp"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/prometheus/prometheus/promql/parser"
+	"go.yaml.in/yaml/v3"
+)
+
+// vmalertKeys are the keys that only vmalert has, with their remedies. A key without a remedy is ignored, because it
+// does not affect the results of a rule.
+var vmalertKeys = map[string]string{
+	"concurrency":          "",
+	"debug":                "",
+	"update_entries_limit": "",
+	"eval_alignment":       "remove it",
+	"eval_delay":           "use query_offset",
+	"eval_offset":          "remove it",
+	"headers":              "remove it, and select a tenant with a label matcher in each expression",
+	"notifier_headers":     "set the headers in the alerting section of the Prometheus configuration file",
+	"params":               "remove it, and add any extra_label or extra_filters to each expression as label matchers",
+	"tenant":               "remove it, and select the tenant with a label matcher in each expression",
+	"type":                 "remove it, because all rules must be PromQL",
+}
+
+// unknownKey matches an error of the YAML decoder.
+var unknownKey = regexp.MustCompile(`^(line \d+): field (.*) not found in type `)
+
+// parseRuleFile is rulefmt.Parse, except that it ignores or explains the keys of vmalert. These keys do not hide the
+// errors of the rules.
+func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) {
+	logger := slog.New(slog.DiscardHandler)
+	parsed, errs := rulefmt.Parse(data, false, model.UTF8Validation, p, logger)
+	typeErr, ok := errors.AsType[*yaml.TypeError](errors.Join(errs...))
+	if !ok {
+		return parsed, errs
+	}
+	var keyErrs []error
+	fromVMAlert := false
+	for _, text := range typeErr.Errors {
+		m := unknownKey.FindStringSubmatch(text)
+		if m == nil {
+			continue // the second pass reports it
+		}
+		remedy, known := vmalertKeys[m[2]]
+		fromVMAlert = fromVMAlert || known
+		if !known {
+			keyErrs = append(keyErrs, errors.New(text))
+		} else if remedy != "" {
+			keyErrs = append(keyErrs, fmt.Errorf("%s: only vmalert supports the key %s: %s", m[1], m[2], remedy))
+		}
+	}
+	if !fromVMAlert {
+		return parsed, errs
+	}
+	parsed, errs = rulefmt.Parse(data, true, model.UTF8Validation, p, logger)
+	return parsed, append(keyErrs, errs...)
+}
