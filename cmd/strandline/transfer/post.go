@@ -106,6 +106,11 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 		if res.Request.Method != http.MethodPost || strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") && len(text) > 0 {
 			return false, 0, fmt.Errorf("%s is not a remote write endpoint: it returned a web page or a redirect; check --server and the credentials", res.Request.URL.Redacted())
 		}
+		// A receiver that supports only 1.0 may decode a 2.0 request as an empty one.
+		if _, confirmed := written(res.Header); r.v2 && !confirmed {
+			return false, 0, fmt.Errorf("%s did not confirm that it stored the samples, so it is probably not a Strandline server; "+
+				"to write to another database, import into Strandline and use strandline copy", res.Request.URL.Redacted())
+		}
 		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+r.samples-dropped, s.mu.dropped+dropped, s.mu.merged+merged
 		return false, 0, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -75,7 +76,7 @@ type lane struct {
 type request struct {
 	message   []byte
 	samples   int
-	v2        bool // remote write 2.0, which is only needed for start timestamps
+	v2        bool // remote write 2.0, which is only needed for start timestamps and summaries
 	summaries bool // it contains downsampled data
 }
 
@@ -174,7 +175,8 @@ func (s *Sender) Send(b *model.Batch) error {
 }
 
 func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error {
-	if hasStartTimestamps(b, x) {
+	// Only the response to a 2.0 request shows whether the receiver has understood the summaries.
+	if hasStartTimestamps(b, x) || slices.ContainsFunc(b.Exemplars[x.EFrom:x.ETo], model.Exemplar.IsSummary) {
 		if err := s.useVersion(l, true); err != nil {
 			return err
 		}

@@ -1,0 +1,30 @@
+package transfer
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// VictoriaMetrics responds with 204 to these requests, and stores nothing.
+func TestUnconfirmedSamplesAreNotStored(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	defer server.Close()
+	key := model.AppendKey(nil, labels.FromStrings("__name__", "m"))
+	summary := model.Summary{T: []int64{1000}, V: []float64{1}, Dropped: []int32{0}, Excess: []float64{0}, Before: model.DownsampleInterval}
+	for name, b := range map[string]*model.Batch{
+		"start timestamp":  {Series: []model.BatchSeries{{Key: key, To: 1}}, T: []int64{2000}, V: []float64{1}, ST: []int64{1000}},
+		"downsampled data": {Series: []model.BatchSeries{{Key: key, ETo: 1}}, Exemplars: []model.Exemplar{summary.Exemplar()}},
+	} {
+		s := NewSender(t.Context(), Options{Server: server.URL})
+		require.NoError(t, s.Send(b), name)
+		require.ErrorContains(t, s.Flush(), "did not confirm", name)
+		require.Zero(t, s.Stored(), name)
+		s.Close()
+	}
+}
