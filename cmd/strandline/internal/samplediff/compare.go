@@ -1,0 +1,99 @@
+package samplediff
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Options are the settings that Compare and Copy share.
+type Options struct {
+	Ranges      []model.TimeRange // to read, oldest first, without overlaps
+	Tolerance   float64           // allowed difference of two values, relative to the larger one
+	WindowBytes int               // memory limit for the samples of each server; default: 256 MiB
+	// Progress, which may be nil, is called after each window with its length in milliseconds and its number of samples.
+	Progress func(millis int64, samples int)
+}
+
+func (o *Options) ensureDefaults() {
+	o.WindowBytes = cmp.Or(o.WindowBytes, defaultWindowBytes)
+	if o.Progress == nil {
+		o.Progress = func(int64, int) {}
+	}
+}
+
+// CompareOptions configure Compare.
+type CompareOptions struct {
+	Options
+	Reference, Tested Server
+	// IgnoreExtraSeries skips a series of the tested server in the windows in which the reference does not have it.
+	IgnoreExtraSeries bool
+}
+
+// Comparison is the result of Compare.
+type Comparison struct {
+	Equal int `json:"equal"`
+	// Downsampled is the number of estimates, and of samples that the other server has replaced with estimates.
+	Downsampled int `json:"downsampled"`
+	// Unsupported is the number of NaN values and stale markers that the other server cannot return.
+	Unsupported int         `json:"unsupported"`
+	Differences Differences `json:"differences"`
+}
+
+// Compare compares the samples of two servers. It does not compare start timestamps, exemplars and metadata.
+func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
+	o.ensureDefaults()
+	c := &Comparison{}
+	err := walk(o.Ranges, o.WindowBytes, func(r model.TimeRange, maxBytes int) (int, error) {
+		want, err := o.Reference.load(ctx, r, maxBytes, nil)
+		if err != nil {
+			return 0, fmt.Errorf("reading the other server: %w", err)
+		}
+		identities := map[string]bool{}
+		for identity := range want.series {
+			identities[identity] = true
+		}
+		var wanted map[string]bool
+		if o.IgnoreExtraSeries {
+			wanted = identities
+		}
+		got, err := o.Tested.load(ctx, r, maxBytes, wanted)
+		if err != nil {
+			return 0, fmt.Errorf("reading this server: %w", err)
+		}
+		for identity := range got.series {
+			identities[identity] = true
+		}
+		before := c.Equal
+		for _, identity := range slices.Sorted(maps.Keys(identities)) {
+			c.addSeries(&o, identity, want.get(identity), got.get(identity))
+		}
+		o.Progress(r.MaxT-r.MinT+1, c.Equal-before)
+		return max(want.bytes, got.bytes), nil
+	})
+	return c, err
+}
+
+func (c *Comparison) addSeries(o *CompareOptions, identity string, want, got *series) {
+	p := match(want.samples, got.samples, toleranceFor(o.Tolerance, o.Reference.Fidelity, o.Tested.Fidelity, want.samples))
+	c.Equal += p.equal
+	c.Downsampled += remove(&p.missing, func(s sample) bool { return s.estimate || contains(got.downsampled, s.t) })
+	c.Downsampled += remove(&p.extra, func(s sample) bool { return s.estimate || contains(want.downsampled, s.t) })
+	c.Downsampled += remove(&p.conflicts, func(x conflict) bool { return x.want.estimate || x.got.estimate })
+	c.Unsupported += remove(&p.missing, o.Tested.Fidelity.omits)
+	c.Unsupported += remove(&p.extra, o.Reference.Fidelity.omits)
+	findings := appendFinding(nil, Missing, identity, p.missing)
+	findings = appendFinding(findings, Extra, identity, p.extra)
+	findings = appendConflicts(findings, identity, p.conflicts)
+	if len(got.keys) > max(1, len(want.keys)) && len(got.samples) > 0 {
+		findings = appendFinding(findings, Split, identity, got.samples)
+		split := &findings[len(findings)-1]
+		split.got = model.LabelsOf(got.keys[0]).String()
+		split.want = model.LabelsOf(got.keys[1]).String()
+	}
+	c.Differences.add(findings)
+}

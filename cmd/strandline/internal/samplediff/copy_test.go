@@ -1,0 +1,156 @@
+package samplediff
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func copyOptions(from, to *fakeServer, fidelity Fidelity) CopyOptions {
+	return CopyOptions{Options: halfDay(), Source: from, Destination: &Server{Source: to, Fidelity: fidelity}, Sender: to}
+}
+
+func mustCopy(t *testing.T, o CopyOptions) *CopyResult {
+	t.Helper()
+	result, err := Copy(t.Context(), o)
+	require.NoError(t, err)
+	return result
+}
+
+func timestamps(samples []sample) (times []int64) {
+	for _, s := range samples {
+		times = append(times, s.t)
+	}
+	slices.Sort(times)
+	return times
+}
+
+func TestCopySendsEachSampleOnce(t *testing.T) {
+	all := scrapes(0, 12*hour)
+	mixed := []sample{{t: 1, st: -5, v: 1}, histogramAt(2, 0, 1), {t: 3, v: staleMarker()}}
+	from := newFake(map[string][]sample{keyOf("m"): all, keyOf("mixed"): mixed})
+	to := newFake(map[string][]sample{keyOf("m"): slices.Clone(all[:100])}) // from an interrupted copy
+	dryRun := copyOptions(from, to, Exact)
+	dryRun.Sender = nil
+	require.Equal(t, 623, mustCopy(t, dryRun).Unsent)
+	for _, unsent := range []int{623, 0} {
+		result := mustCopy(t, copyOptions(from, to, Exact))
+		require.Equal(t, unsent, result.Unsent)
+		require.Equal(t, Tally{Samples: 723}, result.Tally)
+		require.Zero(t, result.Differences.Total())
+	}
+	require.Equal(t, 623, to.received)
+	require.Equal(t, timestamps(all), timestamps(to.series[keyOf("m")]))
+	require.EqualValues(t, -5, to.series[keyOf("mixed")][0].st)
+}
+
+func TestCopySkipsPeriodsThatTheDestinationHasScraped(t *testing.T) {
+	own := slices.Concat(scrapes(30*second, 2*hour), scrapes(5*hour+30*second, 12*hour))
+	want := timestamps(slices.Concat(own, scrapes(2*hour, 5*hour+second)))
+	for _, windowBytes := range []int{0, 3000} {
+		to := newFake(map[string][]sample{keyOf("m"): slices.Clone(own)})
+		o := copyOptions(newFake(map[string][]sample{keyOf("m"): scrapes(0, 12*hour)}), to, Exact)
+		o.WindowBytes = windowBytes
+		result := mustCopy(t, o)
+		require.Zero(t, result.Differences.Total())
+		got := timestamps(to.series[keyOf("m")])
+		// The sample at 5h is the last before the destination's own. At the edge of a window, it may be skipped.
+		require.Contains(t, [][]int64{want, slices.DeleteFunc(slices.Clone(want), func(t int64) bool { return t == 5*hour })}, got, "limit %d", windowBytes)
+		require.Equal(t, 720, result.Overlapping+to.received)
+	}
+}
+
+func TestCopyDetectsSilentLoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(s *sample) (stored bool)
+		want   map[Kind]int
+	}{
+		"retention":          {func(s *sample) bool { return s.t >= 2*hour }, map[Kind]int{Missing: 120}},
+		"changed values":     {func(s *sample) bool { s.v++; return true }, map[Kind]int{Value: 720}},
+		"changed timestamps": {func(s *sample) bool { s.t++; return true }, map[Kind]int{Missing: 720}},
+	} {
+		to := newFake(nil)
+		to.store = func(key string, s sample) (string, sample) {
+			if !c.change(&s) {
+				return "", s
+			}
+			return key, s
+		}
+		result := mustCopy(t, copyOptions(newFake(map[string][]sample{keyOf("m"): scrapes(0, 12*hour)}), to, Exact))
+		require.Equal(t, c.want, result.Differences.Samples, name)
+	}
+}
+
+func TestCopyToVictoriaMetrics(t *testing.T) {
+	custom := histogramAt(1, 0, 1)
+	custom.histogram.H.Schema = histogram.CustomBucketsSchema
+	from := newFake(map[string][]sample{
+		keyOf("m"):      {{t: 1, v: 1.0 / 3}, {t: 2, v: math.NaN()}, {t: 3, v: staleMarker()}},
+		keyOf("h"):      {histogramAt(1, 0, 2), histogramAt(2, 0, 3)},
+		keyOf("custom"): {custom},
+	})
+	to := newFake(nil)
+	to.store = func(key string, s sample) (string, sample) {
+		if s.histogram != nil {
+			return countKey(key), sample{t: s.t, v: s.v}
+		}
+		if !s.isStale() {
+			s.v = math.Floor(s.v*1e12) / 1e12
+		}
+		return key, s
+	}
+	for range 2 {
+		result := mustCopy(t, copyOptions(from, to, VictoriaMetrics))
+		require.Equal(t, Tally{Samples: 6, NaN: 1, CustomBuckets: 1, Converted: 2}, result.Tally)
+		require.Zero(t, result.Differences.Total())
+		require.Equal(t, 4, to.received)
+	}
+}
+
+func TestCopyExpandsDownsampledData(t *testing.T) {
+	from := newFake(nil)
+	from.summaries = map[string]model.Summary{keyOf("new"): halfHourSummary(), keyOf("raw"): halfHourSummary()}
+	raw := scrapes(0, 30*minute)
+	raw[1].t += 7
+	raw[2].v += 1000
+	to := newFake(map[string][]sample{keyOf("raw"): slices.Clone(raw)})
+	result := mustCopy(t, copyOptions(from, to, Exact))
+	require.Zero(t, result.Differences.Total())
+	require.Equal(t, raw, to.series[keyOf("raw")], "estimates must not be mixed with raw samples")
+	require.Len(t, to.series[keyOf("new")], 30)
+	var sum float64
+	for _, s := range to.series[keyOf("new")] {
+		sum += s.v
+	}
+	require.InDelta(t, 60*29*30/2, sum, 1e-6, "the estimates must preserve the sum")
+}
+
+func TestCopyWaitsForTheDestinationAndSendsLateSamples(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from := newFake(map[string][]sample{keyOf("m"): scrapes(0, hour)})
+		to := newFake(nil)
+		readable := newFake(nil)
+		var lastRead time.Time
+		readable.onRead = func() {
+			if time.Since(lastRead) > 0 { // A sample is not readable immediately.
+				readable.series[keyOf("m")] = slices.Clone(to.series[keyOf("m")])
+			}
+			lastRead = time.Now()
+		}
+		o := copyOptions(from, readable, Exact)
+		o.Sender = to
+		o.VerifyWait = time.Minute
+		o.Verifying = func() { from.series[keyOf("m")] = scrapes(0, hour+minute) }
+		result := mustCopy(t, o)
+		require.Zero(t, result.Differences.Total())
+		require.Equal(t, 61, result.Samples)
+		require.Equal(t, 61, to.received)
+	})
+}

@@ -1,0 +1,94 @@
+package samplediff
+
+import (
+	"context"
+	"math"
+
+	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Source reads the samples of a server.
+type Source interface {
+	// Read emits the samples from minT to maxT, in milliseconds and inclusive. Keys must be canonical. Samples may
+	// be in any order, and may be repeated. A batch is valid until emit returns.
+	Read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error
+}
+
+// Fidelity describes how the samples that a server returns differ from those that were written to it.
+type Fidelity uint8
+
+const (
+	// Exact servers return every sample unchanged.
+	Exact Fidelity = iota
+	// VictoriaMetrics rounds values to about 12 significant digits, drops NaN values other than stale markers, and
+	// converts a native histogram to the series NAME_count, NAME_sum and NAME_bucket.
+	VictoriaMetrics
+	// QueryAPI is a server that is read with PromQL. It returns no stale markers, and only the count and the sum of
+	// a native histogram are compared.
+	QueryAPI
+)
+
+// omits reports whether a server with this fidelity never returns a sample.
+func (f Fidelity) omits(s sample) bool {
+	if s.isStale() {
+		return f == QueryAPI
+	}
+	return f == VictoriaMetrics && s.histogram == nil && math.IsNaN(s.v)
+}
+
+// Server is one side of a comparison or a copy.
+type Server struct {
+	Source   Source
+	Fidelity Fidelity
+	// IgnoreLabels are removed from the series before they are paired. An empty value matches every value.
+	IgnoreLabels map[string]string
+}
+
+// appendIdentity appends a key without the ignored labels.
+func (s *Server) appendIdentity(dst, key []byte) []byte {
+	if len(s.IgnoreLabels) == 0 {
+		return append(dst, key...)
+	}
+	for len(key) > 0 {
+		name, labelValue, rest, ok := model.NextKeyLabel(key)
+		if !ok {
+			break
+		}
+		if ignored, found := s.IgnoreLabels[string(name)]; !found || ignored != "" && ignored != string(labelValue) {
+			dst = append(dst, key[:len(key)-len(rest)]...)
+		}
+		key = rest
+	}
+	return dst
+}
+
+// sample is a float or a native histogram. A stale marker is always a float.
+type sample struct {
+	t, st     int64
+	v         float64                // for a histogram, its count
+	histogram *model.HistogramSample // nil for a float
+	estimate  bool                   // it replaces a sample that downsampling has dropped
+}
+
+func (s sample) isStale() bool { return value.IsStaleNaN(s.v) }
+
+// histogramSample copies a histogram.
+func histogramSample(h model.HistogramSample) sample {
+	s := sample{t: h.T, st: h.ST, histogram: &h}
+	var sum float64
+	if h.H != nil {
+		h.H = h.H.Copy()
+		s.v = float64(h.H.Count)
+		sum = h.H.Sum
+	} else {
+		h.FH = h.FH.Copy()
+		s.v = h.FH.Count
+		sum = h.FH.Sum
+	}
+	if value.IsStaleNaN(sum) {
+		return sample{t: h.T, v: sum}
+	}
+	return s
+}
