@@ -16,9 +16,10 @@ import (
 // maxResponseBytes limits the text that is read from a response.
 const maxResponseBytes = 1024
 
-// response is the final response to a request.
+// response is the response to one attempt. It is the zero value if there was none.
 type response struct {
 	code    int
+	header  http.Header
 	text    string
 	counted bool   // it has at least one of the headers that report written samples
 	written Counts // from these headers
@@ -40,53 +41,53 @@ func (r *response) lacksV2() bool {
 func (s *Sender) post(ctx context.Context, body []byte, p Protocol) (*response, error) {
 	deadline := time.Now().Add(s.o.Patience)
 	for attempt := 0; ; attempt++ {
-		res, header, err := s.attempt(ctx, body, p, attempt)
+		res, err := s.attempt(ctx, body, p, attempt)
 		if err != nil && ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		s.o.Observe(ctx, header, err)
+		s.o.Observe(ctx, Attempt{Status: res.code, Header: res.header, Err: err})
 		if err == nil {
-			return res, nil
+			return &res, nil
 		}
 		if !s.o.RetryAll && !isTemporary(err) || !time.Now().Before(deadline) {
 			return nil, err
 		}
-		delay := max(clock.Backoff(s.o.MinBackoff, s.o.MaxBackoff, attempt+1), retryAfter(header))
+		delay := max(clock.Backoff(s.o.MinBackoff, s.o.MaxBackoff, attempt+1), retryAfter(res.header))
 		if !clock.Sleep(ctx, clock.Real{}, min(delay, s.o.Patience)) {
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-// attempt sends a body once. The header is nil if there is no response.
-func (s *Sender) attempt(ctx context.Context, body []byte, p Protocol, attempt int) (*response, http.Header, error) {
+// attempt sends a body once.
+func (s *Sender) attempt(ctx context.Context, body []byte, p Protocol, attempt int) (response, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.o.URL, bytes.NewReader(body))
 	if err != nil {
-		return nil, nil, err
+		return response{}, err
 	}
 	setHeaders(req.Header, p, attempt)
 	if err := s.o.Prepare(req); err != nil {
-		return nil, nil, err
+		return response{}, err
 	}
 	res, err := s.o.Client.Do(req)
 	if err != nil {
-		return nil, nil, err
+		return response{}, err
 	}
 	defer res.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes)) // the status is valid without the text
-	r := &response{code: res.StatusCode, text: strings.ToValidUTF8(string(bytes.TrimSpace(text)), "")}
+	r := response{code: res.StatusCode, header: res.Header, text: strings.ToValidUTF8(string(bytes.TrimSpace(text)), "")}
 	r.written, r.counted = parseWritten(res.Header)
 	redirected := res.Request != nil && res.Request.Method != http.MethodPost
 	isPage := r.text != "" && strings.HasPrefix(res.Header.Get("Content-Type"), "text/html")
 	switch {
 	case redirected, r.accepted() && isPage:
-		return nil, res.Header, ErrNotReceiver
+		return r, ErrNotReceiver
 	case r.accepted(), r.rejected(), r.code == http.StatusRequestEntityTooLarge, r.code == http.StatusUnsupportedMediaType && p == V2:
-		return r, res.Header, nil
+		return r, nil
 	}
-	return nil, res.Header, &StatusError{Code: r.code, Body: r.text}
+	return r, &StatusError{Code: r.code, Body: r.text}
 }
 
 func setHeaders(h http.Header, p Protocol, attempt int) {

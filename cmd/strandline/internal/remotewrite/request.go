@@ -57,7 +57,8 @@ func (r *request) full(limit int) bool {
 	return r.counts.total() >= limit || r.bytes >= maxRequestBytes
 }
 
-// take moves the beginning of a series to the request, which must not be full.
+// take moves the beginning of a series to the request, which must not be full. It never takes both floats and
+// histograms, because VictoriaMetrics rejects a request that has them in one TimeSeries.
 func (r *request) take(rest *model.BatchSeries, limit int) {
 	part := *rest
 	before := r.counts.total()
@@ -65,11 +66,14 @@ func (r *request) take(rest *model.BatchSeries, limit int) {
 	rest.From += floats
 	r.counts.Samples += floats
 	r.bytes += floats * floatBytes
-	for ; rest.HFrom < rest.HTo && !r.full(limit); rest.HFrom++ {
+	for ; floats == 0 && rest.HFrom < rest.HTo && !r.full(limit); rest.HFrom++ {
 		r.counts.Histograms++
 		r.bytes += r.batch.Hist[rest.HFrom].Size()
 	}
-	for ; rest.EFrom < rest.ETo && !r.full(limit) && !r.batch.Exemplars[rest.EFrom].IsSummary(); rest.EFrom++ {
+	for ; rest.HFrom == rest.HTo && rest.EFrom < rest.ETo && !r.full(limit); rest.EFrom++ {
+		if r.batch.Exemplars[rest.EFrom].IsSummary() {
+			break
+		}
 		r.counts.Exemplars++
 		r.bytes += floatBytes + len(r.batch.Exemplars[rest.EFrom].Labels)
 	}

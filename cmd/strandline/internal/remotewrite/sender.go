@@ -49,9 +49,15 @@ type Options struct {
 	Patience time.Duration
 	// RetryAll also retries the errors that usually require a change of configuration, such as the status 401.
 	RetryAll               bool
-	MinBackoff, MaxBackoff time.Duration // defaults: 100ms and 5s
-	// Observe is called after each attempt. The header is nil if there was no response. A rejection is not an error.
-	Observe func(ctx context.Context, header http.Header, err error)
+	MinBackoff, MaxBackoff time.Duration                  // defaults: 100ms and 5s
+	Observe                func(context.Context, Attempt) // is called after each attempt
+}
+
+// Attempt is the outcome of one HTTP request. Status and Header are zero if there was no response.
+type Attempt struct {
+	Status int
+	Header http.Header
+	Err    error // nil if the receiver has accepted or rejected the samples
 }
 
 // EnsureDefaults sets zero fields to their defaults.
@@ -63,7 +69,7 @@ func (o *Options) EnsureDefaults() {
 		o.Prepare = func(*http.Request) error { return nil }
 	}
 	if o.Observe == nil {
-		o.Observe = func(context.Context, http.Header, error) {}
+		o.Observe = func(context.Context, Attempt) {}
 	}
 	if o.MaxSamples <= 0 {
 		o.MaxSamples = 2000

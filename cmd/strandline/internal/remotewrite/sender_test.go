@@ -128,6 +128,16 @@ func TestRequestsPreserveOrderAndContents(t *testing.T) {
 	}
 }
 
+func TestFloatsAndHistogramsAreSeparateSeries(t *testing.T) {
+	b := testBatch()
+	series := []model.BatchSeries{{To: 3, HTo: 1, ETo: 1}}
+	var got []model.BatchSeries
+	for r := range split(b, series, 100) {
+		got = append(got, r.series...)
+	}
+	require.Equal(t, []model.BatchSeries{{To: 3}, {From: 3, To: 3, HTo: 1, ETo: 1}}, got)
+}
+
 func TestFallbackToV1(t *testing.T) {
 	for _, status := range []int{http.StatusNoContent, http.StatusBadRequest, http.StatusUnsupportedMediaType} {
 		var stored []string
