@@ -7,7 +7,10 @@
 //
 // Remote read adds the server's external labels to each series. DropExternalLabels removes them again.
 //
-// A Server's parts must be read one at a time.
+// Server.Read reads any time range instead, for comparing and copying samples. For verification, a server
+// that supports neither protocol can be read with PromQL.
+//
+// A Server's parts and ranges must be read one at a time.
 //
 // This package is not meant for embedders.
 package remotedata

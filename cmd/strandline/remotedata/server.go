@@ -55,6 +55,11 @@ type Options struct {
 	Sign       func(*http.Request) error // adds credentials
 	Match      []*labels.Matcher         // nil: all series
 	MinT, MaxT int64                     // both included, in milliseconds
+
+	SkipExemplars bool
+	// AllowQueries reads a server that supports neither protocol with PromQL. That loses stale markers and the
+	// buckets of native histograms, so it is suitable only for verification.
+	AllowQueries bool
 }
 
 // Server is one that samples are read from.
@@ -63,6 +68,7 @@ type Server struct {
 	readers      []reader // of samples, then perhaps of exemplars
 	external     map[string]string
 	exports      bool    // samples are read through the VictoriaMetrics export API
+	queries      bool    // they are read with PromQL
 	closedRanges bool    // range selectors include their start
 	windows      []span  // that may contain samples, oldest first
 	opened       int64   // when Open was called, in milliseconds
@@ -107,7 +113,9 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 	} else if len(o.Match) > len(match) {
 		s.findUnnamed(ctx, match)
 	}
-	s.findExemplars(ctx)
+	if !o.SkipExemplars {
+		s.findExemplars(ctx)
+	}
 	return s, s.findWindows(ctx, o.MinT, o.MaxT)
 }
 
@@ -122,6 +130,11 @@ func (s *Server) detectProtocol(ctx context.Context) error {
 		return err
 	}
 	if exportErr := s.export(ctx, 0, 1, discard); exportErr != nil {
+		if s.o.AllowQueries && !transient(exportErr) && s.queryRaw(ctx, 0, 1, discard) == nil {
+			s.readers = []reader{s.queryRaw}
+			s.queries = true
+			return nil
+		}
 		return fmt.Errorf("%w: %w; %w", ErrNoWay, err, exportErr)
 	}
 	s.readers, s.exports = []reader{toWholeSecond(s.verified(s.export))}, true

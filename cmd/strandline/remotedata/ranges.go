@@ -1,0 +1,38 @@
+package remotedata
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Ranges returns the time ranges that may contain samples, oldest first. With the same MinT and MaxT, the ranges of
+// two servers are either identical or disjoint.
+func (s *Server) Ranges() []model.TimeRange {
+	ranges := make([]model.TimeRange, len(s.windows))
+	for i, w := range s.windows {
+		ranges[i] = model.TimeRange{MinT: w.from, MaxT: w.to}
+	}
+	return ranges
+}
+
+// Read emits the samples of a range, in milliseconds and inclusive, and the exemplars unless Options.SkipExemplars is
+// set. After a temporary failure, it emits samples again. A downsampled half hour can extend beyond the range.
+func (s *Server) Read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+	return readAll(s.readers, func(read reader) error { return read.retry(ctx, minT, maxT, emit) })
+}
+
+// ReadMetadata emits the metric metadata, if the server has that API.
+func (s *Server) ReadMetadata(ctx context.Context, emit func(*model.Batch) error) error {
+	return s.metadata(ctx, emit, nil)
+}
+
+// Skipped describes the data that Read cannot return, or is nil.
+func (s *Server) Skipped() error { return errors.Join(s.skipped...) }
+
+// UsesExport reports whether samples are read through the export API of VictoriaMetrics.
+func (s *Server) UsesExport() bool { return s.exports }
+
+// UsesQueries reports whether samples are read with PromQL; see Options.AllowQueries.
+func (s *Server) UsesQueries() bool { return s.queries }
