@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,10 +14,14 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/query"
 )
+
+// compareDelay is how long before the current time a comparison ends by default, so that both servers have the samples.
+const compareDelay = 2 * time.Minute
 
 // compareFlags are the flags of the compare command.
 type compareFlags struct {
@@ -27,20 +32,33 @@ type compareFlags struct {
 	features   []string  // of PromQL
 	parser     parser.Parser
 	end        time.Time
+	inputs     map[string]inputCheck // by selector
+	samples    compareSamplesFlags
 }
 
 func newCompare() *cobra.Command {
 	var f compareFlags
 	cmd := &cobra.Command{
 		Use:   "compare --with URL [FILE...]",
-		Short: "Run the same queries on two servers and list the differences",
+		Short: "Compare the query results or the raw samples of two servers",
 		Long: `Run the same queries on this server and another one, and list every series, value and error that differs.
 The queries come from rule files and dashboards, including Grafana dashboards. Without a rule file, the other
-server's rules are used. The exit status is 1 if any result differs, or if both servers reject a query so that
-it cannot be compared.`,
+server's rules are used. If a result is equal, this server must also have the series that the query reads.
+
+With --samples, compare the raw samples instead. Use this for VictoriaMetrics, which computes functions such as
+rate differently.
+
+The exit status is 1 if anything differs, if a file or a query is invalid, or if there was no data to compare.`,
 		Example: `  strandline compare --with http://prometheus:9090
-  strandline compare --with http://prometheus:9090 rules/*.yml dashboards/*.json --range 1d --step 5m`,
+  strandline compare --with http://prometheus:9090 rules/*.yml dashboards/*.json --range 1d --step 5m
+  strandline compare --with http://victoria:8428 --samples --end 2026-03-01T12:00:00Z`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(cmd.Flags(), args); err != nil {
+				return err
+			}
+			if f.samples.enabled {
+				return f.runSamples(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			}
 			return f.run(cmd.Context(), args, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
@@ -57,8 +75,33 @@ it cannot be compared.`,
 	fl.Float64Var(&f.tolerance, "tolerance", 0, "allowed difference relative to the larger value, such as 0.01 for 1%; sums may always differ in their last bits")
 	fl.StringSliceVar(&f.ignore, "ignore-label", nil, "labels to ignore because only one server adds them; Prometheus' external labels are detected automatically")
 	fl.StringSliceVar(&f.features, "promql-features", nil, "PromQL features to enable, as for serve")
+	f.samples.register(fl)
 	_ = cmd.MarkFlagRequired("with") // there is such a flag
 	return cmd
+}
+
+// check rejects invalid flags, and those that have no effect in the selected mode.
+func (f *compareFlags) check(given *pflag.FlagSet, files []string) error {
+	if f.format != "table" && f.format != "json" {
+		return fmt.Errorf("unknown format: expected table or json, got %q", f.format)
+	}
+	if !f.samples.enabled {
+		for _, name := range []string{"match", "start", "end", "ignore-extra-series"} {
+			if given.Changed(name) {
+				return fmt.Errorf("--%s requires --samples", name)
+			}
+		}
+		return nil
+	}
+	for _, name := range []string{"time", "range", "step", "promql-features"} {
+		if given.Changed(name) {
+			return fmt.Errorf("--%s does not apply to --samples: select the samples with --match, --start and --end", name)
+		}
+	}
+	if len(files) > 0 {
+		return errors.New("--samples does not use files: select the series with --match")
+	}
+	return nil
 }
 
 // compared is what came of all expressions.
@@ -78,46 +121,47 @@ type comparison struct {
 }
 
 func (f *compareFlags) run(ctx context.Context, files []string, out, errOut io.Writer) error {
-	write, ok := map[string]func(io.Writer, *compared) error{"table": writeCompared, "json": func(w io.Writer, c *compared) error {
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(c)
-	}}[f.format]
-	if !ok {
-		return fmt.Errorf("unknown format: expected table or json, got %q", f.format)
-	}
 	if err := f.prepare(time.Now()); err != nil {
 		return err
 	}
-	list, notes, err := f.gather(ctx, files)
+	list, notes, fileErr := f.gather(ctx, files)
 	for _, n := range notes {
 		fmt.Fprintln(errOut, "note:", n)
 	}
-	if err != nil {
-		return err
-	}
 	if len(list) == 0 {
-		return errors.New("no queries to compare: specify rule files or dashboards")
+		return cmp.Or(fileErr, errors.New("no queries to compare: specify rule files or dashboards, or use --samples"))
 	}
-	if added := f.externalLabels(ctx); len(added) > 0 {
-		names := slices.Sorted(maps.Keys(added))
-		fmt.Fprintln(errOut, "note: ignoring the external labels of the other server:", names)
-		f.ignore = append(f.ignore, names...)
-	}
+	external := f.externalLabels(ctx)
+	splitErr := f.checkExternalLabels(ctx, external, errOut)
+	f.ignore = slices.AppendSeq(f.ignore, maps.Keys(external))
+	f.inputs = map[string]inputCheck{}
 	result := &compared{Differ: []comparison{}}
 	for _, q := range list {
 		if err := f.compare(ctx, q, result); err != nil {
 			return err
 		}
 	}
-	errs := []error{write(out, result)}
+	errs := []error{f.write(out, result, func() error { return writeCompared(out, result) }), fileErr, splitErr}
 	if len(result.Differ) > 0 {
 		errs = append(errs, fmt.Errorf("%w for %d of %d expressions", errDiffer, len(result.Differ), result.Queries))
 	}
 	if result.Failed > 0 {
 		errs = append(errs, fmt.Errorf("%d of %d expressions were not compared because both servers rejected them", result.Failed, result.Queries))
 	}
+	if err := f.summarizeInputs(errOut); len(result.Differ)+result.Failed == 0 {
+		errs = append(errs, err)
+	}
 	return errors.Join(errs...)
+}
+
+// write prints a result as JSON, or calls table.
+func (f *compareFlags) write(out io.Writer, result any, table func() error) error {
+	if f.format == "table" {
+		return table()
+	}
+	e := json.NewEncoder(out)
+	e.SetIndent("", "  ")
+	return e.Encode(result)
 }
 
 // prepare reads what the flags say of PromQL and time.
@@ -126,7 +170,7 @@ func (f *compareFlags) prepare(now time.Time) error {
 	if err := o.Enable(f.features...); err != nil {
 		return err
 	}
-	f.parser, f.end = query.NewParser(o), now.Add(-2*time.Minute)
+	f.parser, f.end = query.NewParser(o), now.Add(-compareDelay)
 	if f.at != "" {
 		var err error
 		if f.end, err = parseTime(f.at); err != nil {
@@ -176,14 +220,17 @@ func (f *compareFlags) compare(ctx context.Context, q asked, result *compared) e
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
-		if len(a)+len(b) == 0 {
-			result.Empty++
-		}
 		tolerance := f.tolerance
 		if sums(f.parser, q.expr) {
 			tolerance = max(tolerance, lastBits)
 		}
 		diffs = compareSeries(a, b, f.ignore, tolerance)
+		if len(diffs) == 0 {
+			diffs = f.compareInputs(ctx, q.expr)
+		}
+		if len(a)+len(b)+len(diffs) == 0 {
+			result.Empty++
+		}
 	}
 	if len(diffs) > 0 {
 		result.Differ = append(result.Differ, comparison{q.where, q.expr, diffs})

@@ -71,6 +71,7 @@ func TestCompare(t *testing.T) {
 		"/api/v1/status/config":    `{"yaml":"global: {external_labels: {site: here}}"}`,
 		"/api/v1/label/job/values": `["first","second"]`,
 		"up":                       result("1"), "sum(up)": result("3"), "only_there": result("1"), `up{job="first",a=~".*"}[5m]`: result("7"),
+		`last_over_time({__name__="up"}[1h])`: result("1"),
 	})
 	here := answering(t, map[string]string{"up": result("1"), "sum(up)": result("3.0000000000000004"), `up{job="first",a=~".*"}[5m]`: result("8")})
 	board := filepath.Join(t.TempDir(), "board.json")

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // lastBits is how far sums may differ by the order in which series were added up.
@@ -20,6 +21,7 @@ const (
 	kindMore    = "more"    // this server alone has it
 	kindValue   = "value"   // some points differ
 	kindError   = "error"   // one of them refuses
+	kindInput   = "input"   // the results are equal, but this server lacks series that the expression reads
 )
 
 // difference is one series that differs, or an error. Got is what this server says, and Want what the
@@ -32,6 +34,8 @@ type difference struct {
 	Want   string `json:"want,omitempty"`
 	Points int    `json:"points,omitempty"` // that differ
 	Of     int    `json:"of,omitempty"`
+	// Selector is set for kindInput. Points and Of then count series, and Series is the first missing one.
+	Selector string `json:"selector,omitempty"`
 }
 
 // compareSeries lists what differs, in order of the series.
@@ -126,11 +130,13 @@ func sameJSON(a, b any, tolerance float64) bool {
 // writeCompared writes what differs for people.
 func writeCompared(w io.Writer, c *compared) error {
 	for _, q := range slices.Concat(c.Differ, c.Rejected) {
-		fmt.Fprintf(w, "%s\n  %s\n", q.Where, q.Query)
+		fmt.Fprintf(w, "%s\n  %s\n", q.Where, strings.ReplaceAll(q.Query, "\n", "\n  "))
 		for _, d := range q.Differences {
 			switch d.Kind {
 			case kindError:
 				fmt.Fprintf(w, "    error    this server:  %s\n             other server: %s\n", d.Got, d.Want)
+			case kindInput:
+				fmt.Fprintf(w, "    input    %s: %d of %d series only on the other server; first: %s\n", d.Selector, d.Points, d.Of, d.Series)
 			case kindMissing:
 				fmt.Fprintf(w, "    missing  %s: %d points only on the other server; first: %s at %s\n", d.Series, d.Points, d.Want, d.Time)
 			case kindMore:

@@ -17,7 +17,6 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/server/dashboards"
-	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -30,7 +29,7 @@ type asked struct {
 var ruleFile = regexp.MustCompile(`(?m)^\s*"?(groups|kind)"?\s*:`)
 
 // gather returns the expressions of the files, and those of the other server's rules if no file has
-// any.
+// any. After an error, the list has the expressions that could be read.
 func (f *compareFlags) gather(ctx context.Context, files []string) (list []asked, notes []string, err error) {
 	ruled := false
 	var errs []error
@@ -42,13 +41,9 @@ func (f *compareFlags) gather(ctx context.Context, files []string) (list []asked
 		}
 		if ruleFile.Match(data) && !json.Valid(data) {
 			ruled = true
-			groups, err := rules.Parse(file, data, f.parser, rules.Defaults{})
+			found, err := ruleExpressions(file, data, f.parser)
+			list = append(list, found...)
 			errs = append(errs, err)
-			for _, g := range groups {
-				for _, r := range g.Rules {
-					list = append(list, asked{fmt.Sprintf("%s: group %s: %s", file, g.Name, r.Name), r.Query})
-				}
-			}
 			continue
 		}
 		d, err := convert(file, data)

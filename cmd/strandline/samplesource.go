@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/pflag"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// sampleSelection are the flags that select the samples for compare --samples and copy.
+type sampleSelection struct{ match, start, end string }
+
+func (s *sampleSelection) register(fl *pflag.FlagSet, purpose, defaultEnd string) {
+	fl.StringVar(&s.match, "match", "", "selector of the series to "+purpose+" (default: all series)")
+	fl.StringVar(&s.start, "start", "", "time of the first sample to "+purpose+", as RFC 3339 or Unix seconds (default: the oldest sample)")
+	fl.StringVar(&s.end, "end", "", "time of the last sample to "+purpose+", as RFC 3339 or Unix seconds (default: "+defaultEnd+")")
+}
+
+// options parses the flags.
+func (s sampleSelection) options(defaultEnd time.Time) (o remotedata.Options, err error) {
+	if s.end == "" {
+		s.end = unix(defaultEnd)
+	}
+	o.Match, o.MinT, o.MaxT, err = parseSelection(s.match, s.start, s.end)
+	return o, err
+}
+
+// openSamples connects to a server whose samples are compared or copied.
+func (c *apiClient) openSamples(ctx context.Context, o remotedata.Options) (*remotedata.Server, error) {
+	o.URL = c.server
+	o.Sign = c.authorize
+	o.Match = slices.Clone(o.Match)
+	s, err := remotedata.Open(ctx, &o)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", withoutPassword(c.server), err)
+	}
+	return s, nil
+}
+
+// dropExternalLabels makes a server return its series as it stores them.
+func dropExternalLabels(s *remotedata.Server) {
+	s.DropExternalLabels(slices.Collect(maps.Keys(s.ExternalLabels())))
+}
+
+// diffServer prepares a server for package samplediff. It ignores the named labels, and the given pairs.
+func diffServer(s *remotedata.Server, names []string, pairs map[string]string) samplediff.Server {
+	server := samplediff.Server{Source: s, IgnoreLabels: map[string]string{}}
+	for name, value := range pairs {
+		if value != "" {
+			server.IgnoreLabels[name] = value
+		}
+	}
+	for _, name := range names {
+		server.IgnoreLabels[name] = ""
+	}
+	switch {
+	case s.UsesExport():
+		server.Fidelity = samplediff.VictoriaMetrics
+	case s.UsesQueries():
+		server.Fidelity = samplediff.QueryAPI
+	}
+	return server
+}
+
+// progressOfRanges draws a bar on w, if w is a terminal, until end is called. end may be called repeatedly.
+func progressOfRanges(ranges []model.TimeRange, w io.Writer) (update func(millis int64, samples int), end func()) {
+	var total int64
+	for _, r := range ranges {
+		total += r.MaxT - r.MinT + 1
+	}
+	var count atomic.Int64
+	done, end := progressOfParts(total, func() int { return int(count.Load()) }, w)
+	update = func(millis int64, samples int) {
+		count.Add(int64(samples))
+		done(millis)
+	}
+	return update, sync.OnceFunc(end)
+}
+
+// writeSampleDifferences prints a line per difference. tested and reference are the names of the servers.
+func writeSampleDifferences(w io.Writer, differences *samplediff.Differences, tested, reference string) {
+	const layout = "2006-01-02T15:04:05.000Z"
+	for _, d := range differences.List {
+		fmt.Fprintf(w, "%-8s %s: %s from %s to %s ", d.Kind, d.Series, english.Plural(d.Samples, "sample", ""), d.First.Format(layout), d.Last.Format(layout))
+		switch d.Kind {
+		case samplediff.Missing:
+			fmt.Fprintf(w, "only on %s; first: %s\n", reference, d.Want)
+		case samplediff.Extra:
+			fmt.Fprintf(w, "only on %s; first: %s\n", tested, d.Got)
+		case samplediff.Value:
+			fmt.Fprintf(w, "with different values; first: %s on %s, %s on %s\n", d.Got, tested, d.Want, reference)
+		case samplediff.Split:
+			fmt.Fprintf(w, "in several series on %s: %s and %s\n", tested, d.Got, d.Want)
+		}
+	}
+	if differences.Truncated {
+		fmt.Fprintln(w, "More series differ; select some of them with --match.")
+	}
+}
+
+// noteCount prints a note that starts with a number, unless that is 0.
+func noteCount(w io.Writer, n int, format string, args ...any) {
+	if n > 0 {
+		fmt.Fprintf(w, "note: %d %s\n", n, fmt.Sprintf(format, args...))
+	}
+}
