@@ -34,7 +34,11 @@ func newExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Write the samples in a stopped server's data directory as JSON lines or CSV",
-		Args:  cobra.NoArgs,
+		Long: `Write the samples in a stopped server's data directory as JSON lines or CSV.
+
+To move data to another database, use copy instead. Other databases may silently skip exported lines that contain
+stale markers, native histograms or downsampled data.`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runExport(cmd.Context(), &f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},

@@ -47,6 +47,8 @@ type Comparison struct {
 // Compare compares the samples of two servers. It does not compare start timestamps, exemplars and metadata.
 func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	o.ensureDefaults()
+	o.Reference.normalizeBounds = true
+	o.Tested.normalizeBounds = true
 	c := &Comparison{}
 	err := walk(o.Ranges, o.WindowBytes, func(r model.TimeRange, maxBytes int) (int, error) {
 		want, err := o.Reference.load(ctx, r, maxBytes, nil)

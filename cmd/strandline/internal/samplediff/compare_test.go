@@ -111,3 +111,16 @@ func TestListOfDifferencesIsLimited(t *testing.T) {
 	require.True(t, d.Truncated)
 	require.Equal(t, maxListed+5, d.Total())
 }
+
+func TestCompareIgnoresTheFormatOfBounds(t *testing.T) {
+	samples := scrapes(0, hour)
+	reference := newFake(map[string][]sample{keyOf("a_bucket", "le", "1"): samples, keyOf("b_bucket", "le", "1"): samples})
+	tested := newFake(map[string][]sample{
+		keyOf("a_bucket", "le", "1.0"): samples,
+		keyOf("b_bucket", "le", "1"):   samples[:30],
+		keyOf("b_bucket", "le", "1.0"): samples[30:],
+	})
+	c := compare(t, Server{Source: reference}, Server{Source: tested})
+	require.Equal(t, 120, c.Equal)
+	require.Equal(t, map[Kind]int{Split: 60}, c.Differences.Samples)
+}

@@ -128,9 +128,10 @@ func (c *copier) verify(ctx context.Context, w sentWindow) error {
 			return err
 		}
 		sourceChanged := p.Samples != w.tally.Samples
-		if p.Overlapping > w.tally.Overlapping && !sourceChanged {
-			// The destination has changed the timestamps, so the copied samples look like its own.
+		if p.Overlapping-w.tally.Overlapping > max(0, p.Samples-w.tally.Samples) {
+			// The destination has changed values or timestamps, so the copied samples look like its own.
 			p.findings = append(p.findings, p.overlaps...)
+			p.Overlapping = 0
 		}
 		switch {
 		case len(p.findings) > 0 && wait > 0:

@@ -17,7 +17,7 @@ const (
 	Missing Kind = "missing" // only the reference has the samples
 	Extra   Kind = "extra"   // only the tested server has them
 	Value   Kind = "value"   // the samples have the same timestamps and different values
-	Split   Kind = "split"   // the tested server has several series that differ only in ignored labels
+	Split   Kind = "split"   // the tested server has several series that differ only in ignored labels or the format of le
 )
 
 // Difference describes the samples of one series that differ in the same way.

@@ -46,7 +46,7 @@ type unsent struct {
 type plan struct {
 	Tally
 	unsent   []unsent
-	findings []finding // missing samples and different values; empty if the window is verified
+	findings []finding // the missing samples; empty if the window is verified
 	overlaps []finding // the samples in Tally.Overlapping
 	bytes    int       // of the larger window
 }
@@ -111,16 +111,18 @@ func countKey(key string) string {
 func (p *plan) findMissing(key string, want []sample, downsampled []model.TimeRange, got []sample, r model.TimeRange, t tolerance) []sample {
 	pairs := match(want, got, t)
 	own := pairs.extra
-	for _, c := range pairs.conflicts {
-		if c.want.estimate { // The destination has the sample that downsampling has dropped.
-			own = append(own, c.got)
+	estimates := countEstimates(want)
+	for _, c := range pairs.conflicts { // Two scrapers or rule evaluators can use the same timestamps.
+		own = append(own, c.got)
+		if c.want.estimate {
+			estimates--
 		}
 	}
 	own = sortSamples(own)
-	replaced := remove(&pairs.conflicts, func(c conflict) bool { return c.want.estimate })
-	p.findings = appendConflicts(p.findings, key, pairs.conflicts)
-
-	covered := coveredRanges(own, r, scrapeInterval(want, maxOwnGap))
+	var covered []model.TimeRange
+	if len(own) > 0 {
+		covered = coveredRanges(own, r, scrapeInterval(want, maxOwnGap))
+	}
 	for _, interval := range downsampled {
 		if len(within(own, interval)) > 0 { // Estimates between real samples could look like counter resets.
 			covered = append(covered, interval)
@@ -134,8 +136,9 @@ func (p *plan) findMissing(key string, want []sample, downsampled []model.TimeRa
 			missing = append(missing, s)
 		}
 	}
-	p.Overlapping += len(overlapping) + replaced
-	p.Estimates += countEstimates(want) - countEstimates(overlapping) - replaced
+	p.Overlapping += len(overlapping) + len(pairs.conflicts)
+	p.Estimates += estimates - countEstimates(overlapping)
+	p.overlaps = appendConflicts(p.overlaps, key, pairs.conflicts)
 	p.overlaps = appendFinding(p.overlaps, Missing, key, overlapping)
 	return missing
 }
@@ -153,17 +156,19 @@ func countEstimates(samples []sample) (n int) {
 // that ends within one scrape interval of the window's edge is assumed to continue in the next window. A single sample
 // is assumed to have defaultInterval.
 func coveredRanges(samples []sample, window model.TimeRange, defaultInterval int64) (ranges []model.TimeRange) {
+	interval := scrapeInterval(samples, defaultInterval)
+	maxGap := min(3*interval, maxOwnGap)
+	margin := interval + interval/10 // for jitter
 	for len(samples) > 0 {
 		n := 1
-		for n < len(samples) && !samples[n-1].isStale() && samples[n].t-samples[n-1].t <= maxOwnGap {
+		for n < len(samples) && !samples[n-1].isStale() && samples[n].t-samples[n-1].t <= maxGap {
 			n++
 		}
 		r := model.TimeRange{MinT: samples[0].t, MaxT: samples[n-1].t}
-		interval := scrapeInterval(samples[:n], defaultInterval)
-		if len(ranges) == 0 && r.MinT-window.MinT < interval {
+		if len(ranges) == 0 && r.MinT-window.MinT < margin {
 			r.MinT = window.MinT
 		}
-		if n == len(samples) && window.MaxT-r.MaxT < interval && !samples[n-1].isStale() {
+		if n == len(samples) && window.MaxT-r.MaxT < margin && !samples[n-1].isStale() {
 			r.MaxT = window.MaxT
 		}
 		ranges = append(ranges, r)
@@ -172,11 +177,15 @@ func coveredRanges(samples []sample, window model.TimeRange, defaultInterval int
 	return ranges
 }
 
-// scrapeInterval returns the mean distance of sorted samples plus 10% for jitter, but at most maxOwnGap.
+// scrapeInterval returns the median distance of sorted samples, but at most maxOwnGap.
 func scrapeInterval(samples []sample, fallback int64) int64 {
 	if len(samples) < 2 {
 		return fallback
 	}
-	mean := (samples[len(samples)-1].t - samples[0].t) / int64(len(samples)-1)
-	return min(mean+mean/10, maxOwnGap)
+	gaps := make([]int64, len(samples)-1)
+	for i := range gaps {
+		gaps[i] = samples[i+1].t - samples[i].t
+	}
+	slices.Sort(gaps)
+	return min(gaps[(len(gaps)-1)/2], maxOwnGap)
 }

@@ -3,7 +3,10 @@ package samplediff
 import (
 	"context"
 	"math"
+	"strconv"
 
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -44,24 +47,37 @@ type Server struct {
 	Fidelity Fidelity
 	// IgnoreLabels are removed from the series before they are paired. An empty value matches every value.
 	IgnoreLabels map[string]string
+	// normalizeBounds pairs series whose labels le or quantile differ only in format, such as "1" and "1.0".
+	normalizeBounds bool
 }
 
-// appendIdentity appends a key without the ignored labels.
+// appendIdentity appends the key by which a series is paired.
 func (s *Server) appendIdentity(dst, key []byte) []byte {
-	if len(s.IgnoreLabels) == 0 {
-		return append(dst, key...)
-	}
 	for len(key) > 0 {
 		name, labelValue, rest, ok := model.NextKeyLabel(key)
 		if !ok {
 			break
 		}
-		if ignored, found := s.IgnoreLabels[string(name)]; !found || ignored != "" && ignored != string(labelValue) {
+		ignored, found := s.IgnoreLabels[string(name)]
+		switch {
+		case found && (ignored == "" || ignored == string(labelValue)):
+		case s.normalizeBounds && (string(name) == commonmodel.BucketLabel || string(name) == commonmodel.QuantileLabel):
+			dst = model.AppendKeyLabel(dst, string(name), NormalizeBound(string(labelValue)))
+		default:
 			dst = append(dst, key[:len(key)-len(rest)]...)
 		}
 		key = rest
 	}
 	return dst
+}
+
+// NormalizeBound returns a value of the label le or quantile as scraping stores it.
+func NormalizeBound(text string) string {
+	number, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		return text
+	}
+	return labels.FormatOpenMetricsFloat(number)
 }
 
 // sample is a float or a native histogram. A stale marker is always a float.
