@@ -106,12 +106,12 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	compare := []string{"compare", "--server", s.base, "--with", old.base, "--samples", "--end", seconds(history)}
 	out, err := run(t, compare...)
 	require.Error(t, err, "the comparison before the import:\n%s", out)
-	importHistory := func() {
+	importHistory := func(args ...string) {
 		t.Helper()
 		// The end keeps a scrape that is delayed on a busy machine from looking like a gap, which the import would fill.
 		end := ledger.awaitScrapes(t, s.base, true, 3, time.Now())
 		ledger.awaitScrapes(t, old.base, false, 1, end)
-		mustSucceed(t, "import", "--server", s.base, "--from", old.base, "--end", seconds(end))
+		mustSucceed(t, append([]string{"import", "--server", s.base, "--from", old.base, "--end", seconds(end)}, args...)...)
 	}
 	mustSucceed(t, "import", "--server", s.base, "--from", old.base, "--dry-run")
 	importHistory()
@@ -121,12 +121,12 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	}
 
 	// Switch.
-	importHistory()
+	importHistory("--start", seconds(history))
 	s.terminate(t)
 	s = serveAt(t, addr, data, "--config.file="+old.config)
 	awaitRestoredAlert(t, s.base, activeSince)
 	ledger.awaitNotification(t, true, 0)
-	importHistory()
+	importHistory("--start", seconds(history))
 	before := ledger.snapshot(t, old.base)
 	for _, p := range processes {
 		p.signal(syscall.SIGTERM)

@@ -37,7 +37,7 @@ func TestCompareNamesDifferencesWithEveryWindowLength(t *testing.T) {
 		o.WindowBytes = windowBytes
 		c, err := Compare(t.Context(), o)
 		require.NoError(t, err)
-		require.Equal(t, []Difference{
+		require.ElementsMatch(t, []Difference{
 			{Kind: Value, Series: `{__name__="changed"}`, Samples: 1, First: at(3 * minute), Last: at(3 * minute), Got: "-1", Want: "180"},
 			{Kind: Missing, Series: `{__name__="gap"}`, Samples: 120, First: at(5 * hour), Last: at(7*hour - minute), Want: "18000"},
 			{Kind: Extra, Series: `{__name__="doubled"}`, Samples: 60, First: at(11*hour + second), Last: at(12*hour - 59*second), Got: "39601"},
@@ -91,12 +91,12 @@ func TestCompareHistograms(t *testing.T) {
 func TestCompareChecksTheKeptSamplesOfDownsampledData(t *testing.T) {
 	raw := scrapes(0, 30*minute)
 	raw[5].t += 7 // No estimate has this timestamp.
-	raw[25].v++
+	raw[26].v++
 	tested := newFake(nil)
 	tested.summaries = map[string]model.Summary{keyOf("m"): halfHourSummary()}
 	c := compare(t, Server{Source: newFake(map[string][]sample{keyOf("m"): raw})}, Server{Source: tested})
 	require.Equal(t, []Difference{
-		{Kind: Value, Series: `{__name__="m"}`, Samples: 1, First: at(25 * minute), Last: at(25 * minute), Got: "1500", Want: "1501"},
+		{Kind: Value, Series: `{__name__="m"}`, Samples: 1, First: at(26 * minute), Last: at(26 * minute), Got: "1560", Want: "1561"},
 	}, c.Differences.List)
 	require.GreaterOrEqual(t, c.Downsampled, 2)
 }

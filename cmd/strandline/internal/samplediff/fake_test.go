@@ -52,8 +52,8 @@ func histogramAt(t int64, offset int32, deltas ...int64) sample {
 // halfHourSummary represents scrapes(0, 30*minute) by three of its samples.
 func halfHourSummary() model.Summary {
 	return model.Summary{
-		T: []int64{0, 25 * minute, 29 * minute}, V: []float64{0, 1500, 1740},
-		Dropped: []int32{24, 3, 0}, Excess: []float64{18_000, 360, 0}, Before: hour,
+		T: []int64{0, 26 * minute, 29 * minute}, V: []float64{0, 1560, 1740},
+		Dropped: []int32{25, 2, 0}, Excess: []float64{19_500, 180, 0}, Before: hour,
 	}
 }
 
