@@ -88,6 +88,11 @@
 // backup. A corrupt block is quarantined: reads that need it fail until it is repaired, or discarded
 // with [Shard.GiveUp]. [Check] verifies a closed shard, and [Rebuild] reconstructs its manifest.
 //
+// # Following writes
+//
+// A [Tail] returns the samples that were written after a log index, for remote write (tail.go). The index has the
+// same meaning on every replica, and in both shards after a split.
+//
 // # Duplicate timestamps
 //
 // If a series has several samples with one timestamp, the last one in the log wins, because log

@@ -18,6 +18,10 @@ var (
 	// ErrSealed: deleted samples remain in the object store until their window has been sealed again.
 	// It wraps model.ErrUnavailable.
 	ErrSealed = fmt.Errorf("%w: deleted samples are still being removed from the object store", model.ErrUnavailable)
+	// ErrTailOverflow means that the buffer of a Tail lacks samples. Tail.Restart reports their time ranges.
+	ErrTailOverflow = errors.New("the buffer of new samples has overflowed")
+	// ErrTailReplaced means that the replica was split, replaced or removed after the Tail was opened.
+	ErrTailReplaced = errors.New("the replica was split, replaced or removed")
 	// errDropped: a sample is from before the retention cut.
 	errDropped = fmt.Errorf("%w: its timestamp is before the retention cutoff; see the retention, retention-rules and retention-bytes settings", model.ErrTooOld)
 )

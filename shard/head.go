@@ -60,6 +60,8 @@ type head struct {
 		counts    Counts
 		changes   changes
 		watch     watching
+		written   writeHistory
+		tails     []*Tail
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
 	seed      maphash.Seed              // of seededHash
@@ -90,6 +92,7 @@ func newHead(symbols *Symbols) *head {
 func (h *head) clearLocked() {
 	h.mu.byKey, h.mu.byNo = serieshash.Table{}, numbers{}
 	h.mu.numbering = new(numbering)
+	h.mu.written = writeHistory{times: newChanges()}
 	clear(h.mu.counted.series)
 	h.mu.history = HistoryUsage{}
 	h.mu.keys.Reset()
@@ -109,6 +112,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.changeAllLocked()
 	h.mu.epoch++
 	h.mu.logState = m.state()
+	h.mu.written.after = m.Applied
 	h.partition.Store(m.Partition)
 	var byKey serieshash.Builder
 	fill(func(no uint32, key []byte) {
@@ -323,6 +327,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 	var last []func() // once all that the entry brings is there
 	h.mem.entry = idx
 	h.mu.changes.begin()
+	h.mu.written.beginEntry(idx)
 	for len(r.B) > 0 && !r.Bad {
 		switch kind := r.Byte(); kind {
 		case opWrite:
@@ -376,6 +381,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 		fn()
 	}
 	h.mu.changes.end()
+	h.mu.written.times.end()
 	h.mu.applied = idx
 	h.publishUsageLocked()
 	return out, r.err()
@@ -498,6 +504,10 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 		return
 	}
 	h.mu.changes.mark(t)
+	h.mu.written.times.mark(t)
+	if len(h.mu.tails) > 0 {
+		h.copyToTailsLocked(tailRecord{kind: tailFloat, no: s.no, blob: blob{t: t, st: st}, v: v})
+	}
 	if s.watched != unwatched {
 		h.gatherLocked(s, t, st, v, nil)
 	}
@@ -525,7 +535,9 @@ func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, cut writeCutoff,
 func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.saveLocked(s)
 	var out outcome
+	kind := tailHistogram
 	if exemplar {
+		kind = tailExemplar
 		h.mu.counts.Exemplars++
 		out = s.active.addExemplar(&h.mem, b)
 	} else {
@@ -542,6 +554,8 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, b.t), max(h.mu.maxT, b.t)
 	h.mu.samples++
 	s.idle = idleness{}
+	h.mu.written.times.mark(b.t)
+	h.copyToTailsLocked(tailRecord{kind: kind, no: s.no, blob: b})
 }
 
 // addHistogramLocked stores a histogram, which replaces a float with the same timestamp.

@@ -95,6 +95,7 @@ type Selection struct {
 	repeat         *repetition       // nil unless Reuse was called
 	packed         serieskeys.Packed // set with repeat
 	limited        bool              // see model.SelectRequest.Limited
+	writtenAfter   uint64            // if not 0, blocks that have no later log entry are skipped
 }
 
 // Close unpins the blocks and releases the selection's memory.
@@ -233,7 +234,7 @@ func (sel *Selection) eachBlock(ctx context.Context, fn func(*liveBlock) error) 
 	sel.omitted, sel.omittedIndexes = model.OmissionsOf(ctx)
 	sel.chargeTo(ctx)
 	for _, b := range sel.v.blocks {
-		if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi {
+		if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi || sel.writtenAfter > 0 && b.ref.ToIndex <= sel.writtenAfter {
 			continue
 		}
 		if err := fn(b); err != nil {

@@ -74,7 +74,11 @@ func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *S
 		return err
 	}
 	var wake []Sink
-	if err := s.blocks.commit(next, added, nil, func() { wake = s.head.replaceLocked(next, series) }); err != nil {
+	history := s.head.copyWriteHistory()
+	if err := s.blocks.commit(next, added, nil, func() {
+		wake = s.head.replaceLocked(next, series)
+		s.head.mu.written = history
+	}); err != nil {
 		return err
 	}
 	s.opts.fail("split-after-manifest")
@@ -83,6 +87,7 @@ func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *S
 		if err != nil {
 			return err
 		}
+		child.head.setWriteHistory(s.head.copyWriteHistory())
 		wake = append(wake, more...)
 	}
 	wakeAll(wake)

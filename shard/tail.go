@@ -1,0 +1,356 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// writeHistory records the timestamps that log entries have written. Unlike head.mu.changes, it omits deletions, and
+// its revisions are log indexes, which have the same meaning on every replica.
+type writeHistory struct {
+	times changes
+	after uint64 // times covers the entries above this index
+}
+
+// beginEntry must precede the samples of a log entry, and times.end must follow them.
+func (w *writeHistory) beginEntry(index uint64) {
+	w.times.begin()
+	w.times.revision = index
+}
+
+// copyWriteHistory returns the history for the two shards that result from a split.
+func (h *head) copyWriteHistory() writeHistory {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	history := h.mu.written
+	history.times.spans = slices.Clone(history.times.spans)
+	return history
+}
+
+func (h *head) setWriteHistory(history writeHistory) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.written = history
+}
+
+// Tail returns the samples that were written to a replica after a log index. While its reader keeps up, Next returns
+// exactly the new samples, from a buffer of limited size. Otherwise, Restart reports their time ranges, and Read
+// returns a superset of them from storage. A Tail never delays writes, and does not pin log entries or blocks.
+//
+// Deletions and downsampled intervals are not returned. A batch is valid until the function that receives it returns.
+//
+// Methods fail with ErrTailReplaced after the replica has been split, replaced or removed. Written and LastSplit are
+// safe for concurrent use. The other methods must be called by one goroutine at a time.
+type Tail struct {
+	q         *querier
+	epoch     uint64
+	lastSplit int
+	maxBytes  int
+	filling   chan struct{}
+
+	// Apply changes these under the head's write lock, and the reader under its read lock.
+	buffer     []byte // see tailRecord
+	overflowed bool
+
+	spare []byte // the buffer that Next has decoded
+}
+
+// OpenTail returns a Tail that has overflowed. It uses about twice maxBytes of memory, and must be closed.
+func (s *Shard) OpenTail(maxBytes int) *Tail {
+	h := s.head
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := &Tail{q: s.querier, epoch: h.mu.epoch, lastSplit: s.Partition().LastSplit(), maxBytes: maxBytes, filling: make(chan struct{}, 1), overflowed: true}
+	h.mu.tails = append(h.mu.tails, t)
+	return t
+}
+
+// Close is idempotent.
+func (t *Tail) Close() {
+	h := t.q.head
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.tails = slices.DeleteFunc(h.mu.tails, func(x *Tail) bool { return x == t })
+}
+
+// LastSplit identifies the series of the replica; see Partition.LastSplit.
+func (t *Tail) LastSplit() int { return t.lastSplit }
+
+// Filling receives a value when a quarter of the buffer is used.
+func (t *Tail) Filling() <-chan struct{} { return t.filling }
+
+// Overflowed reports whether Next would fail with ErrTailOverflow.
+func (t *Tail) Overflowed() bool {
+	defer t.q.hold().release()
+	return t.overflowed
+}
+
+// Written returns the last applied log index, and time ranges that cover all samples of the entries above after. The
+// ranges are in no order and may overlap. They are those of whole blocks for entries that this process has not applied.
+func (t *Tail) Written(after uint64) (index uint64, times []model.TimeRange, err error) {
+	defer t.q.hold().release()
+	return t.writtenLocked(after)
+}
+
+// Restart is like Written, but also empties the buffer, which then receives the entries above the returned index.
+func (t *Tail) Restart(after uint64) (index uint64, times []model.TimeRange, err error) {
+	defer t.q.hold().release()
+	t.buffer = t.buffer[:0]
+	t.overflowed = false
+	return t.writtenLocked(after)
+}
+
+func (t *Tail) writtenLocked(after uint64) (index uint64, times []model.TimeRange, err error) {
+	h := t.q.head
+	if t.epoch != h.mu.epoch {
+		return 0, nil, ErrTailReplaced
+	}
+	times = h.mu.written.times.since(after, allTime, nil)
+	if after < h.mu.written.after {
+		for _, b := range t.q.blocks.live.current().blocks {
+			if b.ref.ToIndex > after {
+				times = append(times, model.TimeRange{MinT: b.ref.MinT, MaxT: b.ref.MaxT})
+			}
+		}
+	}
+	return h.mu.applied, times, nil
+}
+
+// Next passes the buffered samples to emit in log order, and returns the log index that they reach. It omits the retries
+// that the head has recognized. After any error, the Tail has overflowed.
+func (t *Tail) Next(emit func(*model.Batch) error) (index uint64, err error) {
+	index, err = t.swapBuffers()
+	var b model.Batch
+	var keys []byte
+	for r := newReader(t.spare); err == nil && len(r.B) > 0; {
+		b.Reset()
+		if keys, err = t.decode(r, &b, keys[:0]); err == nil {
+			err = emit(&b)
+		}
+	}
+	if err != nil {
+		defer t.q.hold().release()
+		t.overflowed = true
+		return 0, err
+	}
+	return index, nil
+}
+
+func (t *Tail) swapBuffers() (index uint64, err error) {
+	defer t.q.hold().release()
+	h := t.q.head
+	switch {
+	case t.epoch != h.mu.epoch:
+		return 0, ErrTailReplaced
+	case t.overflowed:
+		return 0, ErrTailOverflow
+	}
+	t.buffer, t.spare = t.spare[:0], t.buffer
+	return h.mu.applied, nil
+}
+
+// tailBatch is the number of records that are decoded while writes wait.
+const tailBatch = 256
+
+// decode adds the next records to an empty batch. It appends the keys of their series to keys.
+func (t *Tail) decode(r *reader, b *model.Batch, keys []byte) ([]byte, error) {
+	defer t.q.hold().release()
+	h := t.q.head
+	if t.epoch != h.mu.epoch {
+		return keys, ErrTailReplaced
+	}
+	var previous tailRecord
+	for n := 0; n < tailBatch && len(r.B) > 0; n++ {
+		x := r.tailRecord()
+		if n == 0 || x.no != previous.no || x.kind < previous.kind {
+			s := h.mu.byNo.seen(x.no)
+			if s == nil { // it has been evicted and flushed
+				return keys, ErrTailOverflow
+			}
+			start := len(keys)
+			keys = h.mu.keys.Append(keys, s.key)
+			beginSeries(b, keys[start:])
+		}
+		if err := x.addTo(b); err != nil {
+			return keys, err
+		}
+		previous = x
+	}
+	return keys, r.err()
+}
+
+// Read passes to emit at least the stored samples in a time range that were written above the log index after. It skips
+// the blocks that have only older entries. Each batch has one series, in time order. Read also removes the range
+// from the buffer, so that Next does not repeat it. It is charged to the read in ctx.
+func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, emit func(*model.Batch) error) (err error) {
+	held := t.q.hold()
+	if t.epoch != t.q.head.mu.epoch {
+		held.release()
+		return ErrTailReplaced
+	}
+	t.discardLocked(within)
+	sel := held.Fix([]*model.SelectRequest{{MinT: within.MinT, MaxT: within.MaxT}})[0]
+	sel.writtenAfter = after
+	defer func() {
+		if closeErr := sel.Close(); err == nil {
+			err = closeErr
+		}
+	}()
+	r := seriesReader{ctx: ctx, memory: budget.Meter{Read: budget.Of(ctx)}}
+	defer r.memory.ReleaseTo(0)
+	var b model.Batch
+	return sel.eachSeries(ctx, func(x *selected) error {
+		r.memory.ReleaseTo(0)
+		r.plan = x.planner.plan(readKind{})
+		if err := x.gather(&r); err != nil {
+			return err
+		}
+		b.Reset()
+		if err := r.addGathered(&b, x.Key()); err != nil || len(b.Series) == 0 {
+			return err
+		}
+		return emit(&b)
+	})
+}
+
+func (t *Tail) discardLocked(within model.TimeRange) {
+	kept := t.buffer[:0]
+	for r := newReader(t.buffer); len(r.B) > 0; {
+		rest := r.B
+		if x := r.tailRecord(); x.t < within.MinT || x.t > within.MaxT {
+			kept = append(kept, rest[:len(rest)-len(r.B)]...)
+		}
+	}
+	t.buffer = kept
+}
+
+// addGathered adds the result of gather to an empty batch. A receiver reads the floats of an entry before its
+// histograms, so a float that follows a histogram begins another entry.
+func (r *seriesReader) addGathered(b *model.Batch, key []byte) error {
+	c, histograms := &r.m.cols, r.m.hist
+	last := tailExemplar + 1
+	add := func(x tailRecord) error {
+		if x.kind < last {
+			beginSeries(b, key)
+		}
+		last = x.kind
+		return x.addTo(b)
+	}
+	for i := 0; i < len(c.T) || len(histograms) > 0; {
+		var x tailRecord
+		if i == len(c.T) || len(histograms) > 0 && histograms[0].t < c.T[i] {
+			x = tailRecord{kind: tailHistogram, blob: histograms[0]}
+			histograms = histograms[1:]
+		} else {
+			x = tailRecord{kind: tailFloat, blob: blob{t: c.T[i]}, v: c.V[i]}
+			if i < len(c.ST) {
+				x.st = c.ST[i]
+			}
+			i++
+		}
+		if err := add(x); err != nil {
+			return err
+		}
+	}
+	for _, e := range r.ex {
+		if err := add(tailRecord{kind: tailExemplar, blob: e}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// The kinds of records, in the order in which a receiver reads an entry of a batch.
+const (
+	tailFloat byte = iota
+	tailHistogram
+	tailExemplar
+)
+
+// tailRecord is one sample, histogram or exemplar. In the buffer of a Tail, it is the kind, the series number as a
+// uvarint, both timestamps as varints, and then either the 8 bytes of a float, or a uvarint length and the data.
+type tailRecord struct {
+	blob
+	kind byte
+	no   uint32
+	v    float64
+}
+
+func (r *reader) tailRecord() (x tailRecord) {
+	x.kind = r.Byte()
+	x.no = uint32(r.Uvarint())
+	x.t = r.Varint()
+	x.st = r.Varint()
+	if x.kind == tailFloat {
+		x.v = r.Float()
+	} else {
+		x.data = r.Bytes()
+	}
+	return x
+}
+
+// copyToTailsLocked adds a record to the buffers that have not overflowed.
+func (h *head) copyToTailsLocked(x tailRecord) {
+	for _, t := range h.mu.tails {
+		if t.overflowed {
+			continue
+		}
+		before := len(t.buffer)
+		b := append(t.buffer, x.kind)
+		b = binary.AppendUvarint(b, uint64(x.no))
+		b = binary.AppendVarint(b, x.t)
+		b = binary.AppendVarint(b, x.st)
+		if x.kind == tailFloat {
+			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(x.v))
+		} else {
+			b = binary.AppendUvarint(b, uint64(len(x.data)))
+			b = append(b, x.data...)
+		}
+		t.buffer = b
+		t.overflowed = len(b) > t.maxBytes
+		if quarter := t.maxBytes / 4; before <= quarter && len(b) > quarter {
+			select {
+			case t.filling <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// beginSeries adds an entry without samples to a batch.
+func beginSeries(b *model.Batch, key []byte) {
+	floats, histograms, exemplars := len(b.T), len(b.Hist), len(b.Exemplars)
+	b.Series = append(b.Series, model.BatchSeries{Key: key, From: floats, To: floats, HFrom: histograms, HTo: histograms, EFrom: exemplars, ETo: exemplars})
+}
+
+// addTo adds the record to the last entry of a batch.
+func (x *tailRecord) addTo(b *model.Batch) error {
+	s := &b.Series[len(b.Series)-1]
+	switch x.kind {
+	case tailFloat:
+		b.T = append(b.T, x.t)
+		b.V = append(b.V, x.v)
+		b.ST = append(b.ST, x.st)
+		s.To++
+	case tailHistogram:
+		h, err := DecodeHistogram(x.data, x.t, x.st)
+		if err != nil {
+			return err
+		}
+		b.Hist = append(b.Hist, h)
+		s.HTo++
+	default:
+		e, err := decodeExemplar(x.data, x.t)
+		if err != nil {
+			return err
+		}
+		b.Exemplars = append(b.Exemplars, e)
+		s.ETo++
+	}
+	return nil
+}
