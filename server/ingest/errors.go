@@ -11,4 +11,8 @@ var (
 	ErrTooLarge = errors.New("request is too large")
 	// ErrUnsupported: a content type or encoding that is not spoken here. 415.
 	ErrUnsupported = errors.New("unsupported media type")
+	// ErrForwardingUnchecked means that a forwarding loop cannot be ruled out yet. The status is 503.
+	ErrForwardingUnchecked = errors.New("forwarded samples cannot be accepted yet")
+	// ErrForwardingLoop means that the sender of a request receives this server's samples. The status is 508.
+	ErrForwardingLoop = errors.New("remote write loop: this server is the sender, or forwards its samples to the sender; disable remote write in one direction")
 )

@@ -133,6 +133,9 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	p, err := protocolOf(string(ctx.Request.Header.ContentType()), string(ctx.Request.Header.ContentEncoding()))
+	if err == nil {
+		err = h.checkForwarded(ctx)
+	}
 	var res model.AppendResult
 	if err == nil {
 		err = h.serve(ctx, false, func(r *Request) (err error) {
@@ -204,6 +207,10 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, ErrUnsupported):
 		return fasthttp.StatusUnsupportedMediaType
+	case errors.Is(err, ErrForwardingUnchecked):
+		return fasthttp.StatusServiceUnavailable
+	case errors.Is(err, ErrForwardingLoop):
+		return fasthttp.StatusLoopDetected
 	case errors.Is(err, ErrTooLarge):
 		return fasthttp.StatusRequestEntityTooLarge
 	case errors.Is(err, ErrMalformed), errors.Is(err, textfile.ErrPacked), errors.Is(err, errRefused):

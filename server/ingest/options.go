@@ -35,6 +35,8 @@ type Options struct {
 	AwaitDrops bool
 	// DropConfirmer is optional.
 	DropConfirmer DropConfirmer
+	// ForwardChecker is optional.
+	ForwardChecker ForwardChecker
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.
 	Clock clock.Clock
 }
