@@ -1,0 +1,161 @@
+package forward
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// bufferBytes is the size at which a buffer is sent. Its requests need about as much memory again.
+	bufferBytes = 1 << 20
+	// maxLanes is the maximum number of concurrent requests per buffer.
+	maxLanes = 4
+
+	seriesBytes = 72 // model.BatchSeries
+	floatBytes  = 24
+)
+
+// buffer collects relabeled samples until they are sent. One worker uses it at a time.
+type buffer struct {
+	batch model.Batch
+	keys  []byte
+	bytes int
+}
+
+func (b *buffer) reset() {
+	b.batch.Reset()
+	b.keys = b.keys[:0]
+	b.bytes = 0
+}
+
+// sendError is a failure of the receiver rather than of the storage.
+type sendError struct{ error }
+
+func (e sendError) Unwrap() error { return e.error }
+
+// transmit sends the samples that read passes to its argument. It returns nil only if the receiver has stored or
+// rejected all of them.
+func (d *destination) transmit(ctx context.Context, r *relabeler, read func(emit func(*model.Batch) error) error) error {
+	var b *buffer
+	select {
+	case b = <-d.buffers:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() {
+		b.reset()
+		d.buffers <- b
+	}()
+	minT := int64(math.MinInt64)
+	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
+		minT = d.o.Now().Add(-limit).UnixMilli()
+	}
+	err := read(func(src *model.Batch) error {
+		for i := range src.Series {
+			d.add(b, r, src, &src.Series[i], minT)
+			if b.bytes < bufferBytes {
+				continue
+			}
+			if err := d.flush(ctx, b); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.flush(ctx, b)
+}
+
+// add copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
+func (d *destination) add(b *buffer, r *relabeler, src *model.Batch, s *model.BatchSeries, minT int64) {
+	start := len(b.keys)
+	b.keys = r.appendKey(b.keys, s.Key)
+	if len(b.keys) == start {
+		d.metrics.relabeled.Add(float64(s.To - s.From + s.HTo - s.HFrom))
+		return
+	}
+	dst := &b.batch
+	entry := model.BatchSeries{Key: b.keys[start:], From: len(dst.T), HFrom: len(dst.Hist), EFrom: len(dst.Exemplars)}
+	for i := s.From; i < s.To; i++ {
+		if src.T[i] < minT {
+			d.metrics.tooOld.Inc()
+			continue
+		}
+		dst.T = append(dst.T, src.T[i])
+		dst.V = append(dst.V, src.V[i])
+		dst.ST = append(dst.ST, src.ST[i])
+		b.bytes += floatBytes
+	}
+	for _, h := range src.Hist[s.HFrom:s.HTo] {
+		switch {
+		case !d.sendsHistograms:
+			d.dropHistogram()
+		case h.T < minT:
+			d.metrics.tooOld.Inc()
+		default:
+			dst.Hist = append(dst.Hist, h)
+			b.bytes += h.Size()
+		}
+	}
+	for _, e := range src.Exemplars[s.EFrom:s.ETo] {
+		if d.Config.SendExemplars && e.T >= minT {
+			dst.Exemplars = append(dst.Exemplars, e)
+			b.bytes += floatBytes + len(e.Labels)
+		}
+	}
+	entry.To = len(dst.T)
+	entry.HTo = len(dst.Hist)
+	entry.ETo = len(dst.Exemplars)
+	dst.Series = append(dst.Series, entry)
+	b.bytes += seriesBytes + len(entry.Key)
+}
+
+// lane is a part of a buffer that is sent in order.
+type lane struct {
+	replica string
+	number  uint64
+}
+
+// flush sends a buffer and empties it. All samples of a series are in one lane. The senders of an HA pair have separate
+// lanes, because the HA tracker of Mimir and Cortex can accept or discard a request by its first series.
+func (d *destination) flush(ctx context.Context, b *buffer) error {
+	defer b.reset()
+	queue := &d.Config.QueueConfig
+	concurrency := min(maxLanes, queue.MaxShards)
+	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
+	lanes := map[lane]*model.Batch{}
+	for _, s := range b.batch.Series {
+		var replica []byte
+		if d.o.ReplicaLabel != "" {
+			replica = model.KeyValue(s.Key, d.o.ReplicaLabel)
+		}
+		key := lane{string(replica), model.HashKey(s.Key) % uint64(count)}
+		part := lanes[key]
+		if part == nil {
+			part = new(b.batch)
+			part.Series = nil
+			lanes[key] = part
+		}
+		part.Series = append(part.Series, s)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrency)
+	for _, part := range lanes {
+		g.Go(func() error {
+			result, err := d.sender.Send(ctx, part)
+			d.count(result)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return sendError{err}
+	}
+	return nil
+}

@@ -1,0 +1,246 @@
+package forward
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	// messageV2 is the value of protobuf_message for remote write 2.0.
+	messageV2 = "io.prometheus.write.v2.Request"
+	// logInterval is the minimum time between two log messages about the same problem.
+	logInterval = time.Minute
+)
+
+// destination is what the workers of one endpoint share. It is safe for concurrent use.
+type destination struct {
+	Endpoint
+	o               *Options
+	external        labels.Labels
+	memoryBytes     int
+	prefix          string
+	sendsHistograms bool
+	allowsLoop      bool
+	sendInterval    time.Duration
+
+	log     *slog.Logger
+	metrics destinationMetrics
+	client  *lazyClient
+	sender  *remotewrite.Sender
+	buffers chan *buffer
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	// The coordinator sets these.
+	slowest      atomic.Int64 // the minimum cursor.Since that workers wait for
+	lag          atomic.Pointer[lagStatus]
+	ownsMetadata atomic.Bool
+
+	histogramWarning sync.Once
+	mu               struct {
+		sync.Mutex
+		failure                        error // of the last request
+		failingSince                   time.Time
+		rejection                      string
+		rejected                       time.Time
+		failureLogged, rejectionLogged time.Time
+	}
+}
+
+// startDestination starts to send. Half of the memory is for tails, a quarter for buffers, and a quarter for relabeling.
+func startDestination(o *Options, e Endpoint, external labels.Labels, memoryBytes int, m destinationMetrics) *destination {
+	d := &destination{Endpoint: e, o: o, external: external, memoryBytes: memoryBytes, prefix: prefixOf(e.Name), metrics: m}
+	d.log = o.Logger.With("destination", e.Name)
+	d.client = &lazyClient{endpoint: e}
+	queue := &e.Config.QueueConfig
+	d.sendInterval = min(max(time.Duration(queue.BatchSendDeadline), o.tick/10), o.ticks(saveTicks))
+	for name, value := range e.Config.Headers {
+		d.allowsLoop = d.allowsLoop || strings.EqualFold(name, headerAllowLoop) && value == "true"
+	}
+
+	options := d.senderOptions()
+	options.MaxSamples = queue.MaxSamplesPerSend
+	options.RetryAll = true
+	options.Observe = d.observe
+	if string(e.Config.ProtobufMessage) != messageV2 {
+		options.Protocol = remotewrite.V1
+	}
+	d.sender = remotewrite.NewSender(options)
+	d.sendsHistograms = e.Config.SendNativeHistograms || options.Protocol == remotewrite.V2
+
+	d.buffers = make(chan *buffer, min(max(memoryBytes/4/(2*bufferBytes), 2), 16, queue.MaxShards))
+	for range cap(d.buffers) {
+		d.buffers <- new(buffer)
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	d.cancel = cancel
+	c := &coordinator{destination: d, started: o.Now(), shards: map[int]*shardState{}}
+	d.running.Go(func() { c.run(ctx) })
+	if e.Config.MetadataConfig.Send {
+		d.running.Go(func() { d.sendMetadata(ctx) })
+	}
+	return d
+}
+
+func (d *destination) senderOptions() remotewrite.Options {
+	return remotewrite.Options{
+		URL:        d.Config.URL.String(),
+		Client:     d.client,
+		Prepare:    d.prepare,
+		Observe:    d.learnChain,
+		Timeout:    time.Duration(d.Config.RemoteTimeout),
+		Patience:   d.o.ticks(patienceTicks),
+		MinBackoff: time.Duration(d.Config.QueueConfig.MinBackoff),
+		MaxBackoff: time.Duration(d.Config.QueueConfig.MaxBackoff),
+	}
+}
+
+// tailBytes returns the size of each of the two buffers of a shard's tail.
+func (d *destination) tailBytes(l model.Layout) int { return max(d.memoryBytes/4/l.Shards, 16<<10) }
+
+func (d *destination) cacheBytes(l model.Layout) int { return d.memoryBytes / 4 / l.Shards }
+
+func (d *destination) prepare(r *http.Request) error {
+	r.Header.Set("User-Agent", d.o.UserAgent)
+	if d.allowsLoop {
+		return nil
+	}
+	ids, err := d.o.Guard.forwardedBy(r.Context(), d.prefix)
+	r.Header.Set(ingest.HeaderForwardedBy, ids)
+	return err
+}
+
+// learnChain passes a response to the LoopGuard.
+func (d *destination) learnChain(ctx context.Context, a remotewrite.Attempt) {
+	// An error response can come from a proxy, so only an accepted request proves that there is no chain.
+	if chain := a.Header.Get(ingest.HeaderForwardsTo); chain != "" || a.Status/100 == 2 && a.Err == nil {
+		if err := d.o.Guard.learn(ctx, d.prefix, chain, a.Status == http.StatusLoopDetected); err != nil {
+			d.log.Debug("failed to record the servers downstream of the receiver", "err", err)
+		}
+	}
+}
+
+// observe records the outcome of a request that has samples.
+func (d *destination) observe(ctx context.Context, a remotewrite.Attempt) {
+	d.learnChain(ctx, a)
+	if a.Err != nil {
+		d.metrics.failedRequests.Inc()
+	}
+	if d.noteAttempt(a.Err) {
+		d.log.Warn("remote write failed; the samples stay in storage and are sent later", "err", a.Err)
+	}
+}
+
+// noteAttempt records the outcome of a request, and reports whether to log it. A single failure is not logged, because
+// the first request to a Strandline server always fails; see LoopGuard.
+func (d *destination) noteAttempt(err error) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	isRepeated := d.mu.failure != nil && time.Since(d.mu.failingSince) >= d.o.tick
+	if d.mu.failure == nil {
+		d.mu.failingSince = time.Now()
+	}
+	d.mu.failure = err
+	return err != nil && isRepeated && logIsDue(&d.mu.failureLogged)
+}
+
+func logIsDue(last *time.Time) bool {
+	if time.Since(*last) < logInterval {
+		return false
+	}
+	*last = time.Now()
+	return true
+}
+
+// takeLastingFailure returns and clears the last error if all requests have failed for a duration.
+func (d *destination) takeLastingFailure(duration time.Duration) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	failure := d.mu.failure
+	if failure == nil || time.Since(d.mu.failingSince) < duration {
+		return nil
+	}
+	d.mu.failure = nil
+	return failure
+}
+
+// count records what the receiver has done with samples. Rejected exemplars are ignored, because many receivers store none.
+func (d *destination) count(r remotewrite.Result) {
+	d.metrics.sent.Add(float64(r.Written.Samples + r.Written.Histograms))
+	rejected := r.Rejected.Samples + r.Rejected.Histograms
+	if rejected == 0 {
+		return
+	}
+	d.metrics.rejected.Add(float64(rejected))
+	if d.noteRejection(r.Reason) {
+		d.log.Warn("the remote write receiver rejected samples; they are not sent again", "samples", rejected, "err", r.Reason)
+	}
+}
+
+// noteRejection records a rejection, and reports whether to log it.
+func (d *destination) noteRejection(reason string) bool {
+	now := d.o.Now()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.rejection = reason
+	d.mu.rejected = now
+	return logIsDue(&d.mu.rejectionLogged)
+}
+
+// reportProblems adds this node's current failure and last rejection to a status.
+func (d *destination) reportProblems(s *status) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.failure != nil {
+		s.Error = redact.Text(d.mu.failure.Error())
+		s.Unreadable = false
+	}
+	if d.mu.rejection != "" && d.mu.rejected.UnixMilli() > s.Rejected {
+		s.Rejection = redact.Text(d.mu.rejection)
+		s.Rejected = d.mu.rejected.UnixMilli()
+	}
+}
+
+func (d *destination) dropHistogram() {
+	d.metrics.histograms.Inc()
+	d.histogramWarning.Do(func() {
+		d.log.Warn("native histograms are not forwarded; set send_native_histograms in remote_write")
+	})
+}
+
+// sendMetadata sends all metric metadata at its interval while this node owns shard 0. A failure does not affect samples.
+func (d *destination) sendMetadata(ctx context.Context) {
+	options := d.senderOptions()
+	options.MaxSamples = d.Config.MetadataConfig.MaxSamplesPerSend
+	sender := remotewrite.NewSender(options)
+	var last time.Time
+	for clock.Sleep(ctx, clock.Real{}, d.o.tick) {
+		if !d.ownsMetadata.Load() || time.Since(last) < time.Duration(d.Config.MetadataConfig.SendInterval) {
+			continue
+		}
+		var result remotewrite.Result
+		list, err := d.o.Store.Metadata(ctx, "")
+		if err == nil {
+			result, err = sender.Send(ctx, &model.Batch{Metadata: list})
+		}
+		if ctx.Err() == nil && (err != nil || result.Reason != "") {
+			d.metrics.failedRequests.Inc()
+			d.log.Debug("failed to send metric metadata", "err", err, "rejection", result.Reason)
+		}
+		last = time.Now()
+	}
+}

@@ -1,0 +1,32 @@
+// Package forward sends stored samples to the receivers in the remote_write section of a Prometheus configuration.
+//
+// # Cursors
+//
+// There is no queue. Each destination has one cursor per shard (cursor.go), which is a metadata record. A cursor is a
+// log index and a few time ranges: every undelivered sample is either above the index, or in one of the ranges. Both
+// mean the same on every replica, and do not depend on flushes or compactions. A cursor therefore pins nothing.
+//
+// A worker (worker.go) normally sends the buffer of a shard.Tail, which has exactly the new samples, however late they
+// are. If the buffer overflows or the worker is new, it converts the entries above the index to time ranges, and reads
+// those from storage, oldest first. That can repeat delivered samples, but cannot miss any. The shards stay
+// within maxSkew of each other, because Prometheus and Mimir reject samples that are an hour older than their newest.
+//
+// Samples pass through a buffer (buffer.go), which relabels them (relabel.go) and passes them to a
+// remotewrite.Sender. The number of buffers, not that of shards, determines the memory and the concurrency.
+//
+// # Ownership
+//
+// Only a replica can read by log index, so shards are not units of package assign. Instead, the record names its owner,
+// who saves it regularly with a guard on its revision (coordinator.go). The shard's leader claims a record first. Other
+// replicas claim it if the leader does not, because it runs an older release, lacks the configuration or cannot reach the
+// receiver. Two nodes can send a shard for a short time, which only repeats samples.
+//
+// A cursor is valid for one set of series. After a split, the node that claims the parent's record copies it to the
+// child in the same change.
+//
+// Older releases ignore the records, so no feature level is required. Backups omit them.
+//
+// # Loops
+//
+// Stored samples have no origin, so a loop cannot be filtered. LoopGuard (loop.go) rejects the requests that would close one.
+package forward

@@ -1,0 +1,56 @@
+package forward
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+const destinationLabel = "destination"
+
+type metrics struct {
+	lag                                     *prometheus.GaugeVec
+	sent, rejected, dropped, failedRequests *prometheus.CounterVec
+}
+
+// destinationMetrics are the series of one destination.
+type destinationMetrics struct {
+	lag                            prometheus.Gauge
+	sent, rejected, failedRequests prometheus.Counter
+	relabeled, tooOld, histograms  prometheus.Counter // dropped samples
+}
+
+// newMetrics registers the metrics unless reg is nil.
+func newMetrics(reg prometheus.Registerer) *metrics {
+	factory := promauto.With(reg)
+	counter := func(name, help string, more ...string) *prometheus.CounterVec {
+		return factory.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, append([]string{destinationLabel}, more...))
+	}
+	return &metrics{
+		lag: factory.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "strandline_remote_write_lag_seconds",
+			Help: "Estimated time since the oldest sample that has not been sent to the destination was written, in seconds. It covers all shards of a cluster.",
+		}, []string{destinationLabel}),
+		sent:           counter("strandline_remote_write_samples_total", "Total number of samples that this node has sent and the destination has accepted."),
+		rejected:       counter("strandline_remote_write_rejected_samples_total", "Total number of samples that the destination has rejected. They are not sent again."),
+		dropped:        counter("strandline_remote_write_dropped_samples_total", "Total number of samples that were not sent, by the remote_write key that excludes them.", "reason"),
+		failedRequests: counter("strandline_remote_write_failed_requests_total", "Total number of remote write requests that failed and will be repeated."),
+	}
+}
+
+func (m *metrics) of(name string) destinationMetrics {
+	return destinationMetrics{
+		lag:            m.lag.WithLabelValues(name),
+		sent:           m.sent.WithLabelValues(name),
+		rejected:       m.rejected.WithLabelValues(name),
+		failedRequests: m.failedRequests.WithLabelValues(name),
+		relabeled:      m.dropped.WithLabelValues(name, "write_relabel_configs"),
+		tooOld:         m.dropped.WithLabelValues(name, "sample_age_limit"),
+		histograms:     m.dropped.WithLabelValues(name, "send_native_histograms"),
+	}
+}
+
+func (m *metrics) remove(name string) {
+	for _, vec := range []*prometheus.MetricVec{m.lag.MetricVec, m.sent.MetricVec, m.rejected.MetricVec, m.dropped.MetricVec, m.failedRequests.MetricVec} {
+		vec.DeletePartialMatch(prometheus.Labels{destinationLabel: name})
+	}
+}

@@ -1,0 +1,95 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/config"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// Shards is the part of engine.Tails that a Forwarder uses. Its methods are called concurrently.
+type Shards interface {
+	Layout() model.Layout
+	Leads(i int) bool
+	Current(i int) bool
+	Open(i, maxBytes int) *shard.Tail
+}
+
+// Store is the part of engine.DB that a Forwarder uses. Its methods are called concurrently.
+type Store interface {
+	model.RecordStore
+	Metadata(ctx context.Context, metric string) ([]model.Metadata, error)
+}
+
+// Endpoint is one validated entry of the remote_write section.
+type Endpoint struct {
+	Name     string // identifies the cursors and the metrics; it is unique and not secret
+	Contents string // changes whenever Config does
+	Config   *config.RemoteWriteConfig
+}
+
+// Options configure a Forwarder. Shards and Store are required.
+type Options struct {
+	Shards       Shards
+	Store        Store
+	Node         string     // name of this node; "" in standalone mode
+	Guard        *LoopGuard // of the write endpoint; Forwarder.Apply configures it
+	ReplicaLabel string     // distinguishes the senders of an HA pair
+	UserAgent    string
+	MemoryBytes  int64            // for the buffers and caches of all destinations; default: 128 MiB
+	Budget       *budget.Budget   // for reads from storage; default: no limit
+	Now          func() time.Time // must agree with the other nodes; default: time.Now
+	Logger       *slog.Logger
+	Registerer   prometheus.Registerer
+
+	tick time.Duration // the unit of the intervals below; default: 1s
+}
+
+// The intervals, in ticks.
+const (
+	saveTicks     = 5   // between two saves of a cursor
+	takeoverTicks = 15  // without a save, after which the leader replaces the owner
+	followerTicks = 5   // that other replicas wait longer than the leader
+	fallbackTicks = 600 // after which an owner that is not the leader offers the shard to the leader
+	patienceTicks = 60  // for which a request is retried before its shard is released
+	pauseTicks    = 30  // for which a node that has failed leaves a shard to other replicas
+	graceTicks    = 3   // for a worker to finish before it is canceled
+)
+
+// recordTimeout limits a change of records. It does not depend on the tick, because it includes an fsync.
+const recordTimeout = 5 * time.Second
+
+func (o *Options) ensureDefaults() {
+	o.MemoryBytes = cmp.Or(o.MemoryBytes, 128<<20)
+	o.tick = cmp.Or(o.tick, time.Second)
+	if o.Guard == nil {
+		o.Guard = new(LoopGuard)
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+}
+
+func (o *Options) ticks(n int) time.Duration { return time.Duration(n) * o.tick }
+
+// owner returns the name of this node in records. It is never empty.
+func (o *Options) owner() string { return cmp.Or(o.Node, "(standalone)") }
+
+func changeRecords(ctx context.Context, store model.RecordStore, c *model.RecordChange) error {
+	if len(c.Changes) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	return store.ChangeRecords(ctx, c)
+}

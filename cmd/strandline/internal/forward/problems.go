@@ -1,0 +1,60 @@
+package forward
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+const (
+	// reportedLag is the lag from which a destination is a Problem.
+	reportedLag = time.Minute
+	// reportedRejection is how long a rejection is a Problem.
+	reportedRejection = 10 * time.Minute
+)
+
+// Problem is a condition that needs an operator's attention.
+type Problem struct {
+	Text  string
+	Since time.Time
+}
+
+// lagStatus summarizes the records of a destination.
+type lagStatus struct {
+	since int64 // the minimum of cursor.Since
+	status
+}
+
+func (l *lagStatus) add(r record) {
+	if r.Since < l.since {
+		l.since = r.Since
+		l.Error = cmp.Or(r.Error, l.Error)
+	}
+	l.Error = cmp.Or(l.Error, r.Error)
+	if r.Rejected > l.Rejected {
+		l.Rejected = r.Rejected
+		l.Rejection = r.Rejection
+	}
+}
+
+// Problems returns the problems of all destinations, including those that other nodes have recorded.
+func (f *Forwarder) Problems() (problems []Problem) {
+	now := f.o.Now()
+	for _, d := range *f.destinations.Load() {
+		l := d.lag.Load()
+		if l == nil {
+			continue
+		}
+		if since := time.UnixMilli(l.since); now.Sub(since) >= reportedLag {
+			text := fmt.Sprintf("Remote write to %s is behind by %v.", d.Name, now.Sub(since).Round(time.Second))
+			if l.Error != "" {
+				text += fmt.Sprintf(" The last error was: %s.", l.Error)
+			}
+			problems = append(problems, Problem{text, since})
+		}
+		if at := time.UnixMilli(l.Rejected); now.Sub(at) < reportedRejection {
+			problems = append(problems, Problem{fmt.Sprintf("Remote write to %s has rejected samples, which are not sent again: %s.", d.Name, l.Rejection), at})
+		}
+	}
+	return problems
+}

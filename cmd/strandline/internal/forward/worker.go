@@ -1,0 +1,208 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// These are in milliseconds.
+const (
+	// sliceWidth is the time range that is read for all series before the cursor advances.
+	sliceWidth = 15 * 60 * 1000
+	// historySliceWidth replaces it for samples that were already old when they were written, as in an import.
+	historySliceWidth = 6 * 60 * 60 * 1000
+	// maxSkew is how far a shard may be ahead of the slowest one when it begins a slice.
+	maxSkew = 30 * 60 * 1000
+)
+
+// errNotEmpty ends the read of a slice that is too wide to be sent.
+var errNotEmpty = errors.New("the time range has samples")
+
+// worker sends one shard to one destination until it is stopped or fails.
+type worker struct {
+	d         *destination
+	tail      *shard.Tail
+	relabeler *relabeler
+
+	stopping chan struct{}
+	cancel   context.CancelCauseFunc
+	done     chan struct{}
+	err      error // valid after done is closed
+
+	// Only the worker's goroutine uses these.
+	indexTime int64  // when the tail was last restarted
+	skipWidth uint64 // of the next slice, while slices are empty
+
+	mu struct {
+		sync.Mutex
+		cursor     cursor
+		progressed bool // a step has succeeded
+	}
+}
+
+// startWorker takes ownership of the tail.
+func startWorker(d *destination, tail *shard.Tail, c cursor, cacheBytes int) *worker {
+	w := &worker{d: d, tail: tail, stopping: make(chan struct{}), done: make(chan struct{})}
+	w.relabeler = newRelabeler(d.external, d.Config.WriteRelabelConfigs, cacheBytes)
+	w.mu.cursor = c
+	ctx, cancel := context.WithCancelCause(context.Background())
+	w.cancel = cancel
+	go func() {
+		defer close(w.done)
+		defer cancel(nil)
+		defer tail.Close()
+		w.err = w.run(ctx)
+		if ctx.Err() != nil {
+			w.err = context.Cause(ctx)
+		}
+	}()
+	return w
+}
+
+// stop lets the worker send what is left, so that the next owner repeats as little as possible. It does not wait, and
+// must not be called concurrently.
+func (w *worker) stop() {
+	if !isClosed(w.stopping) {
+		close(w.stopping)
+		time.AfterFunc(w.d.o.ticks(graceTicks), func() { w.cancel(nil) })
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func (w *worker) progress() (c cursor, progressed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.cursor, w.mu.progressed
+}
+
+// checkpoint returns the cursor at the replica's current index. Saving that cursor during an outage keeps it precise,
+// because a replica that restarts no longer knows the time ranges of individual entries.
+func (w *worker) checkpoint() cursor {
+	c, _ := w.progress()
+	index, written, err := w.tail.Written(c.Index)
+	if err != nil { // the next tail determines them
+		return c
+	}
+	return c.extend(index, written)
+}
+
+func (w *worker) advance(c cursor, progressed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.cursor = c
+	w.mu.progressed = w.mu.progressed || progressed
+}
+
+func (w *worker) run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		isLast := isClosed(w.stopping)
+		pause, err := w.step(ctx)
+		if err != nil && !errors.Is(err, shard.ErrTailOverflow) {
+			return err
+		}
+		if pause == 0 {
+			continue
+		}
+		if isLast {
+			return nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-w.tail.Filling():
+		case <-w.stopping:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// step sends the oldest undelivered samples, and returns how long to wait for more.
+func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
+	c, _ := w.progress()
+	if w.tail.Overflowed() {
+		w.indexTime = w.d.o.Now().UnixMilli()
+		index, written, err := w.tail.Restart(c.Index)
+		if err != nil {
+			return 0, err
+		}
+		c = c.extend(index, written).updateSince(w.indexTime)
+		w.advance(c, false)
+	}
+	if c.Since-maxSkew > w.d.slowest.Load() {
+		return w.d.o.tick, nil
+	}
+	if len(c.Pending) > 0 {
+		return 0, w.sendSlice(ctx, c)
+	}
+	if err := w.sendTail(ctx, c); err != nil {
+		return 0, err
+	}
+	return w.d.sendInterval, nil
+}
+
+func (w *worker) sendTail(ctx context.Context, c cursor) error {
+	err := w.d.transmit(ctx, w.relabeler, func(emit func(*model.Batch) error) (err error) {
+		c.Since = w.d.o.Now().UnixMilli()
+		c.Index, err = w.tail.Next(emit)
+		return err
+	})
+	if err == nil {
+		c.After = c.Index
+		w.advance(c, true)
+	}
+	return err
+}
+
+// sendSlice sends the beginning of the first pending range. A range can span centuries without samples, so the
+// width doubles after an empty slice. A widened slice is only examined, and is halved if it has samples.
+func (w *worker) sendSlice(ctx context.Context, c cursor) error {
+	slice := c.Pending[0]
+	normal := uint64(sliceWidth)
+	if slice.MinT < c.Since-historySliceWidth {
+		normal = historySliceWidth
+	}
+	width := max(normal, w.skipWidth)
+	if distance(slice.MinT, slice.MaxT) >= width {
+		slice.MaxT = slice.MinT + int64(width-1)
+	}
+	isWide := distance(slice.MinT, slice.MaxT) >= normal
+	isEmpty := true
+	err := w.d.transmit(ctx, w.relabeler, func(emit func(*model.Batch) error) error {
+		ctx, read := w.d.o.Budget.Hold(ctx, budget.Request{Client: "remote write", What: w.d.Name})
+		defer read.Close()
+		return w.tail.Read(ctx, c.After, slice, func(b *model.Batch) error {
+			isEmpty = false
+			if isWide {
+				return errNotEmpty
+			}
+			return emit(b)
+		})
+	})
+	if errors.Is(err, errNotEmpty) {
+		w.skipWidth = distance(slice.MinT, slice.MaxT) / 2
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	w.skipWidth = 0
+	if isEmpty {
+		w.skipWidth = min(2*width, 1<<62)
+	}
+	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime), !isEmpty)
+	return nil
+}
