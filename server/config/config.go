@@ -44,6 +44,7 @@ type Config struct {
 	SelfScrapeInterval                                time.Duration
 
 	ConfigFile        string // the setting config.file; see WithPrometheusFile
+	RemoteWrite       bool   // the remote_write section of ConfigFile applies
 	ScrapeConfig      string
 	ScrapeTargets     []string
 	ScrapeMemoryBytes int64 // 0: automatic
@@ -113,6 +114,7 @@ type Config struct {
 	sources        map[string]source // by name; 0 if a setting was not given
 	retentionLines []int             // the line of each retention rule in the file
 	alerting       map[string]string // PrometheusFile.Alerting
+	remoteWrite    map[string]string // PrometheusFile.RemoteWrite
 	ignored        []string          // see Ignored
 }
 
@@ -225,6 +227,9 @@ func (c *Config) Warnings() []string {
 	if c.Isolated {
 		warnings = append(warnings, IsolatedWarning)
 	}
+	if c.RemoteWrite && len(c.remoteWrite) == 0 {
+		warnings = append(warnings, "remote-write is set, but no samples are forwarded; pass a file that has a remote_write section with config.file")
+	}
 	if c.LacksSelfAlerts() {
 		warnings = append(warnings, SelfAlertsWarning)
 	}
@@ -273,6 +278,7 @@ func (c *Config) InForce(now *Config) *Config {
 	}
 	// Labels and paths from config.file can contain commas, so they cannot be parsed from their text.
 	out.RuleFiles, out.ExternalLabels, out.alerting, out.ignored = now.RuleFiles, now.ExternalLabels, now.alerting, now.ignored
+	out.remoteWrite = now.remoteWrite
 	return &out
 }
 

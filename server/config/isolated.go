@@ -8,6 +8,7 @@ const IsolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, a
 // and alert subscriptions are not settings, so the server must check Isolated for those.
 func (c *Config) isolate() {
 	c.ConfigFile = ""
+	c.RemoteWrite = false
 	c.ScrapeConfig = ""
 	c.ScrapeTargets = nil
 	c.SelfScrapeInterval = 0

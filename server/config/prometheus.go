@@ -22,6 +22,8 @@ type PrometheusFile struct {
 	OTLP *promconfig.OTLPConfig
 	// Alerting has the contents of each block of the alerting section by name, for Config.Shared.
 	Alerting map[string]string
+	// RemoteWrite has the contents of each entry of remote_write by name, for Config.Shared. They can include secrets.
+	RemoteWrite map[string]string
 	// Ignored has a message for each part of the file that has no effect.
 	Ignored []string
 }
@@ -34,6 +36,7 @@ func (c *Config) WithPrometheusFile(f *PrometheusFile) *Config {
 	}
 	out := *c
 	out.values, out.alerting, out.ignored = maps.Clone(c.values), f.Alerting, slices.Clone(f.Ignored)
+	out.remoteWrite = f.RemoteWrite
 	overridden := func(key, setting string) {
 		out.ignored = append(out.ignored, fmt.Sprintf("%s: %s is ignored because the %s setting has a different value; remove one of them", c.ConfigFile, key, setting))
 	}

@@ -51,6 +51,7 @@ func topic(name string, settings []Setting) []Setting {
 func serving() []Setting {
 	return []Setting{
 		{Name: "config.file", Type: "path", Reloadable: true, Help: "Prometheus configuration file whose scrape jobs, rule files, alerting section, external labels and evaluation settings the server applies. Cannot be combined with scrape-config.", set: file(func(c *Config) *string { return &c.ConfigFile }, true)},
+		{Name: "remote-write", Type: "bool", Default: "false", Reloadable: true, Switch: true, Help: "Send samples to the receivers in the `remote_write` section of config.file. By default, that section is ignored.", set: boolean(func(c *Config) *bool { return &c.RemoteWrite })},
 		{Name: "data", Type: "path", Default: "./data", Help: "Data directory.", set: file(func(c *Config) *string { return &c.Data }, false)},
 		{Name: "listen", Type: "host:port", Default: "127.0.0.1:9595", Help: "Address on which the HTTP server listens.", set: hostPort(func(c *Config) *string { return &c.Listen })},
 		{Name: "log-level", Type: "string", Default: "info", Help: "Minimum severity of log messages: debug, info, warn or error.", Reloadable: true, set: level(func(c *Config) *string { return &c.LogLevel })},

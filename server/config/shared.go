@@ -75,6 +75,9 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"tenant-limits":            c.sharedTenantLimits(),
 		"max-future":               sharedDuration(c.MaxFuture),
 
+		// Forwarding.
+		"remote-write": c.sharedRemoteWrite(),
+
 		// Kubernetes.
 		"kubernetes-objects":            leaderTask(sharedScalar(c.Kubernetes.Objects), c.Kubernetes.Objects),
 		"kubernetes-namespaces":         sharedSet(c.Kubernetes.Namespaces),
@@ -159,6 +162,13 @@ func sharedSet(list []string) SharedValue { return sharedScalar(joinSet(list)) }
 // sharedItems is for a list of named items whose order has no effect.
 func sharedItems(items map[string]string, noun string) SharedValue {
 	return SharedValue{Summary: countOf(len(items), noun), Contents: fmt.Sprintf("%q", items), Items: items}
+}
+
+func (c *Config) sharedRemoteWrite() SharedValue {
+	if !c.RemoteWrite {
+		return sharedScalar(false)
+	}
+	return sharedItems(c.remoteWrite, "destination")
 }
 
 func (c *Config) sharedUsers() SharedValue {

@@ -130,6 +130,8 @@ func TestSharedValues(t *testing.T) {
 		"session-length":      {"60m", "1h", "2h", "1h", ""},
 		"oidc-session-length": {"60m", "1h", "2h", "1h", ""},
 
+		"remote-write": {"true", "TRUE", "false", "no destinations", ""},
+
 		"kubernetes-objects":            {"true", "TRUE", "false", "true", ""},
 		"kubernetes-namespaces":         {"b,a", "[a, b]", "a", "a,b", ""},
 		"kubernetes-selector":           {"a=b", "'a=b'", "a=c", "a=b", ""},

@@ -40,7 +40,7 @@ remote_write: [{url: "http://u:hunter2@example.invalid"}]
 	require.Equal(t, map[string]string{"region": "eu-1", "list": "a,$b"}, inEffect.ExternalLabels.Map())
 	require.Equal(t, 7*time.Second, inEffect.RuleInterval)
 	require.Contains(t, inEffect.YAML(), "rule-interval: '7s'")
-	require.Regexp(t, `^.*remote_write is not supported.*\n.*TEST_UNSET is not set\n.*no file matches ".*missing.yml"$`, strings.Join(inEffect.Warnings(), "\n"))
+	require.Regexp(t, `^.*remote_write is ignored.*\n.*TEST_UNSET is not set\n.*no file matches ".*missing.yml"$`, strings.Join(inEffect.Warnings(), "\n"))
 
 	s = load("rule-interval: 1m\nrule-query-offset: 3s\nexternal-labels: region=us,zone=a\nrule-files: [DIR/a.yml, DIR/b.yml]")
 	require.Len(t, s.groups, 2)
@@ -139,7 +139,7 @@ alerting:
 	}
 	awaitAlert("/setting-first", `"site":"first"`)
 	awaitAlert("/file-first", `"site":"first","via":"file"`)
-	require.Contains(t, get("/api/v1/notifications"), "remote_write is not supported and is ignored")
+	require.Contains(t, get("/api/v1/notifications"), "remote_write is ignored")
 
 	configure("second", "unknown: 1")
 	res, _ := f.request("POST", "/-/reload", "")

@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server"
@@ -38,6 +39,7 @@ type frontend struct {
 	ingest     *ingest.Handler
 	otlp       *otlp.Handler
 	drops      *waste.DropWatcher
+	loops      forward.LoopGuard
 }
 
 // listen creates the HTTP server and starts serving.
@@ -139,7 +141,8 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
-		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
+		ForwardChecker: &f.loops,
+		Influx:         ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err

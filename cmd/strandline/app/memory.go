@@ -35,6 +35,7 @@ type memoryBounds struct {
 
 	indexCache, queryCache, dashboardCache, relabelCache int64
 	objectBuffers, kafka, cluster, backup                int64
+	remoteWrite                                          int64
 
 	maxSeries int // 0: no limit
 }
@@ -61,6 +62,7 @@ func boundMemory(c *config.Config, limit int64) memoryBounds {
 		kafka:          min(160<<20, limit/8) + 5*max(0, c.MaxBodyBytes-32<<20), // which raises the maximum size of a record batch
 		cluster:        min(144<<20, limit/8),
 		backup:         min(128<<20, limit/8),
+		remoteWrite:    min(128<<20, limit/32),
 		maxSeries:      c.MaxSeries,
 	}
 	if m.limited() {

@@ -36,7 +36,8 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	watchCertificates(standalone.registry, slog.New(slog.DiscardHandler), writeCertificate(t, time.Now()))()
 
 	all, kinds := standalone.describeMetrics(), map[string]string{}
-	kinds["strandline_cluster_node_unhealthy"] = "gauge" // absent while all nodes are healthy
+	kinds["strandline_cluster_node_unhealthy"] = "gauge"   // absent while all nodes are healthy
+	kinds["strandline_remote_write_lag_seconds"] = "gauge" // absent without a destination
 	for _, name := range []string{"strandline_memory_pool_used_bytes", "strandline_memory_pool_limit_bytes"} {
 		kinds[name] = "gauge" // absent without a memory limit
 	}

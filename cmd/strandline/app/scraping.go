@@ -12,7 +12,7 @@ import (
 
 // loadScrapeConfig reads config.file or scrape-config, and adds the targets of the scrape setting.
 func loadScrapeConfig(c *config.Config) (*scraper.Config, error) {
-	return scraper.Load(scraper.Sources{File: cmp.Or(c.ConfigFile, c.ScrapeConfig), Whole: c.ConfigFile != "",
+	return scraper.Load(scraper.Sources{File: cmp.Or(c.ConfigFile, c.ScrapeConfig), Whole: c.ConfigFile != "", RemoteWrite: c.RemoteWrite,
 		Targets: c.ScrapeTargets, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != ""})
 }
 

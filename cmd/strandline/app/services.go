@@ -32,6 +32,7 @@ type services struct {
 	scraper       scrapeFeature
 	tenants       tenantFeature
 	kafka         kafkaFeature
+	remoteWrite   remoteWriteFeature
 	api           prometheusFeature
 	waste         wasteFeature
 	values        valuesFeature
@@ -55,6 +56,7 @@ func (s *services) features() []feature {
 		&s.scraper,
 		&s.tenants,
 		&s.kafka,
+		&s.remoteWrite,
 		&s.api,
 		&s.waste,
 		&s.values,

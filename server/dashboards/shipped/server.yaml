@@ -140,6 +140,30 @@ rows:
       legend: '{{node}} {{instance}}: blocks'
     - expr: sum by (node, instance) (strandline_log_damaged_total{instance=~"$instance"})
       legend: '{{node}} {{instance}}: WAL'
+- title: Remote write
+  panels:
+  - title: Remote write lag
+    type: graph
+    unit: seconds
+    width: 8
+    description: Time since the oldest unsent sample was written. It is empty unless the remote-write setting is enabled.
+    queries:
+    - expr: max by (destination) (strandline_remote_write_lag_seconds{instance=~"$instance"})
+      legend: '{{destination}}'
+  - title: Forwarded samples
+    type: graph
+    unit: samples/s
+    width: 8
+    queries:
+    - expr: sum by (destination) (rate(strandline_remote_write_samples_total{instance=~"$instance"}[$__rate_interval]))
+      legend: '{{destination}}'
+  - title: Samples rejected by destinations
+    type: graph
+    unit: samples/s
+    width: 8
+    queries:
+    - expr: sum by (destination) (rate(strandline_remote_write_rejected_samples_total{instance=~"$instance"}[$__rate_interval]))
+      legend: '{{destination}}'
 - title: Process
   panels:
   - title: CPU usage

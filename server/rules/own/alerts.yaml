@@ -157,6 +157,19 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
       description: The web UI and the server log show an offset and the error. For invalid records, check the format in kafka-topics. For deleted records, increase the retention of the topic.
+  - alert: StrandlineRemoteWriteBehind
+    expr: max without (instance, node) (strandline_remote_write_lag_seconds) > 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Remote write to {{ $labels.destination }} is behind by {{ $value | humanizeDuration }}.
+      description: The Cluster page of the web UI shows the last error. The samples are sent later, unless retention or downsampling removes them first. See `strandline manual remote-write`.
+  - alert: StrandlineRemoteWriteRejected
+    expr: sum without (instance, node) (rate(strandline_remote_write_rejected_samples_total[10m])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: The remote write destination {{ $labels.destination }} has rejected samples, which are not sent again.
+      description: The Cluster page of the web UI and the server log show the reason. See `strandline manual remote-write`.
   - alert: StrandlineSeriesLimitNear
     expr: strandline_series_limit_used_ratio >= 0.8
     for: 10m

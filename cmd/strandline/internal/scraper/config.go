@@ -51,6 +51,7 @@ const (
 type Sources struct {
 	File         string   // path of a Prometheus configuration file; optional
 	Whole        bool     // File is config.file, whose rule and alerting sections also apply
+	RemoteWrite  bool     // the remote_write section also applies; requires Whole
 	Targets      []string // additional targets, as host:port
 	MaxBodyBytes int64    // body_size_limit of jobs that do not set one
 	Clustered    bool     // the server is a cluster node
@@ -65,6 +66,8 @@ type Config struct {
 	FileJobs map[string]string
 	// Settings has the parts of the file that correspond to settings. It is nil unless Sources.Whole is set.
 	Settings *serverconfig.PrometheusFile
+	// RemoteWrite is empty unless Sources.RemoteWrite is set.
+	RemoteWrite []RemoteWrite
 	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.
 	PendingObjects []Pending
 
@@ -213,7 +216,7 @@ func (c *Config) reportIgnored(path string, text []byte, sections map[string]any
 	advice := map[string]string{
 		"alerting":                      wholeFile,
 		"rule_files":                    wholeFile,
-		"remote_write":                  "scraped samples are only stored, not forwarded",
+		"remote_write":                  wholeFile,
 		"remote_read":                   "queries read only Strandline's own storage",
 		"storage":                       "use retention and the other storage settings",
 		"tracing":                       "use the traces-url setting",

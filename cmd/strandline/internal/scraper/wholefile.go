@@ -51,6 +51,9 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 		}
 		c.Settings.OTLP = f.OTLP
 	}
+	if err := c.loadRemoteWrite(path, text); err != nil {
+		return fmt.Errorf("%s: remote_write: %w", path, err)
+	}
 	c.Settings.ExternalLabels = c.expandExternalLabels(path)
 	for _, pattern := range f.RuleFiles {
 		pattern = commonconfig.JoinDir(filepath.Dir(path), pattern)
