@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -33,7 +34,7 @@ func TestShippedDashboards(t *testing.T) {
 		if err := os.WriteFile(config, []byte(objectives), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := serve(t, t.TempDir(), "--config", config, "--self-scrape-interval=1s")
+		s := serve(t, t.TempDir(), append(remoteWriteFlags(t, http.StatusNoContent), "--config", config, "--self-scrape-interval=1s")...)
 		target := freeAddr(t)
 		awaitReady(t, start(t, exporter, "--web.listen-address="+target), "http://"+target+"/metrics")
 		runPrometheus(t, prom, target, s.base, "prometheus.WriteRequest")

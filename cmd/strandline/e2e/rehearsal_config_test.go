@@ -69,7 +69,8 @@ func (d *deployment) writeConfiguration() {
 global: {scrape_interval: 5s, scrape_timeout: 5s}
 scrape_configs:
 - {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
-`, d.targets.discoveryURL))
+remote_write: [{name: standby, url: %q, protobuf_message: io.prometheus.write.v2.Request}]
+`, d.targets.discoveryURL, d.standby.writeURL))
 
 	hash, err := bcrypt.GenerateFromPassword([]byte(rehearsalPassword), bcrypt.MinCost)
 	require.NoError(d.t, err)
@@ -87,7 +88,8 @@ scrape_configs:
 		{"min-free-bytes", "64MiB"},
 		{"self-scrape-interval", "5s"},
 		{"self-alerts", "true"},
-		{"scrape-config", filepath.Join(d.dir, "scrape.yml")},
+		{"config.file", filepath.Join(d.dir, "scrape.yml")},
+		{"remote-write", "true"},
 		{"rule-files", filepath.Join(d.dir, "rules.yml")},
 		{"rule-interval", "2s"},
 		{"alertmanagers", d.alerts.url},

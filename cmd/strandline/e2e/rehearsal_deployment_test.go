@@ -40,6 +40,7 @@ type deployment struct {
 	ingress        *ingress
 	targets        *targetFleet
 	alerts         *alertLedger
+	standby        *standbyServer
 	bucket         *s3test.Server
 	bucketEndpoint string // as the nodes reach it
 
@@ -72,6 +73,7 @@ func deploy(t *testing.T) *deployment {
 	d.bucketEndpoint = d.publish(forwardTo(t, d.bucket.Endpoint(), http.DefaultTransport)).URL
 	d.alerts = startAlertLedger(d)
 	d.targets = startTargetFleet(d)
+	d.standby = startStandby(d)
 	d.createCertificates()
 	d.ingress = startIngress(d)
 	d.writeConfiguration()

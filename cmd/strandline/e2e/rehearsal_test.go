@@ -42,7 +42,8 @@ func TestRehearsal(t *testing.T) {
 	order := rand.New(rand.NewPCG(*rehearsalSeed, 0))
 	aim := rand.New(rand.NewPCG(*rehearsalSeed, 1))
 	for {
-		for _, overlapping := range scheduleFaults(order, faults) {
+		for i, overlapping := range scheduleFaults(order, faults) {
+			r.standby.unreachable.Store(i%3 == 1)
 			r.play(aim, overlapping)
 		}
 		if !*soak || time.Since(r.started) > time.Hour {
@@ -51,6 +52,7 @@ func TestRehearsal(t *testing.T) {
 	}
 
 	r.logf("checking the ledgers")
+	r.standby.unreachable.Store(false)
 	r.awaitService(r.nodes)
 	r.alerts.endConditions()
 	r.deltas.stop()
@@ -62,6 +64,7 @@ func TestRehearsal(t *testing.T) {
 	r.samples.checkCluster()
 	r.deltas.check()
 	r.samples.checkBackup()
+	r.samples.checkStandby()
 	r.await("the resolution of all alerts", r.alerts.allResolved)
 	for _, n := range r.nodes {
 		r.stop(n)

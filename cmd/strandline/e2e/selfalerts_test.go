@@ -19,9 +19,9 @@ func TestSelfAlerts(t *testing.T) {
 	tls := certificates(t, "n1", "n2", "n3")
 	manager := newReceiver(t).URL
 	store := "file://" + t.TempDir()
-	kafka := newKafka(t).flags()
+	services := append(newKafka(t).flags(), remoteWriteFlags(t, http.StatusNoContent)...)
 	c := newTrio(t, func(name string) []string {
-		return append(selfScraping(append(tls(name), kafka...)...), "--self-alerts", "--alertmanagers", manager,
+		return append(selfScraping(append(tls(name), services...)...), "--self-alerts", "--alertmanagers", manager,
 			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly",
 			"--object-store-url", store, "--object-store-backup-keep=1d", "--object-store-tier-after=100y")
 	})
