@@ -19,6 +19,7 @@
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion
 //	go run ./bench write-path                           CPU time with relabeling rules and from Kafka, compared with plain HTTP
 //	go run ./bench otlp [--intervals N]                 CPU time of OTLP ingestion, and of rates over deltas
+//	go run ./bench forward [--series N]                 remote write: CPU time, delay, and catching up after an outage
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
 //	go run ./bench flood                                one user's latency while another overloads the server
 //	go run ./bench import                               migration of a Prometheus data directory, compared with vmctl
