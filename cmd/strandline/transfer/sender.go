@@ -13,9 +13,8 @@ import (
 	"time"
 
 	"github.com/golang/snappy"
-	"github.com/prometheus/prometheus/prompb"
 
-	"github.com/strandline-db/strandline/server/remote"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -64,12 +63,10 @@ type Sender struct {
 
 // lane is one way to the server, which takes some of the series.
 type lane struct {
-	now request
-	key []byte // of the series under construction
-	// series is the series under construction; empty: none is.
-	series  []byte
+	encoder remotewrite.Encoder
+	now     request // without its message, which is in the encoder
+	key     []byte  // of the encoder's current series; empty if there is none
 	out     chan request
-	symbols uint64 // number of symbols in a remote write 2.0 request
 }
 
 // request is a remote-write message.
@@ -88,6 +85,7 @@ func NewSender(ctx context.Context, o Options) *Sender {
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for range o.Lanes {
 		l := &lane{out: make(chan request)}
+		l.encoder.Reset(remotewrite.V1)
 		s.lanes = append(s.lanes, l)
 		s.ended.Go(func() { s.deliver(l.out) })
 	}
@@ -160,11 +158,10 @@ func (s *Sender) Send(b *model.Batch) error {
 	}
 	l := s.lanes[0]
 	for i := range b.Metadata {
-		err := s.useVersion(l, false)
-		if err != nil {
+		if err := s.useVersion(l, remotewrite.V1); err != nil {
 			return err
 		}
-		if l.now.message, err = remote.AppendMetadata(l.now.message, &b.Metadata[i]); err != nil {
+		if err := l.encoder.AddMetadata(&b.Metadata[i]); err != nil {
 			return err
 		}
 		if err := s.handFull(l); err != nil {
@@ -177,24 +174,20 @@ func (s *Sender) Send(b *model.Batch) error {
 func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error {
 	// Only the response to a 2.0 request shows whether the receiver has understood the summaries.
 	if hasStartTimestamps(b, x) || slices.ContainsFunc(b.Exemplars[x.EFrom:x.ETo], model.Exemplar.IsSummary) {
-		if err := s.useVersion(l, true); err != nil {
+		if err := s.useVersion(l, remotewrite.V2); err != nil {
 			return err
 		}
 	}
 	for k := x.From; k < x.To; k++ {
 		l.begin(x.Key)
-		if len(b.ST) > 0 && b.ST[k] != 0 {
-			l.series = appendSampleV2(l.series, b.ST[k], b.T[k], b.V[k])
-		} else {
-			l.series = remote.AppendSample(l.series, b.T[k], b.V[k]) // the same in both versions
-		}
+		l.encoder.AddSample(b.T[k], b.StartAt(k), b.V[k])
 		if err := s.count(l); err != nil {
 			return err
 		}
 	}
-	for k := x.HFrom; k < x.HTo; k++ {
+	for _, h := range b.Hist[x.HFrom:x.HTo] {
 		l.begin(x.Key)
-		if err := l.addHistogram(&b.Hist[k]); err != nil {
+		if err := l.encoder.AddHistogram(h); err != nil {
 			return err
 		}
 		if err := s.count(l); err != nil {
@@ -203,13 +196,11 @@ func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error
 	}
 	for k := x.EFrom; k < x.ETo; k++ {
 		if e := b.Exemplars[k]; e.IsSummary() {
-			l.now.summaries, l.now.samples = true, l.now.samples+len(e.Summary().T)
+			l.now.summaries = true
+			l.now.samples += len(e.Summary().T)
 		}
-		if l.begin(x.Key); l.now.v2 {
-			l.addExemplarV2(&b.Exemplars[k])
-		} else {
-			l.series = remote.AppendExemplar(l.series, &b.Exemplars[k])
-		}
+		l.begin(x.Key)
+		l.encoder.AddExemplar(&b.Exemplars[k])
 		if err := s.handFull(l); err != nil {
 			return err
 		}
@@ -217,54 +208,34 @@ func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error
 	return nil
 }
 
+func hasStartTimestamps(b *model.Batch, x *model.BatchSeries) bool {
+	return len(b.ST) > 0 && slices.ContainsFunc(b.ST[x.From:x.To], func(st int64) bool { return st != 0 }) ||
+		slices.ContainsFunc(b.Hist[x.HFrom:x.HTo], func(h model.HistogramSample) bool { return h.ST != 0 })
+}
+
 // useVersion selects the lane's protocol version, after sending what it holds in the other one.
-func (s *Sender) useVersion(l *lane, v2 bool) error {
-	if l.now.v2 == v2 {
+func (s *Sender) useVersion(l *lane, p remotewrite.Protocol) error {
+	if l.encoder.Protocol() == p {
 		return nil
 	}
 	err := s.hand(l)
-	l.now.v2 = v2
+	l.reset(p)
 	return err
 }
 
-func (l *lane) addHistogram(h *model.HistogramSample) (err error) {
-	var p prompb.Histogram
-	switch {
-	case l.now.v2:
-		return l.addHistogramV2(h)
-	case h.H != nil:
-		p = prompb.FromIntHistogram(h.T, h.H)
-	default:
-		p = prompb.FromFloatHistogram(h.T, h.FH)
-	}
-	l.series, err = remote.AppendHistogram(l.series, &p)
-	return err
+// reset begins an empty request.
+func (l *lane) reset(p remotewrite.Protocol) {
+	l.encoder.Reset(p)
+	l.now = request{v2: p == remotewrite.V2}
+	l.key = l.key[:0]
 }
 
-// begin makes the series of the key the one under construction.
+// begin makes the series with a key the encoder's current one.
 func (l *lane) begin(key []byte) {
-	if len(l.series) > 0 && bytes.Equal(l.key, key) {
-		return
+	if len(l.key) == 0 || !bytes.Equal(l.key, key) {
+		l.key = append(l.key[:0], key...)
+		l.encoder.BeginSeries(key)
 	}
-	l.end()
-	if l.key = append(l.key[:0], key...); l.now.v2 {
-		l.series = l.appendLabelRefs(l.series, key)
-	} else {
-		l.series = append(l.series, key...)
-	}
-}
-
-// end moves the series under construction into the request.
-func (l *lane) end() {
-	if len(l.series) == 0 {
-		return
-	}
-	field := fieldSeriesV1
-	if l.now.v2 {
-		field = fieldSeriesV2
-	}
-	l.now.message = appendField(l.now.message, field, l.series)
-	l.series = l.series[:0]
 }
 
 // count counts a sample, and sends the request when it has enough.
@@ -275,7 +246,7 @@ func (s *Sender) count(l *lane) error {
 
 // handFull sends the request if it has enough.
 func (s *Sender) handFull(l *lane) error {
-	if l.now.samples < requestSamples && len(l.now.message)+len(l.series) < requestBytes {
+	if l.now.samples < requestSamples && l.encoder.Size() < requestBytes {
 		return nil
 	}
 	return s.hand(l)
@@ -283,14 +254,15 @@ func (s *Sender) handFull(l *lane) error {
 
 // hand hands the request to the lane's goroutine.
 func (s *Sender) hand(l *lane) error {
-	l.end()
-	if len(l.now.message) == 0 {
+	if l.encoder.Size() == 0 {
 		return nil
 	}
+	r := l.now
+	r.message = bytes.Clone(l.encoder.Finish())
+	l.reset(l.encoder.Protocol())
 	s.sent.Add(1)
 	select {
-	case l.out <- l.now:
-		l.now, l.symbols = request{message: make([]byte, 0, cap(l.now.message)), v2: l.now.v2}, 0
+	case l.out <- r:
 		return nil
 	case <-s.ctx.Done():
 		s.sent.Done()

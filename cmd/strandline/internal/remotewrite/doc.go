@@ -2,6 +2,7 @@
 //
 // A Sender divides a batch into requests (request.go), encodes them (encode.go), retries them (post.go), and
 // reports what the receiver stored, what it rejected, and what the protocol cannot represent (sender.go).
+// Package transfer, which writes only to Strandline, uses the Encoder directly.
 //
 // # Protocol negotiation
 //

@@ -27,32 +27,140 @@ const (
 	fieldExemplarV2   protowire.Number = 2 // the value of Exemplar; the timestamp is the next field
 )
 
-// encoder has the reusable buffers for encoding a request. The zero value is ready to use.
-type encoder struct {
-	message, compressed []byte
-	series, item, refs  []byte
-	allSeries           []byte            // of a 2.0 request, in which they follow the symbols
-	symbols             map[string]uint64 // of a 2.0 request
+// Encoder builds one remote write message at a time, and reuses its buffers. It copies all arguments. The zero value
+// is an empty 2.0 message. An Encoder is not safe for concurrent use.
+type Encoder struct {
+	protocol   Protocol
+	message    []byte            // in 2.0, only the symbols
+	allSeries  []byte            // in 2.0, the completed series
+	series     []byte            // the current one; empty if there is none
+	symbols    map[string]uint64 // of a 2.0 message
+	labelBytes int               // of the series of a 2.0 message, after a receiver has resolved their symbols
+
+	item, refs, compressed []byte // scratch
+}
+
+// Reset begins an empty message.
+func (e *Encoder) Reset(p Protocol) {
+	e.protocol = p
+	e.message = e.message[:0]
+	e.allSeries = e.allSeries[:0]
+	e.series = e.series[:0]
+	clear(e.symbols)
+	e.labelBytes = 0
+}
+
+// Protocol returns the version of the message.
+func (e *Encoder) Protocol() Protocol { return e.protocol }
+
+// Size returns the approximate number of bytes that a receiver needs for the message. It is 0 if the message is empty.
+func (e *Encoder) Size() int {
+	return len(e.message) + len(e.allSeries) + len(e.series) + e.labelBytes
+}
+
+// BeginSeries begins a TimeSeries. It must precede AddSample, AddHistogram and AddExemplar.
+func (e *Encoder) BeginSeries(key []byte) {
+	e.endSeries()
+	if e.protocol == V1 {
+		e.series = append(e.series, key...)
+		return
+	}
+	if e.symbols == nil {
+		e.symbols = map[string]uint64{}
+	}
+	e.symbol(nil) // the first symbol must be empty
+	e.series = e.appendLabelRefs(e.series, key)
+	e.labelBytes += len(key)
+}
+
+func (e *Encoder) endSeries() {
+	if len(e.series) == 0 {
+		return
+	}
+	if e.protocol == V1 {
+		e.message = appendField(e.message, fieldSeriesV1, e.series)
+	} else {
+		e.allSeries = appendField(e.allSeries, fieldSeriesV2, e.series)
+	}
+	e.series = e.series[:0]
+}
+
+// AddSample adds a float. Its start timestamp is 0 if it has none, and is omitted in 1.0.
+func (e *Encoder) AddSample(t, start int64, v float64) {
+	if e.protocol == V1 || start == 0 {
+		e.series = remote.AppendSample(e.series, t, v) // it is the same in both versions
+		return
+	}
+	e.item = appendPoint(e.item[:0], fieldValueV2, t, v)
+	e.item = appendTimestamp(e.item, fieldStartV2, start)
+	e.series = appendField(e.series, fieldSamplesV2, e.item)
+}
+
+// AddHistogram adds a native histogram.
+func (e *Encoder) AddHistogram(h model.HistogramSample) (err error) {
+	if e.protocol == V1 {
+		e.series, err = remote.AppendHistogram(e.series, histogramV1(h))
+		return err
+	}
+	item, err := histogramV2(h).Marshal()
+	if err != nil {
+		return err
+	}
+	e.series = appendField(e.series, fieldHistogramsV2, item)
+	return nil
+}
+
+// AddExemplar adds an exemplar, or a summary of downsampled data, which only Strandline accepts.
+func (e *Encoder) AddExemplar(x *model.Exemplar) {
+	if e.protocol == V1 {
+		e.series = remote.AppendExemplar(e.series, x)
+		return
+	}
+	e.item = e.appendLabelRefs(e.item[:0], x.Labels)
+	e.item = appendPoint(e.item, fieldExemplarV2, x.T, x.Value)
+	e.series = appendField(e.series, fieldExemplarsV2, e.item)
+	e.labelBytes += len(x.Labels)
+}
+
+// AddMetadata adds the metadata of a metric to a 1.0 message.
+func (e *Encoder) AddMetadata(m *model.Metadata) (err error) {
+	e.message, err = remote.AppendMetadata(e.message, m)
+	return err
+}
+
+// Finish returns the uncompressed message. It is valid until Reset, which must be the next call.
+func (e *Encoder) Finish() []byte {
+	e.endSeries()
+	e.message = append(e.message, e.allSeries...)
+	return e.message
 }
 
 // encode returns the compressed body of a request.
-func (e *encoder) encode(r *request, p Protocol) ([]byte, error) {
-	e.message = e.message[:0]
-	encode := e.encodeV2
-	if p == V1 {
-		encode = e.encodeV1
-	}
-	if err := encode(r); err != nil {
-		return nil, err
+func (e *Encoder) encode(r *request, p Protocol) ([]byte, error) {
+	e.Reset(p)
+	b := r.batch
+	for _, s := range r.series {
+		e.BeginSeries(s.Key)
+		for i := s.From; i < s.To; i++ {
+			e.AddSample(b.T[i], b.StartAt(i), b.V[i])
+		}
+		for _, h := range b.Hist[s.HFrom:s.HTo] {
+			if err := e.AddHistogram(h); err != nil {
+				return nil, err
+			}
+		}
+		for i := s.EFrom; i < s.ETo; i++ {
+			e.AddExemplar(&b.Exemplars[i])
+		}
 	}
 	return e.compress(), nil
 }
 
 // encodeMetadata returns the compressed body of a 1.0 request that has only metadata.
-func (e *encoder) encodeMetadata(list []model.Metadata) (_ []byte, err error) {
-	e.message = e.message[:0]
+func (e *Encoder) encodeMetadata(list []model.Metadata) ([]byte, error) {
+	e.Reset(V1)
 	for i := range list {
-		if e.message, err = remote.AppendMetadata(e.message, &list[i]); err != nil {
+		if err := e.AddMetadata(&list[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -60,67 +168,12 @@ func (e *encoder) encodeMetadata(list []model.Metadata) (_ []byte, err error) {
 }
 
 // compress returns a copy, because an HTTP transport may still read a request body after the response has arrived.
-func (e *encoder) compress() []byte {
-	e.compressed = snappy.Encode(e.compressed[:cap(e.compressed)], e.message)
+func (e *Encoder) compress() []byte {
+	e.compressed = snappy.Encode(e.compressed[:cap(e.compressed)], e.Finish())
 	return bytes.Clone(e.compressed)
 }
 
-func (e *encoder) encodeV1(r *request) (err error) {
-	b := r.batch
-	for _, s := range r.series {
-		e.series = append(e.series[:0], s.Key...)
-		for i := s.From; i < s.To; i++ {
-			e.series = remote.AppendSample(e.series, b.T[i], b.V[i])
-		}
-		for _, h := range b.Hist[s.HFrom:s.HTo] {
-			if e.series, err = remote.AppendHistogram(e.series, histogramV1(h)); err != nil {
-				return err
-			}
-		}
-		for i := s.EFrom; i < s.ETo; i++ {
-			e.series = remote.AppendExemplar(e.series, &b.Exemplars[i])
-		}
-		e.message = appendField(e.message, fieldSeriesV1, e.series)
-	}
-	return nil
-}
-
-func (e *encoder) encodeV2(r *request) error {
-	if e.symbols == nil {
-		e.symbols = map[string]uint64{}
-	}
-	defer clear(e.symbols)
-	e.symbol(nil) // the first symbol must be empty
-	e.allSeries = e.allSeries[:0]
-	b := r.batch
-	for _, s := range r.series {
-		e.series = e.appendLabelRefs(e.series[:0], s.Key)
-		for i := s.From; i < s.To; i++ {
-			e.item = appendPoint(e.item[:0], fieldValueV2, b.T[i], b.V[i])
-			if len(b.ST) > 0 && b.ST[i] != 0 {
-				e.item = appendTimestamp(e.item, fieldStartV2, b.ST[i])
-			}
-			e.series = appendField(e.series, fieldSamplesV2, e.item)
-		}
-		for _, h := range b.Hist[s.HFrom:s.HTo] {
-			item, err := histogramV2(h).Marshal()
-			if err != nil {
-				return err
-			}
-			e.series = appendField(e.series, fieldHistogramsV2, item)
-		}
-		for _, x := range b.Exemplars[s.EFrom:s.ETo] {
-			e.item = e.appendLabelRefs(e.item[:0], x.Labels)
-			e.item = appendPoint(e.item, fieldExemplarV2, x.T, x.Value)
-			e.series = appendField(e.series, fieldExemplarsV2, e.item)
-		}
-		e.allSeries = appendField(e.allSeries, fieldSeriesV2, e.series)
-	}
-	e.message = append(e.message, e.allSeries...)
-	return nil
-}
-
-func (e *encoder) appendLabelRefs(dst, key []byte) []byte {
+func (e *Encoder) appendLabelRefs(dst, key []byte) []byte {
 	e.refs = e.refs[:0]
 	for name, value, rest, ok := model.NextKeyLabel(key); ok; name, value, rest, ok = model.NextKeyLabel(rest) {
 		e.refs = protowire.AppendVarint(e.refs, e.symbol(name))
@@ -130,7 +183,7 @@ func (e *encoder) appendLabelRefs(dst, key []byte) []byte {
 }
 
 // symbol returns the reference of a string, and adds it to the message if it is new.
-func (e *encoder) symbol(s []byte) uint64 {
+func (e *Encoder) symbol(s []byte) uint64 {
 	ref, ok := e.symbols[string(s)]
 	if !ok {
 		ref = uint64(len(e.symbols))

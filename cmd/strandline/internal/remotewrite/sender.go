@@ -115,7 +115,7 @@ type Sender struct {
 func NewSender(o Options) *Sender {
 	o.EnsureDefaults()
 	s := &Sender{o: o}
-	s.encoders.New = func() any { return new(encoder) }
+	s.encoders.New = func() any { return new(Encoder) }
 	return s
 }
 
@@ -140,7 +140,7 @@ func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
 		return result, err
 	}
 	for list := range slices.Chunk(b.Metadata, s.o.MaxSamples) {
-		res, err := s.encodeAndPost(ctx, V1, func(e *encoder) ([]byte, error) { return e.encodeMetadata(list) })
+		res, err := s.encodeAndPost(ctx, V1, func(e *Encoder) ([]byte, error) { return e.encodeMetadata(list) })
 		if err != nil {
 			return result, err
 		}
@@ -170,7 +170,7 @@ func (s *Sender) sendSeries(ctx context.Context, b *model.Batch, series []model.
 // response that counts, and its version.
 func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol, error) {
 	send := func(p Protocol) (*response, error) {
-		return s.encodeAndPost(ctx, p, func(e *encoder) ([]byte, error) { return e.encode(r, p) })
+		return s.encodeAndPost(ctx, p, func(e *Encoder) ([]byte, error) { return e.encode(r, p) })
 	}
 	p := s.Protocol()
 	first, err := send(p)
@@ -193,8 +193,8 @@ func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol
 	return first, p, nil
 }
 
-func (s *Sender) encodeAndPost(ctx context.Context, p Protocol, encode func(*encoder) ([]byte, error)) (*response, error) {
-	e := s.encoders.Get().(*encoder)
+func (s *Sender) encodeAndPost(ctx context.Context, p Protocol, encode func(*Encoder) ([]byte, error)) (*response, error) {
+	e := s.encoders.Get().(*Encoder)
 	body, err := encode(e)
 	s.encoders.Put(e)
 	if err != nil {
