@@ -107,6 +107,9 @@ func (st *storage) startNewCluster() error {
 	if err := st.flushAllWith(st.ctx, firstConfiguration(st.identity.get().Members, 0, st.replicas.Len())); err != nil {
 		return err
 	}
+	if err := st.replicas.RecordRecovery(); err != nil {
+		return err
+	}
 	if err := errors.Join(st.replicas.Log().KeepQuarantined(), st.replicas.Log().ClearDoubt()); err != nil {
 		return err
 	}

@@ -93,6 +93,9 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if err == nil {
 		err = errors.Join(r.replaceDamaged(), r.discardCorruptBlocks(ctx))
 	}
+	if err == nil {
+		err = r.recordLogEnds()
+	}
 	if err := errors.Join(err, r.db.set.Close()); err != nil {
 		return nil, err
 	}
@@ -552,6 +555,15 @@ func (r *recovery) discardCorruptBlocks(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// recordLogEnds calls recordRecovery. The metadata must have been repaired.
+func (r *recovery) recordLogEnds() error {
+	meta, err := metastore.Open(r.db.opts.FS, r.db.dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(recordRecovery(meta, r.db.shards()), meta.Close())
 }
 
 // renewLog lets the log begin anew behind what the shards hold.

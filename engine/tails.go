@@ -1,8 +1,12 @@
 package engine
 
 import (
+	"encoding/json"
+	"fmt"
+	"math"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -13,6 +17,9 @@ import (
 //
 // Server only.
 const TailRecordPrefix = replicator.RecordPrefix + "tails/"
+
+// recoveredPrefix is the prefix of one record per recovery. Its value is a JSON array with the last log index of each shard.
+const recoveredPrefix = TailRecordPrefix + "recovered/"
 
 // maxTailStaleness is how far a replica may be behind its leader for Tails.Current. It outlasts an election.
 const maxTailStaleness = 15 * time.Second
@@ -41,3 +48,47 @@ func (t Tails) Current(i int) bool {
 
 // Open opens a Tail of one of the shards in Layout.
 func (t Tails) Open(i, maxBytes int) *shard.Tail { return t.db.shards()[i].OpenTail(maxBytes) }
+
+// RecoveredIndex returns the lowest index at which a recovery has ended a shard's log after the records had the revision
+// rev, or math.MaxUint64 if there was no recovery. The indexes above it may have been reused for other entries.
+func (t Tails) RecoveredIndex(i int, rev uint64) uint64 {
+	layout := t.Layout()
+	lowest := uint64(math.MaxUint64)
+	for _, r := range t.db.Records(recoveredPrefix) {
+		if r.Rev <= rev {
+			continue
+		}
+		var ends []uint64
+		if json.Unmarshal(r.Value, &ends) != nil || len(ends) < layout.Base {
+			return 0
+		}
+		ancestor := i
+		for ancestor >= len(ends) { // the recovery has also lost the split that created the shard
+			ancestor = layout.Parent(ancestor)
+		}
+		lowest = min(lowest, ends[ancestor])
+	}
+	return lowest
+}
+
+// RecordRecovery records the end of each shard's log for Tails.RecoveredIndex. Only a Committer that has not started
+// yet, and that is the only member, may call it, after Settle.
+func (r *Replicas) RecordRecovery() error { return recordRecovery(r.db.meta, r.db.shards()) }
+
+// recordRecovery changes nothing unless a record can refer to a log index.
+func recordRecovery(meta *metastore.Store, shards []*shard.Shard) error {
+	if len(meta.Records(TailRecordPrefix)) == 0 {
+		return nil
+	}
+	ends := make([]uint64, len(shards))
+	for i, s := range shards {
+		ends[i] = s.Applied()
+	}
+	value, err := json.Marshal(ends)
+	if err != nil {
+		return err
+	}
+	change := model.Change{Key: fmt.Sprint(recoveredPrefix, meta.Revision()), Value: value}
+	_, err = meta.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{change}}})
+	return err
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -44,8 +45,8 @@ func (h *head) setWriteHistory(history writeHistory) {
 //
 // Deletions and downsampled intervals are not returned. A batch is valid until the function that receives it returns.
 //
-// Methods fail with ErrTailReplaced after the replica has been split, replaced or removed. Written and LastSplit are
-// safe for concurrent use. The other methods must be called by one goroutine at a time.
+// Methods fail with ErrTailReplaced after the replica has been split, replaced or removed. Restart, Next, Read and
+// Overflowed must be called by one goroutine at a time. The other methods are safe for concurrent use.
 type Tail struct {
 	q         *querier
 	epoch     uint64
@@ -53,8 +54,11 @@ type Tail struct {
 	maxBytes  int
 	filling   chan struct{}
 
+	downsampled atomic.Int64 // see TakeDownsampled
+
 	// Apply changes these under the head's write lock, and the reader under its read lock.
 	buffer     []byte // see tailRecord
+	minT       int64  // no record in buffer is older
 	overflowed bool
 
 	spare []byte // the buffer that Next has decoded
@@ -90,6 +94,34 @@ func (t *Tail) Overflowed() bool {
 	return t.overflowed
 }
 
+// LoadedIndex returns the log index at which this process loaded the replica, or the shard that it was split from. Written
+// knows the earlier entries only from the blocks that still exist.
+func (t *Tail) LoadedIndex() uint64 {
+	defer t.q.hold().release()
+	return t.q.head.mu.written.after
+}
+
+// TailCutoffs are the times before which Tail.Read may no longer return samples, in milliseconds. math.MinInt64 means none.
+type TailCutoffs struct {
+	Retention    int64 `json:"retention"`    // for all series
+	Rules        int64 `json:"rules"`        // the latest cutoff of a retention rule
+	Downsampling int64 `json:"downsampling"` // the latest cutoff of a downsampling rule
+}
+
+// Cutoffs returns the cutoffs as of the last applied entry.
+func (t *Tail) Cutoffs() TailCutoffs {
+	state := t.q.head.state()
+	c := TailCutoffs{Retention: state.cut, Rules: state.retention.Current().Latest(), Downsampling: math.MinInt64}
+	for i := range state.dedups {
+		c.Downsampling = max(c.Downsampling, state.dedups[i].rules().Latest())
+	}
+	return c
+}
+
+// TakeDownsampled returns the number of samples that were written as downsampled data since the last call. A Tail
+// does not return them.
+func (t *Tail) TakeDownsampled() int64 { return t.downsampled.Swap(0) }
+
 // Written returns the last applied log index, and time ranges that cover all samples of the entries above after. The
 // ranges are in no order and may overlap. They are those of whole blocks for entries that this process has not applied.
 func (t *Tail) Written(after uint64) (index uint64, times []model.TimeRange, err error) {
@@ -101,6 +133,7 @@ func (t *Tail) Written(after uint64) (index uint64, times []model.TimeRange, err
 func (t *Tail) Restart(after uint64) (index uint64, times []model.TimeRange, err error) {
 	defer t.q.hold().release()
 	t.buffer = t.buffer[:0]
+	t.minT = math.MaxInt64
 	t.overflowed = false
 	return t.writtenLocked(after)
 }
@@ -151,6 +184,7 @@ func (t *Tail) swapBuffers() (index uint64, err error) {
 		return 0, ErrTailOverflow
 	}
 	t.buffer, t.spare = t.spare[:0], t.buffer
+	t.minT = math.MaxInt64
 	return h.mu.applied, nil
 }
 
@@ -218,12 +252,18 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 	})
 }
 
+// discardLocked removes a time range from the buffer. Writes wait for it, so it avoids the scan for the ranges of a backlog.
 func (t *Tail) discardLocked(within model.TimeRange) {
+	if t.overflowed || within.MaxT < t.minT {
+		return
+	}
 	kept := t.buffer[:0]
+	t.minT = math.MaxInt64
 	for r := newReader(t.buffer); len(r.B) > 0; {
 		rest := r.B
 		if x := r.tailRecord(); x.t < within.MinT || x.t > within.MaxT {
 			kept = append(kept, rest[:len(rest)-len(r.B)]...)
+			t.minT = min(t.minT, x.t)
 		}
 	}
 	t.buffer = kept
@@ -312,6 +352,7 @@ func (h *head) copyToTailsLocked(x tailRecord) {
 			b = append(b, x.data...)
 		}
 		t.buffer = b
+		t.minT = min(t.minT, x.t)
 		t.overflowed = len(b) > t.maxBytes
 		if quarter := t.maxBytes / 4; before <= quarter && len(b) > quarter {
 			select {

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,9 @@ const (
 	bufferBytes = 1 << 20
 	// maxLanes is the maximum number of concurrent requests per buffer.
 	maxLanes = 4
+	// historyAge is the age, in milliseconds, from which a sample counts as imported if it has that age when it is
+	// written. It is the default time after which a series becomes inactive.
+	historyAge = 15 * 60 * 1000
 
 	seriesBytes = 72 // model.BatchSeries
 	floatBytes  = 24
@@ -25,6 +29,14 @@ type buffer struct {
 	batch model.Batch
 	keys  []byte
 	bytes int
+
+	historyBefore int64 // older samples were imported
+}
+
+// hasHistory reports whether the buffer has imported samples. A standby must not count their series against its limits.
+func (b *buffer) hasHistory() bool {
+	return slices.ContainsFunc(b.batch.T, func(t int64) bool { return t < b.historyBefore }) ||
+		slices.ContainsFunc(b.batch.Hist, func(h model.HistogramSample) bool { return h.T < b.historyBefore })
 }
 
 func (b *buffer) reset() {
@@ -39,8 +51,8 @@ type sendError struct{ error }
 func (e sendError) Unwrap() error { return e.error }
 
 // transmit sends the samples that read passes to its argument. It returns nil only if the receiver has stored or
-// rejected all of them.
-func (d *destination) transmit(ctx context.Context, r *relabeler, read func(emit func(*model.Batch) error) error) error {
+// rejected all of them. since is cursor.Since.
+func (d *destination) transmit(ctx context.Context, r *relabeler, since int64, read func(emit func(*model.Batch) error) error) error {
 	var b *buffer
 	select {
 	case b = <-d.buffers:
@@ -51,6 +63,7 @@ func (d *destination) transmit(ctx context.Context, r *relabeler, read func(emit
 		b.reset()
 		d.buffers <- b
 	}()
+	b.historyBefore = since - historyAge
 	minT := int64(math.MinInt64)
 	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
 		minT = d.o.Now().Add(-limit).UnixMilli()
@@ -144,6 +157,9 @@ func (d *destination) flush(ctx context.Context, b *buffer) error {
 			lanes[key] = part
 		}
 		part.Series = append(part.Series, s)
+	}
+	if b.hasHistory() {
+		ctx = model.WithHistory(ctx)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrency)

@@ -18,7 +18,7 @@ const abandonedAfter = 2 * 60 * 1000
 // coordinator claims, saves and releases the cursors of one destination on this node. One goroutine uses it.
 type coordinator struct {
 	*destination
-	started time.Time // new cursors begin with this timestamp
+	started time.Time // see startTime
 	saved   time.Time
 	shards  map[int]*shardState
 }
@@ -223,10 +223,14 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 	var change model.RecordChange
 	tails := map[int]*shard.Tail{}
 	cursors := map[int]cursor{}
+	startTime := c.startTime(records)
 	for i := range c.shards {
 		r := records[i]
 		if !c.mayClaim(i, r) || !r.exists() && awaitsParent(records, layout, i) {
 			continue
+		}
+		if !r.exists() {
+			r.Start = startTime
 		}
 		tail := c.o.Shards.Open(i, c.tailBytes(layout))
 		start, ok := c.startingCursor(i, r, tail, layout)
@@ -236,7 +240,7 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		}
 		for child := max(start.Split, layout.Base); child < tail.LastSplit(); child++ {
 			if layout.Parent(child) == i && !records[child].exists() {
-				inherited := record{cursor: start, Saved: c.o.Now().UnixMilli()}
+				inherited := record{cursor: start, Saved: c.o.Now().UnixMilli(), Start: r.Start}
 				inherited.Split = child + 1
 				putRecord(&change, c.prefix, child, inherited)
 			}
@@ -261,18 +265,4 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		s.asLeader = c.o.Shards.Leads(i)
 	}
 	return err
-}
-
-// startingCursor returns the cursor from which a replica continues, or false if the replica is not up to date.
-func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout model.Layout) (cursor, bool) {
-	index, written, err := tail.Written(r.Index)
-	if err != nil || !c.o.Shards.Current(i) || tail.LastSplit() < max(r.Split, layout.LastSplit(i)) {
-		return cursor{}, false
-	}
-	if r.exists() {
-		// A leader does not wait for the index, because a recovery may have shortened the log.
-		return r.cursor, index >= r.Index || c.o.Shards.Leads(i)
-	}
-	start := c.started.UnixMilli()
-	return cursor{Split: tail.LastSplit(), Since: start}.extend(index, written).withoutBefore(start), true
 }

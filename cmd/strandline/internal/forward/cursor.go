@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -20,6 +21,8 @@ type cursor struct {
 	Pending []model.TimeRange `json:"pending,omitempty"` // sorted and disjoint
 	// Since estimates when the oldest undelivered sample was written, in Unix milliseconds. No sample is skipped because of it.
 	Since int64 `json:"since"`
+	// Cutoffs were in effect before the oldest undelivered sample was written. See expiredPart.
+	Cutoffs shard.TailCutoffs `json:"cutoffs"`
 }
 
 // extend returns the cursor at another index, given the time ranges of the entries up to it. The index is lower than
@@ -31,6 +34,13 @@ func (c cursor) extend(index uint64, written []model.TimeRange) cursor {
 	c.After = min(c.After, index)
 	c.Index = index
 	c.Pending = joinRanges(slices.Concat(c.Pending, written))
+	return c
+}
+
+// rewind returns the cursor with the entries above an index marked as undelivered.
+func (c cursor) rewind(index uint64) cursor {
+	c.Index = min(c.Index, index)
+	c.After = min(c.After, index)
 	return c
 }
 

@@ -49,14 +49,18 @@ type destination struct {
 	lag          atomic.Pointer[lagStatus]
 	ownsMetadata atomic.Bool
 
-	histogramWarning sync.Once
-	mu               struct {
+	histogramWarning, downsampledWarning sync.Once
+
+	mu struct {
 		sync.Mutex
 		failure                        error // of the last request
 		failingSince                   time.Time
 		rejection                      string
 		rejected                       time.Time
+		expiry                         string
+		expired                        time.Time
 		failureLogged, rejectionLogged time.Time
+		expiryLogged                   time.Time
 	}
 }
 
@@ -116,6 +120,9 @@ func (d *destination) cacheBytes(l model.Layout) int { return d.memoryBytes / 4 
 
 func (d *destination) prepare(r *http.Request) error {
 	r.Header.Set("User-Agent", d.o.UserAgent)
+	if model.IsHistory(r.Context()) {
+		r.Header.Set(model.HeaderHistory, "1")
+	}
 	if d.allowsLoop {
 		return nil
 	}
@@ -201,7 +208,7 @@ func (d *destination) noteRejection(reason string) bool {
 	return logIsDue(&d.mu.rejectionLogged)
 }
 
-// reportProblems adds this node's current failure and last rejection to a status.
+// reportProblems adds this node's current failure, last rejection and last expiry to a status.
 func (d *destination) reportProblems(s *status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -213,12 +220,23 @@ func (d *destination) reportProblems(s *status) {
 		s.Rejection = redact.Text(d.mu.rejection)
 		s.Rejected = d.mu.rejected.UnixMilli()
 	}
+	if d.mu.expiry != "" && d.mu.expired.UnixMilli() > s.Expired {
+		s.Expiry = d.mu.expiry
+		s.Expired = d.mu.expired.UnixMilli()
+	}
 }
 
 func (d *destination) dropHistogram() {
 	d.metrics.histograms.Inc()
 	d.histogramWarning.Do(func() {
 		d.log.Warn("native histograms are not forwarded; set send_native_histograms in remote_write")
+	})
+}
+
+func (d *destination) dropDownsampled(samples int64) {
+	d.metrics.downsampled.Add(float64(samples))
+	d.downsampledWarning.Do(func() {
+		d.log.Warn("imported downsampled data is not forwarded; transfer it with strandline import or strandline copy")
 	})
 }
 

@@ -11,6 +11,8 @@
 // those from storage, oldest first. That can repeat delivered samples, but cannot miss any. The shards stay
 // within maxSkew of each other, because Prometheus and Mimir reject samples that are an hour older than their newest.
 //
+// Retention and downsampling do not wait for a cursor. The worker reports the pending ranges that they have passed (expiry.go).
+//
 // Samples pass through a buffer (buffer.go), which relabels them (relabel.go) and passes them to a
 // remotewrite.Sender. The number of buffers, not that of shards, determines the memory and the concurrency.
 //
@@ -23,6 +25,9 @@
 //
 // A cursor is valid for one set of series. After a split, the node that claims the parent's record copies it to the
 // child in the same change.
+//
+// A recovery can shorten a log, whose indexes are then reused. It records where each log ended, and the next claim moves
+// the cursor back to that index (start.go).
 //
 // Older releases ignore the records, so no feature level is required. Backups omit them.
 //

@@ -86,8 +86,11 @@ func (f *Forwarder) Close() {
 // RemoveUnused deletes the records of former destinations every hour, until ctx ends.
 func (f *Forwarder) RemoveUnused(ctx context.Context) {
 	for clock.Sleep(ctx, clock.Real{}, time.Hour) {
-		if err := changeRecords(ctx, f.o.Store, f.unusedRecords()); err != nil {
+		change := f.unusedRecords()
+		if err := changeRecords(ctx, f.o.Store, change); err != nil {
 			f.o.Logger.Debug("failed to delete unused remote write cursors", "err", err)
+		} else if len(change.Changes) > 0 {
+			f.o.Logger.Warn("deleted the position of a remote write destination that has not been used for 7 days; if it is restored, it starts at the current time")
 		}
 	}
 }

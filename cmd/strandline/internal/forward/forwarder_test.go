@@ -36,10 +36,11 @@ type sample struct {
 
 // testReceiver supports only remote write 1.0.
 type testReceiver struct {
-	url    string
-	status atomic.Int32 // of all responses; 0 stores the samples
-	failed atomic.Int32
-	mu     struct {
+	url     string
+	status  atomic.Int32 // of all responses; 0 stores the samples
+	failed  atomic.Int32
+	history atomic.Int32 // requests that are marked as an import
+	mu      struct {
 		sync.Mutex
 		samples []sample // in the order of arrival
 	}
@@ -56,6 +57,9 @@ func newTestReceiver(t *testing.T) *testReceiver {
 			r.failed.Add(1)
 			http.Error(w, "test failure", int(status))
 			return
+		}
+		if req.Header.Get(model.HeaderHistory) != "" {
+			r.history.Add(1)
 		}
 		body, err := snappy.Decode(nil, compressed)
 		assert.NoError(t, err)
@@ -104,6 +108,7 @@ func (s *crashableStore) ChangeRecords(ctx context.Context, c *model.RecordChang
 type fixture struct {
 	t        *testing.T
 	dir      string
+	options  engine.Options
 	db       *engine.DB
 	receiver *testReceiver
 	written  []sample
@@ -111,13 +116,14 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, dir: t.TempDir(), receiver: newTestReceiver(t)}
+	f.options = engine.Options{Shards: 2, MinFreeBytes: -1, Retention: -1}
 	f.open()
 	t.Cleanup(func() { assert.NoError(t, f.db.Close()) })
 	return f
 }
 
 func (f *fixture) open() {
-	db, err := engine.Open(f.dir, &engine.Options{Shards: 2, MinFreeBytes: -1})
+	db, err := engine.Open(f.dir, &f.options)
 	require.NoError(f.t, err)
 	f.db = db
 }

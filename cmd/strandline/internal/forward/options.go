@@ -20,6 +20,7 @@ type Shards interface {
 	Leads(i int) bool
 	Current(i int) bool
 	Open(i, maxBytes int) *shard.Tail
+	RecoveredIndex(i int, rev uint64) uint64
 }
 
 // Store is the part of engine.DB that a Forwarder uses. Its methods are called concurrently.
@@ -49,7 +50,8 @@ type Options struct {
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer
 
-	tick time.Duration // the unit of the intervals below; default: 1s
+	tick    time.Duration // the unit of the intervals below; default: 1s
+	created time.Time     // approximately when this process loaded its replicas
 }
 
 // The intervals, in ticks.
@@ -75,6 +77,7 @@ func (o *Options) ensureDefaults() {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	o.created = o.Now()
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

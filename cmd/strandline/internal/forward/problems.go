@@ -11,6 +11,8 @@ const (
 	reportedLag = time.Minute
 	// reportedRejection is how long a rejection is a Problem.
 	reportedRejection = 10 * time.Minute
+	// reportedExpiry is how long expired samples are a Problem. It lasts until the morning after an outage.
+	reportedExpiry = 24 * time.Hour
 )
 
 // Problem is a condition that needs an operator's attention.
@@ -35,6 +37,10 @@ func (l *lagStatus) add(r record) {
 		l.Rejected = r.Rejected
 		l.Rejection = r.Rejection
 	}
+	if r.Expired > l.Expired {
+		l.Expired = r.Expired
+		l.Expiry = r.Expiry
+	}
 }
 
 // Problems returns the problems of all destinations, including those that other nodes have recorded.
@@ -54,6 +60,10 @@ func (f *Forwarder) Problems() (problems []Problem) {
 		}
 		if at := time.UnixMilli(l.Rejected); now.Sub(at) < reportedRejection {
 			problems = append(problems, Problem{fmt.Sprintf("Remote write to %s has rejected samples, which are not sent again: %s.", d.Name, l.Rejection), at})
+		}
+		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedExpiry {
+			text := fmt.Sprintf("Remote write to %s has a gap, because retention or downsampling removed samples before they were sent, most recently between %s.", d.Name, l.Expiry)
+			problems = append(problems, Problem{text, at})
 		}
 	}
 	return problems

@@ -34,6 +34,7 @@ type record struct {
 	cursor
 	Owner string `json:"owner,omitempty"` // "" if the shard has been released
 	Saved int64  `json:"saved"`
+	Start int64  `json:"start,omitempty"` // when the destination was added
 	status
 
 	rev uint64 // 0 if the record does not exist
@@ -46,6 +47,8 @@ type status struct {
 	Unreadable bool   `json:"unreadable,omitempty"` // Error is about storage, so other shards must not wait for this one
 	Rejection  string `json:"rejection,omitempty"`
 	Rejected   int64  `json:"rejected,omitempty"` // the time of Rejection
+	Expiry     string `json:"expiry,omitempty"`   // the last time range that was removed before it was sent
+	Expired    int64  `json:"expired,omitempty"`  // when Expiry was detected
 }
 
 func (r record) exists() bool { return r.rev != 0 }

@@ -132,7 +132,12 @@ func (w *worker) run(ctx context.Context) error {
 
 // step sends the oldest undelivered samples, and returns how long to wait for more.
 func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
+	if samples := w.tail.TakeDownsampled(); samples > 0 {
+		w.d.dropDownsampled(samples)
+	}
 	c, _ := w.progress()
+	c.Cutoffs = earlierCutoffs(c.Cutoffs, w.tail.Cutoffs())
+	w.advance(c, false)
 	if w.tail.Overflowed() {
 		w.indexTime = w.d.o.Now().UnixMilli()
 		index, written, err := w.tail.Restart(c.Index)
@@ -155,7 +160,8 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 }
 
 func (w *worker) sendTail(ctx context.Context, c cursor) error {
-	err := w.d.transmit(ctx, w.relabeler, func(emit func(*model.Batch) error) (err error) {
+	err := w.d.transmit(ctx, w.relabeler, c.Since, func(emit func(*model.Batch) error) (err error) {
+		c.Cutoffs = w.tail.Cutoffs()
 		c.Since = w.d.o.Now().UnixMilli()
 		c.Index, err = w.tail.Next(emit)
 		return err
@@ -181,7 +187,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
 	isEmpty := true
-	err := w.d.transmit(ctx, w.relabeler, func(emit func(*model.Batch) error) error {
+	err := w.d.transmit(ctx, w.relabeler, c.Since, func(emit func(*model.Batch) error) error {
 		ctx, read := w.d.o.Budget.Hold(ctx, budget.Request{Client: "remote write", What: w.d.Name})
 		defer read.Close()
 		return w.tail.Read(ctx, c.After, slice, func(b *model.Batch) error {
@@ -198,6 +204,9 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	}
 	if err != nil {
 		return err
+	}
+	if part, found := expiredPart(slice, c.Cutoffs, w.tail.Cutoffs()); found {
+		w.d.countExpired(part)
 	}
 	w.skipWidth = 0
 	if isEmpty {
