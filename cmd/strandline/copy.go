@@ -32,6 +32,7 @@ type copyFlags struct {
 	tolerance        float64  // relative
 	verifyWait       time.Duration
 	noVerify, dryRun bool
+	restart          bool
 }
 
 func newCopy() *cobra.Command {
@@ -46,11 +47,12 @@ the data that the receiver cannot represent, and reads every sample back to veri
 Only the samples that the destination lacks are sent, so run the same command again to resume or to catch up. Periods
 in which the destination has its own samples of a series are skipped.
 
-The exit status is 1 if a sample is missing or different afterwards, or if there was nothing to copy.`,
+The exit status is 1 if a sample is missing or different afterwards, including one that an earlier run has sent, or
+if no sample was verified.`,
 		Example: `  strandline copy --to http://victoria:8428/api/v1/write
   strandline copy --to http://mimir:8080/api/v1/push --to-query-url http://mimir:8080/prometheus --to-header 'X-Scope-OrgID: team-a'`,
 		Args:    cobra.NoArgs,
-		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label"),
+		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "restart"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
@@ -68,6 +70,7 @@ The exit status is 1 if a sample is missing or different afterwards, or if there
 	fl.Float64Var(&f.tolerance, "tolerance", 0, "allowed relative difference of a value at the destination, such as 0.01 for 1%; the rounding of VictoriaMetrics is always allowed")
 	fl.DurationVar(&f.verifyWait, "verify-wait", time.Minute, "maximum time that the destination needs to make a written sample readable")
 	fl.BoolVar(&f.noVerify, "no-verify", false, "do not read the destination: send all samples, including those that it already has, and verify none")
+	fl.BoolVar(&f.restart, "restart", false, "forget the differences of earlier runs, and treat the samples that the destination has as its own")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "report how many samples would be sent, and which ones the destination cannot represent")
 	_ = cmd.MarkFlagRequired("to") // the flag exists
 	return cmd
@@ -92,6 +95,9 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 			return err
 		}
 		o.Source = &boundsFollower{source: source, destination: client, spellings: map[boundLabel][]string{}}
+	}
+	if o.Journal, err = f.openJournal(); err != nil {
+		return fmt.Errorf("cannot read the state of earlier runs: %w", err)
 	}
 	progress, end := progressOfRanges(o.Ranges, errOut)
 	o.Progress = progress
@@ -120,11 +126,27 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 	return errors.Join(report.write(out), report.verdict(), source.Skipped(), metadataErr)
 }
 
+// openJournal returns nil if the command verifies nothing. Runs with another time range or tolerance share the journal.
+func (f *copyFlags) openJournal() (*samplediff.Journal, error) {
+	if f.noVerify || f.dryRun {
+		return nil, nil
+	}
+	journal, err := samplediff.OpenJournal(statePath("copy", f.server, f.to.server, f.to.headers.String(), f.match, f.externalLabels))
+	if err == nil && f.restart {
+		err = journal.Clear()
+	}
+	return journal, err
+}
+
 // openSource requires a decision on external labels, because the wrong one splits every series at the destination.
 func (f *copyFlags) openSource(ctx context.Context, selection remotedata.Options) (*remotedata.Server, error) {
 	source, err := f.openSamples(ctx, selection)
 	if err != nil {
 		return nil, err
+	}
+	if source.HidesConfig() && f.externalLabels != "keep" {
+		return nil, errors.New("the credentials cannot read the server's external labels: use credentials without a scope, " +
+			"or specify --external-labels keep to copy the series of the scope with any such labels")
 	}
 	switch external := source.ExternalLabels(); f.externalLabels {
 	case "keep":

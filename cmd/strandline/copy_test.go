@@ -1,7 +1,9 @@
 package main
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -91,6 +93,67 @@ func TestCopyFailsIfTheDestinationDiscardsSamples(t *testing.T) {
 	require.Contains(t, tool(t, append(args, "--no-verify")...), "none verified")
 	require.Regexp(t, `(?s)0 of 5 verified.*5 samples are missing or different.*exit status 1`,
 		combinedOutput(append(args, "--to-query-url", destination, "--verify-wait=0s")...))
+}
+
+// The destination's samples have the timestamps of the source, as if a run on another machine had altered them.
+func TestCopyFailsIfNothingIsVerified(t *testing.T) {
+	t.Parallel()
+	line := upLine("")
+	destination := serverWith(t, strings.Replace(line, `"values":[1]`, `"values":[2]`, 1))
+	require.Regexp(t, `(?s)0 of 1 verified.*no sample was copied or verified.*exit status 1`,
+		combinedOutput("copy", "--server", serverWith(t, line), "--to", destination+"/api/v1/write"))
+}
+
+func TestRepeatedCopyReportsAlteredSamples(t *testing.T) {
+	t.Parallel()
+	line := upLine("")
+	unchanged := upLine(`,"unchanged":"1"`)
+	altered := strings.Replace(line, `"values":[1]`, `"values":[2]`, 1)
+	server := serverWith(t, unchanged)
+	destination := proxyTo(t, server, func(r *http.Request) int {
+		if r.URL.Path == "/api/v1/write" {
+			r.URL.Path = "/api/v1/import"
+			r.Header = http.Header{"Content-Type": {"application/json"}}
+			r.Body = io.NopCloser(strings.NewReader(altered))
+			r.ContentLength = int64(len(altered))
+		}
+		return 0
+	})
+	args := []string{"copy", "--server", serverWith(t, line+unchanged), "--to", destination + "/api/v1/write", "--verify-wait=0s"}
+	for range 2 {
+		require.Regexp(t, `(?s)1 of 2 verified.*1 samples are missing or different.*exit status 1`, combinedOutput(args...))
+	}
+	require.Regexp(t, `(?s)1 samples are skipped and not verified.*1 of 2 verified\n<nil>`, combinedOutput(append(args, "--restart")...))
+}
+
+func TestCopyOfHAPairKeepsQueryResults(t *testing.T) {
+	t.Parallel()
+	at := time.Now().Add(-time.Hour).Truncate(10 * time.Minute).UnixMilli()
+	source := serverWith(t, fmt.Sprintf(`{"metric":{"__name__":"m","__replica__":"a"},"values":[1,2,3],"timestamps":[%d,%d,%d]}
+{"metric":{"__name__":"m","__replica__":"b"},"values":[1,2],"timestamps":[%d,%d]}
+`, at+1000, at+16_000, at+31_000, at+5000, at+20_000))
+	destination := start(t, t.TempDir(), "--retention=0", "--self-scrape-interval=0", "--replica-label=other")
+	require.Contains(t, tool(t, "copy", "--server", source, "--to", destination.url+"/api/v1/write"), "3 of 3 verified")
+	_, count := destination.get("/api/v1/query?query=" + url.QueryEscape("sum(count_over_time(m[1d]))"))
+	require.Contains(t, count, `"3"]`, "a destination without HA deduplication must get one replica")
+	require.Contains(t, tool(t, "compare", "--samples", "--server", destination.url, "--with", source), "3 samples match")
+}
+
+func TestCopyWithScopedToken(t *testing.T) {
+	t.Parallel()
+	const admin, shop = "admin-0123456789abcdef0123456789abcdef", "shop-0123456789abcdef0123456789abcdef"
+	config := tempFile(t, "config.yml", fmt.Sprintf(`teams: [{name: shop, scope: ['{team="shop"}']}]
+tokens:
+- {name: admin, sha256: %x, role: admin}
+- {name: shop, sha256: %x, role: read, team: shop}
+`, sha256.Sum256([]byte(admin)), sha256.Sum256([]byte(shop))))
+	source := serverWith(t, "", "--config", config, "--external-labels=site=here")
+	lines := tempFile(t, "samples.jsonl", upLine(`,"team":"shop"`)+upLine(`,"team":"bank"`))
+	tool(t, "import", lines, "--server", source, "--token-file", tempFile(t, "admin.token", admin))
+
+	args := []string{"copy", "--server", source, "--token-file", tempFile(t, "shop.token", shop), "--to", serverWith(t, "") + "/api/v1/write"}
+	require.Regexp(t, `(?s)cannot read the server's external labels.*exit status 1`, combinedOutput(append(args, "--external-labels=drop")...))
+	require.Contains(t, tool(t, append(args, "--external-labels=keep")...), "1 of 1 verified")
 }
 
 func TestCopyOfDownsampledDataPreservesAlignedQueries(t *testing.T) {

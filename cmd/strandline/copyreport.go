@@ -21,7 +21,8 @@ type copyReport struct {
 
 // writeNotes prints everything that the destination does not have in the same form as the source.
 func (r *copyReport) writeNotes(w io.Writer) {
-	noteCount(w, r.Overlapping, "samples are skipped, because the destination has its own samples of their series at that time")
+	noteCount(w, r.Overlapping, "samples are skipped and not verified, because the destination has its own samples of their series at that time")
+	noteCount(w, r.AlteredEarlier, "samples have differed since an earlier run; allow rounded values with --tolerance, or accept all differences with --restart")
 	noteCount(w, r.Estimates, "samples are estimates for downsampled data, which the destination cannot distinguish from real samples")
 	noteCount(w, r.NaN, "NaN values are skipped, because the destination does not store them")
 	noteCount(w, r.Converted, "native histograms are verified only by NAME_count, because VictoriaMetrics converts them to NAME_count, NAME_sum and NAME_bucket; "+
@@ -42,18 +43,22 @@ func (r *copyReport) writeNotes(w io.Writer) {
 	}
 }
 
+// verified returns the number of samples that were read back from the destination.
+func (r *copyReport) verified() int {
+	return max(0, r.Samples-r.Overlapping-r.NaN-r.CustomBuckets-r.StaleMarkers-r.Differences.Total())
+}
+
 func (r *copyReport) write(w io.Writer) (err error) {
 	writeSampleDifferences(w, &r.Differences, "the destination", "this server")
-	verified := r.Samples - r.Overlapping - r.NaN - r.CustomBuckets - r.StaleMarkers - r.Differences.Total()
 	switch {
 	case r.dryRun:
 		_, err = fmt.Fprintf(w, "%d of %d samples would be sent\n", r.Unsent, r.Samples)
 	case r.destination == nil:
 		_, err = fmt.Fprintf(w, "%d samples sent with remote write %s, none verified\n", r.Unsent, r.protocol)
 	case r.Unsent == 0:
-		_, err = fmt.Fprintf(w, "0 samples sent, %d of %d verified\n", max(verified, 0), r.Samples)
+		_, err = fmt.Fprintf(w, "0 samples sent, %d of %d verified\n", r.verified(), r.Samples)
 	default:
-		_, err = fmt.Fprintf(w, "%d samples sent with remote write %s, %d of %d verified\n", r.Unsent, r.protocol, max(verified, 0), r.Samples)
+		_, err = fmt.Fprintf(w, "%d samples sent with remote write %s, %d of %d verified\n", r.Unsent, r.protocol, r.verified(), r.Samples)
 	}
 	return err
 }
@@ -63,6 +68,9 @@ func (r *copyReport) verdict() error {
 	var errs []error
 	if n := r.Differences.Total(); n > 0 {
 		errs = append(errs, fmt.Errorf("%d samples are missing or different at the destination; see `strandline manual leaving`", n))
+	} else if !r.dryRun && r.Overlapping > 0 && r.verified() == 0 {
+		errs = append(errs, errors.New("no sample was copied or verified, because the destination has different samples for all selected series and times; "+
+			"list them with strandline compare --samples"))
 	}
 	if n := r.Responses.Rejected.Samples + r.Responses.Rejected.Histograms; n > 0 && r.destination == nil {
 		errs = append(errs, fmt.Errorf("the destination rejected %d samples", n))

@@ -3,6 +3,7 @@ package remotedata
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -36,3 +37,10 @@ func (s *Server) UsesExport() bool { return s.exports }
 
 // UsesQueries reports whether samples are read with PromQL; see Options.AllowQueries.
 func (s *Server) UsesQueries() bool { return s.queries }
+
+// HidesConfig reports whether the credentials cannot read the server's configuration, as with a scope in Strandline.
+// The server may then add external labels that ExternalLabels does not return.
+func (s *Server) HidesConfig() bool {
+	status, ok := errors.AsType[*errStatus](s.configErr)
+	return ok && status.code == http.StatusForbidden
+}

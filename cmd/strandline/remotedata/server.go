@@ -73,6 +73,7 @@ type Server struct {
 	windows      []span  // that may contain samples, oldest first
 	opened       int64   // when Open was called, in milliseconds
 	skipped      []error // what Open found that cannot be read
+	configErr    error   // why the external labels could not be read
 	countErr     error   // why a window could not be verified with a query
 	estimated    bool    // the last query read downsampled data
 	lossy        bool    // such data was read as plain samples
@@ -92,6 +93,7 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 	o.URL = strings.TrimSuffix(o.URL, "/")
 	s := &Server{o: o, opened: time.Now().UnixMilli()}
 	configErr := s.findExternal(ctx)
+	s.configErr = configErr
 	match := slices.Clone(o.Match)
 	if !slices.ContainsFunc(match, func(m *labels.Matcher) bool { return m.Name == nameLabel && !m.Matches("") }) {
 		o.Match = append(o.Match, labels.MustNewMatcher(labels.MatchNotEqual, nameLabel, ""))

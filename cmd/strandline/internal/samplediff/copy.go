@@ -24,14 +24,16 @@ type CopyOptions struct {
 	Sender      Sender        // nil for a dry run
 	VerifyWait  time.Duration // how long the destination may need to make a sample readable
 	Verifying   func()        // may be nil; called when all windows have been sent
+	Journal     *Journal      // may be nil; requires Destination and Sender
 }
 
 // CopyResult is the result of Copy.
 type CopyResult struct {
 	Tally
-	Unsent      int                // samples that the destination lacked before the copy
-	Responses   remotewrite.Result // of the destination
-	Differences Differences        // that remain after the copy
+	Unsent         int                // samples that the destination lacked before the copy
+	Responses      remotewrite.Result // of the destination
+	Differences    Differences        // that remain after the copy
+	AlteredEarlier int                // samples in Differences that an earlier run has sent
 }
 
 // copier is the state of one Copy.
@@ -39,12 +41,7 @@ type copier struct {
 	CopyOptions
 	result   CopyResult
 	lastSend time.Time
-}
-
-// sentWindow is a window that must be verified.
-type sentWindow struct {
-	model.TimeRange
-	tally Tally // when it was sent
+	failed   []sentWindow // that stay in the journal
 }
 
 // Copy sends the samples that the destination lacks, oldest first, and verifies them. After an error, the result
@@ -52,19 +49,26 @@ type sentWindow struct {
 func Copy(ctx context.Context, o CopyOptions) (*CopyResult, error) {
 	o.ensureDefaults()
 	c := &copier{CopyOptions: o}
+	if err := c.verifyEarlier(ctx); err != nil {
+		return &c.result, err
+	}
 	var unverified []sentWindow
 	err := walk(o.Ranges, o.WindowBytes, func(r model.TimeRange, maxBytes int) (int, error) {
 		p, err := c.plan(ctx, r, maxBytes)
 		if err != nil {
 			return 0, err
 		}
-		if err := c.send(ctx, p); err != nil {
-			return 0, err
-		}
 		if o.Sender != nil && o.Destination != nil && len(p.findings) > 0 {
-			unverified = append(unverified, sentWindow{r, p.Tally})
+			w := sentWindow{r, p.Samples, p.Overlapping}
+			unverified = append(unverified, w)
+			if err := o.Journal.add(w); err != nil {
+				return 0, err
+			}
 		} else {
 			c.result.Tally.add(p.Tally)
+		}
+		if err := c.send(ctx, p); err != nil {
+			return 0, err
 		}
 		o.Progress(r.MaxT-r.MinT+1, p.Samples)
 		return p.bytes, nil
@@ -80,7 +84,37 @@ func Copy(ctx context.Context, o CopyOptions) (*CopyResult, error) {
 			return &c.result, fmt.Errorf("verifying the samples between %s: %w", model.Span(w.MinT, w.MaxT), err)
 		}
 	}
-	return &c.result, nil
+	c.result.Overlapping = max(0, c.result.Overlapping-c.result.AlteredEarlier)
+	return &c.result, o.Journal.replace(c.failed)
+}
+
+// verifyEarlier reports the samples that the destination has altered in earlier runs. This run sends the missing ones again.
+func (c *copier) verifyEarlier(ctx context.Context) error {
+	if c.Journal == nil {
+		return nil
+	}
+	var reported []model.TimeRange
+	for _, w := range c.Journal.earlier {
+		overlaps := func(r model.TimeRange) bool { return r.MinT <= w.MaxT && w.MinT <= r.MaxT }
+		if !slices.ContainsFunc(c.Ranges, overlaps) {
+			c.failed = append(c.failed, w)
+			continue
+		}
+		p, err := c.plan(ctx, w.TimeRange, math.MaxInt)
+		if err != nil {
+			return fmt.Errorf("verifying the samples between %s: %w", model.Span(w.MinT, w.MaxT), err)
+		}
+		if !w.wasAltered(p.Tally) {
+			continue
+		}
+		c.failed = append(c.failed, w)
+		if !slices.ContainsFunc(reported, overlaps) { // several runs can have sent the same period
+			reported = append(reported, w.TimeRange)
+			c.result.Differences.add(p.overlaps)
+			c.result.AlteredEarlier += p.Overlapping
+		}
+	}
+	return nil
 }
 
 // plan reads a window from both servers.
@@ -121,15 +155,14 @@ func (c *copier) send(ctx context.Context, p *plan) error {
 // verify reads a window until the destination has its samples or VerifyWait has passed, and adds it to the result.
 func (c *copier) verify(ctx context.Context, w sentWindow) error {
 	resends := 0
+	sourceSamples := w.samples // when the window was last sent
 	for attempt := 1; ; attempt++ {
 		wait := time.Until(c.lastSend.Add(c.VerifyWait))
 		p, err := c.plan(ctx, w.TimeRange, math.MaxInt)
 		if err != nil {
 			return err
 		}
-		sourceChanged := p.Samples != w.tally.Samples
-		if p.Overlapping-w.tally.Overlapping > max(0, p.Samples-w.tally.Samples) {
-			// The destination has changed values or timestamps, so the copied samples look like its own.
+		if w.wasAltered(p.Tally) {
 			p.findings = append(p.findings, p.overlaps...)
 			p.Overlapping = 0
 		}
@@ -138,15 +171,18 @@ func (c *copier) verify(ctx context.Context, w sentWindow) error {
 			if !clock.Sleep(ctx, clock.Real{}, min(wait, clock.Backoff(500*time.Millisecond, 10*time.Second, attempt))) {
 				return context.Cause(ctx)
 			}
-		case len(p.findings) > 0 && sourceChanged && resends < maxResends:
+		case len(p.findings) > 0 && p.Samples != sourceSamples && resends < maxResends:
 			resends++
-			w.tally = p.Tally
+			sourceSamples = p.Samples
 			if err := c.send(ctx, p); err != nil {
 				return err
 			}
 		default:
 			c.result.Tally.add(p.Tally)
 			c.result.Differences.add(p.findings)
+			if len(p.findings) > 0 {
+				c.failed = append(c.failed, w)
+			}
 			return nil
 		}
 	}

@@ -6,6 +6,7 @@
 //
 // Compare reports the differences. Copy sends the missing samples (plan.go, send.go), and then reads both servers again
 // to verify them. It needs no state to resume, and never sends a sample twice to a server that would store it twice.
+// A journal (journal.go) lets a later run report the samples that the destination has altered.
 //
 // Each Source is read from one goroutine. The package keeps no reference to a batch that a Source emits.
 package samplediff
