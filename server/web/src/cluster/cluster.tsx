@@ -12,6 +12,7 @@ import { Problems, useOverview, useSilences } from './health'
 import { Nodes } from './nodes'
 import { backupSummary } from './objectstore'
 import { Quotas } from './quotas'
+import { RemoteWrite } from './remotewrite'
 import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
@@ -55,6 +56,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
+    {settings.data && <RemoteWrite node={me} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     <ActiveQueries />
     <Budget />
     {status.data && <Shards status={status.data} />}

@@ -22,11 +22,11 @@ const gauges = {
   recoveryPointAge: 'strandline_backup_recovery_point_age_seconds', restorable: 'strandline_backup_restorable', uploadsFailing: 'strandline_object_store_failing',
 }
 const lossMinutes = 15 // how long a failure remains listed
-const selector = (names: string[]): string => `{__name__=~"${names.join('|')}",job="strandline"}`
+export const selector = (names: string[]): string => `{__name__=~"${names.join('|')}",job="strandline"}`
 
-const storedSamples = ({ data }: Polled<Vector>): Sample[] => data?.result.map(r => ({ labels: r.metric, value: number(r.value[1]) })) ?? []
+export const storedSamples = ({ data }: Polled<Vector>): Sample[] => data?.result.map(r => ({ labels: r.metric, value: number(r.value[1]) })) ?? []
 
-const ownSamples = (families: Family[], node: string): Sample[] => families.flatMap(f => (f.metric ?? []).map(m => ({
+export const ownSamples = (families: Family[], node: string): Sample[] => families.flatMap(f => (f.metric ?? []).map(m => ({
   labels: { ...Object.fromEntries((m.label ?? []).map(l => [l.name, l.value])), __name__: f.name, node }, value: (m.gauge ?? m.counter)?.value ?? 0,
 })))
 
