@@ -33,7 +33,7 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 		return cursor{}, false
 	}
 	start = withDroppedBlocks(start, r.Saved, tail)
-	if r.Saved <= c.o.created.UnixMilli() {
+	if r.Saved <= c.o.created.UnixMilli() || index < start.Index {
 		start, err = withSamplesAfterSave(start, r.Saved, tail)
 	}
 	return start, err == nil
