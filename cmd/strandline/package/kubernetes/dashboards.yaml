@@ -301,11 +301,11 @@ data:
         queries:
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"})
+              unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval]))
           legend: received
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"})
+              unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval]))
           legend: sent
       - title: Volume usage
         type: graph
@@ -460,11 +460,11 @@ data:
         queries:
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{node="$node",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{node="$node",host_network="true"})
+              unless on (namespace, pod) last_over_time(kube_pod_info{node="$node",host_network="true"}[$__rate_interval]))
           legend: received
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{node="$node",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{node="$node",host_network="true"})
+              unless on (namespace, pod) last_over_time(kube_pod_info{node="$node",host_network="true"}[$__rate_interval]))
           legend: sent
   kubernetes-pod.yaml: |
     title: Kubernetes pod
@@ -563,8 +563,8 @@ data:
         unit: ratio
         queries:
         - expr: |-
-            sum by (container) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
-              / sum by (container) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
+            sum by (container) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
+              / sum by (container) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
           legend: '{{container}}'
       - title: Network traffic
         description: A pod that uses the host network reports all traffic of its node.
@@ -754,12 +754,12 @@ data:
         unit: ratio
         queries:
         - expr: |-
-            sum by (pod) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
+            sum by (pod) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
               and on (namespace, pod) (
                 kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
                 or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
                   kube_replicaset_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}, "owner_name", "$1", "replicaset", "(.+)")))
-              / sum by (pod) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
+              / sum by (pod) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
               and on (namespace, pod) (
                 kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
                 or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
@@ -784,7 +784,7 @@ data:
         queries:
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"}
+              unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval])
               and on (namespace, pod) (
                 kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
                 or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
@@ -792,7 +792,7 @@ data:
           legend: received
         - expr: |-
             sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-              unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"}
+              unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval])
               and on (namespace, pod) (
                 kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
                 or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(

@@ -122,11 +122,11 @@ rows:
     queries:
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"})
+          unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval]))
       legend: received
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"})
+          unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval]))
       legend: sent
   - title: Volume usage
     type: graph

@@ -140,9 +140,9 @@ rows:
     queries:
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{node="$node",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{node="$node",host_network="true"})
+          unless on (namespace, pod) last_over_time(kube_pod_info{node="$node",host_network="true"}[$__rate_interval]))
       legend: received
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{node="$node",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{node="$node",host_network="true"})
+          unless on (namespace, pod) last_over_time(kube_pod_info{node="$node",host_network="true"}[$__rate_interval]))
       legend: sent

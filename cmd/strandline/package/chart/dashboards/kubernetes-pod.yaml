@@ -94,8 +94,8 @@ rows:
     unit: ratio
     queries:
     - expr: |-
-        sum by (container) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
-          / sum by (container) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
+        sum by (container) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
+          / sum by (container) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_periods_total{namespace="$namespace",pod="$pod",container!="",container!="POD"}[$__rate_interval])))
       legend: '{{container}}'
   - title: Network traffic
     description: A pod that uses the host network reports all traffic of its node.

@@ -161,12 +161,12 @@ rows:
     unit: ratio
     queries:
     - expr: |-
-        sum by (pod) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
+        sum by (pod) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_throttled_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
           and on (namespace, pod) (
             kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
             or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
               kube_replicaset_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}, "owner_name", "$1", "replicaset", "(.+)")))
-          / sum by (pod) (max by (node, namespace, pod, container) (rate(container_cpu_cfs_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
+          / sum by (pod) (max by (node, namespace, pod, container, id) (rate(container_cpu_cfs_periods_total{namespace="$namespace",container!="",container!="POD"}[$__rate_interval]))
           and on (namespace, pod) (
             kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
             or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
@@ -191,7 +191,7 @@ rows:
     queries:
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_receive_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"}
+          unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval])
           and on (namespace, pod) (
             kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
             or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
@@ -199,7 +199,7 @@ rows:
       legend: received
     - expr: |-
         sum(max by (node, namespace, pod, interface) (rate(container_network_transmit_bytes_total{namespace="$namespace",pod!=""}[$__rate_interval]))
-          unless on (namespace, pod) kube_pod_info{namespace="$namespace",host_network="true"}
+          unless on (namespace, pod) last_over_time(kube_pod_info{namespace="$namespace",host_network="true"}[$__rate_interval])
           and on (namespace, pod) (
             kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
             or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(
