@@ -27,6 +27,7 @@ const sound = `load 1m
 	strandline_read_only{instance="a"} 0x360
 	strandline_tier_full{instance="a",tier="cold"} 0x360
 	strandline_disk_free_bytes{instance="a",tier="hot"} 100e9-1e6x360
+	strandline_disk_full_in_seconds{instance="a",tier="hot"} 3e6x360
 	strandline_blocks_quarantined{instance="a",shard="0"} 0x360
 	strandline_log_damaged_total{instance="a"} 0x360
 	strandline_log_fsyncs_total{instance="a"} 0+600x360
@@ -75,6 +76,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineReadOnly":          `strandline_read_only{instance="c"} 1x360`,
 		"StrandlineTierFull":          `strandline_tier_full{instance="c",tier="cold"} 1x360`,
 		"StrandlineDiskFillsUp":       `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
+		"StrandlineDiskTooSmall":      `strandline_disk_full_in_seconds{instance="c",tier="cold"} 2e6x360`,
 		"StrandlineBlocksDamaged":     `strandline_blocks_quarantined{instance="c",shard="0"} 1x360`,
 		"StrandlineLogDamaged":        `strandline_log_damaged_total{instance="c"} 1x360`,
 		"StrandlineDiskSlow":          "strandline_log_fsyncs_total{instance=\"c\"} 0+60x360\n\tstrandline_log_fsync_seconds_total{instance=\"c\"} 0+59x360",

@@ -37,6 +37,8 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	stats := db.Stats()
 	if stats.ReadOnly {
 		add("The disk is nearly full: writes are rejected.", time.Now())
+	} else {
+		capacityNotifications(db.Capacity(), add)
 	}
 	for i, setting := range []string{"warm-dir", "cold-dir"} {
 		if stats.TierFull[i+1] && !stats.TierFull[0] {

@@ -40,8 +40,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
-		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider,
-		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite,
+		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

@@ -82,6 +82,13 @@ groups:
     annotations:
       summary: A disk on {{ or $labels.node $labels.instance }} is predicted to be full within four days.
       description: Enlarge the disk, or store less data by lowering retention or retention-bytes.
+  - alert: StrandlineDiskTooSmall
+    expr: min without (tier) (strandline_disk_full_in_seconds) < 30 * 86400 unless strandline_read_only == 1
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: A disk on {{ or $labels.node $labels.instance }} will be full in about {{ $value | humanizeDuration }}, before the retention frees any space.
+      description: Enlarge the disk, shorten retention, or set retention-bytes to delete the oldest samples in time. A full disk rejects writes.
   - alert: StrandlineBlocksDamaged
     expr: sum without (shard) (strandline_blocks_quarantined) > 0
     for: 10m
@@ -107,7 +114,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Certificate {{ $labels.file }} on {{ or $labels.node $labels.instance }} expires in {{ $value | humanizeDuration }}.
-      description: Replace the file. The server reloads certificates automatically, but a new CA certificate requires a restart.
+      description: Replace the file. The server reloads certificates and CAs automatically. To change a CA, see `strandline manual security`.
   - alert: StrandlineTokenExpires
     expr: min without (instance, node) (strandline_token_expiry_timestamp_seconds) < time() + 14 * 86400
     labels: {severity: warning}

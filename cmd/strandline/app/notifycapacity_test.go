@@ -1,0 +1,23 @@
+package app
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+)
+
+func TestCapacityNotifications(t *testing.T) {
+	texts := func(hot, cold *float64) (all []string) {
+		c := &engine.Capacity{Tiers: [3]engine.TierCapacity{{DaysUntilFull: hot}, {}, {DaysUntilFull: cold}}}
+		capacityNotifications(c, func(text string, _ time.Time) { all = append(all, text) })
+		return all
+	}
+	require.Empty(t, texts(nil, nil), "the retention frees space in time")
+	require.Empty(t, texts(new(30.0), nil), "the disk lasts for 30 days")
+	got := texts(new(29.0), new(12.5))
+	require.Len(t, got, 1)
+	require.Contains(t, got[0], "A disk will be full in about 12.5 days")
+}
