@@ -8,9 +8,10 @@ dir=$1
 shift
 header='# Generated from the Helm chart by `make manifests`.'
 
-# Nothing random is generated: the user creates the Secrets, and Kustomize creates the ConfigMap.
+# Nothing random is generated: the user creates the Secrets, and Kustomize creates the ConfigMap. The Job keeps its
+# name when the user edits the manifests, so it must be gone before the next apply.
 render() {
-	helm template strandline "$chart" --namespace metrics --kube-version 1.34.0 --set rollout.hooks=false \
+	helm template strandline "$chart" --namespace metrics --kube-version 1.34.0 --set rollout.hooks=false,rollout.keepSeconds=0 \
 		--set auth.existingSecret=strandline-tokens --set certificates.provider=existing,certificates.existingSecret=strandline-certs "$@"
 }
 

@@ -23,10 +23,14 @@ resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
 
-# Kubernetes does not allow an upgrade to change these values. To enlarge the volumes, edit their claims.
 persistence:
+  # Kubernetes does not allow an upgrade to change these two values. To enlarge the volumes, edit their claims.
+  # With 2,000 monitored pods, 100Gi last for 18 to 141 days. The default retention is 395 days.
   size: 100Gi
   storageClass: ""
+  # Delete the oldest samples when the blocks exceed this percentage of size, such as 80. It sets retention-bytes.
+  # If it is not set, a full volume rejects writes instead. To remove the limit again, set it to 0.
+  retentionPercent: null
 
 auth:
   enabled: true
@@ -43,17 +47,19 @@ certificates:
   issuerRef: {}
 
 kubernetes:
-  # Built-in scrape jobs. Remove those for which you have a ServiceMonitor.
+  # Built-in scrape jobs. They skip the targets that a ServiceMonitor or another object covers.
   scrape: [kubelet, cadvisor, apiserver, kube-state-metrics]
   # Do not verify the certificates of kubelets, which are self-signed in many clusters. Anyone who can intercept this
   # traffic can then obtain the service account's token.
   kubeletInsecureTLS: true
-  # Run ServiceMonitor, PodMonitor, Probe and PrometheusRule objects.
+  # Run ServiceMonitor, PodMonitor, Probe, ScrapeConfig and PrometheusRule objects.
   objects: true
   # Namespaces and label selector of these objects. If empty, all are selected.
   namespaces: []
   selector: ""
-  # Namespaces whose objects may use the server's service account token, in addition to that of the release.
+  # Confine each object to the series whose label of this name, usually namespace, has the object's namespace.
+  enforcedNamespaceLabel: ""
+  # Namespaces whose objects may use the server's service account token and are not confined, in addition to that of the release.
   trustedNamespaces: []
   # Namespaces in which the server may read the Secrets and ConfigMaps that objects refer to, or ["*"].
   secretNamespaces: []
@@ -71,6 +77,85 @@ prometheusConfig:
 alertmanagers: []
 # Evaluate the alerts about Strandline itself. With auto, only if an Alertmanager is configured.
 selfAlerts: auto
+
+# Exporters, alerts and Alertmanager, for a cluster that has no other monitoring. See `strandline manual kubernetes-stack`.
+monitoring:
+  # Install each of the following components that is enabled.
+  enabled: false
+  kubeStateMetrics:
+    enabled: true
+    image: {repository: registry.k8s.io/kube-state-metrics/kube-state-metrics, tag: v2.17.0}
+    # The memory grows with the number of objects, so there is no limit.
+    resources:
+      requests: {cpu: 20m, memory: 128Mi}
+    extraArgs: []
+  nodeExporter:
+    enabled: true
+    image: {repository: quay.io/prometheus/node-exporter, tag: v1.9.1}
+    # An existing namespace with the Pod Security level privileged. Defaults to that of the release.
+    namespace: ""
+    # Port on the host.
+    port: 9100
+    resources:
+      requests: {cpu: 20m, memory: 32Mi}
+      limits: {memory: 256Mi}
+    nodeSelector: {kubernetes.io/os: linux}
+    tolerations: [{operator: Exists}]
+    extraArgs: []
+  alertmanager:
+    enabled: true
+    image: {repository: quay.io/prometheus/alertmanager, tag: v0.28.1}
+    replicas: 2
+    # For silences and the record of notifications. It cannot be changed by an upgrade.
+    volumeSize: 1Gi
+    resources:
+      requests: {cpu: 20m, memory: 64Mi}
+      limits: {memory: 512Mi}
+    # An Alertmanager configuration file. Unless one of its routes mentions the alert Watchdog, the chart adds a route
+    # that sends it to the receiver named watchdog, or discards it if there is none.
+    config:
+      route:
+        receiver: default
+        group_by: [namespace, alertname]
+      # Add an integration, such as pagerduty_configs, to be notified.
+      receivers:
+      - name: default
+      inhibit_rules:
+      - source_matchers: ['alertname=~"PodCrashLooping|PodCannotStart|PodUnschedulable"']
+        target_matchers: ['alertname="PodNotReady"']
+        equal: [namespace, pod]
+      - source_matchers: ['alertname="VolumeAlmostFull"']
+        target_matchers: ['alertname="VolumeFillingUp"']
+        equal: [namespace, persistentvolumeclaim]
+      templates: [/etc/alertmanager/config/*.tmpl]
+    # Notification templates by file name, which must end in .tmpl.
+    templates: {}
+    # Names of Secrets with the credentials of receivers. Each is mounted at /etc/alertmanager/secrets/NAME.
+    secrets: []
+    # NetworkPolicy peers that may connect to Alertmanager, in addition to Strandline.
+    allowFrom: []
+    extraArgs: []
+  # The alerts in `strandline manual kubernetes-alerts`.
+  alerts:
+    enabled: true
+    # Names of alerts to omit.
+    disabled: []
+    # Fields to change by alert name, such as `PodNotReady: {for: 30m, labels: {severity: critical}}`.
+    overrides: {}
+
+# A Secret from which Grafana's sidecar provisions a data source. It contains a copy of the read token.
+grafanaDataSource:
+  # With auto, only if monitoring.enabled is set.
+  enabled: auto
+  # An existing namespace that the sidecar watches. Defaults to that of the release.
+  namespace: ""
+  labels: {grafana_datasource: "1"}
+  name: Strandline
+  uid: strandline
+  # Grafana does not start if two data sources are the default.
+  isDefault: false
+  # Environment variable of Grafana that contains the token. If it is set, the token is not copied.
+  tokenVariable: ""
 
 # Add the Kubernetes dashboards to the web UI.
 dashboards: true
@@ -123,6 +208,8 @@ rollout:
   # Run the rollout Jobs as Helm hooks. If false, an ordinary Job replaces the pods, and you must drain nodes
   # before you lower replicas.
   hooks: true
+  # Without hooks, how long a finished Job is kept, so that Argo CD can see its result.
+  keepSeconds: 300
   # How long a pod must be ready before the next one is replaced.
   minReadySeconds: 10
   # For the pod of the Job. Use them to disable a sidecar that would keep the Job from finishing.
@@ -131,7 +218,8 @@ rollout:
 
 # Allow at most one pod per host.
 hostAntiAffinity: true
-# A podAntiAffinity replaces hostAntiAffinity. The nodeAffinity also applies to the rollout Job.
+# A podAntiAffinity replaces hostAntiAffinity. The nodeAffinity, like nodeSelector and tolerations, also applies to the
+# rollout Job, kube-state-metrics and Alertmanager.
 affinity: {}
 # If empty, the pods of a cluster are spread across zones where possible. The default labelSelector selects these pods.
 topologySpreadConstraints: []

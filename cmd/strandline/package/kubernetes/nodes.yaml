@@ -60,6 +60,7 @@ spec:
         args:
         - serve
         - --config=/etc/strandline/strandline.yml
+        - --config.auto-reload=true
         - --kubernetes-trusted-namespaces=$(POD_NAMESPACE)
         - --cluster-node=$(POD_NAME)
         - --cluster-zone=$(ZONE)

@@ -27,7 +27,7 @@ rules:
 - nonResourceURLs: [/metrics, /metrics/slis]
   verbs: [get]
 - apiGroups: [monitoring.coreos.com]
-  resources: [servicemonitors, podmonitors, probes, prometheusrules]
+  resources: [servicemonitors, podmonitors, probes, scrapeconfigs, prometheusrules]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -11,6 +11,7 @@ kubernetes-scrape:
 - kubelet
 - cadvisor
 - apiserver
+- kube-state-metrics
 listen: 0.0.0.0:9595
 tokens:
 - file: /etc/strandline-tokens/admin

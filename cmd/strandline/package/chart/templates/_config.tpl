@@ -1,24 +1,29 @@
 {{- define "strandline.configSuffix" -}}
--config-{{ print (include "strandline.config" .) (include "strandline.prometheusConfig" .) | sha256sum | trunc 10 }}
+-config-{{ print (include "strandline.config" .) (include "strandline.prometheusConfig" .) (include "strandline.alerts" .) | sha256sum | trunc 10 }}
 {{- end }}
 
 {{/* strandline.yml */}}
 {{- define "strandline.config" -}}
 {{- $v := .Values }}
 {{- $c := dict "data" "/var/lib/strandline" "listen" "0.0.0.0:9595" "insecure" true "config.file" "/etc/strandline/prometheus.yml" }}
-{{- $hasAlertmanager := or $v.alertmanagers $v.config.alertmanagers ($v.prometheusConfig.alerting).alertmanagers }}
+{{- $hasAlertmanager := or $v.alertmanagers $v.config.alertmanagers ($v.prometheusConfig.alerting).alertmanagers (include "strandline.installs" (list . "alertmanager")) }}
+{{- /* The built-in job would find a second kube-state-metrics, in addition to the chart's own. */}}
+{{- $scrape := $v.kubernetes.scrape }}
+{{- if include "strandline.installs" (list . "kubeStateMetrics") }}{{ $scrape = without $scrape "kube-state-metrics" }}{{ end }}
 {{- $optional := dict
   "alertmanagers" $v.alertmanagers
   "self-alerts" (ternary (not (empty $hasAlertmanager)) $v.selfAlerts (eq (toString $v.selfAlerts) "auto"))
   "dashboards" (ternary "/etc/strandline-dashboards" "" $v.dashboards)
   "external-url" (ternary (printf "https://%s" $v.ingress.host) "" (and $v.ingress.enabled (not (empty $v.ingress.tlsSecret))))
+  "retention-bytes" (include "strandline.retentionBytes" .)
   "cluster-auto-add" (eq $v.mode "cluster")
   "cluster-idle-when-removed" (eq $v.mode "cluster")
-  "kubernetes-scrape" (without $v.kubernetes.scrape "kube-state-metrics")
+  "kubernetes-scrape" $scrape
   "kubernetes-kubelet-insecure-tls" $v.kubernetes.kubeletInsecureTLS
   "kubernetes-objects" $v.kubernetes.objects
   "kubernetes-namespaces" $v.kubernetes.namespaces
   "kubernetes-selector" $v.kubernetes.selector
+  "kubernetes-enforced-namespace-label" $v.kubernetes.enforcedNamespaceLabel
   "kubernetes-kubeconfig" $v.kubernetes.kubeconfig
   "object-store-url" $v.objectStore.url
   "object-store-endpoint" $v.objectStore.endpoint
@@ -33,6 +38,9 @@
 {{- range $key, $value := $v.config }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $c $key $value }}{{ end }}{{ end }}
 {{- if $c.hosts }}{{/* The rollout Job uses the name of the Service. */}}
 {{- $_ := set $c "hosts" (append (join "," $c.hosts | splitList ",") (include "strandline.name" .)) }}
+{{- if include "strandline.hasDataSource" . }}
+{{- $_ := set $c "hosts" (append $c.hosts (printf "%s.%s" (include "strandline.name" .) .Release.Namespace)) }}
+{{- end }}
 {{- end }}
 {{- if $v.auth.enabled }}
 {{- $tokens := $v.config.tokens | default list }}
@@ -47,23 +55,27 @@
 {{/* prometheus.yml */}}
 {{- define "strandline.prometheusConfig" -}}
 {{- $c := deepCopy .Values.prometheusConfig }}
-{{- if has "kube-state-metrics" .Values.kubernetes.scrape }}
-{{- $_ := set $c "scrape_configs" (append ($c.scrape_configs | default list) (include "strandline.kubeStateMetrics" . | fromYaml)) }}
+{{- $jobs := $c.scrape_configs | default list }}
+{{- range $key, $component := dict "kubeStateMetrics" "kube-state-metrics" "nodeExporter" "node-exporter" "alertmanager" "alertmanager" }}
+{{- if include "strandline.installs" (list $ $key) }}
+{{- range $jobs }}
+{{- if eq (toString .job_name) $component }}
+{{- fail (printf "prometheusConfig has a job named %s, which monitoring.enabled also adds; remove the job, or set monitoring.%s.enabled=false" $component $key) }}
+{{- end }}
+{{- end }}
+{{- $jobs = append $jobs (include "strandline.componentJob" (list $ $component) | fromYaml) }}
+{{- end }}
+{{- end }}
+{{- with $jobs }}{{ $_ := set $c "scrape_configs" . }}{{ end }}
+{{- if include "strandline.installs" (list . "alerts") }}
+{{- $_ := set $c "rule_files" (append ($c.rule_files | default list) "/etc/strandline/alerts.yml") }}
+{{- end }}
+{{- if include "strandline.installs" (list . "alertmanager") }}
+{{- $targets := list }}
+{{- range include "strandline.alertmanagerHosts" . | fromJsonArray }}{{ $targets = append $targets (print . ":9093") }}{{ end }}
+{{- $alerting := $c.alerting | default dict }}
+{{- $_ := set $alerting "alertmanagers" (append ($alerting.alertmanagers | default list) (dict "static_configs" (list (dict "targets" $targets)))) }}
+{{- $_ := set $c "alerting" $alerting }}
 {{- end }}
 {{- toYaml $c }}
-{{- end }}
-
-{{- define "strandline.kubeStateMetrics" -}}
-job_name: kube-state-metrics
-honor_labels: true
-kubernetes_sd_configs:
-- role: pod
-  selectors: [{role: pod, label: app.kubernetes.io/name=kube-state-metrics}]
-  {{- with .Values.kubernetes.kubeconfig }}
-  kubeconfig_file: {{ quote . }}
-  {{- end }}
-relabel_configs:
-- source_labels: [__meta_kubernetes_pod_container_port_name, __meta_kubernetes_pod_phase]
-  regex: (http|http-metrics);Running
-  action: keep
 {{- end }}

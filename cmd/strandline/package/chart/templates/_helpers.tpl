@@ -45,7 +45,7 @@ labels:
 {{- end }}
 {{- end }}
 
-{{/* The fields that the pods of the server and of the rollout Job share. */}}
+{{/* The fields that all pods share. It uses only the Values of the context. */}}
 {{- define "strandline.pod" -}}
 enableServiceLinks: false
 securityContext:
@@ -89,6 +89,10 @@ matchLabels:
 {{- define "strandline.container" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{ include "strandline.containerSecurity" . }}
+{{- end }}
+
+{{- define "strandline.containerSecurity" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -97,6 +101,7 @@ securityContext:
 
 {{/* Rejects values that the schema cannot check. */}}
 {{- define "strandline.validate" -}}
+{{- include "strandline.validateMonitoring" . }}
 {{- if and (eq .Values.mode "cluster") (lt (int .Values.replicas) 3) }}
 {{- fail "replicas must be at least 3 in cluster mode; for one pod, set mode=standalone" }}
 {{- end }}
@@ -123,12 +128,35 @@ securityContext:
 {{- if and (not .Values.objectStore.url) (or .Values.objectStore.backupKeep .Values.objectStore.tierAfter) }}
 {{- fail "objectStore.backupKeep and objectStore.tierAfter require objectStore.url" }}
 {{- end }}
+{{- if and .Values.persistence.retentionPercent (or .Values.objectStore.tierAfter (get .Values.config "object-store-tier-after")) }}
+{{- fail "persistence.retentionPercent cannot be combined with objectStore.tierAfter, because retention-bytes also counts and deletes the blocks in the bucket" }}
+{{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "strandline.name" .) }}
 {{- if ne (eq .spec.updateStrategy.type "OnDelete") (eq $.Values.mode "cluster") }}
 {{- fail "mode cannot be changed by an upgrade; to convert a standalone server, uninstall the release, which keeps its volume, and install it again with mode=cluster" }}
 {{- end }}
 {{- if and (not $.Values.rollout.hooks) (gt (int .spec.replicas) (int $.Values.replicas)) }}
 {{- fail "lowering replicas requires rollout.hooks=true, so that the data is moved first" }}
+{{- end }}
+{{- if eq $.Values.mode "cluster" }}{{ include "strandline.validateAdminToken" (list $ .) }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The rollout Job uses the new admin token for the old pods too, and would wait forever if they rejected it. The argument is
+a list of the context and the installed StatefulSet.
+*/}}
+{{- define "strandline.validateAdminToken" -}}
+{{- $ := first . }}
+{{- $mounted := dict }}
+{{- range (last .).spec.template.spec.volumes }}{{ $_ := set $mounted .name (dig "secret" "secretName" "" .) }}{{ end }}
+{{- $new := include "strandline.tokenSecret" $ }}
+{{- if and $mounted.tokens $mounted.config (ne $mounted.tokens $new) }}
+{{- $config := lookup "v1" "Secret" $.Release.Namespace $mounted.config | dig "data" "strandline.yml" "" | b64dec }}
+{{- $before := lookup "v1" "Secret" $.Release.Namespace $mounted.tokens | dig "data" "admin" "" | b64dec | trim }}
+{{- $after := lookup "v1" "Secret" $.Release.Namespace $new | dig "data" "admin" "" | b64dec | trim }}
+{{- if and (contains "/etc/strandline-tokens/admin" $config) $before $after (not (has (regexFind "\\S+" $after) (regexFindAll "\\S+" $before -1))) }}
+{{- fail (printf "the Secrets %s and %s must have the same admin token during this upgrade, because the rollout Job uses it; copy the token, and change it afterwards" $mounted.tokens $new) }}
 {{- end }}
 {{- end }}
 {{- end }}

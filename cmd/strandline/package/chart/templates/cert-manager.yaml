@@ -28,7 +28,7 @@ spec:
   commonName: {{ $name }} CA
   secretName: {{ $name }}-ca
   duration: 87600h
-  # Nodes load the CA only at startup, so its key must survive a renewal.
+  # The pods receive a renewed CA at different times, so its key must stay the same.
   privateKey: {algorithm: ECDSA, rotationPolicy: Never}
   issuerRef: {name: {{ $name }}-self-signed}
 ---

@@ -10,6 +10,10 @@ stringData:
     {{- include "strandline.config" . | nindent 4 }}
   prometheus.yml: |
     {{- include "strandline.prometheusConfig" . | nindent 4 }}
+  {{- with include "strandline.alerts" . }}
+  alerts.yml: |
+    {{- . | nindent 4 }}
+  {{- end }}
 {{- end }}
 {{- /* Helm must keep the Secrets of outdated pods, which mount them again if their host restarts. */}}
 {{- $name := include "strandline.name" . }}

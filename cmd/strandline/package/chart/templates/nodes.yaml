@@ -46,9 +46,10 @@ spec:
         args:
         - serve
         - --config=/etc/strandline/strandline.yml
-        {{- if .Values.kubernetes.objects }}
-        - --kubernetes-trusted-namespaces={{ prepend .Values.kubernetes.trustedNamespaces "$(POD_NAMESPACE)" | join "," }}
+        {{- if not (hasKey .Values.config "config.auto-reload") }}
+        - --config.auto-reload=true
         {{- end }}
+        - --kubernetes-trusted-namespaces={{ prepend .Values.kubernetes.trustedNamespaces "$(POD_NAMESPACE)" | join "," }}
         {{- if $cluster }}
         {{- $certificate := ternary "$(POD_NAME)" "tls" (eq .Values.certificates.provider "existing") }}
         - --cluster-node=$(POD_NAME)

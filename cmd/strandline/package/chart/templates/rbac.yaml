@@ -41,7 +41,7 @@ rules:
   verbs: [get]
 {{- if $k.objects }}
 - apiGroups: [monitoring.coreos.com]
-  resources: [servicemonitors, podmonitors, probes, prometheusrules]
+  resources: [servicemonitors, podmonitors, probes, scrapeconfigs, prometheusrules]
   verbs: [list, watch]
 {{- end }}
 {{- if has "*" $k.secretNamespaces }}

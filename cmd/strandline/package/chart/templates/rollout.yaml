@@ -40,6 +40,15 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-rol
 subjects:
 - {kind: ServiceAccount, name: {{ $name }}-rollout, namespace: {{ quote .Release.Namespace }}}
 {{- end }}
+{{- /*
+An ordinary Job is deleted after it has finished, so that the next apply runs it again. Argo CD must first see the result.
+A Job that is kept for that has a name that depends on the StatefulSet, so that it does not block the next change.
+*/}}
+{{- $keep := int (dig "keepSeconds" 300 .Values.rollout) }}
+{{- $suffix := "-rollout" }}
+{{- if and (not .Values.rollout.hooks) $keep }}
+{{- $suffix = print "-rollout-" (include (print .Template.BasePath "/nodes.yaml") . | sha256sum | trunc 6) }}
+{{- end }}
 {{- /* Both hooks have the same name, so that each one first deletes a Job that is still running. */}}
 {{- range $phase := ternary (list "drain" "finish") (list "finish") .Values.rollout.hooks }}
 {{- with $ }}
@@ -47,7 +56,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "strandline.metadata" (list . "-rollout") | nindent 2 }}
+  {{- include "strandline.metadata" (list . $suffix) | nindent 2 }}
   annotations:
     {{- if .Values.rollout.hooks }}
     helm.sh/hook: {{ ternary "pre-upgrade,pre-rollback" "post-install,post-upgrade,post-rollback" (eq $phase "drain") }}
@@ -59,7 +68,7 @@ metadata:
 spec:
   {{- if not .Values.rollout.hooks }}
   # The finished Job is deleted, so that the next apply runs it again.
-  ttlSecondsAfterFinished: 0
+  ttlSecondsAfterFinished: {{ $keep }}
   {{- end }}
   podReplacementPolicy: Failed
   template:

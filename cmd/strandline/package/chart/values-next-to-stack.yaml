@@ -1,0 +1,17 @@
+# Values for running next to kube-prometheus-stack in the namespace monitoring. If it is in another namespace, replace that
+# name below. See `strandline manual kubernetes-stack`.
+kubernetes:
+  # Its monitors for the kubelet and the control plane authenticate with the service account's token.
+  trustedNamespaces: [monitoring]
+  # Its monitor for the operator refers to a CA in a Secret.
+  secretNamespaces: [monitoring]
+
+# Strandline evaluates the stack's rules and shows their alerts. It has no Alertmanager, because Prometheus already sends them.
+alertmanagers: []
+monitoring:
+  enabled: false
+selfAlerts: true
+
+grafanaDataSource:
+  enabled: true
+  namespace: monitoring
