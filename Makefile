@@ -215,7 +215,7 @@ lane/%:
 compile-ahead:
 	@nice -n 19 $(MAKE) --no-print-directory --keep-going $(RELEASES) compile-race
 
-test-integration: setup compile-tests $(CACHE)/released/$(PREVIOUS) ## run the browser, peer, fault, rehearsal, upgrade, Kubernetes, long and race tests; installs their tools
+test-integration: setup compile-tests $(CACHE)/released/$(PREVIOUS) $(CACHE)/source/$(RELEASED)/go.mod ## run the browser, peer, fault, rehearsal, upgrade, Kubernetes, long and race tests; installs their tools
 	@status=0; $(MAKE) $(QUEUE) --assume-old=setup test-kubernetes compile-ahead || status=1; \
 	$(MAKE) --no-print-directory lane/rehearsal & rehearsal=$$!; \
 	$(MAKE) $(QUEUE) lane/waiting lane/computing || status=1; wait $$rehearsal; exit $$status
@@ -252,12 +252,13 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(PREVIOUS) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(PREVIOUS) $(CACHE)/source/$(RELEASED)/go.mod ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
 	$(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
 	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
-		-released $(CACHE)/released/$(PREVIOUS) -released-source $(CACHE)/source/$(PREVIOUS)
+		-released $(CACHE)/released/$(PREVIOUS) -released-source $(CACHE)/source/$(PREVIOUS) \
+		-released-chart $(CACHE)/source/$(RELEASED)/$(PACKAGE)/chart
 
 test-long: $(TESTTIER) ## run the longest in-process tests, and all seeds of the cluster simulations
 	$(LAZY_GC) $(GO_TEST) -p 1 $(call packages,long) $(call tier,long)

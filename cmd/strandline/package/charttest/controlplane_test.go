@@ -27,6 +27,7 @@ var (
 	binary         = flag.String("binary", "", "static strandline binary")
 	releasedBinary = flag.String("released", "", "binary of the previous release")
 	releasedSource = flag.String("released-source", "", "source directory of the previous release")
+	releasedChart  = flag.String("released-chart", "", "directory of the chart of the latest release")
 )
 
 const (
@@ -90,7 +91,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 	c.ca, err = os.ReadFile(c.path("pki/apiserver.crt"))
 	require.NoError(t, err)
 	c.start(t, "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false",
-		"--controllers=statefulset,job,serviceaccount,disruption,endpoint,endpointslice,garbagecollector,pvc-protection,ttl-after-finished")
+		"--controllers=statefulset,daemonset,deployment,replicaset,job,serviceaccount,disruption,endpoint,endpointslice,garbagecollector,pvc-protection,ttl-after-finished")
 	return c
 }
 

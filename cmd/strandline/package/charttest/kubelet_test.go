@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,7 +24,7 @@ import (
 const restartDelay = 2 * time.Second
 
 // kubelet stands in for the scheduler, the kubelets and cluster DNS of one namespace. It honors readiness
-// probes, preStop hooks and restart policies, but not liveness probes or resource limits.
+// and liveness probes, preStop hooks and restart policies, and updates mounted Secrets. It ignores resource limits.
 type kubelet struct {
 	*controlPlane
 	namespace string
@@ -80,7 +79,9 @@ func (k *kubelet) sync(ctx context.Context) error {
 	for uid, s := range k.mu.sandboxes {
 		if !slices.ContainsFunc(pods.Items, func(p corev1.Pod) bool { return p.UID == uid }) {
 			s.kill()
-			errs = append(errs, shell("ip netns del "+s.netns))
+			if s.netns != "" {
+				errs = append(errs, shell("ip netns del "+s.netns))
+			}
 			delete(k.mu.sandboxes, uid)
 		}
 	}
@@ -116,13 +117,17 @@ func (k *kubelet) syncPodLocked(ctx context.Context, pod *corev1.Pod) (err error
 	switch {
 	case pod.DeletionTimestamp != nil:
 		k.terminateLocked(pod, s)
-	case !s.running() && !k.mu.down[pod.Name] && (s.starts == 0 || pod.Spec.RestartPolicy == corev1.RestartPolicyAlways && time.Since(s.started) > restartDelay):
+	case s.running():
+		s.probeLiveness(ctx, &pod.Spec.Containers[0])
+		err = s.syncSecrets(ctx, k.client.CoreV1().Secrets(k.namespace))
+	case k.mu.down[pod.Name], s.backingOff(): // it must not start yet
+	case s.starts == 0, pod.Spec.RestartPolicy == corev1.RestartPolicyAlways && time.Since(s.started) > restartDelay:
 		err = s.start()
 	}
 	return errors.Join(err, k.reportStatus(ctx, pod, s))
 }
 
-// schedule binds a pod to the host with its ordinal, once its volumes exist.
+// schedule binds a pod to the host with its ordinal or to that of its DaemonSet, once its volumes exist and its host port is free.
 func (k *kubelet) schedule(ctx context.Context, pod *corev1.Pod) error {
 	for _, v := range pod.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
@@ -133,9 +138,25 @@ func (k *kubelet) schedule(ctx context.Context, pod *corev1.Pod) error {
 		}
 	}
 	ordinal, _ := strconv.Atoi(pod.Labels[appsv1.PodIndexLabel])
+	host := fmt.Sprint("host-", ordinal)
+	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
+		host = pod.Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms[0].MatchFields[0].Values[0]
+	}
+	if pod.Spec.HostNetwork {
+		others, err := k.client.CoreV1().Pods("").List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + host})
+		if err != nil {
+			return err
+		}
+		for i := range others.Items {
+			other := &others.Items[i].Spec
+			if other.HostNetwork && other.Containers[0].Ports[0].ContainerPort == pod.Spec.Containers[0].Ports[0].ContainerPort {
+				return nil
+			}
+		}
+	}
 	return k.client.CoreV1().Pods(k.namespace).Bind(ctx, &corev1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Name: pod.Name, UID: pod.UID},
-		Target:     corev1.ObjectReference{Kind: "Node", Name: fmt.Sprint("host-", ordinal)},
+		Target:     corev1.ObjectReference{Kind: "Node", Name: host},
 	}, metav1.CreateOptions{})
 }
 
@@ -164,19 +185,7 @@ func (k *kubelet) terminateLocked(pod *corev1.Pod, s *sandbox) {
 
 // reportStatus probes a pod and updates its status.
 func (k *kubelet) reportStatus(ctx context.Context, pod *corev1.Pod, s *sandbox) error {
-	switch probe := pod.Spec.Containers[0].ReadinessProbe; {
-	case !s.running() || probe == nil:
-		s.ready = false
-	case !s.ready || time.Since(s.probed) >= time.Duration(probe.PeriodSeconds)*time.Second:
-		s.probed = time.Now()
-		body, err := request(ctx, http.MethodGet, s.url()+probe.HTTPGet.Path, "", "")
-		s.degraded = err == nil && bytes.HasPrefix(body, []byte("degraded"))
-		if err == nil {
-			s.ready, s.failures = true, 0
-		} else if s.failures++; s.failures >= probe.FailureThreshold {
-			s.ready = false
-		}
-	}
+	s.probeReadiness(ctx, &pod.Spec.Containers[0])
 	phase, ready := corev1.PodRunning, corev1.ConditionFalse
 	if s.ready {
 		ready = corev1.ConditionTrue
@@ -186,10 +195,17 @@ func (k *kubelet) reportStatus(ctx context.Context, pod *corev1.Pod, s *sandbox)
 			phase = corev1.PodSucceeded
 		}
 	}
-	if pod.Status.Phase == phase && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == ready }) {
+	var containers []corev1.ContainerStatus
+	if s.backingOff() {
+		containers = []corev1.ContainerStatus{{Name: pod.Spec.Containers[0].Name, RestartCount: int32(s.starts - 1),
+			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}}}
+	}
+	if pod.Status.Phase == phase && len(pod.Status.ContainerStatuses) == len(containers) &&
+		slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == ready }) {
 		return nil
 	}
 	pod.Status.Phase, pod.Status.PodIP, pod.Status.PodIPs = phase, s.ip, []corev1.PodIP{{IP: s.ip}}
+	pod.Status.ContainerStatuses = containers
 	pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: ready, LastTransitionTime: metav1.Now()}}
 	_, err := k.client.CoreV1().Pods(k.namespace).UpdateStatus(ctx, pod, metav1.UpdateOptions{})
 	return err

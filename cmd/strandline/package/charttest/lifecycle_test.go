@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// TestLifecycle runs two releases concurrently, because both mostly wait. A client writes to each of them.
+// TestLifecycle runs three releases concurrently, because they mostly wait. A client writes to each of them.
 func TestLifecycle(t *testing.T) {
 	needTools(t)
 	c := startControlPlane(t)
@@ -24,7 +24,7 @@ func TestLifecycle(t *testing.T) {
 	require.NotContains(t, out, "Warning", "the plain manifests must meet the restricted Pod Security level")
 
 	t.Run("scaling", func(t *testing.T) {
-		runSteps(t, c, "monitoring", onlyKubelets, []step{
+		runSteps(t, c, "scaling", onlyKubelets, []step{
 			{"install", testInstall},
 			{"optional objects", testOptionalObjects},
 			{"rendered again without lookup", testRenderedAgain},
@@ -51,6 +51,7 @@ func TestLifecycle(t *testing.T) {
 			{"released manifests", testReleasedManifests},
 		})
 	})
+	t.Run("kube-prometheus-stack", func(t *testing.T) { testStack(t, c) })
 }
 
 // onlyKubelets omits the API server's metrics, which are expensive.
@@ -67,6 +68,10 @@ func runSteps(t *testing.T, c *controlPlane, namespace, values string, steps []s
 	r := &release{kubelet: startKubelet(t, c, namespace), name: "strandline"}
 	r.install(t, "--set", values)
 	r.write(t)
+	r.runInOrder(t, steps)
+}
+
+func (r *release) runInOrder(t *testing.T, steps []step) {
 	for _, s := range steps {
 		if !t.Run(s.name, func(t *testing.T) { s.run(t, r) }) {
 			return
@@ -78,6 +83,9 @@ func testInstall(t *testing.T, r *release) {
 	r.awaitNodes(t, 3)
 	_, err := request(t.Context(), http.MethodGet, r.endpoints(r.name)[0]+"/api/v1/query?query=up", "", "")
 	require.ErrorContains(t, err, "401")
+	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
+	require.NoError(t, err)
+	require.Contains(t, notes, "volumes of 100Gi are full after 18 to 141 days, but the retention is 395d")
 }
 
 // applyRendered renders the chart without access to the API server, as Argo CD does, and validates it with a dry run.

@@ -29,6 +29,8 @@ type release struct {
 	ledger struct {
 		sync.Mutex
 		acknowledged []int64 // timestamps in milliseconds, which are also the values
+		token        string  // of the writer
+		unauthorized int     // writes that were rejected with 401
 	}
 }
 
@@ -123,7 +125,7 @@ func (r *release) awaitResult(t *testing.T, expr string) {
 func (r *release) write(t *testing.T) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	token := string(r.tokens["write"])
+	r.switchWriter(string(r.tokens["write"]))
 	wg.Go(func() {
 		for turn := 0; t.Context().Err() == nil; turn++ {
 			time.Sleep(250 * time.Millisecond)
@@ -135,14 +137,29 @@ func (r *release) write(t *testing.T) {
 			for n := range ledgerSeries {
 				fmt.Fprintf(&body, "ledger{n=\"%d\"} %d %[2]d\n", n, now)
 			}
-			if _, err := request(t.Context(), http.MethodPost, urls[turn%len(urls)]+"/api/v1/import/prometheus", token, body.String()); err == nil {
-				r.ledger.Lock()
+			r.ledger.Lock()
+			token := r.ledger.token
+			r.ledger.Unlock()
+			_, err := request(t.Context(), http.MethodPost, urls[turn%len(urls)]+"/api/v1/import/prometheus", token, body.String())
+			r.ledger.Lock()
+			if err == nil {
 				r.ledger.acknowledged = append(r.ledger.acknowledged, now)
-				r.ledger.Unlock()
+			} else if isUnauthorized(err) {
+				r.ledger.unauthorized++
 			}
+			r.ledger.Unlock()
 		}
 	})
 }
+
+// switchWriter sets the token for the following writes.
+func (r *release) switchWriter(token string) {
+	r.ledger.Lock()
+	defer r.ledger.Unlock()
+	r.ledger.token = token
+}
+
+func isUnauthorized(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "401 ") }
 
 func (r *release) acknowledged() []int64 {
 	r.ledger.Lock()

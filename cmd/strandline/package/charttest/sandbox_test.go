@@ -3,7 +3,6 @@ package charttest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,37 +18,52 @@ import (
 
 // sandbox is the root directory, the network namespace and the only container of a pod.
 type sandbox struct {
-	pod, root, netns, ip, log string
-	command, env              []string
-	hosts                     []byte
+	pod, root, ip, log string
+	netns              string // empty with the host network
+	command, env       []string
+	hosts              []byte
+	secrets            []mountedSecret
+	secretsSynced      time.Time
 
-	cmd             *exec.Cmd
-	exited          chan struct{}
-	starts          int
-	degraded        bool // the last probe succeeded without a quorum
-	ready           bool
-	started, probed time.Time
-	failures        int32 // consecutive failed probes
-	terminateAt     time.Time
-	signaled        bool
+	cmd                 *exec.Cmd
+	exited              chan struct{}
+	starts              int
+	degraded            bool // the last probe succeeded without a quorum
+	ready               bool
+	started             time.Time
+	readiness, liveness probeState
+	backOffUntil        time.Time
+	terminateAt         time.Time
+	signaled            bool
 }
 
 func newSandbox(ctx context.Context, c *controlPlane, pod *corev1.Pod) (*sandbox, error) {
 	id := c.sandboxes.Add(1)
-	s := &sandbox{pod: pod.Name, root: c.path(fmt.Sprint("pods/", id)), netns: fmt.Sprint("pod", id),
-		log: c.logPath(pod.Namespace, cmp.Or(pod.Labels[batchv1.JobNameLabel], pod.Name)), ip: fmt.Sprintf("10.88.%d.%d", 1+id/250, 1+id%250)}
-	container := &pod.Spec.Containers[0]
-	program := *binary
-	if strings.HasSuffix(container.Image, ":released") {
-		program = *releasedBinary
+	s := &sandbox{pod: pod.Name, root: c.path(fmt.Sprint("pods/", id)), log: c.logPath(pod.Namespace, cmp.Or(pod.Labels[batchv1.JobNameLabel], pod.Name))}
+	setup := fmt.Sprintf("mkdir -p %s %s; ", s.root, filepath.Dir(s.log))
+	// Both commands create a mount namespace, so the mounts end with the container.
+	if pod.Spec.HostNetwork {
+		s.ip = hostAddress(pod.Spec.NodeName)
+		s.command = []string{"unshare", "--mount"}
+	} else {
+		s.ip = fmt.Sprintf("10.88.%d.%d", 1+id/250, 1+id%250)
+		s.netns = fmt.Sprint("pod", id)
+		s.command = []string{"ip", "netns", "exec", s.netns}
+		setup += fmt.Sprintf("ip netns add %[1]s; ip link add %[1]s type veth peer name eth0 netns %[1]s; ip link set %[1]s master br0 up; "+
+			"ip -n %[1]s addr add %[2]s/16 dev eth0; ip -n %[1]s link set eth0 up; ip -n %[1]s link set lo up", s.netns, s.ip)
 	}
-	// The mounts exist only in the mount namespace that `ip netns exec` creates.
-	script := fmt.Sprintf("cd %s; touch strandline; mount --bind %s strandline; mkdir -p proc; mount -t proc proc proc\n", s.root, program)
+
+	container := &pod.Spec.Containers[0]
+	program, script, err := prepareImage(container.Image)
+	if err != nil {
+		return nil, err
+	}
+	script = fmt.Sprintf("cd %s; mkdir -p proc; mount -t proc proc proc\n", s.root) + script
 	user := fmt.Sprintf("%d:%d", *pod.Spec.SecurityContext.RunAsUser, *pod.Spec.SecurityContext.RunAsGroup)
 	for _, m := range container.VolumeMounts {
 		for i := range pod.Spec.Volumes {
 			if v := &pod.Spec.Volumes[i]; v.Name == m.Name {
-				commands, err := prepareVolume(ctx, c, pod, v, filepath.Join(s.root, m.MountPath), user)
+				commands, err := s.prepareVolume(ctx, c, pod, v, filepath.Join(s.root, m.MountPath), user)
 				if err != nil {
 					return nil, err
 				}
@@ -57,34 +71,37 @@ func newSandbox(ctx context.Context, c *controlPlane, pod *corev1.Pod) (*sandbox
 			}
 		}
 	}
-	script += fmt.Sprintf(`exec chroot --userspec=%s . /strandline "$@"`, user)
-	s.command = []string{"netns", "exec", s.netns, "sh", "-ec", script, "sh"}
-	s.env = []string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("GOMEMLIMIT=", container.Resources.Limits.Memory().Value())}
+	script += fmt.Sprintf(`exec chroot --userspec=%s . %s "$@"`, user, program)
+	s.command = append(s.command, "sh", "-ec", script, "sh")
+	s.env = []string{"PATH=" + os.Getenv("PATH")}
+	if limit := container.Resources.Limits.Memory().Value(); limit > 0 {
+		s.env = append(s.env, fmt.Sprint("GOMEMLIMIT=", limit))
+	}
 	var variables []string
 	for _, e := range container.Env {
 		if e.ValueFrom != nil {
-			e.Value = field(pod, e.ValueFrom.FieldRef.FieldPath)
+			e.Value = s.field(pod, e.ValueFrom.FieldRef.FieldPath)
 		}
-		s.env, variables = append(s.env, e.Name+"="+e.Value), append(variables, "$("+e.Name+")", e.Value)
+		s.env = append(s.env, e.Name+"="+e.Value)
+		variables = append(variables, "$("+e.Name+")", e.Value)
 	}
 	for _, arg := range container.Args {
 		s.command = append(s.command, strings.NewReplacer(variables...).Replace(arg))
 	}
-	return s, shell(fmt.Sprintf("mkdir -p %[3]s; ip netns add %[1]s; ip link add %[1]s type veth peer name eth0 netns %[1]s; ip link set %[1]s master br0 up; "+
-		"ip -n %[1]s addr add %[2]s/16 dev eth0; ip -n %[1]s link set eth0 up; ip -n %[1]s link set lo up", s.netns, s.ip, filepath.Dir(s.log)))
+	return s, shell(setup)
 }
 
 // field implements the downward API.
-func field(pod *corev1.Pod, path string) string {
+func (s *sandbox) field(pod *corev1.Pod, path string) string {
 	kind, key, _ := strings.Cut(strings.TrimSuffix(path, "']"), "['")
-	return map[string]string{"metadata.name": pod.Name, "metadata.namespace": pod.Namespace, "metadata.labels": pod.Labels[key]}[kind]
+	return map[string]string{"metadata.name": pod.Name, "metadata.namespace": pod.Namespace, "metadata.labels": pod.Labels[key], "status.podIP": s.ip}[kind]
 }
 
 // prepareVolume writes the files of a volume to dir, and returns the shell commands that complete the mount.
-func prepareVolume(ctx context.Context, c *controlPlane, pod *corev1.Pod, v *corev1.Volume, dir, user string) (commands string, _ error) {
+func (s *sandbox) prepareVolume(ctx context.Context, c *controlPlane, pod *corev1.Pod, v *corev1.Volume, dir, user string) (commands string, _ error) {
 	core, files := c.client.CoreV1(), map[string][]byte{}
 	switch {
-	case v.EmptyDir != nil:
+	case v.EmptyDir != nil, v.HostPath != nil: // a simulated host has no files
 		return fmt.Sprintf("mkdir -p %[1]s; chown %[2]s %[1]s\n", dir, user), nil
 	case v.PersistentVolumeClaim != nil:
 		claim, err := core.PersistentVolumeClaims(pod.Namespace).Get(ctx, v.PersistentVolumeClaim.ClaimName, metav1.GetOptions{})
@@ -98,6 +115,9 @@ func prepareVolume(ctx context.Context, c *controlPlane, pod *corev1.Pod, v *cor
 			return "", err
 		}
 		files = secret.Data
+		if secret.Immutable == nil || !*secret.Immutable {
+			s.secrets = append(s.secrets, mountedSecret{name: secret.Name, dir: dir, version: secret.ResourceVersion})
+		}
 	case v.ConfigMap != nil:
 		configMap, err := core.ConfigMaps(pod.Namespace).Get(ctx, v.ConfigMap.Name, metav1.GetOptions{})
 		if err != nil {
@@ -115,11 +135,7 @@ func prepareVolume(ctx context.Context, c *controlPlane, pod *corev1.Pod, v *cor
 	default:
 		return "", fmt.Errorf("volume %s has an unsupported type", v.Name)
 	}
-	var err error
-	for name, data := range files { // in the layout of a kubelet
-		err = errors.Join(err, writeFile(filepath.Join(dir, "..1", name), data), os.Symlink("..data/"+name, filepath.Join(dir, name)))
-	}
-	return "", errors.Join(err, os.Symlink("..1", filepath.Join(dir, "..data")))
+	return "", publishFiles(dir, "initial", files)
 }
 
 func (s *sandbox) start() error {
@@ -128,7 +144,7 @@ func (s *sandbox) start() error {
 		return err
 	}
 	defer log.Close()
-	cmd, exited := exec.Command("ip", s.command...), make(chan struct{})
+	cmd, exited := exec.Command(s.command[0], s.command[1:]...), make(chan struct{})
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.env, log, log
 	if err := cmd.Start(); err != nil {
 		return err
@@ -138,6 +154,7 @@ func (s *sandbox) start() error {
 		close(exited)
 	}()
 	s.cmd, s.exited, s.ready, s.started = cmd, exited, false, time.Now()
+	s.liveness = probeState{probed: s.started}
 	s.starts++
 	return nil
 }
@@ -157,7 +174,5 @@ func (s *sandbox) kill() {
 		<-s.exited
 	}
 }
-
-func (s *sandbox) url() string { return podURL(s.ip) }
 
 func podURL(ip string) string { return "http://" + ip + ":9595" }

@@ -17,7 +17,9 @@ func testScraping(t *testing.T, r *release) {
 		`sum(up{job="kubelet",metrics_path="/metrics"}) == 5`,
 		`sum(up{job="kubelet",metrics_path="/metrics/cadvisor"}) == 5`,
 		`apiserver_request_total{job="apiserver"}`,
-		`kube_pod_info{job="kube-state-metrics",namespace="shop"}`,
+		`kube_pod_info{job="state",namespace="shop"}`,
+		// The value of this counter is the time at which cAdvisor has measured it.
+		`container_cpu_usage_seconds_total{container="app"} == timestamp(container_cpu_usage_seconds_total{container="app"})`,
 		`up{job="state",namespace="kube-system",service="state",pod="kube-state-metrics"} == 1`,
 		`from_prometheus_rule`,
 	} {

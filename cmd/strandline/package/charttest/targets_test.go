@@ -19,15 +19,24 @@ import (
 
 const (
 	hostCount        = 5
+	linuxHosts       = 2 // only these run node-exporter
 	kubeletPort      = 25450
 	kubeStateMetrics = "10.88.0.20"
 )
 
+// hostAddress returns the address of the host with a name from host-0 to host-9.
+func hostAddress(name string) string { return "10.88.0.1" + strings.TrimPrefix(name, "host-") }
+
 // startTargets creates the hosts and the objects in testdata, and serves their metrics.
 func startTargets(t *testing.T, c *controlPlane) {
 	for i := range hostCount {
-		name, ip := fmt.Sprint("host-", i), fmt.Sprint("10.88.0.", 10+i)
-		_, err := c.client.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NodeStatus{
+		name := fmt.Sprint("host-", i)
+		ip := hostAddress(name)
+		labels := map[string]string{}
+		if i < linuxHosts {
+			labels[corev1.LabelOSStable] = "linux"
+		}
+		_, err := c.client.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}, Status: corev1.NodeStatus{
 			Addresses:       []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: ip}},
 			DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: kubeletPort}},
 		}}, metav1.CreateOptions{})
@@ -64,7 +73,7 @@ func newServer(t *testing.T, ip string, port int, h http.HandlerFunc) *httptest.
 	return s
 }
 
-// serveMetrics serves a file in which NOW stands for the value of a counter.
+// serveMetrics serves a file in which NOW stands for the current Unix time, and MEASURED for an earlier one.
 func serveMetrics(w http.ResponseWriter, name string) {
 	text, err := os.ReadFile("testdata/" + name + ".txt")
 	if err != nil {
@@ -72,7 +81,8 @@ func serveMetrics(w http.ResponseWriter, name string) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain")
-	fmt.Fprint(w, strings.ReplaceAll(string(text), "NOW", fmt.Sprint(time.Now().Unix())))
+	now := time.Now().Unix()
+	fmt.Fprint(w, strings.NewReplacer("NOW", fmt.Sprint(now), "MEASURED", fmt.Sprint(now-3)).Replace(string(text)))
 }
 
 // mayScrape authorizes a request as a kubelet does.

@@ -64,7 +64,7 @@ func TestMetadataOfAllObjects(t *testing.T) {
 	needTools(t)
 	out, err := output("helm", "template", "x", chart, "--kube-version", "1.34.0", "--namespace", "1234",
 		"--set-string", "kubernetes.secretNamespaces={5678}",
-		"--set", "commonLabels.owner=sre,ingress.enabled=true,ingress.host=m.example,certificates.provider=cert-manager")
+		"--set", "monitoring.enabled=true,commonLabels.owner=sre,ingress.enabled=true,ingress.host=m.example,certificates.provider=cert-manager")
 	require.NoError(t, err, out)
 	require.NotRegexp(t, `namespace: \d`, out, "namespaces must be quoted")
 	for text := range strings.SplitSeq(out, "\n---\n") {

@@ -1,5 +1,6 @@
 kubernetes:
   kubeconfig: &kubeconfig /var/run/secrets/kubernetes.io/serviceaccount/kubeconfig
+  namespaces: [kube-system] # the objects of the stack belong to another test
 selfAlerts: true
 rollout:
   minReadySeconds: 2

@@ -1,0 +1,128 @@
+package charttest
+
+import (
+	"encoding/base64"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+)
+
+func TestAlertRules(t *testing.T) {
+	needTools(t)
+	out, err := output("promtool", "test", "rules", "testdata/alerts.yaml")
+	require.NoError(t, err, out)
+}
+
+// renderedFiles returns the files of all rendered Secrets by name.
+func renderedFiles(t *testing.T, manifest string) map[string]string {
+	files := map[string]string{}
+	for text := range strings.SplitSeq(manifest, "\n---\n") {
+		var object struct {
+			Kind       string
+			Data       map[string]string
+			StringData map[string]string `yaml:"stringData"`
+		}
+		require.NoError(t, yaml.Unmarshal([]byte(text), &object), text)
+		if object.Kind != "Secret" {
+			continue
+		}
+		maps.Copy(files, object.StringData)
+		for name, encoded := range object.Data {
+			data, err := base64.StdEncoding.DecodeString(encoded)
+			require.NoError(t, err, name)
+			files[name] = string(data)
+		}
+	}
+	return files
+}
+
+func TestMonitoringValues(t *testing.T) {
+	needTools(t)
+	const on = "monitoring.enabled=true,"
+	// A leading ! marks text that must be absent from the objects and their files.
+	for values, wants := range map[string][]string{
+		"monitoring.enabled=false": {"!DaemonSet\nmetadata", "!alerts.yml", "!grafana_datasource", "!retention-bytes", "\n- kube-state-metrics\n"},
+		on + "mode=standalone": {"self-alerts: true", "job_name: node-exporter", "alert: Watchdog", "- name: watchdog", "!\n- kube-state-metrics\n",
+			"- x-strandline-alertmanager-1.x-strandline-alertmanager:9093", "grafana_datasource"},
+		on + "monitoring.kubeStateMetrics.enabled=false,monitoring.nodeExporter.enabled=false,monitoring.alertmanager.enabled=false": {
+			"alert: Watchdog", "\n- kube-state-metrics\n", "!job_name:", "!self-alerts", "!quay.io", "!registry.k8s.io"},
+		on + "monitoring.alertmanager.replicas=1,monitoring.alerts.enabled=false,grafanaDataSource.enabled=false": {
+			"- --cluster.listen-address=\n", "!--cluster.peer=", "!alerts.yml", "!grafana_datasource"},
+		on + "monitoring.alerts.disabled={Watchdog},monitoring.alerts.overrides.JobFailed.for=7m,monitoring.alerts.overrides.JobFailed.labels.team=a": {
+			"!alert: Watchdog", "for: 7m\n    labels:\n      severity: warning\n      team: a\n"},
+		on + "monitoring.alertmanager.config.route.routes[0].match.alertname=Watchdog":              {"!name: watchdog"},
+		on + "auth.existingSecret=s,grafanaDataSource.tokenVariable=TOKEN,config.hosts={m.example}": {"Bearer ${TOKEN}", "- x-strandline.default\n"},
+		on + "auth.enabled=false":                                     {"grafana_datasource", "!Bearer"},
+		"persistence.retentionPercent=80":                             {"retention-bytes: 81920MiB"},
+		"persistence.retentionPercent=50,persistence.size=1.5T":       {"retention-bytes: 715255MiB"},
+		"persistence.retentionPercent=0":                              {"retention-bytes: 0MiB"},
+		"persistence.retentionPercent=80,config.retention-bytes=1TiB": {"retention-bytes: 1TiB"},
+		"kubernetes.enforcedNamespaceLabel=namespace":                 {"kubernetes-enforced-namespace-label: namespace"},
+	} {
+		out, err := render(values)
+		require.NoError(t, err, out)
+		for _, text := range renderedFiles(t, out) {
+			out += "\n" + text
+		}
+		for _, want := range wants {
+			text, absent := strings.CutPrefix(want, "!")
+			require.Equal(t, !absent, strings.Contains(out, text), "%s: %q", values, want)
+		}
+	}
+}
+
+func TestInvalidMonitoringValues(t *testing.T) {
+	needTools(t)
+	for values, want := range map[string]string{
+		"monitoring.alerts.disabled={Typo}":                                                `unknown alert "Typo"`,
+		"monitoring.alerts.overrides.Typo.for=1m":                                          `unknown alert "Typo"`,
+		"monitoring.alertmanager.config.receivers[0].name=pager":                           `uses the receiver "default"`,
+		"monitoring.alertmanager.config.route.routes[0].routes[0].receiver=typo":           `uses the receiver "typo"`,
+		"prometheusConfig.scrape_configs[0].job_name=node-exporter":                        "has a job named node-exporter",
+		"existingConfigMap=c":                                                              "cannot be combined with existingConfigMap",
+		"auth.existingSecret=s":                                                            "set grafanaDataSource.tokenVariable",
+		"persistence.retentionPercent=100":                                                 "retentionPercent",
+		"persistence.retentionPercent=80,objectStore.url=s3://b,objectStore.tierAfter=60d": "also counts and deletes the blocks in the bucket",
+	} {
+		out, err := render("monitoring.enabled=true," + values)
+		require.Error(t, err, values)
+		require.Contains(t, out, want)
+	}
+}
+
+// TestMonitoringFiles checks that Alertmanager's tool accepts its file, and that the server accepts the rendered rules.
+func TestMonitoringFiles(t *testing.T) {
+	needTools(t)
+	out, err := render("monitoring.enabled=true")
+	require.NoError(t, err, out)
+	files, dir := renderedFiles(t, out), t.TempDir()
+	for name, command := range map[string][]string{"alertmanager.yml": {"amtool", "check-config"}, "alerts.yml": {*binary, "check", "rules"}} {
+		require.NotEmpty(t, files[name], name)
+		path := filepath.Join(dir, name)
+		require.NoError(t, writeFile(path, []byte(files[name])))
+		result, err := output(command[0], append(command[1:], path)...)
+		require.NoError(t, err, result)
+	}
+	require.Contains(t, files["x-strandline-default-datasource.yaml"], "Bearer "+files["read"]+"\n", "the data source must have the generated token")
+}
+
+// TestJobWithoutHooks checks that Argo CD has time to see the finished Job, and that it cannot block the next change.
+func TestJobWithoutHooks(t *testing.T) {
+	needTools(t)
+	jobName := func(values string) string {
+		out, err := render("rollout.hooks=false," + values)
+		require.NoError(t, err, out)
+		require.Contains(t, out, "ttlSecondsAfterFinished: 300")
+		match := regexp.MustCompile(`kind: Job\nmetadata:\n  name: (\S+)`).FindStringSubmatch(out)
+		require.NotNil(t, match, "the Job is missing")
+		return match[1]
+	}
+	name := jobName("config.retention=1y")
+	require.Equal(t, name, jobName("config.retention=1y"), "the name of the Job without a change")
+	require.NotEqual(t, name, jobName("config.retention=2y"), "the name of the Job after a change")
+}
