@@ -49,7 +49,7 @@ func (h headerFlag) apply(req *http.Request, tokenFile string) error {
 	if tokenFile == "" {
 		return nil
 	}
-	token, err := textfile.Secret(tokenFile)
+	token, err := textfile.Token(tokenFile)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func runLive(ctx context.Context, f *liveFlags, expr string, w, log io.Writer) e
 		o.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}
 	if f.token != "" {
-		token, err := textfile.Secret(f.token)
+		token, err := textfile.Token(f.token)
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,6 @@ func prometheusFlags() map[string]string {
 	const (
 		always  = "remove it, because the endpoints are always enabled"
 		admin   = always + " and require the admin role"
-		reload  = "remove it, and send SIGHUP or POST /-/reload after a change"
 		remove  = "remove it, because Strandline has no equivalent"
 		console = "remove it, because console templates are not supported; see `strandline manual dashboards`"
 	)
@@ -47,8 +46,6 @@ func prometheusFlags() map[string]string {
 		"rules.alert.for-grace-period":             "use --alert-grace-period",
 		"rules.alert.resend-delay":                 "use --alert-resend-delay",
 		"alertmanager.notification-queue-capacity": "remove it, because the queue never drops a firing alert",
-		"config.auto-reload":                       reload,
-		"config.auto-reload-interval":              reload,
 		"auto-gomemlimit.ratio":                    "use --auto-gomemlimit-ratio",
 		"enable-feature":                           "use --promql-features for PromQL features; exemplars and native histograms are always stored",
 		"log.level":                                "use --log-level",

@@ -22,7 +22,7 @@ func newServe() *cobra.Command {
 			signals := make(chan os.Signal, 4)
 			signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 			defer signal.Stop(signals)
-			c := app.Config{Settings: settingsOf(cmd, &file), Log: cmd.ErrOrStderr(), Version: release(), OwnsProcess: true}
+			c := app.Config{Settings: settingsOf(cmd, &file), SettingsFile: file, Log: cmd.ErrOrStderr(), Version: release(), OwnsProcess: true}
 			return runWithSignals(app.Run, c, signals)
 		},
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -38,8 +36,8 @@ func userFault(m map[string]string) error {
 	return roleFault(m)
 }
 
-// tokenFault tells what is wrong with an entry of tokens, without the sum.
-// If the entry names a file, it sets sha256 to the hash of the token in that file.
+// tokenFault validates an entry of tokens. Its error does not contain the hash.
+// If the entry names a file, it sets sha256 to the comma-separated hashes of the tokens in that file.
 func tokenFault(m map[string]string) error {
 	switch {
 	case m["file"] == "" && m["sha256"] == "":
@@ -47,26 +45,30 @@ func tokenFault(m map[string]string) error {
 	case m["file"] != "" && m["sha256"] != "":
 		return errors.New("set either sha256 or file, not both")
 	case m["file"] != "":
-		token, err := textfile.Secret(m["file"])
+		hashes, err := readTokenHashes(m["file"])
 		if err != nil {
 			return fmt.Errorf("file: %w", err)
 		}
-		if token == "" {
-			return fmt.Errorf("file: %s is empty; write the token to it", m["file"])
+		m["sha256"] = strings.Join(hashes, ",")
+	default:
+		if err := checkTokenHash(m["sha256"]); err != nil {
+			return err
 		}
-		m["sha256"] = fmt.Sprintf("%x", sha256.Sum256([]byte(token)))
-	}
-	sum := m["sha256"]
-	if b, err := hex.DecodeString(sum); err != nil || len(b) != 32 {
-		if first, rest, more := strings.Cut(sum, " "); more && len(first) == 64 {
-			return fmt.Errorf("sha256: remove %q, which sha256sum prints after the hash", strings.TrimSpace(rest))
-		}
-		return errors.New("sha256: expected the token's hash as 64 hexadecimal digits: printf %s TOKEN | sha256sum")
 	}
 	if _, err := expiryOf(m); err != nil {
 		return errors.New("expires: expected a date such as 2030-01-31, or a time such as 2030-01-31T12:00:00Z")
 	}
 	return roleFault(m)
+}
+
+func checkTokenHash(sum string) error {
+	if b, err := hex.DecodeString(sum); err == nil && len(b) == 32 {
+		return nil
+	}
+	if first, rest, more := strings.Cut(sum, " "); more && len(first) == 64 {
+		return fmt.Errorf("sha256: remove %q, which sha256sum prints after the hash", strings.TrimSpace(rest))
+	}
+	return errors.New("sha256: expected the token's hash as 64 hexadecimal digits: printf %s TOKEN | sha256sum")
 }
 
 // expiryOf returns the expiry time of a token, or zero if it has none. A date means its start in UTC.

@@ -43,6 +43,9 @@ type Config struct {
 	TracesRatio                                       float64
 	SelfScrapeInterval                                time.Duration
 
+	AutoReload         bool
+	AutoReloadInterval time.Duration // also applies to token files
+
 	ConfigFile        string // the setting config.file; see WithPrometheusFile
 	RemoteWrite       bool   // the remote_write section of ConfigFile applies
 	ScrapeConfig      string
@@ -116,6 +119,8 @@ type Config struct {
 	alerting       map[string]string // PrometheusFile.Alerting
 	remoteWrite    map[string]string // PrometheusFile.RemoteWrite
 	ignored        []string          // see Ignored
+	tokenEntries   []tokenEntry      // the source of Tokens
+	providerFiles  []string          // whose contents are in OIDCProviders
 }
 
 // source is where a setting was given.
@@ -209,6 +214,9 @@ func (c *Config) IsSet(name string) bool { return c.sources[name] != 0 }
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }
 
+// Files returns the patterns of the rule files, and the paths of the files that oidc-providers was loaded from.
+func (c *Config) Files() []string { return slices.Concat(c.RuleFiles, c.providerFiles) }
+
 // MapURLs returns a copy of c whose Values and YAML report the result of f for each URL setting.
 func (c *Config) MapURLs(f func(string) string) *Config {
 	out := *c
@@ -268,6 +276,8 @@ func (c *Config) InForce(now *Config) *Config {
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
 	out.RetentionRules, out.WriteRelabelConfigs, out.TenantLimits = now.RetentionRules, now.WriteRelabelConfigs, now.TenantLimits
 	out.Teams = now.Teams
+	out.tokenEntries = now.tokenEntries
+	out.providerFiles = now.providerFiles
 	out.OTLP = now.OTLP
 	out.OIDCProviders, out.ClientCertificates = now.OIDCProviders, now.ClientCertificates
 	for _, s := range Settings() {

@@ -37,7 +37,8 @@ func (c *Config) parse(data []byte) []error {
 	table["tokens"] = func(n *yaml.Node) []error {
 		return list(n, "tokens", func(m map[string]string) {
 			expires, _ := expiryOf(m) // tokenFault has accepted it
-			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Expires: expires})
+			token := auth.Token{Name: m["name"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Expires: expires}
+			c.addTokenEntry(tokenEntry{token: token, file: m["file"], hashes: strings.Split(m["sha256"], ",")})
 		}, tokenFault, append(limitKeys(), "name", "sha256?", "file?", "expires?", "role", "team?", "scope?")...)
 	}
 	table["teams"] = c.teams

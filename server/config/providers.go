@@ -73,6 +73,9 @@ func (c *Config) oidcProviders(n *yaml.Node) (errs []error) {
 				if err := providerValue(v, key, field); err != nil {
 					return []error{fmt.Errorf("line %d: %s%s: %w: %w", v.Line, where, key, ErrBadValue, err)}
 				}
+				if key == "ca-file" || key == "client-secret-file" {
+					c.providerFiles = append(c.providerFiles, v.Value)
+				}
 				return nil
 			}
 		}

@@ -51,7 +51,8 @@ func topic(name string, settings []Setting) []Setting {
 func serving() []Setting {
 	return []Setting{
 		{Name: "config.file", Type: "path", Reloadable: true, Help: "Prometheus configuration file whose scrape jobs, rule files, alerting section, external labels and evaluation settings the server applies. Cannot be combined with scrape-config.", set: file(func(c *Config) *string { return &c.ConfigFile }, true)},
-		{Name: "remote-write", Type: "bool", Default: "false", Reloadable: true, Switch: true, Help: "Send samples to the receivers in the `remote_write` section of config.file. By default, that section is ignored.", set: boolean(func(c *Config) *bool { return &c.RemoteWrite })},
+		{Name: "config.auto-reload", Type: "bool", Default: "false", Switch: true, Help: "Reload the configuration automatically when the settings file, a Prometheus configuration file, a rule file or a file of `oidc-providers` changes.", set: boolean(func(c *Config) *bool { return &c.AutoReload })},
+		{Name: "config.auto-reload-interval", Type: "duration", Default: "5s", Help: "Interval at which token files are checked for changes and, with `config.auto-reload`, the files of the configuration.", set: duration(func(c *Config) *time.Duration { return &c.AutoReloadInterval }, false)},
 		{Name: "data", Type: "path", Default: "./data", Help: "Data directory.", set: file(func(c *Config) *string { return &c.Data }, false)},
 		{Name: "listen", Type: "host:port", Default: "127.0.0.1:9595", Help: "Address on which the HTTP server listens.", set: hostPort(func(c *Config) *string { return &c.Listen })},
 		{Name: "log-level", Type: "string", Default: "info", Help: "Minimum severity of log messages: debug, info, warn or error.", Reloadable: true, set: level(func(c *Config) *string { return &c.LogLevel })},
@@ -76,7 +77,7 @@ func security() []Setting {
 		{Name: "tls-client-ca", Type: "path", Help: "CA certificates (PEM) that verify client certificates on the HTTP port. Clients can still use other credentials. Requires client-certificates.", set: file(func(c *Config) *string { return &c.TLSClientCA }, true)},
 		{Name: "teams", Help: "List of teams, each with name and an optional scope (the series that it owns), also-reads (shared series) and limits. Credentials refer to it with team.", Reloadable: true, FileOnly: true},
 		{Name: "users", Help: "List of users, each with name, password-hash (bcrypt), role (read, write, editor or admin) and an optional team, scope and limits.", Reloadable: true, FileOnly: true},
-		{Name: "tokens", Help: "List of bearer tokens, each with name, sha256 (the token's hash, in hex) or file (a file that contains the token), role and an optional team, scope, expiry time (expires) and limits.", Reloadable: true, FileOnly: true},
+		{Name: "tokens", Help: "List of bearer tokens, each with name, sha256 (the token's hash, in hex) or file (a file with one token per line, which is reread automatically), role and an optional team, scope, expiry time (expires) and limits.", Reloadable: true, FileOnly: true},
 		{Name: "oidc-providers", Help: "List of OpenID Connect providers for single sign-on and bearer JWTs, each with issuer, client-id or audiences, and mappings from groups or subjects to a role, team and scope.", Reloadable: true, FileOnly: true},
 		{Name: "client-certificates", Help: "List of mappings from the subject or group (organization) of a client certificate to a role, team and scope. Requires tls-client-ca.", Reloadable: true, FileOnly: true},
 		{Name: "session-length", Type: "duration", Default: "30d", Reloadable: true, Help: "How long a web UI session lasts after signing in with a password or token. The maximum is 30d.", set: sessionLength(func(c *Config) *time.Duration { return &c.SessionLength })},

@@ -19,6 +19,7 @@ func perNodeSettings() map[string]string {
 		"one node holds the whole cluster": "max-feature-level",
 		"local files and tiers":            "data dashboards audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-keep",
 		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
+		"how files are watched":            "config.auto-reload config.auto-reload-interval",
 		"diagnostics":                      "log-level traces-url traces-ratio",
 		"how the node connects to a service": `alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
 			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style

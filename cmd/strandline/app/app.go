@@ -26,6 +26,8 @@ type Config struct {
 	// Settings returns the server's settings, usually from [config.Load]. It is called at startup
 	// and for every reload. Default: the default of every setting.
 	Settings func() (*config.Config, error)
+	// SettingsFile is the path of the file that Settings reads, if there is one. config.auto-reload watches it.
+	SettingsFile string
 	// Log receives the server log. Default: os.Stderr.
 	Log io.Writer
 	// Version is reported in the server log, in traces and by the API. Default: "dev".
@@ -77,6 +79,10 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
+	var files fileWatch
+	if initial.AutoReload {
+		files.loaded = initial.digestFiles(c.SettingsFile)
+	}
 	env := newEnvironment(initial.Config, c.Log, c.Version, c.registry)
 	opened := make(chan struct{})
 	if c.OwnsProcess {
@@ -108,7 +114,7 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return errors.Join(err, front.shutdown())
 	}
-	in := &instance{config: c, env: env, front: front, settings: initial, requests: requests, failed: starting.failed}
+	in := &instance{config: c, env: env, front: front, settings: initial, files: files, requests: requests, failed: starting.failed}
 	mountErr := front.mountWrites(env, starting.engine)
 
 	// 4. Finish opening the storage and start the services. This can take minutes, so it runs in
@@ -137,6 +143,7 @@ type instance struct {
 	env      *environment
 	front    *frontend
 	settings *settings // most recently loaded
+	files    fileWatch
 	requests lifecycleRequests
 	failed   <-chan error // receives a storage failure
 	startup  *startup     // nil once it has finished
@@ -147,6 +154,7 @@ type instance struct {
 func (in *instance) serve(ctx context.Context) error {
 	var pollReady <-chan time.Time
 	retired := make(chan struct{})
+	pollFiles := time.Tick(in.env.cfg.AutoReloadInterval)
 	for started := in.startup.done; ; {
 		select {
 		case <-started:
@@ -172,6 +180,8 @@ func (in *instance) serve(ctx context.Context) error {
 				continue
 			}
 			_ = in.reload() // reload logs its error
+		case <-pollFiles:
+			in.checkFiles()
 		case r := <-in.requests:
 			if r.quit {
 				r.done <- nil

@@ -40,6 +40,8 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 // previous settings stay in effect.
 func (in *instance) reload() error {
 	env := in.env
+	before := in.digestFiles()
+	defer func() { in.files.recordLoad(before, in.digestFiles()) }()
 	next, err := loadSettings(in.config.Settings)
 	if err == nil && next.Isolated != env.cfg.Isolated {
 		err = errIsolatedChanged
@@ -56,10 +58,7 @@ func (in *instance) reload() error {
 		return err
 	}
 	setLevel(&env.level, next.LogLevel)
-	in.settings = next
-	if in.services != nil { // otherwise finishStartup applies them
-		in.services.apply(next)
-	}
+	in.setSettings(next)
 	env.reloads.succeeded(env.cfg.InForce(next.Config))
 	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
@@ -73,6 +72,14 @@ func (in *instance) reload() error {
 	return nil
 }
 
+// setSettings passes settings that the frontend has accepted to the services.
+func (in *instance) setSettings(next *settings) {
+	in.settings = next
+	if in.services != nil { // otherwise finishStartup applies them
+		in.services.apply(next)
+	}
+}
+
 // reloadStatus has the settings in effect and the result of the last reload. It is safe for concurrent use.
 type reloadStatus struct {
 	mu struct {
@@ -80,6 +87,8 @@ type reloadStatus struct {
 		current *config.Config
 		failed  time.Time // zero if the last attempt succeeded
 		at      time.Time // of the last success
+		// tokensFailed is the time since which token files cannot be reread, or zero.
+		tokensFailed time.Time
 	}
 }
 
@@ -106,7 +115,30 @@ func newReloadStatus(c *config.Config, reg prometheus.Registerer) *reloadStatus 
 func (r *reloadStatus) succeeded(current *config.Config) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.current, r.mu.failed, r.mu.at = current, time.Time{}, time.Now()
+	r.mu.current = current
+	r.mu.failed = time.Time{}
+	r.mu.tokensFailed = time.Time{}
+	r.mu.at = time.Now()
+}
+
+// setCurrent replaces the settings in effect, but not the result of the last reload.
+func (r *reloadStatus) setCurrent(current *config.Config) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.current = current
+}
+
+// recordTokens records the result of rereading the token files, and reports whether it is the first of consecutive failures.
+func (r *reloadStatus) recordTokens(err error) (first bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	first = err != nil && r.mu.tokensFailed.IsZero()
+	if first {
+		r.mu.tokensFailed = time.Now()
+	} else if err == nil {
+		r.mu.tokensFailed = time.Time{}
+	}
+	return first
 }
 
 func (r *reloadStatus) failed() {
@@ -115,10 +147,13 @@ func (r *reloadStatus) failed() {
 	r.mu.failed = time.Now()
 }
 
-// failedAt returns when the last attempt failed, or zero if it succeeded.
+// failedAt returns when the last reload failed or token files became invalid, or zero if neither is the case.
 func (r *reloadStatus) failedAt() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.mu.failed.IsZero() {
+		return r.mu.tokensFailed
+	}
 	return r.mu.failed
 }
 
@@ -126,7 +161,7 @@ func (r *reloadStatus) failedAt() time.Time {
 func (r *reloadStatus) last() (ok bool, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.mu.failed.IsZero(), r.mu.at
+	return r.mu.failed.IsZero() && r.mu.tokensFailed.IsZero(), r.mu.at
 }
 
 func (r *reloadStatus) current() *config.Config {

@@ -66,8 +66,8 @@ type Config struct {
 	FileJobs map[string]string
 	// Settings has the parts of the file that correspond to settings. It is nil unless Sources.Whole is set.
 	Settings *serverconfig.PrometheusFile
-	// RemoteWrite is empty unless Sources.RemoteWrite is set.
-	RemoteWrite []RemoteWrite
+	// Files has the paths and patterns of the main file and of its scrape_config_files and rule_files, even if they match nothing.
+	Files []string
 	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.
 	PendingObjects []Pending
 
@@ -136,6 +136,7 @@ type mainFile struct {
 }
 
 func (c *Config) loadMainFile(path string) error {
+	c.Files = append(c.Files, path)
 	var f mainFile
 	text, err := readYAML(path, &f)
 	if err != nil {
@@ -151,7 +152,9 @@ func (c *Config) loadMainFile(path string) error {
 		return err
 	}
 	for _, pattern := range f.Files {
-		paths, err := filepath.Glob(commonconfig.JoinDir(filepath.Dir(path), pattern))
+		resolved := commonconfig.JoinDir(filepath.Dir(path), pattern)
+		c.Files = append(c.Files, resolved)
+		paths, err := filepath.Glob(resolved)
 		if err != nil {
 			return fmt.Errorf("%s: scrape_config_files: %q: %w", path, pattern, err)
 		}

@@ -57,6 +57,7 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 	c.Settings.ExternalLabels = c.expandExternalLabels(path)
 	for _, pattern := range f.RuleFiles {
 		pattern = commonconfig.JoinDir(filepath.Dir(path), pattern)
+		c.Files = append(c.Files, pattern)
 		switch paths, err := filepath.Glob(pattern); {
 		case err != nil:
 			return fmt.Errorf("%s: rule_files: %q: %w", path, pattern, err)
