@@ -63,6 +63,8 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	var old error
 	if from.Cluster != "" && from.Address != "" && n.identity.admits(&from) == nil {
 		n.addresses.SetGreeted(from.Name, from.Address)
+		removeSource := n.addresses.AddSource(from.Name, from.Address, conn.RemoteAddr().String())
+		defer removeSource()
 		old = n.logRecovery.checkStarts(&from)
 	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }

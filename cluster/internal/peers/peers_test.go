@@ -30,6 +30,24 @@ func TestAddressBook(t *testing.T) {
 	require.Equal(t, map[string]string{"n1": "self:1", "n2": "greeted:1"}, b.Advertised("n1", "self:1"))
 }
 
+func TestSourceAddress(t *testing.T) {
+	b := peers.NewAddressBook(map[string]string{"n2": "n2.nodes:9701"})
+	removeOld := b.AddSource("n2", "n2.nodes:9701", "192.0.2.1:50000")
+	removeFirst := b.AddSource("n2", "n2.nodes:9701", "[2001:db8::2]:50000")
+	removeSecond := b.AddSource("n2", "n2.nodes:9701", "[2001:db8::2]:50001")
+	want := []string{"n2.nodes:9701", "[2001:db8::2]:9701"}
+	require.Equal(t, want, b.Lookup("n2"), "addresses while a connection of the previous process is still open")
+	removeOld()
+	removeFirst()
+	require.Equal(t, want, b.Lookup("n2"), "addresses while one connection remains")
+	removeSecond()
+	require.Equal(t, want[:1], b.Lookup("n2"), "addresses without a connection")
+
+	b.AddSource("n2", "192.0.2.3:9701", "192.0.2.4:50000")
+	b.AddSource("n2", "n2.nodes:9701", "127.0.0.6:50000")
+	require.Equal(t, want[:1], b.Lookup("n2"), "addresses after an advertised IP address, and after a local proxy")
+}
+
 func TestPoolCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		echo := func(name string) peers.Handler {
