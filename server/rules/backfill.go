@@ -86,7 +86,7 @@ func (b *Backfills) groups(request context.Context) (permitted, excluded []backf
 		if err != nil {
 			access = g.Origin.SavedAccess()
 		}
-		group := liveGroup{catalog: b.catalog, spec: &g, access: access}.snapshot(saved[g.Origin])
+		group := liveGroup{catalog: b.catalog, spec: &g, access: g.confine(access)}.snapshot(saved[g.Origin])
 		evaluated := i < len(active) && err == nil
 		if evaluated && scope.Of(request).Contains(access.Reads) && (g.Origin == nil || backfill.MayActFor(request, g.Origin.Team)) {
 			permitted = append(permitted, group)

@@ -61,6 +61,7 @@ func (g liveGroup) Changed() bool {
 		return true
 	}
 	access, err := g.catalog.AccessOf(current[i].Origin)
+	access = current[i].confine(access)
 	return err != nil || access.Reads.String() != g.access.Reads.String() || access.Owns.String() != g.access.Owns.String()
 }
 

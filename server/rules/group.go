@@ -75,6 +75,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	samples := 0
 	g.busy = 0
 	access, denied := g.o.accessOf(g.spec.Origin)
+	access = g.spec.confine(access)
 	denied = cmp.Or(g.spec.invalid, denied)
 	var unsynced error // why a query may not see all earlier writes
 	if denied == nil {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Spec is a rule as it was written. It is immutable.
@@ -44,6 +46,8 @@ type GroupSpec struct {
 	Origin *Origin
 	// untrusted means that the author is not the operator, so the group's templates and state are limited.
 	untrusted bool
+	// within is nil unless the group is restricted to these series; see Confine.
+	within *scope.Scope
 	// invalid is why this node cannot load the document. The rules then have only their text, to be listed.
 	invalid error
 	// local means that every node evaluates the group on its own metrics; see Options.Gatherer.
@@ -60,7 +64,7 @@ func (g *GroupSpec) Key() string {
 
 func (g *GroupSpec) equal(o *GroupSpec) bool {
 	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
-		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || len(g.Rules) != len(o.Rules) {
+		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) {
 		return false
 	}
 	for i := range g.Rules {
