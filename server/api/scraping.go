@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,6 +47,9 @@ type Targets struct {
 	DroppedCounts map[string]int  `json:"droppedTargetCounts"`
 	// Warnings explain why targets may be missing. They become the warnings of the response.
 	Warnings []string `json:"-"`
+	// Duplicates describe the endpoints that are scraped more than once. They also become warnings, but not for a
+	// request with a scope, whose targets are complete.
+	Duplicates []string `json:"-"`
 }
 
 func (t *Targets) encode(e *encoder) (err error) {
@@ -164,7 +168,7 @@ func (a *API) targets(ctx context.Context, f *form) (*answer, error) {
 		out.DroppedCounts = nil
 	}
 	ans := &answer{data: out.encode}
-	for _, warning := range out.Warnings {
+	for _, warning := range slices.Concat(out.Warnings, out.Duplicates) {
 		ans.notes.Add(errors.New(warning))
 	}
 	return ans, nil

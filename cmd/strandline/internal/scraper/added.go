@@ -48,9 +48,11 @@ func (c *Config) LoadAdded(jobs []*config.ScrapeConfig) (*Config, error) {
 func (c *Config) With(added ...*Config) *Config {
 	out := *c
 	out.jobs, out.digests, out.clients, out.added = maps.Clone(c.jobs), maps.Clone(c.digests), maps.Clone(c.clients), map[string]bool{}
+	out.precedence = map[string]Precedence{}
 	for _, a := range added {
 		for name, job := range a.jobs {
 			out.jobs[name], out.digests[name], out.clients[name], out.added[name] = job, a.digests[name], a.clients[name], true
+			out.precedence[name] = a.Precedence
 		}
 	}
 	return &out

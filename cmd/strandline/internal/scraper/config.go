@@ -70,6 +70,8 @@ type Config struct {
 	Files []string
 	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.
 	PendingObjects []Pending
+	// Precedence applies to the jobs of a result of LoadAdded. The caller sets it before it calls With.
+	Precedence Precedence
 
 	sources  Sources
 	alerting alerting
@@ -79,6 +81,8 @@ type Config struct {
 	digests map[string]uint64
 	clients map[string]*nethttp.Client // by job
 	added   map[string]bool            // the names of the jobs from LoadAdded
+	// precedence has the Precedence of each job that With has added.
+	precedence map[string]Precedence
 }
 
 // Load reads and validates a scrape configuration, including the files that scrape_config_files lists.

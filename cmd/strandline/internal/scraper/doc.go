@@ -5,6 +5,8 @@
 //
 //   - Loading of the configuration, with an error or a warning for everything unsupported (config.go).
 //   - Jobs that are added to those of the files, for Kubernetes objects (added.go).
+//   - An index of the endpoints of all jobs (endpoints.go). It keeps built-in jobs from scraping an endpoint of a
+//     Kubernetes object, and finds other duplicates (duplicates.go) and jobs without targets (jobstatus.go).
 //   - An in-memory proxy that fetches and checks each response before those parsers see it (proxy.go), and a
 //     limit on the memory of all targets (memory.go), which removed and failing targets release (release.go).
 //   - The conversion of each scrape to one model.Batch (appender.go).

@@ -68,15 +68,19 @@ type Options struct {
 	Registerer  prometheus.Registerer
 	// Now returns the time for the timestamps of samples. The default is time.Now.
 	Now func() time.Time
+	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
+	// Kubernetes client, without credentials. It is called concurrently.
+	DiscoveryFailures func() []string
 }
 
 // Scraper scrapes the targets of the last Config applied.
 type Scraper struct {
 	o                  Options
 	config             atomic.Pointer[Config]
-	term               atomic.Pointer[term]      // nil while this node has no lease
-	units              atomic.Pointer[unitIndex] // nil in standalone mode, and until discovery has reported
-	owned              atomic.Int64              // number of the units that are granted to this node
+	term               atomic.Pointer[term]          // nil while this node has no lease
+	units              atomic.Pointer[unitIndex]     // nil in standalone mode, and until discovery has reported
+	endpoints          atomic.Pointer[endpointIndex] // never nil
+	owned              atomic.Int64                  // number of the units that are granted to this node
 	metrics            metrics
 	batches, responses sync.Pool
 	memory             *memoryBudget
@@ -113,8 +117,12 @@ func New(o Options) *Scraper {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	if o.DiscoveryFailures == nil {
+		o.DiscoveryFailures = func() []string { return nil }
+	}
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
+	s.endpoints.Store(&endpointIndex{})
 	s.targets = newProviderSet(false)
 	s.alertmanagers = newProviderSet(true)
 	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
@@ -135,6 +143,8 @@ func New(o Options) *Scraper {
 		return 1
 	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_memory_used_ratio",
 		Help: "Fraction of the memory for scrape targets that is in use on this node. At 1, new or growing targets fail."}, s.memory.usedRatio))
+	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_duplicate_endpoints",
+		Help: "Number of URLs that more than one target scrapes. Every node of a cluster counts all of them."}, s.duplicateEndpoints))
 	return s
 }
 
@@ -248,19 +258,29 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 		poll, granted = ticker.C, s.o.Cluster.Changed()
 	}
 	var discovered map[string][]*targetgroup.Group
-	update := func(groups map[string][]*targetgroup.Group) {
-		discovered = groups
-		if s.o.Cluster != nil {
-			s.offer(discovered)
-		}
+	withhold := true // the targets of Fallback jobs, until the first time that all Covering jobs are known
+	coverDeadline := time.After(coverWait)
+	update := func() {
+		synchronized := s.targets.synchronizedJobs() // first, so that the targets of these jobs are complete
+		s.targets.publish(func(groups map[string][]*targetgroup.Group) {
+			c := s.config.Load()
+			withhold = withhold && c.awaitsCovering(synchronized)
+			discovered = s.selectEndpoints(c, groups, synchronized, withhold)
+			if s.o.Cluster != nil {
+				s.offer(discovered)
+			}
+		})
 	}
 	for {
 		updated := true
 		select {
 		case <-s.discovery.SyncCh():
-			s.targets.publish(update)
+			update()
 		case <-s.targets.changed:
-			s.targets.publish(update)
+			update()
+		case <-coverDeadline:
+			withhold = false
+			update()
 		case <-granted:
 		case <-poll:
 			updated = false

@@ -31,7 +31,9 @@ var _ api.Scraper = (*Scraper)(nil)
 func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
 
 // Notifications returns the scraping problems of this node.
-func (s *Scraper) Notifications() []api.Notification { return s.targets.failures.list(time.Now()) }
+func (s *Scraper) Notifications() []api.Notification {
+	return append(s.targets.failures.list(time.Now()), s.endpoints.Load().notifications()...)
+}
 
 // Targets implements api.Scraper.
 func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
@@ -42,6 +44,9 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 	report.Warnings = report.Problems
 	if s.o.Cluster != nil {
 		report.Warnings = slices.Concat(report.Warnings, s.o.Cluster.ConfigWarnings())
+	}
+	for _, n := range s.endpoints.Load().notifications() {
+		report.Duplicates = append(report.Duplicates, n.Text)
 	}
 	return &report.Targets, nil
 }
@@ -115,6 +120,7 @@ func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetRe
 	for _, n := range s.targets.failures.list(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
 	}
+	out.Problems = slices.Concat(out.Problems, s.targets.startFailures(), s.o.DiscoveryFailures())
 	if t == nil {
 		return out, nil
 	}

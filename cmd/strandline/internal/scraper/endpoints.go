@@ -1,0 +1,184 @@
+package scraper
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+)
+
+// Precedence determines which job scrapes an endpoint that several jobs have discovered.
+type Precedence int
+
+const (
+	// Independent jobs scrape all their targets, and do not affect other jobs.
+	Independent Precedence = iota
+	// Covering jobs scrape all their targets, and take their endpoints over from Fallback jobs.
+	Covering
+	// Fallback jobs scrape only the endpoints that no Covering job has.
+	Fallback
+)
+
+// coverWait limits how long Fallback jobs wait, after the start, for the discovery of Covering jobs. Without the wait,
+// each restart would store some scrapes twice.
+const coverWait = 30 * time.Second
+
+// endpoint identifies where the requests of a target are sent.
+type endpoint struct{ url, proxy, socket string }
+
+func endpointOf(job *config.ScrapeConfig, target *scrape.Target, ls labels.Labels) endpoint {
+	u := target.URL()
+	defaultPort := ":80"
+	if u.Scheme == "https" {
+		defaultPort = ":443"
+	}
+	u.Host = strings.TrimSuffix(u.Host, defaultPort)
+	e := endpoint{url: u.String(), socket: ls.Get(scrape.UnixSocketLabel)}
+	if proxy := job.HTTPClientConfig.ProxyURL.URL; proxy != nil {
+		e.proxy = proxy.Host
+	}
+	return e
+}
+
+// endpointIndex has the endpoints of all discovered targets, including those that other nodes scrape. It is immutable.
+type endpointIndex struct {
+	jobs       map[string]*jobEndpoints
+	duplicates []duplicate
+}
+
+type jobEndpoints struct {
+	job    *config.ScrapeConfig
+	groups []*targetgroup.Group
+	// kept omits the groups whose targets are all dropped, which are nearly all groups of a ServiceMonitor.
+	kept         map[*targetgroup.Group][]endpointTarget
+	synchronized bool           // groups is complete
+	coveredBy    map[string]int // number of its targets that each Covering job has taken over
+	// dropped is computed only on request, because it relabels all targets again.
+	dropped func() Dropped
+}
+
+// endpointTarget is a target that relabeling does not drop.
+type endpointTarget struct {
+	index    int    // in its group
+	unit     uint64 // see unitOf
+	endpoint endpoint
+}
+
+// selectEndpoints replaces the index, and returns the discovered targets without those that Fallback jobs must not
+// scrape. With withhold, those jobs get no targets. synchronized has the jobs whose targets are complete.
+func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgroup.Group, synchronized map[string]bool, withhold bool) map[string][]*targetgroup.Group {
+	previous := s.endpoints.Load()
+	index := &endpointIndex{jobs: map[string]*jobEndpoints{}}
+	for name, job := range c.jobs {
+		index.jobs[name] = newJobEndpoints(job, discovered[name], previous.jobs[name])
+		index.jobs[name].synchronized = synchronized[name]
+	}
+	covering := index.coveringJobs(c)
+	selected := maps.Clone(discovered)
+	scraped := endpointUses{}
+	for name, j := range index.jobs {
+		switch {
+		case c.precedence[name] != Fallback:
+			scraped.add(name, j, nil)
+		case withhold:
+			selected[name] = nil
+		default:
+			selected[name], j.coveredBy = j.without(covering)
+			scraped.add(name, j, covering)
+		}
+	}
+	index.duplicates = scraped.duplicates()
+	s.dateDuplicates(index.duplicates, previous.duplicates)
+	s.endpoints.Store(index)
+	return selected
+}
+
+// newJobEndpoints relabels only the groups that are not in previous, which may be nil.
+func newJobEndpoints(job *config.ScrapeConfig, groups []*targetgroup.Group, previous *jobEndpoints) *jobEndpoints {
+	j := &jobEndpoints{job: job, groups: groups, kept: map[*targetgroup.Group][]endpointTarget{}}
+	j.dropped = sync.OnceValue(func() Dropped { return findDropped(job, groups) })
+	known := map[*targetgroup.Group]bool{}
+	if previous != nil && previous.job == job {
+		for _, group := range previous.groups {
+			known[group] = true
+		}
+	}
+	for _, group := range groups {
+		var kept []endpointTarget
+		if known[group] {
+			kept = previous.kept[group]
+		} else {
+			kept = endpointTargets(job, group)
+		}
+		if len(kept) > 0 {
+			j.kept[group] = kept
+		}
+	}
+	return j
+}
+
+func endpointTargets(job *config.ScrapeConfig, group *targetgroup.Group) (kept []endpointTarget) {
+	b := labels.NewBuilder(labels.EmptyLabels())
+	for i, discovered := range group.Targets {
+		if ls, err := scrape.PopulateLabels(b, job, discovered, group.Labels); err == nil && !ls.IsEmpty() {
+			target := scrape.NewTarget(ls, job, nil, nil)
+			kept = append(kept, endpointTarget{index: i, unit: unitOf(target), endpoint: endpointOf(job, target, ls)})
+		}
+	}
+	return kept
+}
+
+// coveringJobs returns the name of a Covering job for each of their endpoints.
+func (index *endpointIndex) coveringJobs(c *Config) map[endpoint]string {
+	covering := map[endpoint]string{}
+	for _, name := range c.jobNames() {
+		if c.precedence[name] != Covering {
+			continue
+		}
+		for _, targets := range index.jobs[name].kept {
+			for _, t := range targets {
+				covering[t.endpoint] = name
+			}
+		}
+	}
+	return covering
+}
+
+// without returns the job's groups without the targets whose endpoints are covered, and their number by covering job.
+func (j *jobEndpoints) without(covering map[endpoint]string) (groups []*targetgroup.Group, coveredBy map[string]int) {
+	coveredBy = map[string]int{}
+	for _, group := range j.groups {
+		rest := group // An unchanged group keeps its identity, so that unitIndex does not relabel it again.
+		for _, t := range slices.Backward(j.kept[group]) {
+			name, covered := covering[t.endpoint]
+			if !covered {
+				continue
+			}
+			coveredBy[name]++
+			if rest == group {
+				rest = &targetgroup.Group{Source: group.Source, Labels: group.Labels, Targets: slices.Clone(group.Targets)}
+			}
+			rest.Targets = slices.Delete(rest.Targets, t.index, t.index+1)
+		}
+		if len(rest.Targets) > 0 {
+			groups = append(groups, rest)
+		}
+	}
+	return groups, coveredBy
+}
+
+// awaitsCovering reports whether Covering jobs or their targets may still arrive.
+func (c *Config) awaitsCovering(synchronized map[string]bool) bool {
+	for name, precedence := range c.precedence {
+		if precedence == Covering && !synchronized[name] {
+			return true
+		}
+	}
+	return slices.ContainsFunc(c.PendingObjects, func(p Pending) bool { return !p.Failed })
+}
