@@ -13,14 +13,14 @@ type Usage struct {
 	Bytes            int64   `json:"estimatedBytes"` // in the blocks of one replica
 }
 
-// KubernetesObject is the status of a ServiceMonitor, PodMonitor, Probe or PrometheusRule, or of a built-in job.
+// KubernetesObject is the status of a ServiceMonitor, PodMonitor, Probe, ScrapeConfig or PrometheusRule, or of a built-in job.
 type KubernetesObject struct {
 	Kind      string   `json:"kind"`
 	Namespace string   `json:"namespace"` // empty for a built-in job
 	Name      string   `json:"name"`
 	Error     string   `json:"error,omitempty"`    // why the object is not used
 	Reason    string   `json:"reason,omitempty"`   // the class of Error, as in strandline_kubernetes_object_invalid
-	Warnings  []string `json:"warnings,omitempty"` // about fields that have no effect or are probably mistakes
+	Warnings  []string `json:"warnings,omitempty"` // about fields that have no effect or are probably mistakes, and targets that are not scraped
 }
 
 // RetentionProposal is the input of a retention dry run, in the syntax of the settings. An empty

@@ -85,6 +85,8 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"kubernetes-trusted-namespaces": sharedSet(c.Kubernetes.TrustedNamespaces),
 		"kubernetes-scrape":             leaderTask(sharedSet(c.Kubernetes.Scrape), len(c.Kubernetes.Scrape) > 0),
 
+		"kubernetes-enforced-namespace-label": sharedScalar(c.Kubernetes.EnforcedNamespaceLabel),
+
 		// Retention and the object store.
 		"retention":                  sharedDuration(c.Retention),
 		"retention-rules":            c.sharedRetentionRules(),

@@ -138,6 +138,8 @@ func TestSharedValues(t *testing.T) {
 		"kubernetes-selector":           {"a=b", "'a=b'", "a=c", "a=b", ""},
 		"kubernetes-trusted-namespaces": {"b,a", "[a, b]", "a", "a,b", ""},
 		"kubernetes-scrape":             {"kubelet,cadvisor", "[cadvisor, kubelet]", "kubelet", "cadvisor,kubelet", ""},
+
+		"kubernetes-enforced-namespace-label": {"namespace", "'namespace'", "tenant", "namespace", ""},
 	}
 	for name := range loadShared(t, "") {
 		if name == "rule-files" || name == "scrape-config" || name == "config.file" { // the caller loads these

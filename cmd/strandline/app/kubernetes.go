@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
@@ -28,6 +30,7 @@ type workload struct {
 	kube.StatusAPI
 	env     *environment
 	watcher *kube.Watcher // nil without kubernetes-objects
+	scraper *scraper.Scraper
 	builtIn []kube.Object
 	invalid *prometheus.Desc
 	objects atomic.Pointer[[]*loadedObject] // readers must not wait for mu, which is held while scrapes finish
@@ -54,6 +57,7 @@ type loadedObject struct {
 func (w *workload) start(s *services) (err error) {
 	env, c := s.env, &s.env.cfg.Kubernetes
 	w.env = env
+	w.scraper = s.scraper.Scraper
 	w.Objects = w.status
 	w.builtIn = kube.BuiltIn(c)
 	w.invalid = prometheus.NewDesc("strandline_kubernetes_object_invalid",
@@ -137,7 +141,9 @@ func loadObject(source kube.Object, files *settings) *loadedObject {
 	if jobs, err := source.ScrapeConfigs(); err != nil {
 		o.err = err
 	} else if len(jobs) > 0 {
-		o.jobs, o.err = files.scrape.LoadAdded(jobs)
+		if o.jobs, o.err = files.scrape.LoadAdded(jobs); o.err == nil {
+			o.jobs.Precedence = precedenceOf(source)
+		}
 	} else if source.Rules != "" {
 		p, d := ruleDefaults(files.Config)
 		if o.groups, o.err = rules.ParseUntrusted(source.ID.String(), []byte(source.Rules), p, d); o.err != nil {
@@ -146,8 +152,37 @@ func loadObject(source kube.Object, files *settings) *loadedObject {
 		for i := range o.groups {
 			o.groups[i].Late = true
 		}
+		if source.EnforcedLabel != "" {
+			rules.Confine(o.groups, labels.Label{Name: source.EnforcedLabel, Value: source.Namespace})
+		}
 	}
 	return o
+}
+
+// precedenceOf makes built-in jobs yield to objects. A confined object does not replace them, because it could then
+// remove the metrics of all other namespaces.
+func precedenceOf(o kube.Object) scraper.Precedence {
+	switch {
+	case o.IsBuiltIn():
+		return scraper.Fallback
+	case o.EnforcedLabel != "":
+		return scraper.Independent
+	}
+	return scraper.Covering
+}
+
+// targetWarnings describes the jobs of an object that have no targets, or whose targets another job scrapes.
+func (w *workload) targetWarnings(o *loadedObject) (warnings []string) {
+	for i, name := range o.JobNames() {
+		status := w.scraper.JobStatus(o.jobs, name)
+		if d := status.Dropped; d != nil {
+			warnings = append(warnings, o.ExplainNoTargets(i, d.Rule, d.Values))
+		}
+		for _, job := range slices.Sorted(maps.Keys(status.CoveredBy)) {
+			warnings = append(warnings, fmt.Sprintf("%s scraped by %s instead", english.Plural(status.CoveredBy[job], "target is", "targets are"), job))
+		}
+	}
+	return warnings
 }
 
 // status returns the response of /api/v1/kubernetes/objects.
@@ -155,7 +190,7 @@ func (w *workload) status() (list []api.KubernetesObject) {
 	for _, o := range *w.objects.Load() {
 		status := api.KubernetesObject{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Warnings: o.Warnings}
 		if o.jobs != nil {
-			status.Warnings = slices.Concat(o.Warnings, o.jobs.Warnings)
+			status.Warnings = slices.Concat(o.Warnings, o.jobs.Warnings, w.targetWarnings(o))
 		}
 		if o.err != nil {
 			status.Error, status.Reason = redact.Text(fmt.Sprintf("%.2000v", o.err)), kube.Reason(o.err)
@@ -174,9 +209,20 @@ func (w *workload) failures() []kube.Problem {
 	return problems
 }
 
-// Notifications returns the failures, and one notification for all invalid objects.
+// failureTexts returns the failures as warnings for /api/v1/targets.
+func (w *workload) failureTexts() (texts []string) {
+	for _, p := range w.failures() {
+		texts = append(texts, redact.Text(p.Text))
+	}
+	return texts
+}
+
+// Notifications returns the failures and notices, and one notification for all invalid objects.
 func (w *workload) Notifications() (list []api.Notification) {
 	problems := w.failures()
+	if w.watcher != nil {
+		problems = append(problems, w.watcher.Notices()...)
+	}
 	invalid := slices.DeleteFunc(slices.Clone(*w.objects.Load()), func(o *loadedObject) bool { return o.err == nil })
 	if len(invalid) > 0 {
 		cause, _, _ := strings.Cut(invalid[0].err.Error(), "\n")

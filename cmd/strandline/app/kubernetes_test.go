@@ -15,7 +15,7 @@ import (
 )
 
 // fakeAPIServer serves the namespace shop. It starts with one invalid ServiceMonitor, forbids
-// PodMonitors, and has one Secret and one pod.
+// PodMonitors, and has one Secret and one pod, which matches any selector. kube-system has no pods.
 type fakeAPIServer struct {
 	t      *testing.T
 	events map[string]chan string // for watches, by resource
@@ -25,19 +25,23 @@ type fakeAPIServer struct {
 // startFakeAPIServer starts a fakeAPIServer whose pod listens on a port of the loopback address.
 func startFakeAPIServer(t *testing.T, podPort string) *fakeAPIServer {
 	f := &fakeAPIServer{t: t, events: map[string]chan string{}}
-	for _, resource := range []string{"servicemonitors", "probes", "prometheusrules"} {
+	for _, resource := range []string{"servicemonitors", "probes", "scrapeconfigs", "prometheusrules"} {
 		f.events[resource] = make(chan string, 10)
 	}
 	f.send("ADDED", "ServiceMonitor", "classy", "scrapeClass: a")
 	responses := map[string]string{
 		"login": `{"apiVersion": "v1", "kind": "Secret", "data": {"token": "aHVudGVyMg=="}}`,
 		"pods": `{"apiVersion": "v1", "kind": "PodList", "items": [{"metadata": {"namespace": "shop", "name": "web-0"},
-			"spec": {"containers": [{"name": "app", "ports": [{"containerPort": ` + podPort + `}]}]}, "status": {"podIP": "127.0.0.1"}}]}`,
+			"spec": {"containers": [{"name": "app", "ports": [{"name": "http", "containerPort": ` + podPort + `}]}]}, "status": {"phase": "Running", "podIP": "127.0.0.1"}}]}`,
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
+		systemPods := strings.HasSuffix(r.URL.Path, "/namespaces/kube-system/pods")
+		permitted := systemPods || strings.Contains(r.URL.Path, "/namespaces/shop/")
 		switch name, query := path.Base(r.URL.Path), r.URL.Query(); {
-		case !strings.Contains(r.URL.Path, "/namespaces/shop/"), name == "podmonitors", f.events[name] != nil && query.Get("labelSelector") != "team=a":
+		case systemPods && !query.Has("watch"):
+			fmt.Fprint(w, `{"apiVersion": "v1", "kind": "PodList", "items": []}`)
+		case !permitted, name == "podmonitors", f.events[name] != nil && query.Get("labelSelector") != "team=a":
 			w.WriteHeader(http.StatusForbidden)
 		case query.Has("sendInitialEvents"): // the client falls back to a list
 			w.WriteHeader(http.StatusBadRequest)
@@ -73,8 +77,12 @@ func (*fakeAPIServer) serveWatch(w http.ResponseWriter, r *http.Request, events 
 
 // send sends a watch event. spec has the fields of a YAML flow mapping.
 func (f *fakeAPIServer) send(event, kind, name, spec string) {
+	version := "v1"
+	if kind == "ScrapeConfig" {
+		version = "v1alpha1"
+	}
 	text, err := yaml.YAMLToJSON(fmt.Appendf(nil,
-		"{type: %s, object: {apiVersion: monitoring.coreos.com/v1, kind: %s, metadata: {namespace: shop, name: %s}, spec: {%s}}}", event, kind, name, spec))
+		"{type: %s, object: {apiVersion: monitoring.coreos.com/%s, kind: %s, metadata: {namespace: shop, name: %s}, spec: {%s}}}", event, version, kind, name, spec))
 	require.NoError(f.t, err)
 	f.events[strings.ToLower(kind)+"s"] <- string(text)
 }

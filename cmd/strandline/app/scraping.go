@@ -35,7 +35,8 @@ type scrapeFeature struct {
 func (f *scrapeFeature) start(s *services) error {
 	env, store := s.env, s.store
 	o := scraper.Options{Appender: s.front.ingest, Storage: s.query.Queryable(), Node: env.cfg.ClusterNode,
-		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg}
+		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg,
+		DiscoveryFailures: s.workload.failureTexts}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now

@@ -26,7 +26,7 @@ func (t *translator) file(field, path, allowed string) string {
 	case path != allowed:
 		t.failf("%w: %s %q is not a file of the service account that this field may use; refer to a Secret instead", errForbidden, field, path)
 	case !t.trusted:
-		t.failf("%w: %s requires that kubernetes-trusted-namespaces includes %q; add the namespace, or refer to a Secret instead", errForbidden, field, t.Namespace)
+		t.failf("%w: %s requires that kubernetes-trusted-namespaces includes %q; add the namespace (kubernetes.trustedNamespaces in the Helm chart), or refer to a Secret instead", errForbidden, field, t.Namespace)
 	}
 	return path
 }
@@ -44,6 +44,9 @@ func (t *translator) lookup(kind string, ref keyRef) string {
 	value, ok := data[ref.Key]
 	switch {
 	case ok, ref.Optional && (err == nil || apierrors.IsNotFound(err)):
+	case apierrors.IsForbidden(err):
+		t.failf("%w: cannot read %s %s/%s; grant the server's service account the verb get in that namespace (kubernetes.secretNamespaces in the Helm chart): %v",
+			errReference, kind, t.Namespace, ref.Name, err)
 	case err != nil:
 		t.failf("%w: cannot read %s %s/%s: %v", errReference, kind, t.Namespace, ref.Name, err)
 	default:
@@ -63,7 +66,7 @@ func (t *translator) value(field string, ref valueRef) string {
 	return t.lookup(kindSecret, ref.Secret) + t.lookup(kindConfigMap, ref.ConfigMap)
 }
 
-// client returns the credentials, TLS and proxy settings of a job. job.httpClient rejects the ones that conflict.
+// client returns the credentials, TLS and proxy settings of a job. validClient rejects the ones that conflict.
 func (t *translator) client(c *credentials, p *proxy) commonconfig.HTTPClientConfig {
 	out := commonconfig.HTTPClientConfig{
 		ProxyConfig: t.proxy(p),

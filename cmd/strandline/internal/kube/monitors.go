@@ -31,8 +31,8 @@ func (t *translator) serviceMonitor(m *serviceMonitor) (jobs []job) {
 		if e.BearerTokenFile != "" {
 			j.Client.BearerTokenFile = t.file("bearerTokenFile", e.BearerTokenFile, tokenFile)
 			if m.NamespaceSelector.Any {
-				t.warnings = append(t.warnings, fmt.Sprintf("endpoints[%d] sends the server's token to a matching Service in any namespace; "+
-					"list the namespaces in namespaceSelector.matchNames", i))
+				t.warnf("endpoints[%d] sends the server's token to a matching Service in any namespace; "+
+					"list the namespaces in namespaceSelector.matchNames", i)
 			}
 		}
 		jobs = append(jobs, j)
@@ -83,12 +83,13 @@ func (t *translator) monitorJob(m *monitor, e *endpoint, index int, role kuberne
 	} else if e.TargetPort != nil && e.TargetPort.String() != "" {
 		rules = append(rules, setLabel("endpoint", e.TargetPort.String()))
 	}
-	return job{
+	j := job{
 		Name: fmt.Sprintf("%s/%d", t.ID, index), jobOptions: m.jobOptions, endpointOptions: e.endpointOptions, BodySizeLimit: m.BodySizeLimit,
-		Discovery:   t.discover(role, t.namespaces(&m.selection), m.AttachMetadata.Node),
-		Relabelings: append(rules, e.Relabelings...),
-		Client:      t.client(&e.credentials, &e.proxy),
+		Discovery: t.discover(role, t.namespaces(&m.selection), m.AttachMetadata.Node),
+		Client:    t.client(&e.credentials, &e.proxy),
 	}
+	j.setRelabelings(rules, e.Relabelings)
+	return j
 }
 
 func keepTargetPort(port *intstr.IntOrString) []relabeling {

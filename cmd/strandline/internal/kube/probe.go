@@ -32,9 +32,11 @@ func (t *translator) probe(p *probe) []job {
 	switch static, ingress := p.Targets.StaticConfig, p.Targets.Ingress; {
 	case static != nil:
 		if ingress != nil {
-			t.warnings = append(t.warnings, "targets.ingress has no effect, because targets.staticConfig takes precedence")
+			t.warnf("targets.ingress has no effect, because targets.staticConfig takes precedence")
 		}
-		j.Discovery = t.staticTargets(static.Static, static.Labels)
+		labels := map[string]string{"namespace": t.Namespace}
+		maps.Copy(labels, static.Labels)
+		j.Discovery = discovery.Configs{discovery.StaticConfig{t.targetGroup("targets.staticConfig.labels", "0", static.Static, labels)}}
 		own = static.Relabelings
 		rules = append(t.selectTargets("", &metav1.LabelSelector{}), copyLabel("__address__", "__param_target"))
 	case ingress != nil:
@@ -50,21 +52,22 @@ func (t *translator) probe(p *probe) []job {
 	if p.JobName != "" {
 		rules = append(rules, setLabel("job", p.JobName))
 	}
-	j.Relabelings = slices.Concat(rules, []relabeling{copyLabel("__param_target", "instance"), setLabel("__address__", p.Prober.URL)}, own)
+	rules = append(rules, copyLabel("__param_target", "instance"), setLabel("__address__", p.Prober.URL))
+	j.setRelabelings(rules, own)
 	return []job{j}
 }
 
-// staticTargets returns the discovery configuration of fixed targets. Their namespace is that of the object by default.
-func (t *translator) staticTargets(addresses []string, labels map[string]string) discovery.Config {
-	group := &targetgroup.Group{Source: "0", Labels: model.LabelSet{"namespace": model.LabelValue(t.Namespace)}}
+// targetGroup returns a group of static targets. field is the path of their labels in the spec.
+func (t *translator) targetGroup(field, source string, addresses []string, labels map[string]string) *targetgroup.Group {
+	group := &targetgroup.Group{Source: source, Labels: model.LabelSet{}}
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		if err := checkLabelName(name); err != nil {
-			t.failf("targets.staticConfig.labels: %w", err)
+			t.failf("%s: %w", field, err)
 		}
 		group.Labels[model.LabelName(name)] = model.LabelValue(labels[name])
 	}
 	for _, address := range addresses {
 		group.Targets = append(group.Targets, model.LabelSet{model.AddressLabel: model.LabelValue(address)})
 	}
-	return discovery.StaticConfig{group}
+	return group
 }

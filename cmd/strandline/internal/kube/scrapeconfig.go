@@ -18,9 +18,17 @@ type job struct {
 	jobOptions
 	endpointOptions
 	BodySizeLimit string
-	Discovery     discovery.Config
+	Discovery     discovery.Configs
 	Relabelings   []relabeling
 	Client        commonconfig.HTTPClientConfig
+
+	// Only a ScrapeConfig has these options. The schemes are the operator's names in lower case.
+	EnableCompression            *bool
+	NameValidation, NameEscaping string
+
+	// These explain why the job has no targets.
+	GeneratedRules int    // number of Relabelings that precede the object's own
+	Requirement    string // what a built-in job scrapes, such as "node with an address"
 }
 
 // ScrapeConfigs returns the jobs of the object as Prometheus would decode them from a file. Each call returns new
@@ -39,7 +47,14 @@ func (o Object) ScrapeConfigs() (configs []*promconfig.ScrapeConfig, _ error) {
 func (j *job) scrapeConfig() (_ *promconfig.ScrapeConfig, err error) {
 	c := promconfig.DefaultScrapeConfig
 	c.JobName = j.Name
-	c.ServiceDiscoveryConfigs = discovery.Configs{j.Discovery}
+	for _, sd := range j.Discovery {
+		c.ServiceDiscoveryConfigs = append(c.ServiceDiscoveryConfigs, cloneDiscovery(sd))
+	}
+	c.EnableCompression = valueOr(j.EnableCompression, c.EnableCompression)
+	c.MetricNameEscapingScheme = j.NameEscaping // Validate checks it.
+	if j.NameEscaping == "allowutf8" {
+		c.MetricNameEscapingScheme = model.AllowUTF8
+	}
 	c.MetricsPath = cmp.Or(j.Path, c.MetricsPath)
 	c.Scheme = cmp.Or(j.Scheme.lower(), c.Scheme)
 	c.HonorLabels = j.HonorLabels
@@ -50,6 +65,9 @@ func (j *job) scrapeConfig() (_ *promconfig.ScrapeConfig, err error) {
 	}
 	j.jobOptions.applyTo(&c)
 
+	if err := c.MetricNameValidationScheme.Set(j.NameValidation); err != nil {
+		return nil, fmt.Errorf("nameValidationScheme: %w", err)
+	}
 	if c.ScrapeInterval, err = parseOptional(j.Interval, model.ParseDuration); err != nil {
 		return nil, fmt.Errorf("interval: %w", err)
 	}
@@ -65,7 +83,7 @@ func (j *job) scrapeConfig() (_ *promconfig.ScrapeConfig, err error) {
 	if c.MetricRelabelConfigs, err = relabelConfigs(j.MetricRelabelings); err != nil {
 		return nil, fmt.Errorf("metricRelabelings: %w", err)
 	}
-	if c.HTTPClientConfig, err = j.httpClient(); err != nil {
+	if c.HTTPClientConfig, err = validClient(j.Client, j.FollowRedirects, j.EnableHTTP2); err != nil {
 		return nil, err
 	}
 	return &c, nil
@@ -89,19 +107,26 @@ func (o *jobOptions) applyTo(c *promconfig.ScrapeConfig) {
 	c.NativeHistogramMinBucketFactor = float64(o.NativeHistogramMinBucketFactor)
 }
 
-// httpClient returns the validated settings of the HTTP client. It copies the parts that Prometheus modifies.
-func (j *job) httpClient() (commonconfig.HTTPClientConfig, error) {
-	c := j.Client
-	c.FollowRedirects = valueOr(j.FollowRedirects, commonconfig.DefaultHTTPClientConfig.FollowRedirects)
-	c.EnableHTTP2 = valueOr(j.EnableHTTP2, commonconfig.DefaultHTTPClientConfig.EnableHTTP2)
+// cloneClient copies the parts of the settings of an HTTP client that Prometheus modifies.
+func cloneClient(c commonconfig.HTTPClientConfig) commonconfig.HTTPClientConfig {
 	if c.Authorization != nil {
 		c.Authorization = new(*c.Authorization)
 	}
+	if c.OAuth2 != nil {
+		c.OAuth2 = new(*c.OAuth2)
+	}
+	return c
+}
+
+// validClient returns a complete and validated copy of the settings of an HTTP client.
+func validClient(c commonconfig.HTTPClientConfig, followRedirects, enableHTTP2 *bool) (commonconfig.HTTPClientConfig, error) {
+	c = cloneClient(c)
+	c.FollowRedirects = valueOr(followRedirects, commonconfig.DefaultHTTPClientConfig.FollowRedirects)
+	c.EnableHTTP2 = valueOr(enableHTTP2, commonconfig.DefaultHTTPClientConfig.EnableHTTP2)
 	if err := c.TLSConfig.Validate(); err != nil {
 		return c, err
 	}
 	if c.OAuth2 != nil {
-		c.OAuth2 = new(*c.OAuth2)
 		if err := cmp.Or(c.OAuth2.TLSConfig.Validate(), c.OAuth2.Validate()); err != nil {
 			return c, fmt.Errorf("oauth2: %w", err)
 		}

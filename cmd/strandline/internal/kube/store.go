@@ -31,6 +31,7 @@ type store struct {
 		listed  bool          // specs has had all objects, or the definition is not installed
 		used    bool          // specs has had an entry
 		problem Problem       // zero while the watch works
+		notice  Problem       // set while ScrapeConfigs are skipped for lack of permission
 	}
 }
 
@@ -61,16 +62,26 @@ func (s *store) run(ctx context.Context, client dynamic.ResourceInterface, selec
 	}
 }
 
-// report records the result of a request. A missing definition is only a problem if the kind has had objects.
+// report records the result of a request. A missing definition is only a problem if the kind has had objects. So is a
+// missing permission for ScrapeConfigs, which the roles that were written for earlier releases do not grant.
 func (s *store) report(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
 		s.mu.problem = Problem{}
+		s.mu.notice = Problem{}
+		return
+	case apierrors.IsForbidden(err) && s.kind == kindScrapeConfig && !s.mu.used:
+		s.mu.problem = Problem{}
+		s.mu.notice = Problem{Since: cmp.Or(s.mu.notice.Since, time.Now()),
+			Text: fmt.Sprintf("Kubernetes: ScrapeConfig objects in %s are ignored; allow the service account to list and watch scrapeconfigs.", cmp.Or(s.namespace, "all namespaces"))}
+		s.mu.listed = true
+		s.notify()
 		return
 	case apierrors.IsNotFound(err) && !s.mu.used:
 		s.mu.problem = Problem{}
+		s.mu.notice = Problem{}
 		s.mu.listed = true
 		s.notify()
 		return

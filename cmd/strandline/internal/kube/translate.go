@@ -21,6 +21,7 @@ const (
 	kindServiceMonitor = "ServiceMonitor"
 	kindPodMonitor     = "PodMonitor"
 	kindProbe          = "Probe"
+	kindScrapeConfig   = "ScrapeConfig"
 	kindRule           = "PrometheusRule"
 	kindBuiltIn        = "BuiltInJob" // not a Kubernetes object; see BuiltIn
 )
@@ -42,12 +43,15 @@ type Object struct {
 	Rules    string // a rule file
 	Err      error
 	Warnings []string
-	jobs     []job // see ScrapeConfigs
+	// EnforcedLabel is set if the object is confined to its namespace. It is the name of the label that all its series
+	// must have. The jobs set it, but the caller must confine the rules.
+	EnforcedLabel string
+	jobs          []job // see ScrapeConfigs
 }
 
 // Equal reports whether two objects have the same ID and translation.
 func (o Object) Equal(other Object) bool {
-	return o.ID == other.ID && reflect.DeepEqual(o.jobs, other.jobs) && o.Rules == other.Rules &&
+	return o.ID == other.ID && reflect.DeepEqual(o.jobs, other.jobs) && o.Rules == other.Rules && o.EnforcedLabel == other.EnforcedLabel &&
 		fmt.Sprint(o.Err) == fmt.Sprint(other.Err) && slices.Equal(o.Warnings, other.Warnings)
 }
 
@@ -56,6 +60,8 @@ type translator struct {
 	ID
 	kubeconfig string
 	trusted    bool // the object may use the files of the service account
+	// enforcedLabel is empty unless the object is confined to its namespace; see confine.go.
+	enforcedLabel string
 	// read returns the data of a Secret or a ConfigMap.
 	read func(ID) (map[string]string, error)
 
@@ -69,9 +75,16 @@ func (t *translator) failf(format string, args ...any) {
 	}
 }
 
+// warnf adds a warning, unless another endpoint of the object has caused the same one.
+func (t *translator) warnf(format string, args ...any) {
+	if warning := fmt.Sprintf(format, args...); !slices.Contains(t.warnings, warning) {
+		t.warnings = append(t.warnings, warning)
+	}
+}
+
 // translate translates the JSON spec of the object.
 func (t *translator) translate(spec []byte) Object {
-	o := Object{ID: t.ID}
+	o := Object{ID: t.ID, EnforcedLabel: t.enforcedLabel}
 	switch t.Kind {
 	case kindServiceMonitor:
 		o.jobs = translateWith(t, spec, t.serviceMonitor)
@@ -79,11 +92,16 @@ func (t *translator) translate(spec []byte) Object {
 		o.jobs = translateWith(t, spec, t.podMonitor)
 	case kindProbe:
 		o.jobs = translateWith(t, spec, t.probe)
+	case kindScrapeConfig:
+		o.jobs = translateWith(t, spec, t.scrapeConfigObject)
 	default:
 		o.Rules = translateWith(t, spec, t.rules)
 	}
 	if t.err != nil {
 		return Object{ID: t.ID, Err: t.err}
+	}
+	for i := range o.jobs {
+		t.confineJob(&o.jobs[i])
 	}
 	o.Warnings = t.warnings
 	return o
@@ -102,7 +120,7 @@ func translateWith[In, Out any](t *translator, spec []byte, convert func(*In) Ou
 func (t *translator) rules(r *prometheusRule) string {
 	for _, g := range r.Groups {
 		if g.PartialResponseStrategy != "" {
-			t.warnings = append(t.warnings, fmt.Sprintf("group %q: partial_response_strategy has no effect, because it is an option of Thanos", g.Name))
+			t.warnf("group %q: partial_response_strategy has no effect, because it is an option of Thanos", g.Name)
 		}
 	}
 	text, err := yaml.Marshal(r)
@@ -114,7 +132,11 @@ func (t *translator) rules(r *prometheusRule) string {
 
 // discover returns the discovery configuration of a job. Only equal configurations share their watches, so
 // it has no label selector, and its namespaces are sorted. No namespaces means all.
-func (t *translator) discover(role kubernetes.Role, namespaces []string, attachNode bool) discovery.Config {
+func (t *translator) discover(role kubernetes.Role, namespaces []string, attachNode bool) discovery.Configs {
+	return discovery.Configs{t.kubernetesConfig(role, namespaces, attachNode)}
+}
+
+func (t *translator) kubernetesConfig(role kubernetes.Role, namespaces []string, attachNode bool) *kubernetes.SDConfig {
 	c := kubernetes.DefaultSDConfig
 	c.Role = role
 	c.KubeConfig = t.kubeconfig
@@ -127,16 +149,20 @@ func (t *translator) discover(role kubernetes.Role, namespaces []string, attachN
 func (t *translator) namespaces(s *selection) []string {
 	names := s.NamespaceSelector.MatchNames
 	if s.NamespaceSelector.Any {
-		return nil
+		return t.confineNamespaces(nil)
 	} else if len(names) == 0 {
 		return []string{t.Namespace}
 	}
+	t.checkNamespaces("namespaceSelector.matchNames", names)
+	return t.confineNamespaces(names)
+}
+
+func (t *translator) checkNamespaces(field string, names []string) {
 	for _, name := range names {
 		if len(validation.IsDNS1123Label(name)) > 0 {
-			t.failf("namespaceSelector.matchNames: %q is not a valid namespace name", name)
+			t.failf("%s: %q is not a valid namespace name", field, name)
 		}
 	}
-	return names
 }
 
 // selectTargets returns the first rules of a job: they save its name where the operator does, and keep the

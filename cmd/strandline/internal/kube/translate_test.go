@@ -253,9 +253,10 @@ func TestBuiltIn(t *testing.T) {
 func FuzzTranslate(f *testing.F) {
 	f.Add(`{"endpoints": [{"port": "a\nbearer_token_file: /file", "tlsConfig": {"serverName": "a"}}]}`)
 	f.Add(`{"prober": {"url": "a"}, "targets": {"staticConfig": {"static": ["b"]}}}`)
+	f.Add(`{"httpSDConfigs": [{"url": "http://a"}], "kubernetesSDConfigs": [{"role": "Pod"}], "staticConfigs": [{"targets": ["b"]}]}`)
 	f.Add("null")
 	f.Fuzz(func(t *testing.T, spec string) {
-		for _, kind := range []string{kindServiceMonitor, kindPodMonitor, kindProbe, kindRule} {
+		for _, kind := range []string{kindServiceMonitor, kindPodMonitor, kindProbe, kindScrapeConfig, kindRule} {
 			o := (&translator{ID: ID{kind, "shop", "web"}, read: readTestData}).translate([]byte(spec))
 			jobs, err := o.ScrapeConfigs()
 			if err != nil {

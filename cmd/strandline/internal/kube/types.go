@@ -2,6 +2,7 @@ package kube
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,6 +21,10 @@ func decode(spec []byte, out any) error {
 	var paths []string
 	for _, err := range unknown {
 		paths = append(paths, "spec."+strings.Trim(strings.TrimPrefix(err.Error(), "unknown field "), `"`))
+	}
+	if i := slices.IndexFunc(paths, func(path string) bool { return strings.HasSuffix(path, "SDConfigs") }); i >= 0 {
+		return fmt.Errorf("%w: %s; use static targets or DNS, HTTP, Kubernetes, Consul or Docker discovery, or scrape these targets with an agent "+
+			"that sends remote write", errUnsupported, paths[i])
 	}
 	if len(paths) > 0 {
 		return fmt.Errorf("%w: %s; remove it from the object", errUnsupported, strings.Join(paths, ", "))

@@ -73,7 +73,7 @@ func NewWatcher(c *config.Kubernetes, userAgent string) (*Watcher, error) {
 	if len(namespaces) == 0 {
 		namespaces = []string{""}
 	}
-	for _, kind := range []string{kindServiceMonitor, kindPodMonitor, kindProbe, kindRule} {
+	for _, kind := range []string{kindServiceMonitor, kindPodMonitor, kindProbe, kindScrapeConfig, kindRule} {
 		for _, namespace := range namespaces {
 			s := &store{kind: kind, namespace: namespace, changed: w.changed}
 			s.mu.specs = map[ID][]byte{}
@@ -104,6 +104,9 @@ func (w *Watcher) Run(ctx context.Context, update func([]Object, []Pending)) {
 	defer wg.Wait()
 	for _, s := range w.stores {
 		resource := schema.GroupVersionResource{Group: "monitoring.coreos.com", Version: "v1", Resource: resourceOf(s.kind)}
+		if s.kind == kindScrapeConfig {
+			resource.Version = "v1alpha1"
+		}
 		wg.Go(func() { s.run(ctx, w.client.Resource(resource).Namespace(s.namespace), w.settings.Selector) })
 	}
 	refs := &references{get: func(ctx context.Context, id ID) (map[string]string, error) { return getData(ctx, w.client, id) }}
@@ -143,7 +146,8 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 	refs.startRound()
 	for id, spec := range specs {
 		t := translator{ID: id, kubeconfig: w.settings.Kubeconfig, trusted: slices.Contains(w.settings.TrustedNamespaces, id.Namespace),
-			read: func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
+			enforcedLabel: enforcedLabel(w.settings, id.Namespace),
+			read:          func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
 		objects = append(objects, t.translate(spec))
 	}
 	if refs.unavailable() {
@@ -157,6 +161,19 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 	}
 	slices.SortFunc(objects, func(x, y Object) int { return strings.Compare(x.String(), y.String()) })
 	return objects, pending
+}
+
+// Notices returns at most one notice, that ScrapeConfigs are ignored. It is not one of the Problems.
+func (w *Watcher) Notices() []Problem {
+	for _, s := range w.stores {
+		s.mu.Lock()
+		notice := s.mu.notice
+		s.mu.Unlock()
+		if notice.Text != "" {
+			return []Problem{notice}
+		}
+	}
+	return nil
 }
 
 // Problems returns the current failures to read objects, at most one per kind.
