@@ -28,7 +28,7 @@ func TestTargetsOfKubernetesObjects(t *testing.T) {
 	f.await("/api/v1/targets", `"scrapePool":"kubernetes/kube-state-metrics","scrapeUrl"`)
 	f.await("/api/v1/targets", "cannot watch PodMonitor objects in shop")
 
-	spec := fmt.Sprintf("scrapeInterval: 200ms, staticConfigs: [{targets: [%q]}]", pod)
+	spec := fmt.Sprintf("honorLabels: true, scrapeInterval: 200ms, staticConfigs: [{targets: [%q]}]", pod)
 	cluster.send("ADDED", "ScrapeConfig", "first", spec)
 	f.await("/api/v1/query?query=from_pod", `"job":"scrapeConfig/shop/first"`)
 	f.await(objects, "1 target is scraped by scrapeConfig/shop/first instead")

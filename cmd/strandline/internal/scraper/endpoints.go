@@ -19,7 +19,7 @@ type Precedence int
 const (
 	// Independent jobs scrape all their targets, and do not affect other jobs.
 	Independent Precedence = iota
-	// Covering jobs scrape all their targets, and take their endpoints over from Fallback jobs.
+	// Covering jobs scrape all their targets, and take their endpoints over from the Fallback jobs that they can replace.
 	Covering
 	// Fallback jobs scrape only the endpoints that no Covering job has.
 	Fallback
@@ -79,7 +79,6 @@ func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgrou
 		index.jobs[name] = newJobEndpoints(job, discovered[name], previous.jobs[name])
 		index.jobs[name].synchronized = synchronized[name]
 	}
-	covering := index.coveringJobs(c)
 	selected := maps.Clone(discovered)
 	scraped := endpointUses{}
 	for name, j := range index.jobs {
@@ -89,6 +88,7 @@ func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgrou
 		case withhold:
 			selected[name] = nil
 		default:
+			covering := index.coveringJobs(c, j.job)
 			selected[name], j.coveredBy = j.without(covering)
 			scraped.add(name, j, covering)
 		}
@@ -134,11 +134,11 @@ func endpointTargets(job *config.ScrapeConfig, group *targetgroup.Group) (kept [
 	return kept
 }
 
-// coveringJobs returns the name of a Covering job for each of their endpoints.
-func (index *endpointIndex) coveringJobs(c *Config) map[endpoint]string {
+// coveringJobs returns the endpoints of the Covering jobs that can replace fallback, each with the name of one such job.
+func (index *endpointIndex) coveringJobs(c *Config, fallback *config.ScrapeConfig) map[endpoint]string {
 	covering := map[endpoint]string{}
 	for _, name := range c.jobNames() {
-		if c.precedence[name] != Covering {
+		if c.precedence[name] != Covering || !canReplace(c.jobs[name], fallback) {
 			continue
 		}
 		for _, targets := range index.jobs[name].kept {
@@ -148,6 +148,21 @@ func (index *endpointIndex) coveringJobs(c *Config) map[endpoint]string {
 		}
 	}
 	return covering
+}
+
+// canReplace reports whether a job can store the series that fallback would store. Without honor_labels, the series of
+// kube-state-metrics would get the namespace of its own pod. Without credentials, a kubelet rejects the scrape.
+func canReplace(job, fallback *config.ScrapeConfig) bool {
+	if fallback.HonorLabels && !job.HonorLabels {
+		return false
+	}
+	return hasCredentials(job) || !hasCredentials(fallback)
+}
+
+// hasCredentials requires a validated job, in which a bearer token has become an authorization.
+func hasCredentials(job *config.ScrapeConfig) bool {
+	c := &job.HTTPClientConfig
+	return c.Authorization != nil || c.BasicAuth != nil || c.OAuth2 != nil || c.TLSConfig.Cert != "" || c.TLSConfig.CertFile != ""
 }
 
 // without returns the job's groups without the targets whose endpoints are covered, and their number by covering job.

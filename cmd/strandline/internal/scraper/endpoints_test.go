@@ -70,6 +70,19 @@ func TestFallbackJobSkipsCoveredEndpoints(t *testing.T) {
 	require.Contains(t, s.Notifications()[0].Text, `1 endpoint is scraped more than once by jobs "builtin" and "confined", such as http://f/metrics`)
 }
 
+func TestFallbackJobIsReplacedOnlyByEquivalentJob(t *testing.T) {
+	s := New(Options{})
+	c := withJobs(t, map[Precedence]string{
+		Fallback: "[{job_name: builtin, honor_labels: true, bearer_token: t, static_configs: [{targets: [a, b, c]}]}]",
+		Covering: `
+- {job_name: equivalent, honor_labels: true, basic_auth: {username: u}, static_configs: [{targets: [a]}]}
+- {job_name: no-credentials, honor_labels: true, static_configs: [{targets: [b]}]}
+- {job_name: own-labels, bearer_token: t, static_configs: [{targets: [c]}]}`,
+	})
+	require.Equal(t, []string{"builtin b", "builtin c", "equivalent a", "no-credentials b", "own-labels c"}, selectStatic(s, c, false), "selected targets")
+	require.EqualValues(t, 2, s.duplicateEndpoints(), "the endpoints that both jobs scrape must be reported")
+}
+
 func TestDuplicateEndpointsAreReported(t *testing.T) {
 	s := New(Options{})
 	c := withJobs(t, map[Precedence]string{Independent: `
