@@ -198,6 +198,7 @@ func (c *loadedCluster) testAlerts(t *testing.T) {
 	}
 	require.ElementsMatch(t, []string{
 		`Watchdog{}`,
+		`KubeStateMetricsDuplicated{}`, // two jobs scrape every series
 		`NodeNotReady{node="node-down"}`,
 		`PodCrashLooping{container="app", namespace="broken", pod="api-5d-1"}`,
 		`PodNotReady{namespace="broken", pod="api-5d-1"}`,

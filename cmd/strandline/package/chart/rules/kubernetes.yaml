@@ -21,6 +21,13 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The metrics of kube-state-metrics are missing, so the alerts for pods, workloads and jobs cannot fire.
+  # The server reports only duplicate URLs, and a second installation has its own.
+  - alert: KubeStateMetricsDuplicated
+    expr: max(count by (cluster, node) (kube_node_info)) > 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The metrics of kube-state-metrics are stored {{ $value }} times, so their sums are too high.
   - alert: NotificationsFailing
     expr: |-
       sum by (integration) (rate(alertmanager_notifications_failed_total[15m]))

@@ -39,6 +39,21 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations: {summary: 'The metrics of kube-state-metrics are missing, so the alerts for pods, workloads and jobs cannot fire.'}
 
+- name: KubeStateMetricsDuplicated
+  interval: 1m
+  input_series:
+  - {series: 'kube_node_info{node="a",instance="first"}', values: 1x20}
+  - {series: 'kube_node_info{node="b",instance="first"}', values: 1x20}
+  - {series: 'kube_node_info{node="a",instance="second"}', values: _x5 1x15}
+  - {series: 'kube_node_info{node="a",instance="first",cluster="other"}', values: 1x20}
+  alert_rule_test:
+  - {alertname: KubeStateMetricsDuplicated, eval_time: 15m}
+  - alertname: KubeStateMetricsDuplicated
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: 'The metrics of kube-state-metrics are stored 2 times, so their sums are too high.'}
+
 - name: NotificationsFailing
   interval: 1m
   input_series:
