@@ -30,6 +30,7 @@ persistence:
   storageClass: ""
   # Delete the oldest samples when the blocks exceed this percentage of size, such as 80. It sets retention-bytes.
   # If it is not set, a full volume rejects writes instead. To remove the limit again, set it to 0.
+  # Omitting it again, as a rollback does, keeps the limit.
   retentionPercent: null
 
 auth:

@@ -86,6 +86,7 @@ func testInstall(t *testing.T, r *release) {
 	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
 	require.NoError(t, err)
 	require.Contains(t, notes, "volumes of 100Gi are full after 18 to 141 days, but the retention is 395d")
+	require.NotContains(t, notes, "kube-state-metrics", "this release does not scrape it")
 }
 
 // applyRendered renders the chart without access to the API server, as Argo CD does, and validates it with a dry run.

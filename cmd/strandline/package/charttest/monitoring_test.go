@@ -57,12 +57,14 @@ func TestMonitoringValues(t *testing.T) {
 			"!alert: Watchdog", "for: 7m\n    labels:\n      severity: warning\n      team: a\n"},
 		on + "monitoring.alertmanager.config.route.routes[0].match.alertname=Watchdog":              {"!name: watchdog"},
 		on + "auth.existingSecret=s,grafanaDataSource.tokenVariable=TOKEN,config.hosts={m.example}": {"Bearer ${TOKEN}", "- x-strandline.default\n"},
-		on + "auth.enabled=false":                                     {"grafana_datasource", "!Bearer"},
-		"persistence.retentionPercent=80":                             {"retention-bytes: 81920MiB"},
-		"persistence.retentionPercent=50,persistence.size=1.5T":       {"retention-bytes: 715255MiB"},
-		"persistence.retentionPercent=0":                              {"retention-bytes: 0MiB"},
-		"persistence.retentionPercent=80,config.retention-bytes=1TiB": {"retention-bytes: 1TiB"},
-		"kubernetes.enforcedNamespaceLabel=namespace":                 {"kubernetes-enforced-namespace-label: namespace"},
+		on + "auth.enabled=false":                                      {"grafana_datasource", "!Bearer"},
+		"persistence.retentionPercent=80":                              {"retention-bytes: 81920MiB"},
+		"persistence.retentionPercent=50,persistence.size=1.5T":        {"retention-bytes: 715255MiB"},
+		"persistence.retentionPercent=0":                               {"retention-bytes: 0MiB"},
+		"persistence.retentionPercent=80,config.retention-bytes=1TiB":  {"retention-bytes: 1TiB"},
+		"config.kubernetes-scrape={kubelet}":                           {"kubernetes-scrape:\n- kubelet\n- kube-state-metrics\n"},
+		"config.kubernetes-scrape=kubelet,kubernetes.scrape={kubelet}": {"!kube-state-metrics\n"},
+		"kubernetes.enforcedNamespaceLabel=namespace":                  {"kubernetes-enforced-namespace-label: namespace"},
 	} {
 		out, err := render(values)
 		require.NoError(t, err, out)
@@ -125,4 +127,5 @@ func TestJobWithoutHooks(t *testing.T) {
 	name := jobName("config.retention=1y")
 	require.Equal(t, name, jobName("config.retention=1y"), "the name of the Job without a change")
 	require.NotEqual(t, name, jobName("config.retention=2y"), "the name of the Job after a change")
+	require.NotEqual(t, name, jobName("config.retention=1y,rollout.podLabels.a=b"), "the name of the Job after a change of its own pod")
 }

@@ -79,6 +79,9 @@ func testUpgradeFromRelease(t *testing.T, r *release) {
 	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml"))
 	r.awaitNodes(t, 3)
 	require.Equal(t, before, claims(), "the volumes after the upgrade")
+	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
+	require.NoError(t, err)
+	require.Contains(t, notes, "kube-state-metrics is scraped only in these namespaces: kube-system, replacement, monitoring.")
 }
 
 // awaitSingleScrapes waits until the scrape pools have exactly the given numbers of targets, all of them are up, and each

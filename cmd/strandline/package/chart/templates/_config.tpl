@@ -36,6 +36,10 @@
 {{- $_ := set $c "self-alerts" false }}
 {{- end }}
 {{- range $key, $value := $v.config }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $c $key $value }}{{ end }}{{ end }}
+{{- /* Earlier charts added this job to prometheus.yml, so an override of the setting did not remove it. */}}
+{{- if and (has "kube-state-metrics" $scrape) (hasKey $v.config "kubernetes-scrape") }}
+{{- $_ := set $c "kubernetes-scrape" (append (get $c "kubernetes-scrape" | join "," | splitList ",") "kube-state-metrics" | compact | uniq) }}
+{{- end }}
 {{- if $c.hosts }}{{/* The rollout Job uses the name of the Service. */}}
 {{- $_ := set $c "hosts" (append (join "," $c.hosts | splitList ",") (include "strandline.name" .)) }}
 {{- if include "strandline.hasDataSource" . }}

@@ -42,12 +42,12 @@ subjects:
 {{- end }}
 {{- /*
 An ordinary Job is deleted after it has finished, so that the next apply runs it again. Argo CD must first see the result.
-A Job that is kept for that has a name that depends on the StatefulSet, so that it does not block the next change.
+Its pod template is immutable, so a Job that is kept has a name that depends on the StatefulSet and on its own values.
 */}}
 {{- $keep := int (dig "keepSeconds" 300 .Values.rollout) }}
 {{- $suffix := "-rollout" }}
 {{- if and (not .Values.rollout.hooks) $keep }}
-{{- $suffix = print "-rollout-" (include (print .Template.BasePath "/nodes.yaml") . | sha256sum | trunc 6) }}
+{{- $suffix = print "-rollout-" (print (include (print .Template.BasePath "/nodes.yaml") .) (toJson .Values.rollout) | sha256sum | trunc 6) }}
 {{- end }}
 {{- /* Both hooks have the same name, so that each one first deletes a Job that is still running. */}}
 {{- range $phase := ternary (list "drain" "finish") (list "finish") .Values.rollout.hooks }}
