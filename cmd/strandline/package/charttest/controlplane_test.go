@@ -91,7 +91,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 	c.ca, err = os.ReadFile(c.path("pki/apiserver.crt"))
 	require.NoError(t, err)
 	c.start(t, "kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false",
-		"--controllers=statefulset,daemonset,deployment,replicaset,job,serviceaccount,disruption,endpoint,endpointslice,garbagecollector,pvc-protection,ttl-after-finished")
+		"--controllers=statefulset,daemonset,deployment,replicaset,job,serviceaccount,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,pvc-protection,ttl-after-finished")
 	return c
 }
 

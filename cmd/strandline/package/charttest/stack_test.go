@@ -18,6 +18,8 @@ const (
 	stackValues    = "testdata/stack/values.yaml"
 	stackObjects   = "testdata/stack/stack.yaml"
 	stackNamespace = "monitoring"
+	// teamPool is the job of a ScrapeConfig that refers to a Secret, and must work before and after the replacement.
+	teamPool = "scrapeConfig/monitoring/team"
 )
 
 // testStack installs the released chart, upgrades it to run next to objects like those of kube-prometheus-stack, and then
@@ -123,6 +125,7 @@ func testNextToStack(t *testing.T, r *release) {
 		"serviceMonitor/monitoring/stack-kube-state-metrics/0": 1,
 		"serviceMonitor/monitoring/stack-node-exporter/0":      linuxHosts,
 		"kubernetes/kube-state-metrics":                        1, // the one in kube-system, which no selected object covers
+		teamPool:                                               1,
 	})
 	r.awaitResult(t, `ALERTS{alertname="StackWatchdog",alertstate="firing"}`)
 	r.awaitResult(t, `absent(ALERTS{alertname="KubeSchedulerDown"})`)
@@ -144,7 +147,7 @@ func (r *release) requireDataSource(t *testing.T, namespace string) {
 
 // testReplaceStack follows the steps of the manual. The same upgrade switches to a Secret with tokens that can be rotated.
 func testReplaceStack(t *testing.T, r *release) {
-	args := []string{"--reset-values", "--values", stackValues, "--values", chart + "/values-replace-stack.yaml", "--values", "testdata/stack/replacement.yaml"}
+	args := []string{"--reset-then-reuse-values", "--values", chart + "/values-replace-stack.yaml", "--values", "testdata/stack/replacement.yaml"}
 	r.createSecret(t, tokenSecret, map[string][]byte{"admin": []byte("another-admin-token"), "read": r.tokens["read"]})
 	require.ErrorContains(t, r.deploy(chart, args...), "must have the same admin token")
 	r.updateSecret(t, tokenSecret, r.tokens)
@@ -152,19 +155,19 @@ func testReplaceStack(t *testing.T, r *release) {
 		"enforces the Pod Security level restricted")
 	require.NoError(t, r.deploy(chart, args...))
 
-	pools := map[string]int{"kubernetes/kubelet": hostCount, "kubernetes/cadvisor": hostCount, "kube-state-metrics": 1, "alertmanager": 2}
+	pools := map[string]int{"kubernetes/kubelet": hostCount, "kubernetes/cadvisor": hostCount, "kube-state-metrics": 1, "alertmanager": 2, teamPool: 1}
 	const stackExporter = "serviceMonitor/monitoring/stack-node-exporter/0"
 	pools[stackExporter] = linuxHosts
 	r.awaitSingleScrapes(t, pools)
 
-	r.kubectl(t, "delete", "-f", stackObjects, "--wait=false")
+	r.kubectl(t, "delete", "-f", stackObjects, "--wait=false", "--ignore-not-found") // Endpoints are also deleted with their Service
 	delete(pools, stackExporter)
 	pools["node-exporter"] = linuxHosts
 	r.awaitSingleScrapes(t, pools)
 	r.awaitResult(t, `node_memory_MemTotal_bytes{job="node-exporter",node="host-1"}`)
 	r.awaitResult(t, `last_over_time(from_team_rule[15s])`)
 	r.awaitNodes(t, 3)
-	r.requireDataSource(t, r.namespace)
+	r.requireDataSource(t, stackNamespace)
 
 	manifest, err := r.run("helm", "get", "manifest", r.name, "--namespace", r.namespace)
 	require.NoError(t, err)

@@ -29,3 +29,12 @@ metadata: {name: team, namespace: monitoring, labels: {release: stack}}
 spec:
   groups:
   - {name: team, interval: 10s, rules: [{record: from_team_rule, expr: vector(1)}]}
+---
+apiVersion: monitoring.coreos.com/v1alpha1
+kind: ScrapeConfig
+metadata: {name: team, namespace: monitoring, labels: {release: stack}}
+spec:
+  scheme: HTTPS
+  metricsPath: /team
+  tlsConfig: {serverName: example.com, ca: {secret: {name: stack-admission, key: ca}}}
+  staticConfigs: [{targets: ["10.88.0.22:25453"]}]

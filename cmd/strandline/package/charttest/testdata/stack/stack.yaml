@@ -10,20 +10,21 @@ spec:
   clusterIP: None
   ports: [{name: https-metrics, port: 25450}]
 ---
-apiVersion: discovery.k8s.io/v1
-kind: EndpointSlice
+# By default, the operator maintains only Endpoints, which Kubernetes mirrors to EndpointSlices.
+apiVersion: v1
+kind: Endpoints
 metadata:
   name: kubelet
   namespace: monitoring
-  labels: {kubernetes.io/service-name: kubelet}
-addressType: IPv4
-ports: [{name: https-metrics, port: 25450}]
-endpoints:
-- {addresses: [10.88.0.10], conditions: {ready: true}, targetRef: {kind: Node, name: host-0}}
-- {addresses: [10.88.0.11], conditions: {ready: true}, targetRef: {kind: Node, name: host-1}}
-- {addresses: [10.88.0.12], conditions: {ready: true}, targetRef: {kind: Node, name: host-2}}
-- {addresses: [10.88.0.13], conditions: {ready: true}, targetRef: {kind: Node, name: host-3}}
-- {addresses: [10.88.0.14], conditions: {ready: true}, targetRef: {kind: Node, name: host-4}}
+  labels: {k8s-app: kubelet}
+subsets:
+- ports: [{name: https-metrics, port: 25450}]
+  addresses:
+  - {ip: 10.88.0.10, nodeName: host-0, targetRef: {kind: Node, name: host-0}}
+  - {ip: 10.88.0.11, nodeName: host-1, targetRef: {kind: Node, name: host-1}}
+  - {ip: 10.88.0.12, nodeName: host-2, targetRef: {kind: Node, name: host-2}}
+  - {ip: 10.88.0.13, nodeName: host-3, targetRef: {kind: Node, name: host-3}}
+  - {ip: 10.88.0.14, nodeName: host-4, targetRef: {kind: Node, name: host-4}}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
