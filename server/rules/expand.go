@@ -38,9 +38,15 @@ type nameKey struct{}
 // EngineQuery returns a QueryFunc over the engine; client is shown in its list of
 // active queries.
 func EngineQuery(e *query.Engine, client string) QueryFunc {
+	return engineQuery(e, query.QueryOptions{Client: client, Source: query.SourceRule})
+}
+
+// engineQuery returns a QueryFunc that adds the name of the current rule to the options.
+func engineQuery(e *query.Engine, options query.QueryOptions) QueryFunc {
 	return func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
-		name, _ := ctx.Value(nameKey{}).(string)
-		res, err := e.Instant(ctx, expr, t, query.QueryOptions{Client: client, Source: query.SourceRule, Rule: name})
+		o := options
+		o.Rule, _ = ctx.Value(nameKey{}).(string)
+		res, err := e.Instant(ctx, expr, t, o)
 		if err != nil {
 			return nil, err
 		}

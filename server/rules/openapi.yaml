@@ -8,4 +8,6 @@ parameters:
   namespace: {type: string, description: Namespace of stored rule groups}
   "rule_group[]": {type: array, items: {type: string}, description: Return only these rule groups}
   "rule_name[]": {type: array, items: {type: string}, description: Return only the rules with these names}
+  templates: {type: string, description: "The fields alert, labels and annotations of an alerting rule, as a JSON object"}
   type: {enum: [alert, record], description: Return only the rules of this type}
+  window: {type: string, description: "Duration before the current time that is checked, such as 7d"}

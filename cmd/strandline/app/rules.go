@@ -72,13 +72,14 @@ type ruleFeature struct {
 	sender    *alertmanager.Sender
 	alerts    *alerts.Service
 	backfills *rules.Backfills
+	previews  *rules.Previews
 	// stopWatch stops the detection of outages. It is nil until that has started.
 	stopWatch func()
 }
 
 // Routes implements server.Feature.
 func (r *ruleFeature) Routes() []api.Route {
-	return slices.Concat(r.api.Routes(), r.alerts.Routes(), rules.Ruler{Catalog: r.catalog}.Routes(), r.backfills.Routes())
+	return slices.Concat(r.api.Routes(), r.alerts.Routes(), rules.Ruler{Catalog: r.catalog}.Routes(), r.backfills.Routes(), r.previews.Routes())
 }
 
 // Calls implements feature.
@@ -134,6 +135,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 	catalog.SetOwners = func(owners []*auth.Owner) { front.server.Authenticator().SetStoredOwners(owners) }
 	catalog.CheckRelease = store.db.EnableStoredRules
 	r.catalog = rules.NewCatalog(r.manager, catalog)
+	r.previews = rules.NewPreviews(r.manager, q)
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
 	if c.Isolated {
