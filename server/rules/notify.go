@@ -66,8 +66,8 @@ func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewa
 	for _, a := range alerts {
 		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil,
 			Owner: owner, Source: source, Renewal: renewal, LastSent: a.LastSentAt}
-		// The web UI graphs the alert's own series around the time when it started firing.
-		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
+		// The web UI opens the page of the alert around the time when it started firing. Other tools read g0.expr.
+		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + alertParam(a.Labels, r.spec.Labels) + seriesParam(a.Labels, r.spec.Labels)
 		if !a.ResolvedAt.IsZero() {
 			n.EndsAt = a.ResolvedAt
 		}
@@ -94,6 +94,17 @@ func (g *group) source() alertmanager.Source {
 // link returns the URL of an expression in the web UI.
 func (g *group) link(expr string) string {
 	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
+}
+
+// alertParam returns the URL parameter with the labels that seriesParam omits. Together, they identify the alert.
+func alertParam(alert, rule labels.Labels) string {
+	names := []string{labels.AlertName}
+	rule.Range(func(l labels.Label) { names = append(names, l.Name) })
+	text, err := labels.NewBuilder(alert).Keep(names...).Labels().MarshalJSON()
+	if err != nil {
+		return ""
+	}
+	return "&alert=" + url.QueryEscape(string(text))
 }
 
 // seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits

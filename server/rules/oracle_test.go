@@ -264,7 +264,7 @@ func newOurs(t *testing.T) *ours {
 
 func (o *ours) Send(list []alertmanager.Alert) {
 	for _, a := range list {
-		link, _, _ := strings.Cut(a.GeneratorURL, "&series=") // Prometheus has no equivalent; see TestSeriesParam
+		link, _, _ := strings.Cut(a.GeneratorURL, "&alert=") // Prometheus has no equivalent; see TestAlertParam and TestSeriesParam
 		o.notified = append(o.notified, describe(a.Labels, a.Annotations, link, 0, a.StartsAt, a.EndsAt))
 	}
 }
