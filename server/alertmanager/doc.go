@@ -11,7 +11,7 @@
 // own HTTP client and alert relabeling rules.
 //
 // A Sender is safe for concurrent use. Its default client ignores proxy environment variables. It never
-// logs a body or a password. It follows 307 and 308 redirects for alerts, and no redirects for silences.
+// logs a body or a password. It follows 307 and 308 redirects for alerts, and none for other requests.
 //
 // This package is not meant for embedders.
 package alertmanager

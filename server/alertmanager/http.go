@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -28,8 +27,8 @@ import (
 
 const maxSilenceSize = 64 << 10 // bytes of a request body
 
-// SilenceAPI serves /api/v1/silences by calling the Alertmanagers of a Sender. It stores nothing and
-// is safe for concurrent use.
+// SilenceAPI serves /api/v1/silences and /api/v1/alert_delivery by calling the Alertmanagers of a Sender. It stores
+// nothing and is safe for concurrent use.
 type SilenceAPI struct {
 	// Alerts, if set before the first request, returns the labels of all pending and firing alerts. They are
 	// needed to match silences that have a regex, and all silences if alerts are relabeled.
@@ -128,6 +127,7 @@ func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 	}
 	var req struct {
 		Labels             map[string]string
+		Matchers           []matcher
 		StartsAt           time.Time
 		Duration           model.Duration
 		CreatedBy, Comment string
@@ -137,11 +137,13 @@ func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 	req.StartsAt = now
 	err := d.Decode(&req)
 	req.CreatedBy = cmp.Or(user, req.CreatedBy)
+	if err != nil {
+		return silence{}, err
+	}
+	matchers, err := requestedMatchers(req.Labels, req.Matchers)
 	switch {
 	case err != nil:
 		return silence{}, err
-	case !slices.ContainsFunc(slices.Collect(maps.Values(req.Labels)), func(v string) bool { return v != "" }):
-		return silence{}, errors.New("labels must contain at least one non-empty value")
 	case req.Duration <= 0:
 		return silence{}, errors.New("duration must be positive, such as 2h")
 	case !req.StartsAt.Add(time.Duration(req.Duration)).After(now):
@@ -149,11 +151,7 @@ func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 	case strings.TrimSpace(req.CreatedBy) == "" || strings.TrimSpace(req.Comment) == "":
 		return silence{}, errors.New("createdBy and comment are required")
 	}
-	one := silence{StartsAt: req.StartsAt, EndsAt: req.StartsAt.Add(time.Duration(req.Duration)), CreatedBy: req.CreatedBy, Comment: req.Comment}
-	for _, name := range slices.Sorted(maps.Keys(req.Labels)) {
-		one.Matchers = append(one.Matchers, matcher{Name: name, Value: req.Labels[name]})
-	}
-	return one, nil
+	return silence{Matchers: matchers, StartsAt: req.StartsAt, EndsAt: req.StartsAt.Add(time.Duration(req.Duration)), CreatedBy: req.CreatedBy, Comment: req.Comment}, nil
 }
 
 func succeed(rc *fasthttp.RequestCtx, code int, data any) {

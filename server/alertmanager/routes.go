@@ -1,13 +1,18 @@
 package alertmanager
 
 import (
+	_ "embed"
+
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
-// Routes returns the routes of silences. See [server.Feature].
+//go:embed openapi.yaml
+var definitions string
+
+// Routes returns the routes of silences and of the delivery of alerts. See [server.Feature].
 func (a *SilenceAPI) Routes() []routing.Route {
-	return routing.Declare(routing.Alerts, "", []routing.Route{
+	return routing.Declare(routing.Alerts, definitions, []routing.Route{
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/silences",
 			Summary: "List the active silences of each configured Alertmanager",
@@ -29,6 +34,14 @@ func (a *SilenceAPI) Routes() []routing.Route {
 			Role:    auth.Editor, Scoped: true, Group: "alerts",
 			Response: routing.Schema{Name: "ChangedSilences", Value: changedSilences{}},
 			Handler:  a.expire,
+		},
+		{
+			Methods: []string{"GET"}, Path: "/api/v1/alert_delivery",
+			Summary: "Report whether each Alertmanager has received, silenced or inhibited an alert",
+			Role:    auth.Read, Scoped: true, Group: "alerts", Admission: routing.QueuedSeparately,
+			Params:   "alert!",
+			Response: routing.Schema{Name: "AlertDelivery", Value: deliveryList{}},
+			Handler:  a.serveDelivery,
 		},
 	})
 }

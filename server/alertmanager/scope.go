@@ -67,9 +67,8 @@ func (a *SilenceAPI) withinScope(s *scope.Scope, team string) func(silence) bool
 		}
 		known := map[string]string{auth.TeamLabel: ""}
 		for _, m := range one.Matchers {
-			isEquality := !m.IsRegex && (m.IsEqual == nil || *m.IsEqual)
 			isExternal := m.Value != "" && external.Get(m.Name) == m.Value
-			if isEquality && !isExternal && !slices.ContainsFunc(targets, func(t *target) bool { return t.group.Load().changesLabel(m.Name) }) {
+			if m.isEquality() && !isExternal && !slices.ContainsFunc(targets, func(t *target) bool { return t.group.Load().changesLabel(m.Name) }) {
 				known[m.Name] = m.Value
 			}
 		}

@@ -179,10 +179,11 @@ func (s *Sender) createSilence(one silence, alerts func() []activeAlert) (ids []
 }
 
 func (t *target) createSilence(one silence, alerts func() []activeAlert) (id string, err error) {
-	if one.Matchers = t.group.Load().translate(one.Matchers, alerts); len(one.Matchers) == 0 {
-		return "", rejectedError{errors.New("alert_relabel_configs removes all labels of the silence; select other labels")}
+	matchers, err := t.group.Load().sentMatchers(one.Matchers, alerts)
+	if err != nil {
+		return "", rejectedError{err}
 	}
-	one.Matchers = slices.Concat(one.Matchers, one.added)
+	one.Matchers = slices.Concat(matchers, one.added)
 	body, err := json.Marshal(one)
 	if err != nil {
 		return "", err

@@ -79,6 +79,8 @@ func heavyReads(t *testing.T, now time.Time) []heavyRead {
 		{route: "/api/v1/metrics/realtime", params: form("metrics", "queue_length,app_metric_0,app_metric_1,app_metric_2")},
 		{route: "/api/v1/metrics/historical", params: form("metric", `node_cpu_seconds_total{mode="user"}`, "period", "7d", "granularity", "1h"), large: true},
 		{route: "/api/v1/status/tsdb", params: last(fleetHistory, "match[]", allSeries, "limit", 100)},
+		{route: "/api/v1/query_coverage", params: form("query", "node_cpu_seconds_total / queue_length", "window", "7d")},
+		{route: "/api/v1/alert_preview", params: form("query", "node_cpu_seconds_total", "templates", `{"alert":"A","annotations":{"a":"{{ $labels }}"}}`)},
 		{route: "/api/v1/status/metric_costs"},
 		{route: "/api/v1/slo_preview", params: form("definition", `{"target":99,"good":"request_seconds_bucket{le=\"0\"}","total":"request_seconds_bucket"}`)},
 	}, liveReads(), lightReads())
@@ -134,6 +136,7 @@ func lightReads() []heavyRead {
 		{route: "/api/v1/slo/{name}", path: "/api/v1/slo/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/dashboards/{id}", path: "/api/v1/dashboards/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/alerts/subscribe/{id}", path: "/api/v1/alerts/subscribe/unknown", status: http.StatusNotFound},
+		{route: "/api/v1/alert_delivery", params: form("alert", `{"alertname":"A"}`)},
 		{route: "/api/v1/scrape_pools/config", status: http.StatusBadRequest},
 		{route: "/api/v1/targets/relabel_steps", status: http.StatusBadRequest},
 		{route: "/api/v1/cluster/status", status: http.StatusBadRequest},

@@ -45,6 +45,7 @@ func worstParameters() []worstInput {
 	add(http.MethodDelete, http.StatusNotFound, "backfills/unknown slo/unknown")
 	add(http.MethodPut, http.StatusBadRequest, "slo/unknown")
 	add(http.MethodGet, http.StatusBadRequest, "slo_preview", "definition")
+	add(http.MethodGet, http.StatusBadRequest, "query_coverage alert_preview alert_delivery", "query", "templates", "alert")
 	add(http.MethodGet, http.StatusOK, "status/drops")
 	add(http.MethodGet, http.StatusOK, "status/metric_costs", "filter")
 	add(http.MethodGet, http.StatusBadRequest, "admin/drops/dry_run", "metric", "label")
