@@ -1,6 +1,7 @@
 import { Fragment, type ComponentChildren, type ComponentType, type JSX } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import { follow, go, useAddress } from './address'
+import { alertPageOf } from './alerts/alertlink'
 import { serverNow } from './clock'
 import { Explore } from './explore'
 import { Find, Finding } from './find'
@@ -49,7 +50,8 @@ export function App({ session }: { session: Session }): JSX.Element {
 function SignInGate({ children }: { children: ComponentChildren }): JSX.Element | null {
   const session = useSession()
   const url = useAddress()
-  const target = session.entered ? withOwnTimes(url, placeOf(url.pathname)?.name === 'Explore', Math.floor(serverNow())) : null // the server's clock is known by now
+  const now = Math.floor(serverNow()) // the server's clock is known once the session has been entered
+  const target = session.entered ? alertPageOf(url, now) ?? withOwnTimes(url, placeOf(url.pathname)?.name === 'Explore', now) : null
   useLayoutEffect(() => {
     if (target !== null) go(target, 'replace')
   }, [target])

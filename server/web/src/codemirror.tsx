@@ -89,6 +89,7 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
         } }),
         keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
         EditorView.updateListener.of(u => {
+          if (u.docChanged) now.current.edit?.(u.state.doc.toString())
           if (u.docChanged && u.transactions.some(t => ['input', 'delete', 'undo', 'redo'].some(e => t.isUserEvent(e)))) runAfterPause()
         }),
       ],

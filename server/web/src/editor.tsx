@@ -41,6 +41,6 @@ export function Editor(props: EditorProps): JSX.Element {
     submit(e.currentTarget.value)
   }
   return <div class="editor"><textarea ref={field} rows={1} aria-label={`Query ${label}`} placeholder={queryPlaceholder} spellcheck={false} autocapitalize="off"
-    onKeyDown={onKey} onCompositionStart={() => setComposing(true)} onCompositionEnd={() => setComposing(false)}
+    onInput={e => props.edit?.(e.currentTarget.value)} onKeyDown={onKey} onCompositionStart={() => setComposing(true)} onCompositionEnd={() => setComposing(false)}
     onBlur={e => runOnBlur && !draft.current && e.currentTarget.value !== submitted.current && submit(e.currentTarget.value)} /></div>
 }

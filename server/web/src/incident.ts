@@ -1,5 +1,6 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { seconds } from './format'
+import type { Span } from './span'
 import type { View } from './view'
 
 type Node = ReturnType<typeof parser.parse>['topNode']
@@ -36,13 +37,18 @@ export function conditions(query: string): Condition[] {
 
 const before = 900
 
+/** Returns the time range that shows how an alert began. It is live if that was recent. */
+export function incidentSpan(since: number, now: number): Span {
+  const range = [1800, 3600, 2 * 3600, 3 * 3600].find(r => r >= now - since + before)
+  return range === undefined ? { range: 3600, end: since + 3600 - before } : { range, end: null }
+}
+
 /** What the link of an alert opens: what it measures, around the time when it began. */
 export function openIncident(v: View, since: number, now: number): View {
   const found = v.queries.flatMap(conditions)
-  const range = [1800, 3600, 2 * 3600, 3 * 3600].find(r => r >= now - since + before)
   return {
     ...v, show: 'graph', events: true,
     queries: found.map(c => c.expr), limits: found.map(c => c.limit),
-    ...range === undefined ? { range: 3600, end: since + 3600 - before } : { range, end: null },
+    ...incidentSpan(since, now),
   }
 }

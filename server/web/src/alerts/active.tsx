@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
+import { base } from '../address'
 import { serverNow } from '../clock'
 import { duration, exact, plural, short, time } from '../format'
 import { labelFilter } from '../labelfilter'
@@ -7,6 +8,7 @@ import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
 import { useSession } from '../session'
+import { alertPageLink } from './alertlink'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
 import { active, alerting, idOf, own, ruleOf, seriesLabels, states, type Alert, type Group, type Groups, type Placed } from './rules'
@@ -76,7 +78,8 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const silenced = useMemo(() => new Set(view.end === null ? found.filter(a => a.state !== 'over' && silencesOf(a.labels).by.length > 0) : []), [found, silencesOf, view.end])
   const shown = found.filter(a => view.state === '' || (view.state === 'silenced' ? silenced.has(a) : a.state === view.state))
   const lines = linesOf(shown, view.group, view.within)
-  const names = differ.filter(n => n !== 'alertname')
+  // The labels of a single alert are not listed as common labels, so its row has all of them.
+  const names = (all.length === 1 ? shared.map(([name]) => name) : differ).filter(n => n !== 'alertname')
 
   const draw = (line: Line, open: boolean): JSX.Element => 'alert' in line
     ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} title="Show details, or silence this alert" onClick={() => show({ open: open ? '' : line.alert.id })}>
@@ -119,12 +122,13 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
 function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   const { scoped } = useSession()
   if (scoped) return <p>No alerts in your scope fired in this time range.</p>
-  if (rules === 0) return <p>No alerting rules are configured. Add Prometheus rule files to the <code>rule-files</code> setting, or create an alert under <i>Subscriptions</i>.</p>
+  if (rules === 0) return <p>No alerting rules are configured. Click <i>New alert</i>, or add Prometheus rule files to the <code>rule-files</code> setting.</p>
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
 function Details({ alert: { labels, annotations, value, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
+    <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow())}>Open the alert's page</a> for its graph, history and delivery.</p>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
     {value !== null && <p><i>Value:</i> {exact(value)}</p>}

@@ -1,17 +1,27 @@
-import type { ComponentType, JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import type { RuleFormProps } from './ruleform'
+import type { JSX } from 'preact'
+import { useRef, useState } from 'preact/hooks'
+import { useSession } from '../session'
+import type { RuleEditor } from './ruleeditor'
+import { newAlertId, readDraft } from './savedraft'
 
-/** The button that turns a query in Explore into an alerting rule. Its form is loaded on demand. */
+/** The button that turns a query in Explore into an alerting rule. The rule editor is loaded on demand. */
 export function CreateAlert({ queries }: { queries: string[] }): JSX.Element {
-  const [open, set] = useState<{ Form?: ComponentType<RuleFormProps>, error?: string }>({})
+  const session = useSession()
+  const [open, set] = useState<{ Editor?: typeof RuleEditor, error?: string }>({})
+  const button = useRef<HTMLButtonElement>(null)
+  const close = (): void => {
+    set({})
+    button.current?.focus()
+  }
   const toggle = (): void => {
-    if (open.Form) set({})
-    else import('./ruleform').then(m => set({ Form: m.RuleForm }), () => set({ error: 'Failed to load the form. Reload the page.' }))
+    if (open.Editor) close()
+    else import('./ruleeditor').then(m => set({ Editor: m.RuleEditor }), () => set({ error: 'Failed to load the rule editor. Reload the page.' }))
   }
   return <>
-    <button class="quiet" aria-expanded={open.Form !== undefined} title="Create alert from this query" onClick={toggle}>Create alert</button>
+    <button ref={button} class="quiet" aria-expanded={open.Editor !== undefined} title="Create alert from this query" onClick={toggle}>
+      Create alert{!open.Editor && readDraft(session, newAlertId) && ' (unsaved draft)'}
+    </button>
     {open.error && <span class="error" role="alert">{open.error}</span>}
-    {open.Form && <open.Form queries={queries.filter(q => q.trim() !== '')} done={() => set({})} />}
+    {open.Editor && <open.Editor queries={queries.filter(q => q.trim() !== '')} done={close} />}
   </>
 }

@@ -54,6 +54,12 @@ function usePeriods(matchers: string[], span: Span, step: number, rules: Map<str
 export const useHistory = (span: Span, rules: Map<string, Placed[]>): History & { error: JSX.Element } =>
   usePeriods([], span, rollupStep(span, Math.max(15, Math.ceil(span.range / parts / 15) * 15)), rules)
 
+/** Loads the history of one alert, at the best resolution that the time range allows. list is sorted by time. */
+export function useAlertHistory(labels: Labels, span: Span, rules: Map<string, Placed[]>): History & { list: Period[], loaded: boolean, error: JSX.Element } {
+  const history = usePeriods(Object.entries(labels).map(([n, v]) => matcher(n, '=', v)), span, stepOf(span), rules)
+  return { ...history, list: history.periods.get(idOf(labels))?.list ?? [] } // the selector also matches alerts with additional labels
+}
+
 const width = 120
 
 /** A timeline of the time range that marks when an alert fired. */
@@ -70,10 +76,10 @@ export function Strip({ history: { start, end }, list }: { history: Pick<History
 
 const maxPeriods = 20
 
-/** Lists when one alert fired, at the best resolution that the time range allows. */
+/** Lists when one alert fired. */
 export function FiringPeriods({ labels, span, rules }: { labels: Labels, span: Span, rules: Map<string, Placed[]> }): JSX.Element {
-  const { end, periods, loaded, error } = usePeriods(Object.entries(labels).map(([n, v]) => matcher(n, '=', v)), span, stepOf(span), rules)
-  const list = periods.get(idOf(labels))?.list.toReversed() ?? [] // the selector also matches alerts with additional labels
+  const { end, list: oldestFirst, loaded, error } = useAlertHistory(labels, span, rules)
+  const list = oldestFirst.toReversed()
   const ongoing = span.end === null ? 'until now' : 'until the end of the range'
   return <>
     {error}

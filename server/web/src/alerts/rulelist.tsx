@@ -58,7 +58,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
       <input type="search" aria-label="Search rules" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
       <Choice label="State" of={counts} chosen={view.state} choose={state => show({ state })} />
     </div>}
-    {polled.data && groups.length === 0 && <p>No rules are evaluated. Run a query in <a href={base}>Explore</a> and click Create alert, or add Prometheus rule files to the <code>rule-files</code> setting.</p>}
+    {polled.data && groups.length === 0 && <p>No rules are evaluated. <a href={base + linkTo({ ...view, creating: true })}>Create an alert</a>, or add Prometheus rule files to the <code>rule-files</code> setting.</p>}
     {groups.length > 0 && lines.length === 0 && <p class="note">No rules match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button></p>}
     <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
       <Details rule={l.rule} view={view} />

@@ -1,12 +1,15 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { duration, plural, seconds, time } from '../format'
+import { matcher } from '../matchers'
 import type { Polled } from '../polled'
 import type { Labels } from '../result'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
+import { useSettled } from '../settled'
+import { useCurrent } from './current'
 import type { Alert } from './rules'
-import { matcherText, type Silenced, type Silences } from './silences'
+import { isEquality, matcherFields, matcherHelp, matcherText, operatorOf, parseMatchers, type Matcher, type Silenced, type Silences } from './silences'
 
 interface Props { labels: Labels, active: Alert[], silenced: Silenced, silences: Polled<Silences> }
 
@@ -16,6 +19,12 @@ export function AlertSilences(props: Props): JSX.Element | null {
   const session = useSession()
   const [editing, edit] = useState(false)
   const [error, fail] = useState('')
+  const opener = useRef<HTMLButtonElement>(null)
+  const wasEditing = useRef(false)
+  useEffect(() => {
+    if (wasEditing.current && !editing) opener.current?.focus()
+    wasEditing.current = editing
+  }, [editing])
   if (!silences.data?.alertmanagers.length) return null
   const expire = (id: string): void => {
     fail('')
@@ -31,8 +40,23 @@ export function AlertSilences(props: Props): JSX.Element | null {
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {!session.may('editor') ? <p class="note">Creating or expiring a silence requires the editor role.</p>
       : editing ? <SilenceForm {...props} done={() => edit(false)} />
-        : <p><button onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
+        : <p><button ref={opener} class={silenced.by.length > 0 ? '' : 'primary'} onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
   </>
+}
+
+/**
+ * Counts the active alerts that a silence would match, or returns null while that is unknown. Only the server can evaluate a
+ * regex, so it counts the ALERTS series unless all matchers are for equality. Those series lack the external labels.
+ */
+function useAffected(matchers: Matcher[], active: Alert[], external: Labels): number | null {
+  const isSimple = matchers.every(isEquality)
+  const own = matchers.filter(m => !isEquality(m) || external[m.name] !== m.value)
+  const isCountable = !isSimple && !own.some(m => m.name in external)
+  const query = isCountable ? `count(count without (alertstate) (ALERTS{${own.map(m => matcher(m.name, operatorOf(m), m.value)).join(',')}}))` : ''
+  const settled = useSettled(query)
+  const { data } = useCurrent<{ result: { value: [number, string] }[] }>(settled === '' ? '' : 'query', { query: settled })
+  if (isSimple) return active.filter(a => matchers.every(m => (a.labels[m.name] ?? external[m.name] ?? '') === m.value)).length
+  return data && isCountable && settled === query ? Number(data.result[0]?.value[1] ?? 0) : null
 }
 
 function SilenceForm({ labels: own, active, silences, done }: Props & { done: () => void }): JSX.Element {
@@ -40,31 +64,36 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
   const external = silences.data?.externalLabels
   const labels = Object.entries({ ...external, ...own })
   const [omitted, omit] = useState<string[]>([])
-  const [form, set] = useState({ duration: '2h', createdBy: '', comment: '' })
+  const [form, set] = useState({ duration: '2h', createdBy: '', comment: '', matchers: '' })
   const [state, setState] = useState({ sending: false, error: '' })
   const comment = useRef<HTMLInputElement>(null)
   useEffect(() => comment.current?.focus(), [])
-  const chosen = labels.filter(([name]) => !omitted.includes(name))
-  const affected = active.filter(a => chosen.every(([name, value]) => (a.labels[name] ?? external?.[name]) === value)).length
+  const typed = parseMatchers(form.matchers)
+  // A typed matcher replaces the checkbox of its label, which would otherwise still limit the silence to one value.
+  const isReplaced = (name: string): boolean => typed?.some(m => m.name === name) ?? false
+  const isChosen = (name: string): boolean => !omitted.includes(name) && !isReplaced(name)
+  const chosen: Matcher[] = [...labels.filter(([name]) => isChosen(name)).map(([name, value]) => ({ name, value, isRegex: false })), ...typed ?? []]
+  const affected = useAffected(chosen, active, external ?? {})
   const length = seconds(form.duration) ?? 0
-  const invalid = chosen.length === 0 ? 'Select at least one label.' : length < 1 ? 'Enter a duration such as 30m, 2h or 1d.' : ''
+  const invalid = !typed ? matcherHelp : chosen.length === 0 ? 'Select at least one label.' : length < 1 ? 'Enter a duration such as 30m, 2h or 1d.' : ''
   const submit = (e: Event): void => {
     e.preventDefault()
     setState({ sending: true, error: '' })
     // The server replaces the author with the signed-in user, if there is one.
-    session.server.change('POST', 'silences', { labels: Object.fromEntries(chosen), duration: duration(length), createdBy: form.createdBy.trim() || 'anonymous', comment: form.comment })
+    session.server.change('POST', 'silences', { ...matcherFields(chosen), duration: duration(length), createdBy: form.createdBy.trim() || 'anonymous', comment: form.comment })
       .then(done, (x: unknown) => setState({ sending: false, error: errorMessage(x) })).finally(silences.again)
   }
   const field = (name: keyof typeof form): { name: string, value: string, onInput: (e: Event) => void } =>
     ({ name, value: form[name], onInput: e => set({ ...form, [name]: (e.target as HTMLInputElement).value }) })
   return <form class="subscribe" aria-label="New silence" onSubmit={submit}>
     <p class="long matchers" role="group" aria-label="Matchers">Silence alerts with these labels: {labels.map(([name, value]) =>
-      <label key={name}><input type="checkbox" checked={!omitted.includes(name)} onChange={e => omit(e.currentTarget.checked ? omitted.filter(n => n !== name) : [...omitted, name])} /> <i>{name}=</i>{value}</label>)}</p>
+      <label key={name}><input type="checkbox" checked={isChosen(name)} disabled={isReplaced(name)} onChange={e => omit(e.currentTarget.checked ? omitted.filter(n => n !== name) : [...omitted, name])} /> <i>{name}=</i>{value}</label>)}</p>
+    <label class="long">Other matchers <input {...field('matchers')} autocomplete="off" autocapitalize="off" placeholder={'Optional, such as: pod=~"web-.*"'} /></label>
     <label>Duration <input {...field('duration')} size={6} required autocomplete="off" /></label>
     {!session.who?.name && <label>Created by <input {...field('createdBy')} placeholder="anonymous" /></label>}
     <label class="long">Comment <input {...field('comment')} ref={comment} required autocomplete="off" placeholder="Why is this alert silenced? (required)" /></label>
-    <p class="long"><button disabled={invalid !== '' || state.sending}>Create silence</button> <button type="button" class="quiet" onClick={done}>Cancel</button>{' '}
-      <span class="note" role="status">{invalid || `Silences ${plural(affected, 'active alert')} for ${duration(length)}.`}</span></p>
+    <p class="long"><button class="primary" disabled={invalid !== '' || state.sending}>Create silence</button> <button type="button" class="quiet" onClick={done}>Cancel</button>{' '}
+      <span class="note" role="status">{invalid || `Silences ${affected === null ? 'all matching alerts' : plural(affected, 'active alert')} for ${duration(length)}.`}</span></p>
     {state.error !== '' && <p class="error long" role="alert">{state.error}</p>}
   </form>
 }

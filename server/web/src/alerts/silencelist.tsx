@@ -5,7 +5,7 @@ import { time } from '../format'
 import { PollStatus, type Polled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { matcherText, parseLabels, parsePeriod, type Silences } from './silences'
+import { matcherFields, matcherHelp, matcherText, parseMatchers, parsePeriod, type Silences } from './silences'
 
 /** Lists active and planned silences, and lets an editor create or expire one. */
 export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
@@ -22,17 +22,17 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
     const form = e.currentTarget as HTMLFormElement
     const text = (name: string): string => (new FormData(form).get(name) as string).trim()
     const period = parsePeriod(text('from'), text('to'), Math.floor(serverNow()))
-    const labels = parseLabels(text('labels'))
+    const matchers = parseMatchers(text('labels'))
     if (typeof period === 'string') fail(period)
-    else if (!labels) fail('Enter each label once, as name=value, such as: job=node instance=db-1')
-    else run(session.server.change('POST', 'silences', { labels, ...period, createdBy: 'anonymous', comment: text('comment') }).then(() => form.reset()))
+    else if (!matchers) fail(matcherHelp)
+    else run(session.server.change('POST', 'silences', { ...matcherFields(matchers), ...period, createdBy: 'anonymous', comment: text('comment') }).then(() => form.reset()))
   }
   return <>
     <PollStatus on={silences} />
     {managers.map(m => m.error !== undefined && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
     {silences.data && managers.length === 0 && <p>No Alertmanager is configured. Add one to the <code>alertmanagers</code> setting.</p>}
     {managers.length > 0 && session.may('editor') && <form class="subscribe" aria-label="New silence" onSubmit={submit}>
-      <label class="long">Labels <input name="labels" required autocomplete="off" placeholder="job=node instance=db-1" /></label>
+      <label class="long">Matchers <input name="labels" required autocomplete="off" autocapitalize="off" placeholder={'job=node instance=~"db-.*"'} /></label>
       <label>From <input name="from" defaultValue="now" required /></label>
       <label>To <input name="to" defaultValue="now+2h" required /></label>
       <label class="long">Comment <input name="comment" required autocomplete="off" placeholder="For example, database maintenance" /></label>

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Labels } from '../result'
-import { parseLabels, parsePeriod, silencer, type Matcher, type Silences } from './silences'
+import { matcherFields, matcherText, parseMatchers, parsePeriod, silencer, type Matcher, type Silences } from './silences'
 
 const source = (...matchers: Matcher[]): Silences['alertmanagers'][number] =>
   ({ url: '', unreachable: false, silences: matchers.length === 0 ? [] : [{ id: '1', matchers, endsAt: '', createdBy: '', comment: '' }] })
@@ -44,7 +44,8 @@ test('a silence starts and ends at the entered times', () => {
   expect(parsePeriod('now+1h', 'now', now)).toContain('From must be')
 })
 
-test('labels are pairs or a selector', () => {
-  for (const text of ['job=node path="/a, b"', '{job="node", path="/a, b"}']) expect(parseLabels(text)).toEqual({ job: 'node', path: '/a, b' })
-  for (const text of ['up{job="a"}', 'job==a', "job='a'", 'job="a', 'job=~a', 'job!=a', 'job~=a', 'code>=500', 'job=a job=b', 'job', 'path="C:\\\\"']) expect(parseLabels(text), text).toBeNull()
+test('matchers are pairs or a selector', () => {
+  for (const text of ['job=node path="/a, b"', '{job="node", path="/a, b"}']) expect(matcherFields(parseMatchers(text) ?? [])).toEqual({ labels: { job: 'node', path: '/a, b' } })
+  expect(parseMatchers('a=~web-.* b!~"x\\\\.y{1,2}" c!=d')?.map(matcherText)).toEqual(['a=~"web-.*"', 'b!~"x\\\\.y{1,2}"', 'c!="d"'])
+  for (const text of ['up{job="a"}', 'job==a', "job='a'", 'job="a', 'job~=a', 'code>=500', 'job=a job=b', 'job', 'a=~"x\\.y"']) expect(parseMatchers(text), text).toBeNull()
 })

@@ -31,14 +31,44 @@ export function silencer(all: Silences | null): (labels: Labels) => Silenced {
   }
 }
 
-export const matcherText = ({ name, value, isRegex, isEqual = true }: Matcher): string =>
-  `${name}${isRegex ? isEqual ? '=~' : '!~' : isEqual ? '=' : '!='}${JSON.stringify(value)}`
+export const isEquality = ({ isRegex, isEqual = true }: Matcher): boolean => !isRegex && isEqual
 
-/** Parses name=value pairs, or a selector with equality matchers. Anything else gives null, because its silence would match nothing. */
-export function parseLabels(text: string): Labels | null {
-  const pairs = (text.replace(/^\{(.*)\}$/, '$1').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!~<>"'{}]+)=(?:"([^"\\]*)"|(?![~='`])([^"{}]*))$/.exec(p))
-  const labels = Object.fromEntries(pairs.map(p => [p?.[1] ?? '', p?.[2] ?? p?.[3] ?? '']))
-  return '' in labels || Object.keys(labels).length < pairs.length ? null : labels
+export const operatorOf = ({ isRegex, isEqual = true }: Matcher): string => isRegex ? isEqual ? '=~' : '!~' : isEqual ? '=' : '!='
+
+export const matcherText = (m: Matcher): string => `${m.name}${operatorOf(m)}${JSON.stringify(m.value)}`
+
+/** Decodes the value of a matcher. A quoted value has the escapes of JSON, so a backslash must be doubled as in PromQL. */
+function valueOf(text: string): string | null {
+  if (!text.startsWith('"')) return /^[~='`]|"/.test(text) ? null : text
+  try {
+    return JSON.parse(text) as string
+  } catch {
+    return null
+  }
+}
+
+/**
+ * Parses matchers that are separated by spaces or commas, and optionally enclosed in braces. Anything else gives null,
+ * because its silence would match nothing. The server validates regexes.
+ */
+export function parseMatchers(text: string): Matcher[] | null {
+  const matchers: Matcher[] = []
+  for (const term of text.trim().replace(/^\{(.*)\}$/, '$1').match(/(?:"(?:[^"\\]|\\.)*"|[^\s,])+/g) ?? []) {
+    const [, name, op = '', rest = ''] = /^([^=!~<>"'{}]+)(=~|!~|!=|=)(.*)$/.exec(term) ?? []
+    const value = valueOf(rest)
+    if (name === undefined || value === null || !rest.startsWith('"') && /[{}]/.test(rest)) return null
+    matchers.push({ name, value, isRegex: op.endsWith('~'), isEqual: op.startsWith('=') })
+  }
+  const names = matchers.filter(isEquality).map(m => m.name)
+  return new Set(names).size < names.length ? null : matchers
+}
+
+export const matcherHelp = 'Enter matchers such as: job=node instance=~"db-.*" env!=test'
+
+/** Returns the fields of a request for a silence. It omits matchers if labels suffice, so that nodes of an earlier version accept it. */
+export function matcherFields(all: Matcher[]): { labels: Labels, matchers?: Matcher[] } {
+  const matchers = all.filter(m => !isEquality(m))
+  return { labels: Object.fromEntries(all.filter(isEquality).map(m => [m.name, m.value])), ...matchers.length > 0 && { matchers } }
 }
 
 /** Converts the From and To fields to those of the API, or returns an error message. */

@@ -12,6 +12,9 @@ export interface View extends Span {
   group: string // a label's name; "": not in groups
   within: string[] // groups that are unfolded
   open: string // what has its details shown
+  alert: string // the labels of the alert whose page is shown, as JSON; "": none
+  expr: string // the expression in that alert's notification, which is graphed if its rule is not listed
+  creating: boolean // the editor for a new alert is open
 }
 
 const day = 86400
@@ -22,13 +25,15 @@ export function parseView(url: URL): View {
   return {
     ...parseSpan(p, day), tab: tab in tabs ? tab as Tab : 'alerts', search: p.get('search') ?? '', state: p.get('state') ?? '',
     group: p.get('group') ?? '', within: p.getAll('within'), open: p.get('open') ?? '',
+    alert: p.get('alert') ?? '', expr: p.get('expr') ?? '', creating: p.get('new') === 'alert',
   }
 }
 
 export function linkTo(v: View): string {
   const p = new URLSearchParams()
   if (v.tab !== 'alerts') p.set('show', v.tab)
-  for (const name of ['search', 'state', 'group', 'open'] as const) if (v[name] !== '') p.set(name, v[name])
+  for (const name of ['search', 'state', 'group', 'open', 'alert', 'expr'] as const) if (v[name] !== '') p.set(name, v[name])
+  if (v.creating) p.set('new', 'alert')
   for (const w of v.within) p.append('within', w)
   if (v.range !== day || v.end !== null || v.from) putSpan(p, v)
   return p.size === 0 ? 'alerts' : `alerts?${p.toString()}`

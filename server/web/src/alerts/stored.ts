@@ -1,7 +1,7 @@
 import type { Labels } from '../result'
 import type { Server } from '../server'
 
-export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, labels?: Labels, annotations?: Labels, paused?: boolean }
+export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, keep_firing_for?: string, labels?: Labels, annotations?: Labels, paused?: boolean }
 
 /** The team and tenant to which a stored group or SLO belongs. */
 export interface Owner { team: string, tenant?: string }
@@ -25,6 +25,12 @@ export interface Listed extends Stored { id: string, author?: string, scope?: st
 export interface Version extends Owner { id: string, version: string, saved: number, replaced: number, author?: string }
 
 export const nameOf = (rule: StoredRule): string => rule.alert ?? rule.record ?? ''
+
+/** Returns the position of a rule among those of its group that have the same name. */
+export const occurrenceOf = ({ group }: Stored, rule: StoredRule): number => group.rules.filter(r => nameOf(r) === nameOf(rule)).indexOf(rule)
+
+/** Returns the ID under which the draft of a stored rule is kept. It is the same for later versions of the group. */
+export const draftIdOf = (stored: Listed, rule: StoredRule): string => JSON.stringify([stored.team, stored.tenant ?? '', stored.id, nameOf(rule), occurrenceOf(stored, rule)])
 
 // The names are parameters, because proxies decode and normalize the paths of the ruler API.
 const pathOf = (stored: Stored, more: Record<string, string> = {}): string =>

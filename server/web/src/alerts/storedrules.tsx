@@ -7,7 +7,8 @@ import { useSession } from '../session'
 import { OwnerBadge } from './owner'
 import type { RuleEditor } from './ruleeditor'
 import type { Rule } from './rules'
-import { nameOf, ownerText, readVersion, saveGroup, type Listed, type Owner, type Stored, type StoredRule, type Version } from './stored'
+import { readDraft } from './savedraft'
+import { draftIdOf, nameOf, ownerText, readVersion, saveGroup, type Listed, type Owner, type Stored, type StoredRule, type Version } from './stored'
 
 type Origin = Owner & { id: string }
 
@@ -22,7 +23,8 @@ interface StoredRules {
 
 /** The stored groups, and the changes that the rule list offers for them. */
 export function useStoredRules(changed: () => void): StoredRules {
-  const { server, team, mayStore } = useSession()
+  const session = useSession()
+  const { server, team, mayStore } = session
   const polled = usePolled<{ groups: Listed[] }>('rule_groups', {}, 30_000)
   const deleted = usePolled<{ versions: Version[] }>(mayStore ? 'rule_group_versions' : '', {}, 30_000)
   const [state, set] = useState<{ busy?: boolean, outdated?: unknown, error?: string, undo?: { name: string, stored: Stored } }>({})
@@ -45,7 +47,7 @@ export function useStoredRules(changed: () => void): StoredRules {
     set({ undo: { name, stored: { ...s, version } } })
   }
   const buttons = (s: Listed, rule: StoredRule): JSX.Element | false => mayStore && !s.readOnly && <>
-    {button('Edit', () => import('./ruleeditor').then(m => edit({ Editor: m.RuleEditor, stored: s, rule })))}
+    {button(readDraft(session, draftIdOf(s, rule)) ? 'Edit (unsaved draft)' : 'Edit', () => import('./ruleeditor').then(m => edit({ Editor: m.RuleEditor, stored: s, rule })))}
     {button(rule.paused ? 'Resume' : 'Pause', () => saveGroup(server, s, s.group.rules.map(r => r === rule ? { ...r, paused: !r.paused } : r)))}
     {button('Delete rule', () => remove(s, nameOf(rule), s.group.rules.filter(r => r !== rule)), 'danger')}
   </>
@@ -63,12 +65,17 @@ export function useStoredRules(changed: () => void): StoredRules {
   </p>)
   const byKey = new Map(groups.map(g => [keyOf(g), g]))
   const find = (origin: Origin): Listed | undefined => byKey.get(keyOf(origin))
+  const closeEditor = (): void => {
+    edit(null)
+    refresh()
+    document.querySelector<HTMLElement>('.row[aria-expanded=true]')?.focus() // the focused button is about to be removed
+  }
   const { undo, error } = state
   const versions = deleted.data?.versions ?? []
   return {
     status: <>
       <PollStatus on={polled} />
-      {editing && <editing.Editor key={JSON.stringify([keyOf(editing.stored), editing.rule])} stored={editing.stored} rule={editing.rule} done={() => { edit(null); refresh() }} />}
+      {editing && <editing.Editor key={JSON.stringify([keyOf(editing.stored), editing.rule])} target={editing} done={closeEditor} />}
       {error && <p class="error" role="alert">{error}</p>}
       {undo && <p class="undo" role="status">Deleted <b>{undo.name}</b>. {button('Undo', () => saveGroup(server, undo.stored))}</p>}
       {groups.map(s => s.error ? suspended(s) : paused(s))}

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { exact, plural } from '../format'
+import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
 import { Rows } from '../rows'
@@ -52,6 +53,9 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   const [creating, setCreating] = useState(false)
   const list = polled.data?.subscriptions ?? []
   const lastError = (s: Subscription): string => s.lastError ?? circuits.find(c => c.consecutiveFailures > 0 && c.subscriptions.includes(s.id))?.lastError ?? ''
+  const matches = labelFilter(view.search)
+  const stateMatches = (s: Subscription): boolean => view.state === '' || view.state === s.state || view.state === 'failing' && lastError(s) !== ''
+  const shown = list.filter(s => stateMatches(s) && matches(s.labels ?? {}, s.name, expression(s), s.team ?? ''))
 
   const draw = (s: Subscription, open: boolean): JSX.Element => <button class="row rule" aria-expanded={open} onClick={() => show({ open: open ? '' : s.id })}>
     <State is={s.state} />
@@ -60,7 +64,9 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   </button>
 
   return <>
+    <h2>Subscriptions</h2>
     <PollStatus on={polled} />
+    {list.length > 0 && shown.length === 0 && <p class="note">No subscriptions match the filter.</p>}
     {polled.data && list.length === 0 && !creating && <p>No subscriptions yet. A subscription notifies a webhook when a query result crosses a threshold. It does not require rule files or an Alertmanager.</p>}
     {session.mayStore
       ? creating
@@ -71,7 +77,7 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
           }} />
         : <p><button onClick={() => setCreating(true)}>New subscription</button></p>
       : <p class="note">Creating and deleting subscriptions requires {session.storingRequires}.</p>}
-    <Rows label="Subscriptions" rows={list} keyOf={s => s.id} draw={draw} open={view.open}
+    <Rows label="Subscriptions" rows={shown} keyOf={s => s.id} draw={draw} open={view.open}
       details={s => <Details of={s} lastError={lastError(s)} onDeleted={session.mayStore ? () => {
         show({ open: '' })
         polled.again()

@@ -1,0 +1,31 @@
+import { incidentSpan } from '../incident'
+import type { Labels } from '../result'
+import { linkTo, parseView } from './state'
+
+/** Parses a JSON object of labels. It returns null for anything else, such as a truncated link. */
+export function parseAlertLabels(text: string): Labels | null {
+  try {
+    const value: unknown = JSON.parse(text)
+    const isObject = typeof value === 'object' && value !== null && !Array.isArray(value)
+    return isObject && Object.values(value).every(v => typeof v === 'string') ? value as Labels : null
+  } catch {
+    return null
+  }
+}
+
+/** Returns the address of an alert's page, with a time range around the time since which it was active. */
+export function alertPageLink(labels: Labels, since: number, now: number, expr = ''): string {
+  return linkTo({ ...parseView(new URL('http://page/alerts')), ...incidentSpan(Math.floor(since), now), alert: JSON.stringify(labels), expr })
+}
+
+/**
+ * Converts the link of a notification to the address of its alert's page. It returns null for other addresses, and for a
+ * link that does not identify its alert, which Explore opens instead.
+ */
+export function alertPageOf({ pathname, searchParams: p }: URL, now: number): string | null {
+  if (pathname !== '/graph') return null
+  const fromRule = parseAlertLabels(p.get('alert') ?? '')
+  const fromSeries = parseAlertLabels(p.get('series') ?? '{}')
+  const since = Number(p.get('since'))
+  return fromRule && fromSeries && since > 0 ? alertPageLink({ ...fromSeries, ...fromRule }, since, now, p.get('g0.expr') ?? '') : null
+}

@@ -1,0 +1,136 @@
+import type { JSX } from 'preact'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { base } from '../address'
+import { Changed } from '../changed'
+import { serverNow } from '../clock'
+import { duration, exact, plural, short, time } from '../format'
+import { conditions } from '../incident'
+import { Expression, Marks, Prose, Since, State } from '../parts'
+import { PollStatus, usePolled, type Polled } from '../polled'
+import type { Labels } from '../result'
+import type { Span } from '../span'
+import { parseView as parseExploreView } from '../view'
+import { parseAlertLabels } from './alertlink'
+import { Delivery } from './delivery'
+import { Strip, useAlertHistory } from './history'
+import { PairList } from './pairs'
+import { QueryGraph } from './querygraph'
+import { active, alerting, idOf, ruleOf, seriesLabels, type Alert, type Groups, type Placed } from './rules'
+import { AlertSilences } from './silenceform'
+import { silencer, type Silences } from './silences'
+import type { Show, View } from './state'
+
+interface Props { view: View, show: Show, silences: Polled<Silences> }
+
+/** The page of one alert. It leads with what a paged user needs: the state, the runbook, the silence button and the graph. */
+export function AlertPage(props: Props): JSX.Element {
+  const labels = useMemo(() => parseAlertLabels(props.view.alert), [props.view.alert])
+  if (!labels?.alertname) return <p class="error" role="alert">This link does not identify an alert. It may be truncated. <a href={`${base}alerts`}>Show all alerts</a></p>
+  return <Contents {...props} labels={labels} name={labels.alertname} />
+}
+
+function Contents({ view, show, silences, labels, name }: Props & { labels: Labels, name: string }): JSX.Element {
+  useEffect(() => { document.title = `${name} – Strandline` }, [name])
+  const polled = usePolled<Groups>('rules', { type: 'alert' })
+  const rules = useMemo(() => alerting(polled.data?.groups ?? []), [polled.data])
+  const all = useMemo(() => active(polled.data?.groups ?? []), [polled.data])
+  const id = idOf(labels)
+  const alert = all.find(a => a.id === id)
+  const from = alert?.from ?? ruleOf(labels, rules)
+  const history = useAlertHistory(labels, view, rules)
+  const silenced = useMemo(() => silencer(silences.data)(labels), [silences.data, labels])
+
+  const query = from?.rule.query ?? view.expr
+  const graphed = useMemo(() => query === '' ? [] : conditions(query), [query])
+  const series = from ? seriesLabels(labels, from.rule) : labels
+  // Only an active alert has expanded annotations.
+  const annotations = alert?.annotations ?? Object.fromEntries(Object.entries(from?.rule.annotations ?? {}).filter(([, text]) => !text.includes('{{')))
+  const runbook = [annotations.runbook_url, annotations.runbook].find(url => /^https?:\/\/\S+$/.test(url ?? ''))
+  const managers = silences.data?.alertmanagers
+
+  return <article class="detail-page">
+    <div>
+      <div class="detail-head">
+        <h1>{name}</h1>
+        {polled.data && <Status alert={alert} from={from} isCurrent={polled.error === '' && polled.warnings.length === 0} />}
+        {silenced.by.length > 0 && <span class="badge">{silenced.partial ? 'partly silenced' : 'silenced'}</span>}
+        {runbook && <a href={runbook} target="_blank" rel="noreferrer">Open runbook</a>}
+      </div>
+      <p><Marks labels={labels} names={Object.keys(labels).filter(n => n !== 'alertname')} /></p>
+      {annotations.summary && <p><Prose text={annotations.summary} /></p>}
+      <PollStatus on={polled} />
+      {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
+      {polled.data && !from && <p class="note warning">No rule named {name} is listed. It may have been deleted or paused, or be outside your scope.</p>}
+      <AlertSilences labels={labels} active={all} silenced={silenced} silences={silences} />
+    </div>
+    {graphed.length > 0 && <div>
+      <p>
+        <Expression query={query} since={history.list.at(-1)?.from ?? alert?.began ?? null} series={series} />
+        {(from?.rule.duration ?? 0) > 0 && ` for ${duration(from?.rule.duration ?? 0)}`}
+        {history.list.length > 0 && <i> (firing periods are shaded)</i>}
+      </p>
+      {history.error}
+      <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={view} go={span => show({ ...span, from: span.from }, 'zoom')} series={series} periods={history.list} />
+      <OtherChanges span={view} queries={graphed.map(c => c.expr)} />
+    </div>}
+    <div class="detail-columns">
+      <section>
+        <h2>Annotations and rule</h2>
+        <PairList of={annotations} />
+        {from && <p><a href={`${base}alerts?show=rules&search=${encodeURIComponent(name)}`}>View rule</a> <i>in group {from.group.name} ({from.group.file})</i></p>}
+      </section>
+      <section>
+        <h2>Alertmanager</h2>
+        <PollStatus on={silences} />
+        {managers?.length === 0 ? <p class="warning">No Alertmanager is configured, so this alert sends no notifications and cannot be silenced.</p>
+          : alert?.state === 'firing' ? <Delivery labels={labels} silences={silenced.by.length} />
+            : polled.data && <p class="note">The delivery is shown only while the alert is firing.</p>}
+      </section>
+      <WeekHistory labels={labels} rules={rules} />
+    </div>
+  </article>
+}
+
+/** Shows the current state. An alert that is not listed counts as not firing only if its rule is evaluated successfully. */
+function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Placed | null, isCurrent: boolean }): JSX.Element {
+  if (alert) {
+    return <>
+      <State is={alert.state} />
+      {alert.value !== null && <span>Value <b title={exact(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
+      <span>Active since <Since t={alert.began} /></span>
+    </>
+  }
+  const isKnown = isCurrent && from?.rule.health === 'ok' && from.rule.state !== 'unknown'
+  return isKnown ? <State is="over" word="not firing" /> : <State is="unknown" word="state unknown" />
+}
+
+/** Compares all metrics in the time range of the graph with the preceding period. That is expensive, so it requires a click. */
+function OtherChanges({ span, queries }: { span: Span, queries: string[] }): JSX.Element {
+  const [isOpen, setOpen] = useState(false)
+  const compared = useMemo(() => ({ range: span.range, end: span.end ?? Math.floor(serverNow()) }), [span.range, span.end, isOpen])
+  return <>
+    <p><button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>What else changed?</button></p>
+    {isOpen && <Changed view={{ ...parseExploreView(new URLSearchParams()), ...compared, queries }} span={compared} />}
+  </>
+}
+
+const week: Span = { range: 7 * 86400, end: null }
+const maxPeriods = 10
+
+/** Lists when an alert fired in the last seven days. */
+function WeekHistory({ labels, rules }: { labels: Labels, rules: Map<string, Placed[]> }): JSX.Element {
+  const history = useAlertHistory(labels, week, rules)
+  const { list, loaded, end } = history
+  return <section class="alert-history">
+    <h2>History</h2>
+    {history.error}
+    {loaded && <>
+      <p>{list.length === 0 ? 'No firing is recorded' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')}`} in the last 7 days.</p>
+      <Strip history={history} list={list} />
+      <ul>{list.toReversed().slice(0, maxPeriods).map(p => <li key={p.from}>
+        <time dateTime={new Date(p.from * 1000).toISOString()}>{time(p.from)}</time> {p.to >= end ? 'until now' : `for ${duration(p.to - p.from)}`}
+      </li>)}</ul>
+      {list.length > maxPeriods && <p class="note">Showing the latest {maxPeriods}.</p>}
+    </>}
+  </section>
+}
