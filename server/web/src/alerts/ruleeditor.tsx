@@ -31,7 +31,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
   const [isRestored, setRestored] = useState(() => readDraft(session, id) !== null)
   const [draft, setDraft] = useState(() => readDraft(session, id) ?? initial())
   const latest = useRef(draft) // several changes can arrive before the next render
-  const [generation, setGeneration] = useState(0) // the key of the fields
+  const [fields, setFields] = useState({ key: 0, focus: true }) // a new key loads the draft into the query editor
   const [status, setStatus] = useState<Status>({})
 
   const change: Change = apply => {
@@ -40,9 +40,9 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
     keepDraft(session, id, latest.current)
     setStatus(s => s.saved === undefined ? s : {})
   }
-  const replace: Change = apply => {
+  const replace = (apply: (draft: Draft) => Draft, focus = true): void => {
     change(apply)
-    setGeneration(n => n + 1)
+    setFields(({ key }) => ({ key: key + 1, focus }))
   }
   const forget = (): void => {
     keepDraft(session, id, null)
@@ -91,8 +91,8 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
       {queries.length > 1 && <p class="note long">Start from{' '}
         {queries.map((expr, i) => <button key={i} type="button" onClick={() => replace(d => ({ ...d, sign: null, rule: { ...d.rule, expr } }))}><code>{expr}</code></button>)}
       </p>}
-      <RuleFields key={generation} draft={draft} change={change} />
-      {target && <RuleVersions target={target} load={version => replace(d => draftOf(version, d.base))} replaced={close} />}
+      <RuleFields key={fields.key} focus={fields.focus} draft={draft} change={change} />
+      {target && <RuleVersions target={target} load={version => replace(d => draftOf(version, d.base), false)} replaced={close} />}
     </form>
     <RulePreview draft={draft} />
     <div class="rule-actions">

@@ -17,20 +17,20 @@ function completionSpan(): { start: number, end: number } {
 }
 
 /** The fields of a rule. The query editor reads the draft only once, so a draft with another query requires a new key. */
-export function RuleFields({ draft, change }: { draft: Draft, change: Change }): JSX.Element {
+export function RuleFields({ draft, change, focus }: { draft: Draft, change: Change, focus: boolean }): JSX.Element {
   const [initialQuery] = useState(draft.rule.expr)
   const isAlert = draft.rule.alert !== undefined
   const sign = signOf(draft)
   const [startsAtThreshold] = useState(sign !== '' && initialQuery !== '')
   const threshold = useRef<HTMLInputElement>(null)
   useEffect(() => {
-    if (startsAtThreshold) threshold.current?.focus()
+    if (focus && startsAtThreshold) threshold.current?.focus()
   }, [])
   const set = (fields: Partial<Draft>): void => change(d => ({ ...d, ...fields }))
   const setRule = (fields: Partial<StoredRule>): void => change(d => ({ ...d, rule: { ...d.rule, ...fields } }))
   return <>
     <div class="long">
-      <Editor label="of the rule" text={initialQuery} error="" span={completionSpan} focus={!startsAtThreshold} edit={expr => setRule({ expr })} run={() => undefined} />
+      <Editor label="of the rule" text={initialQuery} error="" span={completionSpan} focus={focus && !startsAtThreshold} edit={expr => setRule({ expr })} run={() => undefined} />
     </div>
     {isAlert && <>
       <label>Fire when the query <select name="sign" value={sign} onChange={e => set({ sign: e.currentTarget.value })}>

@@ -63,7 +63,7 @@ export function parseMatchers(text: string): Matcher[] | null {
   return new Set(names).size < names.length ? null : matchers
 }
 
-export const matcherHelp = 'Enter matchers such as: job=node instance=~"db-.*" env!=test'
+export const matcherHelp = 'Enter matchers such as: job=node instance=~"db-.*" env!=test. Double each backslash between quotes.'
 
 /** Returns the fields of a request for a silence. It omits matchers if labels suffice, so that nodes of an earlier version accept it. */
 export function matcherFields(all: Matcher[]): { labels: Labels, matchers?: Matcher[] } {
