@@ -137,7 +137,7 @@ func checkEditorRule(p *tab, editor rulerClient) {
 	editor.await("/api/v1/rule_groups", `"paused":true`)
 	p.click(".stopped button", "Resume")
 	p.click(".details button", "Edit")
-	p.await("the expression field", `document.activeElement.name === 'query'`)
+	p.await("the query editor", ruleEditorFocused)
 	p.ctrlKey("a")
 	p.fill("sum(queue) > 10")
 	p.click(".rule-form button", "Save rule")

@@ -121,6 +121,8 @@ func TestPage(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("no alert came")
 	}
+	p.awaitText(".detail-head", "Harm", "Active since")
+	p.click(".detail-page .expression", "harm")
 	p.await("what the alert measures", `document.querySelector('.cm-content').innerText === 'harm' && location.search.includes('g0.limit=1&') && document.querySelector('.legend tbody').innerText.includes('43')`)
 	p.await("the alert among the events", `document.querySelector('.events').innerText.includes('alert Harm') && document.querySelector('.events').innerText.includes(`+quote(evil)+`)`)
 	if got := p.read(`faults.join()`); got != "" {

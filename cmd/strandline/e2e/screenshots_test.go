@@ -47,6 +47,8 @@ var views = []struct{ name, path, ready string }{
 	{"manual", "manual?page=live", `document.querySelector('.markdown') !== null`},
 	{"alerts", "alerts", `document.querySelectorAll('.row').length > 2 && document.querySelectorAll('.strip path:last-child[d^=M]').length > 0`},
 	{"alert", "alerts?search=busy", `document.querySelector('.row')?.ariaExpanded === 'true' && document.querySelector('.details').innerText.includes('Fired') || document.querySelector('.row[aria-expanded=false]')?.click()`},
+	{"alert-page", "alerts?search=busy", `document.querySelector('.detail-page .legend') !== null || (document.querySelector('.details a') ?? document.querySelector('.row[aria-expanded=false]'))?.click()`},
+	{"new-alert", "alerts?new=alert", `document.querySelector('.rule-form .cm-content') !== null`},
 	{"rules", "rules", `document.querySelectorAll('.row').length > 5`},
 	{"objectives", "alerts?show=objectives", `document.querySelectorAll('main td a').length > 2`},
 	{"subscribe", "alerts?show=subscriptions", `document.querySelector('.subscribe') !== null || document.querySelector('main button')?.click()`},

@@ -187,13 +187,14 @@ func checkCreateAlert(p *tab, s *strandline) {
 	p.awaitText(".backtest", "Would have fired once in the last 7 days, for 1 series", "pod=a", "for 5m")
 	p.click(".rule-form label", "Alert name")
 	p.fill("Spike")
+	p.click(".rule-form summary", "YAML")
 	p.awaitText(".rule-form pre", "alert: 'Spike'", "expr: 'queue > 100'", "for: 5m")
 	file := filepath.Join(p.t.TempDir(), "rules.yml")
 	require.NoError(p.t, os.WriteFile(file, []byte(p.read(`document.querySelector('.rule-form pre').textContent`)), 0o600))
 	out, err := run(p.t, "check", "rules", file)
 	require.NoError(p.t, err, out)
 
-	p.press("Enter", 13, "\r")
+	p.click(".rule-form button", "Save alert")
 	p.awaitText(".rule-form", "Saved Spike")
 }
 
@@ -214,7 +215,7 @@ func checkEditAlert(p *tab, s *strandline) {
 	p.click(".row.rule", "Spike")
 	p.click(".details button", "Edit")
 	p.awaitText(".backtest", "Would have fired once")
-	p.await("the expression field", `document.activeElement.name === 'query'`)
+	p.await("the query editor", ruleEditorFocused)
 	p.ctrlKey("a")
 	p.fill("queue > 1000")
 	p.awaitText(".backtest", "Would not have fired")
