@@ -41,7 +41,10 @@ func newBackfill() *cobra.Command {
 		Short: "Evaluate recording rules or an SLO over stored history",
 		Long: `Evaluate recording rules or an SLO of a running server over stored history, together with the rules that they
 read. Results that are already stored are kept, so the command can be repeated. It waits for the end, and fails
-unless the result is complete. Interrupting the command cancels the backfill.`,
+unless the result is complete. Interrupting the command cancels the backfill.
+
+With --recompute, the stored results of the selected rules are replaced. Those that cannot be recomputed are kept
+and reported. Add --dry-run to see them first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBackfill(cmd, &f) },
 	}
@@ -56,6 +59,8 @@ unless the result is complete. Interrupting the command cancels the backfill.`,
 	fl.StringToStringVar(&f.request.Labels, "label", nil, "label of the rule or SLO as name=value, if the name is not unique; can be repeated")
 	fl.StringVar(&f.start, "start", "30d", "start time, as a duration before now, RFC 3339 or Unix seconds")
 	fl.StringVar(&f.end, "end", "0s", "end time, in the same formats")
+	fl.BoolVar(&f.request.Recompute, "recompute", false, "replace stored results with those of the current rule, and keep those that cannot be recomputed")
+	fl.BoolVar(&f.request.DryRun, "dry-run", false, "with --recompute, report the results that cannot be recomputed, and write nothing")
 	cmd.MarkFlagsOneRequired("rule", "group", "slo")
 	return cmd
 }
@@ -117,13 +122,23 @@ func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
 	if f.format == "json" {
 		err = json.NewEncoder(cmd.OutOrStdout()).Encode(s)
 	} else {
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d of %d evaluations, %d samples written, %d already stored\n",
-			s.State, s.Evaluations, s.TotalEvaluations, s.SamplesWritten, s.SamplesKept)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d of %d evaluations, %s\n", s.State, s.Evaluations, s.TotalEvaluations, sampleCounts(&s))
 	}
 	if err == nil && s.State != rules.BackfillSucceeded {
 		return fmt.Errorf("the backfill is incomplete: %s", cmp.Or(s.Error, strings.Join(s.Warnings, "; "), s.State))
 	}
 	return err
+}
+
+func sampleCounts(s *rules.Backfill) string {
+	switch {
+	case s.Request.DryRun:
+		return fmt.Sprintf("nothing written, at least %d results would be replaced, %d cannot be recomputed", s.SamplesReplaced, s.SamplesNotRecomputed)
+	case s.Request.Recompute:
+		return fmt.Sprintf("%d samples written, %d results replaced, %d unchanged, %d cannot be recomputed",
+			s.SamplesWritten, s.SamplesReplaced, s.SamplesKept, s.SamplesNotRecomputed)
+	}
+	return fmt.Sprintf("%d samples written, %d already stored", s.SamplesWritten, s.SamplesKept)
 }
 
 // wait shows the progress of a backfill and returns its last status. It cancels the backfill when ctx is done.

@@ -345,10 +345,10 @@ func TestBackfillOfChangedFile(t *testing.T) {
 				require.Equal(h.t, c.state, status.State)
 				require.Equal(h.t, c.writes, status.SamplesWritten > 0)
 				if c.state == BackfillPartial {
-					require.Contains(h.t, status.Warnings[0], `ask an admin to delete {__name__="r:x"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`)
+					require.Contains(h.t, status.Warnings[0], "recompute the history of r:x")
 				}
 				if h.cutoff = req.End.UnixMilli(); name == "expression" {
-					require.NotContains(h.t, fmt.Sprint(h.backfill(req).Warnings), "delete {", "results whose input has expired cannot be recomputed")
+					require.NotContains(h.t, fmt.Sprint(h.backfill(req).Warnings), "recompute the history", "results whose input has expired cannot be recomputed")
 				}
 			})
 		})
@@ -368,7 +368,6 @@ func TestBackfillOfGapReportsResultsThatReadIt(t *testing.T) {
 		status := h.backfill(BackfillRequest{Rule: "r:b", Start: start})
 		require.Len(t, status.Warnings, 1)
 		require.Contains(t, status.Warnings[0], "stored results of r:b differ")
-		require.Contains(t, status.Warnings[0], "from 2000-01-01T00:06:00Z", "earlier results would not be recomputed")
 		require.Len(t, h.recorded(start, time.Now()), 2*16*6, "the gaps are filled")
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,16 +14,42 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 func newBackfills(front *frontend, store *storage, q *query.Engine, catalog *rules.Catalog) *rules.Backfills {
 	return rules.NewBackfills(catalog, rules.BackfillOptions{Engine: q, Reader: store.reader(), StoredKey: front.ingest.KeyAfterDrops,
-		CheckNodes: func(ctx context.Context) error { return checkNodeReleases(ctx, store.cluster) },
+		CheckNodes:   func(ctx context.Context) error { return checkNodeReleases(ctx, store.cluster) },
+		LatestCutoff: func(ctx context.Context) (int64, error) { return latestCutoff(ctx, store) },
 		ExpiredBefore: func(selector []*labels.Matcher) int64 {
 			return expiredBefore(store.db.Retention(), store.db.Stats().Cut, selector, time.Now())
 		}})
+}
+
+// callCutoff returns the latest retention cutoff of the shards of a node, in milliseconds.
+var callCutoff = httpjson.Call[httpjson.NoQuery, int64]{Path: "/backfills/cutoff", Timeout: 5 * time.Second}
+
+func handleCutoff(store *storage) httpjson.CallHandler {
+	return callCutoff.Handle(func(context.Context, httpjson.NoQuery) (int64, error) { return store.db.Stats().Cut, nil })
+}
+
+// latestCutoff returns the latest retention cutoff of any shard. With retention-bytes, it differs between the nodes.
+func latestCutoff(ctx context.Context, store *storage) (int64, error) {
+	cutoff := store.db.Stats().Cut
+	if store.cluster == nil {
+		return cutoff, nil
+	}
+	others, errs := callCutoff.OnOthers(ctx, store.cluster, httpjson.NoQuery{})
+	if len(errs) > 0 {
+		name := slices.Min(slices.Collect(maps.Keys(errs)))
+		return 0, fmt.Errorf("cannot get the retention cutoff of node %s: %w", name, errs[name])
+	}
+	for _, other := range others {
+		cutoff = max(cutoff, other)
+	}
+	return cutoff, nil
 }
 
 // checkNodeReleases returns an error that names a node of an older release. It ignores unreachable nodes.

@@ -72,7 +72,7 @@ type ruleFeature struct {
 	sender    *alertmanager.Sender
 	alerts    *alerts.Service
 	backfills *rules.Backfills
-	previews  *rules.Previews
+	cutoff    httpjson.CallHandler
 	// stopWatch stops the detection of outages. It is nil until that has started.
 	stopWatch func()
 }
@@ -83,7 +83,7 @@ func (r *ruleFeature) Routes() []api.Route {
 }
 
 // Calls implements feature.
-func (r *ruleFeature) Calls() []httpjson.CallHandler { return r.api.Calls() }
+func (r *ruleFeature) Calls() []httpjson.CallHandler { return append(r.api.Calls(), r.cutoff) }
 
 func (r *ruleFeature) reload(_ *services, c *settings) { r.catalog.SetDefaults(ruleDefaults(c.Config)) }
 
@@ -156,6 +156,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 		Help: "Number of stored rule groups, SLOs and alert subscriptions that this node cannot evaluate, because they are invalid or their team is not configured."},
 		func() float64 { return float64(len(r.suspended())) }))
 	r.backfills = newBackfills(front, store, q, r.catalog)
+	r.cutoff = handleCutoff(store)
 	return nil
 }
 

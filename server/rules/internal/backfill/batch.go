@@ -45,6 +45,8 @@ type batch struct {
 	series map[string]*batchSeries // by model.AppendKey
 	memory budget.Meter
 
+	recompute *recomputation // nil if stored results are kept
+
 	rule                  *plannedRule // that is being evaluated
 	step                  int          // that is being evaluated
 	pending, largest      int          // samples of the current rule, and the maximum of all rules
@@ -56,14 +58,17 @@ type batchSeries struct {
 	states    []byte         // by step
 	stored    []storedResult // sorted by step
 	rule      *plannedRule   // that can have written them
-	owners    []*plannedRule // whose deletion would select the series
-	present   []bool         // by step: it is the nearest one to a stored result
 	relabeled bool           // a drop has changed the labels of one of its results
 	returned  []bool         // by step: a rule has returned a result
 	warn      func()         // if not nil, is called when a rule first returns a result
 	t         []int64
 	v         []float64
 	hist      []model.HistogramSample
+
+	// Only a recomputation uses these.
+	previous    []previousStep // by step; nil if nothing is stored
+	downsampled bool
+	replacing   int64 // the number of buffered samples that replace a result
 }
 
 func (b *batch) timeOf(step int) time.Time {
@@ -92,8 +97,9 @@ func (b *batch) run(ctx context.Context) error {
 	for i, r := range b.group.rules {
 		r.recorder = evaluated[i]
 	}
-	b.findUnmatched()
-	if b.failed == 0 {
+	if b.recompute != nil {
+		b.countKept()
+	} else if b.failed == 0 {
 		b.findObsolete()
 	}
 	return nil
@@ -107,9 +113,9 @@ func (b *batch) seriesOf(key []byte) (s *batchSeries, relabeled bool, err error)
 	}
 	s = b.series[string(key)]
 	if s == nil {
-		s = &batchSeries{states: make([]byte, b.steps), present: make([]bool, b.steps), returned: make([]bool, b.steps)}
+		s = &batchSeries{states: make([]byte, b.steps), returned: make([]bool, b.steps)}
 		b.series[string(key)] = s
-		err = b.memory.Add(320 + 2*len(key) + 3*b.steps)
+		err = b.memory.Add(320 + 2*len(key) + 2*b.steps)
 	}
 	return s, relabeled, err
 }
@@ -145,6 +151,10 @@ func (b *batch) evaluate(ctx context.Context, r *plannedRule, state Recorder) er
 		}
 	}
 	switch list := slices.Concat(notes.Warnings, notes.Infos); {
+	case b.recompute != nil:
+		if err := b.selectWrites(ctx, r, notes); err != nil {
+			return err
+		}
 	case len(notes.Infos) > 0:
 		r.exactFrom = b.timeOf(b.steps)
 		b.warn("downsampled", fmt.Sprintf("%s read downsampled data, so some results are estimates, and stored results of that time were not checked: %s", r.spec.Name, list[0]))
@@ -227,7 +237,6 @@ func (b *batch) resolve(step *model.Batch) ([]*batchSeries, error) {
 		list[i] = s
 		if relabeled {
 			s.relabeled = true
-			b.rule.losesLabel = true
 		}
 		if !isMarker(step, x) {
 			if s.relabeled && s.returned[b.step] {
@@ -290,11 +299,13 @@ func (b *batch) Append(_ context.Context, step *model.Batch) (model.AppendResult
 // flush writes the buffered samples, and waits until queries can read them.
 func (b *batch) flush(ctx context.Context) error {
 	out := &model.Batch{}
+	var written []*batchSeries
 	for key, s := range b.series {
 		if len(s.t)+len(s.hist) == 0 {
 			continue
 		}
 		out.Series = append(out.Series, model.BatchSeries{Key: []byte(key), From: len(out.T), To: len(out.T) + len(s.t), HFrom: len(out.Hist), HTo: len(out.Hist) + len(s.hist)})
+		written = append(written, s)
 		out.T = append(out.T, s.t...)
 		out.V = append(out.V, s.v...)
 		out.Hist = append(out.Hist, s.hist...)
@@ -313,6 +324,9 @@ func (b *batch) flush(ctx context.Context) error {
 		return err
 	}
 	b.written += int64(res.Samples + res.Histograms)
+	if b.recompute != nil {
+		b.countReplaced(written, res.Rejected)
+	}
 	if len(res.Rejected) > 0 {
 		b.warn("rejected", "some samples were rejected: "+res.Rejected[0].Err.Error())
 	}

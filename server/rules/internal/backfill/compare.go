@@ -6,8 +6,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Live evaluation misses samples that arrive late, so its results often differ slightly or briefly from those of a
@@ -103,21 +101,6 @@ func (b *batch) findObsolete() {
 			b.reportOutdated(s.rule, int(s.stored[i].step))
 		} else if len(s.stored) >= lateSteps && !slices.ContainsFunc(s.stored, func(x storedResult) bool { return x.compared || x.isolated }) {
 			b.reportOutdated(s.rule, int(s.stored[0].step))
-		}
-	}
-}
-
-// findUnmatched records the stored results that a backfill would not restore after a deletion.
-func (b *batch) findUnmatched() {
-	for key, s := range b.series {
-		step := b.steps - 1
-		for step >= 0 && (!s.present[step] || s.returned[step]) {
-			step--
-		}
-		for _, r := range s.owners {
-			if t := b.timeOf(step).UnixMilli(); step >= 0 && t >= r.unmatched.T {
-				r.unmatched = promql.Sample{Metric: model.KeyLabels([]byte(key)), T: t}
-			}
 		}
 	}
 }

@@ -7,8 +7,11 @@
 //  2. A job runs the plan in the background (job.go), and reports its progress in a replicated record (status.go).
 //  3. Each batch finds the results that are already stored (stored.go, series.go), evaluates the steps of a range query
 //     with the code of live evaluation, and writes only the missing results (batch.go).
-//  4. Stored results are compared with the current rule (compare.go). If they differ, a warning names the samples to
-//     delete (outdated.go). A backfill never deletes or overwrites anything.
+//  4. Stored results are compared with the current rule (compare.go). If they differ, a warning names the rules to
+//     recompute (outdated.go).
+//
+// A recomputation is a backfill that overwrites stored results instead of comparing them (recompute.go). It keeps those
+// that it cannot reproduce (obstacles.go), and reports them (skipped.go). Neither ever deletes a sample.
 //
 // A backfill runs on the node that received the request. Each batch is charged to the budget of reads. A Service is safe
 // for concurrent use, and Close waits for its goroutines. The heuristics are in server/rules/DESIGN.md. The tests that

@@ -24,8 +24,10 @@ const (
 // job is a backfill that runs on this node.
 type job struct {
 	*Service
-	plan *plan
-	mu   struct {
+	plan              *plan
+	recompute, dryRun bool           // see Request
+	skipped           skippedResults // only the goroutine of run uses it
+	mu                struct {
 		sync.Mutex
 		status Status
 		warned []string // the kinds of the warnings
@@ -45,7 +47,9 @@ func (j *job) run(ctx context.Context) {
 			}
 		}
 	})
-	j.checkUnfilled(ctx)
+	if !j.recompute {
+		j.checkUnfilled(ctx)
+	}
 	err := j.execute(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -55,7 +59,8 @@ func (j *job) run(ctx context.Context) {
 	j.checkInputs() // retention has advanced in the meantime
 
 	s := &j.mu.status // no other goroutine is left
-	j.checkOutdated(&s.Request)
+	j.checkOutdated()
+	s.Warnings = append(s.Warnings, j.skipped.warnings()...)
 	switch {
 	case err != nil:
 		s.State = Failed
@@ -66,7 +71,8 @@ func (j *job) run(ctx context.Context) {
 		s.State = Succeeded
 	}
 	if err := j.report(context.WithoutCancel(ctx)); err == nil {
-		j.host.Logger.Info("backfill ended", "id", s.ID, "state", s.State, "samples", s.SamplesWritten, "err", s.Error)
+		j.host.Logger.Info("backfill ended", "id", s.ID, "state", s.State, "samples", s.SamplesWritten,
+			"replaced", s.SamplesReplaced, "dry_run", j.dryRun, "user", s.CreatedBy, "err", s.Error)
 	} else if !errors.Is(err, ErrEnded) {
 		j.host.Logger.Warn("failed to store the outcome of a backfill", "id", s.ID, "state", s.State, "cause", s.Error, "err", err)
 	}
@@ -107,17 +113,29 @@ func (j *job) runBatch(ctx context.Context, g *plannedGroup, steps int) error {
 		return ctx.Err()
 	}
 	b := &batch{Service: j.Service, group: g, start: g.next.Add(-g.spec.Offset), steps: steps, warn: j.warn}
+	if j.recompute {
+		b.recompute = &recomputation{dryRun: j.dryRun, obstacles: map[*plannedRule][]obstacle{}}
+	}
 	err := b.run(ctx)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	s := &j.mu.status
 	s.SamplesWritten += b.written
+	if j.recompute {
+		s.SamplesReplaced += b.recompute.replaced
+	}
 	if err != nil {
 		return err
 	}
 	s.Evaluations += int64(steps * len(g.rules))
 	s.FailedEvaluations += b.failed
 	s.SamplesKept += b.kept
+	if j.recompute {
+		for _, x := range b.recompute.skipped {
+			j.skipped.add(x)
+			s.SamplesNotRecomputed += x.kept
+		}
+	}
 	g.next = last.Add(g.spec.Interval)
 	if b.largest < maxBatchSamples/2 {
 		g.steps = min(2*g.steps, maxBatchSteps)
@@ -155,7 +173,7 @@ func (j *job) checkInputs() {
 	for _, g := range j.plan.groups {
 		for _, x := range g.rules {
 			for _, selector := range x.selectors {
-				if cutoff := j.ExpiredBefore(selector); x.from.Add(-x.back).UnixMilli() < cutoff {
+				if cutoff := j.ExpiredBefore(selector); x.from.Add(-x.back).UnixMilli() < cutoff && !j.recompute {
 					j.warn("retention", fmt.Sprintf("retention may have removed samples that %s reads, so its results before %s can be missing or inexact",
 						x.spec.Name, model.Moment(cutoff+x.back.Milliseconds())))
 				}
@@ -187,8 +205,8 @@ func (j *job) checkUnfilled(ctx context.Context) {
 // checkRules fails if live evaluation no longer uses the planned rules and scopes.
 func (j *job) checkRules() error {
 	for _, g := range j.plan.groups {
-		if g.spec.Live.Changed() {
-			return fmt.Errorf("group %q was changed or removed during the backfill; start the backfill again", g.spec.Name)
+		if err := g.checkUnchanged(); err != nil {
+			return err
 		}
 	}
 	return nil

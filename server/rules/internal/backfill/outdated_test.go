@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
@@ -20,14 +19,7 @@ func TestDifferenceAfterEstimatesIsReported(t *testing.T) {
 	require.False(t, r.differs(), "a difference from an estimate must not count")
 	b.reportOutdated(r, 12)
 	j := &job{Service: &Service{}, plan: &plan{sorted: g.rules}}
-	j.checkOutdated(&Request{Start: start, End: b.timeOf(20)})
+	j.checkOutdated()
 	require.Len(t, j.mu.status.Warnings, 1)
-	require.Contains(t, j.mu.status.Warnings[0], `delete {__name__="r:x"} from 1970-01-01T00:10:00Z to 1970-01-01T00:20:00Z`)
-}
-
-func TestAdvisedDeletionHasOneSelectorPerAlternativeOfScope(t *testing.T) {
-	s, err := scope.Parse([]string{`{job="node"}`, `{ns=~"shop-.*"}`})
-	require.NoError(t, err)
-	g := newPlannedGroup(&Group{Access: auth.NewAccess("", s), Rules: []Rule{{Name: "r:x"}}}, time.Time{})
-	require.Equal(t, `{__name__="r:x",job="node"}, and also {__name__="r:x",ns=~"shop-.*"}`, g.rules[0].deletionSelectors(nameMatcher(g.rules)))
+	require.Contains(t, j.mu.status.Warnings[0], "for example at 1970-01-01T00:12:00Z")
 }

@@ -47,6 +47,7 @@ type plannedRule struct {
 	inputs    []*plannedRule
 	unfilled  [][]*labels.Matcher // selectors that may read a rule which the backfill cannot evaluate
 	namesakes []namesake
+	probes    []inputProbe
 	// back and ahead are how far the query reads before and after its evaluation time.
 	back, ahead time.Duration
 	ranged      bool // a range query gives the same results as instant queries
@@ -54,18 +55,16 @@ type plannedRule struct {
 	runsFirst   bool // live evaluation runs it before an input, so it differs once that input is stored
 	planned     bool
 
-	filled         bool          // the backfill has written samples
-	exactFrom      time.Time     // the end of the last batch that has read downsampled data
-	outdated       time.Time     // of a stored result that differs from the current rule
-	outdatedInput  *plannedRule  // an input that has outdated results
-	differingSteps int           // consecutive
-	blocked        bool          // nothing more is written, because it would alternate with outdated results
-	losesLabel     bool          // a drop removes a label from its results
-	unmatched      promql.Sample // the newest stored result that the backfill does not reproduce, if Metric is set
+	filled         bool         // the backfill has written samples
+	exactFrom      time.Time    // the end of the last batch that has read downsampled data
+	outdated       time.Time    // of a stored result that differs from the current rule
+	outdatedInput  *plannedRule // an input that has outdated results
+	differingSteps int          // consecutive
+	blocked        bool         // nothing more is written, because it would alternate with outdated results
 }
 
-// newPlan plans the rules of the groups that a request selects, and the rules whose output they read.
-// It does not evaluate the excluded groups.
+// newPlan plans the rules of the groups that a request selects, and, unless it is a recomputation, the rules
+// whose output they read. It does not evaluate the excluded groups.
 func newPlan(req *Request, permitted, excluded []Group, q *query.Engine, now time.Time) (*plan, error) {
 	p := &planner{engine: q, start: req.Start}
 	var groups []*plannedGroup
@@ -81,12 +80,17 @@ func newPlan(req *Request, permitted, excluded []Group, q *query.Engine, now tim
 	if err != nil {
 		return nil, err
 	}
+	if req.Recompute {
+		p.only = selected
+	}
 	for _, r := range selected {
 		if err := p.visit(r); err != nil {
 			return nil, err
 		}
 	}
-	p.extendInputs()
+	if !req.Recompute {
+		p.extendInputs()
+	}
 	for _, g := range groups {
 		g.rules = slices.DeleteFunc(g.rules, func(r *plannedRule) bool { return !r.planned })
 		if len(g.rules) > 0 {
@@ -115,6 +119,7 @@ type planner struct {
 	start      time.Time
 	candidates []*plannedRule
 	excluded   []*plannedRule
+	only       []*plannedRule // if not nil, other rules are not evaluated
 }
 
 func (p *planner) visit(r *plannedRule) error {
@@ -137,12 +142,15 @@ func (p *planner) visit(r *plannedRule) error {
 		if !slices.ContainsFunc(r.selectors, input.mayWrite) {
 			continue
 		}
-		r.inputs = append(r.inputs, input)
 		// In these cases, live evaluation runs before the input has stored its sample for the same time.
 		if input.group == r.group && input.index >= r.index || input.group.spec.Offset > r.group.spec.Offset {
-			p.interleaved = true
+			p.interleaved = p.only == nil // A recomputation writes no results of such a rule.
 			r.runsFirst = true
 		}
+		if p.only != nil && !slices.Contains(p.only, input) {
+			continue
+		}
+		r.inputs = append(r.inputs, input)
 		if err := p.visit(input); err != nil {
 			return err
 		}
@@ -204,6 +212,10 @@ func (r *plannedRule) analyze(q *query.Engine, t time.Time) error {
 	minT, maxT := promql.FindMinMaxTime(&parser.EvalStmt{Expr: expr, Start: t, End: t, LookbackDelta: q.Options().LookbackDelta})
 	r.back = t.Sub(time.UnixMilli(minT))
 	r.ahead = time.UnixMilli(maxT).Sub(t)
+	if expr, err = q.Parser().ParseExpr(r.spec.Query); err != nil { // Preprocessing has modified it.
+		return err
+	}
+	r.probes = probesOf(expr, r.back)
 	return nil
 }
 
@@ -224,6 +236,14 @@ func (r *plannedRule) mayWrite(selector []*labels.Matcher) bool {
 		known := value != "" || m.Name == SLOTeamLabel && r.group.spec.SLO // Other labels can come from the query.
 		return known && !m.Matches(value)
 	})
+}
+
+// checkUnchanged fails if live evaluation no longer uses the planned rules and scope.
+func (g *plannedGroup) checkUnchanged() error {
+	if g.spec.Live.Changed() {
+		return fmt.Errorf("group %q was changed or removed during the backfill; start the backfill again", g.spec.Name)
+	}
+	return nil
 }
 
 // remaining returns the number of slots that have not been evaluated.

@@ -30,6 +30,10 @@ type Request struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	Start  time.Time         `json:"start"`
 	End    time.Time         `json:"end,omitzero"` // default and maximum: now
+	// Recompute replaces the stored results of the selected rules where possible. The rules that they read are not evaluated.
+	Recompute bool `json:"recompute,omitempty"`
+	// DryRun reports what a recomputation would do, and writes nothing.
+	DryRun bool `json:"dryRun,omitempty"`
 }
 
 func decodeRequest(body []byte, now time.Time) (req Request, err error) {
@@ -49,6 +53,8 @@ func decodeRequest(body []byte, now time.Time) (req Request, err error) {
 	switch {
 	case req.Rule+req.Group+req.SLO == "":
 		return req, errors.New("specify a rule, a group or an SLO")
+	case req.DryRun && !req.Recompute:
+		return req, errors.New("a dry run requires recompute")
 	case req.Start.Unix() <= 0 || !req.Start.Before(req.End):
 		return req, errors.New("start must be a time after 1970 that is in the past and before end")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -18,12 +19,14 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Options configure a Service. All fields are required.
+// Options configure a Service. All fields except LatestCutoff are required.
 type Options struct {
 	Engine *query.Engine
 	Reader model.Reader // for the results that are already stored
 	// ExpiredBefore returns the time in milliseconds before which retention may have removed samples of a selector.
 	ExpiredBefore func(selector []*labels.Matcher) int64
+	// LatestCutoff returns the latest retention cutoff of any shard in a cluster, in milliseconds. It must fail if that is unknown.
+	LatestCutoff func(context.Context) (int64, error)
 	// StoredKey returns the key under which the Appender stores a series, which differs if it drops labels.
 	StoredKey func(key []byte) []byte
 	// CheckNodes returns an error if a node runs a release that does not report which slots it has evaluated.
@@ -133,7 +136,7 @@ func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &job{Service: s, plan: p}
+	j := &job{Service: s, plan: p, recompute: req.Recompute, dryRun: req.DryRun}
 	j.mu.status = Status{
 		ID:               strings.ToLower(rand.Text()),
 		Request:          req,
@@ -149,6 +152,18 @@ func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
 	}
 	j.checkInputs()
 	return j, nil
+}
+
+// latestCutoff returns the result of LatestCutoff. Its errors are temporary.
+func (s *Service) latestCutoff(ctx context.Context) (int64, error) {
+	if s.LatestCutoff == nil {
+		return math.MinInt64, nil
+	}
+	cutoff, err := s.LatestCutoff(ctx)
+	if err != nil {
+		return 0, &query.Error{Kind: query.Unavailable, Err: fmt.Errorf("recomputing history requires all nodes to be reachable and upgraded: %w", err)}
+	}
+	return cutoff, nil
 }
 
 func withTimeout(f func(context.Context) error) error {

@@ -49,7 +49,11 @@ type Status struct {
 	TotalEvaluations  int64 `json:"totalEvaluations"`
 	FailedEvaluations int64 `json:"failedEvaluations"`
 	SamplesWritten    int64 `json:"samplesWritten"`
-	SamplesKept       int64 `json:"samplesKept"` // results that were already stored
+	SamplesKept       int64 `json:"samplesKept"` // results that were already stored; in a recomputation, with the same value
+	// SamplesReplaced is the number of stored results that a recomputation has replaced, or that a dry run would replace.
+	SamplesReplaced int64 `json:"samplesReplaced,omitempty"`
+	// SamplesNotRecomputed is the number of stored results that a recomputation has kept because it cannot replace them.
+	SamplesNotRecomputed int64 `json:"samplesNotRecomputed,omitempty"`
 
 	revision uint64 // of the record
 }

@@ -73,7 +73,7 @@ func (b *batch) findStored(ctx context.Context) error {
 			if r, samples := b.group.rules[i], pointsOf(&c, before); !hasAll(stored.Labels(), kept[i]) {
 				err = b.checkUnlabeled(r, stored.Labels(), samples)
 			} else {
-				err = b.addStored(r, stored.Labels(), samples, len(c.Estimates) > 0)
+				err = b.addStored(r, stored.Labels(), samples, &c)
 			}
 			if err != nil {
 				return err
@@ -101,23 +101,21 @@ func pointsOf(c *model.Columns, origin int64) []promql.FPoint {
 }
 
 // addStored records the samples of a series that has the labels of r. Their times are relative to step -1.
-func (b *batch) addStored(r *plannedRule, ls labels.Labels, samples []promql.FPoint, estimated bool) error {
-	s, _, err := b.seriesOf(model.AppendKey(nil, ls))
+func (b *batch) addStored(r *plannedRule, ls labels.Labels, samples []promql.FPoint, c *model.Columns) error {
+	s, relabeled, err := b.seriesOf(model.AppendKey(nil, ls))
 	if err != nil {
 		return err
 	}
+	if b.recompute != nil {
+		s.relabeled = s.relabeled || relabeled
+		if r.owns(ls) {
+			s.rule = r
+		}
+		return b.addPrevious(s, samples, c)
+	}
 	interval, lookback := b.group.spec.Interval.Milliseconds(), b.Engine.Options().LookbackDelta.Milliseconds()
 	s.markStored(samples, interval, lookback)
-	if !r.claim(ls) {
-		return nil
-	}
-	s.owners = append(s.owners, r)
-	for _, p := range samples {
-		if step := nearestStep(p.T, interval); step >= 0 && step < b.steps && !value.IsStaleNaN(p.F) {
-			s.present[step] = true
-		}
-	}
-	if s.rule != nil || estimated {
+	if s.rule != nil || len(c.Estimates) > 0 || !r.owns(ls) {
 		return nil
 	}
 	s.rule = r
