@@ -108,6 +108,8 @@ func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	status := a.status(ctx, o, nil, a.o.Clock.Now())
+	now := a.o.Clock.Now()
+	status := a.status(ctx, o, nil, now)
+	a.setCoverage(ctx, &status, o, now)
 	return &status, nil
 }

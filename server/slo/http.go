@@ -28,7 +28,7 @@ const Path = "/api/v1/slo"
 // life is how long an answer is given again.
 const life = time.Second
 
-// notesLife is how long the annotations of an SLO are reused.
+// notesLife is how long the annotations and the history of an SLO are reused.
 const notesLife = 5 * time.Minute
 
 // Options configure an API. Nil and zero values mean the defaults named here.

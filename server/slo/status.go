@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/coverage"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -25,7 +26,7 @@ type Status struct {
 	Target      float64             `json:"target"` // percent
 	Window      string              `json:"window"`
 	Labels      map[string]string   `json:"labels"`
-	State       string              `json:"state"` // ok, ticket, page, no_data or error
+	State       string              `json:"state"` // ok, exhausted, ticket, page, no_data or error
 	Error       string              `json:"error,omitempty"`
 	Ratio       *float64            `json:"ratio"`       // of good events over the window, 0 to 1
 	ErrorRatio  *float64            `json:"error_ratio"` // of bad ones
@@ -36,6 +37,10 @@ type Status struct {
 	Infos       []string            `json:"infos,omitempty"`
 	// Unmatched lists the selectors that have matched no series for three days.
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
+	// HistorySeconds is the part of the window that has events, and that the numbers are based on. It is nil if that is unknown.
+	HistorySeconds *int64 `json:"history_seconds,omitempty"`
+	// Coverage has the history of each selector. Only a preview has it.
+	Coverage *coverage.Report `json:"coverage,omitempty"`
 	// Stored is nil for an SLO from the configuration file.
 	Stored *rules.Origin `json:"stored,omitempty"`
 }
@@ -106,6 +111,7 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	}
 	if e.err == nil {
 		s = a.status(ctx, e.Objective, recorded.of(e.Objective), now)
+		a.setHistory(ctx, &s, e.Objective, now)
 	} else {
 		s = newStatus(e.Objective)
 		s.State, s.Error = "error", e.err.Error()
@@ -284,11 +290,13 @@ func (s *Status) setRatio(o *Objective, w time.Duration, list []float64) {
 	}
 }
 
-// deriveAlerts sets the alerts and the state from the burn rates.
+// deriveAlerts sets the alerts and the state from the burn rates and the budget. A firing alert takes precedence.
 func (s *Status) deriveAlerts(o *Objective) {
 	state := "ok"
 	if s.Ratio == nil || len(s.Unmatched) > 0 && s.BurnRates[windowName(matchWindow)] == nil {
 		state = "no_data"
+	} else if *s.ErrorBudget.Left < 0 {
+		state = "exhausted"
 	}
 	for _, severity := range []string{Ticket, Page} {
 		a := AlertStatus{Severity: severity, State: "inactive"}
