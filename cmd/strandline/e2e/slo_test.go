@@ -67,7 +67,7 @@ func TestPageDefinesSLO(t *testing.T) {
 	p.click("[name=good]", "")
 	p.ctrlKey("a")
 	p.fill(good)
-	p.awaitText(".slo-preview", "Over the last 30d, 99.94 % of events were good", "40.3 %")
+	p.awaitText(".slo-preview", "Over the last 30 days, 99.94 % of events were good", "40.3 %")
 	shot("slo-preview")
 	p.press("Enter", 13, "\r")
 	p.awaitText(".backfill", "Backfill")

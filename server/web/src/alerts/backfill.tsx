@@ -1,4 +1,4 @@
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { plural, seconds, time } from '../format'
@@ -8,6 +8,7 @@ import type { Labels } from '../result'
 import { errorMessage, type Server } from '../server'
 import { useSession } from '../session'
 import type { Owner } from './stored'
+import './slo.css'
 
 /** Selects the rules of a backfill. */
 export interface BackfillTarget { slo?: string, rule?: string, group?: string, file?: string, team?: string, tenant?: string, labels?: Labels }
@@ -15,10 +16,13 @@ export interface BackfillTarget { slo?: string, rule?: string, group?: string, f
 /** Returns the fields of a target that select the rules of an owner, or those that are not stored. */
 export const targetOwner = (owner: Owner | undefined): BackfillTarget => ({ team: owner?.team ?? '', tenant: owner?.tenant ?? '' })
 
+/** Without these options, a backfill only adds missing results. */
+interface Mode { recompute?: boolean, dryRun?: boolean }
+
 /** A backfill in /api/v1/backfills. */
 export interface Backfill {
   id: string
-  request: BackfillTarget & { start: string }
+  request: BackfillTarget & Mode & { start: string }
   state: keyof typeof states
   error?: string
   warnings?: string[]
@@ -26,12 +30,14 @@ export interface Backfill {
   totalEvaluations: number
   samplesWritten: number
   samplesKept: number
+  samplesReplaced?: number
+  samplesNotRecomputed?: number
 }
 
 const states = { running: 'pending', succeeded: 'ok', partial: 'ticket', failed: 'error', canceled: 'inactive' }
 
-export const startBackfill = (server: Server, target: BackfillTarget, range: number): Promise<unknown> =>
-  server.change('POST', 'backfills', { ...target, start: new Date((serverNow() - range) * 1000).toISOString() })
+export const startBackfill = (server: Server, target: BackfillTarget, range: number, mode: Mode = {}): Promise<unknown> =>
+  server.change('POST', 'backfills', { ...target, ...mode, start: new Date((serverNow() - range) * 1000).toISOString() })
 
 /** Reports whether a request is for a target. It can omit the fields that only distinguish targets with the same name. */
 const selects = (request: BackfillTarget, target: BackfillTarget): boolean =>
@@ -49,8 +55,23 @@ export function useBackfills(): Backfills {
   return { again, latest: target => list.find(b => selects(b.request, target)) }
 }
 
-/** Shows the progress or the outcome of the latest backfill of a target. */
-export function BackfillStatus({ target, backfills }: { target: BackfillTarget, backfills: Backfills }): JSX.Element {
+const nameOf = ({ dryRun, recompute }: Mode): string => dryRun ? 'Preview' : recompute ? 'Recomputation' : 'Backfill'
+
+function stateText({ request, state }: Backfill): string {
+  if (request.dryRun && (state === 'succeeded' || state === 'partial')) return 'Preview finished'
+  return `${nameOf(request)} ${state === 'partial' ? 'incomplete' : state}`
+}
+
+function countsText({ request, samplesWritten, samplesKept, samplesReplaced = 0, samplesNotRecomputed = 0 }: Backfill): string {
+  const remaining = `${samplesNotRecomputed.toLocaleString('en')} cannot be recomputed`
+  if (request.dryRun) return `nothing written, at least ${plural(samplesReplaced, 'result')} would be replaced, ${remaining}`
+  const written = `${plural(samplesWritten, 'sample')} written`
+  if (request.recompute) return `${written}, ${plural(samplesReplaced, 'result')} replaced, ${remaining}`
+  return samplesKept > 0 ? `${written}, ${samplesKept.toLocaleString('en')} already stored` : written
+}
+
+/** Shows the progress or the outcome of the latest backfill of a target. If it is collapsed, the warnings are behind a disclosure. */
+export function BackfillStatus({ target, backfills, collapsed = false }: { target: BackfillTarget, backfills: Backfills, collapsed?: boolean }): JSX.Element {
   const { server } = useSession()
   const [error, fail] = useState('')
   const b = backfills.latest(target)
@@ -58,34 +79,64 @@ export function BackfillStatus({ target, backfills }: { target: BackfillTarget, 
   const cancel = (): void => void server.change('DELETE', `backfills/${b.id}`).then(() => fail(''), (e: unknown) => fail(errorMessage(e))).finally(backfills.again)
   return <div class="backfill" role="status">
     <p>
-      <State is={states[b.state]} word={b.state === 'partial' ? 'Backfill incomplete' : `Backfill ${b.state}`} />{' '}
+      <State is={states[b.state]} word={stateText(b)} />{' '}
       {b.state === 'running' && <><progress max={b.totalEvaluations} value={b.evaluations} aria-label="Backfill progress" /> {Math.floor(100 * b.evaluations / (b.totalEvaluations || 1))}% </>}
-      <i>(from {time(Date.parse(b.request.start) / 1000)}: {plural(b.samplesWritten, 'sample')} written{b.samplesKept > 0 && `, ${b.samplesKept.toLocaleString('en')} already stored`})</i>{' '}
-      {b.state === 'running' && <button type="button" class="quiet" onClick={cancel}>Cancel backfill</button>}
+      <i>(from {time(Date.parse(b.request.start) / 1000)}: {countsText(b)})</i>{' '}
+      {b.state === 'running' && <button type="button" class="quiet" onClick={cancel}>Cancel {nameOf(b.request).toLowerCase()}</button>}
     </p>
     {[b.error, error].map(text => text && <p key={text} class="error">{text}</p>)}
-    {b.warnings?.map(text => <p key={text} class="note warning">{text}</p>)}
+    {b.warnings && <details open={!collapsed}>
+      <summary>{plural(b.warnings.length, 'warning')}</summary>
+      {b.warnings.map(text => <p key={text} class="warning">{text}</p>)}
+    </details>}
   </div>
 }
 
-/** Starts a backfill of a recording rule, and shows its status. */
-export function BackfillRule({ target, isStored }: { target: BackfillTarget, isStored: boolean }): JSX.Element {
-  const { server, mayStore, scoped } = useSession()
-  const backfills = useBackfills()
+interface ActionProps {
+  target: BackfillTarget
+  range: number | null // seconds; null if the input is invalid
+  backfills: Backfills
+  children?: ComponentChildren // fields before the buttons
+}
+
+/** Starts a backfill, a recomputation or the preview of one. */
+export function HistoryActions({ target, range, backfills, children }: ActionProps): JSX.Element {
+  const { server } = useSession()
   const [error, fail] = useState('')
+  const running = backfills.latest(target)?.state === 'running'
+  const start = (mode: Mode): void => {
+    fail(range ? '' : 'Enter a duration such as 7d or 12h.')
+    if (range) startBackfill(server, target, range, mode).then(backfills.again, (e: unknown) => fail(errorMessage(e)))
+  }
   const submit = (e: SubmitEvent): void => {
     e.preventDefault()
-    const range = seconds(new FormData(e.currentTarget as HTMLFormElement).get('range') as string)
-    fail(range ? '' : 'Enter a duration such as 7d or 12h.')
-    if (range) startBackfill(server, target, range).then(backfills.again, (x: unknown) => fail(errorMessage(x)))
+    start({})
   }
-  if (!mayStore || scoped && !isStored) return <></>
-  return <form aria-label="Backfill" onSubmit={submit}>
-    <p>
-      <label>Evaluate over the last <input name="range" defaultValue="30d" size={5} autocomplete="off" /></label>{' '}
-      <button disabled={backfills.latest(target)?.state === 'running'}>Backfill</button> <span class="note">Includes the rules that it reads. Stored results are kept.</span>
+  return <form aria-label="Recorded history" onSubmit={submit}>
+    <p class="history-actions">
+      {children}
+      <button disabled={running}>Backfill</button>
+      <button type="button" disabled={running} onClick={() => start({ recompute: true })}>Recompute history</button>
+      <button type="button" class="quiet" disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Preview recomputation</button>
+    </p>
+    <p class="note">
+      A backfill adds missing results, also for the rules that this one reads. Recomputing replaces stored results with those of the current
+      definition, and cannot be undone. It keeps the results that it cannot recompute, which the preview lists.
     </p>
     {error !== '' && <p class="error" role="alert">{error}</p>}
-    <BackfillStatus target={target} backfills={backfills} />
   </form>
+}
+
+/** Backfills or recomputes a recording rule, and shows the status. */
+export function BackfillRule({ target, isStored }: { target: BackfillTarget, isStored: boolean }): JSX.Element {
+  const { mayStore, scoped } = useSession()
+  const backfills = useBackfills()
+  const [range, setRange] = useState('30d')
+  if (!mayStore || scoped && !isStored) return <></>
+  return <>
+    <HistoryActions target={target} range={seconds(range)} backfills={backfills}>
+      <label>Evaluate over the last <input name="range" value={range} size={5} autocomplete="off" onInput={e => setRange(e.currentTarget.value)} /></label>
+    </HistoryActions>
+    <BackfillStatus target={target} backfills={backfills} />
+  </>
 }

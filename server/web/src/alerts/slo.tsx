@@ -1,7 +1,13 @@
 import type { JSX } from 'preact'
-import { exact, short } from '../format'
+import { exact, seconds, short } from '../format'
+import { matcher } from '../matchers'
 import { QueryAnnotations, State } from '../parts'
 import type { Labels } from '../result'
+import type { Session } from '../session'
+import { targetOwner, type BackfillTarget } from './backfill'
+import { amountText, isComplete, type Coverage } from './coveragetext'
+import './style.css'
+import './slo.css'
 
 /** The status of an SLO in /api/v1/slo. Unknown numbers are null. */
 export interface Objective {
@@ -18,14 +24,39 @@ export interface Objective {
   ratio: number | null
   error_budget: { total: number, left: number | null }
   burn_rates: Record<string, number | null>
+  alerts: { severity: string, conditions: { long_window: string, short_window: string, factor: number, holds: boolean }[] }[]
+  history_seconds?: number // the part of the window that has events
+  coverage?: Coverage // only in a preview
 }
 
-const stateNames = { ok: 'ok', ticket: 'slow burn', page: 'fast burn', no_data: 'no data', error: 'error' }
+export const windowOf = (o: Objective): number => seconds(o.window) ?? 0
+
+/** Returns the seconds of history that the numbers are based on, or the window if that is unknown. */
+export const historyOf = (o: Objective): number => Math.max(1, o.history_seconds ?? windowOf(o))
+
+/** Returns the history of an SLO's events in the form that describes all previews. */
+export const eventCoverage = (o: Objective): Coverage => ({ window_seconds: windowOf(o), history_seconds: historyOf(o), selectors: [] })
+
+/** Selects a recorded series as the rules of the SLO do. SLOs with different teams or labels can have the same name. */
+export const seriesOf = (metric: string, o: Objective): string =>
+  `${metric}{${Object.entries({ slo: o.name, slo_team: '', ...o.labels }).map(([name, value]) => matcher(name, '=', value)).join(',')}}`
+
+export const targetOf = (o: Objective): BackfillTarget => ({ slo: o.name, ...targetOwner(o.stored), labels: o.labels })
+
+/** Reports whether the user can backfill an SLO, and edit it if it is stored. */
+export const mayChange = (session: Session, { stored }: Objective): boolean =>
+  session.mayStore && (stored?.team === session.team || !session.scoped && (!stored || session.may('admin')))
+
+const stateNames = { ok: 'ok', exhausted: 'exhausted', ticket: 'slow burn', page: 'fast burn', no_data: 'no data', error: 'error' }
 
 export const SLOState = ({ of }: { of: Objective }): JSX.Element =>
-  of.state === 'no_data' && of.unmatched_selectors ? <State is="ticket" word="no match" /> : <State is={of.state} word={stateNames[of.state]} />
+  of.state === 'no_data' && of.unmatched_selectors ? <State is="ticket" word="no match" /> : <State is={of.state === 'exhausted' ? 'failing' : of.state} word={stateNames[of.state]} />
 
 export const successRate = ({ ratio }: Objective): string => ratio === null ? '–' : `${(Math.floor(ratio * 1e5) / 1e3).toLocaleString('en')} %`
+
+/** Warns if the numbers of an SLO are based on only a part of its window. */
+export const ShortHistory = ({ of }: { of: Objective }): JSX.Element | null =>
+  isComplete(eventCoverage(of)) ? null : <p class="warning">Based on only {amountText(historyOf(of))} of history in the {of.window} window.</p>
 
 /** Shows the error, the unmatched selectors and the annotations of an SLO. */
 export const SLOProblems = ({ of }: { of: Objective }): JSX.Element => <>
@@ -39,5 +70,5 @@ export const SLOProblems = ({ of }: { of: Objective }): JSX.Element => <>
 /** The remaining fraction of an error budget. It is negative if the SLO is violated. */
 export function RemainingBudget({ of, href }: { of: number | null, href?: string }): JSX.Element {
   if (of === null) return <>–</>
-  return <><meter min={0} max={1} low={0.25} value={Math.max(0, of)} aria-hidden="true" /> {href ? <a class="budget" href={href} title={exact(of)}>{short(of, 'ratio')}</a> : short(of, 'ratio')}{of < 0 && <> <span class="error">exhausted</span></>}</>
+  return <><meter class={of < 0 ? 'budget-bar exhausted' : 'budget-bar'} min={0} max={1} low={0.25} optimum={1} value={Math.max(0, of)} aria-hidden="true" /> {href ? <a class="budget" href={href} title={exact(of)}>{short(of, 'ratio')}</a> : short(of, 'ratio')}{of < 0 && <> <span class="error">exhausted</span></>}</>
 }

@@ -7,7 +7,9 @@ import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { startBackfill } from './backfill'
-import { RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
+import { CoverageNote } from './coverage'
+import { historyText, isComplete } from './coveragetext'
+import { eventCoverage, RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
 import { ownerParams } from './stored'
 
 /** The response of /api/v1/slo/{name}. */
@@ -62,7 +64,7 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
     }
     const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     const start = ({ tenant = '' }: { tenant?: string }): Promise<unknown> =>
-      startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, seconds(draft.window) ?? 0)
+      startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, seconds(draft.window) ?? 0, isNew ? {} : { recompute: true })
     server.change('PUT', path, { ...draft, labels })
       .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
   }
@@ -81,8 +83,8 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
     <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
     <div class="long slo-preview" role="status">{settled === '' ? <p class="note">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
     <p class="long">
-      <button>Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
-      <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> Backfill the last {form.window}{!isNew && ', keeping stored results'}</label>
+      <button class="primary">Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
+      <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> {isNew ? `Backfill the last ${form.window}` : `Recompute the last ${form.window}, replacing stored results`}</label>
       {!isNew && <> <button type="button" onClick={() => void server.change('DELETE', path).then(() => done(), failed)}>Delete SLO</button> <span class="note">Deleting stops its alerts and keeps its recorded series.</span></>}
     </p>
     {error !== '' && <p class="error long" role="alert">{error}</p>}
@@ -94,8 +96,15 @@ function Preview({ draft }: { draft: string }): JSX.Element {
   const polled = usePolled<Objective>('slo_preview', { definition: draft }, 0)
   const o = polled.data
   if (!o) return polled.error === '' ? <p class="note">Computing the error budget…</p> : <PollStatus on={polled} />
+  const events = eventCoverage(o)
+  // SLOProblems already flags the selectors that match nothing, and does so after three days.
+  const matched = o.coverage && { ...o.coverage, selectors: o.coverage.selectors.filter(s => s.history_seconds > 0) }
   return <>
-    <p><SLOState of={o} /> {o.ratio !== null && <>Over the last {o.window}, <b>{successRate(o)}</b> of events were good. Error budget remaining: <b><RemainingBudget of={o.error_budget.left} /></b></>}</p>
+    <p><SLOState of={o} /> {o.ratio !== null && <>
+      Over {historyText(events)}, <b>{successRate(o)}</b> of events were good.
+      Error budget remaining{!isComplete(events) && ` if that continued for ${o.window}`}: <b><RemainingBudget of={o.error_budget.left} /></b>
+    </>}</p>
+    {matched && <CoverageNote of={matched} />}
     {(o.state === 'page' || o.state === 'ticket') && <p class="note warning">Saving this SLO fires an alert with the severity {o.state}.</p>}
     <SLOProblems of={o} />
   </>

@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestPageRecomputesSLO changes the target of a violated SLO on a phone, as an editor with a scope on a cluster.
+//
+//tier:browser
+func TestPageRecomputesSLO(t *testing.T) {
+	t.Parallel()
+	_, alertmanager := startAlertmanager(t)
+	c := startTeams(t, alertmanager)
+	admin := rulerClient{t: t, s: c.nodes[1], token: secret("admin")}
+	editor := rulerClient{t: t, s: c.nodes[2], token: secret("shop")}
+
+	// One hour with 20% errors, four days ago, spends 119% of the budget of 7 days.
+	var samples strings.Builder
+	var good, total int
+	now := time.Now()
+	for age := 8 * 24 * time.Hour; age >= 0; age -= 4 * time.Minute {
+		total += 1000
+		good += 1000
+		if age/time.Hour == 96 {
+			good -= 200
+		}
+		fmt.Fprintf(&samples, "good{namespace=\"shop\"} %d %d\ntotal{namespace=\"shop\"} %d %[2]d\n", good, now.Add(-age).UnixMilli(), total)
+	}
+	admin.send(204, "POST", "/api/v1/import/prometheus", samples.String())
+	editor.send(200, "PUT", "/api/v1/slo/checkout", `{"target":99.9,"window":"7d","good":"good","total":"total"}`)
+	editor.send(202, "POST", "/api/v1/backfills", fmt.Sprintf(`{"slo":"checkout","start":%q}`, now.Add(-100*time.Hour).Format(time.RFC3339)))
+	awaitBackfills := func() {
+		awaitMaintenance(t, "the end of the backfills", func() bool {
+			return !strings.Contains(editor.send(200, "GET", "/api/v1/backfills", ""), `"state":"running"`)
+		})
+	}
+	awaitBackfills()
+
+	p := newSignedOutTab(t)
+	p.resize(390, 800)
+	p.open(behindProxy(t, c.nodes[0]).base + "/alerts?show=objectives")
+	p.signIn("", secret("shop"))
+	p.awaitText("tbody tr td", "exhausted")
+	require.Equal(t, "true", p.read(`String(document.querySelector('.budget-bar').checkVisibility())`), "whether the bar is visible")
+	p.click("tbody th a", "checkout")
+	p.awaitText(".slo-figures", "already")
+	p.awaitText(".slo-incidents", "Budget spent")
+
+	p.click(".detail-head button", "Edit SLO")
+	p.replaceField("[name=target]", "", "99")
+	p.awaitText(".slo-preview", "all of the last 7 days")
+	p.enter("")
+	p.awaitText(".outdated", "another target")
+	require.Equal(t, "Edit SLO", p.read(`document.activeElement.textContent`), "the focus after saving")
+	p.click(".history-actions button", "Recompute history")
+	editor.await("/api/v1/backfills", `"recompute":true`)
+	awaitBackfills()
+	p.awaitText(".backfill", "Recomputation incomplete", "has no samples") // The early 7-day ratios lack history.
+
+	var list struct {
+		Data struct {
+			Objectives []struct {
+				Budget struct{ Left float64 } `json:"error_budget"`
+			}
+		}
+	}
+	require.NoError(t, json.Unmarshal([]byte(editor.send(200, "GET", "/api/v1/slo", "")), &list))
+	shown, err := strconv.ParseFloat(p.read(`document.querySelector('.slo-figures dd').title`), 64)
+	require.NoError(t, err)
+	require.InDelta(t, list.Data.Objectives[0].Budget.Left, shown, 0.001, "the budget on the page")
+	require.InDelta(t, 0.881, shown, 0.005, "the budget for the new target")
+	editor.await("/api/v1/query?query="+url.QueryEscape("round(slo:error_budget_left:ratio offset 2d, 0.1)"), `"0.9"`)
+	require.Equal(t, "true", p.read(`String(document.documentElement.scrollWidth <= innerWidth)`), "whether the page fits the screen")
+	require.Empty(t, p.read(`faults.join()`))
+}

@@ -1,0 +1,53 @@
+import type { JSX } from 'preact'
+import { serverNow } from '../clock'
+import { duration, exact, plural, short, time } from '../format'
+import { PollStatus, usePolled } from '../polled'
+import type { Matrix } from '../result'
+import { stepOf, type Span } from '../span'
+import { burnQuery, incidentsOf, type Incident } from './budget'
+import { amountText } from './coveragetext'
+import { historyOf, seriesOf, windowOf, type Objective } from './slo'
+
+const maxIncidents = 10
+const maxSteps = 3000
+
+/** Lists the periods of an SLO's window in which its budget was spent faster than is sustainable. */
+export function Incidents({ of, go }: { of: Objective, go: (span: Span) => void }): JSX.Element {
+  const range = windowOf(of)
+  const step = stepOf({ range, end: null }, maxSteps)
+  const now = Math.floor(serverNow())
+  const end = Math.ceil(now / step) * step
+  const query = burnQuery(seriesOf('slo:sli_error:ratio_rate5m', of), of.error_budget.total, step)
+  const polled = usePolled<Matrix>('query_range', { query, start: String(end - range + step), end: String(end), step: String(step) }, 60_000)
+  const rates = polled.data?.result[0]?.values ?? []
+  const history = historyOf(of)
+  const recorded = Math.min(rates.length * step, history)
+  const incidents = incidentsOf(rates, step, history)
+  const zoom = ({ from, to }: Incident): void => {
+    go({ range: to - from + 4 * step, end: Math.min(now, to + 2 * step) })
+    scrollTo(0, 0)
+  }
+  return <section class="slo-incidents">
+    <h2>Incidents in the last {of.window}</h2>
+    <PollStatus on={polled} />
+    {polled.data && recorded < 0.9 * history && <p class="warning">
+      {recorded === 0 ? 'No error ratios have been recorded' : `Error ratios have been recorded for at most ${amountText(recorded)}`}, so incidents can be missing. A backfill adds them from stored history.
+    </p>}
+    {recorded > 0 && incidents.length === 0 && <p>The recorded burn rate, averaged over {duration(step)}, has not exceeded 1.</p>}
+    {incidents.length > 0 && <>
+      <table>
+        <thead><tr><th scope="col">Start</th><th scope="col" class="number">Duration</th><th scope="col" class="number">Burn rate</th><th scope="col" class="number">Budget spent</th></tr></thead>
+        <tbody>{incidents.slice(0, maxIncidents).map(i => <tr key={i.from}>
+          <th scope="row"><button class="quiet" title="Show in the graphs" onClick={() => zoom(i)}>{time(i.from)}</button></th>
+          <td>{i.to > now ? 'ongoing' : duration(i.to - i.from)}</td>
+          <td title={exact(i.burnRate)}>{short(i.burnRate)}</td>
+          <td title={exact(i.spent)}>{short(i.spent, 'ratio')}</td>
+        </tr>)}</tbody>
+      </table>
+      <p class="note">
+        {incidents.length > maxIncidents && `${plural(incidents.length - maxIncidents, 'smaller incident')} not shown. `}
+        Times are rounded to {duration(step)}. The budget spent is an estimate that assumes a constant rate of events.
+      </p>
+    </>}
+  </section>
+}
