@@ -86,3 +86,25 @@ func TestUsageByMetricWeighsChunks(t *testing.T) {
 	require.Greater(t, u.Metrics["noisy"].Bytes, 10*u.Metrics["constant"].Bytes)
 	require.InEpsilon(t, f.Stats().BlockBytes[0], u.Metrics["noisy"].Bytes+u.Metrics["constant"].Bytes, 0.01)
 }
+
+// TestUsageWithChurn replaces 100 series every two minutes for an hour, so most series have no recent samples.
+func TestUsageWithChurn(t *testing.T) {
+	const live, scrapes, scrapesPerPod, interval = 100, 240, 8, 15 * time.Second
+	f := newRoomFixture(t)
+	for i := range scrapes {
+		first := i / scrapesPerPod * live
+		_, err := f.Append(t.Context(), pods("m", first, first+live, start.Add(time.Duration(i+1-scrapes)*interval)))
+		require.NoError(t, err)
+	}
+	check := func(where string) {
+		byMetric, err := f.UsageByMetric(t.Context())
+		require.NoError(t, err)
+		require.InEpsilon(t, 576_000, byMetric.Metrics["m"].SamplesPerSecond*86400, 0.02, "samples per day of the metric in %s", where)
+		u, err := f.Usage(t.Context(), [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "job", "api")}})
+		require.NoError(t, err)
+		require.InEpsilon(t, 576_000, u.SamplesPerSecond*86400, 0.02, "samples per day of a selector in %s", where)
+	}
+	check("the head")
+	require.NoError(t, f.Flush(t.Context()))
+	check("a block")
+}

@@ -9,6 +9,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -16,10 +17,11 @@ import (
 const (
 	// usageWindow is the time over which Usage averages the sample rate.
 	usageWindow = 5 * time.Minute
-	// usageSeries is the number of series that Usage reads in the head and in each recent block.
-	usageSeries = 64
-	// metricSeries is the same for each metric of AddUsageByMetric, in every block.
-	metricSeries = 8
+	// rateSeries is the maximum number of series of a set whose samples are counted, in the head and in each
+	// recent block. Short-lived series have very different counts, so a few would not be representative.
+	rateSeries = 256
+	// sizeSeries is the maximum number of series of a metric whose size is measured in each block.
+	sizeSeries = 8
 	// chunkIndexBytes is the approximate size of a chunk's entry in the index of a block.
 	chunkIndexBytes = 16
 )
@@ -27,7 +29,8 @@ const (
 // Usage is what a set of series uses.
 type Usage struct {
 	Series int `json:"series"` // active series
-	// SamplesPerSecond is extrapolated from the timestamps of some of the series in the last five minutes.
+	// SamplesPerSecond is the average of the last five minutes. For a large set, it is extrapolated from some of
+	// the series that have samples in that time.
 	SamplesPerSecond float64 `json:"samplesPerSecond"`
 	// Bytes estimates the size in one replica's blocks.
 	Bytes int64 `json:"bytes"`
@@ -61,7 +64,7 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	u.Series = s.head.countActive(ids[:end])
-	if err := u.addRate(ctx, sel, nil, sampleOf(ids[:end], usageSeries)); err != nil {
+	if err := u.addRate(ctx, sel, nil, sel.recentInHead(ids[:end])); err != nil {
 		return u, err
 	}
 	sel.EndSnapshot()
@@ -69,11 +72,20 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 		if b.r == nil || b.r.Meta().Series == 0 { // quarantined or empty
 			continue
 		}
-		if err := sel.readIndex(ctx, b, func() error { return search(b.r.WithContext(ctx)) }); err != nil {
+		var recent seriesSample
+		err := sel.readIndex(ctx, b, func() (err error) {
+			r := b.r.WithContext(ctx)
+			if err := search(r); err != nil {
+				return err
+			}
+			recent, err = sel.recentInBlock(b, r.RangeFilter(sel.minT, sel.maxT), ids)
+			return err
+		})
+		if err != nil {
 			return u, err
 		}
 		u.Bytes += int64(sel.ownBytes(b) * float64(len(ids)) / float64(b.r.Meta().Series))
-		if err := u.addRate(ctx, sel, b, sampleOf(ids, usageSeries)); err != nil {
+		if err := u.addRate(ctx, sel, b, recent); err != nil {
 			return u, err
 		}
 	}
@@ -88,7 +100,7 @@ func (s *Shard) AddUsageByMetric(ctx context.Context, usage map[string]Usage, no
 		end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 		u := usage[metric]
 		u.Series += s.head.countActive(ids[:end])
-		err := u.addRate(ctx, sel, nil, sampleOf(ids[:end], metricSeries))
+		err := u.addRate(ctx, sel, nil, sel.recentInHead(ids[:end]))
 		usage[metric] = u
 		return cmp.Or(err, ctx.Err())
 	})
@@ -107,8 +119,9 @@ func addBlockUsage(ctx context.Context, sel *Selection, b *liveBlock, usage map[
 	err := sel.readIndex(ctx, b, func() error {
 		r := b.r.WithContext(ctx)
 		scan := r.Scan()
+		filter := r.RangeFilter(sel.minT, sel.maxT)
 		return r.Values(commonmodel.MetricNameLabel, "", nil, func(metric string, ids []uint32) error {
-			sample, bytes := sampleOf(ids, metricSeries), 0
+			sample, bytes := sampleOf(ids, sizeSeries), 0
 			for _, id := range sample.ids {
 				if err := scan.Seek(id); err != nil {
 					return err
@@ -117,7 +130,12 @@ func addBlockUsage(ctx context.Context, sel *Selection, b *liveBlock, usage map[
 					bytes += chunkIndexBytes + scan.Chunks[i].Size()
 				}
 			}
-			samples[metric], weights[metric] = sample, float64(bytes)*sample.weight
+			recent, err := sel.recentInBlock(b, filter, ids)
+			if err != nil {
+				return err
+			}
+			samples[metric] = recent
+			weights[metric] = float64(bytes) * sample.weight
 			total += weights[metric]
 			return context.Cause(ctx)
 		})
@@ -152,8 +170,7 @@ type seriesSample struct {
 	weight float64
 }
 
-// sampleOf returns up to limit evenly spaced series. Each is from the middle of its range, because the
-// oldest series are the most likely to have ended.
+// sampleOf returns up to limit evenly spaced series, each from the middle of the range that it represents.
 func sampleOf(ids []uint32, limit int) (s seriesSample) {
 	n := min(len(ids), limit)
 	for i := range n {
@@ -163,9 +180,40 @@ func sampleOf(ids []uint32, limit int) (s seriesSample) {
 	return s
 }
 
+// recentInHead returns a sample of those series of the head that have samples in the selection's range.
+func (sel *Selection) recentInHead(ids []uint32) seriesSample {
+	var recent []uint32
+	var entries []tableEntry
+	for some := range slices.Chunk(ids, takeBatch) {
+		entries = sel.appendInRange(entries[:0], some)
+		for _, e := range entries {
+			recent = append(recent, e.no)
+		}
+	}
+	return sampleOf(recent, rateSeries)
+}
+
+// recentInBlock is like recentInHead for a block. The filter must be that of the selection's range.
+func (sel *Selection) recentInBlock(b *liveBlock, filter *block.RangeFilter, ids []uint32) (seriesSample, error) {
+	if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi || b.r.Tiered() {
+		return seriesSample{}, nil
+	}
+	var recent []uint32
+	for _, id := range ids {
+		overlaps, err := filter.Overlaps(id)
+		if err != nil {
+			return seriesSample{}, err
+		}
+		if overlaps {
+			recent = append(recent, id)
+		}
+	}
+	return sampleOf(recent, rateSeries), nil
+}
+
 // addRate adds the sample rate of series in a block, or in the head if b is nil.
 func (u *Usage) addRate(ctx context.Context, sel *Selection, b *liveBlock, sample seriesSample) error {
-	if b != nil && (b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi || b.r.Tiered()) {
+	if len(sample.ids) == 0 {
 		return nil
 	}
 	sel.pieces = []found{{}}
