@@ -6,5 +6,20 @@
 // A drop is a replicated record with the key drops/HASH, whose value is an api.Drop in JSON. Every node watches
 // these records and passes them to its write path.
 //
+// # Stale markers
+//
+// Adding or undoing a drop ends series, which would remain in query results next to their successors. The write path
+// cannot mark them: it does not know which of them exist, and a marker for every input would create the series that
+// the drop is meant to prevent. So each change is also a record, drop-changes/HASH, and for one lookback period
+// [Service.MarkStaleSeries] repeatedly searches the stored series:
+//
+//   - A series of a dropped metric ends at the time of the drop.
+//   - A series with a dropped label ends one millisecond before the next sample of the series without it.
+//   - After an undo, a series without the label ends in the same way, unless both series are being written.
+//
+// A marker is always later than the last sample of its series, so it replaces none. One millisecond before a sample is
+// also not a timestamp that the same sender is about to write through another node. Searches keep no state, so any
+// number of nodes can run them, and a series that a lagging node continues is marked again.
+//
 // A Service is safe for concurrent use. Close waits for its goroutines.
 package waste

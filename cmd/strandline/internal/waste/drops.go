@@ -158,7 +158,8 @@ func (s *Service) AddDrop(ctx context.Context, d api.Drop) error {
 		return fmt.Errorf("nothing was dropped: %w", err)
 	}
 	value, _ := json.Marshal(d) // strings and the current time cannot fail
-	err := s.o.Storage.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: dropKey(d)}}, Changes: []model.Change{{Key: dropKey(d), Value: value}}})
+	changes := []model.Change{{Key: dropKey(d), Value: value}, s.changeRecord(d, false)}
+	err := s.o.Storage.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: dropKey(d)}}, Changes: changes})
 	if errors.Is(err, model.ErrConflict) { // The drop exists.
 		err = nil
 	}
@@ -176,7 +177,7 @@ func (s *Service) RemoveDrop(ctx context.Context, d api.Drop) error {
 	if err == nil {
 		return &query.Error{Kind: query.NotFound, Err: errors.New("there is no such drop; see /api/v1/status/drops")}
 	} else if errors.Is(err, model.ErrConflict) {
-		err = s.o.Storage.ChangeRecords(ctx, &model.RecordChange{Changes: remove})
+		err = s.o.Storage.ChangeRecords(ctx, &model.RecordChange{Changes: append(remove, s.changeRecord(d, true))})
 	}
 	return s.changed(ctx, "removed a drop", d, err)
 }

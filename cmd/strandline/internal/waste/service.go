@@ -8,7 +8,9 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -34,10 +36,14 @@ type Options struct {
 	File    string // in which the usage is saved
 	Logger  *slog.Logger
 	Drops   *DropWatcher
+	// Reader and Appender access all shards, without HA deduplication, relabeling or drops.
+	Reader   model.Reader
+	Appender ingest.Appender
 
 	Dashboards    func(fn func(team, id string, text []byte)) error // see dashboards.Service.Each
 	Subscriptions func(fn func(team, id, name, expr string))        // see alerts.Service.EachQuery
 	Rules         func() []rules.GroupSpec
+	RuleAccess    func(*rules.Origin) (*auth.Access, error) // see rules.Catalog.AccessOf
 }
 
 // Service implements api.Waste.
