@@ -21,6 +21,8 @@ type (
 	Cost = wasteapi.Cost
 	// Reference is a dashboard, rule or alert subscription.
 	Reference = wasteapi.Reference
+	// ReferenceQuery is a query of a Reference.
+	ReferenceQuery = wasteapi.ReferenceQuery
 	// Drop removes a metric or a label from new samples on every node.
 	Drop = wasteapi.Drop
 	// DropTarget is a Metric, a Label of that metric, or a Label of all metrics.

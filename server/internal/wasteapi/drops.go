@@ -116,6 +116,8 @@ type dropPreview struct {
 	// References read any of these metrics.
 	References []dropReference `json:"references"`
 	Label      *labelPreview   `json:"label,omitempty"` // only for a label
+	// Checks compare the results of the queries of References with and without the drop. Changes are first.
+	Checks []dropCheck `json:"checks"`
 	// RaisesFeatureLevel is set for the first drop, which prevents a rollback to a release without drops.
 	RaisesFeatureLevel bool `json:"raisesFeatureLevel"`
 }
@@ -157,7 +159,9 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	names = slices.DeleteFunc(slices.Clone(names), d.Exempts)
 	p := &dropPreview{Metrics: len(names), References: []dropReference{}, RaisesFeatureLevel: raisesLevel}
 	costs, warnings, err := h.costsOf(ctx, names, time.Time{}, func(r *Reference) {
-		p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})
+		if len(names) > 0 { // A dashboard that offers all metrics is found even without any.
+			p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -167,9 +171,12 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	for _, m := range costs.Metrics {
 		p.LastRead = laterUTC(p.LastRead, m.last)
 	}
+	existing := h.drops()
+	delete(existing, d.DropTarget)
+	if p.Checks, err = h.checkDrop(ctx, d, existing, names, p.References); err != nil {
+		return nil, err
+	}
 	if d.Label != "" {
-		existing := h.drops()
-		delete(existing, d.DropTarget)
 		p.Label = &labelPreview{Example: []string{}}
 		for some := range slices.Chunk(names, previewBatch) {
 			if err := h.previewLabel(ctx, p.Label, d, existing, some); err != nil {

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/internal/routing"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Cost is what a metric costs in the whole cluster.
@@ -19,17 +16,6 @@ type Cost struct {
 	Series        int   `json:"series"` // active series
 	SamplesPerDay int64 `json:"estimatedSamplesPerDay"`
 	Bytes         int64 `json:"estimatedBytes"` // in the blocks of one replica
-}
-
-// Reference is a dashboard, rule or alert subscription.
-type Reference struct {
-	Kind string `json:"kind"` // dashboard, rule or subscription
-	Name string `json:"name"`
-	ID   string `json:"id,omitempty"` // of a dashboard or subscription, or the group of a rule
-	Team string `json:"team,omitempty"`
-
-	Reads []query.UsageKey `json:"-"`
-	Words []string         `json:"-"` // that may be label names; sorted
 }
 
 // unusedAfter is the default time without reads after which a metric is unused.
@@ -42,15 +28,19 @@ type metricCost struct {
 	Cost
 	UsedByDashboards int `json:"usedByDashboards"`
 	UsedByRules      int `json:"usedByRules"` // including alert subscriptions
-	// Use is "used", "unused", or "unknown" if no use was found but information is missing.
+	// Use is "used" or "unused". Instead of "unused", it is "unknown" if information is missing, and "selectable" if
+	// a dashboard variable offers all metrics.
 	Use string `json:"use"`
 }
 
 type metricCostList struct {
-	Since        time.Time    `json:"since"` // an unused metric has not been read since
-	MissingNodes []string     `json:"missingNodes"`
-	Total        Cost         `json:"total"`  // of all metrics
-	Unused       Cost         `json:"unused"` // of all unused metrics
+	Since        time.Time `json:"since"` // an unused metric has not been read since
+	MissingNodes []string  `json:"missingNodes"`
+	Total        Cost      `json:"total"`      // of all metrics
+	Unused       Cost      `json:"unused"`     // of all unused metrics
+	Selectable   Cost      `json:"selectable"` // of all selectable metrics
+	// SelectableIn are the dashboards with a variable that offers all metrics.
+	SelectableIn []Reference  `json:"selectableIn"`
 	Metrics      []metricCost `json:"metrics"`
 }
 
@@ -72,8 +62,9 @@ func (h *Handlers) metricCosts(ctx context.Context, params routing.Params) (any,
 	}
 	limit, limitErr := params.Limit()
 	onlyUnused, unusedErr := params.Bool("unused")
+	withSelectable, selectableErr := params.Bool("selectable")
 	since, sinceErr := params.Time("since", h.o.Clock.Now().Add(-unusedAfter))
-	if err := cmp.Or(limitErr, unusedErr, sinceErr); err != nil {
+	if err := cmp.Or(limitErr, unusedErr, selectableErr, sinceErr); err != nil {
 		return nil, err
 	}
 	names, err := h.metricNames(ctx, nil)
@@ -89,7 +80,8 @@ func (h *Handlers) metricCosts(ctx context.Context, params routing.Params) (any,
 	words = slices.Compact(words)
 	list.Metrics = slices.DeleteFunc(list.Metrics, func(m metricCost) bool {
 		name := strings.ToLower(m.Metric)
-		return onlyUnused && m.Use != "unused" || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(name, w) })
+		unused := m.Use == "unused" || withSelectable && m.Use == "selectable"
+		return onlyUnused && !unused || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(name, w) })
 	})
 	slices.SortStableFunc(list.Metrics, func(x, y metricCost) int { return cmp.Compare(cost(y.Cost), cost(x.Cost)) })
 	if limit > 0 && len(list.Metrics) > limit {
@@ -109,9 +101,13 @@ func (h *Handlers) costsOf(ctx context.Context, names []string, since time.Time,
 	if err != nil {
 		return nil, nil, err
 	}
-	list := &metricCostList{Since: laterUTC(since, usage.Since), MissingNodes: usage.MissingNodes, Metrics: make([]metricCost, len(names))}
+	list := &metricCostList{Since: laterUTC(since, usage.Since), MissingNodes: usage.MissingNodes, SelectableIn: []Reference{},
+		Metrics: make([]metricCost, len(names))}
 	more, err := h.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) {
 		found(r)
+		if r.AnyMetric {
+			list.SelectableIn = append(list.SelectableIn, *r)
+		}
 		for i := range metrics {
 			if r.Kind == "dashboard" {
 				list.Metrics[i].UsedByDashboards++
@@ -136,50 +132,13 @@ func (h *Handlers) costsOf(ctx context.Context, names []string, since time.Time,
 			m.Use = "used"
 		case incomplete:
 			m.Use = "unknown"
+		case len(list.SelectableIn) > 0:
+			m.Use = "selectable"
+			list.Selectable.add(m.Cost)
 		default:
 			m.Use = "unused"
 			list.Unused.add(m.Cost)
 		}
 	}
 	return list, append(warnings, costWarnings...), nil
-}
-
-// eachReference calls fn for each dashboard and rule that reads any of the metrics, with their indexes in names.
-func (h *Handlers) eachReference(ctx context.Context, names []string, fn func(*Reference, map[int]bool)) (warnings []string, _ error) {
-	references, warnings := h.o.Source.References(ctx)
-	matches, skipped := map[string][]bool{}, false // by selector and index
-	for k := range references {
-		metrics := map[int]bool{}
-		for _, key := range references[k].Reads {
-			if key.Selector == "" {
-				if i, ok := slices.BinarySearch(names, key.Metric); ok {
-					metrics[i] = true
-				}
-				continue
-			}
-			if matches[key.Selector] == nil && len(matches) < maxUsageSelectors {
-				if err := budget.Of(ctx).Reserve(int64(len(names))); err != nil {
-					return nil, err
-				}
-				matched := make([]bool, len(names))
-				if err := h.eachMatch(ctx, names, key.Selector, func(i int) { matched[i] = true }); err != nil {
-					return nil, err
-				}
-				matches[key.Selector] = matched
-			}
-			skipped = skipped || matches[key.Selector] == nil
-			for i, matched := range matches[key.Selector] {
-				if matched {
-					metrics[i] = true
-				}
-			}
-		}
-		if len(metrics) > 0 {
-			fn(&references[k], metrics)
-		}
-	}
-	if skipped {
-		warnings = append(warnings, fmt.Sprintf("dashboards and rules have more than %d different selectors without a metric name; the others were not checked", maxUsageSelectors))
-	}
-	return warnings, context.Cause(ctx)
 }

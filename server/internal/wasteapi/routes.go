@@ -43,7 +43,7 @@ func (h *Handlers) statusRoutes() []routing.Route {
 			Methods: []string{"GET"}, Path: "/api/v1/status/metric_costs",
 			Summary: "Rank metrics by cost, with their use by queries, dashboards and rules",
 			Role:    auth.Read,
-			Params:  "cost unused since filter limit", Strict: true,
+			Params:  "cost unused selectable since filter limit", Strict: true,
 			Response: metricCostList{},
 			Data:     h.metricCosts, ReadsData: true,
 		},
@@ -78,7 +78,7 @@ func (h *Handlers) adminRoutes() []routing.Route {
 		},
 		{
 			Methods: []string{"GET"}, Path: "/api/v1/admin/drops/dry_run",
-			Summary: "Preview a drop: its effect, the dashboards and rules that use it, and colliding series",
+			Summary: "Preview a drop: its effect, the rules and panels whose results change, and colliding series",
 			Role:    auth.Admin, Group: "admin",
 			Params: "metric label", Strict: true,
 			Response: dropPreview{},

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -52,36 +53,53 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	current := map[[sha256.Size]byte]api.Reference{}
-	add := func(kind, team, id, text string, parse func() (name string, reads keySet)) {
+	add := func(kind, team, id, text string, within *scope.Scope, parse func() api.Reference) {
 		hash := sha256.Sum256([]byte(text))
 		r, ok := c.byText[hash]
 		if !ok && ctx.Err() != nil {
 			return
 		} else if !ok {
-			name, reads := parse()
-			r = api.Reference{Name: name, Reads: slices.Collect(maps.Keys(reads)), Words: api.Words(text)}
+			r = parse()
+			r.Words = api.Words(text)
 		}
 		current[hash] = r
 		r.Kind, r.Team, r.ID = kind, team, id
+		r.Scope = within
 		list = append(list, r)
 	}
 	err := s.o.Dashboards(func(team, id string, text []byte) {
-		add("dashboard", team, id, string(text), func() (string, keySet) { return dashboardReads(p, id, text) })
+		add("dashboard", team, id, string(text), nil, func() api.Reference { return dashboardReference(p, id, text) })
 	})
 	if err != nil {
 		warnings = append(warnings, fmt.Sprintf("some dashboards could not be checked for the metrics that they use: %v", err))
 	}
 	for _, g := range s.o.Rules() {
 		team := cmp.Or(g.Origin, &rules.Origin{}).Team
+		var within *scope.Scope
+		if access, err := s.o.RuleAccess(g.Origin); err == nil { // A suspended rule still counts as use.
+			within = access.Reads
+		}
 		for _, r := range g.Rules {
-			add("rule", team, g.Name, fmt.Sprintln(r.Name, r.Query, r.Labels, r.Annotations), func() (string, keySet) { return r.Name, ruleReads(p, &r) })
+			text := fmt.Sprintln(r.Name, r.Alerting, r.Query, r.Labels, r.Annotations)
+			add("rule", team, g.Name, text, within, func() api.Reference { return ruleReference(p, &r) })
 		}
 	}
 	s.o.Subscriptions(func(team, id, name, expr string) {
-		add("subscription", team, id, fmt.Sprintln(name, expr), func() (string, keySet) { return name, keySet{}.add(p, expr) })
+		add("subscription", team, id, fmt.Sprintln(name, expr), nil, func() api.Reference {
+			q := referenceQuery(p, "", expr)
+			return api.Reference{Name: name, Reads: q.Reads, Queries: []api.ReferenceQuery{q}}
+		})
 	})
 	c.byText = current
 	return list, warnings
+}
+
+func ruleReference(p parser.Parser, r *rules.Spec) api.Reference {
+	ref := api.Reference{Name: r.Name, Reads: ruleReads(p, r).keys(), Queries: []api.ReferenceQuery{referenceQuery(p, "", r.Query)}}
+	if !r.Alerting {
+		ref.Records = r.Name
+	}
+	return ref
 }
 
 // ruleReads returns what the expression of a rule reads, and what its templates may query once it fires.
@@ -97,13 +115,19 @@ func ruleReads(p parser.Parser, r *rules.Spec) keySet {
 	return reads
 }
 
-// dashboardReads returns the title of a dashboard, and what its panels, variables and annotations read.
-func dashboardReads(p parser.Parser, id string, text []byte) (title string, reads keySet) {
-	reads = keySet{}
+func dashboardReference(p parser.Parser, id string, text []byte) api.Reference {
 	d, err := dashboards.Parse(id, text)
 	if err != nil {
-		return id, reads.addWords(string(text))
+		return api.Reference{Name: id, Reads: keySet{}.addWords(string(text)).keys()}
 	}
+	reads := dashboardReads(p, d)
+	anyMetric := reads.addOffered(p, d)
+	return api.Reference{Name: d.Title, Reads: reads.keys(), AnyMetric: anyMetric, Queries: dashboardQueries(p, d)}
+}
+
+// dashboardReads returns what the panels, variables and annotations of a dashboard read.
+func dashboardReads(p parser.Parser, d *dashboards.Dashboard) keySet {
+	reads := keySet{}
 	var exprs []string
 	variants := 1
 	for _, v := range d.Variables {
@@ -141,10 +165,12 @@ func dashboardReads(p parser.Parser, id string, text []byte) (title string, read
 			}
 		}
 	}
-	return d.Title, reads
+	return reads
 }
 
 type keySet map[query.UsageKey]bool
+
+func (set keySet) keys() []query.UsageKey { return slices.Collect(maps.Keys(set)) }
 
 // add adds the selectors of an expression, and returns the set.
 func (set keySet) add(p parser.Parser, text string) keySet {
@@ -189,7 +215,7 @@ func (set keySet) addWords(text string) keySet {
 }
 
 // withoutVariables makes anyValue in a metric name match anything, and removes the other matchers that contain
-// it. It returns nil if a variable is the whole name, because such a panel uses no particular metric.
+// it. It returns nil if a variable is the whole name, because addOffered handles the values of that variable.
 func withoutVariables(ms []*labels.Matcher) (out []*labels.Matcher) {
 	for _, m := range ms {
 		positive := m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp

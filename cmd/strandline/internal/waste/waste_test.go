@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -82,7 +81,7 @@ func FuzzUsageFile(f *testing.F) {
 }
 
 func TestDashboardReads(t *testing.T) {
-	title, reads := dashboardReads(parser.NewParser(parser.Options{}), "id", []byte(`title: Shop
+	r := dashboardReference(parser.NewParser(parser.Options{}), "id", []byte(`title: Shop
 variables:
 - {name: job, label: job, match: build_info}
 - {name: metric, label: __name__}
@@ -99,9 +98,9 @@ rows:
     - {expr: '{__name__=~"go_.*", job="$job"} or {team="a", job="$job"}'}
     - {expr: '{"not.finished"'}
 `))
-	require.Equal(t, "Shop", title)
+	require.Equal(t, "Shop", r.Name)
 	var got []string
-	for key := range maps.Keys(reads) {
+	for _, key := range r.Reads {
 		got = append(got, key.Metric+key.Selector)
 	}
 	slices.Sort(got)
@@ -110,7 +109,7 @@ rows:
 }
 
 func TestDashboardReadsWithArbitraryVariables(t *testing.T) {
-	_, reads := dashboardReads(parser.NewParser(parser.Options{}), "id", []byte(`title: Vault
+	r := dashboardReference(parser.NewParser(parser.Options{}), "id", []byte(`title: Vault
 variables:
 - {name: x, label: x}
 - {name: matchers, textbox: 'a="b"'}
@@ -123,9 +122,53 @@ rows:
     - {expr: 'sum({__name__=~"go_.*", $matchers}) by (job $x)'}
     - {expr: 'rate($metric[5m])'}
 `))
-	require.True(t, reads[query.UsageKey{Metric: "last"}])
-	maps.DeleteFunc(reads, func(key query.UsageKey, _ bool) bool { return key.Selector == "" })
-	require.Equal(t, keySet{{Selector: `{__name__=~"route_.*_count"}`}: true, {Selector: `{__name__=~"go_.*"}`}: true}, reads)
+	require.Contains(t, r.Reads, query.UsageKey{Metric: "last"})
+	selectors := slices.DeleteFunc(r.Reads, func(key query.UsageKey) bool { return key.Selector == "" })
+	require.ElementsMatch(t, []query.UsageKey{{Selector: `{__name__=~"route_.*_count"}`}, {Selector: `{__name__=~"go_.*"}`}}, selectors)
+}
+
+func TestVariablesThatOfferMetrics(t *testing.T) {
+	for variable, want := range map[string]string{ // "": all metrics
+		`label: __name__`:                                         "",
+		`label: __name__, regex: '.+'`:                            "",
+		`label: __name__, match: '{job="$job"}'`:                  "",
+		`label: __name__, match: '{job="api"}'`:                   `{job="api"}`,
+		`label: __name__, regex: '^queue_'`:                       `{__name__=~".*(?:^queue_).*"}`,
+		`label: __name__, grafanaRegex: '/QUEUE/i'`:               `{__name__=~"(?i).*(?:QUEUE).*"}`,
+		`label: __name__, grafanaRegex: '${job}_total'`:           `{__name__=~".*_total"}`,
+		`label: __name__, query: 'count by (__name__) ({a="b"})'`: `{a="b"}`,
+	} {
+		r := dashboardReference(parser.NewParser(parser.Options{}), "id", []byte(`title: Explorer
+variables:
+- {name: job, label: job}
+- {name: metric, `+variable+`}
+rows: [{panels: [{type: graph, queries: [{expr: 'rate($metric[5m])'}]}]}]
+`))
+		require.Equal(t, "Explorer", r.Name, variable)
+		require.Equal(t, want == "", r.AnyMetric, variable)
+		if want == "" {
+			require.Empty(t, r.Reads, variable)
+		} else {
+			require.Equal(t, []query.UsageKey{{Selector: want}}, r.Reads, variable)
+		}
+	}
+}
+
+func TestDashboardQueries(t *testing.T) {
+	r := dashboardReference(parser.NewParser(parser.Options{}), "id", []byte(`title: Shop
+variables:
+- {name: pod, label: pod, match: info}
+- {name: way, values: [sent, received], default: [received]}
+rows:
+- panels:
+  - {type: graph, title: Rate, queries: [{expr: 'rate(${way}_total{pod=~"$pod"}[$__rate_interval])'}]}
+  - {type: graph, title: Queue, queries: [{expr: 'queue_${pod}_length'}]}
+`))
+	got := map[string]string{}
+	for _, q := range r.Queries {
+		got[q.Part] = q.Expr
+	}
+	require.Equal(t, map[string]string{"panel Rate": `rate(received_total{pod!=""}[5m])`, "panel Queue": "", "variable pod": "group by (\"pod\") (info\n)"}, got)
 }
 
 func TestSumCostsChecksShards(t *testing.T) {

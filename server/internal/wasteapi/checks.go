@@ -1,0 +1,137 @@
+package wasteapi
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// maxCheckTime is the time after which the preview of a drop starts no further comparison.
+const maxCheckTime = 15 * time.Second
+
+// dropCheck is the effect of a drop on one query of a dashboard, rule or alert subscription.
+type dropCheck struct {
+	Reference
+	Part  string `json:"part,omitempty"`  // of a dashboard, such as "panel Disk usage"
+	Query string `json:"query,omitempty"` // with values in place of variables
+	comparison
+}
+
+// checkDrop compares the queries of the references that read any of the metrics, with and without d.
+func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Drops, names []string, references []dropReference) ([]dropCheck, error) {
+	checks, err := h.listChecks(ctx, names, references)
+	if err != nil {
+		return nil, err
+	}
+	start := h.o.Clock.Now()
+	c, err := newComparer(h.o.Reader, h.o.Query.Options(), existing, d.DropTarget, start)
+	if err != nil {
+		return nil, err
+	}
+	maxTime := min(maxCheckTime, h.o.Query.Options().Timeout/2)
+	compared := map[[2]string]comparison{} // by scope and query
+	for i := range checks {
+		check := &checks[i]
+		if check.Outcome != "" {
+			continue
+		}
+		key := [2]string{check.Scope.String(), check.Query}
+		if known, ok := compared[key]; ok {
+			check.comparison = known
+		} else if h.o.Clock.Now().Sub(start) > maxTime {
+			check.comparison = unchecked("the preview reached its time limit")
+		} else {
+			check.comparison = c.compare(scope.With(ctx, check.Scope), check.Query)
+			compared[key] = check.comparison
+		}
+		if err := context.Cause(ctx); err != nil {
+			return nil, err
+		}
+		if budget.Of(ctx).NeedsRestart() { // The server repeats the request once there is memory.
+			return nil, fmt.Errorf("%w: other reads need the memory", model.ErrOverloaded)
+		}
+	}
+	indirect, err := h.indirectChecks(ctx, checks)
+	if err != nil {
+		return nil, err
+	}
+	checks = append(checks, indirect...)
+	order := []string{outcomeFails, outcomeEmpty, outcomeSeries, outcomeValues, outcomeLabels, outcomeIndirect, outcomeUnchecked, outcomeUnchanged}
+	slices.SortStableFunc(checks, func(a, b dropCheck) int { return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome) })
+	return checks, nil
+}
+
+// listChecks returns the queries that read any of the metrics, with an outcome for those that cannot be evaluated.
+// Dashboards are last, so that the time limit affects them instead of alerts.
+func (h *Handlers) listChecks(ctx context.Context, names []string, references []dropReference) ([]dropCheck, error) {
+	finder := h.newMetricFinder(names)
+	rules := []dropCheck{}
+	var dashboards []dropCheck
+	for _, r := range references {
+		var checks []dropCheck
+		for _, q := range r.Queries {
+			metrics, err := finder.find(ctx, q.Reads)
+			if err != nil {
+				return nil, err
+			}
+			if len(metrics) == 0 {
+				continue
+			}
+			check := dropCheck{Reference: r.Reference, Part: q.Part, Query: q.Expr}
+			if q.Expr == "" {
+				check.comparison = unchecked("the query is invalid, or has a variable outside of a label matcher")
+			}
+			checks = append(checks, check)
+		}
+		if len(checks) == 0 {
+			checks = append(checks, dropCheck{Reference: r.Reference, comparison: unchecked("only a template or another value of a variable reads the metric")})
+		}
+		if r.Kind == "dashboard" {
+			dashboards = append(dashboards, checks...)
+		} else {
+			rules = append(rules, checks...)
+		}
+	}
+	return append(rules, dashboards...), nil
+}
+
+// indirectChecks returns the dashboards and rules that depend on a recording rule whose results change, directly or
+// through other recording rules. They cannot be compared, because they read the stored results.
+func (h *Handlers) indirectChecks(ctx context.Context, direct []dropCheck) (checks []dropCheck, _ error) {
+	changed := map[string]bool{}
+	for _, c := range direct {
+		if c.Records != "" && c.Outcome != outcomeUnchanged && c.Outcome != outcomeUnchecked {
+			changed[c.Records] = true
+		}
+	}
+	listed := map[[4]string]bool{}
+	for names := slices.Sorted(maps.Keys(changed)); len(names) > 0; {
+		var next []string
+		_, err := h.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) { // The preview already has its warnings.
+			key := [4]string{r.Kind, r.Team, r.ID, r.Name}
+			if len(metrics) == 0 || listed[key] {
+				return
+			}
+			listed[key] = true
+			metric := names[slices.Min(slices.Collect(maps.Keys(metrics)))]
+			checks = append(checks, dropCheck{Reference: *r, comparison: comparison{Outcome: outcomeIndirect, Reason: metric}})
+			if r.Records != "" && !changed[r.Records] {
+				changed[r.Records] = true
+				next = append(next, r.Records)
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		slices.Sort(next)
+		names = next
+	}
+	return checks, nil
+}

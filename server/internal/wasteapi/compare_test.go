@@ -1,0 +1,69 @@
+package wasteapi
+
+import (
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestCompareWithDrop(t *testing.T) {
+	now := time.Unix(1000, 0)
+	b := &model.Batch{}
+	for series, v := range map[string]float64{
+		`avail{host="a",fstype="ext4"}`: 2, `size{host="a",fstype="ext4"}`: 100,
+		`avail{host="b",fstype="xfs"}`: 50, `size{host="b",fstype="xfs"}`: 100,
+		`orders{shop="x",id="1"}`: 1, `orders{shop="x",id="2"}`: 2,
+	} {
+		ls, err := parser.NewParser(parser.Options{}).ParseMetric(series)
+		require.NoError(t, err)
+		b.Add(ls, now.Add(-time.Second), v)
+	}
+	store := querytest.New()
+	_, err := store.Append(t.Context(), b)
+	require.NoError(t, err)
+	compare := func(existing relabeler.Drops, drop DropTarget, expr string) comparison {
+		c, err := newComparer(store, query.Options{}, existing, drop, now)
+		require.NoError(t, err)
+		return c.compare(t.Context(), expr)
+	}
+
+	fstype := DropTarget{Metric: "avail", Label: "fstype"}
+	require.Equal(t, comparison{Outcome: outcomeEmpty, SeriesBefore: 1, Example: &changeExample{Series: `{fstype="ext4", host="a"}`, Before: "0.02"}},
+		compare(nil, fstype, `avail / size < 0.1`), "an alert that is firing")
+	require.Equal(t, outcomeSeries, compare(relabeler.Drops{fstype: true}, DropTarget{Metric: "size", Label: "fstype"}, `avail / size`).Outcome,
+		"a second drop repairs the join")
+
+	for _, c := range []struct {
+		drop                    DropTarget
+		expr, outcome, compared string
+	}{
+		{fstype, `avail / size < 0.001`, outcomeEmpty, `avail / size`},
+		{fstype, `avail > size`, outcomeEmpty, `avail > bool size`},
+		{fstype, `avail > 99 and size > 999`, outcomeEmpty, `avail and size`},
+		{fstype, `avail / size > 9 unless on (host) size`, outcomeEmpty, `avail / size`},
+		{fstype, `avail{fstype="xfs"}`, outcomeEmpty, ""},
+		{fstype, `count(avail{fstype!="xfs"})`, outcomeValues, ""},
+		{fstype, `sum by (fstype) (avail)`, outcomeSeries, ""},
+		{fstype, `avail`, outcomeLabels, ""},
+		{fstype, `sum by (host) (avail)`, outcomeUnchanged, ""},
+		{fstype, `sum(avail) > 99`, outcomeUnchanged, `sum(avail)`},
+		{fstype, `avail{host="none"}`, outcomeUnchecked, ""},
+		{fstype, `avail[5m]`, outcomeUnchecked, ""},
+		{DropTarget{Label: "fstype"}, `avail / size < 0.1`, outcomeLabels, ""},
+		{DropTarget{Label: "fstype"}, `avail / on (fstype) size`, outcomeFails, ""},
+		{DropTarget{Label: "id"}, `sum(orders)`, outcomeValues, ""},
+		{DropTarget{Metric: "size"}, `absent(size)`, outcomeSeries, ""},
+	} {
+		got := compare(nil, c.drop, c.expr)
+		require.Equal(t, c.outcome, got.Outcome, "the outcome of %s with the drop %v: %+v", c.expr, c.drop, got)
+		require.Equal(t, c.compared, got.Compared, "the compared variant of %s", c.expr)
+	}
+	require.Zero(t, store.Open(), "open selections")
+}
