@@ -14,6 +14,7 @@ import { Metric } from './metric'
 import { Preview } from './preview'
 import type { Found } from './queries'
 import './style.css'
+import './costs.css'
 
 /** The metadata of all metrics, by name. */
 type Helps = Record<string, { type: string, help: string }[]>
@@ -33,7 +34,7 @@ export function Browse(): JSX.Element {
   useEffect(() => {
     document.title = `${cardinality ? 'Cardinality' : costs ? 'Cost and use' : metric || 'Metrics'} – Strandline`
   }, [metric, cardinality, costs])
-  return <Page {...cardinality && { span, go: (s: Span) => go(spanLink(p, s)) }}>
+  return <Page {...(cardinality || costs) && { span, go: (s: Span) => go(spanLink(p, s)) }}>
     <div class="tools">
       <Search typed={typed} hint={cardinality ? 'Filter metrics, labels or values' : costs ? 'Filter metrics' : 'Search metrics by name or help text'} search={q => go(browseLink(p, { q, metric: '' }), 'typing')} />
       <span class="tabs" role="group" aria-label="View">
@@ -43,8 +44,9 @@ export function Browse(): JSX.Element {
       </span>
     </div>
     {(costs || cardinality) && !scoped && <><DropPreview params={p} dropped={drops.again} /><DropList drops={drops} /></>}
+    {show === 'cost' && scoped && <p class="note">Costs and drops cover the series of all teams, so they require an account without a scope.</p>}
     {cardinality ? <Cardinality params={p} span={span} drops={drops.data ?? []} />
-      : costs ? <Costs params={p} drops={drops.data ?? []} />
+      : costs ? <Costs params={p} span={span} drops={drops.data ?? []} />
       : metric !== '' ? <Metric key={metric} name={metric} /> : <Results typed={typed} at={p} />}
   </Page>
 }

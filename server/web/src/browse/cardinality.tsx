@@ -132,7 +132,7 @@ function Change({ count }: { count: Count }): JSX.Element {
 }
 
 /** Graphs series counts. Zooming changes the time range that the table compares. */
-function SeriesCount({ query, span, params }: { query: string, span: Span, params: URLSearchParams }): JSX.Element {
+export function SeriesCount({ query, span, params }: { query: string, span: Span, params: URLSearchParams }): JSX.Element {
   const session = useSession()
   const [, redraw] = useState(0)
   const [picked, choose] = useState('')

@@ -7,13 +7,14 @@ import { Since } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession, type Session } from '../session'
+import { CheckList, ReferenceLink } from './checklist'
+import { breaks, type Check, type Reference } from './checks'
 import { browseLink } from './link'
 
 /** A metric, a label of that metric, or a label of all metrics. An empty name is the same as none. */
 interface Target { metric?: string, label?: string }
 export interface Drop extends Target { created: string, by?: string, suspended?: string }
 export interface Cost { series: number, estimatedSamplesPerDay: number, estimatedBytes: number }
-interface Reference { kind: 'dashboard' | 'rule' | 'subscription', name: string, id?: string, team?: string, usesLabel: boolean }
 
 /** The response of admin/drops/dry_run. */
 interface Effect {
@@ -21,7 +22,8 @@ interface Effect {
   cost: Cost
   lastRead?: string
   since: string
-  references: Reference[]
+  references: (Reference & { usesLabel: boolean })[]
+  checks: Check[]
   raisesFeatureLevel: boolean
   label?: { series: number, colliding: number, mergedInto: number, example: string[] }
 }
@@ -29,7 +31,7 @@ interface Effect {
 /** The change of URL parameters that closes the preview. */
 export const noPreview = { drop_metric: '', drop_label: '' }
 
-export const costText = (c: Cost): string =>
+const costText = (c: Cost): string =>
   `${plural(c.series, 'active series', 'active series')}, ${plural(c.estimatedSamplesPerDay, 'sample')} per day, ${short(c.estimatedBytes, 'bytes')} on disk`
 
 const paramsOf = ({ metric, label }: Target): Record<string, string> => ({ ...metric ? { metric } : {}, ...label ? { label } : {} })
@@ -93,11 +95,11 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
   return <section ref={section} class="drop-preview" tabIndex={-1} aria-label="Preview of the drop" onKeyDown={e => e.key === 'Escape' && close()}>
     <h2>Drop {describe(target)}</h2>
     <PollStatus on={polled} />
-    {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Checking the effect…</p>}
+    {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Evaluating rules and dashboards with and without the drop…</p>}
     {params.getAll('filter').some(f => !f.startsWith('__name__=')) && <p class="warning">The drop is not limited to the label values that you have selected in this view.</p>}
     {error}
     <div class="tools">
-      <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}</button>
+      <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}{effect?.checks.some(breaks) && ' anyway'}</button>
       <button onClick={close}>Cancel</button>
       {target.label && target.metric && <a href={base + browseLink(params, { drop_metric: '' })}>Preview for all metrics</a>}
     </div>
@@ -106,19 +108,20 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
 
 function Consequences({ effect, complete }: { effect: Effect, complete: boolean }): JSX.Element {
   const { label, references, lastRead } = effect
-  const [direct, others] = [references.filter(r => !label || r.usesLabel), references.filter(r => label && !r.usesLabel)]
+  const naming = references.filter(r => r.usesLabel)
   const series = (n: number): string => plural(n, 'series', 'series')
   const metrics = effect.metrics === 1 ? 'this metric' : 'these metrics'
   return <>
     {effect.metrics === 0 ? <p class="warning">No stored series match. Check the name.</p>
       : label ? <p>Every node will remove the label from new samples of {plural(effect.metrics, 'metric')}. In the last 2 hours, {series(label.series)} had it.</p>
       : <p>Every node will discard new samples of this metric, which has {costText(effect.cost)}.</p>}
+    {effect.checks.length > 0 && <CheckList checks={effect.checks} />}
     {label && (label.series === 0 ? <p class="warning">Collisions cannot be checked without recent series.</p> : label.colliding === 0 ? <p>No series would collide.</p> : <p class="warning collisions">
       {series(label.colliding)} would collide and become {series(label.mergedInto)}. Their samples are not added up: if they exist at the same time, they overwrite each other or alternate, which makes rates wrong.
       {' '}For example, <code>{label.example[0]}</code> and <code>{label.example[1]}</code>.
     </p>)}
-    {direct.length > 0 ? <p class="warning references">It is used by <References list={direct} />.</p> : complete && <p>No dashboard or rule uses it.</p>}
-    {others.length > 0 && <p class="note">These read {metrics} without naming the label: <References list={others} />.</p>}
+    {naming.length > 0 && <p class="warning references">The label is named in <References list={naming} />.</p>}
+    {complete && references.length === 0 && <p>No dashboard or rule uses it.</p>}
     {lastRead ? <p class="warning">A query or rule last read {metrics} at <Since t={Date.parse(lastRead) / 1000} />.</p>
       : complete && <p>No query has read {metrics} since {time(Date.parse(effect.since) / 1000)}.</p>}
     <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
@@ -130,13 +133,10 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
 
 const maxReferences = 20
 
-function References({ list }: { list: Reference[] }): JSX.Element {
-  const { team } = useSession()
-  const link = (r: Reference): string => r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '' }).toString()}` : `alerts?${new URLSearchParams({ show: 'rules', search: r.name }).toString()}`
+/** Lists dashboards and rules in a sentence. */
+export function References({ list }: { list: Reference[] }): JSX.Element {
   return <>
-    {list.slice(0, maxReferences).map((r, i) => <span key={i}>
-      {i > 0 && ', '}{r.kind} {r.kind !== 'subscription' && (r.team ?? '') === team ? <a href={base + link(r)}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}
-    </span>)}
+    {list.slice(0, maxReferences).map((r, i) => <span key={i}>{i > 0 && ', '}<ReferenceLink to={r} /></span>)}
     {list.length > maxReferences && ` and ${list.length - maxReferences} more`}
   </>
 }
