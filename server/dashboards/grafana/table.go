@@ -302,18 +302,23 @@ func whole(s string) string {
 	return s
 }
 
-// unanchored returns a pattern that matches a whole string if s matches a part of it.
+// unanchored returns a pattern that matches a whole string if s matches a part of it. Its groups
+// capture the same text as in the leftmost match of s.
 func unanchored(s string) string {
 	if s == "" {
 		return ""
 	}
+	prefix := ".*"
+	if strings.Contains(s, "(") {
+		prefix = ".*?" // a greedy prefix would consume the start of the first group
+	}
 	if strings.ContainsAny(s, "|") {
-		return ".*(?:" + s + ").*"
+		return prefix + "(?:" + s + ").*"
 	}
 	if rest, ok := strings.CutPrefix(s, "^"); ok {
 		s = rest
 	} else if !strings.HasPrefix(s, ".*") {
-		s = ".*" + s
+		s = prefix + s
 	}
 	if rest, ok := strings.CutSuffix(s, "$"); ok && !strings.HasSuffix(rest, `\`) {
 		return rest
