@@ -75,8 +75,26 @@ test('values that would round to the same text get more digits', () => {
   expect(values.map(v => short(v, '', undefined, gapsIn(values)(v)))).toEqual(['22.5G', '22.5003G', '7G', '7G'])
 })
 
-test('axes abbreviate, and tooltips and tables are exact', () => {
+test('axes abbreviate, and tooltips and tables keep all digits of an integer', () => {
   expect([tick(1500, ''), full(0.07, 'ratio'), full(22_500_000_123), detailed(1537, 'bytes')]).toEqual(['1.5k', '7 %', '22,500,000,123', '1537 B (1.5 KiB)'])
+})
+
+test.each([
+  [0.06428571428571428, 'seconds', '0.0642857 s'],
+  [-2 / 3, '', '-0.666667'],
+  [0.1 + 0.2, '', '0.3'],
+  [1 / 3, 'ratio', '33.3333 %'],
+  [0.99999991, 'ratio', '99.999991 %'],
+  [12_345_678.87654, '', '12,345,679'],
+  [1_800_000_000.125, '', '1,800,000,000.125'],
+  [1e-9 / 3, '', '3.33333e-10'],
+  [0, 'bytes', '0 B'],
+])('%s with unit "%s" is shown in a table as %s', (value, unit, want) => {
+  expect(full(value, unit)).toBe(want)
+})
+
+test('a table has enough digits to distinguish a value from a limit', () => {
+  expect([full(80.00002), full(80.00002, '', 0.00002)]).toEqual(['80', '80.00002'])
 })
 
 test('dates have their year', () => {

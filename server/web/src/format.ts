@@ -128,19 +128,29 @@ export function gapsIn(values: (number | null | undefined)[]): (v: number | null
   }
 }
 
-/** Formats a value with all its digits, in the unit in which it is stored. A ratio becomes a percentage. */
-export function full(v: number | null, unit: Unit = ''): string {
+const tableDigits = 6
+
+/** Rounds to six significant digits, or more if digitsOf requires them. Integers and numbers with up to three decimals, such as timestamps, stay exact. */
+const significant = (v: number, gap: number): number =>
+  Number(v.toFixed(3)) === v ? v : Number(v.toPrecision(Math.max(tableDigits, digitsOf(Math.abs(v), gap))))
+
+/** Formats a value for a table: with about six significant digits, in the unit in which it is stored. A ratio becomes a percentage. For gap, see short. */
+export function full(v: number | null, unit: Unit = '', gap = Infinity): string {
   if (v === null || !Number.isFinite(v)) return short(v)
-  const [digits = '', exponent = ''] = v.toExponential().split('e')
-  if (unit === 'integer') return v.toLocaleString('en', { maximumSignificantDigits: 17 })
-  if (unit === 'ratio') return `${Number(`${digits}e${Number(exponent) + 2}`)} %` // multiplying by 100 would add a rounding error
+  if (unit === 'ratio') {
+    const [digits = '', exponent = ''] = v.toExponential().split('e')
+    const percent = Number(`${digits}e${Number(exponent) + 2}`) // multiplying by 100 would add a rounding error
+    return `${significant(percent, 100 * gap)} %`
+  }
+  const value = significant(v, gap)
+  if (unit === 'integer') return value.toLocaleString('en', { maximumSignificantDigits: 17 })
   const suffix = own(unit) ? ` ${unit}` : scales[unit]?.find(s => s[0] === 1)?.[1] ?? ''
-  return date(v, unit) ?? (unit === 'none' ? String(v) : grouped(String(v))) + suffix
+  return date(v, unit) ?? (unit === 'none' ? String(value) : grouped(String(value))) + suffix
 }
 
-/** Formats a value for a tooltip: with all its digits, followed by the rounded value if that has another unit, such as GiB. */
-export function detailed(v: number | null, unit: Unit): string {
-  const [all, brief] = [full(v, unit), short(v, unit)]
+/** Formats a value for a tooltip: like full, followed by the short form if that has another unit, such as GiB. */
+export function detailed(v: number | null, unit: Unit, gap = Infinity): string {
+  const [all, brief] = [full(v, unit, gap), short(v, unit)]
   return !brief.includes(' ') || own(unit) || all.split(' ')[1] === brief.split(' ')[1] ? all : `${all} (${brief})`
 }
 

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { exactProps } from './copy'
 import { downloadCSV } from './csv'
-import { plural, time } from './format'
+import { full, plural, time } from './format'
 import { PollStatus, useInstantQuery, type InstantQuery } from './polled'
 import { keyOf, number, type Labels } from './result'
 import { truncationWarning } from './server'
@@ -40,6 +41,11 @@ export function InstantTable(request: InstantQuery): JSX.Element {
   const at = (rows[0]?.value ?? rows[0]?.histogram)?.[0]
   const download = (t: number): void => downloadCSV('Explore', [['Time', ...names.map(title), 'Value'], ...rows.map(s =>
     [new Date(t * 1000), ...names.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
+  const valueCell = (s: Sample): JSX.Element => {
+    if (!s.value || data?.resultType === 'string') return <td>{valueOf(s)}</td>
+    const v = number(s.value[1])
+    return <td {...exactProps(v)}>{full(v)}</td>
+  }
   // The caption replaces the warning about the limit.
   const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== truncationWarning)
   return <>
@@ -49,7 +55,7 @@ export function InstantTable(request: InstantQuery): JSX.Element {
     {at !== undefined && <div class="instant" tabIndex={0} role="region" aria-label="Query result"><table>
       <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'} <button class="quiet" onClick={() => download(at)}>Download CSV</button></caption>
       <thead><tr>{names.map(n => heading(n, title(n)))}{heading('', 'Value')}</tr></thead>
-      <tbody>{rows.map(s => <tr key={keyOf(s.metric)}>{names.map(n => <td key={n} class="word">{s.metric[n]}</td>)}<td>{valueOf(s)}</td></tr>)}</tbody>
+      <tbody>{rows.map(s => <tr key={keyOf(s.metric)}>{names.map(n => <td key={n} class="word">{s.metric[n]}</td>)}{valueCell(s)}</tr>)}</tbody>
     </table></div>}
   </>
 }

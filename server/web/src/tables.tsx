@@ -2,8 +2,9 @@ import { useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { isSampled, sampledText } from './band'
 import { look } from './colours'
+import { exactProps } from './copy'
 import { bandText, EndedNote } from './figures'
-import { detailed, duration, exact, full, gapsIn, plural, short, time } from './format'
+import { detailed, duration, full, gapsIn, plural, short, time } from './format'
 import type { Pointed } from './graph'
 import { howToPick, pick, shownOf, type Picked } from './picked'
 import { compare, number, type Frame, type Labels, type Row } from './result'
@@ -81,7 +82,7 @@ export function Legend({ live, frame, queries, slots, picked, pointed, before, c
   const gaps = new Map(columns.map(c => [c, gapsIn(listed.map(r => value(r, c)))]))
   const cells = (r: Row): JSX.Element[] => {
     const gapInRow = gapsIn([...columns.map(c => value(r, c)), then(r)])
-    const cell = (c: Column | 'then', v: number | null): JSX.Element => <td key={c} class={c === 'last' || c === 'then' ? '' : 'wide'} title={exact(v)}>
+    const cell = (c: Column | 'then', v: number | null): JSX.Element => <td key={c} class={c === 'last' || c === 'then' ? '' : 'wide'} {...exactProps(v)}>
       {c === 'last' && at === null && r.ended ? <EndedNote row={r} /> : short(v, r.unit, undefined, Math.min(gapInRow(v), gaps.get(c === 'then' ? 'last' : c)?.(v) ?? Infinity))}
     </td>
     return [...columns.map(c => cell(c, value(r, c))), ...before === '' ? [] : [cell('then', then(r))]]
@@ -141,7 +142,7 @@ export function Values({ frame, rows, queries, old }: { frame: Frame, rows: Row[
       <thead><tr><th scope="col">Time</th>{shown.map(r => <th key={r.id} scope="col" class="number">{differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}</th>)}</tr></thead>
       <tbody>{times.map(i => <tr key={frame.times[i]}>
         <th scope="row">{time(frame.times[i] ?? 0)}</th>
-        {shown.map(r => <td key={r.id} title={short(r.values[i] ?? null, r.unit)}>{full(r.values[i] ?? null, r.unit)}</td>)}
+        {shown.map(r => <td key={r.id} {...exactProps(r.values[i] ?? null)}>{full(r.values[i] ?? null, r.unit)}</td>)}
       </tr>)}</tbody>
     </table>
   </div>

@@ -1,5 +1,6 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { exactProps } from '../copy'
 import { EndedNote, endedText } from '../figures'
 import { exact, gapsIn } from '../format'
 import { calculate, shown, type Line } from './looks'
@@ -62,7 +63,7 @@ export function LegendTable({ panel, lines, entry }: Props): JSX.Element {
     </th>)}</tr></thead>
     <tbody>{rows.map(({ line, values }) => <tr key={line.id}>
       <th scope="row">{entry(line)}<EndedNote row={line} /></th>
-      {values.map((v, i) => <td key={i} title={exact(v)}>{calculations[i] === 'count' ? v : shown(v, line.show, line.unit, Math.min(gapsIn(values)(v), gaps[i]?.(v) ?? Infinity)).text}</td>)}
+      {values.map((v, i) => <td key={i} {...exactProps(v)}>{calculations[i] === 'count' ? v : shown(v, line.show, line.unit, Math.min(gapsIn(values)(v), gaps[i]?.(v) ?? Infinity)).text}</td>)}
     </tr>)}</tbody>
   </table></div>
 }

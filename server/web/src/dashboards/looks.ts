@@ -125,7 +125,7 @@ export function samplingNotices(p: Panel, lines: Line[], step: number): string[]
 /** A value as it is shown: the text, and the name of its colour in the style sheet. */
 export interface Shown { text: string, colour?: string }
 
-/** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. A gap of 0 selects all digits. */
+/** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. A gap of 0 selects the format of tables. */
 export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? '', gap = Infinity): Shown {
   const mapped = looks.mappings?.find(m => fits(m, v, looks))
   const colour = mapped?.color ?? (typeof v === 'number' ? levelOf(v, looks) : undefined)
@@ -137,7 +137,7 @@ const maxExtraDecimals = 6
 
 function formatted(v: number | null, looks: Looks, unit: Unit, gap: number): string {
   const { decimals, thresholds = [] } = looks
-  if (decimals === undefined) return gap === 0 ? detailed(v, unit) : short(v, unit, undefined, Math.min(gap, gapToLimits(v, looks)))
+  if (decimals === undefined) return gap === 0 ? detailed(v, unit, gapToLimits(v, looks)) : short(v, unit, undefined, Math.min(gap, gapToLimits(v, looks)))
   for (let places = decimals; places <= decimals + maxExtraDecimals; places++) {
     const text = short(v, unit, places)
     if (!thresholds.some(({ value }) => value !== undefined && value !== v && short(value, unit, places) === text)) return text

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { exactProps } from '../copy'
 import { EndedNote } from '../figures'
 import { exact } from '../format'
 import { gaugeRange, paint, readingsOf, type Line } from './looks'
@@ -24,7 +25,7 @@ export function Numbers({ panel, lines }: Props): JSX.Element {
   return <div class={lines.length === 1 ? 'numbers' : 'several'} style={size} tabIndex={lines.length === 1 ? -1 : 0}>{readings.map(({ line, value, text, colour, outdated }) =>
     <div key={line.id} class={outdated ? 'one outdated' : 'one'} style={colour ? { color: `var(${colour})` } : {}}>
       {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={line.name}>{line.name}</span>}
-      <b title={isText ? text : exact(value)}>{text}</b>
+      <b {...isText ? { title: text } : exactProps(value)}>{text}</b>
       <EndedNote row={line} />
       {spark && <Spark values={line.values} />}
     </div>)}</div>
@@ -76,7 +77,7 @@ export function Bars({ panel, lines }: Props): JSX.Element {
     return <div key={l.id} role="listitem">
       <span class="name" title={l.name}>{l.name}</span>
       <span class="bar"><i style={{ left: `${100 * Math.min(zero, end)}%`, width: `${100 * Math.abs(end - zero)}%`, background: `var(${colour})` }} /></span>
-      <b title={exact(v)}>{text} <EndedNote row={l} /></b>
+      <b {...exactProps(v)}>{text} <EndedNote row={l} /></b>
     </div>
   })}</div>
 }

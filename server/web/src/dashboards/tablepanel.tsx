@@ -1,6 +1,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { exact, plural } from '../format'
+import { exactProps } from '../copy'
+import { plural } from '../format'
 import type { Frame, Labels } from '../result'
 import { tableOf, type Column, type Line } from './columns'
 import { Links } from './links'
@@ -47,7 +48,7 @@ interface CellProps { column: Column, all: Column[], line: Line, scope: Scope }
 function Cell({ column: { key, value, show }, all, line, scope }: CellProps): JSX.Element {
   const cell = line.cells.get(key) ?? null
   const { text, colour } = value || cell !== null ? shown(cell, show, show.unit, 0) : { text: '' }
-  return <td class={value ? '' : 'text'} title={typeof cell === 'string' ? cell : exact(cell)} style={colour ? { color: `var(${colour})` } : {}}>
+  return <td class={value ? '' : 'text'} {...typeof cell === 'string' ? { title: cell } : exactProps(cell)} style={colour ? { color: `var(${colour})` } : {}}>
     {show.links ? <Links links={show.links} scope={scope} labels={{ ...line.labels, ...named(all, line) }} value={String(cell ?? '')} text={text} /> : text}
   </td>
 }
