@@ -21,6 +21,7 @@ import { openIncident } from './incident'
 import { InstantTable } from './instant'
 import { exploreLimit } from './limit'
 import { Page } from './page'
+import { Palette } from './palette'
 import { alertSeries, shownOf } from './picked'
 import { Queries } from './queries'
 import { Query } from './query'
@@ -68,7 +69,7 @@ export function Explore(): JSX.Element {
   now.current = view
   const { queries, earlier, colours } = useMemo(() => {
     const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit)
-    return { queries: make(), earlier: make(), colours: new Colours() }
+    return { queries: make(), earlier: make(), colours: new Colours(new Palette('explore')) }
   }, [])
   useEffect(() => () => {
     queries.close()

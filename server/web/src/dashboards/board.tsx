@@ -4,6 +4,7 @@ import { base, go, unzoom, useAddress, type Way } from '../address'
 import { VariableNames } from '../editorprops'
 import { defaultInterval } from '../interval'
 import { Page } from '../page'
+import { Palette } from '../palette'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { parseSpan, putSpan, spanFrom, stepOf, useGrowth, zoomed, type Span } from '../span'
@@ -12,6 +13,7 @@ import { dependents, maxValues } from './choices'
 import { Controls } from './controls'
 import { Check, Field, Pick } from './fields'
 import { Health } from './health'
+import { BoardPalette } from './lines'
 import { Links } from './links'
 import { add, fresh, put } from './drafts'
 import { EditBar, EditButtons } from './editbar'
@@ -31,6 +33,7 @@ export function BoardView({ id }: { id: string }): JSX.Element {
   const [read, set] = useState<Read | null>(null)
   const [error, fail] = useState('')
   const editing = useDraft(id)
+  const palette = useMemo(() => new Palette(`dashboard ${id}`), [id])
   const { draft } = editing
   const drafted = draft !== null
   useEffect(() => {
@@ -45,7 +48,7 @@ export function BoardView({ id }: { id: string }): JSX.Element {
     return () => abort.abort()
   }, [id, session.denied, drafted])
   const shown = draft ?? read
-  if (shown) return <Shown id={id} read={read} dashboard={shown.dashboard} editing={editing} />
+  if (shown) return <BoardPalette value={palette}><Shown id={id} read={read} dashboard={shown.dashboard} editing={editing} /></BoardPalette>
   return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}</Page>
 }
 

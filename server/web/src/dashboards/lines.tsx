@@ -1,10 +1,11 @@
 import { useContext, useMemo, useRef, useState } from 'preact/hooks'
-import type { JSX } from 'preact'
+import { createContext, type JSX } from 'preact'
 import { go, useAddress } from '../address'
 import { Colours, colourCount, look } from '../colours'
 import { bandText } from '../figures'
 import { detailed, time } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
+import type { Palette } from '../palette'
 import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
 import { Markers } from './annotations'
@@ -29,6 +30,9 @@ interface Props {
 
 const maxTooltipRows = 12
 
+/** The palette that the graphs of a dashboard share. */
+export const BoardPalette = createContext<Palette | undefined>(undefined)
+
 /** Gives dashes to lines for which the dashboard names the same colour. */
 function apart(slots: ReadonlyMap<string, number>, lines: Line[]): ReadonlyMap<string, number> {
   const used = new Map<string, number>()
@@ -46,7 +50,8 @@ export function Lines({ panel, id, frame, lines, scope, old, narrow, together, z
   const address = useAddress().searchParams
   const picked = address.get(`series-${id}`) ?? ''
   const [at, point] = useState<{ index: number, at: Pointed } | null>(null)
-  const colours = useRef(new Colours()).current
+  const palette = useContext(BoardPalette)
+  const colours = useMemo(() => new Colours(palette), [palette])
   const slots = useMemo(() => apart(colours.assign(lines), lines), [lines])
   const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
   const listed = useMemo(() => lines.filter(l => !l.show.hideFromLegend), [lines])
