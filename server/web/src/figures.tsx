@@ -1,17 +1,26 @@
 import type { JSX } from 'preact'
 import { day } from './calendar'
 import { serverNow } from './clock'
-import { gapsIn, short, time } from './format'
-import { ago } from './parts'
+import { duration, gapsIn, short, time } from './format'
+import { maxEndedStep } from './lastsample'
 import type { Ended, Row } from './result'
 
-/** Describes when a series ended. With long steps, only a lower bound is known. */
-export const endedText = ({ after, before }: Ended): string =>
-  before - after <= 60 && serverNow() - after < day ? `ended ${ago(after)} ago` : `ended after ${time(after)}`
+/** Formats a time as an age, to the minute, or as a date if it is more than a day ago. */
+function ageOrDate(t: number): string {
+  const age = Math.max(0, serverNow() - t)
+  if (age >= day) return `at ${time(t)}`
+  return `${duration(age < 60 ? age : age - age % 60)} ago`
+}
+
+/** Describes when a series ended. If its last sample is unknown, the text refers to its last value, which can be later because of the lookback. */
+export function endedText({ after, before, sample }: Ended): string {
+  if (sample !== undefined) return `ended ${ageOrDate(sample)}`
+  return before - after <= maxEndedStep ? `last value ${ageOrDate(after)}` : `last value after ${time(after)}`
+}
 
 /** Marks a series that has ended. */
 export const EndedNote = ({ row: { ended } }: { row: Row }): JSX.Element | null =>
-  ended ? <i class="ended" title={`No value since ${time(ended.after)}`}>{endedText(ended)}</i> : null
+  ended ? <i class="ended" title={ended.sample === undefined ? `No value since ${time(ended.after)}` : `Last sample at ${time(ended.sample)}`}>{endedText(ended)}</i> : null
 
 /** Describes the samples between a point and the previous one, or returns '' if they are unknown. */
 export function bandText({ band, unit }: Row, index: number): string {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { isSampled } from './band'
 import { stepTimes } from './calendar'
+import { endedText } from './figures'
 import type { Subscription } from './live'
 import { emptyNotice, Queries, warningsOf } from './queries'
 import type { Session } from './session'
@@ -174,4 +175,26 @@ test('a live view that uses $__range retries a failed load', async () => {
   history.mockReturnValue(7)
   await vi.advanceTimersByTimeAsync(1800_000)
   expect([queries.panes[0]?.error, queries.frame.rows[0]?.last]).toEqual(['', 7])
+})
+
+test('an ended series has the time of its last sample, not of its last point', async () => {
+  const last = now - 43 * 60
+  const { queries, requests } = queriesWith((query, t) => t >= last + 300 ? null : query === 'timestamp(x)' ? Math.min(t, last) : 1)
+  queries.show(['x', 'sum(x)'], { range: 3600, end: now }, 15)
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(queries.frame.rows.map(r => r.ended && endedText(r.ended))).toEqual(['ended 43m ago', 'last value 38m ago'])
+  expect(requests.filter(query => query.startsWith('timestamp'))).toHaveLength(1)
+})
+
+test('an instant panel shows a new metric before its next step', async () => {
+  const { queries, subscriptions } = queriesWith((_, t) => t >= now + 11 ? 7 : null)
+  await vi.advanceTimersByTimeAsync(10_000)
+  queries.show(['x'], { range: 30, end: null }, 30, { instant: true })
+  const [{ on, result }] = subscriptions as [Subscription]
+  result.put(now, [])
+  on.data([])
+  await vi.advanceTimersByTimeAsync(500)
+  expect(queries.frame.rows).toEqual([])
+  await vi.advanceTimersByTimeAsync(3000)
+  expect([queries.frame.rows[0]?.last, queries.panes[0]?.hint]).toEqual([7, null])
 })

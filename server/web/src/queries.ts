@@ -3,8 +3,9 @@ import { serverNow } from './clock'
 import { Extremes, isDense, maxBandSeries, plainSelector } from './extremes'
 import { duration, time, type Unit } from './format'
 import { defaultInterval } from './interval'
+import { LastSamples } from './lastsample'
 import { limit } from './limit'
-import { assemble, Result, type Frame, type Labels, type Matrix } from './result'
+import { assemble, Result, type Frame, type Labels, type Matrix, type Sample, type Series } from './result'
 import { errorMessage, truncationWarning } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
@@ -24,6 +25,7 @@ export interface Pane {
   liveWarnings: string[] // of all live steps and filled gaps so far
   gaps: Map<number, string> // by start, the periods that a live query omitted: '' while loading, and a warning after a failure
   watch: (() => void) | null // starts the instant queries when the first result arrives
+  lastSamples?: LastSamples // absent if the query is empty
   asked: number // milliseconds of Date.now
   took: number | null // milliseconds, of a range query
   stop: () => void
@@ -42,6 +44,11 @@ type Instant =
   | { resultType: 'vector', result: { metric: Labels, value?: [number, string], histogram?: [number, object] }[] }
   | { resultType: 'scalar', result: [number, string] }
 
+/** Returns the values of an instant query in the form that a result stores. */
+const valuesOf = (data: Instant, result: Result): [Series, Sample][] => data.resultType === 'scalar'
+  ? [[result.intern({}), data.result[1]]]
+  : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN'])
+
 /** How a view uses its results. */
 export interface Options {
   extremes?: boolean // load the minimum and maximum of plain selectors if steps can skip samples
@@ -58,6 +65,8 @@ const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query ca
 const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
 const [minWarningsInterval, maxWarningsInterval] = [300, 1800] // seconds between instant queries that only look for warnings
 const backoff = 20 // minimum pause after a repeated request, as a multiple of its duration
+
+const emptyPauses = [0, 2, 4, 8, 16] // seconds before each instant query for a live result that is empty
 
 const densityDelay = 1000 // ms until the density of samples is checked, so that it does not slow down the first result or typing
 
@@ -114,9 +123,14 @@ export class Queries {
   constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity) {
     let refused = session.denied
     let offline = false
+    let unreachable = session.live.unreachable
     this.leave = session.listen(() => {
       if (refused && !session.denied || this.options.until && offline && !this.isOffline()) this.again()
       offline = this.isOffline()
+      if (unreachable && !session.live.unreachable && this.span.end === null) {
+        for (const p of this.panes) p.asked = Date.now() // the queries did not run during the outage
+      }
+      unreachable = session.live.unreachable
       refused = session.denied
       if (this.span.end === null || this.options.until) this.draw() // a fixed range does not depend on the live connection
     })
@@ -186,7 +200,9 @@ export class Queries {
     }, () => undefined) // numbers will do
     const abort = new AbortController()
     const { range, end, from } = this.span
+    pane.lastSamples = new LastSamples(this.session.server, query, this.step, abort.signal, () => this.draw())
     pane.watch = () => {
+      if (end === null && this.step > leastWait) void this.watchEmpty(pane, abort.signal)
       if (end === null || this.step > defaultInterval || this.options.statistics || this.options.until) void this.watch(pane, abort.signal)
       if (this.step > defaultInterval) void this.watchExtremes(pane, abort.signal)
       else if (this.options.statistics) void this.watchDensity(pane, abort.signal)
@@ -336,9 +352,7 @@ export class Queries {
         const answer = await this.session.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
         pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
-        if (coarse && !this.isStep(at)) result.putLatest(at, data.resultType === 'scalar'
-          ? [[result.intern({}), data.result[1]]]
-          : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN']))
+        if (coarse && !this.isStep(at)) result.putLatest(at, valuesOf(data, result))
       } catch (e) {
         if (e instanceof DOMException && e.name === 'AbortError') return
         if (coarse) pane.instantWarnings = [`Failed to load the latest value: ${errorMessage(e)}`]
@@ -348,6 +362,23 @@ export class Queries {
       // Viewers share the evaluation of a live query, but not these requests, so they are as rare as possible.
       const interval = coarse ? maxFreshStep : pane.instantWarnings.length > 0 ? minWarningsInterval : Math.min(minWarningsInterval * 2 ** round, maxWarningsInterval)
       await rest(interval, begun, signal)
+    }
+  }
+
+  /** Evaluates a live query at the current time while it has no series, so that a new metric appears before the next step. */
+  private async watchEmpty({ query, result }: Pane, signal: AbortSignal): Promise<void> {
+    const { range } = this.span
+    for (const pause of emptyPauses) {
+      await sleep(1000 * pause, signal)
+      if (signal.aborted || result.series.size > 0) return
+      const at = Math.floor(serverNow())
+      if (result.backfills(range) || this.isStep(at)) continue
+      const response = await this.session.server.answer('query', { query, time: String(at) }, signal, true).catch(() => null)
+      if (!response) return // the live query reports errors
+      const values = valuesOf(response.data as Instant, result)
+      if (values.length === 0) continue
+      result.putLatest(at, values)
+      this.draw()
     }
   }
 
@@ -432,6 +463,7 @@ export class Queries {
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
     if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)
     this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
+    if (!this.backfills()) this.panes.forEach((p, i) => p.lastSamples?.apply(this.frame.rows.filter(r => r.query === i)))
     if (end !== null || this.session.live.state.is === 'live') for (const p of ready) this.explain(p)
   }
 
@@ -441,7 +473,7 @@ export class Queries {
     else if (!p.hint) {
       p.hint = { text: 'No data in this time range.', instead: [] }
       void suggest(this.session.server, p.query, this.span).then(hint => {
-        if (hint) p.hint = hint
+        if (hint && p.hint) p.hint = hint // data may have arrived in the meantime
         this.changed()
       }, () => undefined) // the hint that there is will do
     }

@@ -32,7 +32,7 @@ export function Query({ letter, text, pane, span, run, end, remove }: Props): JS
     <b aria-hidden="true">{letter}</b>
     <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} run={run} />
     <span class="facts">
-      {!denied && <QueryStats pane={pane} end={end} />}
+      {!denied && <QueryStats pane={pane} live={span.end === null} end={end} />}
       {ready && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
@@ -42,7 +42,8 @@ export function Query({ letter, text, pane, span, run, end, remove }: Props): JS
 }
 
 /** Shows the series count and duration of a query or, while it runs, the elapsed time and a cancel button. */
-function QueryStats({ pane, end }: { pane: Pane | undefined, end: (p: Pane) => void }): JSX.Element | null {
+function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean, end: (p: Pane) => void }): JSX.Element | null {
+  const connection = useSession().live
   const running = pane !== undefined && pane.query.trim() !== '' && !pane.ready && pane.error === ''
   const [, tick] = useState(0)
   useEffect(() => {
@@ -52,7 +53,9 @@ function QueryStats({ pane, end }: { pane: Pane | undefined, end: (p: Pane) => v
   }, [running])
   if (!pane || pane.query.trim() === '' || pane.error !== '') return null
   const since = Math.floor((Date.now() - pane.asked) / 1000)
-  if (running) return since < 1 ? null : <>Running for {since} s <button class="quiet" onClick={() => end(pane)}>Cancel</button></>
+  if (running && live && connection.unreachable) return <span class="warning">Waiting for the server, which is unreachable.</span>
+  const progress = live && connection.state.is === 'connecting' ? 'Connecting to the server…' : `Running for ${since} s`
+  if (running) return since < 1 ? null : <>{progress} <button class="quiet" onClick={() => end(pane)}>Cancel</button></>
   return <>{plural(pane.result.total(), 'series', 'series')}{pane.took !== null && ` · ${Math.ceil(pane.took)} ms`}</>
 }
 

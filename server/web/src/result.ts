@@ -140,7 +140,11 @@ export function number(v: string): number {
 }
 
 /** The period in which a series ended: it had a value at `after`, and has none since `before`. */
-export interface Ended { after: number, before: number }
+export interface Ended {
+  after: number
+  before: number
+  sample?: number | undefined // time of its last sample, if known; see lastsample.ts
+}
 
 type Values = (number | null)[]
 
@@ -199,7 +203,7 @@ function spread(r: Result, times: number[], arrayOf: (s: Series) => Values): voi
   })
 }
 
-const withoutName = (labels: Labels): Labels => Object.fromEntries(Object.entries(labels).filter(([name]) => name !== '__name__'))
+export const withoutName = (labels: Labels): Labels => Object.fromEntries(Object.entries(labels).filter(([name]) => name !== '__name__'))
 
 /** Adds the bands to the rows of a result. A series that existed only between two steps gets a new row. */
 function addBands(r: Result, times: number[], rows: Row[], addRow: (labels: Labels) => Row): void {
