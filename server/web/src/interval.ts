@@ -1,7 +1,7 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { serverNow } from './clock'
 import { matcher } from './matchers'
-import type { Labels } from './result'
+import type { Labels, Matrix } from './result'
 import type { Server } from './server'
 import type { Span } from './span'
 
@@ -57,4 +57,24 @@ export async function detectIn(server: Server, selectors: string[], span: Span, 
     if (found > 0) return found
   }
   return 0
+}
+
+const historyWindows = 24 // that are counted per time range
+const maxHistoryRange = 7 * 86400 // seconds; the step of a longer range exceeds every interval that can be detected
+const sparseShare = 0.6 // of the expected samples; a range of four intervals has too few only below a half
+
+/** Returns the longest scrape interval in the parts of a span that have fewer samples than a known interval gives, or 0 if there are none. */
+export async function detectSparseHistory(server: Server, selectors: string[], span: Span, interval: number, signal?: AbortSignal): Promise<number> {
+  if (span.range > maxHistoryRange) return 0
+  const end = Math.floor(span.end ?? serverNow())
+  const range = { start: String(end - span.range), end: String(end), step: String(Math.max(60, Math.ceil(span.range / historyWindows))) }
+  const intervals = await Promise.all(selectors.map(async selector => {
+    const query = `min(max by (job) (count_over_time(${selector}[${lookback}s]) > 2)) < ${sparseShare * lookback / interval}`
+    const { data } = await server.answer('query_range', { query, ...range }, signal, true)
+    const times = ((data as Matrix).result[0]?.values ?? []).map(([t]) => t)
+    // A new series or an outage also has a low count, so the timestamps in the first, middle and last of these windows decide.
+    const examined = new Set([times[0], times[times.length >> 1], times.at(-1)].flatMap(t => t ?? []))
+    return Promise.all([...examined].map(t => detect(server, selector, t, signal)))
+  }))
+  return Math.max(0, ...intervals.flat())
 }

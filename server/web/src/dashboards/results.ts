@@ -25,7 +25,8 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   useEffect(() => () => queries.close(), [queries])
 
   const templates = (panel.queries ?? []).filter(q => !q.hidden).map(q => q.expr)
-  const detected = useScrapeInterval(templates, board, near)
+  const ownSpan = timingOf(panel, board.span, defaultInterval, pixels, board.scope).span // does not depend on the interval
+  const detected = useScrapeInterval(templates, { ...board, span: ownSpan }, near)
   useGrowth(near ? panel.from : undefined)
   const active = near && detected !== null
   const { span, step, interval } = timingOf(panel, board.span, detected ?? defaultInterval, pixels, board.scope)

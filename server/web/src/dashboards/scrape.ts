@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
-import { defaultInterval, detectIn, selectorsOf } from '../interval'
+import { defaultInterval, detectIn, detectSparseHistory, selectorsOf } from '../interval'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { queryOf, withTimes, type Scope } from './variables'
@@ -13,6 +13,7 @@ export interface Board {
 }
 
 const retryDelay = 30_000 // ms
+const historyDelay = 1000 // ms, so that the check of older samples does not slow down the first result or typing
 
 /** Returns the expanded queries that depend on the scrape interval, directly or through an interval variable. */
 function queriesWithInterval(exprs: string[], { scope, span }: Board): string[] {
@@ -23,7 +24,26 @@ function queriesWithInterval(exprs: string[], { scope, span }: Board): string[] 
   })
 }
 
-/** Returns the scrape interval for some queries in seconds: the dashboard's setting, or else the detected one. It is null until the first detection has finished. */
+/** Returns the scrape interval of older samples in a span if they are sparser than the current interval, and otherwise 0. */
+function useOlderInterval(selectors: string[], span: Span | undefined, current: number | null, enabled: boolean): number {
+  const { server, denied } = useSession()
+  const [older, set] = useState(0)
+  useEffect(() => {
+    if (!enabled || !span || current === null || selectors.length === 0) return undefined
+    const abort = new AbortController()
+    const timer = setTimeout(() => {
+      // A selector that fails here also fails in the panel's query, which shows the error.
+      detectSparseHistory(server, selectors, span, current, abort.signal).then(set, () => undefined)
+    }, historyDelay)
+    return () => {
+      abort.abort()
+      clearTimeout(timer)
+    }
+  }, [selectors.join('\n'), span?.from?.time ?? span?.range, span?.end, current, enabled, denied]) // a span that grows gains no history
+  return older
+}
+
+/** Returns the scrape interval for some queries in seconds: the dashboard's setting, or else the longest one in the time range. It is null until the first detection has finished. */
 export function useScrapeInterval(exprs: string[], board: Board | null, enabled: boolean): number | null {
   const { server, denied } = useSession()
   const [interval, set] = useState<number | null>(null)
@@ -45,6 +65,8 @@ export function useScrapeInterval(exprs: string[], board: Board | null, enabled:
       clearTimeout(timer)
     }
   }, [selectors.join('\n'), span?.range, span?.end, enabled, denied])
+  const older = useOlderInterval(selectors, span, interval, enabled)
   if (board && board.interval > 0) return board.interval
-  return selectors.length === 0 ? defaultInterval : interval
+  if (selectors.length === 0) return defaultInterval
+  return interval === null ? null : Math.max(interval, older)
 }
