@@ -122,7 +122,7 @@ export function Explore(): JSX.Element {
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view}
+    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}</VariableNames>
     <div class="tools">

@@ -2,8 +2,8 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { serverNow } from './clock'
 import { Editor } from './editor'
-import { Explain } from './explain'
 import { plural } from './format'
+import { useLazy } from './lazy'
 import { exploreLimit } from './limit'
 import { emptyNotice, warningsOf, type Pane } from './queries'
 import { useSession } from './session'
@@ -12,6 +12,7 @@ import type { Span } from './span'
 interface Props {
   letter: string
   text: string
+  expanded?: string // the text with its variables replaced; enables Explain for a query that has no pane
   pane: Pane | undefined
   span: Span
   run: (text: string, typing?: boolean) => void
@@ -19,11 +20,15 @@ interface Props {
   remove?: () => void // none: it is the only one
 }
 
+const loadExplain = async () => (await import('./explain/explain')).Explain
+
 /** A query editor with its statistics, errors and hints. */
-export function Query({ letter, text, pane, span, run, end, remove }: Props): JSX.Element {
+export function Query({ letter, text, pane, expanded = pane?.query ?? '', span, run, end, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
-  const ready = pane?.ready && !denied
+  const { loaded: Explain, failed: loadFailed } = useLazy(explained ? loadExplain : null)
+  const failed = pane !== undefined && pane.error !== ''
+  const explainable = !denied && expanded.trim() !== '' && (!pane || pane.query === '' || pane.ready || failed)
   const completionSpan = (): { start: number, end: number } => {
     const end = span.end ?? Math.ceil(serverNow())
     return { start: end - Math.max(3600, span.range), end }
@@ -33,11 +38,12 @@ export function Query({ letter, text, pane, span, run, end, remove }: Props): JS
     <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} run={run} />
     <span class="facts">
       {!denied && <QueryStats pane={pane} live={span.end === null} end={end} />}
-      {ready && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
+      {explainable && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
-    <Notes text={text} pane={pane} denied={denied} ask={run} />
-    {explained && ready && <Explain query={pane.query} span={span} step={pane.result.step} />}
+    <Notes text={text} pane={pane} denied={denied} ask={run} explain={() => explain(true)} />
+    {explainable && Explain && <Explain query={expanded} span={span} step={pane?.ready && !failed ? pane.result.step : null} failed={failed} />}
+    {loadFailed && <p class="error" role="alert">Failed to load the explanation. Reload the page.</p>}
   </section>
 }
 
@@ -59,14 +65,18 @@ function QueryStats({ pane, live, end }: { pane: Pane | undefined, live: boolean
   return <>{plural(pane.result.total(), 'series', 'series')}{pane.took !== null && ` · ${Math.ceil(pane.took)} ms`}</>
 }
 
+interface NotesProps { text: string, pane: Pane | undefined, denied: boolean, ask: (query: string) => void, explain: () => void }
+
 /** Shows the errors, warnings and hints of a query, with suggested fixes. */
-function Notes({ text, pane, denied, ask }: { text: string, pane: Pane | undefined, denied: boolean, ask: (query: string) => void }): JSX.Element | null {
+function Notes({ text, pane, denied, ask, explain }: NotesProps): JSX.Element | null {
   if (!pane || pane.query.trim() === '') return null
   if (pane.error !== '') return denied ? null : <p class="error" role="alert">{pane.error}</p>
   if (!pane.ready) return null
   const total = pane.result.total()
   return <>
-    {pane.hint && <p class="note">{pane.hint.text} {emptyNotice(pane)}{pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
+    {pane.hint && <p class="note">{pane.hint.text} {emptyNotice(pane)}{pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}
+      {!pane.hint.unknownMetric && pane.hint.instead.length === 0 && <> <button onClick={explain}>Find out why</button></>}
+    </p>}
     {warningsOf(pane).map(w => <p key={w} class="note warning">{w}</p>)}
     {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${text})`)}>show the top 20</button></p>}
     {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${text})`)}>Show the 99th percentile</button></p>}

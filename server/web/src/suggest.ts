@@ -58,7 +58,9 @@ export async function suggest(server: Server, query: string, span: Span): Promis
   }
   const [first] = named
   if (!first) return null
-  return await suggestRange(server, query, span) ?? { text: `${first.name} exists, but the query returned no data in this time range.`, instead: [] }
+  // With several metrics, any of them or their join can be the cause.
+  const subject = named.length === 1 ? `${first.name} exists, but the query` : 'The query'
+  return await suggestRange(server, query, span) ?? { text: `${subject} returned no data in this time range.`, instead: [] }
 }
 
 /** The edits between two words (Levenshtein). */

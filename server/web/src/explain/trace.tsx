@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { serverNow } from './clock'
-import { short } from './format'
-import { errorMessage } from './server'
-import { useSession } from './session'
-import { alignedRange, type Span } from './span'
+import { serverNow } from '../clock'
+import { short } from '../format'
+import { errorMessage } from '../server'
+import { useSession } from '../session'
+import { alignedRange, type Span } from '../span'
 
 /** What was done for a query: see the manual's page queries. */
 interface Trace { name: string, seconds: number, seriesIn?: number, seriesOut?: number, samples?: number, bytes?: number, engine?: string, note?: string, parts?: Trace[] }
@@ -16,7 +16,7 @@ const flat = (t: Trace, depth = 0): Line[] => [{ depth, of: t }, ...(t.parts ?? 
 const engines: Record<string, string> = { columns: 'columnar engine', prometheus: 'Prometheus engine', cache: 'cached result' }
 
 /** Runs a query again with tracing, and shows the cost of each operation. */
-export function Explain({ query, span, step }: { query: string, span: Span, step: number }): JSX.Element {
+export function QueryTrace({ query, span, step }: { query: string, span: Span, step: number }): JSX.Element {
   const { server } = useSession()
   const [trace, set] = useState<Trace | null>(null)
   const [error, fail] = useState('')
@@ -36,7 +36,7 @@ export function Explain({ query, span, step }: { query: string, span: Span, step
   if (!trace) return <p class="note">Running the query again without the cache…</p>
   const engine = engines[trace.engine ?? '']
   const count = (n: number | undefined): string => n === undefined ? '' : short(n)
-  return <div class="explain"><table>
+  return <table>
     <caption>Query trace{engine && ` (${engine})`}</caption>
     <thead><tr><th scope="col">Operation</th><th scope="col" class="number">Duration</th><th scope="col" class="number">Series</th><th scope="col" class="number">Samples</th><th scope="col" class="number">Bytes read</th></tr></thead>
     <tbody>{flat(trace).map(({ depth, of }, i) => <tr key={i}>
@@ -46,5 +46,5 @@ export function Explain({ query, span, step }: { query: string, span: Span, step
       <td>{count(of.samples)}</td>
       <td>{of.bytes === undefined ? '' : short(of.bytes, 'bytes')}</td>
     </tr>)}</tbody>
-  </table></div>
+  </table>
 }
