@@ -3,6 +3,7 @@ import { useContext, useEffect, useState } from 'preact/hooks'
 import { base, useAddress } from './address'
 import { serverNow } from './clock'
 import { FindButton } from './find'
+import { restoreFocus } from './focus'
 import { time } from './format'
 import { nameOf, places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
@@ -49,14 +50,15 @@ const after = { '': 'dark', dark: 'light', light: '' } as const
 function PreferenceButtons(): JSX.Element {
   const changed = useContext(Changed)
   const now = preferences()
-  const set = (p: Preferences): void => {
+  const set = (p: Preferences, button: string): void => {
+    restoreFocus(button) // the change replaces the whole view
     prefer(p)
     changed(p)
   }
   const [sign, name] = themes[now.theme]
   return <span class="look">
-    <ZonePicker name={now.zone} choose={zone => set({ ...now, zone })} />
-    <button class="quiet" aria-label={`Theme: ${name}`} title={`Theme: ${name}`} onClick={() => set({ ...now, theme: after[now.theme] })}>{sign}</button>
+    <ZonePicker name={now.zone} choose={zone => set({ ...now, zone }, 'header .zone')} />
+    <button class="quiet theme" aria-label={`Theme: ${name}`} title={`Theme: ${name}`} onClick={() => set({ ...now, theme: after[now.theme] }, 'header .theme')}>{sign}</button>
   </span>
 }
 

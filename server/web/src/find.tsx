@@ -1,5 +1,6 @@
 import { createContext, type JSX } from 'preact'
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { findActions } from './actions'
 import { go } from './address'
 import { entriesOf, manualLink, readManual, type Entry } from './manual'
 import { nameOf, places } from './places'
@@ -58,9 +59,12 @@ async function others(session: Session): Promise<Target[]> {
 export const Finding = createContext<() => void>(() => undefined)
 
 export const FindButton = (): JSX.Element =>
-  <button class="find" onClick={useContext(Finding)} title="Search metrics, dashboards, alerts, nodes, settings and the manual">Search <kbd>{/Mac|iP/.test(navigator.userAgent) ? '⌘' : 'Ctrl '}K</kbd></button>
+  <button class="find" onClick={useContext(Finding)} title="Search actions, metrics, dashboards, alerts, nodes, settings and the manual">
+    <svg viewBox="0 0 16 16" width="16" height="16" aria-hidden="true"><circle cx="6.5" cy="6.5" r="5" /><path d="M10 10l5 5" /></svg>
+    <span>Search <kbd>{/Mac|iP/.test(navigator.userAgent) ? '⌘' : 'Ctrl '}K</kbd></span>
+  </button>
 
-/** The search dialog for metrics, dashboards, alerts, nodes, settings and manual pages. */
+/** The search dialog for actions, metrics, dashboards, alerts, nodes, settings and manual pages. */
 export function Find({ open, show }: { open: boolean, show: (open: boolean) => void }): JSX.Element {
   const session = useSession()
   const dialog = useRef<HTMLDialogElement>(null)
@@ -99,8 +103,9 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
 
   const views = [...places.map(p => ({ kind: 'View', name: nameOf(p, session.scoped), text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs.filter(t => !(t.unscopedOnly && session.scoped))]
   const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
+  const actions = findActions(session, words).map((a): Target => ({ ...a, kind: 'Action' }))
   const kinds = ['Dashboard', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual']
-  const found = !open ? [] : words.length === 0 ? views : [...named, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
+  const found = !open ? [] : words.length === 0 ? [...views, ...actions] : [...named, ...actions, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
   const navigate = (t: Target | undefined): void => {
     if (!t) return
     dialog.current?.close()
@@ -117,7 +122,7 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     if (e.target === dialog.current) dialog.current?.close() // beside it
   }}>
     <input {...combobox} aria-expanded="true" aria-controls="found" aria-activedescendant={`found-${at}`} aria-label="Search" autocomplete="off"
-      placeholder="Search metrics, dashboards, alerts, nodes, settings and the manual" value={typed} onInput={e => type(e.currentTarget.value)} onKeyDown={keys} />
+      placeholder="Search actions, metrics, dashboards, alerts, nodes, settings and the manual" value={typed} onInput={e => type(e.currentTarget.value)} onKeyDown={keys} />
     <ul id="found" role="listbox" aria-label="Search results">{found.map((t, i) => <li key={`${t.kind}${t.to}${t.name}`} id={`found-${i}`} role="option" aria-selected={i === at}
       ref={e => {
         if (i === at) e?.scrollIntoView({ block: 'nearest' })

@@ -1,7 +1,8 @@
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { go, useAddress } from '../address'
+import { go, useAddress, type Way } from '../address'
 import { download } from '../download'
+import { restoreFocus } from '../focus'
 import { plural } from '../format'
 import { errorMessage, ServerError, type Server } from '../server'
 import { useSession } from '../session'
@@ -22,9 +23,9 @@ interface Props extends Editing {
 const panelsOf = (d: Dashboard): number => (d.rows ?? []).reduce((n, r) => n + (r.panels?.length ?? 0), 0)
 
 /** Leads to a dashboard that is not saved yet. */
-export function begin(draft: Draft): void {
+export function begin(draft: Draft, way?: Way): void {
   keep(draft.id, draft)
-  go(`dashboards?id=${encodeURIComponent(draft.id)}`)
+  go(`dashboards?id=${encodeURIComponent(draft.id)}`, way)
 }
 
 /** Saves a dashboard: over what was read, or as a new one. */
@@ -39,7 +40,7 @@ export function EditButtons({ read, edit }: { read: Read, edit: (d: Draft) => vo
   const version = source === 'stored' ? read.version : ''
   return <>
     {source === 'stored' && <Menu stays text="Version history">{() => <Versions id={id} current={version} open={edit} />}</Menu>}
-    <button onClick={() => edit({ id, version, dashboard })}>Edit</button>
+    <button class="start-editing" onClick={() => edit({ id, version, dashboard })}>Edit</button>
   </>
 }
 
@@ -81,6 +82,11 @@ export function EditBar(props: Props): JSX.Element {
   const [error, fail] = useState('')
   const [conflict, set] = useState(false)
   const [settings, showSettings] = useState(false)
+  const section = useRef<HTMLElement>(null)
+  useLayoutEffect(() => { // the toolbar and the Edit button replace each other
+    if (document.activeElement === document.body) section.current?.focus({ preventScroll: true })
+    return () => restoreFocus('.start-editing')
+  }, [])
   const may = session.mayStore
   const run = (work: Promise<unknown>, then: () => void): void => {
     fail('')
@@ -104,7 +110,7 @@ export function EditBar(props: Props): JSX.Element {
     const other = { ...draft, id: `${idOf(draft.dashboard.title)}-${Date.now().toString(36)}`, version: '' }
     run(save(session.server, other), () => finish(other.id))
   }
-  return <section class="editbar" aria-label="Edit dashboard">
+  return <section class="editbar" aria-label="Edit dashboard" ref={section} tabIndex={-1}>
     <div class="fields">
       <Field label="Dashboard title" size={20} value={draft.dashboard.title} set={text => text.trim() !== '' && change(d => d.title = text)} />
       <DraftButtons {...props} />

@@ -1,6 +1,6 @@
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { base, go, useAddress } from '../address'
+import { base, go, useAddress, type Way } from '../address'
 import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
@@ -10,6 +10,8 @@ import type { Entry, Source } from './model'
 import { Versions } from './versions'
 
 const origins: Record<Source, string> = { shipped: 'Built-in', file: 'From file', stored: 'Saved on server' }
+
+const beginNew = (way: Way): void => begin({ id: `new-${Date.now().toString(36)}`, unnamed: true, version: '', dashboard: { title: 'New dashboard' } }, way)
 
 /** Lists the dashboards, filtered by search text and tag. */
 export function List(): JSX.Element {
@@ -27,6 +29,10 @@ export function List(): JSX.Element {
   useLayoutEffect(() => {
     document.title = 'Dashboards – Strandline'
   }, [])
+  const startsNew = p.has('new') && session.mayStore
+  useLayoutEffect(() => {
+    if (startsNew) beginNew('replace')
+  }, [startsNew])
 
   const words = p.get('search') ?? ''
   const tag = p.get('tag') ?? ''
@@ -44,7 +50,7 @@ export function List(): JSX.Element {
       <h1>Dashboards</h1>
       {all && all.length > 0 && <input type="search" aria-label="Search dashboards" placeholder="Search" value={words} onInput={e => go(link('search', e.currentTarget.value), 'typing')} />}
       {session.may('read') && <Open />}
-      {session.mayStore && <button onClick={() => begin({ id: `new-${Date.now().toString(36)}`, unnamed: true, version: '', dashboard: { title: 'New dashboard' } })}>New dashboard</button>}
+      {session.mayStore && <button onClick={() => beginNew('push')}>New dashboard</button>}
       {tag !== '' && <a class="tag" href={base + link('tag', '')} title="Clear the tag filter">{tag} ×</a>}
     </div>
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
