@@ -1,21 +1,24 @@
 import type { Session } from './session'
 
-/** A task that the search dialog can start. Its URL must open the form. */
-export interface Action { name: string, text: string, to: string }
+type User = Pick<Session, 'may' | 'mayStore' | 'scoped'>
 
-/** The actions, which all require permission to store rules and dashboards. */
+/** A task that the search dialog finds. Its URL opens the form, or the page with the button for it. */
+export interface Action { name: string, text: string, to: string, allowed: (user: User) => boolean }
+
+const mayStore = (user: User): boolean => user.mayStore
+
 const actions: Action[] = [
-  { name: 'New alert', text: 'Create an alerting rule', to: 'alerts?new=alert' },
-  { name: 'New dashboard', text: 'Create an empty dashboard', to: 'dashboards?new=dashboard' },
+  { name: 'New alert', text: 'Create an alerting rule', to: 'alerts?new=alert', allowed: mayStore },
+  { name: 'New silence', text: 'Mute notifications during maintenance', to: 'alerts?show=silences', allowed: user => user.may('editor') },
+  { name: 'New SLO', text: 'Track an error budget', to: 'alerts?show=objectives', allowed: mayStore },
+  { name: 'New dashboard', text: 'Create an empty dashboard', to: 'dashboards?new=dashboard', allowed: mayStore },
+  { name: 'Drop a metric or label', text: 'Reduce storage', to: 'browse?show=cost', allowed: user => user.may('admin') && !user.scoped },
 ]
 
-const synonyms = ['create', 'add']
-
 /** Returns the actions that the user may start, and in which each typed word is the start of a word. The typed words must be in lower case. */
-export function findActions(session: Pick<Session, 'mayStore'>, typed: string[]): Action[] {
-  if (!session.mayStore) return []
+export function findActions(user: User, typed: string[]): Action[] {
   return actions.filter(action => {
-    const words = [...`${action.name} ${action.text}`.toLowerCase().split(' '), ...synonyms]
-    return typed.every(start => words.some(word => word.startsWith(start)))
+    const words = `${action.name.replace('New', 'New create add')} ${action.text}`.toLowerCase().split(' ')
+    return action.allowed(user) && typed.every(start => words.some(word => word.startsWith(start)))
   })
 }
