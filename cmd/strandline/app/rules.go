@@ -72,6 +72,7 @@ type ruleFeature struct {
 	sender    *alertmanager.Sender
 	alerts    *alerts.Service
 	backfills *rules.Backfills
+	previews  *rules.Previews
 	cutoff    httpjson.CallHandler
 	// stopWatch stops the detection of outages. It is nil until that has started.
 	stopWatch func()

@@ -41,6 +41,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
+		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

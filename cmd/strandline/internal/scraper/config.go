@@ -66,6 +66,8 @@ type Config struct {
 	FileJobs map[string]string
 	// Settings has the parts of the file that correspond to settings. It is nil unless Sources.Whole is set.
 	Settings *serverconfig.PrometheusFile
+	// RemoteWrite is empty unless Sources.RemoteWrite is set.
+	RemoteWrite []RemoteWrite
 	// Files has the paths and patterns of the main file and of its scrape_config_files and rule_files, even if they match nothing.
 	Files []string
 	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.

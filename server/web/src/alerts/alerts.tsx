@@ -35,16 +35,28 @@ export function Alerts(): JSX.Element {
   useGrowth(view.from?.text)
   const show = showFrom(view)
   const silences = useSilences()
-  const { scoped } = useSession()
-  useEffect(() => { document.title = `${tabs[view.tab]} – Strandline` }, [view.tab])
+  const { scoped, mayStore } = useSession()
+  useEffect(() => {
+    if (view.alert === '') document.title = `${tabs[view.tab]} – Strandline`
+  }, [view.tab, view.alert])
+  if (view.alert !== '') return <Page span={view} go={show}><AlertPage key={view.alert} view={view} show={show} silences={silences} /></Page>
+  const current = view.tab === 'subscriptions' ? 'rules' : view.tab
+  const closeEditor = (): void => {
+    show({ creating: false })
+    document.querySelector<HTMLElement>('.alerts-head [aria-current]')?.focus() // the focused button is about to be removed
+  }
   return <Page {...view.tab === 'alerts' || view.tab === 'objectives' && view.open !== '' ? { span: view, go: show } : {}}>
-    <nav class="tabs" aria-label="Alerts">{(Object.keys(tabs) as Tab[]).map(t =>
-      <a key={t} aria-current={t === view.tab ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [] })}>{tabs[t]}</a>)}</nav>
+    <div class="alerts-head">
+      <nav class="tabs" aria-label="Alerts">{listedTabs.map(t =>
+        <a key={t} aria-current={t === current ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [], creating: false })}>{tabs[t]}</a>)}</nav>
+      {mayStore && !view.creating && (current === 'alerts' || current === 'rules') && <a class="primary" href={base + linkTo({ ...view, creating: true })}>New alert</a>}
+    </div>
+    {view.creating && <NewAlert done={closeEditor} />}
     {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} />}
     {view.tab === 'silences' && <SilenceList silences={silences} />}
     {view.tab === 'objectives' && <Objectives view={view} show={show} />}
-    {view.tab === 'subscriptions' && <Subscriptions view={view} show={show} />}
+    {current === 'rules' && <Subscriptions view={view} show={show} />}
   </Page>
 }
