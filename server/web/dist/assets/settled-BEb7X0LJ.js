@@ -1,1 +1,0 @@
-import{_n as e,vn as t}from"./index-BmfhTp8O.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
