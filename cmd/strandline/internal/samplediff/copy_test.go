@@ -67,6 +67,16 @@ func TestCopySkipsPeriodsThatTheDestinationHasScraped(t *testing.T) {
 	}
 }
 
+// The source has imported the destination's samples, except for the hour in which both scraped.
+func TestCopyAddsNoSampleBetweenSharedAndOwnScrapes(t *testing.T) {
+	own := scrapes(0, 3*hour)
+	source := slices.Concat(scrapes(0, hour+second), scrapes(hour+30*second, 2*hour), scrapes(2*hour, 3*hour))
+	to := newFake(map[string][]sample{keyOf("m"): slices.Clone(own)})
+	result := mustCopy(t, copyOptions(newFake(map[string][]sample{keyOf("m"): source}), to, Exact))
+	require.Equal(t, timestamps(own), timestamps(to.series[keyOf("m")]))
+	require.Equal(t, 60, result.Overlapping)
+}
+
 func TestCopyDetectsSilentLoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(s *sample) (stored bool)

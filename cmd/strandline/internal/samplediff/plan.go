@@ -121,7 +121,7 @@ func (p *plan) findMissing(key string, want []sample, downsampled []model.TimeRa
 	own = sortSamples(own)
 	var covered []model.TimeRange
 	if len(own) > 0 {
-		covered = coveredRanges(own, r, scrapeInterval(want, maxOwnGap))
+		covered = coveredRanges(own, got, r, scrapeInterval(want, maxOwnGap))
 	}
 	for _, interval := range downsampled {
 		if len(within(own, interval)) > 0 { // Estimates between real samples could look like counter resets.
@@ -155,20 +155,30 @@ func countEstimates(samples []sample) (n int) {
 // coveredRanges returns the periods of a window in which a series has samples without a gap or a stale marker. A period
 // that ends within one scrape interval of the window's edge is assumed to continue in the next window. A single sample
 // is assumed to have defaultInterval.
-func coveredRanges(samples []sample, window model.TimeRange, defaultInterval int64) (ranges []model.TimeRange) {
+//
+// all also has the samples that both servers share. A period extends to such a sample if it is the adjacent scrape,
+// because the source has imported the destination's scrapes before and after its own.
+func coveredRanges(samples, all []sample, window model.TimeRange, defaultInterval int64) (ranges []model.TimeRange) {
 	interval := scrapeInterval(samples, defaultInterval)
 	maxGap := min(3*interval, maxOwnGap)
 	margin := interval + interval/10 // for jitter
+	reach := interval + interval/2   // less than the distance of two scrapes with a failed one between them
 	for len(samples) > 0 {
 		n := 1
 		for n < len(samples) && !samples[n-1].isStale() && samples[n].t-samples[n-1].t <= maxGap {
 			n++
 		}
 		r := model.TimeRange{MinT: samples[0].t, MaxT: samples[n-1].t}
-		if len(ranges) == 0 && r.MinT-window.MinT < margin {
+		if before := within(all, model.TimeRange{MinT: r.MinT - reach, MaxT: r.MinT - 1}); len(before) > 0 && !before[len(before)-1].isStale() {
+			r.MinT = before[len(before)-1].t
+		}
+		if after := within(all, model.TimeRange{MinT: r.MaxT + 1, MaxT: r.MaxT + reach}); len(after) > 0 && !samples[n-1].isStale() {
+			r.MaxT = after[0].t
+		}
+		if len(ranges) == 0 && samples[0].t-window.MinT < margin {
 			r.MinT = window.MinT
 		}
-		if n == len(samples) && window.MaxT-r.MaxT < margin && !samples[n-1].isStale() {
+		if n == len(samples) && window.MaxT-samples[n-1].t < margin && !samples[n-1].isStale() {
 			r.MaxT = window.MaxT
 		}
 		ranges = append(ranges, r)
