@@ -54,6 +54,7 @@ type DB struct {
 	disk       *diskspace.Monitor
 	log        *wal.Log
 	set        *shardset.Set
+	openedAt   []uint64 // see Tails.OpenedIndex
 	meta       *metastore.Store
 	symbols    shard.Symbols
 	indexCache *block.Cache
@@ -240,6 +241,7 @@ func (db *DB) openLog() (err error) {
 	if err := db.checkLogReaches(); err != nil {
 		return err
 	}
+	db.noteLogEnds()
 	db.initRetention()
 	db.prepareObjects()
 	return nil

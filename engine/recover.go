@@ -167,7 +167,7 @@ func (r *recovery) loadMeta() (err error) {
 		return err
 	}
 	metadata, records := r.meta.Len()
-	r.find(err, "all metric metadata except %d readable entries, and all records (such as alert subscriptions) except %d", metadata, records)
+	r.find(err, "all metric metadata except %d readable entries, and all records (such as alert subscriptions and remote write positions) except %d", metadata, records)
 	return nil
 }
 

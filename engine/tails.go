@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal"
 )
 
 // TailRecordPrefix is the prefix for records that refer to log indexes of this store. The backups and restores of all
@@ -48,6 +49,22 @@ func (t Tails) Current(i int) bool {
 
 // Open opens a Tail of one of the shards in Layout.
 func (t Tails) Open(i, maxBytes int) *shard.Tail { return t.db.shards()[i].OpenTail(maxBytes) }
+
+// OpenedIndex returns the index at which this node's log of a shard ended when the database was opened, before it
+// accepted any write. It returns false for a shard that a split has added since then.
+func (t Tails) OpenedIndex(i int) (uint64, bool) {
+	if i >= len(t.db.openedAt) || i >= t.Layout().Base && t.db.openedAt[i] == 0 {
+		return 0, false
+	}
+	return t.db.openedAt[i], true
+}
+
+// noteLogEnds must follow checkLogReaches.
+func (db *DB) noteLogEnds() {
+	for i := range db.shards() {
+		db.openedAt = append(db.openedAt, db.log.Last(wal.StreamID(i)))
+	}
+}
 
 // RecoveredIndex returns the lowest index at which a recovery has ended a shard's log after the records had the revision
 // rev, or math.MaxUint64 if there was no recovery. The indexes above it may have been reused for other entries.

@@ -103,19 +103,29 @@ func (t *Tail) LoadedIndex() uint64 {
 
 // TailCutoffs are the times before which Tail.Read may no longer return samples, in milliseconds. math.MinInt64 means none.
 type TailCutoffs struct {
-	Retention    int64 `json:"retention"`    // for all series
-	Rules        int64 `json:"rules"`        // the latest cutoff of a retention rule
-	Downsampling int64 `json:"downsampling"` // the latest cutoff of a downsampling rule
+	Retention     int64   `json:"retention"`              // for all series
+	Rules         []int64 `json:"rules,omitempty"`        // of each retention rule
+	Downsampling  []int64 `json:"downsampling,omitempty"` // of each downsampling rule
+	Deduplication int64   `json:"deduplication"`          // before it, only one sender of an HA pair has each sample
 }
 
 // Cutoffs returns the cutoffs as of the last applied entry.
 func (t *Tail) Cutoffs() TailCutoffs {
 	state := t.q.head.state()
-	c := TailCutoffs{Retention: state.cut, Rules: state.retention.Current().Latest(), Downsampling: math.MinInt64}
+	c := TailCutoffs{Retention: state.cut, Rules: state.retention.Current().times(), Deduplication: dedupedTo(state.dedups)}
 	for i := range state.dedups {
-		c.Downsampling = max(c.Downsampling, state.dedups[i].rules().Latest())
+		if rules := state.dedups[i].rules(); len(rules) > 0 {
+			c.Downsampling = rules.times()
+		}
 	}
 	return c
+}
+
+func (cs Cutoffs) times() (times []int64) {
+	for _, c := range cs {
+		times = append(times, c.T)
+	}
+	return times
 }
 
 // TakeDownsampled returns the number of samples that were written as downsampled data since the last call. A Tail

@@ -18,6 +18,9 @@ func (f *remoteWriteFeature) start(s *services) error {
 	if store.cluster != nil {
 		o.Now = store.cluster.Now
 	}
+	if env.cfg.SelfScrapeInterval > 0 {
+		o.OwnTarget = newSelfScrape(env, s.front, store, s.query).Target()
+	}
 	f.forwarder = forward.New(o)
 	s.tasks = append(s.tasks, background(f.forwarder.RemoveUnused))
 	return nil

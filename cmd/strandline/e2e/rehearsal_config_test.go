@@ -69,7 +69,11 @@ func (d *deployment) writeConfiguration() {
 global: {scrape_interval: 5s, scrape_timeout: 5s}
 scrape_configs:
 - {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
-remote_write: [{name: standby, url: %q, protobuf_message: io.prometheus.write.v2.Request}]
+remote_write:
+- name: standby
+  url: %q
+  protobuf_message: io.prometheus.write.v2.Request
+  write_relabel_configs: [{source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}]
 `, d.targets.discoveryURL, d.standby.writeURL))
 
 	hash, err := bcrypt.GenerateFromPassword([]byte(rehearsalPassword), bcrypt.MinCost)

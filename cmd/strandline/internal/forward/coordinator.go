@@ -18,9 +18,10 @@ const abandonedAfter = 2 * 60 * 1000
 // coordinator claims, saves and releases the cursors of one destination on this node. One goroutine uses it.
 type coordinator struct {
 	*destination
-	started time.Time // see startTime
-	saved   time.Time
-	shards  map[int]*shardState
+	started      time.Time      // see startTime
+	firstIndexes map[int]uint64 // the end of each log when the destination was added
+	saved        time.Time
+	shards       map[int]*shardState
 }
 
 // shardState is what this node knows about a shard in addition to its record.
@@ -254,6 +255,9 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		cursors[i] = start
 	}
 	err := changeRecords(ctx, c.o.Store, &change)
+	if err == nil && len(records) == 0 && len(tails) > 0 {
+		c.log.Info("remote write has no saved position, so it begins with the samples that are written from now on; send earlier ones with strandline copy")
+	}
 	for i, tail := range tails {
 		if err != nil {
 			tail.Close()

@@ -33,6 +33,8 @@ type destination struct {
 	memoryBytes     int
 	prefix          string
 	sendsHistograms bool
+	sendsOneReplica bool // of an HA pair
+	mixesOwnMetrics bool // with those of a Strandline receiver
 	allowsLoop      bool
 	sendInterval    time.Duration
 
@@ -49,7 +51,7 @@ type destination struct {
 	lag          atomic.Pointer[lagStatus]
 	ownsMetadata atomic.Bool
 
-	histogramWarning, downsampledWarning sync.Once
+	histogramWarning, downsampledWarning, ownMetricsWarning sync.Once
 
 	mu struct {
 		sync.Mutex
@@ -65,10 +67,13 @@ type destination struct {
 }
 
 // startDestination starts to send. Half of the memory is for tails, a quarter for buffers, and a quarter for relabeling.
-func startDestination(o *Options, e Endpoint, external labels.Labels, memoryBytes int, m destinationMetrics) *destination {
+// A shard without a cursor begins above its index in firstIndexes.
+func startDestination(o *Options, e Endpoint, external labels.Labels, memoryBytes int, m destinationMetrics, firstIndexes map[int]uint64) *destination {
 	d := &destination{Endpoint: e, o: o, external: external, memoryBytes: memoryBytes, prefix: prefixOf(e.Name), metrics: m}
 	d.log = o.Logger.With("destination", e.Name)
 	d.client = &lazyClient{endpoint: e}
+	d.sendsOneReplica = selectsReplica(e.Config.WriteRelabelConfigs, o.ReplicaLabel)
+	d.mixesOwnMetrics = sendsUnchanged(o.OwnTarget, external, e.Config.WriteRelabelConfigs)
 	queue := &e.Config.QueueConfig
 	d.sendInterval = min(max(time.Duration(queue.BatchSendDeadline), o.tick/10), o.ticks(saveTicks))
 	for name, value := range e.Config.Headers {
@@ -92,7 +97,7 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 
 	ctx, cancel := context.WithCancel(context.Background())
 	d.cancel = cancel
-	c := &coordinator{destination: d, started: o.Now(), shards: map[int]*shardState{}}
+	c := &coordinator{destination: d, started: o.Now(), firstIndexes: firstIndexes, shards: map[int]*shardState{}}
 	d.running.Go(func() { c.run(ctx) })
 	if e.Config.MetadataConfig.Send {
 		d.running.Go(func() { d.sendMetadata(ctx) })
@@ -144,6 +149,9 @@ func (d *destination) learnChain(ctx context.Context, a remotewrite.Attempt) {
 // observe records the outcome of a request that has samples.
 func (d *destination) observe(ctx context.Context, a remotewrite.Attempt) {
 	d.learnChain(ctx, a)
+	if d.mixesOwnMetrics && a.Header.Get(ingest.HeaderForwardsTo) != "" {
+		d.ownMetricsWarning.Do(func() { d.log.Warn(ownMetricsProblem) })
+	}
 	if a.Err != nil {
 		d.metrics.failedRequests.Inc()
 	}

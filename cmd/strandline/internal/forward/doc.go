@@ -27,7 +27,7 @@
 // child in the same change.
 //
 // A recovery can shorten a log, whose indexes are then reused. It records where each log ended, and the next claim moves
-// the cursor back to that index (start.go).
+// the cursor back to that index. A standalone server also moves back the cursors that are ahead of its logs at startup (start.go).
 //
 // Older releases ignore the records, so no feature level is required. Backups omit them.
 //

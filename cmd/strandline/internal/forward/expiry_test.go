@@ -19,22 +19,37 @@ import (
 func TestExpiredPart(t *testing.T) {
 	const none = math.MinInt64
 	cutoffs := func(retention, rules, downsampling int64) shard.TailCutoffs {
-		return shard.TailCutoffs{Retention: retention, Rules: rules, Downsampling: downsampling}
+		return shard.TailCutoffs{Retention: retention, Rules: []int64{rules}, Downsampling: []int64{downsampling}}
 	}
 	for name, c := range map[string]struct {
 		then, now shard.TailCutoffs
 		want      model.TimeRange // zero: nothing has expired
 	}{
-		"no cutoffs":             {then: cutoffs(none, none, none), now: cutoffs(none, none, none)},
-		"not reached":            {then: cutoffs(none, 0, 0), now: cutoffs(100, 100, 100)},
-		"older than a rule":      {then: cutoffs(0, 200, 300), now: cutoffs(50, 250, 350)},
-		"retention":              {cutoffs(0, none, none), cutoffs(150, none, none), model.TimeRange{MinT: 100, MaxT: 149}},
-		"a rule":                 {cutoffs(0, 120, none), cutoffs(110, 500, none), model.TimeRange{MinT: 120, MaxT: 199}},
-		"the first downsampling": {cutoffs(0, none, none), cutoffs(0, none, 500), model.TimeRange{MinT: 100, MaxT: 199}},
+		"no cutoffs":              {then: cutoffs(none, none, none), now: cutoffs(none, none, none)},
+		"not reached":             {then: cutoffs(none, 0, 0), now: cutoffs(100, 100, 100)},
+		"older than a rule":       {then: cutoffs(0, 200, 300), now: cutoffs(50, 250, 350)},
+		"retention":               {cutoffs(0, none, none), cutoffs(150, none, none), model.TimeRange{MinT: 100, MaxT: 149}},
+		"a rule":                  {cutoffs(0, 120, none), cutoffs(110, 500, none), model.TimeRange{MinT: 120, MaxT: 199}},
+		"the longer of two rules": {shard.TailCutoffs{Rules: []int64{900, 120}}, shard.TailCutoffs{Rules: []int64{930, 150}}, model.TimeRange{MinT: 120, MaxT: 149}},
+		"a new rule":              {shard.TailCutoffs{}, shard.TailCutoffs{Rules: []int64{150}}, model.TimeRange{MinT: 100, MaxT: 149}},
+		"deduplication":           {then: shard.TailCutoffs{}, now: shard.TailCutoffs{Deduplication: 150}},
+		"the first downsampling":  {cutoffs(0, none, none), cutoffs(0, none, 500), model.TimeRange{MinT: 100, MaxT: 199}},
 	} {
-		part, found := expiredPart(model.TimeRange{MinT: 100, MaxT: 199}, c.then, c.now)
+		part, found := expiredPart(model.TimeRange{MinT: 100, MaxT: 199}, c.then, c.now, false)
 		require.Equal(t, c.want, part, name)
 		require.Equal(t, c.want != model.TimeRange{}, found, name)
+	}
+}
+
+func TestDeduplicationExpiresTheBacklogOfOneReplica(t *testing.T) {
+	for text, want := range map[string]bool{
+		"[{source_labels: [job, replica], regex: '.*;b', action: drop}]": true,
+		"[{source_labels: [job], regex: test, action: drop}]":            false,
+		"[{source_labels: [replica], target_label: __replica__}]":        false,
+	} {
+		_, found := expiredPart(model.TimeRange{MinT: 100, MaxT: 199}, shard.TailCutoffs{}, shard.TailCutoffs{Deduplication: 150},
+			selectsReplica(parseRules(t, text), "replica"))
+		require.Equal(t, want, found, text)
 	}
 }
 

@@ -22,6 +22,7 @@ type Forwarder struct {
 	o            Options
 	metrics      *metrics
 	destinations atomic.Pointer[[]*destination]
+	configured   bool // Apply has been called
 }
 
 // New returns a Forwarder without destinations. It must be closed before the storage.
@@ -60,11 +61,22 @@ func (f *Forwarder) Apply(endpoints []Endpoint, external labels.Labels) {
 	}
 	f.o.Guard.config.Store(guard)
 
+	var firstIndexes map[int]uint64
+	if len(kept) < len(endpoints) {
+		firstIndexes = logEnds(f.o.Shards, !f.configured)
+	}
+	if !f.configured && f.o.Node == "" {
+		if err := rewindToLogEnds(&f.o); err != nil {
+			f.o.Logger.Warn("failed to save the remote write cursors after the WAL was shortened; late samples may not be forwarded", "err", err)
+		}
+	}
+	f.configured = true
+
 	var next []*destination
 	for _, e := range endpoints {
 		d := kept[e.Name]
 		if d == nil {
-			d = startDestination(&f.o, e, external, memoryBytes, f.metrics.of(e.Name))
+			d = startDestination(&f.o, e, external, memoryBytes, f.metrics.of(e.Name), firstIndexes)
 			d.log.Info("remote write is enabled")
 		}
 		next = append(next, d)

@@ -15,8 +15,10 @@ import (
 	"time"
 
 	"github.com/golang/snappy"
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -130,6 +132,14 @@ func (f *fixture) open() {
 
 // start starts a Forwarder, and waits until every shard has a cursor.
 func (f *fixture) start(o Options, url string) *Forwarder {
+	forwarder := f.newForwarder(o)
+	forwarder.Apply(nil, labels.EmptyLabels()) // the samples that exist by now are history
+	f.addDestination(forwarder, url)
+	f.awaitRecords("a cursor", func(r record) bool { return r.exists() })
+	return forwarder
+}
+
+func (f *fixture) newForwarder(o Options) *Forwarder {
 	if o.Shards == nil {
 		o.Shards = f.db.Tails()
 	}
@@ -138,13 +148,23 @@ func (f *fixture) start(o Options, url string) *Forwarder {
 	}
 	o.Logger = slog.New(slog.NewTextHandler(f.t.Output(), nil))
 	o.tick = 10 * time.Millisecond
-	var c config.RemoteWriteConfig
-	require.NoError(f.t, yaml.UnmarshalStrict(fmt.Appendf(nil, "{url: %q, metadata_config: {send: false}, queue_config: {min_backoff: 1ms, max_backoff: 10ms}}", url), &c))
 	forwarder := New(o)
 	f.t.Cleanup(forwarder.Close)
-	forwarder.Apply([]Endpoint{{Name: "test", Config: &c}}, labels.EmptyLabels())
-	f.awaitRecords("a cursor", func(r record) bool { return r.exists() })
 	return forwarder
+}
+
+func (f *fixture) addDestination(forwarder *Forwarder, url string) {
+	var c config.RemoteWriteConfig
+	require.NoError(f.t, yaml.UnmarshalStrict(fmt.Appendf(nil, "{url: %q, metadata_config: {send: false}, queue_config: {min_backoff: 1ms, max_backoff: 10ms}}", url), &c))
+	forwarder.Apply([]Endpoint{{Name: "test", Config: &c}}, labels.EmptyLabels())
+}
+
+func parseRules(t *testing.T, text string) (rules []*relabel.Config) {
+	require.NoError(t, yaml.UnmarshalStrict([]byte(text), &rules))
+	for _, r := range rules {
+		require.NoError(t, r.Validate(commonmodel.UTF8Validation))
+	}
+	return rules
 }
 
 func (f *fixture) await(what string, condition func() bool) {
@@ -293,6 +313,19 @@ func TestRejectionIsReportedAndSkipped(t *testing.T) {
 	f.awaitRecords("a rejection and an advanced cursor", func(r record) bool { return r.Rejection != "" && len(r.Pending) == 0 })
 	f.await("the problem", func() bool { return len(forwarder.Problems()) > 0 })
 	require.Contains(t, forwarder.Problems()[0].Text, "test failure")
+}
+
+func TestOwnMetricsThatMixWithTheReceiversAreReported(t *testing.T) {
+	target := labels.FromStrings("instance", "0.0.0.0:9595", "job", "strandline")
+	rename := parseRules(t, "[{source_labels: [job], regex: strandline, target_label: job, replacement: primary}]")
+	require.False(t, sendsUnchanged(target, labels.EmptyLabels(), rename), "with another job")
+	require.False(t, sendsUnchanged(target, labels.FromStrings("region", "eu"), nil), "with an external label")
+
+	f := newFixture(t)
+	forwarder := f.start(Options{OwnTarget: target}, f.receiver.url)
+	require.Empty(t, forwarder.Problems(), "before the receiver is known to be a Strandline server")
+	require.NoError(t, forwarder.o.Guard.learn(t.Context(), prefixOf("test"), "standby", false))
+	require.Contains(t, forwarder.Problems()[0].Text, "own metrics")
 }
 
 func TestUnusedCursorsAreRemoved(t *testing.T) {

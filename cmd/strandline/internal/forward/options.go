@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -20,6 +21,7 @@ type Shards interface {
 	Leads(i int) bool
 	Current(i int) bool
 	Open(i, maxBytes int) *shard.Tail
+	OpenedIndex(i int) (uint64, bool)
 	RecoveredIndex(i int, rev uint64) uint64
 }
 
@@ -40,9 +42,10 @@ type Endpoint struct {
 type Options struct {
 	Shards       Shards
 	Store        Store
-	Node         string     // name of this node; "" in standalone mode
-	Guard        *LoopGuard // of the write endpoint; Forwarder.Apply configures it
-	ReplicaLabel string     // distinguishes the senders of an HA pair
+	Node         string        // name of this node; "" in standalone mode
+	Guard        *LoopGuard    // of the write endpoint; Forwarder.Apply configures it
+	ReplicaLabel string        // distinguishes the senders of an HA pair
+	OwnTarget    labels.Labels // of the server's own metrics; empty if it does not store them
 	UserAgent    string
 	MemoryBytes  int64            // for the buffers and caches of all destinations; default: 128 MiB
 	Budget       *budget.Budget   // for reads from storage; default: no limit

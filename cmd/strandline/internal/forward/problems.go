@@ -15,6 +15,10 @@ const (
 	reportedExpiry = 24 * time.Hour
 )
 
+// ownMetricsProblem is reported because two servers that listen on the same address have the same labels.
+const ownMetricsProblem = `this server's own metrics are forwarded to another Strandline server as job="strandline", where they mix with its own ` +
+	"and disturb its alerts; change their job with write_relabel_configs, as `strandline manual standby` shows"
+
 // Problem is a condition that needs an operator's attention.
 type Problem struct {
 	Text  string
@@ -47,6 +51,9 @@ func (l *lagStatus) add(r record) {
 func (f *Forwarder) Problems() (problems []Problem) {
 	now := f.o.Now()
 	for _, d := range *f.destinations.Load() {
+		if d.mixesOwnMetrics && readValue(f.o.Store, d.prefix+downstreamSuffix) != "" {
+			problems = append(problems, Problem{fmt.Sprintf("Remote write to %s: %s.", d.Name, ownMetricsProblem), f.o.created})
+		}
 		l := d.lag.Load()
 		if l == nil {
 			continue

@@ -48,6 +48,15 @@ func newRelabeler(external labels.Labels, rules []*relabel.Config, cacheBytes in
 	return r
 }
 
+// sendsUnchanged reports whether the series up of a target is forwarded with exactly its stored labels.
+func sendsUnchanged(target, external labels.Labels, rules []*relabel.Config) bool {
+	if target.IsEmpty() {
+		return false
+	}
+	key := model.AppendKey(nil, labels.NewBuilder(target).Set("__name__", "up").Labels())
+	return bytes.Equal(key, newRelabeler(external, rules, 0).appendKey(nil, key))
+}
+
 // appendKey appends the key under which a series is sent, or nothing if it is dropped.
 func (r *relabeler) appendKey(dst, stored []byte) []byte {
 	if len(r.rules) == 0 {

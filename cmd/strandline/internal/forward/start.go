@@ -1,9 +1,53 @@
 package forward
 
 import (
+	"context"
+	"math"
+	"strconv"
+	"strings"
+
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
+
+// logEnds returns the index of each shard above which a new destination begins. At startup, the server has already
+// accepted writes while it opened its storage.
+func logEnds(shards Shards, isStartup bool) map[int]uint64 {
+	ends := map[int]uint64{}
+	for i := range shards.Layout().Shards {
+		if isStartup {
+			if index, ok := shards.OpenedIndex(i); ok {
+				ends[i] = index
+			}
+			continue
+		}
+		tail := shards.Open(i, 0)
+		if index, _, err := tail.Written(math.MaxUint64); err == nil {
+			ends[i] = index
+		}
+		tail.Close()
+	}
+	return ends
+}
+
+// rewindToLogEnds moves back the cursors of a standalone server that are ahead of its logs, because the indexes of the
+// lost entries are reused. It includes the destinations that are not configured, which may be restored later.
+func rewindToLogEnds(o *Options) error {
+	var change model.RecordChange
+	for _, stored := range o.Store.Records(destinationPrefix) {
+		prefix, number, _ := strings.Cut(stored.Key, cursorInfix)
+		i, err := strconv.Atoi(number)
+		if err != nil || i < 0 {
+			continue
+		}
+		r := decodeRecord(stored)
+		if end, ok := o.Shards.OpenedIndex(i); ok && r.err == nil && r.Index > end {
+			r.cursor = r.rewind(min(end, o.Shards.RecoveredIndex(i, r.rev)))
+			putRecord(&change, prefix, i, r)
+		}
+	}
+	return changeRecords(context.Background(), o.Store, &change)
+}
 
 // startTime returns the timestamp with which a shard without a record begins. It is the same for all shards, even if
 // the first replica of a shard gets the configuration much later than the others.
@@ -25,7 +69,12 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 	}
 	if !r.exists() {
 		first := cursor{Split: tail.LastSplit(), Since: r.Start, Cutoffs: tail.Cutoffs()}
-		return first.extend(index, written).withoutBefore(r.Start), true
+		first = first.extend(index, written).withoutBefore(r.Start)
+		// A replica that was loaded later, from another node, cannot distinguish new samples from the existing ones.
+		if begin, ok := c.firstIndexes[i]; ok && tail.LoadedIndex() <= begin {
+			first = first.rewind(begin)
+		}
+		return first, true
 	}
 	start := r.rewind(c.o.Shards.RecoveredIndex(i, r.rev))
 	// A leader does not wait for the index, because the log may have been shortened without a record of it.
@@ -50,8 +99,8 @@ func withDroppedBlocks(c cursor, saved int64, tail *shard.Tail) cursor {
 }
 
 // withSamplesAfterSave adds the samples that this process has applied and that are newer than the last save. They are
-// normally above the index anyway. They are not if the log was shortened without a record, for example by the
-// recovery of an older release, and has grown again.
+// normally above the index anyway. They are not if an older release has shortened the log in a recovery,
+// and has let it grow again.
 func withSamplesAfterSave(c cursor, saved int64, tail *shard.Tail) (cursor, error) {
 	loaded := tail.LoadedIndex()
 	if loaded >= c.Index {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
@@ -60,15 +61,53 @@ func TestLateSamplesAreSentAfterRecovery(t *testing.T) {
 	}
 }
 
-func TestNewSamplesAreSentAfterUnrecordedLossOfEntries(t *testing.T) {
+func TestLateSamplesAreSentAfterUnrecordedLossOfEntries(t *testing.T) {
+	f := newFixture(t)
+	f.loseDeliveredEntries()
+	f.open()
+	for i := range 10 {
+		f.write(ago(time.Duration(i+2) * time.Hour))
+	}
+	f.newForwarder(Options{}).Apply(nil, labels.EmptyLabels()) // remote write is disabled in this run
+	require.NoError(t, f.db.Close())
+	f.open()
+	f.start(Options{}, f.receiver.url)
+	f.awaitDelivery()
+}
+
+func TestNewSamplesAreSentAfterAnOlderReleaseHasReusedIndexes(t *testing.T) {
 	f := newFixture(t)
 	f.loseDeliveredEntries()
 	f.open()
 	for i := range 10 {
 		f.write(time.Now().Add(time.Duration(i+1) * time.Second))
 	}
-	f.start(Options{}, f.receiver.url)
+	f.start(Options{Node: "n1"}, f.receiver.url) // only a standalone server compares its cursors with its logs
 	f.awaitDelivery()
+}
+
+func TestLateSamplesBeforeTheFirstClaimAreSent(t *testing.T) {
+	for _, isStartup := range []bool{true, false} {
+		f := newFixture(t)
+		f.write(ago(time.Hour))
+		f.written = nil
+		require.NoError(t, f.db.Close())
+		f.open()
+		store := &crashableStore{Store: f.db}
+		store.crashed.Store(true)
+		forwarder := f.newForwarder(Options{Store: store})
+		if isStartup {
+			f.write(ago(2 * time.Hour))
+		} else {
+			forwarder.Apply(nil, labels.EmptyLabels())
+		}
+		f.addDestination(forwarder, f.receiver.url)
+		f.write(ago(3 * time.Hour))
+		store.crashed.Store(false)
+		f.awaitDelivery()
+		forwarder.Close()
+		require.ElementsMatch(t, f.written, f.receiver.received(), "at startup: %v", isStartup)
+	}
 }
 
 func TestShardWithoutCursorBeginsWithTheOthers(t *testing.T) {

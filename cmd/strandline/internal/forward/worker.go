@@ -205,7 +205,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	if err != nil {
 		return err
 	}
-	if part, found := expiredPart(slice, c.Cutoffs, w.tail.Cutoffs()); found {
+	if part, found := expiredPart(slice, c.Cutoffs, w.tail.Cutoffs(), w.d.sendsOneReplica); found {
 		w.d.countExpired(part)
 	}
 	w.skipWidth = 0
