@@ -165,6 +165,9 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	case f.dryRun:
 		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
 	}
+	if unconfirmed := s.Confirm(); unconfirmed != nil {
+		return errors.Join(fmt.Errorf("sent %s, but %w", english.Plural(s.Stored(), "sample", ""), unconfirmed), s.Refusals(), err)
+	}
 	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
 	return errors.Join(werr, s.Refusals(), err, merged)
 }

@@ -108,8 +108,7 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 		}
 		// A receiver that supports only 1.0 may decode a 2.0 request as an empty one.
 		if _, confirmed := written(res.Header); r.v2 && !confirmed {
-			return false, 0, fmt.Errorf("%s did not confirm that it stored the samples, so it is probably not a Strandline server; "+
-				"to write to another database, import into Strandline and use strandline copy", res.Request.URL.Redacted())
+			return false, 0, fmt.Errorf("%s %w", res.Request.URL.Redacted(), errUnconfirmed)
 		}
 		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+r.samples-dropped, s.mu.dropped+dropped, s.mu.merged+merged
 		return false, 0, nil
