@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -85,6 +86,10 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 	if err != nil {
 		return err
 	}
+	external := maps.Clone(source.ExternalLabels())
+	if f.externalLabels == "drop" {
+		dropExternalLabels(source)
+	}
 	o := samplediff.CopyOptions{Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: f.tolerance}, Source: source, VerifyWait: f.verifyWait}
 	if !f.noVerify {
 		client, err := f.queryClient()
@@ -92,6 +97,9 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 			return err
 		}
 		if o.Destination, err = f.openDestination(ctx, client, selection, errOut); err != nil {
+			return err
+		}
+		if err := f.checkLabelChoice(ctx, external, client, errOut); err != nil {
 			return err
 		}
 		o.Source = &boundsFollower{source: source, destination: client, spellings: map[boundLabel][]string{}}
@@ -149,9 +157,7 @@ func (f *copyFlags) openSource(ctx context.Context, selection remotedata.Options
 			"or specify --external-labels keep to copy the series of the scope with any such labels")
 	}
 	switch external := source.ExternalLabels(); f.externalLabels {
-	case "keep":
-	case "drop":
-		dropExternalLabels(source)
+	case "keep", "drop":
 	case "":
 		if len(external) > 0 {
 			return nil, fmt.Errorf("the server has the external labels %s: specify --external-labels keep if the destination receives "+

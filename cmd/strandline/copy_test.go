@@ -61,6 +61,35 @@ func TestCopyAndCompareSamples(t *testing.T) {
 	require.Regexp(t, `(?s)split +\{__name__="c_total"\}.*exit status 1`, compare(destination, source))
 }
 
+func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
+	t.Parallel()
+	plain := upLine("")
+	labeled := strings.Replace(plain, `"job":"a"`, `"job":"a","site":"here"`, 1)
+	source := serverWith(t, plain+mixedLines(), "--external-labels=site=here")
+	for _, c := range []struct{ existing, wrong, right string }{{plain, "keep", "drop"}, {labeled, "drop", "keep"}} {
+		args := []string{"copy", "--server", source, "--to", serverWith(t, c.existing) + "/api/v1/write"}
+		require.Regexp(t, `(?s)would split series.*specify --external-labels `+c.right+`.*exit status 1`, combinedOutput(append(args, "--external-labels", c.wrong)...))
+		require.Contains(t, tool(t, append(args, "--external-labels", c.right)...), "5 samples sent")
+		require.Contains(t, tool(t, append(args, "--external-labels", c.wrong, "--restart")...), "6 samples sent")
+	}
+}
+
+// VictoriaMetrics responds with 204 to samples outside its retention, and to remote write 2.0.
+func TestImportDoesNotTrustAnotherDatabase(t *testing.T) {
+	t.Parallel()
+	destination := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/api/v1/write" {
+			http.NotFound(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
+	}))
+	defer destination.Close()
+	out := combinedOutput("import", tempFile(t, "samples.jsonl", upLine("")), "--server", destination.URL)
+	require.Regexp(t, `(?s)sent 1 sample, but .* did not confirm.*strandline copy.*exit status 1`, out)
+	require.NotContains(t, out, "1 sample stored")
+}
+
 // The destination ignores remote write 2.0 as VictoriaMetrics does, and lacks remote read as Thanos does.
 func TestCopyNegotiatesAndVerifiesWithQueries(t *testing.T) {
 	t.Parallel()

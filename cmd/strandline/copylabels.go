@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"time"
+)
+
+// checkLabelChoice returns an error if --external-labels would split series, because the destination has a target of
+// the source only in the other form.
+func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]string, destination *apiClient, errOut io.Writer) error {
+	if len(external) == 0 || f.restart {
+		return nil
+	}
+	const targets = `last_over_time(up{job!="strandline"}[1h])` // another server's own metrics can have the same labels
+	here, err := f.instant(ctx, targets, time.Now())
+	var there []series
+	if err == nil {
+		there, err = destination.instant(ctx, targets, time.Now())
+	}
+	if err != nil {
+		fmt.Fprintln(errOut, "note: cannot check whether --external-labels matches the series at the destination:", err)
+		return nil
+	}
+	existing := byName(there, f.ignore)
+	for _, s := range here {
+		labeled := maps.Clone(external)
+		maps.Copy(labeled, s.Metric)
+		chosen := seriesName(labeled)
+		other := seriesName(s.Metric)
+		remedy := "drop"
+		if f.externalLabels == "drop" {
+			chosen, other = other, chosen
+			remedy = "keep"
+		}
+		if existing[chosen] == nil && existing[other] != nil {
+			return fmt.Errorf("--external-labels %s would split series: the destination has %s, but would receive %s; "+
+				"specify --external-labels %s, or --restart if they are different targets", f.externalLabels, other, chosen, remedy)
+		}
+	}
+	return nil
+}
