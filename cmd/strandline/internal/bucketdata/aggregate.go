@@ -211,7 +211,7 @@ func floatAggregates(points *[aggregateKinds][]point, resolution int64) *aggrega
 	case len(counters) == n+1 && sameWindows(counts, counters[:n], false):
 		a.first = points[aggregateMin][0].v
 		a.last = counters[n].v
-	default: // Thanos omits counter samples after an infinite value.
+	default: // Thanos omits counter samples after an infinite value, and mixes them when it merges overlapping blocks.
 		counters = nil
 	}
 	previousT, previousCounter := int64(math.MinInt64), a.first

@@ -46,12 +46,30 @@ type thanosMeta struct {
 		Path string `json:"rel_path"`
 		Size int64  `json:"size_bytes"`
 	}
+	Extensions json.RawMessage // of any type
+}
+
+// partition returns the shard ID of a block that the partitioning compactor of Cortex has written, or "".
+// All partitions of one compaction can have the same labels and sources.
+func (m *thanosMeta) partition() string {
+	var extensions struct {
+		Partition struct {
+			ID    int `json:"partition_id"` // starts at 0
+			Count int `json:"partition_count"`
+		} `json:"partition_info"`
+	}
+	if json.Unmarshal(m.Extensions, &extensions) != nil || extensions.Partition.Count <= 1 {
+		return ""
+	}
+	return fmt.Sprintf("%d_of_%d", extensions.Partition.ID+1, extensions.Partition.Count)
 }
 
 // block describes a block of the bucket.
 type block struct {
 	dir   string                   // relative to the root of the bucket
 	files map[string]objstore.Info // by the path within dir
+	// indexed is set if the parent directory has the bucket index of Mimir or Cortex.
+	indexed bool
 
 	// These fields are from meta.json. They are valid if metaErr is nil.
 	minT, maxT int64 // milliseconds; maxT is exclusive
@@ -59,6 +77,7 @@ type block struct {
 	samples    uint64            // in a downsampled block, the number of windows
 	sources    []uint64          // sorted hashes of the IDs of the ingested blocks whose data it contains
 	metaLabels map[string]string // all labels of meta.json
+	partition  string            // see thanosMeta.partition
 	metaErr    error
 	filesErr   error // a file is missing, truncated or archived
 
@@ -118,6 +137,7 @@ func (b *block) parseMeta(data []byte) error {
 	b.resolution = resolution
 	b.samples = m.Stats.NumSamples
 	b.metaLabels = m.Thanos.Labels
+	b.partition = m.Thanos.partition()
 	if len(m.Compaction.Sources) == 0 {
 		m.Compaction.Sources = []string{path.Base(b.dir)}
 	}

@@ -36,6 +36,9 @@ func (b *Bucket) Describe(add func(name, value string)) {
 	}
 	if b.options.OmitExternalLabels {
 		add("Block labels", "not added (--block-labels)")
+	} else if i := slices.IndexFunc(p.blocks, (*block).hasIgnoredLabels); i >= 0 {
+		add("Warning", fmt.Sprintf("block %s has the external labels %s, which the import adds, although Mimir's queries ignore them; "+
+			"to omit them, set --block-labels=false or use --relabel", p.blocks[i].dir, p.blocks[i].external))
 	}
 	add("Replica labels", describeReplicaLabels(p.blocks)+" (--replica-label)")
 	if b.cache.localDir == "" {
@@ -46,6 +49,9 @@ func (b *Bucket) Describe(add func(name, value string)) {
 		add("Disk space", fmt.Sprintf("%s in %s (TMPDIR)", humanize.IBytes(uint64(largest)), os.TempDir()))
 	}
 }
+
+// hasIgnoredLabels reports whether a block with external labels was copied into the bucket of Mimir.
+func (b *block) hasIgnoredLabels() bool { return b.indexed && !b.external.IsEmpty() }
 
 func (p *plan) describeNested() string {
 	return fmt.Sprintf("%s not imported, such as %s; import each subdirectory separately",

@@ -42,8 +42,12 @@ func (a *aggregates) expand(metric string) []sample {
 		last := a.lastValue(i)
 		// A spike that returns to zero has the aggregates of a counter's step. Only the last value reveals it.
 		endsAtMax := w.near(last, w.max) || counter && i < len(a.windows)-1
+		rises := endsAtMax && previous <= w.min+w.tolerance && w.near(previous+w.increase, w.max)
+		if math.IsNaN(w.increase) {
+			rises = counter && a.continuesNeighbor(i)
+		}
 		switch {
-		case w.min == w.max || endsAtMax && previous <= w.min+w.tolerance && w.near(previous+w.increase, w.max):
+		case w.min == w.max || rises:
 			fillRamps(out, []ramp{{count: w.count, from: w.min, to: w.max}}, w.sum)
 			previous = w.max
 		case counter && w.fillResets(out, previous, last, i == 0):
@@ -70,6 +74,13 @@ func (a *aggregates) isCounter(metric string) bool {
 		}
 	}
 	return rises >= 4*falls
+}
+
+// continuesNeighbor reports whether window i is above the previous window or below the next one. Without a counter
+// aggregate, that is the only evidence that it has no reset.
+func (a *aggregates) continuesNeighbor(i int) bool {
+	w := &a.windows[i]
+	return i > 0 && a.windows[i-1].max <= w.min || i+1 < len(a.windows) && w.max <= a.windows[i+1].min
 }
 
 // lastValue returns the last raw value of window i, or NaN if it is unknown. If the next window has no

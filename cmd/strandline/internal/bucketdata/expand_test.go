@@ -148,6 +148,49 @@ func TestSummariesHaveTheAggregates(t *testing.T) {
 	}
 }
 
+// Thanos divides 1h chunks where its 5m chunks end, so two chunks can have a window of the same hour.
+func TestChunksThatDivideAnHour(t *testing.T) {
+	samples := allTestSeries()["counter"].samples
+	s := &step{minT: epoch, maxT: epoch + 24*hour}
+	d := downsampled{resolution: hour}
+	for part := range slices.Chunk(samples, 17*fiveMinutes/scrapeInterval) {
+		require.NoError(t, d.addChunk(buckettest.Chunks(t, part, hour)[0].Chunk.Bytes(), "m_total", s))
+	}
+	var got []buckettest.Sample
+	for _, x := range d.samples {
+		got = append(got, buckettest.Sample{T: x.t, V: x.v})
+	}
+	for i, window := range buckettest.Windows(got, hour) {
+		want, have := totalsOf(buckettest.Windows(samples, hour)[i]), totalsOf(window)
+		require.InEpsilon(t, want.sum, have.sum, 1e-9, "sum of hour %d", i)
+		have.sum = want.sum
+		require.Equal(t, want, have, "count and extremes of hour %d", i)
+	}
+	require.InEpsilon(t, increaseOf(samples), increaseOf(got), 1e-9, "increase")
+}
+
+func TestCounterWithoutUsableCounterAggregate(t *testing.T) {
+	for name, wantGaugeWindows := range map[string]int{"counter": 0, "reset at sample 130": 1} {
+		samples := allTestSeries()[name].samples
+		list, err := splitAggregates(buckettest.Chunks(t, samples, fiveMinutes)[0].Chunk.Bytes())
+		require.NoError(t, err)
+		a, err := decodeAggregates(buckettest.Aggregates(list[aggregateCount], list[aggregateSum], list[aggregateMin], list[aggregateMax], nil).Bytes(), fiveMinutes)
+		require.NoError(t, err)
+		gaugeWindows := map[int64]bool{}
+		var got []buckettest.Sample
+		for _, x := range a.expand("m_total") {
+			got = append(got, buckettest.Sample{T: x.t, V: x.v})
+			if x.gauge {
+				gaugeWindows[floor(x.t, fiveMinutes)] = true
+			}
+		}
+		require.Len(t, gaugeWindows, wantGaugeWindows, "%s: windows whose rate has a warning", name)
+		if wantGaugeWindows == 0 {
+			require.InEpsilon(t, increaseOf(samples[:len(got)]), increaseOf(got), 1e-9, "%s: increase", name)
+		}
+	}
+}
+
 func TestStorageAcceptsSummaries(t *testing.T) {
 	db, err := engine.Open(t.TempDir(), &engine.Options{Shards: 1, Retention: -1})
 	require.NoError(t, err)

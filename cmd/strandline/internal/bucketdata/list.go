@@ -25,6 +25,10 @@ const (
 	// markersDir is the directory in which Mimir and Cortex store the marks of a tenant and of its blocks.
 	markersDir         = "markers"
 	tenantDeletionMark = "tenant-deletion-mark.json"
+	// globalMarkersDir has one directory per tenant, in which newer releases of Cortex store its deletion mark.
+	globalMarkersDir = "__markers__"
+	// bucketIndexFile is in the directory of each tenant of Mimir and Cortex.
+	bucketIndexFile = "bucket-index.json.gz"
 )
 
 // tenantDepth is the number of path elements of a block in a tenant's directory.
@@ -52,10 +56,14 @@ type listing struct {
 	files          map[string]map[string]objstore.Info // by the directory of a block, and the path within it
 	marked         map[string]bool                     // directories of blocks with a deletion mark
 	deletedTenants map[string]bool                     // directories of tenants with a deletion mark
+	indexed        map[string]bool                     // directories with a bucketIndexFile
 }
 
 func newListing() *listing {
-	return &listing{files: map[string]map[string]objstore.Info{}, marked: map[string]bool{}, deletedTenants: map[string]bool{}}
+	return &listing{
+		files: map[string]map[string]objstore.Info{}, marked: map[string]bool{},
+		deletedTenants: map[string]bool{}, indexed: map[string]bool{},
+	}
 }
 
 func (l *listing) add(object objstore.Info) {
@@ -63,6 +71,10 @@ func (l *listing) add(object objstore.Info) {
 	switch {
 	case path.Base(dir) == markersDir && name == tenantDeletionMark:
 		l.deletedTenants[path.Dir(dir)] = true
+	case path.Dir(dir) == globalMarkersDir && name == tenantDeletionMark:
+		l.deletedTenants[path.Base(dir)] = true
+	case name == bucketIndexFile:
+		l.indexed[dir] = true
 	case path.Base(dir) == markersDir:
 		if id, ok := strings.CutSuffix(name, "-"+deletionMark); ok {
 			l.marked[path.Join(path.Dir(dir), id)] = true
@@ -133,7 +145,7 @@ func (l *listing) blocks(tenants []string, p *plan) ([]*block, error) {
 	}
 	var blocks []*block
 	for _, dir := range dirs {
-		b := &block{dir: dir, files: l.files[dir]}
+		b := &block{dir: dir, files: l.files[dir], indexed: l.indexed[path.Dir(dir)]}
 		if depth(dir) == tenantDepth {
 			b.tenant = path.Dir(dir)
 		}

@@ -1,6 +1,7 @@
 package bucketdata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,6 +44,7 @@ func (p *plan) selectBlocks(blocks []*block, o *Options) error {
 			continue
 		}
 		b.blockLabels = classifyLabels(b.metaLabels, o)
+		b.shard = cmp.Or(b.shard, b.partition)
 		valid = append(valid, b)
 	}
 	valid, err := p.selectTenants(valid, o)

@@ -38,6 +38,13 @@ func describedBlock(dir string, from, to, resolution int64, sources []string, la
 	}
 }
 
+// partitionOf returns a result of the partitioning compactor of Cortex.
+func partitionOf(dir string, sources []string, id, count int) buckettest.Block {
+	b := describedBlock(dir, 0, 4, 0, sources)
+	b.Extensions = map[string]any{"partition_info": map[string]int{"partition_id": id, "partition_count": count}}
+	return b
+}
+
 func put(t *testing.T, store objstore.Store, key string, data []byte) {
 	t.Helper()
 	require.NoError(t, store.Put(t.Context(), key, bytes.NewReader(data), int64(len(data))))
@@ -82,6 +89,22 @@ func TestPlan(t *testing.T) {
 			blocks: []buckettest.Block{describedBlock("x/A", 0, 2, 0, nil), describedBlock("y/B", 0, 2, 0, nil)},
 			add:    []string{"x/markers/tenant-deletion-mark.json", "y/bucket-index.json.gz"},
 			want:   []string{"y/B"},
+		},
+		{
+			name:   "deleted tenant of Cortex",
+			blocks: []buckettest.Block{describedBlock("x/A", 0, 2, 0, nil), describedBlock("y/B", 0, 2, 0, nil)},
+			add:    []string{"__markers__/x/tenant-deletion-mark.json"},
+			want:   []string{"y/B"},
+		},
+		{
+			name:   "partitions of Cortex",
+			blocks: []buckettest.Block{describedBlock("A", 0, 2, 0, nil), partitionOf("C", ab, 0, 2), partitionOf("D", ab, 1, 2)},
+			want:   []string{"C", "D"},
+		},
+		{
+			name:   "one of two partitions replaces nothing",
+			blocks: []buckettest.Block{describedBlock("A", 0, 2, 0, nil), partitionOf("C", ab, 0, 2)},
+			want:   []string{"A", "C"},
 		},
 		{
 			name:   "partial upload and another installation",
@@ -253,6 +276,21 @@ func TestBlocksInSubdirectoriesAreReported(t *testing.T) {
 	b, err := Open(t.Context(), describedBucket(t, describedBlock("A", 0, 2, 0, nil), describedBlock("x/B", 0, 2, 0, nil)), withRange(Options{}))
 	require.NoError(t, err)
 	require.Equal(t, []string{"1 block is not imported, such as x/B; import each subdirectory separately"}, b.Notes())
+}
+
+func TestLabelsThatMimirIgnoresAreReported(t *testing.T) {
+	store := describedBucket(t, describedBlock("x/A", 0, 2, 0, nil, "cluster", "a"))
+	warning := func() string {
+		b, err := Open(t.Context(), store, withRange(Options{}))
+		require.NoError(t, err)
+		defer b.Close()
+		lines := map[string]string{}
+		b.Describe(func(name, value string) { lines[name] = value })
+		return lines["Warning"]
+	}
+	require.Empty(t, warning(), "for a prefix of Thanos")
+	put(t, store, "x/bucket-index.json.gz", nil)
+	require.Contains(t, warning(), `{cluster="a"}, which the import adds`)
 }
 
 func TestPlanFailsIfMetaIsUnavailable(t *testing.T) {

@@ -42,6 +42,7 @@ type Block struct {
 	Resolution int64
 	Labels     map[string]string
 	Sources    []string // default: the block's ID
+	Extensions any
 	Series     []Series
 }
 
@@ -69,7 +70,7 @@ func (b Block) Meta(t testing.TB) []byte {
 		"version": 1, "ulid": id, "minTime": b.MinT, "maxTime": b.MaxT,
 		"stats":      map[string]any{"numSamples": samples},
 		"compaction": map[string]any{"sources": b.Sources},
-		"thanos":     map[string]any{"labels": b.Labels, "downsample": map[string]any{"resolution": b.Resolution}},
+		"thanos":     map[string]any{"labels": b.Labels, "downsample": map[string]any{"resolution": b.Resolution}, "extensions": b.Extensions},
 	})
 	require.NoError(t, err)
 	return data
