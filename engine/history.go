@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -22,11 +21,7 @@ const (
 // storeHistory is store for a batch of an import. Series that would be inactive by now are stored as historical ones.
 func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	cutoff := db.writeTime().Add(-db.opts.IdleAfter).UnixMilli()
-	isLimited := func([]byte) bool { return false }
-	if model.IsLimitedHistory(ctx) {
-		isLimited = db.limiter.LimitedSeries()
-	}
-	active, old := divideSeries(b, func(i int) bool { return !b.EndsBefore(i, cutoff) || isLimited(b.Series[i].Key) })
+	active, old := divideSeries(b, func(i int) bool { return !b.EndsBefore(i, cutoff) })
 	if len(active) > 0 {
 		more, err := db.store(ctx, subset(b, active))
 		if err != nil {
@@ -34,10 +29,8 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 		}
 		addResult(&res, &more, func(series int) int { return active[series] })
 	}
-	for i, r := range res.Rejected {
-		if errors.Is(r.Err, model.ErrSeriesLimit) && b.EndsBefore(r.Series, cutoff) && isLimited(b.Series[r.Series].Key) {
-			res.Rejected[i].Err = fmt.Errorf("%w; imported history is exempt only for an admin without a scope", r.Err)
-		}
+	if model.IsLimitedHistory(ctx) {
+		old = db.admitHistory(b, old, &res)
 	}
 	if len(old) == 0 {
 		return res, nil
@@ -52,6 +45,23 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 	}
 	addResult(&res, &more, func(series int) int { return old[series] })
 	return res, nil
+}
+
+// admitHistory returns the positions of the historical series that the series limits allow, and adds the others to res.
+func (db *DB) admitHistory(b *model.Batch, positions []int, res *model.AppendResult) (admitted []int) {
+	keys := make([][]byte, len(positions))
+	for i, position := range positions {
+		keys[i] = b.Series[position].Key
+	}
+	rejected := db.limiter.AdmitHistory(keys, db.opts.Clock.Now(), db.opts.IdleAfter)
+	for i, position := range positions {
+		if err := rejected[i]; err != nil {
+			res.Rejected = append(res.Rejected, model.Rejection{Series: position, Err: err})
+		} else {
+			admitted = append(admitted, position)
+		}
+	}
+	return admitted
 }
 
 // divideSeries returns the positions of the series for which isActive is true, and those of the others. All entries
@@ -127,6 +137,7 @@ func (db *DB) limitHistory(i int, op []byte, otherFull func() bool) []byte {
 // historyEvictions returns the operations that evict the historical series from the shards that this node leads, if
 // their memory is full or the imports have paused. Until then, an import can refer to its series by number.
 func (db *DB) historyEvictions() (ops []Op) {
+	db.limiter.ExpireHistory(db.opts.Clock.Now())
 	if written := db.historyWritten.Load(); written != nil && db.opts.Clock.Now().Sub(*written).Abs() >= importPause {
 		db.historyWritten.CompareAndSwap(written, nil)
 	}

@@ -52,31 +52,41 @@ func TestHistoryCountsAgainstNoLimit(t *testing.T) {
 	}
 }
 
-func TestLimitedHistoryCountsAgainstItsLimits(t *testing.T) {
+func TestLimitedHistoryHasItsOwnLimits(t *testing.T) {
 	api := SelectorLimit{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "job", "api")}, Series: 30}
 	other := SelectorLimit{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "job", "other")}, Series: 30}
 	for name, c := range map[string]struct {
-		options            Options
-		stored, historical int
+		options Options
+		stored  int
 	}{
-		"per metric":       {Options{SeriesLimits: SeriesLimits{PerMetric: 30}}, 30, 0},
-		"selector":         {Options{SeriesLimits: SeriesLimits{Selectors: []SelectorLimit{api}}}, 30, 0},
-		"tenant":           {Options{SeriesLimits: SeriesLimits{PerValue: ValueLimit{Label: "job", Series: 30}}}, 30, 0},
-		"another selector": {Options{SeriesLimits: SeriesLimits{Selectors: []SelectorLimit{other}}}, 100, 100},
-		"max-series":       {Options{MaxSeries: 30}, 100, 100},
+		"per metric":       {Options{SeriesLimits: SeriesLimits{PerMetric: 30}}, 30},
+		"selector":         {Options{SeriesLimits: SeriesLimits{Selectors: []SelectorLimit{api}}}, 30},
+		"tenant":           {Options{SeriesLimits: SeriesLimits{PerValue: ValueLimit{Label: "job", Series: 30}}}, 30},
+		"another selector": {Options{SeriesLimits: SeriesLimits{Selectors: []SelectorLimit{other}}}, 100},
+		"max-series":       {Options{MaxSeries: 30}, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.options.Shards = 1
 			f := newFixture(t, c.options)
-			res, err := f.Append(model.WithLimitedHistory(t.Context()), pods("m", 0, 100, start.Add(-importedAge)))
+			ctx := model.WithLimitedHistory(t.Context())
+			res, err := f.Append(ctx, pods("m", 0, 100, start.Add(-importedAge)))
 			require.NoError(t, err)
 			require.Equal(t, c.stored, res.Samples, "stored samples")
-			require.Equal(t, c.historical, f.historicalSeries(), "historical series")
+			require.Equal(t, c.stored, f.historicalSeries(), "historical series")
 			require.Len(t, res.Rejected, 100-c.stored)
 			for _, r := range res.Rejected {
 				require.ErrorIs(t, r.Err, model.ErrSeriesLimit)
 				require.ErrorContains(t, r.Err, "exempt only for an admin")
 			}
+			f.stores(pods("m", 100, 130, start), 30, "")
+
+			res, err = f.Append(ctx, pods("m", 0, 100, start.Add(time.Minute-importedAge)))
+			require.NoError(t, err)
+			require.Equal(t, c.stored, res.Samples, "stored samples of the same series, with the active series at the limit")
+
+			f.limiter.ExpireHistory(f.DB.opts.Clock.Now().Add(f.DB.opts.IdleAfter))
+			res, err = f.Append(ctx, pods("m", 30, 60, start.Add(-importedAge)))
+			require.NoError(t, errors.Join(err, res.Err()), "other series in the next period")
 		})
 	}
 }

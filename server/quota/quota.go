@@ -76,6 +76,7 @@ type account struct {
 	reads             int   // that run
 	queried           peak  // samples of a query
 	series            *activeSeries
+	history           *activeSeries // the old series of imports, which must not displace the others
 	writes, paused    chan struct{} // an element for each in work, and for each refusal that is held back
 	q                 *Quotas
 }
@@ -139,7 +140,7 @@ func (q *Quotas) accountLocked(c *Caller) *account {
 	a, now := q.mu.by[c.ID], q.clock.Now()
 	if a == nil {
 		q.evictLocked(now)
-		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()},
+		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()}, history: &activeSeries{seed: maphash.MakeSeed()},
 			writes: make(chan struct{}, maxWrites()), paused: make(chan struct{}, maxPaused)}
 		q.mu.by[c.ID] = a
 	}

@@ -75,6 +75,20 @@ func (s *activeSeries) admitLocked(key []byte, limit int) bool {
 	return true
 }
 
+// admitImport is admit for the series of an import. It applies the limit to the old series and to the others separately.
+func (a *account) admitImport(series []model.BatchSeries, isHistory func(position int) bool, limit int, now time.Time) (refused []int) {
+	for i := range series {
+		set := a.series
+		if isHistory(i) {
+			set = a.history
+		}
+		if len(set.admit(series[i:i+1], limit, now)) > 0 {
+			refused = append(refused, i)
+		}
+	}
+	return refused
+}
+
 // Appender stores batches, and keeps nothing of them. It is called concurrently.
 type Appender interface {
 	Append(context.Context, *model.Batch) (model.AppendResult, error)
@@ -87,7 +101,16 @@ func Append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResul
 	if u == nil || u.limits.Series == 0 {
 		return to.Append(ctx, b)
 	}
-	refused := u.account.series.admit(b.Series, u.limits.Series, u.account.q.clock.Now())
+	now := u.account.q.clock.Now()
+	isHistory := func(i int) bool {
+		return model.IsHistory(ctx) && b.EndsBefore(i, now.Add(-activeMinutes*time.Minute).UnixMilli())
+	}
+	var refused []int
+	if model.IsHistory(ctx) {
+		refused = u.account.admitImport(b.Series, isHistory, u.limits.Series, now)
+	} else {
+		refused = u.account.series.admit(b.Series, u.limits.Series, now)
+	}
 	if len(refused) == 0 {
 		return to.Append(ctx, b)
 	}
@@ -102,8 +125,14 @@ func Append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResul
 		all = append(all, model.Rejection{Series: places[x.Series], Err: x.Err})
 	}
 	why := fmt.Errorf("%w: %q has reached its quota of %d series; send fewer series or raise its %s", model.ErrSeriesLimit, u.name, u.limits.Series, Series)
+	whyHistory := fmt.Errorf("%w: the %s of %q allows importing %d old series per hour; import with credentials that have a higher limit",
+		model.ErrSeriesLimit, Series, u.name, u.limits.Series)
 	for _, i := range refused {
-		all = append(all, model.Rejection{Series: i, Err: why})
+		r := model.Rejection{Series: i, Err: why}
+		if isHistory(i) {
+			r.Err = whyHistory
+		}
+		all = append(all, r)
 	}
 	slices.SortFunc(all, func(x, y model.Rejection) int { return x.Series - y.Series })
 	res.Rejected = all

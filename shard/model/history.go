@@ -29,7 +29,7 @@ func WithHistory(ctx context.Context) context.Context {
 }
 
 // WithLimitedHistory is WithHistory for a client that must not exceed the limits per metric, per selector and per
-// tenant. A series to which such a limit applies is stored as in any other write.
+// tenant. Its historical series are counted against these limits separately from the active series.
 func WithLimitedHistory(ctx context.Context) context.Context {
 	return context.WithValue(ctx, historyKey{}, limitedHistory)
 }

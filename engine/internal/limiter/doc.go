@@ -4,5 +4,5 @@
 // logged. The package only reads the shards, and stores one value in the WAL. A Limiter is safe for concurrent use.
 //
 // Reserves admits a bounded number of series beyond all limits, for rules and the server's own metrics. The historical series
-// of imports count against no limit, and have their own memory.
+// of imports are counted separately from the active ones, and have their own memory.
 package limiter

@@ -1,7 +1,5 @@
 package limiter
 
-import "github.com/strandline-db/strandline/shard/model"
-
 // Historical series, which imports create, have their own memory. Usage omits it, so that an import never causes the
 // rejection of an active series. See shard.HistoryLimit.
 
@@ -41,15 +39,4 @@ func (l *Limiter) HistoryFull() bool {
 func (l *Limiter) withoutHistory(bytes int64) int64 {
 	exempt := min(l.HistoryBytes(), l.SeriesBytes/historyFreeDivisor+4*minHistoryBytes)
 	return max(0, bytes-exempt)
-}
-
-// LimitedSeries returns a function that reports whether one of the current SeriesLimits applies to a series. If there
-// is any limit, it is true for a key that is not canonical, because matchers can miss the labels of such a key.
-func (l *Limiter) LimitedSeries() func(key []byte) bool {
-	l.mu.Lock()
-	limits := l.mu.SeriesLimits
-	l.mu.Unlock()
-	return func(key []byte) bool {
-		return limits.any() && (model.CheckKey(key) != nil || len(limits.of(nil, key)) > 0)
-	}
 }

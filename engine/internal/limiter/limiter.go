@@ -72,6 +72,8 @@ type Limiter struct {
 		SeriesLimits
 		pending map[Scope]int // admitted series of the writes in flight
 		done    chan struct{} // closed when the next of these writes ends
+
+		allowance *allowance // nil unless AdmitHistory was called recently
 	}
 }
 
