@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -31,6 +32,7 @@ type importFlags struct {
 	apiClient
 	importPipeline
 	format                   string
+	readToken                string
 	from, fromToken          string
 	fromHeaders              headerFlag
 	match, start, end        string
@@ -76,6 +78,7 @@ cannot read from that server, it prints a note and describes only the source.`,
 	formatFlag(fl, &f.format, "", "input format: "+importFormats+" (default: detected)")
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the destination server; may contain user:password@")
 	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
+	fl.StringVar(&f.readToken, "read-token-file", "", "file that contains a bearer token for reading from --server, to check for overlaps and to resume (default: the credentials for writing)")
 	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
 	fl.StringVar(&f.fromToken, "from-token-file", "", "file that contains a bearer token for --from")
 	fl.Var(&f.fromHeaders, "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
@@ -170,6 +173,13 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	}
 	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
 	return errors.Join(werr, s.Refusals(), err, merged)
+}
+
+// reader returns the client for the requests that read from the destination.
+func (f *importFlags) reader() *apiClient {
+	c := f.apiClient
+	c.token = cmp.Or(f.readToken, c.token)
+	return &c
 }
 
 // checkFlags rejects flags that would have no effect on a server or a directory. The flags for a file

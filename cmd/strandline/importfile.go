@@ -154,12 +154,12 @@ func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok
 	var settings struct {
 		Rules []*relabel.Config `yaml:"write-relabel-configs"`
 	}
-	if f.get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
+	if f.reader().get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}
 	var drops []api.Drop
-	_ = f.get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
+	_ = f.reader().get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
 	return settings.Rules, !slices.ContainsFunc(drops, func(d api.Drop) bool { return d.Label != "" })
 }
 

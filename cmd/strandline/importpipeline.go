@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Values of --overlap and --external-labels.
@@ -59,7 +60,7 @@ type importPipeline struct {
 
 // sharedImportFlags returns the flags that apply to every source.
 func sharedImportFlags() []string {
-	return []string{"server", "token-file", "dry-run", "relabel", "overlap", "le-format"}
+	return []string{"server", "token-file", "read-token-file", "dry-run", "relabel", "overlap", "le-format"}
 }
 
 func (p *importPipeline) register(fl *pflag.FlagSet) {
@@ -128,22 +129,42 @@ func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
 
 // openDestination sets f.destination if it can be read. Otherwise, it fails or records a warning.
 func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) error {
-	d, err := importplan.OpenDestination(ctx, f.send)
+	d, err := importplan.OpenDestination(ctx, f.reader().send)
 	if err == nil {
 		d.Rules, _ = f.relabelRules(ctx) // Without them, the series that they change are not found.
 		f.destination = d
-		return nil
+		return f.applyScope(ctx)
 	}
 	checksByDefault := kind == sourceDatabase && f.overlap == "" && !f.dryRun
-	if f.overlap == choiceSkip && !f.dryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
-		return fmt.Errorf("cannot check the destination for overlapping samples: %w; check --server, use credentials that can also read, or set --overlap=keep", err)
+	if f.readToken != "" || f.overlap == choiceSkip && !f.dryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
+		return fmt.Errorf("cannot check the destination for overlapping samples: %w; check --server, set --read-token-file to a token that can read, or set --overlap=keep", err)
 	}
 	if checksByDefault { // The import can take hours, so the user must be able to stop it in time.
 		f.describe("Warning", "the destination cannot be read, so periods that it has scraped itself will be stored twice; "+
-			"to prevent that, use credentials that can also read, or set --end (see `strandline manual import`)")
+			"to prevent that, set --read-token-file or --end (see `strandline manual import`)")
 	}
 	f.notes = append(f.notes, fmt.Sprintf("overlaps and label conflicts were not checked: %v", err))
 	return nil
+}
+
+// applyScope makes the lookups in the destination use the labels that the scope of the writer adds.
+func (f *importFlags) applyScope(ctx context.Context) error {
+	written, read := scopeOf(ctx, &f.apiClient), scopeOf(ctx, f.reader())
+	if f.readToken != "" && !read.Contains(written) {
+		return fmt.Errorf("--read-token-file: its scope %s does not include all series that the import can write; use a token with the same scope", read)
+	}
+	f.destination.ScopeLabels = written.Fixed()
+	return nil
+}
+
+// scopeOf returns the scope of a client's credentials, or nil if they have none or the server does not report it.
+func scopeOf(ctx context.Context, c *apiClient) *scope.Scope {
+	var session struct{ Scope string }
+	if c.get(ctx, "/api/v1/session", nil, &session) != nil {
+		return nil
+	}
+	s, _ := scope.FromString(session.Scope) // It is nil after an error.
+	return s
 }
 
 // describe adds a line to the plan, which is printed before the first part is read.
@@ -188,7 +209,7 @@ func (f *importFlags) externalLabelsToDrop(ctx context.Context, from *remotedata
 }
 
 func (f *importFlags) decideExternalLabels(ctx context.Context, from *remotedata.Server) (decisions []importplan.Decision, err error) {
-	source := importplan.Source{External: from.ExternalLabels(), IsStrandline: from.IsStrandline()}
+	source := importplan.Source{External: from.ExternalLabels(), IsStrandline: from.IsStrandline(), ReadExample: from.ReadRecent}
 	if f.externalLabels == choiceKeep || f.externalLabels == choiceDrop {
 		for _, name := range slices.Sorted(maps.Keys(source.External)) {
 			d := importplan.Decision{Drop: f.externalLabels == choiceDrop, Reason: "--external-labels is set"}

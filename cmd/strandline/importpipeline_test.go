@@ -81,20 +81,27 @@ func TestImportSkipsOverlap(t *testing.T) {
 	require.Equal(t, 150, destination.samplesBySeries()[`up{instance="a"}`], "with --overlap=keep")
 }
 
-// startWithTokens starts a server with further settings, and returns the files with the tokens of a writer and of an admin.
-func startWithTokens(t *testing.T, settings string) (p *process, writer, admin string) {
+// startWithTokens starts a server with further settings, and returns the files with its tokens, by name.
+func startWithTokens(t *testing.T, settings string) (p *process, files map[string]string) {
 	t.Helper()
-	const writerToken, adminToken = "secret-of-the-writer-0123456789abcdef", "secret-of-the-admin-0123456789abcdef"
-	settings += fmt.Sprintf("tokens:\n- {name: writer, sha256: '%x', role: write}\n- {name: admin, sha256: '%x', role: admin}\n",
-		sha256.Sum256([]byte(writerToken)), sha256.Sum256([]byte(adminToken)))
-	p = startForImport(t, "--config", tempFile(t, "config.yml", settings))
-	return p, tempFile(t, "writer", writerToken), tempFile(t, "admin", adminToken)
+	settings += "tokens:\n"
+	files = map[string]string{}
+	for name, access := range map[string]string{
+		"writer": "role: write", "reader": "role: read", "admin": "role: admin",
+		"team-writer": `role: write, scope: ['{team="a"}']`, "team-reader": `role: read, scope: ['{team="a"}']`,
+	} {
+		token := "secret-0123456789abcdef-of-the-" + name
+		settings += fmt.Sprintf("- {name: %s, sha256: '%x', %s}\n", name, sha256.Sum256([]byte(token)), access)
+		files[name] = tempFile(t, name, token)
+	}
+	return startForImport(t, "--config", tempFile(t, "config.yml", settings)), files
 }
 
 func TestImportWithWriteOnlyToken(t *testing.T) {
 	source := startForImport(t)
 	source.postLines(scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3))
-	destination, writer, admin := startWithTokens(t, "")
+	destination, tokens := startWithTokens(t, "")
+	writer, admin := tokens["writer"], tokens["admin"]
 	args := []string{"--from", source.url, "--server", destination.url, "--token-file"}
 
 	require.Regexp(t, `(?s)Warning: +the destination cannot be read.*note: overlaps and label conflicts were not checked.*3 samples stored`,
@@ -106,8 +113,52 @@ func TestImportWithWriteOnlyToken(t *testing.T) {
 	require.Contains(t, out, "cannot check the destination for overlapping samples")
 }
 
+func TestImportChecksOverlapsWithReadToken(t *testing.T) {
+	p, tokens := startWithTokens(t, "")
+	first := twoHoursAgo()
+	for _, team := range []string{"", "team-"} {
+		metric := fmt.Sprintf(`"__name__":"up","instance":"%sa"`, team)
+		args := []string{"--server", p.url, "--token-file", tokens[team+"writer"]}
+		mustImport(t, append(args, tempFile(t, "own.jsonl", scrapeLine(metric, first.Add(59*15*time.Second+7*time.Second), 50)))...)
+		args = append(args, tempFile(t, "old.jsonl", scrapeLine(metric, first, 100)), "--read-token-file")
+
+		out, ok := importOutput(append(args, tokens[team+"writer"])...)
+		require.False(t, ok, "the import succeeded with a read token that cannot read: %s", out)
+		require.Regexp(t, `(?s)skips 40 samples.*\n60 samples stored`, mustImport(t, append(args, tokens[team+"reader"])...))
+	}
+	out, ok := importOutput(tempFile(t, "any.jsonl", scrapeLine(`"__name__":"m"`, first, 1)), "--server", p.url,
+		"--token-file", tokens["writer"], "--read-token-file", tokens["team-reader"])
+	require.False(t, ok, out)
+	require.Contains(t, out, "does not include all series")
+}
+
+func TestImportFindsExternalLabelsWithScopedToken(t *testing.T) {
+	source, tokens := startWithTokens(t, "external-labels: site=eu\n")
+	first := twoHoursAgo()
+	lines := scrapeLine(`"__name__":"m","team":"a"`, first, 3) + scrapeLine(`"__name__":"own","site":"eu","team":"a"`, first, 3)
+	mustImport(t, tempFile(t, "export.jsonl", lines), "--server", source.url, "--token-file", tokens["admin"])
+	destination := startForImport(t)
+	require.Contains(t, mustImport(t, "--from", source.url, "--from-token-file", tokens["team-reader"], "--server", destination.url), `site="eu" is dropped`)
+	require.Equal(t, map[string]int{`m{team="a"}`: 3, `own{site="eu", team="a"}`: 3}, destination.samplesBySeries())
+}
+
+func TestImportDoesNotMergeTwoServers(t *testing.T) {
+	eu, us, destination := startForImport(t, "--external-labels=site=eu"), startForImport(t, "--external-labels=site=us"), startForImport(t)
+	const metric = `"__name__":"up","instance":"localhost:9100"`
+	eu.postLines(scrapeLine(metric, twoHoursAgo(), 10))
+	us.postLines(scrapeLine(metric, twoHoursAgo().Add(7*time.Second), 10))
+	for range 2 {
+		mustImport(t, "--from", eu.url, "--server", destination.url)
+	}
+	out, ok := importOutput("--from", us.url, "--server", destination.url)
+	require.False(t, ok, out)
+	require.Contains(t, out, `cannot decide whether to import the external label site="us"`)
+	require.Equal(t, map[string]int{`up{instance="localhost:9100"}`: 10}, destination.samplesBySeries())
+}
+
 func TestOnlyAdminsImportBeyondSeriesLimits(t *testing.T) {
-	p, writer, admin := startWithTokens(t, "series-limits: [{selector: '{team=\"a\"}', series: 5}]\n")
+	p, tokens := startWithTokens(t, "series-limits: [{selector: '{team=\"a\"}', series: 5}]\n")
+	writer, admin := tokens["writer"], tokens["admin"]
 	var lines strings.Builder
 	for i := range 20 {
 		lines.WriteString(scrapeLine(fmt.Sprintf(`"__name__":"m","team":"a","pod":"%d"`, i), twoHoursAgo(), 1))

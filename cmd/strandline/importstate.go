@@ -33,7 +33,7 @@ func (f *importFlags) has(ctx context.Context, w transfer.Witness) bool {
 	}
 	var match []string
 	model.KeyLabels(w.Key).Range(func(l labels.Label) { match = append(match, fmt.Sprintf("%q=%q", l.Name, l.Value)) })
-	a, err := f.postForm(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
+	a, err := f.reader().postForm(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
 	if err != nil {
 		return false
 	}

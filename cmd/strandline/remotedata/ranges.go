@@ -39,7 +39,7 @@ func (s *Server) UsesExport() bool { return s.exports }
 func (s *Server) UsesQueries() bool { return s.queries }
 
 // HidesConfig reports whether the credentials cannot read the server's configuration, as with a scope in Strandline.
-// The server may then add external labels that ExternalLabels does not return.
+// ExternalLabels then returns the labels that the server has added to a few example series.
 func (s *Server) HidesConfig() bool {
 	status, ok := errors.AsType[*errStatus](s.configErr)
 	return ok && status.code == http.StatusForbidden

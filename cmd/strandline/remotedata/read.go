@@ -36,8 +36,12 @@ var (
 
 // remoteRead asks for a stream of chunks, and takes samples too.
 func (s *Server) remoteRead(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+	return s.remoteReadOf(ctx, s.o.Match, minT, maxT, emit)
+}
+
+func (s *Server) remoteReadOf(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	q := &prompb.Query{StartTimestampMs: minT, EndTimestampMs: maxT}
-	for _, m := range s.o.Match {
+	for _, m := range match {
 		q.Matchers = append(q.Matchers, &prompb.LabelMatcher{Type: prompb.LabelMatcher_Type(m.Type), Name: m.Name, Value: m.Value})
 	}
 	raw, err := (&prompb.ReadRequest{
@@ -57,6 +61,7 @@ func (s *Server) remoteRead(ctx context.Context, minT, maxT int64, emit func(*mo
 	req.Header.Set("X-Strandline-Accept-JSON-Lines", "1")
 	return s.do(req, func(res *http.Response) error {
 		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/stream+json") {
+			s.strandline = true // Its configuration may be hidden.
 			return ingest.ParseJSONLines(res.Body, emit)
 		}
 		s.lossy = s.lossy || s.estimated

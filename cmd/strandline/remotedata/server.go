@@ -118,7 +118,13 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 	if !o.SkipExemplars {
 		s.findExemplars(ctx)
 	}
-	return s, s.findWindows(ctx, o.MinT, o.MaxT)
+	if err := s.findWindows(ctx, o.MinT, o.MaxT); err != nil || !s.HidesConfig() || s.exports || s.queries {
+		return s, err
+	}
+	if err := s.inferExternal(ctx); err != nil {
+		return s, fmt.Errorf("cannot determine the external labels of the source: %w", err)
+	}
+	return s, nil
 }
 
 func (s *Server) detectProtocol(ctx context.Context) error {

@@ -30,12 +30,10 @@ func (s *Server) RecentSeries(ctx context.Context, n int) ([]labels.Labels, erro
 	if len(s.windows) == 0 {
 		return nil, nil
 	}
-	// The last probeWindows windows include one that has samples.
-	recent := span{s.windows[max(0, len(s.windows)-probeWindows)].from, s.windows[len(s.windows)-1].to}
 	up := append(slices.Clone(s.o.Match), labels.MustNewMatcher(labels.MatchEqual, nameLabel, "up"))
 	var all []labels.Labels
 	for _, match := range [][]*labels.Matcher{up, s.o.Match} {
-		err := s.eachSeries(ctx, match, recent, exampleCandidates, func(ls labels.Labels) {
+		err := s.eachSeries(ctx, match, s.recent(), exampleCandidates, func(ls labels.Labels) {
 			if len(all) < exampleCandidates { // Older servers ignore the limit.
 				all = append(all, ls)
 			}
@@ -52,6 +50,11 @@ func (s *Server) RecentSeries(ctx context.Context, n int) ([]labels.Labels, erro
 		chosen[i] = all[i*len(all)/len(chosen)]
 	}
 	return chosen, nil
+}
+
+// recent returns the last probeWindows windows, of which at least one has samples. s.windows must not be empty.
+func (s *Server) recent() span {
+	return span{s.windows[max(0, len(s.windows)-probeWindows)].from, s.windows[len(s.windows)-1].to}
 }
 
 // DropExternalLabels makes the parts omit some of the external labels. A series keeps a label that the server has

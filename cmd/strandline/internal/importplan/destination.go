@@ -44,6 +44,8 @@ type Client func(ctx context.Context, method, path, contentType string, body io.
 type Destination struct {
 	// Rules are the server's write-relabel-configs, if they are known.
 	Rules []*relabel.Config
+	// ScopeLabels are added by the server to the written series that lack them.
+	ScopeLabels labels.Labels
 
 	send         Client
 	responded    bool // a request has received a response, so a network error is likely to be temporary
@@ -165,11 +167,25 @@ func (d *Destination) export(ctx context.Context, selectors []string, within spa
 
 // storedKey returns the key under which the server returns a series after it has received it, or nil if it drops the series.
 func (d *Destination) storedKey(key []byte) []byte {
-	key = relabelKey(key, d.Rules)
+	key = d.withScopeLabels(relabelKey(d.withScopeLabels(key), d.Rules))
 	if d.replicaLabel != "" && model.KeyHas(key, d.replicaLabel) {
 		return model.AppendKeyWithout(nil, key, d.replicaLabel)
 	}
 	return key
+}
+
+func (d *Destination) withScopeLabels(key []byte) []byte {
+	if d.ScopeLabels.IsEmpty() || len(key) == 0 {
+		return key
+	}
+	return model.AppendKey(nil, withDefaults(model.KeyLabels(key), d.ScopeLabels))
+}
+
+// withDefaults adds the labels of defaults whose names ls lacks.
+func withDefaults(ls, defaults labels.Labels) labels.Labels {
+	all := labels.NewBuilder(defaults)
+	ls.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
+	return all.Labels()
 }
 
 func rangeForm(within span) url.Values {

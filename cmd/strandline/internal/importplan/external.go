@@ -16,6 +16,8 @@ type Source struct {
 	External     map[string]string
 	Examples     []labels.Labels // recent series as the server stores them
 	IsStrandline bool
+	// ReadExample emits the recent samples of the series that have all the labels of an example.
+	ReadExample func(ctx context.Context, example labels.Labels, emit func(*model.Batch) error) error
 }
 
 // Decision is the treatment of one external label.
@@ -35,7 +37,8 @@ type evidence struct {
 	configured     string // the value among the destination's own external labels
 	isReplicaLabel bool
 	fromStrandline bool
-	unreadable     bool // the destination could not be searched
+	foreign        string // an example with samples in the destination that are not from the source, if that was checked
+	unreadable     bool   // the destination could not be searched
 }
 
 // DecideExternalLabels decides for each external label whether the import drops it, so that the imported series continue
@@ -46,8 +49,12 @@ func DecideExternalLabels(ctx context.Context, d *Destination, source *Source) (
 	if err != nil {
 		return nil, fmt.Errorf("cannot compare the external labels with the destination: %w; set --external-labels to keep or drop", err)
 	}
+	foreign, err := findForeign(ctx, d, source, counterparts)
+	if err != nil {
+		return nil, fmt.Errorf("cannot compare example series with the destination: %w; set --external-labels to keep or drop", err)
+	}
 	for _, name := range slices.Sorted(maps.Keys(source.External)) {
-		e := evidence{label: labels.Label{Name: name, Value: source.External[name]}, fromStrandline: source.IsStrandline, unreadable: d == nil}
+		e := evidence{label: labels.Label{Name: name, Value: source.External[name]}, fromStrandline: source.IsStrandline, unreadable: d == nil, foreign: foreign}
 		if d != nil {
 			e.configured = d.external[name]
 			e.isReplicaLabel = name == d.replicaLabel
@@ -106,11 +113,15 @@ func (e *evidence) decide() (Decision, error) {
 	case e.with > e.without:
 		d.Reason = "the destination has the same series with it"
 		d.SplitsScrapes = true
-	case e.fromStrandline:
-		d.Reason = "the source is a Strandline server, which does not store it; to combine several servers, set --external-labels=keep"
-		d.Drop = true
 	case e.configured == e.label.Value:
 		d.Reason = "it is also an external label of the destination"
+		d.Drop = true
+	case e.foreign != "":
+		return d, fmt.Errorf("cannot decide whether to import the external label %s=%q, because the destination has other samples of %.300s; "+
+			"set --external-labels=keep if they are from another server, or --external-labels=drop if it scrapes the same targets as the source",
+			e.label.Name, e.label.Value, e.foreign)
+	case e.fromStrandline:
+		d.Reason = "the source is a Strandline server, which does not store it; to combine several servers, set --external-labels=keep"
 		d.Drop = true
 	case e.configured != "":
 		d.Reason = "the destination has another value for this external label"
