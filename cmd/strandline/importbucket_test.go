@@ -80,11 +80,11 @@ func TestImportThanosDirectory(t *testing.T) {
 	p := start(t, t.TempDir(), "--self-scrape-interval=0")
 	defer p.stop()
 	plan := tool(t, "import", dir, "--server", p.url, "--dry-run")
-	for _, want := range []string{"3 raw, 0 at 5m, 0 at 1h", "1 marked for deletion", `{cluster="b"} from `, "1920 samples in 4 series; nothing was stored"} {
+	for _, want := range []string{"3 raw, 0 at 5m, 0 at 1h", "1 marked for deletion", `{cluster="b"} from `, "1,920 samples in 4 series; nothing was stored"} {
 		require.Contains(t, plan, want)
 	}
-	require.Contains(t, tool(t, "import", dir, "--server", p.url, "--dry-run", "--replica-label="), "2880 samples in 6 series")
-	require.Regexp(t, `(?s)step 2 of 2: .*1920 samples stored\n<nil>$`, combinedOutput("import", dir, "--server", p.url))
+	require.Contains(t, tool(t, "import", dir, "--server", p.url, "--dry-run", "--replica-label="), "2,880 samples in 6 series")
+	require.Regexp(t, `(?s)step 2 of 2: .*1,920 samples stored\n<nil>$`, combinedOutput("import", dir, "--server", p.url))
 	requireThanosResults(t, p, from)
 
 	require.Contains(t, combinedOutput("import", dir, "--server", p.url, "--region", "x"), "--region does not apply")
@@ -92,7 +92,7 @@ func TestImportThanosDirectory(t *testing.T) {
 	wal := filepath.Join(dir, "wal")
 	require.NoError(t, os.Mkdir(wal, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(wal, "00000000"), nil, 0o600))
-	require.Regexp(t, `(?s)Warning: +the directory has both a WAL and blocks.*3840 samples in 2 series`, tool(t, "import", dir, "--server", p.url, "--dry-run"))
+	require.Regexp(t, `(?s)Warning: +the directory has both a WAL and blocks.*3,840 samples in 2 series`, tool(t, "import", dir, "--server", p.url, "--dry-run"))
 	require.NoError(t, os.RemoveAll(wal))
 
 	require.NoError(t, os.Remove(filepath.Join(dir, "C", "index")))

@@ -103,7 +103,7 @@ func TestKilledImportResumesWithOutOfOrderSamples(t *testing.T) {
 
 	out := mustImport(t, dir, "--server", gate.url)
 	require.Contains(t, out, "resuming: 2 parts")
-	require.Contains(t, out, "2400 samples stored", "the two interleaved blocks are sent, but not the old one")
+	require.Contains(t, out, "2,400 samples stored", "the two interleaved blocks are sent, but not the old one")
 	require.NotContains(t, out, "skips")
 	require.Equal(t, map[string]int{"requests_total": 3 * 480, "queue": 3 * 480, "last_part": 480}, p.samplesBySeries())
 }
