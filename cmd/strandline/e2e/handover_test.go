@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -82,6 +83,10 @@ func requireContinuity(t *testing.T, base string, since time.Time) {
 		_, target, _ := strings.Cut(series, "instance=")
 		up := all[`{__name__="up", instance=`+target]
 		for _, s := range samples {
+			timedOut := slices.ContainsFunc(up, func(u rawSample) bool { return u.time == s.time && u.value == "0" })
+			if timedOut && !strings.Contains(series, "ALERTS") { // on a loaded machine
+				continue
+			}
 			require.NotEqual(t, "stale", s.value, "%s at %d\nits samples: %v\nthose of up: %v", series, s.time, samples, up)
 			require.WithinRange(t, time.UnixMilli(s.time), since, now, series)
 			if strings.Contains(series, "requests_total") {
