@@ -27,6 +27,8 @@ type group struct {
 	log         *slog.Logger
 	teamMetrics *teamMetrics // of the Manager
 	slots       *ruleSlots   // of the Manager; the operator's groups do not use it
+	// allGroups returns a copy of the Manager's groups, including those that other nodes evaluate.
+	allGroups func() []GroupSpec
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
 	staleCharge *stateCharge
@@ -96,7 +98,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if denied == nil && unsynced == nil {
 			g.skipEmptyRestore(ruleCtx, r)
 			if r.skipped {
-				g.continueAlerts(ruleCtx, r, ts)
+				g.continueAlerts(ruleCtx, r)
 			}
 		}
 		at := g.o.Clock.Now()

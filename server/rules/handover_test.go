@@ -318,6 +318,31 @@ func TestAlertThatEndsDuringFailureOfOwnerIsMarkedStale(t *testing.T) {
 }
 
 // The sent alerts of a group do not fit in one record.
+func TestAlertOfGroupWithTheSameSlotsIsNotMarkedStale(t *testing.T) {
+	slotOf := func(name string) int64 { return Slot("f.yml", name, 10*time.Second, time.Unix(100, 0)).UnixMilli() }
+	twin := "h"
+	for i := 0; slotOf(twin) != slotOf("g"); i++ {
+		twin = fmt.Sprint("h", i)
+	}
+	inCluster(t, fmt.Sprintf(`groups:
+- {name: g, rules: [{alert: Down, expr: up == 0}]}
+- {name: %s, rules: [{alert: Down, expr: up == 2}]}
+`, twin), func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		c.assign(twin, 2)
+		p.until(2*time.Minute, "continues=0", "other=2")
+		c.nodes[0].fail()
+		p.until(2*time.Minute+20*time.Second, "continues=0", "other=2")
+		c.assign(twin, -1) // so that it cannot overwrite a marker
+		c.assign("g", 1)
+		p.until(2*time.Minute+35*time.Second, "continues=0", "other=2")
+		for _, s := range dump(p.t, p.engine.Queryable()) {
+			isMarker := strings.HasSuffix(s, fmt.Sprintf(" %x", math.Float64bits(staleNaN)))
+			require.False(p.t, isMarker, "stale marker: %s", s)
+		}
+	})
+}
+
 func TestAlertStormDoesNotDisplaceOtherAlerts(t *testing.T) {
 	inCluster(t, fmt.Sprintf(`groups:
 - name: g

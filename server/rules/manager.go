@@ -81,6 +81,12 @@ func (m *Manager) Set(groups []GroupSpec) {
 	m.rearrange()
 }
 
+func (m *Manager) wantedGroups() []GroupSpec {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.mu.wanted)
+}
+
 // rearrange makes control call arrange.
 func (m *Manager) rearrange() {
 	select {
@@ -179,6 +185,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	}
 	r := &running{group: newGroup(s, o, m.metrics)}
 	r.slots = m.slots
+	r.allGroups = m.wantedGroups
 	r.teamMetrics = &m.teamMetrics
 	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {

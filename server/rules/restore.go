@@ -96,20 +96,35 @@ func (g *group) takeoverTime() time.Duration {
 
 // continueAlerts reads the start times of the alerts that another node has evaluated recently, so that they keep
 // their state in the next evaluation. If they had to wait for restore, Alertmanager would resolve the firing ones.
-func (g *group) continueAlerts(ctx context.Context, r *rule, slot time.Time) {
+func (g *group) continueAlerts(ctx context.Context, r *rule) {
 	now := g.o.Clock.Now()
-	if last, err := r.alerts.stored(ctx, g.o, now.Add(-g.takeoverTime()), now); err == nil { // restore tries again
-		r.alerts.inherit(last)
-		r.adopted = g.seriesOf(r, last, slot)
+	last, err := r.alerts.stored(ctx, g.o, now.Add(-g.takeoverTime()), now)
+	if err != nil { // restore tries again
+		return
 	}
+	// Other groups can have alerts of the same name, and even the same slots.
+	others := slices.DeleteFunc(g.allGroups(), func(other GroupSpec) bool {
+		return other.Key() == g.spec.Key() || !slices.ContainsFunc(other.Rules, func(s Spec) bool { return s.Name == r.spec.Name })
+	})
+	var own []lastSample
+	for key, l := range last {
+		ofOtherGroup := slices.ContainsFunc(others, func(other GroupSpec) bool { return other.mayHaveWritten(l) })
+		ofThisGroup := g.spec.mayHaveWritten(l)
+		if ofOtherGroup && !ofThisGroup {
+			delete(last, key)
+		} else if ofThisGroup && !ofOtherGroup {
+			own = append(own, l)
+		}
+	}
+	r.alerts.inherit(last)
+	r.adopted = g.seriesOf(r, own)
 }
 
-// seriesOf returns the series that a failed node wrote for the alerts of a rule. Alerts of other rules can have
-// the same name, so it omits samples outside the group's slots, and ambiguous labels.
-func (g *group) seriesOf(r *rule, last map[string]lastSample, slot time.Time) (list []labels.Labels) {
-	for _, l := range last {
-		if (slot.Add(-g.spec.Offset).UnixMilli()-l.t)%max(g.spec.Interval.Milliseconds(), 1) != 0 ||
-			slices.ContainsFunc(g.rules, func(other *rule) bool { return other != r && other.spec.produces(l.alert) }) {
+// seriesOf returns the series that a failed node wrote for the alerts of a rule. It omits those that another rule
+// of the group may have written.
+func (g *group) seriesOf(r *rule, samples []lastSample) (list []labels.Labels) {
+	for _, l := range samples {
+		if slices.ContainsFunc(g.rules, func(other *rule) bool { return other != r && other.spec.produces(l.alert) }) {
 			continue
 		}
 		a := &Alert{Labels: l.alert, State: Pending}
@@ -119,6 +134,15 @@ func (g *group) seriesOf(r *rule, last map[string]lastSample, slot time.Time) (l
 		list = append(list, r.alerts.stateSample(a, 0).Metric, r.alerts.forSample(a, 0).Metric)
 	}
 	return list
+}
+
+// mayHaveWritten reports whether a sample has the time of one of the group's slots, and the labels of one of its rules.
+func (g *GroupSpec) mayHaveWritten(l lastSample) bool {
+	latest := time.UnixMilli(l.t + 1).Add(g.Offset - time.Nanosecond) // timestamps are rounded down
+	if Slot(g.File, g.Name, g.Interval, latest).Add(-g.Offset).UnixMilli() != l.t {
+		return false
+	}
+	return slices.ContainsFunc(g.Rules, func(s Spec) bool { return s.produces(l.alert) })
 }
 
 // inherit replaces the start times that alerts get when they become active.
