@@ -39,6 +39,8 @@ type history struct {
 	onWrite func(*model.Batch) ([]model.Rejection, error) // of a backfill; if it returns either, nothing is stored
 	// liveQuery, if set, replaces the empty results of the Manager that the backfills belong to.
 	liveQuery atomic.Pointer[QueryFunc]
+	// historyWrites counts the writes whose series do not use the capacity of live ones.
+	historyWrites atomic.Int64
 }
 
 func newHistory(t *testing.T, file string, o *query.Options) *history {
@@ -73,6 +75,9 @@ func (h *history) parse(file string) []GroupSpec {
 }
 
 func (h *history) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if model.IsLimitedHistory(ctx) {
+		h.historyWrites.Add(1)
+	}
 	if h.onWrite != nil {
 		if rejected, err := h.onWrite(b); rejected != nil || err != nil {
 			return model.AppendResult{Rejected: rejected}, err
@@ -485,11 +490,14 @@ func TestBackfillAdaptsToLimitsAndRetries(t *testing.T) {
 		h.onWrite = func(*model.Batch) ([]model.Rejection, error) {
 			if writes++; writes%3 == 0 {
 				return nil, model.ErrUnavailable
+			} else if writes == 1 {
+				return nil, model.ErrHistoryFull
 			}
 			return nil, nil
 		}
 		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
 		require.Positive(h.t, h.engine.Failures(query.Execution), "no query reached the limit")
+		require.EqualValues(h.t, writes, h.historyWrites.Load(), "writes that are marked as history")
 		require.Equal(h.t, complete, h.recorded(req.Start, req.End))
 	})
 }
