@@ -46,7 +46,7 @@ func newImportGate(t *testing.T, p *process, text string) *importGate {
 		message, _ := snappy.Decode(nil, body) // Only writes are compressed.
 		if !g.open.Load() && bytes.Contains(message, []byte(text)) {
 			reach()
-			http.Error(w, model.ErrHistoryFull.Error(), http.StatusServiceUnavailable)
+			http.Error(w, model.ErrHistoryFull.Error(), http.StatusTooManyRequests)
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))

@@ -167,7 +167,7 @@ func (h *Handler) conclude(ctx *fasthttp.RequestCtx, p protocol, err error) {
 		return
 	}
 	code := statusOf(err)
-	if code == fasthttp.StatusServiceUnavailable {
+	if code == fasthttp.StatusServiceUnavailable || code == fasthttp.StatusTooManyRequests {
 		// Spread the senders, so that they don't come back all at once.
 		ctx.Response.Header.Set("Retry-After", strconv.Itoa(1+rand.IntN(5)))
 	}
@@ -199,6 +199,9 @@ func (h *Handler) answer(ctx *fasthttp.RequestCtx, p protocol, code int, text st
 
 // statusOf is the answer to an error of write.
 func statusOf(err error) int {
+	if errors.Is(err, model.ErrHistoryFull) { // It is normal in a large import, so alerts on 5xx must not count it.
+		return fasthttp.StatusTooManyRequests
+	}
 	for _, e := range []error{model.ErrOverloaded, model.ErrUnavailable, model.ErrReadOnly, model.ErrClosed, model.ErrFailed, context.DeadlineExceeded, context.Canceled} {
 		if errors.Is(err, e) {
 			return fasthttp.StatusServiceUnavailable

@@ -135,6 +135,7 @@ func TestErrorsDecide(t *testing.T) {
 		code int
 	}{
 		{"overloaded", model.ErrOverloaded, 503},
+		{"import must wait", model.ErrHistoryFull, 429},
 		{"read-only", model.ErrReadOnly, 503},
 		{"closed", model.ErrClosed, 503},
 		{"failed", model.ErrFailed, 503},
@@ -145,7 +146,7 @@ func TestErrorsDecide(t *testing.T) {
 			c := serve(t, &store{err: tc.err}, nil)
 			r := post(t, c, typeV2, "snappy", snappy.Encode(nil, encodeV2(t, simple("up"))))
 			require.Equal(t, tc.code, r.code)
-			require.Equal(t, tc.code == 503, r.head.Get("Retry-After") != "")
+			require.Equal(t, tc.code == 503 || tc.code == 429, r.head.Get("Retry-After") != "")
 			for _, name := range []string{headerSamples, headerHistograms, headerExemplars} {
 				require.Equal(t, "0", r.head.Get(name))
 			}

@@ -20,7 +20,7 @@ func TestOnlyWaitingForAFlushOutlastsPatience(t *testing.T) {
 				t.Errorf("a request lacks the header %s", model.HeaderHistory)
 			}
 			if requests.Add(1) <= 2 {
-				http.Error(w, response.Error(), http.StatusServiceUnavailable)
+				http.Error(w, response.Error(), http.StatusTooManyRequests)
 			}
 		}))
 		t.Cleanup(server.Close)

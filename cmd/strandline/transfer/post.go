@@ -98,7 +98,8 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	dropped, _ := strconv.Atoi(res.Header.Get(headerDropped)) // 0 if the header is absent
 	merged, _ := strconv.Atoi(res.Header.Get(headerMerged))
 	replaced, _ := strconv.Atoi(res.Header.Get(headerReplaced))
-	if res.StatusCode/100 != 5 { // otherwise, the retry reports them
+	temporary := res.StatusCode/100 == 5 || res.StatusCode == http.StatusTooManyRequests
+	if !temporary { // otherwise, the retry reports them
 		s.mu.replaced += replaced
 	}
 	if res.StatusCode/100 == 2 {
@@ -125,7 +126,7 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 		}
 		return false, 0, nil
 	}
-	return res.StatusCode/100 == 5, retryAfter(res.Header, time.Now()), fmt.Errorf("%w: %s: %s", ErrRefused, res.Status, text)
+	return temporary, retryAfter(res.Header, time.Now()), fmt.Errorf("%w: %s: %s", ErrRefused, res.Status, text)
 }
 
 // written returns how many samples were stored of a request that was refused in part.
