@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -17,6 +19,9 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
 )
+
+// dialTimeout is the default of the client library.
+const dialTimeout = 10 * time.Second
 
 // Check returns an error if a file that the settings refer to is unusable. It does not connect.
 func Check(c *config.Kafka) error {
@@ -28,11 +33,12 @@ func Check(c *config.Kafka) error {
 func connectionOptions(c *config.Kafka) ([]kgo.Opt, error) {
 	opts := []kgo.Opt{kgo.SeedBrokers(c.Brokers...), kgo.ClientID("strandline"), kgo.DisableClientMetrics()}
 	if usesTLS(c) {
-		t, err := tlsConfig(c)
-		if err != nil {
+		if _, err := tlsConfig(c); err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.DialTLSConfig(t))
+		opts = append(opts, kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			return dialTLS(ctx, c, network, address)
+		}))
 	}
 	if c.SASLUser != "" {
 		if _, err := password(c); err != nil {
@@ -44,6 +50,16 @@ func connectionOptions(c *config.Kafka) ([]kgo.Opt, error) {
 }
 
 func usesTLS(c *config.Kafka) bool { return c.TLS || c.TLSCA != "" || c.TLSCert != "" }
+
+// dialTLS reads the files for each connection, so that a renewed CA or certificate requires no restart.
+func dialTLS(ctx context.Context, c *config.Kafka, network, address string) (net.Conn, error) {
+	t, err := tlsConfig(c)
+	if err != nil {
+		return nil, err
+	}
+	dialer := &tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: t}
+	return dialer.DialContext(ctx, network, address)
+}
 
 func tlsConfig(c *config.Kafka) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -67,6 +68,21 @@ func TestTLSAndSASL(t *testing.T) {
 			require.NotContains(t, n.logged(), "secret-")
 		})
 	}
+}
+
+func TestRenewedCAIsUsed(t *testing.T) {
+	t.Parallel()
+	server, cert := mutualTLS(t)
+	b := newBroker(t, kfake.SeedTopics(1, "t"), kfake.TLS(server))
+	other := httptest.NewTLSServer(nil)
+	other.Close()
+	ca := writeFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Certificate().Raw})))
+	n := b.newNode("kafka-topics", "t=prometheus", "kafka-tls-cert", cert, "kafka-tls-key", cert, "kafka-tls-ca", ca).start()
+	n.awaitProblem("certificate signed by unknown authority")
+
+	require.NoError(t, os.Symlink(cert, ca+".new"))
+	require.NoError(t, os.Rename(ca+".new", ca))
+	n.awaitMetric(n.metrics.up, 1)
 }
 
 func TestCheckNamesUnusableFile(t *testing.T) {
