@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/discovery/http"
 	"github.com/prometheus/prometheus/discovery/kubernetes"
 	"github.com/prometheus/prometheus/discovery/moby"
+	"k8s.io/apimachinery/pkg/fields"
 )
 
 // minRefreshInterval keeps an object from occupying a CPU with discovery. Prometheus also panics if the interval is 0.
@@ -167,6 +169,9 @@ func (t *translator) kubernetesSD(sd *kubernetesSD) (_ discovery.Config, err err
 	c := t.kubernetesConfig(role, t.confineNamespaces(sd.Namespaces.Names), sd.AttachMetadata.Node)
 	c.NamespaceDiscovery.IncludeOwnNamespace = sd.Namespaces.Own && t.enforcedLabel == ""
 	for _, s := range sd.Selectors {
+		if err := checkFieldSelector(kubernetes.Role(s.Role.lower()), s.Field); err != nil {
+			return nil, err
+		}
 		c.Selectors = append(c.Selectors, kubernetes.SelectorConfig{Role: kubernetes.Role(s.Role.lower()), Label: s.Label, Field: s.Field})
 	}
 	if sd.APIServer == "" { // validate rejects any setting other than the defaults
@@ -182,6 +187,31 @@ func (t *translator) kubernetesSD(sd *kubernetesSD) (_ discovery.Config, err err
 		return nil, err
 	}
 	return c, validate(c)
+}
+
+// checkFieldSelector rejects a field that the API server cannot select by, because discovery would never synchronize.
+func checkFieldSelector(role kubernetes.Role, text string) error {
+	selector, err := fields.ParseSelector(text)
+	if err != nil {
+		return fmt.Errorf("selectors.field: %w", err)
+	}
+	supported := []string{"metadata.name", "metadata.namespace"}
+	switch role {
+	case kubernetes.RolePod:
+		supported = append(supported, "spec.hostNetwork", "spec.nodeName", "spec.restartPolicy", "spec.schedulerName", "spec.serviceAccountName",
+			"status.nominatedNodeName", "status.phase", "status.podIP")
+	case kubernetes.RoleService:
+		supported = append(supported, "spec.clusterIP", "spec.type")
+	case kubernetes.RoleNode:
+		supported = []string{"metadata.name", "spec.unschedulable"}
+	default:
+	}
+	for _, r := range selector.Requirements() {
+		if !slices.Contains(supported, r.Field) {
+			return fmt.Errorf("selectors.field: the role %s cannot be selected by %q; use one of %s", role, r.Field, strings.Join(supported, ", "))
+		}
+	}
+	return nil
 }
 
 type consulSD struct {

@@ -34,7 +34,7 @@ metricRelabelings: [{action: drop, sourceLabels: [b]}]
 staticConfigs: [{targets: ["a:1"], labels: {zone: a}}, {targets: ["b:1"], labels: {zone: b}}]
 dnsSDConfigs: [{names: [a.example], type: A, port: 80, refreshInterval: 5s}]
 httpSDConfigs: [{url: "http://sd.example", basicAuth: {username: {name: login, key: user}, password: {name: login, key: password}}}]
-kubernetesSDConfigs: [{role: EndpointSlice, namespaces: {names: [a]}, selectors: [{role: Service, label: a=b}]}]
+kubernetesSDConfigs: [{role: EndpointSlice, namespaces: {names: [a]}, selectors: [{role: Service, label: a=b, field: spec.type=NodePort}]}]
 consulSDConfigs: [{server: "consul.example:8500", scheme: HTTPS, tokenRef: {name: login, key: password}, services: [a], allowStale: false}]
 dockerSDConfigs: [{host: "https://docker.example", port: 81, filters: [{name: a, values: [b]}]}]
 dockerSwarmSDConfigs: [{host: "https://swarm.example", role: Tasks, filters: [{name: a, values: [b]}]}]
@@ -62,7 +62,7 @@ metric_relabel_configs: [{action: drop, source_labels: [b]}]
 static_configs: [{targets: ["a:1"], labels: {zone: a}}, {targets: ["b:1"], labels: {zone: b}}]
 dns_sd_configs: [{names: [a.example], type: A, port: 80, refresh_interval: 5s}]
 http_sd_configs: [{url: "http://sd.example", basic_auth: {username: alice, password: hunter2}}]
-kubernetes_sd_configs: [{role: endpointslice, namespaces: {names: [a]}, selectors: [{role: service, label: a=b}]}]
+kubernetes_sd_configs: [{role: endpointslice, namespaces: {names: [a]}, selectors: [{role: service, label: a=b, field: spec.type=NodePort}]}]
 consul_sd_configs: [{server: "consul.example:8500", scheme: https, token: hunter2, services: [a], allow_stale: false}]
 docker_sd_configs: [{host: "https://docker.example", port: 81, filters: [{name: a, values: [b]}]}]
 dockerswarm_sd_configs: [{host: "https://swarm.example", role: tasks, filters: [{name: a, values: [b]}]}]
@@ -92,6 +92,7 @@ func TestInvalidScrapeConfigObjects(t *testing.T) {
 		{"httpSDConfigs: [{url: 'http://user:hunter2@a.example:port'}]", "invalid_value", "invalid port"},
 		{"kubernetesSDConfigs: [{role: Secret}]", "invalid_value", "unknown Kubernetes SD role"},
 		{"kubernetesSDConfigs: [{role: Pod, selectors: [{role: Service}]}]", "invalid_value", "supports only"},
+		{"kubernetesSDConfigs: [{role: Pod, selectors: [{role: Pod, field: spec.image=a}]}]", "invalid_value", `cannot be selected by "spec.image"`},
 		{"kubernetesSDConfigs: [{role: Pod, namespaces: {names: ['']}}]", "invalid_value", "not a valid namespace"},
 		{"kubernetesSDConfigs: [{role: Pod, proxyUrl: 'http://a.example'}]", "invalid_value", "custom HTTP client"},
 		{"nameValidationScheme: Strict", "invalid_value", "nameValidationScheme"},
