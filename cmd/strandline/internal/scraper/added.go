@@ -48,7 +48,7 @@ func (c *Config) LoadAdded(jobs []*config.ScrapeConfig) (*Config, error) {
 func (c *Config) With(added ...*Config) *Config {
 	out := *c
 	out.jobs, out.digests, out.clients, out.added = maps.Clone(c.jobs), maps.Clone(c.digests), maps.Clone(c.clients), map[string]bool{}
-	out.precedence = map[string]Precedence{}
+	out.precedence = map[string]Precedence{stateMetricsJob: Fallback}
 	for _, a := range added {
 		for name, job := range a.jobs {
 			out.jobs[name], out.digests[name], out.clients[name], out.added[name] = job, a.digests[name], a.clients[name], true
@@ -57,3 +57,6 @@ func (c *Config) With(added ...*Config) *Config {
 	}
 	return &out
 }
+
+// isConfined reports whether a job belongs to an object whose author must not affect other jobs or the node.
+func (c *Config) isConfined(job string) bool { return c.added[job] && c.precedence[job] == Independent }

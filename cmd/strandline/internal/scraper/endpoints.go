@@ -25,6 +25,10 @@ const (
 	Fallback
 )
 
+// stateMetricsJob is the name of a built-in job. A job of the scrape configuration with this name is a Fallback job too,
+// so that the Helm chart can define it in a form that older servers also accept.
+const stateMetricsJob = "kubernetes/kube-state-metrics"
+
 // coverWait limits how long Fallback jobs wait, after the start, for the discovery of Covering jobs. Without the wait,
 // each restart would store some scrapes twice.
 const coverWait = 30 * time.Second
@@ -70,8 +74,8 @@ type endpointTarget struct {
 	endpoint endpoint
 }
 
-// selectEndpoints replaces the index, and returns the discovered targets without those that Fallback jobs must not
-// scrape. With withhold, those jobs get no targets. synchronized has the jobs whose targets are complete.
+// selectEndpoints replaces the index, and returns the discovered targets without those that must not be
+// scraped. With withhold, Fallback jobs get no targets. synchronized has the jobs whose targets are complete.
 func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgroup.Group, synchronized map[string]bool, withhold bool) map[string][]*targetgroup.Group {
 	previous := s.endpoints.Load()
 	index := &endpointIndex{jobs: map[string]*jobEndpoints{}}
@@ -84,7 +88,14 @@ func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgrou
 	for name, j := range index.jobs {
 		switch {
 		case c.precedence[name] != Fallback:
-			scraped.add(name, j, nil)
+			var skipped map[endpoint]string
+			if c.added[name] { // The jobs of the scrape configuration behave as in Prometheus.
+				skipped = j.secondAddresses()
+			}
+			if len(skipped) > 0 {
+				selected[name], _ = j.without(skipped)
+			}
+			scraped.add(name, j, skipped)
 		case withhold:
 			selected[name] = nil
 		default:

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/stretchr/testify/assert"
@@ -81,6 +82,36 @@ func TestFallbackJobIsReplacedOnlyByEquivalentJob(t *testing.T) {
 	})
 	require.Equal(t, []string{"builtin b", "builtin c", "equivalent a", "no-credentials b", "own-labels c"}, selectStatic(s, c, false), "selected targets")
 	require.EqualValues(t, 2, s.duplicateEndpoints(), "the endpoints that both jobs scrape must be reported")
+}
+
+func TestChartJobForStateMetricsSkipsCoveredEndpoints(t *testing.T) {
+	files, err := load(t, Sources{}, `scrape_configs:
+- {job_name: kubernetes/kube-state-metrics, static_configs: [{targets: [a, b]}]}
+- {job_name: other, static_configs: [{targets: [c]}]}`)
+	require.NoError(t, err)
+	object, err := files.LoadAdded(decodeJobs(t, "[{job_name: object, static_configs: [{targets: [a, c]}]}]"))
+	require.NoError(t, err)
+	object.Precedence = Covering
+	require.Equal(t, []string{"kubernetes/kube-state-metrics b", "object a", "object c", "other c"},
+		selectStatic(New(Options{}), files.With(object), false), "selected targets")
+}
+
+func TestDualStackPodIsScrapedOnce(t *testing.T) {
+	slice := func(service, pod, podIP, address string) string {
+		return fmt.Sprintf("\n  - {targets: [%q], labels: {service: %s, pod: %s, ip: %q}}", address, service, pod, podIP)
+	}
+	c := withJobs(t, map[Precedence]string{Covering: "- job_name: object\n  static_configs:" +
+		slice("dual", "a", "192.0.2.1", "192.0.2.1:80") + slice("dual", "a", "192.0.2.1", "[2001:db8::1]:80") +
+		slice("dual", "b", "2001:db8::2", "192.0.2.2:80") + slice("dual", "b", "2001:db8::2", "[2001:db8::2]:80") +
+		slice("single", "c", "192.0.2.3", "[2001:db8::3]:80")})
+	for _, group := range c.jobs["object"].ServiceDiscoveryConfigs[0].(discovery.StaticConfig) {
+		group.Labels[kubernetesMeta+"endpointslice_address_type"] = "set"
+		group.Labels[kubernetesMeta+"service_name"] = group.Labels["service"]
+		group.Targets[0][kubernetesMeta+"pod_name"] = group.Labels["pod"]
+		group.Targets[0][kubernetesMeta+"pod_ip"] = group.Labels["ip"]
+	}
+	require.Equal(t, []string{"object 192.0.2.1:80", "object [2001:db8::2]:80", "object [2001:db8::3]:80"},
+		selectStatic(New(Options{}), c, false), "selected targets")
 }
 
 func TestDuplicateEndpointsAreReported(t *testing.T) {
@@ -172,5 +203,50 @@ func TestProviderThatCannotStartIsReported(t *testing.T) {
 		targets, err := s.Targets(t.Context(), api.TargetQuery{Active: true})
 		require.NoError(c, err)
 		require.Contains(c, fmt.Sprint(targets.Warnings), "kubernetes discovery failed to start")
+	})
+}
+
+// BenchmarkEndpointIndex indexes 10,000 pods in 20 namespaces, each of which has ten monitors.
+func BenchmarkEndpointIndex(b *testing.B) {
+	c := &Config{jobs: map[string]*config.ScrapeConfig{}, added: map[string]bool{}}
+	discovered := map[string][]*targetgroup.Group{}
+	for namespace := range 20 {
+		var groups []*targetgroup.Group
+		for service := range 10 {
+			name := fmt.Sprint("s", namespace, "-", service)
+			group := &targetgroup.Group{Labels: commonmodel.LabelSet{
+				kubernetesMeta + "service_name":               commonmodel.LabelValue(name),
+				kubernetesMeta + "endpointslice_address_type": "IPv4",
+			}}
+			for pod := range 50 {
+				ip := commonmodel.LabelValue(fmt.Sprintf("10.%d.%d.%d", namespace, service, pod))
+				target := commonmodel.LabelSet{commonmodel.AddressLabel: ip + ":80", kubernetesMeta + "pod_ip": ip, kubernetesMeta + "pod_name": ip}
+				for i := range 30 {
+					target[commonmodel.LabelName(fmt.Sprint(kubernetesMeta, "pod_label_", i))] = "value"
+				}
+				group.Targets = append(group.Targets, target)
+			}
+			groups = append(groups, group)
+			loaded, err := config.Load(fmt.Sprintf("scrape_configs: [{job_name: %s, relabel_configs: [{action: keep, source_labels: [%sservice_name], regex: %[1]s}]}]",
+				name, kubernetesMeta), nil)
+			require.NoError(b, err)
+			c.jobs[name] = loaded.ScrapeConfigs[0]
+			c.added[name] = true
+		}
+		for service := range 10 {
+			discovered[fmt.Sprint("s", namespace, "-", service)] = groups
+		}
+	}
+	b.Run("first", func(b *testing.B) {
+		for b.Loop() {
+			New(Options{}).selectEndpoints(c, discovered, nil, false)
+		}
+	})
+	b.Run("update", func(b *testing.B) {
+		s := New(Options{})
+		s.selectEndpoints(c, discovered, nil, false)
+		for b.Loop() {
+			s.selectEndpoints(c, discovered, nil, false)
+		}
 	})
 }

@@ -182,7 +182,7 @@ func (s *providerSet) pending() (list []Pending) {
 				owner = "the Alertmanagers"
 			}
 			failed := sub.invalid || s.failures.has(sub.provider, func(string) bool { return true })
-			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, since: sub.created})
+			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, since: sub.created, job: job})
 		}
 	}
 	return list

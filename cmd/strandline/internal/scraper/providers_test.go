@@ -169,6 +169,24 @@ func TestStartAndReloadAreBounded(t *testing.T) {
 	})
 }
 
+func TestConfinedDiscoveryDoesNotAffectTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Options{})
+		require.NoError(t, s.Apply(&Config{}))
+		s.config.Store(withJobs(t, map[Precedence]string{Independent: "[{job_name: confined}]", Covering: "[{job_name: trusted}]"}))
+		stuck := discovery.Configs{&sdhttp.SDConfig{}} // nothing runs it
+		s.targets.apply(map[string]discovery.Configs{"confined": stuck}, nil)
+		require.True(t, s.Starting(), "the node must wait for a provider that is merely slow")
+		time.Sleep(reloadGrace)
+		require.False(t, s.Starting(), "the node must not wait longer")
+		require.Empty(t, s.DiscoveryProblem())
+		require.True(t, s.Synchronized())
+
+		s.targets.apply(map[string]discovery.Configs{"confined": stuck, "trusted": stuck}, nil)
+		require.Equal(t, `http discovery of job "trusted" has not synchronized`, s.DiscoveryProblem())
+	})
+}
+
 func TestPartialResultsAreIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		complete := func(c discovery.Config, wait time.Duration, sources ...string) bool {

@@ -21,6 +21,7 @@ type Pending struct {
 	Source string // such as `http discovery of job "web"`
 	Failed bool   // it has reported an error, so it may never synchronize
 	since  time.Time
+	job    string // of a discovery provider
 }
 
 // DiscoveryProblem returns "" once all discovery providers and the Kubernetes objects have synchronized, and
@@ -59,7 +60,7 @@ func (s *Scraper) Starting() bool {
 // syncState returns the pending sources, and the time at which Starting became false, if it has.
 func (s *Scraper) syncState() (pending []Pending, started time.Time) {
 	// Apply stores the objects last, so the providers of their jobs are included.
-	pending = slices.Concat(*s.pendingObjects.Load(), s.targets.pending(), s.alertmanagers.pending())
+	pending = slices.Concat(*s.pendingObjects.Load(), s.pendingTargets(), s.alertmanagers.pending())
 	inProgress := slices.ContainsFunc(pending, func(p Pending) bool { return !p.Failed })
 	if now := time.Now(); !inProgress || now.Sub(s.created) >= maxStartTime {
 		s.started.CompareAndSwap(nil, &now)
@@ -68,4 +69,13 @@ func (s *Scraper) syncState() (pending []Pending, started time.Time) {
 		started = *t
 	}
 	return pending, started
+}
+
+// pendingTargets omits the providers of confined objects that have failed or are overdue. Otherwise, a team's mistake
+// would make all nodes unhealthy. Their failures are still reported as notifications.
+func (s *Scraper) pendingTargets() []Pending {
+	c := s.config.Load()
+	return slices.DeleteFunc(s.targets.pending(), func(p Pending) bool {
+		return c.isConfined(p.job) && (p.Failed || time.Since(p.since) >= reloadGrace)
+	})
 }
