@@ -75,13 +75,14 @@ func Run(ctx context.Context, c Config) error {
 	c.ensureDefaults()
 
 	// 1. Load the settings and the rule files.
+	started := time.Now()
 	initial, err := loadSettings(c.Settings)
 	if err != nil {
 		return err
 	}
 	var files fileWatch
 	if initial.AutoReload {
-		files.loaded = initial.digestFiles(c.SettingsFile)
+		files.recordFirstLoad(initial.digestFiles(c.SettingsFile), started)
 	}
 	env := newEnvironment(initial.Config, c.Log, c.Version, c.registry)
 	opened := make(chan struct{})

@@ -73,17 +73,22 @@ func (s *settings) digestFiles(settingsFile string) fileDigests {
 	return digests
 }
 
-// digestPattern accepts a path or a pattern. It skips pipes, which can be read only once.
-func digestPattern(pattern string) string {
+// regularFiles returns the modification time of each file that a path or a pattern matches. It skips pipes, which
+// can be read only once.
+func regularFiles(pattern string) map[string]time.Time {
 	matches, _ := filepath.Glob(pattern) // a path need not be a valid pattern
-	if !slices.Contains(matches, pattern) {
-		matches = append(matches, pattern)
-	}
-	var state string
-	for _, path := range matches {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-			continue
+	files := map[string]time.Time{}
+	for _, path := range append(matches, pattern) {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			files[path] = info.ModTime()
 		}
+	}
+	return files
+}
+
+func digestPattern(pattern string) string {
+	var state string
+	for _, path := range slices.Sorted(maps.Keys(regularFiles(pattern))) {
 		contents, err := os.ReadFile(path)
 		state += fmt.Sprintf("%q %x %v\n", path, sha256.Sum256(contents), err)
 	}
@@ -102,6 +107,17 @@ func (w *fileWatch) needsReload(current fileDigests, retry bool) bool {
 	stable := maps.Equal(current, w.previous)
 	w.previous = current
 	return stable && (retry || !maps.Equal(current, w.loaded))
+}
+
+// recordFirstLoad records the state of the files after the load that began at the given time. Their earlier state is
+// unknown, because only the load reveals their names, so a file that was modified since then causes a reload.
+func (w *fileWatch) recordFirstLoad(after fileDigests, started time.Time) {
+	w.loaded = after
+	for pattern := range after {
+		if slices.ContainsFunc(slices.Collect(maps.Values(regularFiles(pattern))), started.Before) {
+			delete(w.loaded, pattern)
+		}
+	}
 }
 
 // recordLoad records the state of the files before and after an attempt to load them, which can add and remove

@@ -126,3 +126,14 @@ func TestFileWatch(t *testing.T) {
 	w.recordLoad(fileDigests{"removed": "a"}, fileDigests{"added": "b"})
 	require.Equal(t, fileDigests{"added": "b"}, w.loaded, "state after a load that replaces a pattern")
 }
+
+func TestChangeDuringFirstLoadIsReloaded(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "strandline.yml")
+	require.NoError(t, os.WriteFile(path, nil, 0o600))
+	for offset, want := range map[time.Duration]bool{-time.Hour: true, time.Hour: false} {
+		var w fileWatch
+		w.recordFirstLoad(fileDigests{path: "a"}, time.Now().Add(offset))
+		w.needsReload(fileDigests{path: "a"}, false)
+		require.Equal(t, want, w.needsReload(fileDigests{path: "a"}, false), "reload if the load began %s after the modification", offset)
+	}
+}
