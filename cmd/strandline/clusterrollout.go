@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes"
@@ -65,7 +66,12 @@ type rolloutAPI struct{ apiClient }
 func (c *rolloutAPI) Status(ctx context.Context) (*cluster.Status, error) {
 	defer http.DefaultClient.CloseIdleConnections() // the next request may reach a node that is better connected
 	s := &cluster.Status{}
-	if err := c.get(ctx, "/api/v1/cluster/status", nil, s); err != nil {
+	err := c.get(ctx, "/api/v1/cluster/status", nil, s)
+	if err != nil && strings.Contains(err.Error(), ": 401 ") {
+		return nil, fmt.Errorf("the running pods reject the admin token of this revision; add it as another line "+
+			"to the key admin of the Secret that they mount, and the rollout continues: %w", err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return s, nil
