@@ -252,13 +252,13 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(PREVIOUS) $(CACHE)/source/$(RELEASED)/go.mod ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(PREVIOUS) $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
 	$(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
 	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
 		-released $(CACHE)/released/$(PREVIOUS) -released-source $(CACHE)/source/$(PREVIOUS) \
-		-released-chart $(CACHE)/source/$(RELEASED)/$(PACKAGE)/chart
+		-latest $(CACHE)/released/$(RELEASED) -released-chart $(CACHE)/source/$(RELEASED)/$(PACKAGE)/chart
 
 test-long: $(TESTTIER) ## run the longest in-process tests, and all seeds of the cluster simulations
 	$(LAZY_GC) $(GO_TEST) -p 1 $(call packages,long) $(call tier,long)

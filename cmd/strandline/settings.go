@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -88,7 +89,11 @@ func (f *settingFlag) Set(s string) error {
 // Type implements pflag.Value.
 func (f *settingFlag) Type() string { return f.typ }
 
-// settingsOf returns how to read the settings, now and at each reload.
+// autoReloadVariable sets the default of config.auto-reload. The Helm chart uses it because older servers, which
+// reject the flag, ignore it.
+const autoReloadVariable = "STRANDLINE_AUTO_RELOAD"
+
+// settingsOf returns a function that reads the settings, at startup and at each reload.
 func settingsOf(cmd *cobra.Command, file *string) func() (*config.Config, error) {
 	return func() (*config.Config, error) {
 		flags := map[string]string{}
@@ -101,6 +106,12 @@ func settingsOf(cmd *cobra.Command, file *string) func() (*config.Config, error)
 			}
 		}
 		c, err := config.Load(data, flags)
+		if value := os.Getenv(autoReloadVariable); err == nil && value != "" && !c.IsSet("config.auto-reload") {
+			flags["config.auto-reload"] = value
+			if c, err = config.Load(data, flags); err != nil {
+				return nil, fmt.Errorf("%s: %w", autoReloadVariable, err)
+			}
+		}
 		if err != nil && *file != "" {
 			err = fmt.Errorf("%s: %w", *file, err)
 		}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -64,4 +66,21 @@ func TestBooleanFlagsNeedNoValue(t *testing.T) {
 			t.Errorf("--%s has the type %s, and the value %q without an argument", f.Name, f.Value.Type(), f.NoOptDefVal)
 		}
 	})
+}
+
+func TestEnvironmentSetsDefaultOfAutoReload(t *testing.T) {
+	t.Setenv(autoReloadVariable, "true")
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	for text, want := range map[string]bool{"retention: 1y": true, "config.auto-reload: false": false} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := settingsOf(&cobra.Command{}, &file)()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.AutoReload != want {
+			t.Errorf("config.auto-reload with the file %q is %t, want %t", text, c.AutoReload, want)
+		}
+	}
 }

@@ -2,9 +2,10 @@
 # your other values with --reset-then-reuse-values. See `strandline manual kubernetes-stack`.
 monitoring:
   enabled: true
+  # The stack's node-exporter has port 9100 until it is uninstalled.
+  nodeExporter: {port: 19100}
 
 kubernetes:
-  # Ignore the stack's own rules and monitors, which the chart replaces, but run all others. The monitor of the stack's
-  # node-exporter remains selected, because the chart's node-exporter cannot start while that one has the port.
-  # A nameOverride of the stack or of its kube-state-metrics changes these label values.
-  selector: app.kubernetes.io/part-of notin (kube-prometheus-stack, kube-state-metrics)
+  # Ignore the stack's own rules and monitors, which the chart replaces, but run all others. A nameOverride in the stack
+  # changes these label values.
+  selector: app.kubernetes.io/part-of notin (kube-prometheus-stack, kube-state-metrics, prometheus-node-exporter)

@@ -50,6 +50,9 @@ certificates:
 kubernetes:
   # Built-in scrape jobs. They skip the targets that a ServiceMonitor or another object covers.
   scrape: [kubelet, cadvisor, apiserver, kube-state-metrics]
+  # Namespaces in which the job kube-state-metrics searches. A pod there can store series for any namespace. If empty, all
+  # are searched, unless namespaces or enforcedNamespaceLabel is set.
+  stateMetricsNamespaces: []
   # Do not verify the certificates of kubelets, which are self-signed in many clusters. Anyone who can intercept this
   # traffic can then obtain the service account's token.
   kubeletInsecureTLS: true
@@ -95,7 +98,7 @@ monitoring:
     image: {repository: quay.io/prometheus/node-exporter, tag: v1.9.1}
     # An existing namespace with the Pod Security level privileged. Defaults to that of the release.
     namespace: ""
-    # Port on the host.
+    # Port on the host. The label instance always has the port 9100, so that it does not depend on this value.
     port: 9100
     resources:
       requests: {cpu: 20m, memory: 32Mi}

@@ -27,6 +27,7 @@ var (
 	binary         = flag.String("binary", "", "static strandline binary")
 	releasedBinary = flag.String("released", "", "binary of the previous release")
 	releasedSource = flag.String("released-source", "", "source directory of the previous release")
+	latestBinary   = flag.String("latest", "", "binary of the latest release")
 	releasedChart  = flag.String("released-chart", "", "directory of the chart of the latest release")
 )
 

@@ -19,6 +19,8 @@ func prepareImage(image string) (program, commands string, err error) {
 	switch {
 	case name == "strandline" && tag == "released":
 		source = *releasedBinary
+	case name == "strandline" && tag == "latest-release":
+		source = *latestBinary
 	case name == "strandline":
 		source = *binary
 	case name == kubeStateMetricsProgram:

@@ -64,6 +64,8 @@ func TestMonitoringValues(t *testing.T) {
 		"persistence.retentionPercent=80,config.retention-bytes=1TiB":  {"retention-bytes: 1TiB"},
 		"config.kubernetes-scrape={kubelet}":                           {"kubernetes-scrape:\n- kubelet\n- kube-state-metrics\n"},
 		"config.kubernetes-scrape=kubelet,kubernetes.scrape={kubelet}": {"!kube-state-metrics\n"},
+		"kubernetes.stateMetricsNamespaces={a}":                        {"job_name: kubernetes/kube-state-metrics", "names:\n      - a\n", "!\n- kube-state-metrics\n"},
+		"image.tag=old,kubernetes.namespaces={a}":                      {"names:\n      - kube-system\n      - default\n      - a\n", "!\n- kube-state-metrics\n"},
 		"kubernetes.enforcedNamespaceLabel=namespace":                  {"kubernetes-enforced-namespace-label: namespace"},
 	} {
 		out, err := render(values)

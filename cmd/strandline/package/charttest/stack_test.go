@@ -23,14 +23,14 @@ const (
 )
 
 // testStack installs the released chart, upgrades it to run next to objects like those of kube-prometheus-stack, and then
-// replaces them. Each rollout takes most of a minute, so there are only two.
+// replaces them. Each rollout takes most of a minute, so there are only three.
 func testStack(t *testing.T, c *controlPlane) {
 	t.Parallel()
 	stack := startStack(t, c)
 	receiver := startReceiver(t)
 	r := &release{kubelet: startKubelet(t, c, "replacement"), name: "strandline"}
 	r.createSecret(t, certificateSecret, r.newCertificates(t))
-	require.NoError(t, r.deploy(*releasedChart, "--values", stackValues))
+	require.NoError(t, r.deploy(*releasedChart, "--values", stackValues, "--set", "image.tag=latest-release"))
 	secret, err := r.client.CoreV1().Secrets(r.namespace).Get(t.Context(), "strandline-tokens", metav1.GetOptions{})
 	require.NoError(t, err)
 	r.tokens = secret.Data
@@ -78,7 +78,15 @@ func testUpgradeFromRelease(t *testing.T, r *release) {
 	before := claims()
 	require.NoError(t, r.deploy(chart, "--reuse-values", "--dry-run=server"), "the chart must work without its new defaults")
 	require.ErrorContains(t, r.deploy(chart, "--reuse-values", "--set", "monitoring.enabled=true"), "--reset-then-reuse-values")
-	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml"))
+	out, err := r.run("helm", "upgrade", r.name, chart, "--namespace", r.namespace, "--reuse-values", "--dry-run=server", "--set", "kubernetes.namespaces={shop}")
+	require.NoError(t, err)
+	require.Contains(t, out, "only in these namespaces: kube-system, replacement, shop, monitoring.", "the upgrade must keep the kube-state-metrics in monitoring")
+
+	require.NoError(t, r.deploy(chart, "--reuse-values"), "the chart must work with the released server")
+	r.awaitNodes(t, 3)
+	r.awaitResult(t, `count(last_over_time(kube_pod_info{job="kube-state-metrics",pod="crashing"}[15s]))`)
+
+	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml", "--set", "image.tag=new"))
 	r.awaitNodes(t, 3)
 	require.Equal(t, before, claims(), "the volumes after the upgrade")
 	notes, err := r.run("helm", "get", "notes", r.name, "--namespace", r.namespace)
@@ -153,18 +161,21 @@ func testReplaceStack(t *testing.T, r *release) {
 	r.updateSecret(t, tokenSecret, r.tokens)
 	require.ErrorContains(t, r.deploy(chart, slices.Concat(args, []string{"--set", "monitoring.nodeExporter.namespace=" + r.namespace})...),
 		"enforces the Pod Security level restricted")
+	setPartOf := func(name string) {
+		r.kubectl(t, "-n", stackNamespace, "label", "prometheusrule", "stack", "--overwrite", "app.kubernetes.io/part-of="+name)
+	}
+	setPartOf("renamed")
+	require.ErrorContains(t, r.deploy(chart, args...), "add renamed to the list in the selector")
+	setPartOf("kube-prometheus-stack")
 	require.NoError(t, r.deploy(chart, args...))
 
-	pools := map[string]int{"kubernetes/kubelet": hostCount, "kubernetes/cadvisor": hostCount, "kube-state-metrics": 1, "alertmanager": 2, teamPool: 1}
-	const stackExporter = "serviceMonitor/monitoring/stack-node-exporter/0"
-	pools[stackExporter] = linuxHosts
+	pools := map[string]int{"kubernetes/kubelet": hostCount, "kubernetes/cadvisor": hostCount, "kube-state-metrics": 1, "node-exporter": linuxHosts,
+		"alertmanager": 2, teamPool: 1}
 	r.awaitSingleScrapes(t, pools)
 
 	r.kubectl(t, "delete", "-f", stackObjects, "--wait=false", "--ignore-not-found") // Endpoints are also deleted with their Service
-	delete(pools, stackExporter)
-	pools["node-exporter"] = linuxHosts
 	r.awaitSingleScrapes(t, pools)
-	r.awaitResult(t, `node_memory_MemTotal_bytes{job="node-exporter",node="host-1"}`)
+	r.awaitResult(t, `node_memory_MemTotal_bytes{job="node-exporter",node="host-1",instance="10.88.0.11:9100"}`)
 	r.awaitResult(t, `last_over_time(from_team_rule[15s])`)
 	r.awaitNodes(t, 3)
 	r.requireDataSource(t, stackNamespace)

@@ -60,7 +60,6 @@ spec:
         args:
         - serve
         - --config=/etc/strandline/strandline.yml
-        - --config.auto-reload=true
         - --kubernetes-trusted-namespaces=$(POD_NAMESPACE)
         - --cluster-node=$(POD_NAME)
         - --cluster-zone=$(ZONE)
@@ -82,6 +81,8 @@ spec:
         - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+        # The default of config.auto-reload. The server of an older image.tag would reject the flag.
+        - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
         ports:
         - {name: http, containerPort: 9595}
         - {name: cluster, containerPort: 9701}

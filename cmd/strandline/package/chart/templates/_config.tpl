@@ -7,9 +7,10 @@
 {{- $v := .Values }}
 {{- $c := dict "data" "/var/lib/strandline" "listen" "0.0.0.0:9595" "insecure" true "config.file" "/etc/strandline/prometheus.yml" }}
 {{- $hasAlertmanager := or $v.alertmanagers $v.config.alertmanagers ($v.prometheusConfig.alerting).alertmanagers (include "strandline.installs" (list . "alertmanager")) }}
-{{- /* The built-in job would find a second kube-state-metrics, in addition to the chart's own. */}}
 {{- $scrape := $v.kubernetes.scrape }}
-{{- if include "strandline.installs" (list . "kubeStateMetrics") }}{{ $scrape = without $scrape "kube-state-metrics" }}{{ end }}
+{{- if or (not (include "strandline.findsStateMetrics" .)) (include "strandline.definesStateMetricsJob" .) }}
+{{- $scrape = without $scrape "kube-state-metrics" }}
+{{- end }}
 {{- $optional := dict
   "alertmanagers" $v.alertmanagers
   "self-alerts" (ternary (not (empty $hasAlertmanager)) $v.selfAlerts (eq (toString $v.selfAlerts) "auto"))
@@ -69,6 +70,9 @@
 {{- end }}
 {{- $jobs = append $jobs (include "strandline.componentJob" (list $ $component) | fromYaml) }}
 {{- end }}
+{{- end }}
+{{- if include "strandline.definesStateMetricsJob" . }}
+{{- $jobs = append $jobs (include "strandline.stateMetricsJob" . | fromYaml) }}
 {{- end }}
 {{- with $jobs }}{{ $_ := set $c "scrape_configs" . }}{{ end }}
 {{- if include "strandline.installs" (list . "alerts") }}

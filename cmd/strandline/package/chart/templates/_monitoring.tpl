@@ -68,6 +68,7 @@ relabel_configs:
 {{- end }}
 {{- if eq (last .) "node-exporter" }}
 - {source_labels: [__meta_kubernetes_pod_node_name], target_label: node}
+- {source_labels: [__address__], regex: '(.+):\d+', replacement: '$1:9100', target_label: instance}
 {{- end }}
 {{- end }}
 
@@ -153,6 +154,7 @@ relabel_configs:
 {{- if .Values.existingConfigMap }}
 {{- fail "monitoring.enabled cannot be combined with existingConfigMap, because it adds jobs and rules to the generated files; use config and prometheusConfig" }}
 {{- end }}
+{{- include "strandline.validateTakeover" . }}
 {{- end }}
 {{- /* Kubernetes would accept the DaemonSet, and then fail to create its pods. */}}
 {{- if and (include "strandline.installs" (list . "nodeExporter")) .Values.rbac.create }}
@@ -160,6 +162,25 @@ relabel_configs:
 {{- $level := lookup "v1" "Namespace" "" $namespace | dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" }}
 {{- if ne $level "privileged" }}
 {{- fail (printf "node-exporter requires access to the host, but the namespace %s enforces the Pod Security level %s; set monitoring.nodeExporter.namespace to a privileged namespace, such as kube-system, or set monitoring.nodeExporter.enabled=false" $namespace $level) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* With a nameOverride in the stack, the selector of values-replace-stack.yaml would keep its rules and monitors. */}}
+{{- define "strandline.validateTakeover" -}}
+{{- $excluded := regexFind "part-of notin \\([^)]*kube-prometheus-stack[^)]*" (toString .Values.kubernetes.selector) }}
+{{- range $kind := list "PrometheusRule" "ServiceMonitor" }}
+{{- if and $excluded $.Values.rbac.create ($.Capabilities.APIVersions.Has (print "monitoring.coreos.com/v1/" $kind)) }}
+{{- range (lookup "monitoring.coreos.com/v1" $kind "" "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $chart := get $labels "helm.sh/chart" | default (get $labels "chart") }}
+{{- $partOf := get $labels "app.kubernetes.io/part-of" }}
+{{- $isWatched := or (not $.Values.kubernetes.namespaces) (has .metadata.namespace $.Values.kubernetes.namespaces) }}
+{{- $isReplaced := regexMatch "^(kube-prometheus-stack|kube-state-metrics|prometheus-node-exporter)-[0-9]" $chart }}
+{{- if and $isWatched $isReplaced $partOf (not (has $partOf (regexSplit "[(, ]+" $excluded -1))) }}
+{{- fail (printf "kubernetes.selector does not exclude the %s %s/%s of the chart %s, so alerts or series would be doubled; add %s to the list in the selector" $kind .metadata.namespace .metadata.name $chart $partOf) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

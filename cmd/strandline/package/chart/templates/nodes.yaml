@@ -5,6 +5,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "strandline.metadata" (list . "") | nindent 2 }}
+  {{- with include "strandline.inheritedStateMetrics" . }}
+  annotations: {strandline/state-metrics-namespaces: {{ quote . }}}
+  {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ ternary .Values.replicas 1 $cluster }}
@@ -46,9 +49,6 @@ spec:
         args:
         - serve
         - --config=/etc/strandline/strandline.yml
-        {{- if not (hasKey .Values.config "config.auto-reload") }}
-        - --config.auto-reload=true
-        {{- end }}
         - --kubernetes-trusted-namespaces={{ prepend .Values.kubernetes.trustedNamespaces "$(POD_NAMESPACE)" | join "," }}
         {{- if $cluster }}
         {{- $certificate := ternary "$(POD_NAME)" "tls" (eq .Values.certificates.provider "existing") }}
@@ -75,6 +75,8 @@ spec:
         - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+        # The default of config.auto-reload. The server of an older image.tag would reject the flag.
+        - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

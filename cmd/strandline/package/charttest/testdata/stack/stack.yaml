@@ -107,7 +107,7 @@ kind: PrometheusRule
 metadata:
   name: stack
   namespace: monitoring
-  labels: {release: stack, app.kubernetes.io/part-of: kube-prometheus-stack}
+  labels: {release: stack, chart: kube-prometheus-stack-1.0.0, app.kubernetes.io/part-of: kube-prometheus-stack}
 spec:
   groups:
   - name: stack
