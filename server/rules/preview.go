@@ -86,7 +86,7 @@ type alertPreview struct {
 	Annotations labels.Labels `json:"annotations"`
 	// HasSeries is false if the query returned nothing. The templates then get no labels, and the value 0.
 	HasSeries bool   `json:"has_series"`
-	Error     string `json:"error,omitempty"` // of the first template that failed
+	Error     string `json:"error,omitempty"` // of the first template that failed, or of the scope
 }
 
 func decodeTemplates(text string) (t alertTemplates, _ error) {
@@ -107,6 +107,15 @@ func decodeTemplates(text string) (t alertTemplates, _ error) {
 		}
 	}
 	return t, nil
+}
+
+// confine adds the labels that an alert would get if the client saved its rule.
+func (p *Previews) confine(request context.Context, alert *labels.Builder) error {
+	access, err := p.m.o.AccessOf(auth.OwnerOf(request))
+	if err != nil {
+		return err
+	}
+	return confineAlert(access, alert)
 }
 
 // expandAlert expands the templates for the first series that the query returns, with the limits of a stored rule.
@@ -138,6 +147,9 @@ func (p *Previews) expandAlert(ctx context.Context, params routing.Params) (any,
 		return nil, err
 	}
 	own.Set(labels.AlertName, templates.Alert)
+	if err := p.confine(params.Request, own); err != nil && x.failure == nil {
+		x.failure = err
+	}
 	annotations := labels.NewScratchBuilder(len(templates.Annotations))
 	if err := x.expand(labels.FromMap(templates.Annotations), sample, annotations.Add); err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ func TestAlertPreview(t *testing.T) {
 	text := shop.await(alertPreviewPath("errors", templates), `"has_series":true`)
 	require.Contains(t, text, `"labels":{"alertname":"A","namespace":"shop","team":"shop"}`)
 	require.Contains(t, text, `"summary":"7 of 7"`, "the queries of templates have the scope of the request")
+	require.Contains(t, shop.get(alertPreviewPath("sum(errors)", `{"alert": "A"}`)), `"labels":{"alertname":"A","namespace":"shop"}`, "the labels that the scope adds")
 	require.Contains(t, shop.get(alertPreviewPath("typo", templates)), `"has_series":false`)
 	require.Contains(t, shop.get(alertPreviewPath("errors", `{"alert": "A", "annotations": {"a": "{{ $vlaue }}"}}`)), `"error":"error parsing template`)
 	shop.expect(400, "GET", alertPreviewPath("errors", "{"), "")
