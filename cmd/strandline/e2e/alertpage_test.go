@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -13,21 +15,28 @@ import (
 // ruleEditorFocused is true once the rule editor has loaded its query editor and focused it.
 const ruleEditorFocused = `document.activeElement.matches('.rule-form .cm-content')`
 
-// TestPageAlertAndRuleEditor uses the page of an alert and the rule editor as an editor with a scope, on a cluster.
+// TestPageAlertsAndSLOs uses the pages of an alert and an SLO, and the rule editor, as an editor with a scope, on a cluster.
 //
 //tier:browser
-func TestPageAlertAndRuleEditor(t *testing.T) {
+func TestPageAlertsAndSLOs(t *testing.T) {
 	t.Parallel()
 	_, alertmanager := startAlertmanager(t)
 	c := startTeams(t, alertmanager)
 	editor := rulerClient{t: t, s: c.nodes[0], token: secret("shop")}
+	admin := rulerClient{t: t, s: c.nodes[1], token: secret("admin")}
 	p, base := newSignedOutTab(t), behindProxy(t, c.nodes[0]).base
 
 	p.resize(390, 844)
 	checkPagedUser(p, editor, base, alertmanager)
+	storeViolatedSLO(admin, editor)
 	p.resize(1280, 900)
 	checkRulePreview(p, editor, base)
 	checkRuleDraft(p, editor, base)
+	writeDiskHistory(admin)
+	checkJoinPreview(p, base)
+	checkResolvedAlert(p, editor, base)
+	p.resize(390, 844)
+	checkSLOTarget(p, editor, base)
 }
 
 // checkPagedUser opens the link of a notification, and silences its alert in three actions.
@@ -120,4 +129,56 @@ func checkRuleDraft(p *tab, editor rulerClient, base string) {
 	p.awaitText(".conflict", "Someone else changed this rule", "queue > 300")
 	p.click(".conflict button", "Replace it with my draft")
 	require.Contains(p.t, editor.await("/api/v1/rule_groups", `queue \u003e 200`), `"alert":"Other"`, "the other rule of the group")
+}
+
+// writeDiskHistory writes two hours of metrics whose labels differ, and an alert that fired for one disk 10 minutes ago.
+func writeDiskHistory(admin rulerClient) {
+	var samples strings.Builder
+	now := time.Now()
+	for age := 120; age >= 0; age-- {
+		at := now.Add(-time.Duration(age) * time.Minute).UnixMilli()
+		used := 1
+		if age >= 10 && age <= 20 {
+			used = 9
+		}
+		fmt.Fprintf(&samples, "used{namespace=\"shop\",disk=\"a\"} %d %d\n", used, at)
+		fmt.Fprintf(&samples, "used{namespace=\"shop\",disk=\"b$1\"} %d %d\n", used-1, at)
+		fmt.Fprintf(&samples, "size{namespace=\"shop\",device=\"a\"} 10 %d\n", at)
+		if age >= 10 && age <= 15 {
+			fmt.Fprintf(&samples, "ALERTS{alertname=\"Full\",alertstate=\"firing\",namespace=\"shop\",disk=\"b$1\"} 1 %d\n", at)
+		}
+	}
+	admin.send(http.StatusNoContent, "POST", "/api/v1/import/prometheus", samples.String())
+}
+
+// checkJoinPreview requires that a join reassures only if its labels match.
+func checkJoinPreview(p *tab, base string) {
+	p.open(base + "/alerts?new=alert")
+	p.await("the query editor", ruleEditorFocused)
+	p.fill("used")
+	for _, c := range []struct{ expr, empty string }{
+		{"used > size", "used > size"},
+		{"used > on (namespace) group_left size", ""},
+		{"used > 0 and size > 0", "used > 0 and size > 0"},
+		{"count(used > 50) > 1", ""},
+		{"used > 50 or used / size > 0", "used / size > 0"},
+	} {
+		p.editAll(".rule-form .cm-content")
+		p.paste(c.expr)
+		if c.empty == "" {
+			p.awaitText(".verdict", "Would not have fired in the 2h")
+		} else {
+			p.awaitText(".backtest", "Cannot determine", c.empty+" returns nothing")
+		}
+	}
+	p.click(".rule-form button", "Cancel")
+	p.await("the focus on New alert", `document.activeElement.innerText === 'New alert'`)
+}
+
+// checkResolvedAlert requires that an alert still has its expanded annotations after it has resolved.
+func checkResolvedAlert(p *tab, editor rulerClient, base string) {
+	editor.send(http.StatusAccepted, "POST", "/api/v1/rule_groups?namespace=alerts",
+		`{name: Full, rules: [{alert: Full, expr: used > 5, annotations: {summary: "{{ $labels.disk }} has {{ $value }}"}}]}`)
+	p.open(base + "/alerts?range=1h&alert=" + url.QueryEscape(`{"alertname":"Full","namespace":"shop","disk":"b$1"}`))
+	p.awaitText(".summary", "b$1 has 8")
 }

@@ -180,10 +180,11 @@ func checkEditorRuleDeletion(p *tab, editor rulerClient) {
 
 func checkEditorSLO(p *tab, editor rulerClient) {
 	p.open(editor.s.base + "/alerts?show=objectives")
-	p.click("main button", "New SLO")
+	p.click("main a", "New SLO")
 	p.await("the form", `document.activeElement.name === 'name'`)
 	for _, text := range []string{"/" + awkwardName, "queue", "queue"} {
 		p.fill(text)
+		p.press("Escape", 27, "") // or Tab could accept a completion
 		p.press("Tab", 9, "")
 	}
 	p.replaceField("[name=window]", "", "7d")

@@ -28,6 +28,8 @@ func writeLatencies(t *testing.T, s *strandline) {
 	require.Equal(t, http.StatusNoContent, res.StatusCode, text)
 }
 
+const goodEventsField = "[data-field=good] .cm-content"
+
 // editSLO opens the form of the first SLO. It waits for the previous form to close, because the list is polled and
 // can show a change before that.
 func (p *tab) editSLO() {
@@ -55,20 +57,21 @@ func TestPageDefinesSLO(t *testing.T) {
 	p.open(s.base + "/")
 	p.click("header nav a", "Alerts")
 	p.click(".tabs a", "SLOs")
-	p.click("main button", "New SLO")
+	p.click("main a", "New SLO")
 	p.await("the form", `document.activeElement.name === 'name'`)
 	p.fill("fast checkout")
 	p.press("Tab", 9, "")
 	p.fill(`latency_bucket{le="0.3"}`)
+	p.press("Escape", 27, "") // or Tab could accept a completion
 	p.press("Tab", 9, "")
 	p.fill("latency_count")
 	p.awaitText(".slo-preview", "no match", `latency_bucket{le="0.3"} has matched no series`)
 	shot("slo-typo")
-	p.click("[name=good]", "")
-	p.ctrlKey("a")
+	p.editAll(goodEventsField)
 	p.fill(good)
 	p.awaitText(".slo-preview", "Over the last 30 days, 99.94 % of events were good", "40.3 %")
 	shot("slo-preview")
+	p.press("Escape", 27, "")
 	p.press("Enter", 13, "\r")
 	p.awaitText(".backfill", "Backfill")
 	// The backfill writes a million samples, which can take more than a minute on a busy machine.
@@ -77,6 +80,7 @@ func TestPageDefinesSLO(t *testing.T) {
 		return !strings.Contains(text, `"state":"running"`)
 	})
 	p.awaitText(".backfill", "Backfill succeeded")
+	require.Equal(t, "New SLO", p.read(`document.activeElement.innerText`), "the focus after saving")
 	shot("slo-saved")
 
 	var list struct {
@@ -104,8 +108,10 @@ func TestPageDefinesSLO(t *testing.T) {
 	// A typo in a saved SLO is flagged.
 	p.open(s.base + "/alerts?show=objectives")
 	p.editSLO()
-	p.click("[name=good]", "")
-	p.retype(`latency_bucket{le=".25"}`)
+	p.editAll(goodEventsField)
+	p.fill(`latency_bucket{le=".25"}`)
+	p.press("Escape", 27, "")
+	p.enter("")
 	p.awaitText("tbody tr", "no match", `latency_bucket{le=".25"} has matched no series`)
 	shot("slo-flagged")
 	_, text := callAPI(t, s, "GET slo", "")

@@ -6,22 +6,13 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// TestPageRecomputesSLO changes the target of a violated SLO on a phone, as an editor with a scope on a cluster.
-//
-//tier:browser
-func TestPageRecomputesSLO(t *testing.T) {
-	t.Parallel()
-	_, alertmanager := startAlertmanager(t)
-	c := startTeams(t, alertmanager)
-	admin := rulerClient{t: t, s: c.nodes[1], token: secret("admin")}
-	editor := rulerClient{t: t, s: c.nodes[2], token: secret("shop")}
-
+// storeViolatedSLO stores the SLO checkout, and starts its backfill.
+func storeViolatedSLO(admin, editor rulerClient) {
 	// One hour with 20% errors, four days ago, spends 119% of the budget of 7 days.
 	var samples strings.Builder
 	var good, total int
@@ -37,6 +28,11 @@ func TestPageRecomputesSLO(t *testing.T) {
 	admin.send(204, "POST", "/api/v1/import/prometheus", samples.String())
 	editor.send(200, "PUT", "/api/v1/slo/checkout", `{"target":99.9,"window":"7d","good":"good","total":"total"}`)
 	editor.send(202, "POST", "/api/v1/backfills", fmt.Sprintf(`{"slo":"checkout","start":%q}`, now.Add(-100*time.Hour).Format(time.RFC3339)))
+}
+
+// checkSLOTarget changes the target of the violated SLO, and recomputes its history.
+func checkSLOTarget(p *tab, editor rulerClient, base string) {
+	t := p.t
 	awaitBackfills := func() {
 		awaitMaintenance(t, "the end of the backfills", func() bool {
 			return !strings.Contains(editor.send(200, "GET", "/api/v1/backfills", ""), `"state":"running"`)
@@ -44,12 +40,16 @@ func TestPageRecomputesSLO(t *testing.T) {
 	}
 	awaitBackfills()
 
-	p := newSignedOutTab(t)
-	p.resize(390, 800)
-	p.open(behindProxy(t, c.nodes[0]).base + "/alerts?show=objectives")
-	p.signIn("", secret("shop"))
+	p.open(base + "/alerts?show=objectives&new=slo")
+	p.await("the empty form", `document.activeElement.matches('.slo-form [name=name]') && document.activeElement.value === ''`)
+	p.click(goodEventsField, "")
+	p.acceptCompletion("goo", "good")
+	p.click(".slo-form button", "Cancel")
 	p.awaitText("tbody tr td", "exhausted")
 	require.Equal(t, "true", p.read(`String(document.querySelector('.budget-bar').checkVisibility())`), "whether the bar is visible")
+	p.open(base + "/alerts?show=objectives&open=shop//checkout")
+	p.await("the window as the default range", `new URLSearchParams(location.search).get('range') === '1w'`)
+	p.click(".tabs a", "SLOs")
 	p.click("tbody th a", "checkout")
 	p.awaitText(".slo-figures", "already")
 	p.awaitText(".slo-incidents", "Budget spent")
@@ -60,10 +60,13 @@ func TestPageRecomputesSLO(t *testing.T) {
 	p.enter("")
 	p.awaitText(".outdated", "another target")
 	require.Equal(t, "Edit SLO", p.read(`document.activeElement.textContent`), "the focus after saving")
-	p.click(".history-actions button", "Recompute history")
+	p.click(".outdated button", "Go to history")
+	p.enter("") // Recompute history
 	editor.await("/api/v1/backfills", `"recompute":true`)
 	awaitBackfills()
 	p.awaitText(".backfill", "Recomputation incomplete", "has no samples") // The early 7-day ratios lack history.
+
+	require.Equal(t, "Recompute history", p.read(`document.activeElement.textContent`), "the focus after recomputing")
 
 	var list struct {
 		Data struct {
@@ -73,7 +76,7 @@ func TestPageRecomputesSLO(t *testing.T) {
 		}
 	}
 	require.NoError(t, json.Unmarshal([]byte(editor.send(200, "GET", "/api/v1/slo", "")), &list))
-	shown, err := strconv.ParseFloat(p.read(`document.querySelector('.slo-figures dd').title`), 64)
+	shown, err := strconv.ParseFloat(p.read(`document.querySelector('.slo-figures .budget').dataset.exact`), 64)
 	require.NoError(t, err)
 	require.InDelta(t, list.Data.Objectives[0].Budget.Left, shown, 0.001, "the budget on the page")
 	require.InDelta(t, 0.881, shown, 0.005, "the budget for the new target")

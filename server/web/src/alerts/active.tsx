@@ -2,7 +2,8 @@ import type { ComponentChildren, JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { base } from '../address'
 import { serverNow } from '../clock'
-import { duration, exact, plural, short, time } from '../format'
+import { exactProps } from '../copy'
+import { detailed, duration, plural, short, time } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
@@ -85,7 +86,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} title="Show details, or silence this alert" onClick={() => show({ open: open ? '' : line.alert.id })}>
         <State is={line.alert.state} />
         <span class="name">{silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}<b>{line.alert.labels.alertname}</b> <Marks labels={line.alert.labels} names={names} /></span>
-        <span class="value" title={exact(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>
+        <span class="value" {...exactProps(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>
         <span class="since"><Since t={line.alert.ended ?? line.alert.began} /></span>
         <Strip history={history} list={history.periods.get(line.alert.id)?.list ?? []} />
       </button>
@@ -126,12 +127,12 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
-function Details({ alert: { labels, annotations, value, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
+function Details({ alert: { labels, annotations, value, unit, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
     <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow())}>Open the alert's page</a> for its graph, history and delivery.</p>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
-    {value !== null && <p><i>Value:</i> {exact(value)}</p>}
+    {value !== null && <p><i>Value:</i> <span {...exactProps(value)}>{detailed(value, unit)}</span></p>}
     {from
       ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} />{' '}
           {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file})</p>

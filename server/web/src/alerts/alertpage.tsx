@@ -3,9 +3,10 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import { base } from '../address'
 import { Changed } from '../changed'
 import { serverNow } from '../clock'
-import { duration, exact, plural, short, time } from '../format'
+import { exactProps } from '../copy'
+import { duration, plural, short, time } from '../format'
 import { conditions } from '../incident'
-import { Expression, Marks, Prose, Since, State } from '../parts'
+import { Expression, Prose, Since, State } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
 import type { Span } from '../span'
@@ -13,12 +14,13 @@ import { parseView as parseExploreView } from '../view'
 import { parseAlertLabels } from './alertlink'
 import { Delivery } from './delivery'
 import { Strip, useAlertHistory } from './history'
-import { PairList } from './pairs'
+import { LabelList, PairList } from './pairs'
+import { usePastAnnotations } from './pastannotations'
 import { QueryGraph } from './querygraph'
 import { active, alerting, idOf, ruleOf, seriesLabels, type Alert, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
-import type { Show, View } from './state'
+import { sloKey, type Show, type View } from './state'
 
 interface Props { view: View, show: Show, silences: Polled<Silences> }
 
@@ -43,31 +45,32 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
   const query = from?.rule.query ?? view.expr
   const graphed = useMemo(() => query === '' ? [] : conditions(query), [query])
   const series = from ? seriesLabels(labels, from.rule) : labels
-  // Only an active alert has expanded annotations.
-  const annotations = alert?.annotations ?? Object.fromEntries(Object.entries(from?.rule.annotations ?? {}).filter(([, text]) => !text.includes('{{')))
+  const lastPeriod = history.list.at(-1)
+  const past = usePastAnnotations(labels, from?.rule, !alert && lastPeriod ? lastPeriod.from + 1 : null) // from is rounded down
+  const annotations = alert?.annotations ?? past
   const runbook = [annotations.runbook_url, annotations.runbook].find(url => /^https?:\/\/\S+$/.test(url ?? ''))
+  const slo = name === 'SLOErrorBudgetBurn' && from && labels.slo ? sloKey({ name: labels.slo, stored: from.group.stored }) : ''
   const managers = silences.data?.alertmanagers
 
   return <article class="detail-page">
-    <div>
+    <div class="alert-top">
       <div class="detail-head">
         <h1>{name}</h1>
         {polled.data && <Status alert={alert} from={from} isCurrent={polled.error === '' && polled.warnings.length === 0} />}
         {silenced.by.length > 0 && <span class="badge">{silenced.partial ? 'partly silenced' : 'silenced'}</span>}
-        {runbook && <a href={runbook} target="_blank" rel="noreferrer">Open runbook</a>}
       </div>
-      <p><Marks labels={labels} names={Object.keys(labels).filter(n => n !== 'alertname')} /></p>
-      {annotations.summary && <p><Prose text={annotations.summary} /></p>}
+      {annotations.summary && <p class="summary"><Prose text={annotations.summary} /></p>}
+      <LabelList of={labels} />
       <PollStatus on={polled} />
       {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
       {polled.data && !from && <p class="note warning">No rule named {name} is listed. It may have been deleted or paused, or be outside your scope.</p>}
+      {runbook && <a class="runbook" href={runbook} target="_blank" rel="noreferrer">Open runbook</a>}
       <AlertSilences labels={labels} active={all} silenced={silenced} silences={silences} />
     </div>
     {graphed.length > 0 && <div>
-      <p>
-        <Expression query={query} since={history.list.at(-1)?.from ?? alert?.began ?? null} series={series} />
+      <p class="condition">
+        <Expression query={query} since={lastPeriod?.from ?? alert?.began ?? null} series={series} />
         {(from?.rule.duration ?? 0) > 0 && ` for ${duration(from?.rule.duration ?? 0)}`}
-        {history.list.length > 0 && <i> (firing periods are shaded)</i>}
       </p>
       {history.error}
       <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={view} go={span => show({ ...span, from: span.from }, 'zoom')} series={series} periods={history.list} />
@@ -77,6 +80,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       <section>
         <h2>Annotations and rule</h2>
         <PairList of={annotations} />
+        {slo !== '' && <p><a href={`${base}alerts?show=objectives&open=${encodeURIComponent(slo)}`}>View SLO</a> <i>for its error budget and incidents</i></p>}
         {from && <p><a href={`${base}alerts?show=rules&search=${encodeURIComponent(name)}`}>View rule</a> <i>in group {from.group.name} ({from.group.file})</i></p>}
       </section>
       <section>
@@ -96,7 +100,7 @@ function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Pl
   if (alert) {
     return <>
       <State is={alert.state} />
-      {alert.value !== null && <span>Value <b title={exact(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
+      {alert.value !== null && <span>Value <b {...exactProps(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
       <span>Active since <Since t={alert.began} /></span>
     </>
   }
@@ -109,7 +113,7 @@ function OtherChanges({ span, queries }: { span: Span, queries: string[] }): JSX
   const [isOpen, setOpen] = useState(false)
   const compared = useMemo(() => ({ range: span.range, end: span.end ?? Math.floor(serverNow()) }), [span.range, span.end, isOpen])
   return <>
-    <p><button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>What else changed?</button></p>
+    <p class="other-changes"><button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>What else changed?</button></p>
     {isOpen && <Changed view={{ ...parseExploreView(new URLSearchParams()), ...compared, queries }} span={compared} />}
   </>
 }

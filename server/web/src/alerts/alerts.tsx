@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { base, useAddress } from '../address'
 import { Problems, useOverview, useSilences } from '../cluster/health'
+import { restoreFocus } from '../focus'
 import { useLazy } from '../lazy'
 import { Page } from '../page'
 import type { Polled } from '../polled'
@@ -41,17 +42,18 @@ export function Alerts(): JSX.Element {
   }, [view.tab, view.alert])
   if (view.alert !== '') return <Page span={view} go={show}><AlertPage key={view.alert} view={view} show={show} silences={silences} /></Page>
   const current = view.tab === 'subscriptions' ? 'rules' : view.tab
+  const isSLOPage = view.tab === 'objectives' && view.open !== ''
   const closeEditor = (): void => {
+    restoreFocus('.alerts-head .primary')
     show({ creating: false })
-    document.querySelector<HTMLElement>('.alerts-head [aria-current]')?.focus() // the focused button is about to be removed
   }
-  return <Page {...view.tab === 'alerts' || view.tab === 'objectives' && view.open !== '' ? { span: view, go: show } : {}}>
+  return <Page {...view.tab === 'alerts' || isSLOPage ? { span: view, go: show } : {}}>
     <div class="alerts-head">
       <nav class="tabs" aria-label="Alerts">{listedTabs.map(t =>
         <a key={t} aria-current={t === current ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [], creating: false })}>{tabs[t]}</a>)}</nav>
-      {mayStore && !view.creating && (current === 'alerts' || current === 'rules') && <a class="primary" href={base + linkTo({ ...view, creating: true })}>New alert</a>}
+      {mayStore && !view.creating && current !== 'silences' && !isSLOPage && <a class="primary" href={base + linkTo({ ...view, creating: true })}>New {current === 'objectives' ? 'SLO' : 'alert'}</a>}
     </div>
-    {view.creating && <NewAlert done={closeEditor} />}
+    {view.creating && current !== 'objectives' && <NewAlert done={closeEditor} />}
     {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} />}

@@ -105,6 +105,7 @@ export function HistoryActions({ target, range, backfills, children }: ActionPro
   const [error, fail] = useState('')
   const running = backfills.latest(target)?.state === 'running'
   const start = (mode: Mode): void => {
+    if (running) return // A disabled button would lose the keyboard focus.
     fail(range ? '' : 'Enter a duration such as 7d or 12h.')
     if (range) startBackfill(server, target, range, mode).then(backfills.again, (e: unknown) => fail(errorMessage(e)))
   }
@@ -115,13 +116,13 @@ export function HistoryActions({ target, range, backfills, children }: ActionPro
   return <form aria-label="Recorded history" onSubmit={submit}>
     <p class="history-actions">
       {children}
-      <button disabled={running}>Backfill</button>
-      <button type="button" disabled={running} onClick={() => start({ recompute: true })}>Recompute history</button>
-      <button type="button" class="quiet" disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Preview recomputation</button>
+      <button aria-disabled={running}>Backfill</button>
+      <button type="button" class="recompute" aria-disabled={running} onClick={() => start({ recompute: true })}>Recompute history</button>
+      <button type="button" aria-disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Preview recomputation</button>
     </p>
     <p class="note">
-      A backfill adds missing results, also for the rules that this one reads. Recomputing replaces stored results with those of the current
-      definition, and cannot be undone. It keeps the results that it cannot recompute, which the preview lists.
+      A backfill adds missing results. Recomputing replaces stored results, and cannot be undone. It keeps those that it cannot recompute,
+      which the preview lists. If some input series were deleted, the new results omit them.
     </p>
     {error !== '' && <p class="error" role="alert">{error}</p>}
   </form>

@@ -1,14 +1,14 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { duration, time } from '../format'
-import { conditions } from '../incident'
-import { Marks } from '../parts'
+import { Expression, Marks } from '../parts'
 import { PollStatus, type Polled } from '../polled'
 import { keyOf, type Labels, type Matrix } from '../result'
 import { truncationWarning } from '../server'
-import type { Coverage } from './coveragetext'
+import { unmatchedOf, type Coverage } from './coveragetext'
 import { useCurrent } from './current'
 import { Strip } from './history'
+import { operandsOf, presenceQuery } from './operands'
 import { simulate, type Period } from './periods'
 import { own } from './rules'
 import { verdictOf } from './verdict'
@@ -24,43 +24,48 @@ export interface Backtest {
   pending: number
   polled: Polled<Matrix>
   fired: { labels: Labels, list: Period[] }[] // the series with the most alerts are first
-  hasValues: boolean | null // see Evidence
+  tested: number | null // see Evidence
+  empty: string // the innermost part of the expression that never had values, or ""
   isLoading: boolean
 }
 
 const isLoading = (polled: Polled<unknown>): boolean => polled.data === null && polled.error === ''
 
 /** Evaluates an alerting rule once per minute. An empty expression sends no request. */
-export function useBacktest(expr: string, pending: number, end: number): Backtest {
+export function useBacktest(expr: string, pending: number, keepFiring: number, end: number): Backtest {
   const range = { start: String(end - week), end: String(end), step: String(interval) }
   const polled = useCurrent<Matrix>(expr === '' ? '' : 'query_range', { query: expr, ...range, limit: String(maxSeries + 1) })
   const fired = useMemo(() => (polled.data?.result ?? []).slice(0, maxSeries).map(({ metric, values = [], histograms = [] }) => {
     const evaluations = [...values, ...histograms].map(([t]): [number, string] => [t, '']).sort(([a], [b]) => a - b)
-    return { labels: own(metric), list: simulate(evaluations, interval, pending) }
-  }).filter(r => r.list.length > 0).sort((a, b) => b.list.length - a.list.length), [polled.data, pending])
+    return { labels: own(metric), list: simulate(evaluations, interval, pending, keepFiring) }
+  }).filter(r => r.list.length > 0).sort((a, b) => b.list.length - a.list.length), [polled.data, pending, keepFiring])
 
-  // The result is also empty if a join matches no labels, although all its selectors match series.
-  const [first] = conditions(expr)
-  const measured = first && first.limit !== null && !/^absent/.test(first.expr) && polled.data?.result.length === 0 ? first.expr : ''
-  const values = useCurrent<Matrix>(measured === '' ? '' : 'query_range', { query: measured, ...range, limit: '1' })
-  const hasValues = measured === '' || (values.data && values.data.result.length > 0)
-  return { end, pending, polled, fired, hasValues, isLoading: isLoading(polled) || measured !== '' && isLoading(values) }
+  const operands = useMemo(() => operandsOf(expr) ?? [], [expr])
+  const presence = useCurrent<Matrix>(operands.length === 0 ? '' : 'query_range', { query: presenceQuery(operands), ...range })
+  const steps = operands.map((_, i) => presence.data?.result.find(r => r.metric.operand === String(i))?.values?.length ?? 0)
+  return {
+    end, pending, polled, fired,
+    tested: presence.data && Math.min(...steps) * interval,
+    empty: presence.data ? operands[steps.indexOf(0)]?.text ?? '' : '',
+    isLoading: isLoading(polled) || fired.length === 0 && operands.length > 0 && isLoading(presence),
+  }
 }
 
 /** States whether a rule would have fired. */
 export function Verdict({ backtest, coverage }: { backtest: Backtest, coverage: Polled<Coverage> }): JSX.Element {
-  const { polled, fired, pending, hasValues } = backtest
+  const { polled, fired, pending, tested, empty } = backtest
   if (polled.error !== '') return <PollStatus on={polled} />
-  if (backtest.isLoading || isLoading(coverage)) return <p class="note">Evaluating the last 7 days…</p>
+  if (backtest.isLoading || isLoading(coverage)) return <p class="verdict note">Evaluating the last 7 days…</p>
   const alerts = fired.reduce((sum, r) => sum + r.list.length, 0)
   const matched = polled.data?.result.length ?? 0
   const truncated = matched > maxSeries
   return <>
-    <p>
-      <b>{verdictOf({ alerts, series: fired.length, pending, coverage: coverage.data, hasValues, truncated })}</b>
-      {truncated && ` Only the first ${maxSeries} matching series were checked.`}
-      {alerts === 0 && matched > 0 && ' The condition was met, but never for the whole pending period.'}
-    </p>
+    <p class="verdict">{verdictOf({ alerts, series: fired.length, pending, coverage: coverage.data, tested, truncated })}</p>
+    {truncated && <p>Only the first {maxSeries} matching series were checked.</p>}
+    {alerts === 0 && matched > 0 && <p>The condition was met, but never for the whole pending period.</p>}
+    {empty !== '' && coverage.data && unmatchedOf(coverage.data).length === 0 && <p class="warning">
+      <Expression query={empty} /> returns nothing for any threshold. The labels of a join may differ, or a range may be too short. Open it and click <i>Explain</i> to find out.
+    </p>}
     <PollStatus on={{ ...polled, warnings: polled.warnings.filter(w => w !== truncationWarning) }} />
   </>
 }

@@ -25,8 +25,9 @@ export function Delivery({ labels, silences }: { labels: Labels, silences: numbe
   return <>
     <PollStatus on={polled} />
     <ul class="delivery">{polled.data?.alertmanagers.map(({ url, state, receivers, error }) =>
-      <li key={url} class={['missing', 'dropped', 'unknown'].includes(state) ? 'warning' : ''}>
-        {url} {descriptions[state]}{error && `: ${error}`}.{receivers && ` Receivers: ${receivers.join(', ')}.`}
+      <li key={url}>
+        <p class={['missing', 'dropped', 'unknown'].includes(state) ? 'warning' : ''}>{url} {descriptions[state]}{error && `: ${error}`}.</p>
+        {receivers && <p><i>Receivers:</i> {receivers.join(', ')}</p>}
       </li>)}</ul>
   </>
 }

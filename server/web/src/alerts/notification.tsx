@@ -20,7 +20,7 @@ export function NotificationExample({ rule, query, at }: { rule: StoredRule, que
     <p class="note">Example notification{example?.has_series && `, ${source}`}</p>
     <PollStatus on={{ ...polled, at: 0 }} />
     {example && <>
-      <p><b>{example.labels.alertname}</b> <Marks labels={example.labels} names={Object.keys(example.labels).filter(n => n !== 'alertname')} /></p>
+      <p><b>{example.labels.alertname ?? 'Unnamed alert'}</b> <Marks labels={example.labels} names={Object.keys(example.labels).filter(n => n !== 'alertname')} /></p>
       <PairList of={example.annotations} />
       {example.error && <p class="error">{example.error}</p>}
       {!example.has_series && <p class="warning">The query returns no series, so <code>$labels</code> is empty and <code>$value</code> is 0 in this example.</p>}

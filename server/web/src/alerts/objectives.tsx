@@ -1,7 +1,9 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { base } from '../address'
-import { exact, short } from '../format'
+import { exactProps } from '../copy'
+import { restoreFocus } from '../focus'
+import { short } from '../format'
 import { manualLink } from '../manual'
 import { PollStatus, usePolled } from '../polled'
 import { graphOf, Marks } from '../parts'
@@ -11,19 +13,16 @@ import { OwnerBadge } from './owner'
 import { mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { SLOPage } from './slopage'
-import { linkTo, type Show, type View } from './state'
+import { linkTo, sloKey, type Show, type View } from './state'
 
 const windows = ['5m', '1h', '6h', '1d', '3d']
-
-/** Identifies an SLO in the URL. Each owner has its own names. */
-const keyOf = ({ name, stored }: Objective): string => stored ? `${stored.team}/${stored.tenant ?? ''}/${name}` : name
 
 /** Lists the SLOs with their remaining error budgets and burn rates, or shows the one that the view has opened. */
 export function Objectives({ view, show }: { view: View, show: Show }): JSX.Element {
   const session = useSession()
   const polled = usePolled<{ objectives: Objective[] }>('slo')
   const backfills = useBackfills()
-  const [editing, edit] = useState<{ of: Objective | null } | null>(null)
+  const [editing, edit] = useState<Objective | null>(null)
   const [backfillError, fail] = useState('')
   const list = polled.data?.objectives ?? []
   const refresh = (error = ''): void => {
@@ -31,32 +30,50 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
     polled.again()
     backfills.again()
   }
-  const pageOf = (o: Objective): string => base + linkTo({ ...view, open: keyOf(o), range: windowOf(o), end: null, from: undefined })
-  const opened = list.find(o => keyOf(o) === view.open)
+  const pageOf = (o: Objective): string => base + linkTo({ ...view, open: sloKey(o), range: windowOf(o), end: null, from: undefined, creating: false })
+  const opened = list.find(o => sloKey(o) === view.open)
   const failure = backfillError !== '' && <p class="error" role="alert">{backfillError}</p>
   if (opened) return <><PollStatus on={polled} />{failure}<SLOPage key={view.open} of={opened} view={view} show={show} backfills={backfills} refresh={refresh} /></>
   if (view.open !== '' && !polled.data) return <PollStatus on={polled} />
+  const edited = view.creating ? null : editing
+  const closeEditor = (error?: string): void => {
+    restoreFocus(edited ? `[aria-label="Edit ${CSS.escape(edited.name)}"]` : '.alerts-head .primary')
+    edit(null)
+    if (view.creating) show({ creating: false })
+    refresh(error)
+  }
+  const openEditor = (o: Objective): void => {
+    edit(o)
+    if (view.creating) show({ creating: false })
+  }
   return <>
     <PollStatus on={polled} />
-    {editing && <SLOEditor key={editing.of ? keyOf(editing.of) : ''} of={editing.of} done={error => { edit(null); refresh(error) }} />}
-    {session.mayStore && !editing && <p><button class="primary" onClick={() => edit({ of: null })}>New SLO</button></p>}
+    {(view.creating && session.mayStore || edited) && <SLOEditor key={edited ? sloKey(edited) : ''} of={edited} done={closeEditor} />}
     {failure}
     {view.open !== '' && <p class="warning">The SLO in this link has been deleted, or is outside your scope.</p>}
     {polled.data && list.length === 0 && <p>No SLOs yet. A service level objective (SLO) sets the percentage of requests that must succeed.{!session.mayStore && ` Creating one requires ${session.storingRequires}.`} <a href={base + manualLink('slos')}>Learn more</a></p>}
     {list.length > 0 && <div class="wide-table slo-list" tabIndex={0} role="region" aria-label="SLOs"><table>
       <thead><tr>
-        <th scope="col">State</th><th scope="col">SLO</th><th scope="col" class="number wide">Success rate</th><th scope="col">Error budget remaining</th>
-        {windows.map(w => <th key={w} scope="col" class={`number ${w === '1h' ? '' : 'wide'}`} title="How fast the error budget is being used. At 1, it lasts exactly for the SLO window.">Burn rate ({w})</th>)}
-        {session.mayStore && <th scope="col">Actions</th>}
+        <th scope="col">State</th><th scope="col">SLO</th><th scope="col">Error budget remaining</th><th scope="col" class="number">Success rate</th>
+        {windows.map((w, i) => <th key={w} scope="col" class="number" title="How fast the error budget is being used. At 1, it lasts exactly for the SLO window."><span class={i === 0 ? '' : 'unseen'}>Burn rate: </span>{w}</th>)}
+        {session.mayStore && <th scope="col"><span class="unseen">Actions</span></th>}
       </tr></thead>
-      <tbody>{list.map(o => <tr key={keyOf(o)}>
-        <td class="word"><SLOState of={o} /></td>
-        <th scope="row"><a href={pageOf(o)}><b>{o.name}</b></a> <i>(target {o.target}&nbsp;% over {o.window})</i> {o.stored && <OwnerBadge of={o.stored} />}<Marks labels={o.labels} names={Object.keys(o.labels)} /><ShortHistory of={o} /><SLOProblems of={o} /><BackfillStatus target={targetOf(o)} backfills={backfills} collapsed /></th>
-        <td class="wide" title={exact(o.ratio)}>{successRate(o)}</td>
-        <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), windowOf(o))} /></td>
-        {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
-        {session.mayStore && <td class="word">
-          {o.stored && mayChange(session, o) && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => edit({ of: o })}>Edit</button>}
+      <tbody>{list.map(o => <tr key={sloKey(o)}>
+        <td class="word slo-state"><SLOState of={o} /></td>
+        <th scope="row">
+          <a href={pageOf(o)}><b>{o.name}</b></a> <i>target {o.target}&nbsp;% over {o.window}</i> {o.stored && <OwnerBadge of={o.stored} />}
+          <div class="slo-remarks">
+            <Marks labels={o.labels} names={Object.keys(o.labels)} />
+            <ShortHistory of={o} />
+            <SLOProblems of={o} />
+            <BackfillStatus target={targetOf(o)} backfills={backfills} collapsed />
+          </div>
+        </th>
+        <td class="word slo-budget" data-label="Error budget remaining"><RemainingBudget of={o} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), windowOf(o))} /></td>
+        <td data-label="Success rate" {...exactProps(o.ratio)}>{successRate(o)}</td>
+        {windows.map(w => <td key={w} data-label={`Burn rate (${w})`} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
+        {session.mayStore && <td class="slo-actions">
+          {o.stored && mayChange(session, o) && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => openEditor(o)}>Edit</button>}
         </td>}
       </tr>)}</tbody>
     </table></div>}
@@ -65,4 +82,4 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
 }
 
 const Burn = ({ rate, href }: { rate: number | null, href: string }): JSX.Element =>
-  rate === null ? <>–</> : <a href={href} title={exact(rate)}>{short(rate)}</a>
+  rate === null ? <>–</> : <a href={href} {...exactProps(rate)}>{short(rate)}</a>

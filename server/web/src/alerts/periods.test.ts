@@ -28,3 +28,8 @@ test.each([
 ])('a rule with a pending period of %d s', (pending, want) => {
   expect(simulate([[60, '1'], [120, '1'], [180, '1'], [300, '1']], 60, pending)).toEqual(want)
 })
+
+test('keep_firing_for extends and joins firing periods, but not pending ones', () => {
+  const values = [60, 180, 240, 420, 900].map((t): [number, string] => [t, '1'])
+  expect(simulate(values, 60, 60, 120)).toEqual([{ from: 240, to: 600 }])
+})

@@ -44,13 +44,15 @@ export function periodsOf(values: [number, string][], step: number, pending: num
   }, [])
 }
 
-/** Returns when a rule would have fired, given the evaluations at which its expression had a result. */
-export function simulate(values: [number, string][], step: number, pending: number): Period[] {
-  const runs: Period[] = []
+/** Returns when a rule would have fired, given the evaluations at which its expression had a result. Durations are in seconds. */
+export function simulate(values: [number, string][], step: number, pending: number, keepFiring = 0): Period[] {
+  const wholeSteps = (seconds: number): number => Math.ceil(seconds / step) * step
+  const endOf = (run: Period): number => run.from < run.to ? run.to + wholeSteps(keepFiring) : run.to
+  const runs: Period[] = [] // from is the end of the pending period, so it can be after to
   for (const [t] of values) {
     const last = runs.at(-1)
-    if (last && t <= last.to + 0.001) last.to = t + step
-    else runs.push({ from: t, to: t + step })
+    if (last && t <= endOf(last) + 0.001) last.to = t + step
+    else runs.push({ from: t + wholeSteps(pending), to: t + step })
   }
-  return runs.map(({ from, to }) => ({ from: from + Math.ceil(pending / step) * step, to })).filter(p => p.from < p.to)
+  return runs.filter(run => run.from < run.to).map(run => ({ from: run.from, to: endOf(run) }))
 }

@@ -3,14 +3,16 @@ import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { Age } from '../age'
 import { Colours } from '../colours'
+import { full } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
 import { exploreLimit } from '../limit'
+import { Palette } from '../palette'
 import { alertSeries, shownOf, type Picked } from '../picked'
 import { Queries, warningsOf } from '../queries'
 import type { Labels } from '../result'
 import { useSession } from '../session'
 import { stepOf, zoomed, type Span } from '../span'
-import { Legend, Nearest } from '../tables'
+import { Legend, Nearest, Swatch } from '../tables'
 import type { Period } from './periods'
 import './style.css'
 
@@ -21,6 +23,9 @@ interface Props {
   go: (span: Span) => void // called when the user zooms or pans
   series?: Labels // initially, only the series that do not contradict these labels are drawn
   periods?: Period[] // these are shaded
+  periodsLabel?: string
+  limitsLabel?: string
+  names?: string[] // of the queries, if each returns one series; they replace the legend
 }
 
 const shadeColor = 'rgba(230, 70, 60, 0.16)' // visible on the backgrounds of both themes
@@ -41,7 +46,7 @@ function shade(u: uPlot, periods: Period[]): void {
 }
 
 /** The graph of Explore with its tooltip and legend, for queries that a page specifies. Its buttons would submit an enclosing form. */
-export function QueryGraph({ queries: texts, limits, span, go, series, periods = [] }: Props): JSX.Element {
+export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', names }: Props): JSX.Element {
   const session = useSession()
   const [, redraw] = useState(0)
   const own: Picked = series ? JSON.stringify(series) : ''
@@ -50,7 +55,7 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
   const [pointed, setPointed] = useState<{ index: number, at: Pointed | undefined } | null>(null)
   const [beforeZoom, setBeforeZoom] = useState<Span | null>(null)
   const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1), exploreLimit), [])
-  const colors = useMemo(() => new Colours(), [])
+  const colors = useMemo(() => new Colours(new Palette('explore')), [])
   useEffect(() => () => queries.close(), [])
   useLayoutEffect(() => {
     queries.pinned = alertSeries(own)
@@ -61,7 +66,9 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
   const slots = useMemo(() => colors.assign(frame.rows), [frame])
   // A new array makes the graph draw itself again, which new periods require too.
   const rows = useMemo(() => [...shownOf(frame.rows, picked)], [frame, picked, JSON.stringify(periods)])
-  const plan: Plan = { marks: limits.flatMap(value => value === null ? [] : [{ value, colour: '--bad' }]), whole: true, together: 'query-graph' }
+  const thresholds = [...new Set(limits.filter(value => value !== null))]
+  const unit = texts.length === 1 ? frame.rows[0]?.unit : '' // conditions can have different units
+  const plan: Plan = { marks: thresholds.map(value => ({ value, colour: '--bad' })), whole: true, together: 'query-graph' }
   const lacksOwn = series !== undefined && frame.rows.length > 0 && !frame.rows.some(r => alertSeries(own)(r.labels))
   const zoom = (start: number, end: number): void => {
     setBeforeZoom(beforeZoom ?? span)
@@ -79,7 +86,12 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
     <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} plan={plan} onDraw={u => shade(u, periods)}
       point={(index: number | null, at?: Pointed) => setPointed(index === null ? null : { index, at })} />
     {pointed?.at && <Nearest frame={frame} queries={texts} slots={slots} index={pointed.index} at={pointed.at} />}
+    {frame.rows.length > 0 && <ul class="graph-key">
+      {names && frame.rows.map(r => <li key={r.id}><Swatch slot={slots.get(r.id) ?? 0} /> {names[r.query]}</li>)}
+      {thresholds.length > 0 && <li><span class="dashes" /> {limitsLabel}: {thresholds.map(v => full(v, unit)).join(', ')}</li>}
+      {periods.length > 0 && <li><svg width="20" height="12" aria-hidden="true"><rect width="20" height="12" fill={shadeColor} /></svg> {periodsLabel}</li>}
+    </ul>}
     {span.end === null && <Age at={queries.valuesTime()} />}
-    <Legend live={span.end === null} frame={frame} queries={texts} slots={slots} picked={picked} pointed={pointed?.index ?? null} before="" choose={choose} />
+    {!names && <Legend live={span.end === null} frame={frame} queries={texts} slots={slots} picked={picked} pointed={pointed?.index ?? null} before="" choose={choose} />}
   </div>
 }

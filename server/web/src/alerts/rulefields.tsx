@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { serverNow } from '../clock'
 import { Editor } from '../editor'
+import { completionSpan } from './completion'
 import { signOf, type Draft } from './draft'
 import { PairFields } from './pairs'
 import { nameOf, type StoredRule } from './stored'
@@ -9,12 +9,6 @@ import { comparisons } from './subscribe'
 
 /** Applies a change to the current draft. */
 export type Change = (change: (draft: Draft) => Draft) => void
-
-/** Completion offers the names that had samples in the last day. */
-function completionSpan(): { start: number, end: number } {
-  const end = Math.ceil(serverNow())
-  return { start: end - 86400, end }
-}
 
 /** The fields of a rule. The query editor reads the draft only once, so a draft with another query requires a new key. */
 export function RuleFields({ draft, change, focus }: { draft: Draft, change: Change, focus: boolean }): JSX.Element {
@@ -29,11 +23,12 @@ export function RuleFields({ draft, change, focus }: { draft: Draft, change: Cha
   const set = (fields: Partial<Draft>): void => change(d => ({ ...d, ...fields }))
   const setRule = (fields: Partial<StoredRule>): void => change(d => ({ ...d, rule: { ...d.rule, ...fields } }))
   return <>
-    <div class="long">
+    <div class="long field">
+      <span>Query</span>
       <Editor label="of the rule" text={initialQuery} error="" span={completionSpan} focus={focus && !startsAtThreshold} edit={expr => setRule({ expr })} run={() => undefined} />
     </div>
     {isAlert && <>
-      <label>Fire when the query <select name="sign" value={sign} onChange={e => set({ sign: e.currentTarget.value })}>
+      <label class="grow">Fire when the query <select name="sign" value={sign} onChange={e => set({ sign: e.currentTarget.value })}>
         {Object.values(comparisons).map(c => <option key={c.sign} value={c.sign}>{c.words}</option>)}
         <option value="">returns any series</option>
       </select></label>

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
+import { seconds } from '../format'
 import { conditions } from '../incident'
 import { useSettled } from '../settled'
 import type { Span } from '../span'
@@ -21,7 +22,7 @@ export function RulePreview({ draft }: { draft: Draft }): JSX.Element {
   const now = useMemo(() => Math.floor(serverNow()), [query])
   const coverage = useCoverage(query, week) // without the threshold, which does not change the selectors
   const isTested = isAlert && expr !== '' && pending !== null
-  const backtest = useBacktest(isTested ? expr : '', pending ?? 0, now - now % interval)
+  const backtest = useBacktest(isTested ? expr : '', pending ?? 0, seconds(draft.rule.keep_firing_for ?? '') ?? 0, now - now % interval)
 
   // Until the user zooms, the graph shows all history that the preview has.
   const [range, setRange] = useState(minRange)
@@ -32,21 +33,20 @@ export function RulePreview({ draft }: { draft: Draft }): JSX.Element {
     setRange(Math.min(Math.max(now - oldest, minRange), week))
   }, [coverage.data])
 
-  if (query === '') return <div class="rule-preview"><p class="note">Enter a query to see its graph.</p></div>
-  if (coverage.error.includes('parse error')) return <div class="rule-preview"><p class="error" role="status">{coverage.error}</p></div>
+  if (query === '') return <div class="rule-preview"><p class="placeholder">Enter a query to see its graph, and when the alert would have fired.</p></div>
+  if (coverage.error.includes('parse error')) return <div class="rule-preview"><div class="placeholder"><p class="error" role="status">{coverage.error}</p></div></div>
   const graphed = isAlert ? conditions(expr || query) : [{ expr: query, limit: null }]
   const periods = backtest.fired.flatMap(r => r.list)
   const lastFiring = periods.reduce((latest, p) => Math.max(latest, p.to - interval), 0)
   return <div class="rule-preview">
     <div class="backtest" role="status">
       {isTested && <Verdict backtest={backtest} coverage={coverage} />}
-      {isAlert && !isTested && <p class="note">{pending === null ? 'Enter a pending period such as 30s, 5m or 1h' : 'Enter a threshold'} to see when the alert would have fired.</p>}
+      {isAlert && !isTested && <p class="verdict note">{pending === null ? 'Enter a pending period such as 30s, 5m or 1h' : 'Enter a threshold'} to see when the alert would have fired.</p>}
       {coverage.error !== '' && <p class="error">Failed to check the history of the series: {coverage.error}</p>}
       {coverage.data && <CoverageNote of={coverage.data} />}
       <FiredSeries backtest={backtest} />
     </div>
-    <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={zoom ?? { range, end: now }} go={setZoom} periods={periods} />
-    {periods.length > 0 && <p class="note">The alert would have been firing in the shaded periods.</p>}
+    <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={zoom ?? { range, end: now }} go={setZoom} periods={periods} periodsLabel="Would have fired" />
     {isAlert && <NotificationExample rule={ruleOfDraft(draft)} query={lastFiring > 0 ? expr : graphed[0]?.expr ?? query} at={lastFiring > 0 ? lastFiring : null} />}
   </div>
 }

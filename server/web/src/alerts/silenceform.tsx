@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { restoreFocus } from '../focus'
 import { duration, plural, seconds, time } from '../format'
 import { matcher } from '../matchers'
 import type { Polled } from '../polled'
@@ -28,10 +29,11 @@ export function AlertSilences(props: Props): JSX.Element | null {
   if (!silences.data?.alertmanagers.length) return null
   const expire = (id: string): void => {
     fail('')
+    restoreFocus('.silence-action button')
     session.server.change('DELETE', `silences/${encodeURIComponent(id)}`).catch((e: unknown) => fail(errorMessage(e))).finally(silences.again)
   }
   return <>
-    {silenced.by.map(s => <p key={s.id}>
+    {silenced.by.map(s => <p key={s.id} class="silenced-by">
       <b>Silenced until {time(Date.parse(s.endsAt) / 1000)}</b> by {s.createdBy}: {s.comment} <i>{s.matchers.map(matcherText).join(', ')}</i>{' '}
       {s.warning && <span class="warning">Warning: {s.warning}. </span>}
       {session.may('editor') && <button onClick={() => expire(s.id)}>Expire silence</button>}
@@ -40,7 +42,7 @@ export function AlertSilences(props: Props): JSX.Element | null {
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {!session.may('editor') ? <p class="note">Creating or expiring a silence requires the editor role.</p>
       : editing ? <SilenceForm {...props} done={() => edit(false)} />
-        : <p><button ref={opener} class={silenced.by.length > 0 ? '' : 'primary'} onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
+        : <p class="silence-action"><button ref={opener} class={silenced.by.length > 0 ? '' : 'primary'} onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
   </>
 }
 
@@ -85,7 +87,7 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
   }
   const field = (name: keyof typeof form): { name: string, value: string, onInput: (e: Event) => void } =>
     ({ name, value: form[name], onInput: e => set({ ...form, [name]: (e.target as HTMLInputElement).value }) })
-  return <form class="subscribe" aria-label="New silence" onSubmit={submit}>
+  return <form class="subscribe silence-form" aria-label="New silence" onSubmit={submit}>
     <p class="long matchers" role="group" aria-label="Matchers">Silence alerts with these labels: {labels.map(([name, value]) =>
       <label key={name}><input type="checkbox" checked={isChosen(name)} disabled={isReplaced(name)} onChange={e => omit(e.currentTarget.checked ? omitted.filter(n => n !== name) : [...omitted, name])} /> <i>{name}=</i>{value}</label>)}</p>
     <label class="long">Other matchers <input {...field('matchers')} autocomplete="off" autocapitalize="off" placeholder={'Optional, such as: pod=~"web-.*"'} /></label>

@@ -36,7 +36,7 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
       <label>From <input name="from" defaultValue="now" required /></label>
       <label>To <input name="to" defaultValue="now+2h" required /></label>
       <label class="long">Comment <input name="comment" required autocomplete="off" placeholder="For example, database maintenance" /></label>
-      <p class="long"><button>Create silence</button> <span class="note">For planned maintenance, enter future times as YYYY-MM-DD HH:MM.</span></p>
+      <p class="long"><button class="primary">Create silence</button> <span class="note">For planned maintenance, enter future times as YYYY-MM-DD HH:MM.</span></p>
     </form>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {managers.some(m => m.error === undefined) && all.length === 0 && <p class="note">No active or planned silences.</p>}

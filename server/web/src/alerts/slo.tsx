@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
-import { exact, seconds, short } from '../format'
+import { exactProps } from '../copy'
+import { seconds, short } from '../format'
 import { matcher } from '../matchers'
 import { QueryAnnotations, State } from '../parts'
 import type { Labels } from '../result'
@@ -67,8 +68,22 @@ export const SLOProblems = ({ of }: { of: Objective }): JSX.Element => <>
   <QueryAnnotations of={of} />
 </>
 
-/** The remaining fraction of an error budget. It is negative if the SLO is violated. */
-export function RemainingBudget({ of, href }: { of: number | null, href?: string }): JSX.Element {
-  if (of === null) return <>–</>
-  return <><meter class={of < 0 ? 'budget-bar exhausted' : 'budget-bar'} min={0} max={1} low={0.25} optimum={1} value={Math.max(0, of)} aria-hidden="true" /> {href ? <a class="budget" href={href} title={exact(of)}>{short(of, 'ratio')}</a> : short(of, 'ratio')}{of < 0 && <> <span class="error">exhausted</span></>}</>
+/** The remaining fraction of an error budget, which is negative if the SLO is violated. With partial history, it is a projection. */
+export function RemainingBudget({ of, href }: { of: Objective, href?: string }): JSX.Element {
+  const { left } = of.error_budget
+  if (left === null) return <>–</>
+  const figure = short(left, 'ratio')
+  const remark = !isComplete(eventCoverage(of)) ? 'projected' : left < 0 ? 'exhausted' : ''
+  return <span class={`remaining ${left < 0 ? 'failing' : left < 0.25 ? 'ticket' : ''}`}>
+    <span>
+      {href ? <a class="budget" href={href} {...exactProps(left)}>{figure}</a> : <span class="budget" {...exactProps(left)}>{figure}</span>}
+      {remark !== '' && <> <small>{remark}</small></>}
+    </span>
+    <svg class="budget-bar" aria-hidden="true"><rect width={`${100 * Math.max(0, left)}%`} height="100%" /></svg>
+  </span>
+}
+
+export function BurnRate({ of, window }: { of: Objective, window: string }): JSX.Element {
+  const rate = of.burn_rates[window] ?? null
+  return rate === null ? <>–</> : <span {...exactProps(rate)}>{short(rate)}</span>
 }

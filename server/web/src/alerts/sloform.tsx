@@ -1,5 +1,7 @@
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { Editor } from '../editor'
+import { VariableNames } from '../editorprops'
 import { seconds } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
@@ -7,9 +9,10 @@ import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { startBackfill } from './backfill'
+import { completionSpan } from './completion'
 import { CoverageNote } from './coverage'
 import { historyText, isComplete } from './coveragetext'
-import { eventCoverage, RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
+import { BurnRate, eventCoverage, RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
 import { ownerParams } from './stored'
 
 /** The response of /api/v1/slo/{name}. */
@@ -21,6 +24,8 @@ interface StoredSLO {
 
 /** Called when the form closes, with the reason why the backfill did not start, if any. */
 type Done = (backfillError?: string) => void
+
+const variables = ['window']
 
 const pathOf = (name: string): string => `slo/${encodeURIComponent(name)}`
 
@@ -39,6 +44,7 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
     name, target: String(d.target), window: d.window ?? '30d', kind: d.error_ratio ? 'ratio' : 'counters', good: d.good ?? '', total: d.total ?? '', error_ratio: d.error_ratio ?? '',
     labels: Object.entries(d.labels ?? {}).map(pair => pair.join('=')).join(', '),
   })
+  const initialQueries = useMemo(() => form, [form.kind]) // an editor reads its text only when it appears
   const [backfill, setBackfill] = useState(isNew)
   const [error, fail] = useState('')
   const element = useRef<HTMLFormElement>(null)
@@ -53,6 +59,10 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
 
   const submit = (e: SubmitEvent): void => {
     e.preventDefault()
+    if (Object.values(events).some(text => text.trim() === '')) {
+      fail(form.kind === 'ratio' ? 'Enter the error ratio.' : 'Enter the good events and all events.')
+      return
+    }
     const pairs = form.labels.split(/,(?=\s*\w+\s*=)/).filter(text => text.trim() !== '').map(text => /^\s*(\w+)\s*=\s*"?(.*?)"?\s*$/.exec(text))
     if (pairs.includes(null)) {
       fail('Enter labels as name=value, separated by commas.')
@@ -69,25 +79,35 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
   }
 
-  return <form ref={element} class="subscribe slo-form" aria-label={isNew ? 'New SLO' : `Edit SLO ${name}`} onSubmit={submit}>
-    <label>Name <input {...field('name')} required readOnly={!isNew} maxLength={200} /></label>
-    {form.kind === 'ratio'
-      ? <label class="long"><span>Error ratio</span> <input {...field('error_ratio')} required placeholder="sum(rate(failures_total[$window])) / sum(rate(payments_total[$window]))" /></label>
-      : <>
-          <label class="long"><span>Good events</span> <input {...field('good')} required placeholder={'http_requests_total{job="shop",code!~"5.."}'} /></label>
-          <label class="long"><span>All events</span> <input {...field('total')} required placeholder={'http_requests_total{job="shop"}'} /></label>
-        </>}
-    <label>Target (%) <input {...field('target')} type="number" step="any" min={0} max={100} required /></label>
-    <label>Window <input {...field('window')} size={5} required /></label>
-    <label>Labels <input {...field('labels')} placeholder="team=shop" /></label>
-    <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
-    <div class="long slo-preview" role="status">{settled === '' ? <p class="note">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
-    <p class="long">
-      <button class="primary">Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
+  const query = (key: 'good' | 'total' | 'error_ratio', label: string, example: string): JSX.Element => <div key={key} class="long field" data-field={key}>
+    <span>{label} {isNew && <i>e.g. {example}</i>}</span>
+    <Editor label={`for ${label.toLowerCase()}`} text={initialQueries[key]} error="" span={completionSpan} focus={false}
+      edit={text => set(old => ({ ...old, [key]: text }))} run={(_, typing) => typing || element.current?.requestSubmit()} />
+  </div>
+
+  return <form ref={element} class="slo-form" aria-label={isNew ? 'New SLO' : `Edit SLO ${name}`} onSubmit={submit}>
+    <div class="subscribe">
+      <h2 class="long">{isNew ? 'New SLO' : `Edit ${name}`}</h2>
+      <label class="long">Name <input {...field('name')} required readOnly={!isNew} maxLength={200} /></label>
+      <VariableNames value={variables}>{form.kind === 'ratio'
+        ? query('error_ratio', 'Error ratio', 'sum(rate(failures_total[$window])) / sum(rate(payments_total[$window]))')
+        : [query('good', 'Good events', 'http_requests_total{job="shop",code!~"5.."}'), query('total', 'All events', 'http_requests_total{job="shop"}')]}
+      </VariableNames>
+      <label>Target (%) <input {...field('target')} type="number" step="any" min={0} max={100} required /></label>
+      <label>Window <input {...field('window')} size={5} required /></label>
+      <label class="grow">Labels <input {...field('labels')} size={12} placeholder="team=shop" /></label>
+      <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
+    </div>
+    <div class="slo-preview" role="status">{settled === '' ? <p class="placeholder">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
+    <div class="rule-actions">
       <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> {isNew ? `Backfill the last ${form.window}` : `Recompute the last ${form.window}, replacing stored results`}</label>
-      {!isNew && <> <button type="button" onClick={() => void server.change('DELETE', path).then(() => done(), failed)}>Delete SLO</button> <span class="note">Deleting stops its alerts and keeps its recorded series.</span></>}
-    </p>
-    {error !== '' && <p class="error long" role="alert">{error}</p>}
+      {error !== '' && <p class="error" role="alert">{error}</p>}
+      <p>
+        <button class="primary">Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
+        {!isNew && <button type="button" class="danger" onClick={() => void server.change('DELETE', path).then(() => done(), failed)}>Delete SLO</button>}
+      </p>
+      {!isNew && <p class="note">Deleting stops its alerts and keeps its recorded series.</p>}
+    </div>
   </form>
 }
 
@@ -95,15 +115,16 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
 function Preview({ draft }: { draft: string }): JSX.Element {
   const polled = usePolled<Objective>('slo_preview', { definition: draft }, 0)
   const o = polled.data
-  if (!o) return polled.error === '' ? <p class="note">Computing the error budget…</p> : <PollStatus on={polled} />
+  if (!o) return polled.error === '' ? <p class="placeholder">Computing the error budget…</p> : <PollStatus on={polled} />
   const events = eventCoverage(o)
   // SLOProblems already flags the selectors that match nothing, and does so after three days.
   const matched = o.coverage && { ...o.coverage, selectors: o.coverage.selectors.filter(s => s.history_seconds > 0) }
   return <>
-    <p><SLOState of={o} /> {o.ratio !== null && <>
-      Over {historyText(events)}, <b>{successRate(o)}</b> of events were good.
-      Error budget remaining{!isComplete(events) && ` if that continued for ${o.window}`}: <b><RemainingBudget of={o.error_budget.left} /></b>
-    </>}</p>
+    <p class="verdict"><SLOState of={o} /> {o.ratio !== null && <>Over {historyText(events)}, {successRate(o)} of events were good.</>}</p>
+    {o.ratio !== null && <dl class="slo-figures">
+      <div><dt>Error budget remaining{!isComplete(events) && ` if that continued for ${o.window}`}</dt><dd><RemainingBudget of={o} /></dd></div>
+      <div><dt>Burn rate (1h)</dt><dd><BurnRate of={o} window="1h" /></dd></div>
+    </dl>}
     {matched && <CoverageNote of={matched} />}
     {(o.state === 'page' || o.state === 'ticket') && <p class="note warning">Saving this SLO fires an alert with the severity {o.state}.</p>}
     <SLOProblems of={o} />

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { serverNow } from '../clock'
-import { duration, exact, plural, short, time } from '../format'
+import { exactProps } from '../copy'
+import { duration, plural, short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Matrix } from '../result'
 import { stepOf, type Span } from '../span'
@@ -40,8 +41,8 @@ export function Incidents({ of, go }: { of: Objective, go: (span: Span) => void 
         <tbody>{incidents.slice(0, maxIncidents).map(i => <tr key={i.from}>
           <th scope="row"><button class="quiet" title="Show in the graphs" onClick={() => zoom(i)}>{time(i.from)}</button></th>
           <td>{i.to > now ? 'ongoing' : duration(i.to - i.from)}</td>
-          <td title={exact(i.burnRate)}>{short(i.burnRate)}</td>
-          <td title={exact(i.spent)}>{short(i.spent, 'ratio')}</td>
+          <td {...exactProps(i.burnRate)}>{short(i.burnRate)}</td>
+          <td {...exactProps(i.spent)}>{short(i.spent, 'ratio')}</td>
         </tr>)}</tbody>
       </table>
       <p class="note">

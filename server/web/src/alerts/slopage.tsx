@@ -1,17 +1,20 @@
 import type { JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import { useAddress } from '../address'
 import { serverNow } from '../clock'
-import { exact, short, time } from '../format'
-import { Marks } from '../parts'
+import { exactProps } from '../copy'
+import { restoreFocus } from '../focus'
+import { short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { BackfillStatus, HistoryActions, type Backfills } from './backfill'
 import { timeToExhaustion } from './budget'
-import { amountText } from './coveragetext'
+import { amountText, isComplete } from './coveragetext'
 import { OwnerBadge } from './owner'
+import { LabelList } from './pairs'
 import { QueryGraph } from './querygraph'
-import { historyOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { BurnRate, eventCoverage, historyOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { Incidents } from './sloincidents'
 import type { Show, View } from './state'
@@ -24,24 +27,30 @@ interface Props {
   refresh: (backfillError?: string) => void
 }
 
+const graphedWindows = ['1h', '6h']
+
 /** Shows the error budget of one SLO over time, its burn rates and its incidents. */
 export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Element {
   const session = useSession()
   const [editing, edit] = useState(false)
-  const editButton = useRef<HTMLButtonElement>(null)
   useEffect(() => {
     document.title = `${of.name} – Strandline`
     return () => { document.title = 'SLOs – Strandline' }
   }, [of.name])
+  const { searchParams } = useAddress()
+  const hasRange = searchParams.has('range') || searchParams.has('from')
+  useLayoutEffect(() => {
+    if (!hasRange) show({ range: windowOf(of) }, 'replace')
+  }, [hasRange])
   const target = targetOf(of)
   const backfill = backfills.latest(target)
   // Graphs do not follow changes to old samples, so they are loaded again when a backfill has written some.
   const revision = backfill && backfill.state !== 'running' && backfill.samplesWritten > 0 ? backfill.id : ''
   const go = (span: Span): void => show({ from: undefined, ...span })
   const closeEditor = (backfillError?: string): void => {
+    restoreFocus('.detail-head button')
     edit(false)
     refresh(backfillError)
-    editButton.current?.focus()
   }
   const pageRate = of.alerts.find(a => a.severity === 'page')?.conditions[0]?.factor ?? null
   return <article class="detail-page slo-page">
@@ -49,47 +58,50 @@ export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Elem
       <h1>{of.name}</h1>
       <SLOState of={of} />
       <span>Target: {of.target}&nbsp;% over {of.window}</span>
-      <span>{of.stored && <OwnerBadge of={of.stored} />}<Marks labels={of.labels} names={Object.keys(of.labels)} /></span>
-      {of.stored && mayChange(session, of) && <button ref={editButton} class={editing ? '' : 'primary'} aria-expanded={editing} onClick={() => edit(!editing)}>Edit SLO</button>}
+      {of.stored && <OwnerBadge of={of.stored} />}
+      <LabelList of={of.labels} />
+      {of.stored && mayChange(session, of) && <button class={editing ? '' : 'primary'} aria-expanded={editing} onClick={() => edit(!editing)}>Edit SLO</button>}
     </div>
-    <dl class="slo-figures">
-      <div><dt>Error budget remaining</dt><dd title={exact(of.error_budget.left)}><RemainingBudget of={of.error_budget.left} /></dd></div>
-      <div><dt>Success rate</dt><dd title={exact(of.ratio)}>{successRate(of)}</dd></div>
-      <div><dt>Burn rate (1h)</dt><dd><BurnRate of={of} window="1h" /></dd></div>
-      <div><dt>At this rate, exhausted</dt><dd><Forecast of={of} /></dd></div>
-    </dl>
-    <div><ShortHistory of={of} /><SLOProblems of={of} /><OutdatedTarget key={`${revision} ${of.target}`} of={of} /></div>
     {editing && <SLOEditor of={of} done={closeEditor} />}
-    <section>
-      <h2>Error budget remaining</h2>
-      <QueryGraph key={revision} queries={[seriesOf('slo:error_budget_left:ratio', of)]} limits={[0]} span={view} go={go} />
-    </section>
-    {mayChange(session, of) && <section>
-      <h2>Recorded history of the last {of.window}</h2>
-      <HistoryActions target={target} range={windowOf(of)} backfills={backfills} />
-      <BackfillStatus target={target} backfills={backfills} />
-    </section>}
-    <section>
-      <h2>Burn rate</h2>
-      <QueryGraph key={revision} queries={['1h', '6h'].map(w => seriesOf(`slo:burn_rate:ratio_rate${w}`, of))} limits={[1, pageRate]} span={view} go={go} />
-    </section>
+    <dl class="slo-figures">
+      <div><dt>Error budget remaining</dt><dd><RemainingBudget of={of} /></dd></div>
+      <div><dt>Success rate</dt><dd {...exactProps(of.ratio)}>{successRate(of)}</dd></div>
+      <div><dt>Burn rate (1h)</dt><dd><BurnRate of={of} window="1h" /></dd></div>
+      <div><dt>Exhausted at this rate</dt><dd><Forecast of={of} /></dd></div>
+    </dl>
+    <div class="slo-problems">
+      <ShortHistory of={of} />
+      <SLOProblems of={of} />
+      <OutdatedTarget key={`${revision} ${of.target}`} of={of} />
+    </div>
+    <div class="slo-graphs">
+      <section>
+        <h2>Error budget remaining</h2>
+        <QueryGraph key={revision} queries={[seriesOf('slo:error_budget_left:ratio', of)]} names={[`Over the preceding ${of.window}`]} limits={[0]} limitsLabel="Exhausted" span={view} go={go} />
+      </section>
+      <section>
+        <h2>Burn rate</h2>
+        <QueryGraph key={revision} queries={graphedWindows.map(w => seriesOf(`slo:burn_rate:ratio_rate${w}`, of))} names={graphedWindows.map(w => `Over ${w}`)}
+          limits={[pageRate]} limitsLabel="Fast burn over 1h" span={view} go={go} />
+      </section>
+    </div>
     <div class="detail-columns">
       <Incidents key={revision} of={of} go={go} />
       <Conditions of={of} />
+      {mayChange(session, of) && <section>
+        <h2>Recorded history of the last {of.window}</h2>
+        <HistoryActions target={target} range={windowOf(of)} backfills={backfills} />
+        <BackfillStatus target={target} backfills={backfills} />
+      </section>}
     </div>
   </article>
-}
-
-function BurnRate({ of, window }: { of: Objective, window: string }): JSX.Element {
-  const rate = of.burn_rates[window] ?? null
-  return rate === null ? <>–</> : <span title={exact(rate)}>{short(rate)}</span>
 }
 
 /** Shows when the budget is exhausted at the burn rate of the last hour. */
 function Forecast({ of }: { of: Objective }): JSX.Element {
   const left = of.error_budget.left
   const rate = of.burn_rates['1h'] ?? null
-  if (left !== null && left <= 0) return <>already</>
+  if (left !== null && left <= 0) return <>{isComplete(eventCoverage(of)) ? 'already' : 'over budget so far'}</>
   if (left === null || rate === null) return <>unknown</>
   const seconds = timeToExhaustion(left, rate, windowOf(of), historyOf(of))
   if (seconds === null) return <>not within {of.window}</>
@@ -98,13 +110,15 @@ function Forecast({ of }: { of: Objective }): JSX.Element {
 
 /** Warns if the graphs include results that were recorded for another target. */
 function OutdatedTarget({ of }: { of: Objective }): JSX.Element {
+  const session = useSession()
   const budgets = `${seriesOf('slo:error_budget:ratio', of)}[${of.window}]`
   const query = `max_over_time(${budgets}) > ${of.error_budget.total} or min_over_time(${budgets}) < ${of.error_budget.total}`
   const polled = usePolled<{ result: unknown[] }>('query', { query }, 60_000)
   return <>
     <PollStatus on={polled} />
     {polled.data && polled.data.result.length > 0 && <p class="warning outdated">
-      The graphs include results that were recorded for another target. Recompute the history to apply {of.target}&nbsp;% to them.
+      The graphs include results that were recorded for another target. Recomputing the history applies {of.target}&nbsp;% to them.{' '}
+      {mayChange(session, of) && <button onClick={() => document.querySelector<HTMLElement>('.recompute')?.focus()}>Go to history</button>}
     </p>}
   </>
 }

@@ -14,10 +14,12 @@ export interface View extends Span {
   open: string // what has its details shown
   alert: string // the labels of the alert whose page is shown, as JSON; "": none
   expr: string // the expression in that alert's notification, which is graphed if its rule is not listed
-  creating: boolean // the editor for a new alert is open
+  creating: boolean // the editor for a new alert or, on their tab, a new SLO is open
 }
 
 const day = 86400
+
+const kindOf = (tab: string): string => tab === 'objectives' ? 'slo' : 'alert'
 
 export function parseView(url: URL): View {
   const p = url.searchParams
@@ -25,7 +27,7 @@ export function parseView(url: URL): View {
   return {
     ...parseSpan(p, day), tab: tab in tabs ? tab as Tab : 'alerts', search: p.get('search') ?? '', state: p.get('state') ?? '',
     group: p.get('group') ?? '', within: p.getAll('within'), open: p.get('open') ?? '',
-    alert: p.get('alert') ?? '', expr: p.get('expr') ?? '', creating: p.get('new') === 'alert',
+    alert: p.get('alert') ?? '', expr: p.get('expr') ?? '', creating: p.get('new') === kindOf(tab),
   }
 }
 
@@ -33,11 +35,16 @@ export function linkTo(v: View): string {
   const p = new URLSearchParams()
   if (v.tab !== 'alerts') p.set('show', v.tab)
   for (const name of ['search', 'state', 'group', 'open', 'alert', 'expr'] as const) if (v[name] !== '') p.set(name, v[name])
-  if (v.creating) p.set('new', 'alert')
+  if (v.creating) p.set('new', kindOf(v.tab))
   for (const w of v.within) p.append('within', w)
-  if (v.range !== day || v.end !== null || v.from) putSpan(p, v)
+  const isSLOPage = v.tab === 'objectives' && v.open !== '' // whose default range is the window of its SLO
+  if (isSLOPage || v.range !== day || v.end !== null || v.from) putSpan(p, v)
   return p.size === 0 ? 'alerts' : `alerts?${p.toString()}`
 }
+
+/** Identifies an SLO in the URL. Each owner has its own names. */
+export const sloKey = ({ name, stored }: { name: string, stored?: { team: string, tenant?: string } | undefined }): string =>
+  stored ? `${stored.team}/${stored.tenant ?? ''}/${name}` : name
 
 /** Changes what is shown. */
 export type Show = (change: Partial<View>, way?: Way) => void

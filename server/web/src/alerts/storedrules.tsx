@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
+import { restoreFocus } from '../focus'
 import { plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import { errorMessage } from '../server'
@@ -66,9 +67,9 @@ export function useStoredRules(changed: () => void): StoredRules {
   const byKey = new Map(groups.map(g => [keyOf(g), g]))
   const find = (origin: Origin): Listed | undefined => byKey.get(keyOf(origin))
   const closeEditor = (): void => {
+    restoreFocus('.row[aria-expanded=true], .stopped button')
     edit(null)
     refresh()
-    document.querySelector<HTMLElement>('.row[aria-expanded=true]')?.focus() // the focused button is about to be removed
   }
   const { undo, error } = state
   const versions = deleted.data?.versions ?? []

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { exact, plural } from '../format'
+import { full, plural } from '../format'
 import { usePolled } from '../polled'
 import { number } from '../result'
 import { errorMessage } from '../server'
@@ -46,7 +46,7 @@ export function Subscribe({ done }: { done: (id: string) => void }): JSX.Element
     <label class="long">Webhook URL <input name="url" type="url" required placeholder="https://hooks.example.com/in" /></label>
     <label>Signing secret <input name="secret" type="password" minLength={16} maxLength={256} autocomplete="new-password" placeholder="Optional" /></label>
     <label>Name <input name="name" maxLength={128} placeholder="Optional" /></label>
-    <p class="long"><button>Subscribe</button> <button type="button" class="quiet" onClick={() => done('')}>Cancel</button></p>
+    <p class="long"><button class="primary">Subscribe</button> <button type="button" class="quiet" onClick={() => done('')}>Cancel</button></p>
     {error !== '' && <p class="error long" role="alert">{error}</p>}
   </form>
 }
@@ -57,6 +57,7 @@ function Preview({ query, comparison, threshold }: { query: string, comparison: 
   if (error !== '') return <p class="error long" role="alert">{error}</p>
   if (query.trim() === '' || !data) return <p class="note long">Each series that the query returns is compared with the threshold separately.</p>
   const values = (data.resultType === 'scalar' ? [data.result[1]] : data.result.map(r => r.value?.[1] ?? 'NaN')).map(number)
+  if (values.length === 0) return <p class="warning long">The query currently returns no series, so the subscription cannot fire. Check the metric name and the label values.</p>
   const holds = values.filter(v => threshold !== '' && comparisons[comparison]?.holds(v, Number(threshold))).length
-  return <p class="note long">The query currently returns {plural(values.length, 'series', 'series')}{values.length === 1 && ` with the value ${exact(values[0] ?? null)}`}{threshold !== '' && `; ${holds === 0 ? 'none' : holds} would fire`}.</p>
+  return <p class="note long">The query currently returns {plural(values.length, 'series', 'series')}{values.length === 1 && ` with the value ${full(values[0] ?? null)}`}{threshold !== '' && `; ${holds === 0 ? 'none' : holds} would fire now`}.</p>
 }

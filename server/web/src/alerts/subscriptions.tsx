@@ -1,9 +1,11 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { exact, plural } from '../format'
+import { exactProps } from '../copy'
+import { restoreFocus } from '../focus'
+import { exact, full, plural } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
-import type { Labels } from '../result'
+import { number, type Labels } from '../result'
 import { Rows } from '../rows'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
@@ -71,11 +73,12 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
     {session.mayStore
       ? creating
         ? <Subscribe done={id => {
+            restoreFocus('.new-subscription')
             setCreating(false)
             polled.again()
             if (id !== '') show({ open: id })
           }} />
-        : <p><button onClick={() => setCreating(true)}>New subscription</button></p>
+        : <p><button class="new-subscription" onClick={() => setCreating(true)}>New subscription</button></p>
       : <p class="note">Creating and deleting subscriptions requires {session.storingRequires}.</p>}
     <Rows label="Subscriptions" rows={shown} keyOf={s => s.id} draw={draw} open={view.open}
       details={s => <Details of={s} lastError={lastError(s)} onDeleted={session.mayStore ? () => {
@@ -93,7 +96,7 @@ function Details({ of: s, lastError, onDeleted }: { of: Subscription, lastError:
     {lastError !== '' && <p class="error">{lastError}</p>}
     <p><Expression query={expression(s)} /> {comparisons[s.comparison]?.words} {exact(s.threshold)}{s.for !== '0s' && ` for ${s.for}`}, evaluated every {s.interval}</p>
     {s.createdBy && <p>Created by {s.createdBy}{s.team && ` for team ${s.team}`}.{s.state === 'unknown' && ' Its alerts are hidden because it has a different scope than you.'}</p>}
-    {s.alerts.map(a => <p key={JSON.stringify(a.labels)}><State is={a.state} /> <Marks labels={a.labels} names={Object.keys(a.labels)} /> {a.value} <Since t={Date.parse(a.activeAt) / 1000} /></p>)}
+    {s.alerts.map(a => <p key={JSON.stringify(a.labels)}><State is={a.state} /> <Marks labels={a.labels} names={Object.keys(a.labels)} /> <span {...exactProps(number(a.value))}>{full(number(a.value))}</span> <Since t={Date.parse(a.activeAt) / 1000} /></p>)}
     <p>{s.signed ? 'Signed notifications' : 'Notifications'} are sent to {s.target}. {s.queuedMessages > 0 && `${plural(s.queuedMessages, 'notification is', 'notifications are')} queued. `}{s.droppedMessages > 0 && `${plural(s.droppedMessages, 'notification was', 'notifications were')} dropped because delivery did not succeed in time.`}</p>
     {onDeleted && <p><button class="danger" onClick={remove}>Delete subscription</button> This stops its notifications{s.queuedMessages > 0 && ` and discards ${plural(s.queuedMessages, 'queued notification')}`}.</p>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
