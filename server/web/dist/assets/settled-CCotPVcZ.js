@@ -1,1 +1,0 @@
-import{In as e,Ln as t}from"./index-BfY8k2Dw.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
