@@ -14,16 +14,25 @@ export function timeToExhaustion(left: number, burnRate: number, window: number,
   return seconds < window ? seconds : null
 }
 
+/** Formats a success rate. It rounds down, so that a missed target never looks met, but ignores floating-point error. */
+export const percentText = (ratio: number): string => `${(Math.floor(ratio * 1e5 + 1e-7) / 1e3).toLocaleString('en')} %`
+
 /** A period in which the burn rate was above 1. */
 export interface Incident { from: number, to: number, burnRate: number, spent: number }
 
-/** Returns the query for incidentsOf. errors selects the recorded error ratio over 5 minutes. */
-export const burnQuery = (errors: string, budget: number, step: number): string =>
-  `max(sum_over_time(${errors}[${step}s])) * ${recordingInterval} / ${step} / ${budget}`
+/** Returns the query for the average burn rate in each step. errors selects the recorded error ratio over 5 minutes. */
+export const burnQuery = (errors: string, budget: number, step: number): string => `max(avg_over_time(${errors}[${step}s])) / ${budget}`
 
-/** Finds the incidents in the burn rates of steps, the most expensive first. spent is a fraction of the budget. */
-export function incidentsOf(burnRates: [number, string][], step: number, history: number): Incident[] {
+/** Returns the query for the seconds of each step that have an error ratio. The current step has only some. */
+export const recordedQuery = (errors: string, step: number): string => `max(count_over_time(${errors}[${step}s])) * ${recordingInterval}`
+
+type Values = [number, string][]
+
+/** Finds the incidents in the results of burnQuery and recordedQuery, the most expensive first. spent is a fraction of the budget. */
+export function incidentsOf(burnRates: Values, recorded: Values, step: number, history: number): Incident[] {
+  const recordedByStep = new Map(recorded)
   const incidents: Incident[] = []
+  let seconds = 0 // that are recorded of the last incident
   for (const [to, text] of burnRates) {
     const rate = Number(text)
     if (!(rate > 1)) continue
@@ -31,10 +40,13 @@ export function incidentsOf(burnRates: [number, string][], step: number, history
     if (incident?.to !== to - step) {
       incident = { from: to - step, to, burnRate: 0, spent: 0 }
       incidents.push(incident)
+      seconds = 0
     }
+    const length = Math.min(step, Number(recordedByStep.get(to) ?? recordingInterval))
+    seconds += length
     incident.to = to
-    incident.spent += rate * step / history
-    incident.burnRate = incident.spent * history / (to - incident.from)
+    incident.spent += rate * length / history
+    incident.burnRate = incident.spent * history / seconds
   }
   return incidents.sort((a, b) => b.spent - a.spent)
 }

@@ -10,7 +10,7 @@ import { graphOf, Marks } from '../parts'
 import { useSession } from '../session'
 import { BackfillStatus, useBackfills } from './backfill'
 import { OwnerBadge } from './owner'
-import { mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { SLOPage } from './slopage'
 import { linkTo, sloKey, type Show, type View } from './state'
@@ -30,7 +30,7 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
     polled.again()
     backfills.again()
   }
-  const pageOf = (o: Objective): string => base + linkTo({ ...view, open: sloKey(o), range: windowOf(o), end: null, from: undefined, creating: false })
+  const pageOf = (o: Objective): string => base + linkTo({ ...view, open: sloKey(o), range: initialRangeOf(o), end: null, from: undefined, creating: false })
   const opened = list.find(o => sloKey(o) === view.open)
   const failure = backfillError !== '' && <p class="error" role="alert">{backfillError}</p>
   if (opened) return <><PollStatus on={polled} />{failure}<SLOPage key={view.open} of={opened} view={view} show={show} backfills={backfills} refresh={refresh} /></>

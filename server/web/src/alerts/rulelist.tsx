@@ -87,7 +87,7 @@ function Details({ rule, view }: { rule: Rule, view: View }): JSX.Element {
     {(rule.duration ?? 0) > 0 && <p><i>For:</i> {duration(rule.duration ?? 0)}</p>}
     {(rule.keepFiringFor ?? 0) > 0 && <p><i>Keep firing for:</i> {duration(rule.keepFiringFor ?? 0)}</p>}
     {Object.keys(rule.labels ?? {}).length > 0 && <p><i>Labels:</i> <Marks labels={rule.labels ?? {}} names={Object.keys(rule.labels ?? {})} /></p>}
-    {Object.entries(rule.annotations ?? {}).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
+    {Object.entries(rule.annotations ?? {}).map(([name, text]) => <p key={name}><i>{name}:</i> {text.includes('{{') ? text : <Prose text={text} />}</p>)}
     {rule.type === 'alerting' && <p><a href={base + linkTo({ ...view, tab: 'alerts', search: `alertname=${JSON.stringify(rule.name)}`, state: '', open: '' })}>View alerts from this rule</a></p>}
     {rule.type === 'recording' && <p><i>Recorded series:</i> <Expression query={rule.name} /></p>}
   </>

@@ -6,6 +6,7 @@ import { QueryAnnotations, State } from '../parts'
 import type { Labels } from '../result'
 import type { Session } from '../session'
 import { targetOwner, type BackfillTarget } from './backfill'
+import { percentText } from './budget'
 import { amountText, isComplete, type Coverage } from './coveragetext'
 import './style.css'
 import './slo.css'
@@ -35,6 +36,9 @@ export const windowOf = (o: Objective): number => seconds(o.window) ?? 0
 /** Returns the seconds of history that the numbers are based on, or the window if that is unknown. */
 export const historyOf = (o: Objective): number => Math.max(1, o.history_seconds ?? windowOf(o))
 
+/** Returns the time range that the page of an SLO shows first. A short history would be invisible in a graph of the whole window. */
+export const initialRangeOf = (o: Objective): number => Math.min(windowOf(o), [3600, 6 * 3600, 86400, 7 * 86400].find(r => r >= historyOf(o)) ?? Infinity)
+
 /** Returns the history of an SLO's events in the form that describes all previews. */
 export const eventCoverage = (o: Objective): Coverage => ({ window_seconds: windowOf(o), history_seconds: historyOf(o), selectors: [] })
 
@@ -53,7 +57,7 @@ const stateNames = { ok: 'ok', exhausted: 'exhausted', ticket: 'slow burn', page
 export const SLOState = ({ of }: { of: Objective }): JSX.Element =>
   of.state === 'no_data' && of.unmatched_selectors ? <State is="ticket" word="no match" /> : <State is={of.state === 'exhausted' ? 'failing' : of.state} word={stateNames[of.state]} />
 
-export const successRate = ({ ratio }: Objective): string => ratio === null ? '–' : `${(Math.floor(ratio * 1e5) / 1e3).toLocaleString('en')} %`
+export const successRate = ({ ratio }: Objective): string => ratio === null ? '–' : percentText(ratio)
 
 /** Warns if the numbers of an SLO are based on only a part of its window. */
 export const ShortHistory = ({ of }: { of: Objective }): JSX.Element | null =>

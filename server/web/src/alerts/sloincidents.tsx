@@ -5,7 +5,7 @@ import { duration, plural, short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Matrix } from '../result'
 import { stepOf, type Span } from '../span'
-import { burnQuery, incidentsOf, type Incident } from './budget'
+import { burnQuery, incidentsOf, recordedQuery, type Incident } from './budget'
 import { amountText } from './coveragetext'
 import { historyOf, seriesOf, windowOf, type Objective } from './slo'
 
@@ -18,20 +18,23 @@ export function Incidents({ of, go }: { of: Objective, go: (span: Span) => void 
   const step = stepOf({ range, end: null }, maxSteps)
   const now = Math.floor(serverNow())
   const end = Math.ceil(now / step) * step
-  const query = burnQuery(seriesOf('slo:sli_error:ratio_rate5m', of), of.error_budget.total, step)
-  const polled = usePolled<Matrix>('query_range', { query, start: String(end - range + step), end: String(end), step: String(step) }, 60_000)
-  const rates = polled.data?.result[0]?.values ?? []
+  const errors = seriesOf('slo:sli_error:ratio_rate5m', of)
+  const steps = { start: String(end - range + step), end: String(end), step: String(step) }
+  const polled = usePolled<Matrix>('query_range', { query: burnQuery(errors, of.error_budget.total, step), ...steps }, 60_000)
+  const counted = usePolled<Matrix>('query_range', { query: recordedQuery(errors, step), ...steps }, 60_000)
+  const isLoaded = polled.data !== null && counted.data !== null
+  const lengths = isLoaded ? counted.data?.result[0]?.values ?? [] : []
   const history = historyOf(of)
-  const recorded = Math.min(rates.length * step, history)
-  const incidents = incidentsOf(rates, step, history)
+  const recorded = Math.min(lengths.reduce((sum, [, seconds]) => sum + Number(seconds), 0), history)
+  const incidents = isLoaded ? incidentsOf(polled.data?.result[0]?.values ?? [], lengths, step, history) : []
   const zoom = ({ from, to }: Incident): void => {
     go({ range: to - from + 4 * step, end: Math.min(now, to + 2 * step) })
     scrollTo(0, 0)
   }
   return <section class="slo-incidents">
     <h2>Incidents in the last {of.window}</h2>
-    <PollStatus on={polled} />
-    {polled.data && recorded < 0.9 * history && <p class="warning">
+    <PollStatus on={polled.error === '' && counted.error !== '' ? counted : polled} />
+    {isLoaded && recorded < 0.9 * history && <p class="warning">
       {recorded === 0 ? 'No error ratios have been recorded' : `Error ratios have been recorded for at most ${amountText(recorded)}`}, so incidents can be missing. A backfill adds them from stored history.
     </p>}
     {recorded > 0 && incidents.length === 0 && <p>The recorded burn rate, averaged over {duration(step)}, has not exceeded 1.</p>}

@@ -14,7 +14,7 @@ import { amountText, isComplete } from './coveragetext'
 import { OwnerBadge } from './owner'
 import { LabelList } from './pairs'
 import { QueryGraph } from './querygraph'
-import { BurnRate, eventCoverage, historyOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { BurnRate, eventCoverage, historyOf, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { Incidents } from './sloincidents'
 import type { Show, View } from './state'
@@ -40,7 +40,7 @@ export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Elem
   const { searchParams } = useAddress()
   const hasRange = searchParams.has('range') || searchParams.has('from')
   useLayoutEffect(() => {
-    if (!hasRange) show({ range: windowOf(of) }, 'replace')
+    if (!hasRange) show({ range: initialRangeOf(of) }, 'replace')
   }, [hasRange])
   const target = targetOf(of)
   const backfill = backfills.latest(target)

@@ -37,7 +37,7 @@ export function linkTo(v: View): string {
   for (const name of ['search', 'state', 'group', 'open', 'alert', 'expr'] as const) if (v[name] !== '') p.set(name, v[name])
   if (v.creating) p.set('new', kindOf(v.tab))
   for (const w of v.within) p.append('within', w)
-  const isSLOPage = v.tab === 'objectives' && v.open !== '' // whose default range is the window of its SLO
+  const isSLOPage = v.tab === 'objectives' && v.open !== '' // whose default range depends on its SLO
   if (isSLOPage || v.range !== day || v.end !== null || v.from) putSpan(p, v)
   return p.size === 0 ? 'alerts' : `alerts?${p.toString()}`
 }
