@@ -44,7 +44,7 @@ read. Results that are already stored are kept, so the command can be repeated. 
 unless the result is complete. Interrupting the command cancels the backfill.
 
 With --recompute, the stored results of the selected rules are replaced. Those that cannot be recomputed are kept
-and reported. Add --dry-run to see them first.`,
+and reported. Add --dry-run to see them first. If some input series were deleted, the new results omit them.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBackfill(cmd, &f) },
 	}
