@@ -35,12 +35,13 @@ func forwardBench(ctx context.Context, out *report, args []string) (err error) {
 	fs := out.flags()
 	servers.register(fs, "strandline")
 	series := fs.Int("series", 20_000, "number of series")
-	ticks := fs.Int("samples", 120, "samples per series in each measurement")
+	ticks := fs.Int("samples", 120, "samples per series, one per second, for measuring the CPU time and the delay")
+	backlog := fs.Int("backlog", 480, "samples per series, one per 30 seconds, that are written during the outage")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if *series < forwardLanes || *ticks < 1 || servers.only != "strandline" {
-		return fmt.Errorf("--series must be at least %d, --samples at least 1, and --only must be strandline", forwardLanes)
+	if *series < forwardLanes || *ticks < 1 || *backlog < 1 || servers.only != "strandline" {
+		return fmt.Errorf("--series must be at least %d, --samples and --backlog at least 1, and --only must be strandline", forwardLanes)
 	}
 	specs, dir, err := servers.prepare()
 	if err != nil {
@@ -57,17 +58,26 @@ func forwardBench(ctx context.Context, out *report, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	run.ticks = *backlog
 	outage, err := run.measure(ctx, filepath.Join(dir, "outage"), &forwardSink{}, true)
 	if err != nil {
 		return err
 	}
-	rate := float64(*series) * float64(*ticks) / outage.drained.Seconds()
+	samples := float64(*series) * float64(*ticks)
+	backlogSamples := float64(*series) * float64(*backlog)
 	out.begin("Remote write")
-	out.printf("- Workload: %d series with %d samples each\n", *series, *ticks)
+	out.printf("- Workload: %d series with %d samples each, and an outage of %v whose samples are flushed to blocks\n",
+		*series, *ticks, time.Duration(*backlog)*dayInterval)
 	out.table("Measurement", "Result")
+	out.result("CPU time to ingest a sample", "%.2f µs", float64(plain.cpu.Microseconds())/samples)
 	out.result("CPU time to forward a sample, compared with ingesting it", "%.2f", float64(live.cpu-plain.cpu)/float64(plain.cpu))
 	out.result("Delay of a forwarded sample, p99", "%.1f s", sink.delayP99().Seconds())
-	out.result("Catching up after an outage", "%.0f samples/s, %.0f times the ingestion rate of the day benchmark", rate, rate/dayRate)
+	catchUp := func(measurement string, d time.Duration) {
+		rate := backlogSamples / d.Seconds()
+		out.result(measurement, "%.0f samples/s, %.0f times the ingestion rate of the day benchmark", rate, rate/dayRate)
+	}
+	catchUp("Catching up after an outage", outage.drained)
+	catchUp("The same, per second of the server's CPU time", outage.drainCPU)
 	return nil
 }
 
@@ -77,8 +87,9 @@ type forwardRun struct {
 }
 
 type forwardResult struct {
-	cpu     time.Duration // of the server, from the first write until all samples are delivered
-	drained time.Duration // from the last write until all samples are delivered
+	cpu      time.Duration // of the server, from the first write until all samples are delivered
+	drained  time.Duration // from the end of the writes or of the outage until all samples are delivered
+	drainCPU time.Duration // of the server in that time
 }
 
 // measure writes one sample per series and second to a new server. With outage, it instead writes the samples of a
@@ -88,6 +99,9 @@ func (r forwardRun) measure(ctx context.Context, dir string, sink *forwardSink, 
 		return result, err
 	}
 	spec := r.spec.WithArgs("--self-scrape-interval=0")
+	if outage {
+		spec = spec.WithArgs("--flush-interval=10s")
+	}
 	if sink != nil {
 		sink.failing.Store(outage)
 		receiver := httptest.NewServer(sink)
@@ -132,6 +146,13 @@ func (r forwardRun) measure(ctx context.Context, dir string, sink *forwardSink, 
 	if err != nil {
 		return result, err
 	}
+	if outage { // so that the backlog is read from blocks
+		clock.Sleep(ctx, clock.Real{}, 30*time.Second)
+	}
+	written, err := server.CPU()
+	if err != nil {
+		return result, err
+	}
 	if sink != nil {
 		if result.drained, err = sink.drain(ctx, int(sent.Samples)); err != nil {
 			return result, err
@@ -139,6 +160,7 @@ func (r forwardRun) measure(ctx context.Context, dir string, sink *forwardSink, 
 	}
 	after, err := server.CPU()
 	result.cpu = after - before
+	result.drainCPU = after - written
 	return result, err
 }
 
