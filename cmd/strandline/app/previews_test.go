@@ -58,7 +58,7 @@ func (w *teamIsolation) checkAlertPreview() {
 func (w *teamIsolation) checkAlertDelivery() {
 	for _, c := range w.clients {
 		for _, ls := range w.series {
-			alert := labels.NewBuilder(ls).Del("__name__").Set("alertname", "Loaded").Labels()
+			alert := labels.NewBuilder(ls).Set("alertname", "Loaded").Set("instance", strings.TrimPrefix(w.peer, "http://")).Labels()
 			target := "/api/v1/alert_delivery?alert=" + url.QueryEscape(w.json(alert))
 			if !c.sees(ls) {
 				w.expect(c.token, 404, "GET", target, "")
