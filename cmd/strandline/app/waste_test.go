@@ -141,6 +141,8 @@ func TestScopeSuspendsDrop(t *testing.T) {
 	reload <- struct{}{}
 	f.await("/api/v1/status/drops", `"suspended":"the scope`)
 	requireStored("b", `"namespace":"secret"`)
+	requireStored("a", `"namespace":"secret"`)
+	f.await("/api/v1/query?query=count(a)", `,"1"]`) // The series without the label gets a stale marker.
 	require.NoError(t, stop())
 	addr, _ = runServer(t, c)
 	f.url = "http://" + addr

@@ -17,6 +17,8 @@
 //   - A series with a dropped label ends one millisecond before the next sample of the series without it.
 //   - After an undo, a series without the label ends in the same way, unless both series are being written.
 //
+// A node does the same for a change without a record, such as the suspension of a drop, from the time that it applies it.
+//
 // A marker is always later than the last sample of its series, so it replaces none. One millisecond before a sample is
 // also not a timestamp that the same sender is about to write through another node. Searches keep no state, so any
 // number of nodes can run them, and a series that a lagging node continues is marked again.

@@ -74,13 +74,22 @@ func (s *Service) deleteExpiredChanges(ctx context.Context) {
 
 // recentChanges returns the changes that may require stale markers, newest first.
 func (s *Service) recentChanges() (changes []dropChange) {
+	observed := s.o.Drops.observedChanges(s.lookback()) // first, so that the records of these changes are found
+	recorded := map[dropChange]bool{}                   // without time and node
 	for _, r := range s.o.Storage.Records(changePrefix) {
-		c, ok := decodeDropChange(r.Value)
-		endsSeries := !c.Undone || c.Label != ""
-		if ok && endsSeries && s.isRecent(c) {
+		if c, ok := decodeDropChange(r.Value); ok && s.isRecent(c) {
+			changes = append(changes, c)
+			recorded[dropChange{DropTarget: c.DropTarget, Undone: c.Undone}] = true
+		}
+	}
+	// A change has no record if the configuration has caused it, or a node of an earlier release has made it.
+	for _, c := range observed {
+		if !recorded[dropChange{DropTarget: c.DropTarget, Undone: c.Undone}] {
+			c.Node = s.nodeName()
 			changes = append(changes, c)
 		}
 	}
+	changes = slices.DeleteFunc(changes, func(c dropChange) bool { return c.Undone && c.Label == "" }) // They end no series.
 	slices.SortStableFunc(changes, func(a, b dropChange) int { return b.Time.Compare(a.Time) })
 	return changes
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,7 +45,10 @@ type DropWatcher struct {
 		sync.Mutex                   // also keeps the calls of Set in order
 		store      model.RecordStore // nil until Watch
 		required   map[string]string
-		drops      []api.Drop // immutable
+		drops      []api.Drop   // immutable
+		inEffect   ingest.Drops // nil until Watch
+		// observed has the time at which this node last started or stopped applying each drop.
+		observed map[api.DropTarget]time.Time
 	}
 }
 
@@ -129,7 +133,38 @@ func (w *DropWatcher) apply(store model.RecordStore) {
 		w.mu.drops = append(w.mu.drops, d)
 	}
 	slices.SortStableFunc(w.mu.drops, func(a, b api.Drop) int { return b.Created.Compare(a.Created) })
+	w.observeLocked(set)
 	w.Set(set)
+}
+
+// observeLocked records which drops start or stop applying when set takes effect.
+func (w *DropWatcher) observeLocked(set ingest.Drops) {
+	if w.mu.inEffect == nil { // Before the restart, the configuration may have allowed the suspended drops.
+		w.mu.observed = map[api.DropTarget]time.Time{}
+		w.mu.inEffect = ingest.Drops{}
+		for _, d := range w.mu.drops {
+			w.mu.inEffect[d.DropTarget] = true
+		}
+	}
+	for _, drops := range []ingest.Drops{set, w.mu.inEffect} {
+		for target := range drops {
+			if set[target] != w.mu.inEffect[target] {
+				w.mu.observed[target] = time.Now()
+			}
+		}
+	}
+	w.mu.inEffect = set
+}
+
+// observedChanges returns the changes that this node has applied within maxAge, and discards older ones.
+func (w *DropWatcher) observedChanges(maxAge time.Duration) (changes []dropChange) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.mu.observed, func(_ api.DropTarget, t time.Time) bool { return time.Since(t) >= maxAge })
+	for target, t := range w.mu.observed {
+		changes = append(changes, dropChange{DropTarget: target, Undone: !w.mu.inEffect[target], Time: t})
+	}
+	return changes
 }
 
 // Drops implements api.Waste. The newest drop is first.
