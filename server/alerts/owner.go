@@ -52,6 +52,20 @@ func (s *Service) accessOf(sub *Subscription) (_ *auth.Access, suspended error) 
 	return access, err
 }
 
+// AccessOf returns what a subscription can do, even if it is suspended. It returns nil if there is no such subscription.
+func (s *Service) AccessOf(id string) *auth.Access {
+	rec, ok := s.record(id)
+	if !ok {
+		return nil
+	}
+	sub, err := decode(&rec)
+	if err != nil {
+		return nil
+	}
+	access, _ := s.accessOf(sub)
+	return access
+}
+
 // isVisible reports whether a request may see a subscription.
 func (s *Service) isVisible(request context.Context, sub *Subscription) bool {
 	if auth.ManagesAllTeams(request) {

@@ -23,6 +23,8 @@ type (
 	Reference = wasteapi.Reference
 	// ReferenceQuery is a query of a Reference.
 	ReferenceQuery = wasteapi.ReferenceQuery
+	// Evaluation specifies how the queries of a Reference are evaluated.
+	Evaluation = wasteapi.Evaluation
 	// Drop removes a metric or a label from new samples on every node.
 	Drop = wasteapi.Drop
 	// DropTarget is a Metric, a Label of that metric, or a Label of all metrics.

@@ -161,8 +161,12 @@ func (list *namedSelectors) rewrite(query string, recorded map[string]bool) stri
 }
 
 // expression returns the expression to evaluate with the access of ctx.
-func (s *Spec) expression(ctx context.Context) string {
-	value := auth.AccessIn(ctx).ResultLabel()
+func (s *Spec) expression(ctx context.Context) string { return s.ExpressionFor(auth.AccessIn(ctx)) }
+
+// ExpressionFor returns the expression that is evaluated with an access. It differs from Query if the rule reads
+// results of its team.
+func (s *Spec) ExpressionFor(access *auth.Access) string {
+	value := access.ResultLabel()
 	if s.withOwnResults == "" || value == "" {
 		return s.Query
 	}

@@ -26,6 +26,21 @@ func (f *fixture) mustSucceed(method, target, body string) string {
 	return text
 }
 
+// outcomesOf returns the outcome of each check in the preview of a drop, by name.
+func outcomesOf(t *testing.T, preview string) map[string]string {
+	var response struct {
+		Data struct {
+			Checks []struct{ Name, Outcome string }
+		}
+	}
+	require.NoError(t, json.Unmarshal([]byte(preview), &response))
+	outcomes := map[string]string{}
+	for _, c := range response.Data.Checks {
+		outcomes[c.Name] = c.Outcome
+	}
+	return outcomes
+}
+
 func TestDropPreviewEvaluatesRulesAndPanels(t *testing.T) {
 	f := startWithoutMetrics(t)
 	f.mustSucceed("POST", "/api/v1/import", "fs_avail_bytes{host=\"a\",fstype=\"ext4\"} 2\nfs_size_bytes{host=\"a\",fstype=\"ext4\"} 100\n")
@@ -40,18 +55,30 @@ rows: [{panels: [{type: graph, title: Total, queries: [{expr: 'sum(fs_avail_byte
 `)
 	const preview = "/api/v1/admin/drops/dry_run?metric=fs_avail_bytes&label=fstype"
 	f.await(preview, `"name":"Recorded"`)
-	var response struct {
-		Data struct {
-			Checks []struct{ Name, Outcome string }
-		}
-	}
-	require.NoError(t, json.Unmarshal([]byte(f.mustSucceed("GET", preview, "")), &response))
-	got := map[string]string{}
-	for _, c := range response.Data.Checks {
-		got[c.Name] = c.Outcome
-	}
+	got := outcomesOf(t, f.mustSucceed("GET", preview, ""))
 	require.Equal(t, map[string]string{"Full": "empty", "Quiet": "empty", "fs:free": "empty", "Recorded": "indirect", "Disks": "unchanged"}, got)
 	require.Contains(t, f.mustSucceed("GET", "/api/v1/status/metric_costs?filter=fs_avail", ""), `"queries":0,`, "the preview is not a use")
+}
+
+// TestDropPreviewUsesScopesOfTeams previews drops whose effect on a team differs from that on all series.
+func TestDropPreviewUsesScopesOfTeams(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop"))
+	admin := c.as("admin")
+	shop := c.as("shop")
+	admin.write(`queue{namespace="shop-a",kind="mail"} 1`, `queue{namespace="shop-a",kind="sms"} 2`, `queue{namespace="bank"} 9`,
+		`load{job="node",instance="a"} 4`, `cpu{job="node",instance="a"} 1`)
+	const expr = `max(queue{kind!="sms"})`
+	shop.expect(200, "PUT", "/api/v1/dashboards/queues", "title: Queues\nrows: [{panels: [{type: graph, queries: [{expr: '"+expr+"'}]}]}]\n")
+	shop.expect(201, "POST", "/api/v1/alerts/subscribe",
+		fmt.Sprintf(`{"name":"Long","query":%q,"comparison":">","threshold":100,"notification_method":"webhook","url":%q}`, expr, c.urls[0]))
+	got := outcomesOf(t, admin.get("/api/v1/admin/drops/dry_run?metric=queue&label=kind"))
+	require.Equal(t, map[string]string{"Queues": "values", "Long": "values"}, got, "the larger value of bank must not hide the change")
+
+	shop.save(202, "g", `{record: cpus, expr: sum without (cpu) (cpu)}, {alert: Loaded, expr: load / cpus > 9}`)
+	shop.awaitResult("count(cpus)", "{} 1")
+	got = outcomesOf(t, admin.get("/api/v1/admin/drops/dry_run?metric=load&label=instance"))
+	require.Equal(t, "empty", got["Loaded"], "the outcome of a rule that reads the results of its team")
 }
 
 func TestMetricsThatVariablesOffer(t *testing.T) {

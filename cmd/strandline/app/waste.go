@@ -55,10 +55,12 @@ func (f *wasteFeature) close() error {
 func (f *wasteFeature) start(s *services) error {
 	o := waste.Options{Storage: s.store.db, Query: s.query, FS: vfs.OS{}, File: filepath.Join(s.env.cfg.Data, "metric-usage.json"),
 		Logger: s.env.log, Drops: s.front.drops, Reader: s.store.reader(), Appender: s.store.db,
-		RuleAccess:    func(o *rules.Origin) (*auth.Access, error) { return s.rules.catalog.AccessOf(o) },
-		Dashboards:    func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
-		Subscriptions: func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
-		Rules:         func() []rules.GroupSpec { return append(s.rules.catalog.Groups(), s.rules.catalog.InactiveGroups()...) },
+		RuleAccess:         func(o *rules.Origin) (*auth.Access, error) { return s.rules.catalog.AccessOf(o) },
+		OwnerAccess:        s.front.server.AccessOf,
+		SubscriptionAccess: func(id string) *auth.Access { return s.rules.alerts.AccessOf(id) },
+		Dashboards:         func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
+		Subscriptions:      func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
+		Rules:              func() []rules.GroupSpec { return append(s.rules.catalog.Groups(), s.rules.catalog.InactiveGroups()...) },
 	}
 	if s.store.cluster != nil {
 		o.Cluster = s.store.cluster

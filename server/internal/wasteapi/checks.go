@@ -1,6 +1,7 @@
 package wasteapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -42,13 +43,14 @@ func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Dro
 		if check.Outcome != "" {
 			continue
 		}
-		key := [2]string{check.Scope.String(), check.Query}
+		expr := cmp.Or(check.Evaluation.Rewritten, check.Query)
+		key := [2]string{check.Evaluation.Scope.String(), expr}
 		if known, ok := compared[key]; ok {
 			check.comparison = known
 		} else if h.o.Clock.Now().Sub(start) > maxTime {
 			check.comparison = unchecked("the preview reached its time limit")
 		} else {
-			check.comparison = c.compare(scope.With(ctx, check.Scope), check.Query)
+			check.comparison = c.compare(scope.With(ctx, check.Evaluation.Scope), expr)
 			compared[key] = check.comparison
 		}
 		if err := context.Cause(ctx); err != nil {

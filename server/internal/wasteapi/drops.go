@@ -145,6 +145,7 @@ func (h *Handlers) previewDrop(ctx context.Context, params routing.Params) (any,
 	if err != nil {
 		return nil, routing.BadData(err)
 	}
+	ctx = context.WithValue(ctx, auth.IdentityKey{}, auth.Of(params.Request)) // for the scopes of the teams' dashboards
 	var ms []*labels.Matcher
 	if d.Metric != "" {
 		ms = append(ms, labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, d.Metric))

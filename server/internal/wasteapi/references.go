@@ -22,9 +22,16 @@ type Reference struct {
 	// AnyMetric is set for a dashboard with a variable that offers all metrics. Reads does not include them.
 	AnyMetric bool `json:"-"`
 
-	Queries []ReferenceQuery `json:"-"`
-	Scope   *scope.Scope     `json:"-"` // in which Queries are evaluated; nil for all series
-	Records string           `json:"-"` // the metric that a recording rule writes
+	Queries    []ReferenceQuery `json:"-"`
+	Evaluation Evaluation       `json:"-"`
+	Records    string           `json:"-"` // the metric that a recording rule writes
+}
+
+// Evaluation specifies how the queries of a Reference are evaluated.
+type Evaluation struct {
+	Scope *scope.Scope // nil for all series
+	// Rewritten is evaluated in place of the query of a rule, because a team's rules can read its results differently.
+	Rewritten string
 }
 
 // ReferenceQuery is a query of a Reference.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -53,7 +54,7 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	current := map[[sha256.Size]byte]api.Reference{}
-	add := func(kind, team, id, text string, within *scope.Scope, parse func() api.Reference) {
+	add := func(kind, team, id, text string, within api.Evaluation, parse func() api.Reference) {
 		hash := sha256.Sum256([]byte(text))
 		r, ok := c.byText[hash]
 		if !ok && ctx.Err() != nil {
@@ -64,34 +65,53 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 		}
 		current[hash] = r
 		r.Kind, r.Team, r.ID = kind, team, id
-		r.Scope = within
+		r.Evaluation = within
 		list = append(list, r)
 	}
 	err := s.o.Dashboards(func(team, id string, text []byte) {
-		add("dashboard", team, id, string(text), nil, func() api.Reference { return dashboardReference(p, id, text) })
+		add("dashboard", team, id, string(text), api.Evaluation{Scope: s.teamScope(ctx, team)}, func() api.Reference { return dashboardReference(p, id, text) })
 	})
 	if err != nil {
 		warnings = append(warnings, fmt.Sprintf("some dashboards could not be checked for the metrics that they use: %v", err))
 	}
 	for _, g := range s.o.Rules() {
 		team := cmp.Or(g.Origin, &rules.Origin{}).Team
-		var within *scope.Scope
-		if access, err := s.o.RuleAccess(g.Origin); err == nil { // A suspended rule still counts as use.
-			within = access.Reads
+		access, err := s.o.RuleAccess(g.Origin)
+		if err != nil { // A suspended rule still counts as use.
+			access = &auth.Access{}
 		}
 		for _, r := range g.Rules {
+			within := api.Evaluation{Scope: access.For(r.Query).Reads, Rewritten: r.ExpressionFor(access)}
 			text := fmt.Sprintln(r.Name, r.Alerting, r.Query, r.Labels, r.Annotations)
 			add("rule", team, g.Name, text, within, func() api.Reference { return ruleReference(p, &r) })
 		}
 	}
 	s.o.Subscriptions(func(team, id, name, expr string) {
-		add("subscription", team, id, fmt.Sprintln(name, expr), nil, func() api.Reference {
+		access := cmp.Or(s.o.SubscriptionAccess(id), &auth.Access{})
+		add("subscription", team, id, fmt.Sprintln(name, expr), api.Evaluation{Scope: access.For(expr).Reads}, func() api.Reference {
 			q := referenceQuery(p, "", expr)
 			return api.Reference{Name: name, Reads: q.Reads, Queries: []api.ReferenceQuery{q}}
 		})
 	})
 	c.byText = current
 	return list, warnings
+}
+
+// teamScope returns the series that the members of a team see in its dashboards. It returns nil, for all series, if
+// they do not have one scope, or if the context has no identity.
+func (s *Service) teamScope(request context.Context, team string) *scope.Scope {
+	if team == "" {
+		return nil
+	}
+	owner, err := auth.OwnerFor(request, team)
+	if err != nil {
+		return nil
+	}
+	access, err := s.o.OwnerAccess(owner)
+	if err != nil {
+		return nil
+	}
+	return access.Reads
 }
 
 func ruleReference(p parser.Parser, r *rules.Spec) api.Reference {

@@ -43,7 +43,10 @@ type Options struct {
 	Dashboards    func(fn func(team, id string, text []byte)) error // see dashboards.Service.Each
 	Subscriptions func(fn func(team, id, name, expr string))        // see alerts.Service.EachQuery
 	Rules         func() []rules.GroupSpec
-	RuleAccess    func(*rules.Origin) (*auth.Access, error) // see rules.Catalog.AccessOf
+
+	RuleAccess         func(*rules.Origin) (*auth.Access, error) // see rules.Catalog.AccessOf
+	OwnerAccess        func(*auth.Owner) (*auth.Access, error)   // see auth.Authenticator.AccessOf
+	SubscriptionAccess func(id string) *auth.Access              // see alerts.Service.AccessOf
 }
 
 // Service implements api.Waste.
