@@ -17,7 +17,14 @@ const explainDashboard = `{"title": "Disks", "time": {"from": "now-1h", "to": "n
 	{"title": "Size", "type": "timeseries", "gridPos": {"x": 12, "y": 0, "w": 12, "h": 8},
 		"targets": [{"expr": "disk_size", "legendFormat": "{{disk}}"}]},
 	{"title": "Hosts", "type": "table", "gridPos": {"x": 0, "y": 8, "w": 24, "h": 6}, "targets": [{"expr": "host_up", "instant": true, "format": "table"}],
-		"fieldConfig": {"defaults": {"mappings": [{"type": "regex", "options": {"pattern": "/(.+):.+/", "result": {"text": "$1"}}}]}}}]}`
+		"fieldConfig": {"defaults": {"mappings": [{"type": "regex", "options": {"pattern": "/(.+):.+/", "result": {"text": "$1"}}}]}}},
+	{"title": "Free", "type": "gauge", "gridPos": {"x": 0, "y": 14, "w": 12, "h": 6}, "targets": [{"expr": "` + freeShare + `"}]},
+	{"title": "Share", "type": "timeseries", "gridPos": {"x": 12, "y": 14, "w": 12, "h": 6}, "targets": [{"expr": "` + freeShare + `"}]}]}`
+
+const (
+	freeShare      = "sum(disk_avail) / sum(disk_size)"
+	exactFreeShare = "0.06428571428571428"
+)
 
 // writeDisks writes the metrics of TestPageExplain for the team shop.
 func writeDisks(t *testing.T, base string) {
@@ -55,7 +62,7 @@ func TestPageExplain(t *testing.T) {
 	p.open(base + "/graph?g0.expr=queue")
 	p.signIn("", secret("shop"))
 	p.awaitText(".legend", "shop")
-	for _, check := range []func(p *tab, base string){checkExpressionTree, checkRoundedCopy, checkSparseHistory, checkSharedColors, checkPhoneSearch} {
+	for _, check := range []func(p *tab, base string){checkExpressionTree, checkRoundedCopy, checkSparseHistory, checkSharedColors, checkNewMetric, checkPhoneSearch} {
 		check(p, base)
 		require.Empty(t, p.read(`faults.join()`), "script errors")
 	}
@@ -81,14 +88,28 @@ func checkExpressionTree(p *tab, base string) {
 }
 
 func checkRoundedCopy(p *tab, base string) {
-	const expr, exact = "sum(disk_avail) / sum(disk_size)", "0.06428571428571428"
-	awaitValue(p.t, base, expr, exact)
-	p.open(base + "/graph?g0.tab=table&g0.expr=" + url.QueryEscape(expr))
+	awaitValue(p.t, base, freeShare, exactFreeShare)
+	p.open(base + "/graph?g0.tab=table&g0.expr=" + url.QueryEscape(freeShare))
 	p.await("six digits", `document.querySelector('.instant td').innerText === '0.0642857'`)
-	p.read(`addEventListener('copy', e => window.copied = e.clipboardData.getData('text/plain'))
-		getSelection().selectAllChildren(document.querySelector('.instant td'))`)
-	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": "c", "modifiers": 2, "windowsVirtualKeyCode": 67, "commands": []string{"copy"}})
-	p.await("the exact value in the clipboard", `window.copied === `+quote(exact))
+	p.awaitCopy(".instant td", exactFreeShare)
+}
+
+// awaitCopy selects an element and presses Ctrl-C until the copied text is want. A live update can clear the selection.
+func (p *tab) awaitCopy(selector, want string) {
+	p.t.Helper()
+	await(p.t, "the exact value of "+selector+" in the clipboard", func() error {
+		_, err := p.eval(`window.copied = ''
+			addEventListener('copy', e => window.copied = e.clipboardData.getData('text/plain'), { once: true })
+			getSelection().selectAllChildren(document.querySelector(` + quote(selector) + `))`)
+		if err != nil {
+			return err
+		}
+		p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": "c", "modifiers": 2, "windowsVirtualKeyCode": 67, "commands": []string{"copy"}})
+		if got := p.read(`window.copied`); got != want {
+			return fmt.Errorf("copied %q, want %q", got, want)
+		}
+		return nil
+	})
 }
 
 func checkSparseHistory(p *tab, base string) {
@@ -126,11 +147,39 @@ func checkSharedColors(p *tab, base string) {
 	before := p.read(colors("Size") + `.join()`)
 	p.reload()
 	p.await("the same colors after a reload", colors("Size")+`.join() === `+quote(before))
+	p.awaitCopy("[aria-label=Free] .gauge text", exactFreeShare)
+	p.awaitCopy("[aria-label=Share] .key b", exactFreeShare)
+}
+
+// checkNewMetric opens an instant panel for a metric whose only sample is later than the last step.
+func checkNewMetric(p *tab, base string) {
+	const dashboard = "title: New\nrange: 6h\nrows: [{panels: [{type: number, title: Fresh, queries: [{expr: fresh, instant: true}]}]}]\n"
+	p.await("a stored dashboard", `{
+		const request = new XMLHttpRequest()
+		request.open('PUT', 'api/v1/dashboards/fresh', false)
+		request.setRequestHeader('Authorization', `+quote("Bearer "+secret("shop"))+`)
+		request.send(`+quote(dashboard)+`)
+		request.status === 200 || request.responseText
+	}`)
+	var w gaugeWriter
+	w.add("fresh", 0, 77, "namespace", "shop")
+	w.send(p.t, base)
+	awaitValue(p.t, base, "fresh", "77")
+	p.open(base + "/dashboards?id=fresh")
+	p.awaitNumber("Fresh", "77")
 }
 
 func checkPhoneSearch(p *tab, _ string) {
 	p.resize(390, 800)
 	p.click("header .find", "")
+	p.fill("queuef")
+	p.awaitText("#found [aria-selected=true]", "QueueFull", "namespace=shop", "Active alert")
+	require.NotContains(p.t, p.read(`document.querySelector('#found').innerText`), "namespace=bank", "the alerts of another team")
+	p.enter("")
+	p.awaitText(".detail-head", "QueueFull", "Active since")
+
+	p.ctrlKey("k")
+	p.await("the search dialog", `document.activeElement.matches('dialog input')`)
 	p.fill("new alert")
 	p.awaitText("#found [aria-selected=true]", "New alert", "Action")
 	p.retype("new dashboard")

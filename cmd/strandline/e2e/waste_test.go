@@ -229,7 +229,7 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 			p.awaitText(row, fmt.Sprintf("%s\t%s\t", m.Metric, humanize.Comma(m.Series)), fmt.Sprintf("\t%d\t%d\t%s", m.UsedByDashboards, m.UsedByRules,
 				map[string]string{"used": "In use", "unused": "Unused"}[m.Use]))
 			require.Positive(t, m.EstimatedBytes)
-			require.Equal(t, humanize.Comma(m.EstimatedBytes)+" bytes", p.read(`document.querySelector('`+row+` td[title]').title`))
+			require.Equal(t, fmt.Sprint(m.EstimatedBytes), p.read(`document.querySelector('`+row+` [data-label="Disk space"]').dataset.exact`))
 		}
 		return report
 	}
@@ -257,11 +257,13 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	require.False(t, dropsSample(t, s, series))
 	p.click(".drop-preview button", "Drop metric")
 	p.awaitText(".drops", "cache_debug")
+	p.await("the focus on the list of drops", `document.activeElement.matches('.drops .wide-table')`)
 	p.awaitText(".costs tbody tr", "Dropped")
 	require.True(t, dropsSample(t, s, series))
 	shot("cost-dropped")
 	p.click(".drops button", "Undo")
 	p.await("no drops", `document.querySelector('.drops') === null`)
+	p.await("the focus on the current tab", `document.activeElement.matches('.tabs [aria-pressed=true]')`)
 	require.False(t, dropsSample(t, s, series))
 
 	// A label is dropped from the cardinality view, which does not count as use either.

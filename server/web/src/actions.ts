@@ -2,7 +2,7 @@ import type { Session } from './session'
 
 type User = Pick<Session, 'may' | 'mayStore' | 'scoped'>
 
-/** A task that the search dialog finds. Its URL opens the form, or the page with the button for it. */
+/** A task that the search dialog finds. Its URL opens the form or, for a drop, the list of metrics. */
 export interface Action { name: string, text: string, to: string, allowed: (user: User) => boolean }
 
 const mayStore = (user: User): boolean => user.mayStore
@@ -10,7 +10,7 @@ const mayStore = (user: User): boolean => user.mayStore
 const actions: Action[] = [
   { name: 'New alert', text: 'Create an alerting rule', to: 'alerts?new=alert', allowed: mayStore },
   { name: 'New silence', text: 'Mute notifications during maintenance', to: 'alerts?show=silences', allowed: user => user.may('editor') },
-  { name: 'New SLO', text: 'Track an error budget', to: 'alerts?show=objectives', allowed: mayStore },
+  { name: 'New SLO', text: 'Track an error budget', to: 'alerts?show=objectives&new=slo', allowed: mayStore },
   { name: 'New dashboard', text: 'Create an empty dashboard', to: 'dashboards?new=dashboard', allowed: mayStore },
   { name: 'Drop a metric or label', text: 'Reduce storage', to: 'browse?show=cost', allowed: user => user.may('admin') && !user.scoped },
 ]

@@ -2,15 +2,16 @@ import { createContext, type JSX } from 'preact'
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { findActions } from './actions'
 import { go } from './address'
+import type { Groups } from './alerts/rules'
+import { serverNow } from './clock'
+import { ruleTargets, type Target } from './findrules'
 import { entriesOf, manualLink, readManual, type Entry } from './manual'
 import { nameOf, places } from './places'
 import { searchWords } from './server'
 import { useSession, type Session } from './session'
 
-/** Something to go to. */
-interface Target { kind: string, name: string, text: string, to: string, unscopedOnly?: boolean }
-
 const each = 6 // of a kind
+const kinds = ['Dashboard', 'SLO', 'Active alert', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual'] // in the order of the results
 
 /** The tabs of views, which are found like the views themselves. */
 const tabs: Target[] = [
@@ -40,7 +41,7 @@ async function others(session: Session): Promise<Target[]> {
   const ask = async (path: string): Promise<unknown> => server.ask(path).catch(() => null)
   const [dashboards, rules, pools, nodes, manual] = await Promise.all([
     ask('dashboards') as Promise<{ dashboards: { id: string, title: string, tags?: string[] }[] | null } | null>,
-    ask('rules') as Promise<{ groups: { name: string, rules: { name: string, query: string, type: string }[] }[] } | null>,
+    ask('rules') as Promise<Groups | null>,
     ask('scrape_pools') as Promise<{ scrapePools: string[] } | null>,
     session.scoped ? null : ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
     readManual(server).catch(() => []),
@@ -48,7 +49,7 @@ async function others(session: Session): Promise<Target[]> {
   const entry = (e: Entry): Target => ({ kind: e.setting ? 'Setting' : 'Manual', name: e.name, text: e.text, to: manualLink(e.page.name, e.at) })
   return [
     ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: (d.tags ?? []).join(' '), to: `dashboards?id=${encodeURIComponent(d.id)}` })),
-    ...(rules?.groups ?? []).flatMap(g => g.rules.map(r => ({ kind: r.type === 'alerting' ? 'Alert' : 'Rule', name: r.name, text: g.name, to: `alerts?show=rules&search=${encodeURIComponent(r.name)}` }))),
+    ...ruleTargets(rules?.groups ?? [], serverNow()),
     ...(pools?.scrapePools ?? []).map(name => ({ kind: 'Scrape pool', name, text: '', to: `targets?pool=${encodeURIComponent(name)}` })),
     ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.address, to: 'cluster' })),
     ...manual.flatMap(entriesOf).map(entry),
@@ -59,7 +60,7 @@ async function others(session: Session): Promise<Target[]> {
 export const Finding = createContext<() => void>(() => undefined)
 
 export const FindButton = (): JSX.Element =>
-  <button class="find" onClick={useContext(Finding)} title="Search actions, metrics, dashboards, alerts, nodes, settings and the manual">
+  <button class="find" onClick={useContext(Finding)} title="Search actions, metrics, dashboards, alerts, SLOs, nodes, settings and the manual">
     <svg viewBox="0 0 16 16" width="16" height="16" aria-hidden="true"><circle cx="6.5" cy="6.5" r="5" /><path d="M10 10l5 5" /></svg>
     <span>Search <kbd>{/Mac|iP/.test(navigator.userAgent) ? '⌘' : 'Ctrl '}K</kbd></span>
   </button>
@@ -104,12 +105,18 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
   const views = [...places.map(p => ({ kind: 'View', name: nameOf(p, session.scoped), text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs.filter(t => !(t.unscopedOnly && session.scoped))]
   const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
   const actions = findActions(session, words).map((a): Target => ({ ...a, kind: 'Action' }))
-  const kinds = ['Dashboard', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual']
-  const found = !open ? [] : words.length === 0 ? [...views, ...actions] : [...named, ...actions, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
+  const matching = (): Target[] => {
+    const loaded = kinds.flatMap(kind => best((rest ?? []).filter(t => t.kind === kind), words))
+    // Metric names match loosely, so they must not hide the alert or SLO whose name is being typed.
+    const urgent = loaded.filter(t => ['Active alert', 'SLO'].includes(t.kind) && t.name.toLowerCase().startsWith(words.join(' ')))
+    return [...new Set([...named, ...actions, ...urgent, ...metrics, ...loaded, ...best(views.filter(v => !named.includes(v)), words)])]
+  }
+  const found = !open ? [] : words.length === 0 ? [...views, ...actions] : matching()
   const navigate = (t: Target | undefined): void => {
     if (!t) return
     dialog.current?.close()
     go(t.to)
+    scrollTo(0, 0)
   }
   const keys = (e: KeyboardEvent): void => {
     if (e.key === 'Enter') navigate(found[at])
@@ -122,7 +129,7 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     if (e.target === dialog.current) dialog.current?.close() // beside it
   }}>
     <input {...combobox} aria-expanded="true" aria-controls="found" aria-activedescendant={`found-${at}`} aria-label="Search" autocomplete="off"
-      placeholder="Search actions, metrics, dashboards, alerts, nodes, settings and the manual" value={typed} onInput={e => type(e.currentTarget.value)} onKeyDown={keys} />
+      placeholder="Search actions, metrics, dashboards, alerts, SLOs, nodes, settings and the manual" value={typed} onInput={e => type(e.currentTarget.value)} onKeyDown={keys} />
     <ul id="found" role="listbox" aria-label="Search results">{found.map((t, i) => <li key={`${t.kind}${t.to}${t.name}`} id={`found-${i}`} role="option" aria-selected={i === at}
       ref={e => {
         if (i === at) e?.scrollIntoView({ block: 'nearest' })

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base } from '../address'
+import { exactProps } from '../copy'
 import { gapsIn, plural, short } from '../format'
 import { Expression, State } from '../parts'
 import { number } from '../result'
@@ -45,7 +46,7 @@ function Row({ check: c }: { check: Check }): JSX.Element {
     <div>
       <p><ReferenceLink to={c} />{c.part && `, ${c.part}`}</p>
       {c.query && <p><Expression query={c.query} /></p>}
-      <p>{c.compared && <>Without its conditions, as <code>{c.compared}</code>: </>}{outcomeText(c)}</p>
+      <p>{outcomeText(c)}{c.compared && <i> Compared without its conditions, as <code>{c.compared}</code>.</i>}</p>
       {c.example && c.outcome !== 'labels' && <Example {...c.example} />}
     </div>
   </li>
@@ -54,6 +55,6 @@ function Row({ check: c }: { check: Check }): JSX.Element {
 function Example({ series, before, after }: NonNullable<Check['example']>): JSX.Element {
   const valueOf = (text: string | undefined): number | null => text === undefined ? null : number(text)
   const gap = gapsIn([valueOf(before), valueOf(after)])
-  const shown = (text: string | undefined): JSX.Element => text === undefined ? <b>absent</b> : <b title={text}>{short(valueOf(text), '', undefined, gap(valueOf(text)))}</b>
+  const shown = (text: string | undefined): JSX.Element => text === undefined ? <b>absent</b> : <b {...exactProps(valueOf(text))}>{short(valueOf(text), '', undefined, gap(valueOf(text)))}</b>
   return <p class="note">{series === '{}' ? 'The result' : <code>{series}</code>} is {shown(before)} now, and would be {shown(after)}.</p>
 }

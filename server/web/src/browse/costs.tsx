@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { serverNow } from '../clock'
+import { exactProps } from '../copy'
 import { time } from '../format'
 import { ago } from '../parts'
 import { PollStatus, usePolled } from '../polled'
@@ -9,7 +10,7 @@ import { useSettled } from '../settled'
 import type { Span } from '../span'
 import { SeriesCount } from './cardinality'
 import type { Reference } from './checks'
-import { CostSummary, exactText, measures, shareStyle, type Measure } from './costsummary'
+import { CostSummary, measures, shareStyle, type Measure } from './costsummary'
 import { DropAction, References, useMeasuring, type Cost, type Drop } from './drops'
 import { countBy, oneOf, selectorOf } from './growth'
 import { browseLink } from './link'
@@ -54,19 +55,22 @@ export function Costs({ params, span, drops }: { params: URLSearchParams, span: 
   return <>
     {status}
     <CostSummary total={report.total} unused={unknown ? null : report[unusedWord]} unusedWord={unusedWord} ranked={ranked} rank={rank} />
-    {graphed.length > 0 && <section class="cost-graph" aria-label="Active series over time">
-      <h2>Active series {report.metrics.length > maxLines && <i>of the first {maxLines} metrics</i>}</h2>
+    {graphed.length > 0 && <section class="cost-graph" aria-label="Series over time">
+      <h2>Series that are receiving samples {report.metrics.length > maxLines && <i>in the top {maxLines} metrics</i>}</h2>
       <SeriesCount query={countBy('__name__', selectorOf([], oneOf('__name__', graphed)))} span={span} params={params} />
     </section>}
     <section class="costs" aria-label="Cost and use">
-      <label class="check"><input type="checkbox" checked={unused} onChange={() => go(browseLink(params, { unused: unused ? '' : '1' }))} /> Only {unusedWord} metrics</label>
+      <div class="costs-head">
+        <h2>Metrics by {ranked.title.toLowerCase()}</h2>
+        <label class="check"><input type="checkbox" checked={unused} onChange={() => go(browseLink(params, { unused: unused ? '' : '1' }))} /> Only {unusedWord} metrics</label>
+      </div>
       <Evidence report={report} unknown={unknown} />
       {report.metrics.length === 0
         ? <p class="note">No {unused && `${unusedWord} `}metrics{filter !== '' && ` match “${filter}”`}.</p>
         : <Ranking report={report} ranked={ranked} rank={rank} params={params} drops={drops} />}
       <p class="note">
         {polled.warnings.includes(truncationWarning) && `Showing the first ${maxRows} metrics. `}
-        The figures are current, regardless of the time range of the graph.
+        The figures are current, regardless of the time range of the graph. Unlike the graph, active series include those that have ended but are still in memory.
         Samples per day are extrapolated from the last 5 minutes. Disk space is an estimate for one replica, without samples that have not been flushed yet.
       </p>
     </section>
@@ -81,7 +85,7 @@ function Evidence({ report, unknown }: { report: Report, unknown: boolean }): JS
   return <>
     <p class={brief ? 'note warning' : 'note'}>
       A metric is unused if no dashboard or rule refers to it and nothing has read it since {time(since)} ({ago(since)} ago).
-      {brief && ' Earlier queries are not known, so a metric that is read rarely can look unused.'}
+      {brief && ' A metric that is read less often can look unused.'}
     </p>
     {report.selectableIn.length > 0 && <p class="note">
       A variable of <References list={report.selectableIn} /> offers all metrics, so those without any other use are shown as selectable instead of unused.
@@ -106,7 +110,7 @@ function Ranking({ report, ranked, rank, params, drops }: RankingProps): JSX.Ele
       <th scope="row">
         <a class="share" style={shareStyle(ranked.of(row), largest)} title="Show its labels" href={base + browseLink(new URLSearchParams(), { show: 'size', filter: `__name__=${row.metric}` })}>{row.metric}</a>
       </th>
-      {measures.map(m => <td key={m.name} class={m === ranked ? 'ranked' : ''} data-label={m.title} title={exactText(m, row)}>{m.text(m.of(row))}</td>)}
+      {measures.map(m => <td key={m.name} class={m === ranked ? 'ranked' : ''} data-label={m.title} {...exactProps(m.of(row))}>{m.text(m.of(row))}</td>)}
       <td data-label="Last query"><LastRead row={row} /></td>
       <td data-label="Dashboards">{row.usedByDashboards}</td>
       <td data-label="Rules">{row.usedByRules}</td>

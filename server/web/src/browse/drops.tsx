@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
+import { restoreFocus } from '../focus'
 import { plural, short, time } from '../format'
 import { manualLink } from '../manual'
 import { Since } from '../parts'
@@ -30,6 +31,9 @@ interface Effect {
 
 /** The change of URL parameters that closes the preview. */
 export const noPreview = { drop_metric: '', drop_label: '' }
+
+/** The element that receives the keyboard focus when the preview or a drop is removed. */
+const currentTab = '.tabs [aria-pressed=true]'
 
 const costText = (c: Cost): string =>
   `${plural(c.series, 'active series', 'active series')}, ${plural(c.estimatedSamplesPerDay, 'sample')} per day, ${short(c.estimatedBytes, 'bytes')} on disk`
@@ -63,6 +67,7 @@ function useChange(done: () => void): [(method: 'POST' | 'DELETE', t: Target) =>
   const session = useSession()
   const [{ busy, error }, set] = useState({ busy: false, error: '' })
   const change = (method: 'POST' | 'DELETE', t: Target): void => {
+    restoreFocus(method === 'POST' ? '.drop-preview .danger:enabled, .drops .wide-table' : currentTab)
     set({ busy: true, error: '' })
     session.server.change(method, `admin/drops?${queryOf(t)}`).then(() => {
       set({ busy: false, error: '' })
@@ -84,6 +89,10 @@ export function DropPreview({ params, dropped }: { params: URLSearchParams, drop
 
 function Confirmation({ target, params, dropped }: { target: Target, params: URLSearchParams, dropped: () => void }): JSX.Element {
   const close = (): void => go(browseLink(params, noPreview), 'replace')
+  const cancel = (): void => {
+    document.querySelector<HTMLElement>(currentTab)?.focus()
+    close()
+  }
   const polled = usePolled<Effect>('admin/drops/dry_run', paramsOf(target), 0)
   const [change, busy, error] = useChange(() => {
     dropped()
@@ -92,7 +101,7 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
   const section = useRef<HTMLElement>(null)
   useEffect(() => section.current?.focus({ preventScroll: true }), [])
   const effect = useMeasuring(polled) && !target.label ? null : polled.data
-  return <section ref={section} class="drop-preview" tabIndex={-1} aria-label="Preview of the drop" onKeyDown={e => e.key === 'Escape' && close()}>
+  return <section ref={section} class="drop-preview" tabIndex={-1} aria-label="Preview of the drop" onKeyDown={e => e.key === 'Escape' && cancel()}>
     <h2>Drop {describe(target)}</h2>
     <PollStatus on={polled} />
     {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Evaluating rules and dashboards with and without the drop…</p>}
@@ -100,7 +109,7 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
     {error}
     <div class="tools">
       <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}{effect?.checks.some(breaks) && ' anyway'}</button>
-      <button onClick={close}>Cancel</button>
+      <button onClick={cancel}>Cancel</button>
       {target.label && target.metric && <a href={base + browseLink(params, { drop_metric: '' })}>Preview for all metrics</a>}
     </div>
   </section>
@@ -125,6 +134,7 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
     {lastRead ? <p class="warning">A query or rule last read {metrics} at <Since t={Date.parse(lastRead) / 1000} />.</p>
       : complete && <p>No query has read {metrics} since {time(Date.parse(effect.since) / 1000)}.</p>}
     <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
+    {label && <p class="note">After the drop or its undo, a sum can count a series twice for a few seconds, until the old series is marked as stale.</p>}
     {effect.raisesFeatureLevel && <p class="warning">
       This is the first drop. It raises the <a href={base + manualLink('compatibility', 'feature-levels')}>feature level</a> permanently: you can no longer roll back to a release without drops, even after an undo.
     </p>}

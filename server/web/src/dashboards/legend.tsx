@@ -1,4 +1,4 @@
-import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { exactProps } from '../copy'
 import { EndedNote, endedText } from '../figures'
@@ -38,6 +38,16 @@ export function LegendList({ lines, entry, appearance }: ListProps): JSX.Element
       if (node.nodeValue !== text) node.nodeValue = text
     })
   }, [lines, entries])
+  useEffect(() => {
+    // The exact values are needed only for a copy, whose handler runs later.
+    const setExact = (): void => cells.current.forEach((cell, i) => {
+      const line = lines[i]
+      if (line && !line.ended && line.last !== null) cell.dataset.exact = exact(line.last)
+      else delete cell.dataset.exact
+    })
+    addEventListener('copy', setExact, true)
+    return () => removeEventListener('copy', setExact, true)
+  }, [lines])
   const showExact = (e: PointerEvent): void => {
     const i = cells.current.indexOf(e.target as HTMLElement)
     cells.current[i]?.setAttribute('title', exact(lines[i]?.last ?? null))

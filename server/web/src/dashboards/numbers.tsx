@@ -57,7 +57,7 @@ export function Gauges({ panel, lines }: Props): JSX.Element {
           const end = levels[i + 1]?.at ?? 1
           return end > t.at && <path key={i} class="level" d={arc(t.at, end, 48)} style={{ stroke: `var(${t.colour})` }} />
         })}
-        <text x="50" y="57" text-anchor="middle" font-size={Math.min(18, 96 / Math.max(1, text.length))}><title>{exact(v)}</title>{text}</text>
+        <text x="50" y="57" text-anchor="middle" data-exact={exactProps(v)['data-exact']} font-size={Math.min(18, 96 / Math.max(1, text.length))}><title>{exact(v)}</title>{text}</text>
       </svg>
       {lines.length > 1 && <span class="name" title={l.name}>{l.name}</span>}
       <EndedNote row={l} />

@@ -34,9 +34,12 @@ const matchingError = /duplicate series|multiple matches|many-to-/
 /** Reports whether the server rejected a query. Other errors, such as an expired session, end the diagnosis. */
 const isQueryError = (e: unknown): e is ServerError => e instanceof ServerError && e.kind !== '' && !denied(e)
 
+/** Removes the modifiers of a range selector that only rate and similar functions accept. */
+const plainRange = (query: string): string => query.replace(/\][^\]]*$/, modifiers => modifiers.replace(/\b(anchored|smoothed)\b/gi, ''))
+
 async function count(evaluate: Evaluate, query: string, type: Part['type'] = 'vector'): Promise<number> {
   // Unlike count_over_time, last_over_time keeps the metric name, so series that differ only in it do not collide.
-  const [sample] = await evaluate(type === 'range' ? `count(last_over_time(${query}))` : `count(${query})`, 1)
+  const [sample] = await evaluate(type === 'range' ? `count(last_over_time(${plainRange(query)}))` : `count(${query})`, 1)
   return Number(sample?.value?.[1] ?? 0)
 }
 

@@ -67,6 +67,11 @@ test('a failing join names the labels of its duplicates, and its parent is not e
   expect(root.operands[0]?.reason).toMatch(/on the right .* differ in: cpu\. .* group_right/)
 })
 
+test('an anchored range is counted without its modifier', async () => {
+  const root = await diagnosed('increase(a{x="anchored"}[5m] anchored)', { 'count(last_over_time(a{x="anchored"}[5m] ))': 2, 'count(increase(a{x="anchored"}[5m] anchored))': 2 })
+  expect([root.series, root.operands[0]?.series]).toEqual([2, 2])
+})
+
 test('an expired session is not reported as the failure of a part', async () => {
   await expect(diagnosed('a', { 'count(a)': new ServerError(401, 'unauthorized', 'sign in') })).rejects.toThrow('sign in')
 })

@@ -58,7 +58,7 @@ function Tree({ query, end, failed }: { query: string, end: number | null, faile
   if (error !== '') return <p class="error" role="alert">{error}</p>
   if (!root) return <p class="note">Evaluating each part of the expression…</p>
   return <>
-    <p class="note">Series in each part of the expression at {time(at)}:</p>
+    <h2>Series in each part of the expression <i>at {time(at)}</i></h2>
     <ul class="expression-tree" aria-label="Expression tree"><Branch finding={root} /></ul>
     {failed && !root.failed && <p class="note">No part fails at this time. The error may occur earlier in the time range, or only for the whole range. Select a shorter or an earlier range.</p>}
   </>
@@ -68,9 +68,11 @@ function Branch({ finding }: { finding: Finding }): JSX.Element {
   const { part, operands, error, reason, differences = [] } = finding
   return <li>
     <div class="part"><code title={part.query}>{part.label}</code> <Count finding={finding} /></div>
-    {error !== undefined && <p class="error">{error}</p>}
-    {reason !== undefined && <p class="warning">{reason}</p>}
-    {differences.length > 0 && <Differences of={differences} />}
+    {(error !== undefined || reason !== undefined) && <div class="cause">
+      {error !== undefined && <p class="error">{error}</p>}
+      {reason !== undefined && <p class="warning">{reason}</p>}
+      {differences.length > 0 && <Differences of={differences} />}
+    </div>}
     {operands.length > 0 && <ul>{operands.map((operand, i) => <Branch key={i} finding={operand} />)}</ul>}
   </li>
 }
