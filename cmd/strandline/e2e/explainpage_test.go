@@ -121,9 +121,9 @@ func checkSparseHistory(p *tab, base string) {
 	p.open(base + "/graph?g0.range_input=1h&g0.expr=retired")
 	p.await("the age of the last sample", fmt.Sprintf(`Math.abs(/ended (\d+)m ago/.exec(%s)[1] - %d) <= 1`, legendText, int(seconds/60)))
 
-	// The oldest points are from the period with one sample every two minutes.
+	// The oldest points are from the period with one sample every two minutes. The last row can precede the start of the live query.
 	p.open(base + "/graph?g0.range_input=40m&g0.tab=values&g0.step_input=60&g0.expr=" + url.QueryEscape("round(rate(jobs_total[$__rate_interval]))"))
-	p.await("a rate at every step", `(cells => cells.length > 10 && cells.every(td => td.innerText === '1'))([...document.querySelectorAll('.values tbody td')])`)
+	p.await("a rate at every step", `(cells => cells.length > 10 && cells.every(td => td.innerText === '1'))([...document.querySelectorAll('.values tbody td')].slice(0, -1))`)
 }
 
 func checkSharedColors(p *tab, base string) {
