@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -29,6 +30,7 @@ type buffer struct {
 	batch model.Batch
 	keys  []byte
 	bytes int
+	lanes map[lane][]model.BatchSeries // of the last flush, whose memory the next one reuses
 
 	historyBefore int64 // older samples were imported
 }
@@ -88,6 +90,9 @@ func (d *destination) transmit(ctx context.Context, r *relabeler, since int64, r
 
 // add copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
 func (d *destination) add(b *buffer, r *relabeler, src *model.Batch, s *model.BatchSeries, minT int64) {
+	if b.keys == nil { // growing it would copy the keys several times
+		b.keys = make([]byte, 0, bufferBytes)
+	}
 	start := len(b.keys)
 	b.keys = r.appendKey(b.keys, s.Key)
 	if len(b.keys) == start {
@@ -136,36 +141,45 @@ type lane struct {
 	number  uint64
 }
 
+// divide assigns the series to count lanes per replica.
+func (b *buffer) divide(count int, replicaLabel string) {
+	if b.lanes == nil {
+		b.lanes = map[lane][]model.BatchSeries{}
+	}
+	for key, series := range b.lanes {
+		b.lanes[key] = series[:0]
+	}
+	for _, s := range b.batch.Series {
+		key := lane{number: model.HashKey(s.Key) % uint64(count)}
+		if replicaLabel != "" {
+			key.replica = string(model.KeyValue(s.Key, replicaLabel))
+		}
+		b.lanes[key] = append(b.lanes[key], s)
+	}
+	maps.DeleteFunc(b.lanes, func(_ lane, series []model.BatchSeries) bool { return len(series) == 0 })
+}
+
 // flush sends a buffer and empties it. All samples of a series are in one lane. The senders of an HA pair have separate
 // lanes, because the HA tracker of Mimir and Cortex can accept or discard a request by its first series.
 func (d *destination) flush(ctx context.Context, b *buffer) error {
+	if len(b.batch.Series) == 0 {
+		return nil
+	}
 	defer b.reset()
 	queue := &d.Config.QueueConfig
 	concurrency := min(maxLanes, queue.MaxShards)
 	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
-	lanes := map[lane]*model.Batch{}
-	for _, s := range b.batch.Series {
-		var replica []byte
-		if d.o.ReplicaLabel != "" {
-			replica = model.KeyValue(s.Key, d.o.ReplicaLabel)
-		}
-		key := lane{string(replica), model.HashKey(s.Key) % uint64(count)}
-		part := lanes[key]
-		if part == nil {
-			part = new(b.batch)
-			part.Series = nil
-			lanes[key] = part
-		}
-		part.Series = append(part.Series, s)
-	}
+	b.divide(count, d.o.ReplicaLabel)
 	if b.hasHistory() {
 		ctx = model.WithHistory(ctx)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrency)
-	for _, part := range lanes {
+	for _, series := range b.lanes {
+		part := b.batch
+		part.Series = series
 		g.Go(func() error {
-			result, err := d.sender.Send(ctx, part)
+			result, err := d.sender.Send(ctx, &part)
 			d.count(result)
 			return err
 		})

@@ -2,6 +2,7 @@ package remotewrite
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -31,10 +32,10 @@ type request struct {
 }
 
 // split divides series into requests of at most limit samples, histograms and exemplars. It preserves their order and
-// omits summaries. A request is valid until the next one is yielded.
-func split(b *model.Batch, series []model.BatchSeries, limit int) iter.Seq[*request] {
+// omits summaries. Each request is stored in r, and is valid until the next one is yielded.
+func (r *request) split(b *model.Batch, series []model.BatchSeries, limit int) iter.Seq[*request] {
 	return func(yield func(*request) bool) {
-		r := &request{batch: b, series: make([]model.BatchSeries, 0, min(len(series), limit))}
+		*r = request{batch: b, series: slices.Grow(r.series[:0], min(len(series), limit))}
 		for _, rest := range series {
 			for rest.From < rest.To || rest.HFrom < rest.HTo || rest.EFrom < rest.ETo {
 				r.take(&rest, limit)

@@ -108,6 +108,7 @@ func (r *Result) Add(x Result) {
 type Sender struct {
 	o        Options
 	encoders sync.Pool
+	requests sync.Pool
 	lackedV2 atomic.Pointer[time.Time] // when the receiver last failed to understand 2.0
 }
 
@@ -116,6 +117,7 @@ func NewSender(o Options) *Sender {
 	o.EnsureDefaults()
 	s := &Sender{o: o}
 	s.encoders.New = func() any { return new(Encoder) }
+	s.requests.New = func() any { return new(request) }
 	return s
 }
 
@@ -152,7 +154,9 @@ func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
 }
 
 func (s *Sender) sendSeries(ctx context.Context, b *model.Batch, series []model.BatchSeries, limit int, result *Result) error {
-	for r := range split(b, series, limit) {
+	scratch := s.requests.Get().(*request)
+	defer s.requests.Put(scratch)
+	for r := range scratch.split(b, series, limit) {
 		res, p, err := s.negotiate(ctx, r)
 		if err != nil {
 			return err

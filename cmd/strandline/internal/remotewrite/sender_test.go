@@ -132,7 +132,7 @@ func TestFloatsAndHistogramsAreSeparateSeries(t *testing.T) {
 	b := testBatch()
 	series := []model.BatchSeries{{To: 3, HTo: 1, ETo: 1}}
 	var got []model.BatchSeries
-	for r := range split(b, series, 100) {
+	for r := range new(request).split(b, series, 100) {
 		got = append(got, r.series...)
 	}
 	require.Equal(t, []model.BatchSeries{{To: 3}, {From: 3, To: 3, HTo: 1, ETo: 1}}, got)
