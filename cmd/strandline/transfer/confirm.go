@@ -17,7 +17,7 @@ func (s *Sender) Confirm() error {
 	if s.Stored() == 0 {
 		return nil
 	}
-	if _, _, err := s.post(snappy.Encode(nil, nil), &request{v2: true}); errors.Is(err, errUnconfirmed) {
+	if err := s.postWithRetries(snappy.Encode(nil, nil), &request{v2: true}); errors.Is(err, errUnconfirmed) {
 		return err
 	}
 	return nil

@@ -3,7 +3,9 @@ package transfer
 import (
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
@@ -27,4 +29,23 @@ func TestUnconfirmedSamplesAreNotStored(t *testing.T) {
 		require.Zero(t, s.Stored(), name)
 		s.Close()
 	}
+}
+
+func TestTemporaryFailureIsNoConfirmation(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 2 { // the first attempt to confirm
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
+	}))
+	defer server.Close()
+	s := NewSender(t.Context(), Options{Server: server.URL, Patience: time.Minute})
+	defer s.Close()
+	b := &model.Batch{}
+	b.Add(labels.FromStrings("__name__", "m"), time.UnixMilli(1000), 1)
+	require.NoError(t, s.Send(b))
+	require.NoError(t, s.Flush())
+	require.ErrorIs(t, s.Confirm(), errUnconfirmed)
 }
