@@ -502,6 +502,21 @@ func TestBackfillAdaptsToLimitsAndRetries(t *testing.T) {
 	})
 }
 
+func TestBackfillWaitsForSlowFlushOfHistory(t *testing.T) {
+	complete := completeBackfill(t)
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		flushed := time.Now().Add(5 * time.Minute)
+		h.onWrite = func(*model.Batch) ([]model.Rejection, error) {
+			if time.Now().Before(flushed) {
+				return nil, model.ErrHistoryFull
+			}
+			return nil, nil
+		}
+		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+		require.Equal(h.t, complete, h.recorded(req.Start, req.End))
+	})
+}
+
 func TestBackfillWaitsForClientsAndNotForRules(t *testing.T) {
 	b := budget.New(budget.Options{Slots: 1})
 	withHistory(t, &query.Options{Budget: b}, func(h *history, req BackfillRequest) {

@@ -18,6 +18,8 @@ import (
 const (
 	// maxBatchRetries is the number of consecutive temporary errors, one second apart, that a backfill tolerates.
 	maxBatchRetries = 60
+	// maxFlushRetries is the same for model.ErrHistoryFull. The flush that ends it can wait for a compaction.
+	maxFlushRetries = 3600
 	maxWarnings     = 16
 )
 
@@ -79,7 +81,7 @@ func (j *job) run(ctx context.Context) {
 }
 
 func (j *job) execute(ctx context.Context) error {
-	for retries := 0; ; {
+	for retries, flushRetries := 0, 0; ; {
 		g, steps := j.plan.nextBatch()
 		if g == nil {
 			return nil
@@ -88,7 +90,10 @@ func (j *job) execute(ctx context.Context) error {
 		switch {
 		case err == nil:
 			retries = 0
+			flushRetries = 0
 			continue
+		case errors.Is(err, model.ErrHistoryFull) && flushRetries < maxFlushRetries && clock.Sleep(ctx, j.host.Clock, time.Second):
+			flushRetries++
 		case query.KindOf(err) == query.Unavailable && retries < maxBatchRetries && clock.Sleep(ctx, j.host.Clock, time.Second):
 			retries++
 		case !exceedsLimit(err) || steps == 1:
