@@ -156,6 +156,19 @@ func TestImportDoesNotMergeTwoServers(t *testing.T) {
 	require.Equal(t, map[string]int{`up{instance="localhost:9100"}`: 10}, destination.samplesBySeries())
 }
 
+func TestImportDoesNotMergeServersThatScrapeOnlyThemselves(t *testing.T) {
+	eu, us, destination := startForImport(t, "--external-labels=site=eu"), startForImport(t, "--external-labels=site=us"), startForImport(t)
+	lines := func(first time.Time) string {
+		return scrapeLine(`"__name__":"up","job":"strandline"`, first, 10) + scrapeLine(`"__name__":"orders"`, first, 10)
+	}
+	eu.postLines(lines(twoHoursAgo()))
+	us.postLines(lines(twoHoursAgo().Add(7 * time.Second)))
+	mustImport(t, "--from", eu.url, "--server", destination.url)
+	out, ok := importOutput("--from", us.url, "--server", destination.url)
+	require.False(t, ok, out)
+	require.Contains(t, out, `cannot decide whether to import the external label site="us"`)
+}
+
 func TestOnlyAdminsImportBeyondSeriesLimits(t *testing.T) {
 	p, tokens := startWithTokens(t, "series-limits: [{selector: '{team=\"a\"}', series: 5}]\n")
 	writer, admin := tokens["writer"], tokens["admin"]

@@ -18,6 +18,9 @@ import (
 // exampleCandidates is the number of series from which RecentSeries chooses.
 const exampleCandidates = 1000
 
+// selfScrapeJob is the job of a Strandline server's own metrics.
+const selfScrapeJob = "strandline"
+
 // ExternalLabels returns the labels that the server adds to the series that lack them. The result must not be modified.
 func (s *Server) ExternalLabels() map[string]string { return s.external }
 
@@ -25,14 +28,20 @@ func (s *Server) ExternalLabels() map[string]string { return s.external }
 func (s *Server) IsStrandline() bool { return s.strandline }
 
 // RecentSeries returns up to n of the newest selected series as the server stores them, without external labels.
-// It prefers the metric up, which identifies the scrape targets.
+// It prefers the metric up, which identifies the scrape targets. It returns the own metrics of a Strandline server only
+// if there are no others, because they can have the same labels on every server.
 func (s *Server) RecentSeries(ctx context.Context, n int) ([]labels.Labels, error) {
 	if len(s.windows) == 0 {
 		return nil, nil
 	}
 	up := append(slices.Clone(s.o.Match), labels.MustNewMatcher(labels.MatchEqual, nameLabel, "up"))
+	preferred := [][]*labels.Matcher{up, s.o.Match}
+	if s.strandline {
+		notOwn := []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, "job", selfScrapeJob)}
+		preferred = [][]*labels.Matcher{slices.Concat(up, notOwn), slices.Concat(s.o.Match, notOwn), up, s.o.Match}
+	}
 	var all []labels.Labels
-	for _, match := range [][]*labels.Matcher{up, s.o.Match} {
+	for _, match := range preferred {
 		err := s.eachSeries(ctx, match, s.recent(), exampleCandidates, func(ls labels.Labels) {
 			if len(all) < exampleCandidates { // Older servers ignore the limit.
 				all = append(all, ls)
