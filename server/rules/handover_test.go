@@ -317,7 +317,6 @@ func TestAlertThatEndsDuringFailureOfOwnerIsMarkedStale(t *testing.T) {
 	})
 }
 
-// The sent alerts of a group do not fit in one record.
 func TestAlertOfGroupWithTheSameSlotsIsNotMarkedStale(t *testing.T) {
 	slotOf := func(name string) int64 { return Slot("f.yml", name, 10*time.Second, time.Unix(100, 0)).UnixMilli() }
 	twin := "h"
@@ -343,6 +342,7 @@ func TestAlertOfGroupWithTheSameSlotsIsNotMarkedStale(t *testing.T) {
 	})
 }
 
+// The sent alerts of a group do not fit in one record.
 func TestAlertStormDoesNotDisplaceOtherAlerts(t *testing.T) {
 	inCluster(t, fmt.Sprintf(`groups:
 - name: g
