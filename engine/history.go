@@ -30,7 +30,9 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 		addResult(&res, &more, func(series int) int { return active[series] })
 	}
 	if model.IsLimitedHistory(ctx) {
-		old = db.admitHistory(b, old, &res)
+		if old, err = db.admitHistory(b, old, &res); err != nil {
+			return res, err
+		}
 	}
 	if len(old) == 0 {
 		return res, nil
@@ -48,12 +50,15 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 }
 
 // admitHistory returns the positions of the historical series that the series limits allow, and adds the others to res.
-func (db *DB) admitHistory(b *model.Batch, positions []int, res *model.AppendResult) (admitted []int) {
+func (db *DB) admitHistory(b *model.Batch, positions []int, res *model.AppendResult) (admitted []int, _ error) {
 	keys := make([][]byte, len(positions))
 	for i, position := range positions {
 		keys[i] = b.Series[position].Key
 	}
-	rejected := db.limiter.AdmitHistory(keys, db.opts.Clock.Now(), db.opts.IdleAfter)
+	rejected, err := db.limiter.AdmitHistory(keys, db.opts.Clock.Now(), db.opts.IdleAfter)
+	if err != nil {
+		return nil, err
+	}
 	for i, position := range positions {
 		if err := rejected[i]; err != nil {
 			res.Rejected = append(res.Rejected, model.Rejection{Series: position, Err: err})
@@ -61,7 +66,7 @@ func (db *DB) admitHistory(b *model.Batch, positions []int, res *model.AppendRes
 			admitted = append(admitted, position)
 		}
 	}
-	return admitted
+	return admitted, nil
 }
 
 // divideSeries returns the positions of the series for which isActive is true, and those of the others. All entries
@@ -136,16 +141,15 @@ func (db *DB) limitHistory(i int, op []byte, otherFull func() bool) []byte {
 
 // historyEvictions returns the operations that evict the historical series from the shards that this node leads, if
 // their memory is full or the imports have paused. Until then, an import can refer to its series by number.
+// Live writes to a historical series also cause the eviction, because the limits count it only once it is created again.
 func (db *DB) historyEvictions() (ops []Op) {
 	db.limiter.ExpireHistory(db.opts.Clock.Now())
 	if written := db.historyWritten.Load(); written != nil && db.opts.Clock.Now().Sub(*written).Abs() >= importPause {
 		db.historyWritten.CompareAndSwap(written, nil)
 	}
-	if db.historyWritten.Load() != nil && !db.limiter.HistoryFull() {
-		return nil
-	}
+	due := db.historyWritten.Load() == nil || db.limiter.HistoryFull()
 	for i, s := range db.shards() {
-		if s.History().Series > 0 && db.committer.Leads(i) && db.writable() == nil {
+		if h := s.History(); h.Series > 0 && (due || h.InUse) && db.committer.Leads(i) && db.writable() == nil {
 			ops = appendDrop(ops, i, s.HistoricalSeries())
 		}
 	}

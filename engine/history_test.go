@@ -91,6 +91,23 @@ func TestLimitedHistoryHasItsOwnLimits(t *testing.T) {
 	}
 }
 
+func TestCurrentSamplesOfHistoricalSeriesMustPassLimits(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1, SeriesLimits: SeriesLimits{PerValue: ValueLimit{Label: "job", Series: 30, Setting: "tenant-limits"}}})
+	f.stores(pods("m", 0, 20, start), 20, "")
+	require.NoError(t, f.importHistory(pods("m", 100, 130, start.Add(-importedAge))))
+	f.stores(pods("m", 100, 130, start), 10, "tenant-limits")
+
+	require.NoError(t, f.sweep(t.Context()))
+	require.Zero(t, f.historicalSeries(), "historical series after they have received current samples")
+	f.stores(pods("m", 100, 130, start.Add(time.Second)), 10, "tenant-limits")
+	require.Equal(t, 30, f.Stats().Series, "active series")
+
+	require.NoError(t, f.importHistory(pods("m", 200, 230, start.Add(-importedAge))))
+	f.stores(pods("m", 200, 230, start), 0, "tenant-limits")
+	require.NoError(t, f.sweep(t.Context()))
+	require.Equal(t, 30, f.historicalSeries(), "historical series whose current samples were rejected")
+}
+
 func TestLimitsApplyDuringAnImport(t *testing.T) {
 	f := newFixture(t, Options{Shards: 1, MaxSeries: 30})
 	f.stores(pods("m", 0, 30, start), 30, "")

@@ -167,7 +167,8 @@ func (h *head) lookupLocked(hash uint64, key []byte) *series {
 func (s *Shard) Knows(it Item) bool {
 	s.head.mu.RLock()
 	defer s.head.mu.RUnlock()
-	return s.head.lookupLocked(it.Hash, it.Key) != nil
+	x := s.head.lookupLocked(it.Hash, it.Key)
+	return x != nil && !x.historical
 }
 
 // SkipNumbers makes no the minimum number of new series. A replay that misses entries requires it: those
@@ -241,6 +242,7 @@ func (h *head) removeLocked(numbers []uint32) {
 		if s.historical {
 			h.mu.history.Series--
 			h.mu.history.Ended++
+			h.mu.history.InUse = false
 		} else {
 			h.uncountLocked(s, key)
 		}
@@ -408,6 +410,8 @@ func (h *head) applyWriteLocked(r *reader) Result {
 		if s == nil {
 			why.Series = i
 			res.Refused = append(res.Refused, why)
+		} else if limit != HistoryLimit && s.historical {
+			h.mu.history.InUse = true
 		}
 		if old := h.applySeriesLocked(r, s, &t, cut); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})

@@ -17,6 +17,8 @@ type HistoryUsage struct {
 	Series int   // that log entries can refer to
 	Ended  int   // evicted, but in memory until the next flush
 	Bytes  int64 // a high estimate for both kinds, without their samples
+	// InUse reports that a write other than an import has used a historical series since the last eviction of one.
+	InUse bool
 }
 
 // NumberRange is a range of series numbers that includes both ends.
@@ -60,13 +62,24 @@ func (h *head) publishHistoryLocked() {
 	}
 }
 
-// markHistoricalLocked makes an active series historical. It stays so until it is evicted, even if it receives current
-// samples. The next write after that creates it again, subject to the series limits.
+// markHistoricalLocked makes an active series historical. It stays so until it is evicted, which current samples
+// hasten (see HistoryUsage.InUse). The next write after that creates it again as an active series.
 func (h *head) markHistoricalLocked(s *series, key []byte) {
 	s.historical = true
 	h.uncountLocked(s, key)
 	h.mu.history.Series++
 	h.mu.history.Bytes += historicalSeriesBytes + int64(len(key))
+}
+
+// unnumberHistorical makes the items of historical series new ones, to which the series limits apply.
+func (h *head) unnumberHistorical(items []Item) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for i := range items {
+		if s := h.mu.byNo.get(items[i].no); s != nil && s.historical {
+			items[i].no = 0
+		}
+	}
 }
 
 // uncountLocked removes a series from the counts per label and per selector.

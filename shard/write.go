@@ -79,6 +79,9 @@ func (o *Op) Bytes(l *Limits) []byte { return o.w.finish(l.MaxSeries) }
 // the caller to canonicalise. The result is valid until the next Reset.
 func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown []Item) {
 	s.head.number(items)
+	if l.MaxSeries != HistoryLimit && s.History().Series > 0 {
+		s.head.unnumberHistorical(items)
+	}
 	return o.Add(b, items, l)
 }
 
