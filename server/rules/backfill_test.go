@@ -41,6 +41,8 @@ type history struct {
 	liveQuery atomic.Pointer[QueryFunc]
 	// historyWrites counts the writes whose series do not use the capacity of live ones.
 	historyWrites atomic.Int64
+	limitedWrites atomic.Int64   // those of them to which the series limits apply
+	caller        *auth.Identity // of requests, if set
 }
 
 func newHistory(t *testing.T, file string, o *query.Options) *history {
@@ -75,8 +77,11 @@ func (h *history) parse(file string) []GroupSpec {
 }
 
 func (h *history) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
-	if model.IsLimitedHistory(ctx) {
+	if model.IsHistory(ctx) {
 		h.historyWrites.Add(1)
+	}
+	if model.IsLimitedHistory(ctx) {
+		h.limitedWrites.Add(1)
 	}
 	if h.onWrite != nil {
 		if rejected, err := h.onWrite(b); rejected != nil || err != nil {
@@ -132,6 +137,9 @@ func (h *history) call(s *scope.Scope, method, path string, body any, status int
 	rc.Request.SetBody(text)
 	if s != nil {
 		rc.SetUserValue(scope.Key{}, s)
+	}
+	if h.caller != nil {
+		rc.SetUserValue(auth.IdentityKey{}, *h.caller)
 	}
 	require.True(h.t, h.Handle(&rc))
 	require.Equal(h.t, status, rc.Response.StatusCode(), "%s", rc.Response.Body())
@@ -500,6 +508,17 @@ func TestBackfillAdaptsToLimitsAndRetries(t *testing.T) {
 		require.EqualValues(h.t, writes, h.historyWrites.Load(), "writes that are marked as history")
 		require.Equal(h.t, complete, h.recorded(req.Start, req.End))
 	})
+}
+
+func TestBackfillOfAnAdminIsExemptFromSeriesLimits(t *testing.T) {
+	for role, limited := range map[auth.Role]bool{auth.Admin: false, auth.Write: true} {
+		withHistory(t, nil, func(h *history, req BackfillRequest) {
+			h.caller = &auth.Identity{Role: role}
+			require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+			require.Positive(h.t, h.historyWrites.Load(), "writes that are marked as history")
+			require.Equal(h.t, limited, h.limitedWrites.Load() > 0, "whether the series limits apply to the role %v", role)
+		})
+	}
 }
 
 func TestBackfillWaitsForSlowFlushOfHistory(t *testing.T) {

@@ -319,8 +319,7 @@ func (b *batch) flush(ctx context.Context) error {
 		return nil
 	}
 	b.rule.filled = true
-	// Series that have ended must not use the capacity of live ones.
-	res, err := quota.Append(model.WithLimitedHistory(ctx), b.host.Appender, out)
+	res, err := quota.Append(ctx, b.host.Appender, out)
 	if err != nil {
 		return err
 	}

@@ -120,9 +120,18 @@ func (s *Service) Start(rc *fasthttp.RequestCtx) (*Status, error) {
 	if allowance.Workers == 0 {
 		allowance.Workers = max(1, runtime.GOMAXPROCS(0)/2)
 	}
-	ctx := allowance.Context(quota.Context(s.ctx, rc))
+	ctx := historyContext(allowance.Context(quota.Context(s.ctx, rc)), rc)
 	s.done.Go(func() { j.run(ctx) })
 	return &status, nil
+}
+
+// historyContext marks the results of a backfill as history, so that series that have ended do not use the capacity of
+// live ones. As in an import, only an admin without a scope is exempt from the series limits.
+func historyContext(ctx, request context.Context) context.Context {
+	if auth.Of(request).Role == auth.Admin && auth.ScopeOf(request) == nil {
+		return model.WithHistory(ctx)
+	}
+	return model.WithLimitedHistory(ctx)
 }
 
 func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
