@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -130,10 +132,17 @@ func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
 // openDestination sets f.destination if it can be read. Otherwise, it fails or records a warning.
 func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) error {
 	d, err := importplan.OpenDestination(ctx, f.reader().send)
+	var written, read *scope.Scope
+	if err == nil {
+		written, err = scopeOf(ctx, &f.apiClient)
+	}
+	if err == nil {
+		read, err = scopeOf(ctx, f.reader())
+	}
 	if err == nil {
 		d.Rules, _ = f.relabelRules(ctx) // Without them, the series that they change are not found.
 		f.destination = d
-		return f.applyScope(ctx)
+		return f.applyScope(written, read)
 	}
 	checksByDefault := kind == sourceDatabase && f.overlap == "" && !f.dryRun
 	if f.readToken != "" || f.overlap == choiceSkip && !f.dryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
@@ -148,8 +157,7 @@ func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) erro
 }
 
 // applyScope makes the lookups in the destination use the labels that the scope of the writer adds.
-func (f *importFlags) applyScope(ctx context.Context) error {
-	written, read := scopeOf(ctx, &f.apiClient), scopeOf(ctx, f.reader())
+func (f *importFlags) applyScope(written, read *scope.Scope) error {
 	if f.readToken != "" && !read.Contains(written) {
 		return fmt.Errorf("--read-token-file: its scope %s does not include all series that the import can write; use a token with the same scope", read)
 	}
@@ -157,14 +165,33 @@ func (f *importFlags) applyScope(ctx context.Context) error {
 	return nil
 }
 
-// scopeOf returns the scope of a client's credentials, or nil if they have none or the server does not report it.
-func scopeOf(ctx context.Context, c *apiClient) *scope.Scope {
-	var session struct{ Scope string }
-	if c.get(ctx, "/api/v1/session", nil, &session) != nil {
-		return nil
+// scopeOf returns the scope of a client's credentials, or nil if they have none or the server lacks the route.
+func scopeOf(ctx context.Context, c *apiClient) (_ *scope.Scope, err error) {
+	const path = "/api/v1/session"
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("failed to read the scope of the credentials from %s: %w", path, err)
+		}
+	}()
+	res, err := c.send(ctx, http.MethodGet, path, "", nil)
+	if err != nil {
+		return nil, err
 	}
-	s, _ := scope.FromString(session.Scope) // It is nil after an error.
-	return s
+	defer res.Body.Close()
+	switch res.StatusCode {
+	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented,
+		http.StatusBadRequest: // VictoriaMetrics returns it for an unknown path.
+		return nil, nil
+	}
+	a, err := decodeResponse(res)
+	if err != nil {
+		return nil, err
+	}
+	var session struct{ Scope string }
+	if err := json.Unmarshal(a.Data, &session); err != nil {
+		return nil, err
+	}
+	return scope.FromString(session.Scope)
 }
 
 // describe adds a line to the plan, which is printed before the first part is read.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"strings"
 	"testing"
@@ -130,6 +132,30 @@ func TestImportChecksOverlapsWithReadToken(t *testing.T) {
 		"--token-file", tokens["writer"], "--read-token-file", tokens["team-reader"])
 	require.False(t, ok, out)
 	require.Contains(t, out, "does not include all series")
+}
+
+func TestImportReportsUnknownScope(t *testing.T) {
+	source, destination := startForImport(t), startForImport(t)
+	line := scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3)
+	source.postLines(line)
+	target, err := url.Parse(destination.url)
+	require.NoError(t, err)
+	withSessionStatus := func(status int) string {
+		mux := http.NewServeMux()
+		mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
+		mux.HandleFunc("/api/v1/session", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+		proxy := httptest.NewServer(mux)
+		t.Cleanup(proxy.Close)
+		return proxy.URL
+	}
+	failing := withSessionStatus(http.StatusServiceUnavailable)
+	out, ok := importOutput("--from", source.url, "--server", failing)
+	require.False(t, ok, "the import succeeded without the scope: %s", out)
+	require.Regexp(t, "cannot check the destination for overlapping samples: failed to read the scope.*503", out)
+	require.Empty(t, destination.samplesBySeries(), "series after the failed import")
+
+	require.Contains(t, mustImport(t, tempFile(t, "export.jsonl", line), "--server", failing), "not checked: failed to read the scope")
+	require.NotContains(t, mustImport(t, "--from", source.url, "--server", withSessionStatus(http.StatusNotFound)), "not checked")
 }
 
 func TestImportFindsExternalLabelsWithScopedToken(t *testing.T) {
