@@ -21,7 +21,8 @@
 //
 // A marker is always later than the last sample of its series, so it replaces none. One millisecond before a sample is
 // also not a timestamp that the same sender is about to write through another node. Searches keep no state, so any
-// number of nodes can run them, and a series that a lagging node continues is marked again.
+// number of nodes can run them, and a dropped series that a lagging node continues is marked again. After an undo, a
+// series that continues after its marker counts as one that never had the label.
 //
 // A Service is safe for concurrent use. Close waits for its goroutines.
 package waste

@@ -75,9 +75,7 @@ func (t *transition) request(m *labels.Matcher) *model.SelectRequest {
 
 // candidate is a series that a change may have ended, and whose last sample is not a stale marker.
 type candidate struct {
-	last int64 // timestamp of the last sample
-	// previous is the timestamp of the sample before it, or last-1 if there is none or it is a stale marker.
-	previous int64
+	first, last int64 // timestamps of the samples in the range, without stale markers
 	// dropped means that a drop applies to the series, so it has certainly ended.
 	dropped bool
 	end     int64 // timestamp of the stale marker, or noEnd
@@ -85,15 +83,17 @@ type candidate struct {
 
 // follow considers the samples of a successor for the end of c.
 func (c *candidate) follow(successor []point) {
+	overlaps := false // the successor has received a sample while c was being written, and has not ended since
 	for _, p := range successor {
 		switch {
-		case p.t <= c.previous, p.stale && !c.dropped:
+		case p.t <= c.last:
+			overlaps = p.t >= c.first && !p.stale
+		case overlaps && !c.dropped:
+			return // Both are being written, so c may be a series that never had the label.
+		case c.dropped || !p.stale:
 			// A dropped series ends at a marker too, because the marker of its sender is stored in the successor.
-		case p.t > c.last:
 			c.end = min(c.end, max(p.t-1, c.last+1))
 			return
-		case !c.dropped:
-			return // Both are being written, so c may be a series that never had the label.
 		}
 	}
 }
@@ -143,10 +143,8 @@ func (s *search) findCandidates(ctx context.Context) error {
 		if err != nil || n == 0 || points[n-1].stale {
 			return err
 		}
-		c := &candidate{last: points[n-1].t, previous: points[n-1].t - 1, dropped: dropped, end: noEnd}
-		if n > 1 && !points[n-2].stale {
-			c.previous = points[n-2].t
-		}
+		first := slices.IndexFunc(points, func(p point) bool { return !p.stale })
+		c := &candidate{first: points[first].t, last: points[n-1].t, dropped: dropped, end: noEnd}
 		s.bySeries[ls.Hash()] = c
 		if output.IsEmpty() {
 			c.end = max(c.last+1, s.droppedAt(ls.Get(commonmodel.MetricNameLabel)))
