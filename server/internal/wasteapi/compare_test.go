@@ -59,6 +59,8 @@ func TestCompareWithDrop(t *testing.T) {
 		{DropTarget{Label: "fstype"}, `avail / size < 0.1`, outcomeLabels, ""},
 		{DropTarget{Label: "fstype"}, `avail / on (fstype) size`, outcomeFails, ""},
 		{DropTarget{Label: "id"}, `sum(orders)`, outcomeValues, ""},
+		{DropTarget{Metric: "size"}, `avail > 9 * scalar(max(size))`, outcomeValues, `avail - 9 * scalar(max(size))`},
+		{DropTarget{Metric: "size"}, `scalar(max(size)) < avail`, outcomeValues, `scalar(max(size)) - avail`},
 		{DropTarget{Metric: "size"}, `absent(size)`, outcomeSeries, ""},
 	} {
 		got := compare(nil, c.drop, c.expr)

@@ -46,6 +46,8 @@ func withoutThresholds(expr parser.Expr) parser.Expr {
 		e.RHS = withoutThresholds(e.RHS)
 		switch {
 		case !e.Op.IsComparisonOperator() || e.ReturnBool:
+		case isComputedScalar(e.LHS) || isComputedScalar(e.RHS):
+			e.Op = parser.SUB // A drop can change the threshold too, so the result must depend on it.
 		case e.RHS.Type() == parser.ValueTypeScalar:
 			return e.LHS
 		case e.LHS.Type() == parser.ValueTypeScalar:
@@ -55,4 +57,9 @@ func withoutThresholds(expr parser.Expr) parser.Expr {
 		}
 	}
 	return expr
+}
+
+// isComputedScalar reports whether an expression is a scalar that depends on stored series.
+func isComputedScalar(expr parser.Expr) bool {
+	return expr.Type() == parser.ValueTypeScalar && len(parser.ExtractSelectors(expr)) > 0
 }
