@@ -17,8 +17,11 @@ const (
 	markInterval = time.Second
 	// standbyInterval is the same on the other nodes, which search too in case that node has failed.
 	standbyInterval = 30 * time.Second
-	// markPauseFactor is the minimum pause after a search, as a multiple of its duration.
+	// markPauseFactor is the pause after a search, as a multiple of its duration, up to maxMarkPause.
 	markPauseFactor = 4
+	// maxMarkPause takes priority over markPauseFactor, so slow searches run for more than 20% of the time. A change is
+	// searched for only one lookback period, and a longer pause could skip that period and leave its series unmarked.
+	maxMarkPause = time.Minute
 	// markTimeout limits the search of one batch of metrics.
 	markTimeout = time.Minute
 	// markMetrics is the number of metrics that are searched together.
@@ -46,7 +49,7 @@ func (s *Service) MarkStaleSeries(ctx context.Context) {
 		start := time.Now()
 		err := s.markEnded(ctx, changes)
 		searched = time.Now()
-		pause = min(max(markInterval, markPauseFactor*searched.Sub(start)), time.Minute)
+		pause = min(max(markInterval, markPauseFactor*searched.Sub(start)), maxMarkPause)
 		if err != nil && ctx.Err() == nil && time.Since(logged) > time.Minute {
 			logged = time.Now()
 			s.o.Logger.Warn("failed to write stale markers after a drop or its undo; until a retry succeeds, queries can count series twice "+
