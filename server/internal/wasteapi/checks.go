@@ -3,6 +3,7 @@ package wasteapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,8 +15,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// maxCheckTime is the time after which the preview of a drop starts no further comparison.
+// maxCheckTime is the time after which the preview of a drop cancels its comparisons.
 const maxCheckTime = 15 * time.Second
+
+var errTimeLimit = errors.New("the preview reached its time limit")
 
 // dropCheck is the effect of a drop on one query of a dashboard, rule or alert subscription.
 type dropCheck struct {
@@ -31,12 +34,28 @@ func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Dro
 	if err != nil {
 		return nil, err
 	}
-	start := h.o.Clock.Now()
-	c, err := newComparer(h.o.Reader, h.o.Query.Options(), existing, d.DropTarget, start)
+	c, err := newComparer(h.o.Reader, h.o.Query.Options(), existing, d.DropTarget, h.o.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
 	maxTime := min(maxCheckTime, h.o.Query.Options().Timeout/2)
+	if err := c.compareAll(ctx, checks, maxTime); err != nil {
+		return nil, err
+	}
+	indirect, err := h.indirectChecks(ctx, checks)
+	if err != nil {
+		return nil, err
+	}
+	checks = append(checks, indirect...)
+	order := []string{outcomeFails, outcomeEmpty, outcomeSeries, outcomeValues, outcomeLabels, outcomeIndirect, outcomeUnchecked, outcomeUnchanged}
+	slices.SortStableFunc(checks, func(a, b dropCheck) int { return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome) })
+	return checks, nil
+}
+
+// compareAll sets the missing outcomes of checks. Comparisons that have not finished after maxTime are unchecked.
+func (c *comparer) compareAll(ctx context.Context, checks []dropCheck, maxTime time.Duration) error {
+	limited, cancel := context.WithTimeoutCause(ctx, maxTime, errTimeLimit)
+	defer cancel()
 	compared := map[[2]string]comparison{} // by scope and query
 	for i := range checks {
 		check := &checks[i]
@@ -47,27 +66,20 @@ func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Dro
 		key := [2]string{check.Evaluation.Scope.String(), expr}
 		if known, ok := compared[key]; ok {
 			check.comparison = known
-		} else if h.o.Clock.Now().Sub(start) > maxTime {
-			check.comparison = unchecked("the preview reached its time limit")
+		} else if limited.Err() != nil {
+			check.comparison = unchecked(errTimeLimit.Error())
 		} else {
-			check.comparison = c.compare(scope.With(ctx, check.Evaluation.Scope), expr)
+			check.comparison = c.compare(scope.With(limited, check.Evaluation.Scope), expr)
 			compared[key] = check.comparison
 		}
 		if err := context.Cause(ctx); err != nil {
-			return nil, err
+			return err
 		}
 		if budget.Of(ctx).NeedsRestart() { // The server repeats the request once there is memory.
-			return nil, fmt.Errorf("%w: other reads need the memory", model.ErrOverloaded)
+			return fmt.Errorf("%w: other reads need the memory", model.ErrOverloaded)
 		}
 	}
-	indirect, err := h.indirectChecks(ctx, checks)
-	if err != nil {
-		return nil, err
-	}
-	checks = append(checks, indirect...)
-	order := []string{outcomeFails, outcomeEmpty, outcomeSeries, outcomeValues, outcomeLabels, outcomeIndirect, outcomeUnchecked, outcomeUnchanged}
-	slices.SortStableFunc(checks, func(a, b dropCheck) int { return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome) })
-	return checks, nil
+	return nil
 }
 
 // listChecks returns the queries that read any of the metrics, with an outcome for those that cannot be evaluated.

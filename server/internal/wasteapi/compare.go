@@ -1,6 +1,7 @@
 package wasteapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -131,7 +132,7 @@ func (c *comparer) compareOnce(ctx context.Context, expr string) comparison {
 	for range probeAttempts {
 		after, err := c.evaluate(ctx, c.after, expr)
 		if err != nil {
-			if query.KindOf(err) != query.Execution || errors.Is(err, model.ErrLimit) || budget.Exhausted(err) {
+			if ctx.Err() != nil || query.KindOf(err) != query.Execution || errors.Is(err, model.ErrLimit) || budget.Exhausted(err) {
 				return unchecked(err.Error())
 			}
 			return comparison{Outcome: outcomeFails, Reason: err.Error(), SeriesBefore: len(before)}
@@ -159,7 +160,7 @@ type resultValues map[string]float64
 func (c *comparer) evaluate(ctx context.Context, e *query.Engine, expr string) (resultValues, error) {
 	res, err := e.Instant(ctx, expr, c.time, query.QueryOptions{Timeout: probeTimeout})
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer res.Close()
 	switch v := res.Value.(type) {

@@ -1,6 +1,7 @@
 package wasteapi
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func TestCompareWithDrop(t *testing.T) {
@@ -45,7 +47,9 @@ func TestCompareWithDrop(t *testing.T) {
 		expr, outcome, compared string
 	}{
 		{fstype, `avail / size < 0.001`, outcomeEmpty, `avail / size`},
-		{fstype, `avail > size`, outcomeEmpty, `avail > bool size`},
+		{fstype, `avail > size`, outcomeEmpty, `avail - size`},
+		{DropTarget{Label: "id"}, `sum(orders) > sum(size)`, outcomeValues, `sum(orders) - sum(size)`},
+		{fstype, `avail > on (host) size + size`, outcomeUnchanged, `avail - on (host) (size + size)`},
 		{fstype, `avail > 99 and size > 999`, outcomeEmpty, `avail and size`},
 		{fstype, `avail / size > 9 unless on (host) size`, outcomeEmpty, `avail / size`},
 		{fstype, `avail{fstype="xfs"}`, outcomeEmpty, ""},
@@ -59,7 +63,7 @@ func TestCompareWithDrop(t *testing.T) {
 		{DropTarget{Label: "fstype"}, `avail / size < 0.1`, outcomeLabels, ""},
 		{DropTarget{Label: "fstype"}, `avail / on (fstype) size`, outcomeFails, ""},
 		{DropTarget{Label: "id"}, `sum(orders)`, outcomeValues, ""},
-		{DropTarget{Metric: "size"}, `avail > 9 * scalar(max(size))`, outcomeValues, `avail - 9 * scalar(max(size))`},
+		{DropTarget{Metric: "size"}, `avail > 9 * scalar(max(size))`, outcomeValues, `avail - (9 * scalar(max(size)))`},
 		{DropTarget{Metric: "size"}, `scalar(max(size)) < avail`, outcomeValues, `scalar(max(size)) - avail`},
 		{DropTarget{Metric: "size"}, `absent(size)`, outcomeSeries, ""},
 	} {
@@ -68,4 +72,61 @@ func TestCompareWithDrop(t *testing.T) {
 		require.Equal(t, c.compared, got.Compared, "the compared variant of %s", c.expr)
 	}
 	require.Zero(t, store.Open(), "open selections")
+}
+
+// stalledReader blocks every selection until it is canceled.
+type stalledReader struct{ model.Reader }
+
+func (stalledReader) SelectAll(ctx context.Context, _ []*model.SelectRequest) ([]*model.Selection, error) {
+	<-ctx.Done()
+	return nil, context.Cause(ctx)
+}
+
+func TestTimeLimitCancelsComparison(t *testing.T) {
+	store := querytest.New()
+	for _, stalled := range []string{"without the drop", "with the drop"} {
+		c, err := newComparer(store, query.Options{}, nil, DropTarget{Label: "id"}, time.Unix(1000, 0))
+		require.NoError(t, err)
+		engine, err := query.New(newDropReader(stalledReader{store}, nil), &query.Options{})
+		require.NoError(t, err)
+		c.after = engine
+		if stalled == "without the drop" {
+			c.before = engine
+		}
+		checks := []dropCheck{{Query: "running"}, {Query: "waiting"}}
+		require.NoError(t, c.compareAll(t.Context(), checks, 50*time.Millisecond), "a preview that stalls %s", stalled)
+		for _, check := range checks {
+			require.Equal(t, unchecked(errTimeLimit.Error()), check.comparison, "the %s query of a preview that stalls %s", check.Query, stalled)
+		}
+	}
+}
+
+// funcSeries is a series whose samples come from a function.
+type funcSeries struct {
+	model.Series
+	read func(*model.Columns)
+}
+
+func (s funcSeries) Read(dst *model.Columns) error {
+	s.read(dst)
+	return nil
+}
+
+func TestMergeReservesMemory(t *testing.T) {
+	const samples = 1000
+	_, read := budget.New(budget.Options{Bytes: 64 << 20}).Hold(t.Context(), budget.Request{})
+	defer read.Close()
+	available := read.Remaining()
+	var reserved int64
+	first := funcSeries{read: func(c *model.Columns) {
+		for i := range int64(samples) {
+			c.T = append(c.T, i)
+			c.V = append(c.V, 1)
+		}
+	}}
+	second := funcSeries{read: func(*model.Columns) { reserved = available - read.Remaining() }}
+	merged := &droppedSeries{inputs: []model.Series{first, second}, read: read}
+	require.NoError(t, merged.Read(&model.Columns{}))
+	require.EqualValues(t, samples*mergedSampleBytes, reserved, "reserved bytes during the merge")
+	require.Equal(t, available, read.Remaining(), "available bytes after the merge")
 }

@@ -124,11 +124,16 @@ func (s *droppedSeries) Read(dst *model.Columns) error {
 	if len(s.inputs) == 1 {
 		return s.inputs[0].Read(dst)
 	}
+	memory := budget.Meter{Read: s.read}
+	defer memory.ReleaseTo(0)
 	samples := map[int64]mergedSample{}
 	hasStarts := false
 	for _, input := range s.inputs {
 		c := model.Columns{Context: dst.Context, Fill: dst.Fill}
 		if err := input.Read(&c); err != nil {
+			return err
+		}
+		if err := memory.GrowTo((len(samples) + len(c.T) + len(c.Hist)) * mergedSampleBytes); err != nil {
 			return err
 		}
 		for i, t := range c.T {
@@ -144,9 +149,6 @@ func (s *droppedSeries) Read(dst *model.Columns) error {
 		}
 		for _, h := range c.Hist {
 			samples[h.T] = mergedSample{HistogramSample: h}
-		}
-		if err := s.read.Check(int64(len(samples)) * mergedSampleBytes); err != nil {
-			return err
 		}
 	}
 	for _, t := range slices.Sorted(maps.Keys(samples)) {

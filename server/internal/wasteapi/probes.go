@@ -46,20 +46,28 @@ func withoutThresholds(expr parser.Expr) parser.Expr {
 		e.RHS = withoutThresholds(e.RHS)
 		switch {
 		case !e.Op.IsComparisonOperator() || e.ReturnBool:
-		case isComputedScalar(e.LHS) || isComputedScalar(e.RHS):
-			e.Op = parser.SUB // A drop can change the threshold too, so the result must depend on it.
-		case e.RHS.Type() == parser.ValueTypeScalar:
+		case isConstant(e.RHS):
 			return e.LHS
-		case e.LHS.Type() == parser.ValueTypeScalar:
+		case isConstant(e.LHS):
 			return e.RHS
-		default:
-			e.ReturnBool = true // It still shows which series have a match.
+		default: // A drop can change either side. The difference depends on both, and on which series have a match.
+			e.Op = parser.SUB
+			e.LHS = parenthesize(e.LHS)
+			e.RHS = parenthesize(e.RHS)
 		}
 	}
 	return expr
 }
 
-// isComputedScalar reports whether an expression is a scalar that depends on stored series.
-func isComputedScalar(expr parser.Expr) bool {
-	return expr.Type() == parser.ValueTypeScalar && len(parser.ExtractSelectors(expr)) > 0
+// isConstant reports whether an expression is a scalar that does not depend on stored series.
+func isConstant(expr parser.Expr) bool {
+	return expr.Type() == parser.ValueTypeScalar && len(parser.ExtractSelectors(expr)) == 0
+}
+
+// parenthesize keeps an operand together when it is printed next to an operator with a higher precedence.
+func parenthesize(expr parser.Expr) parser.Expr {
+	if _, ok := expr.(*parser.BinaryExpr); ok {
+		return &parser.ParenExpr{Expr: expr}
+	}
+	return expr
 }
