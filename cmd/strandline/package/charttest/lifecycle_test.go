@@ -263,14 +263,26 @@ func testInvalidConfiguration(t *testing.T, r *release) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	wait := r.helmInBackground(ctx, "--set", "config.no-such-setting=1")
-	r.awaitLog(t, "strandline-2", "no-such-setting")
+	var stops []stop
+	await(t, "a pod is stopped", func() error { // The health of the nodes determines which one.
+		stops = r.takeStops()
+		if len(stops) == 0 {
+			return errors.New("all pods are running")
+		}
+		return nil
+	})
+	stopped, other := stops[0].pod, "strandline-0"
+	if stopped == other {
+		other = "strandline-1"
+	}
+	r.awaitLog(t, stopped, "no-such-setting")
 	r.checkLedger(t, 2)
 	interrupt()
 	require.Error(t, wait())
-	require.Equal(t, []stop{{"strandline-2", 2}}, r.takeStops())
+	require.Equal(t, []stop{{stopped, 2}}, append(stops, r.takeStops()...))
 	// The other pods need their configuration again if their host restarts.
 	r.kubectl(t, "-n", r.namespace, "get", "secret",
-		r.kubectl(t, "-n", r.namespace, "get", "pod", "strandline-0", "-o", `jsonpath={.spec.volumes[?(@.name=="config")].secret.secretName}`))
+		r.kubectl(t, "-n", r.namespace, "get", "pod", other, "-o", `jsonpath={.spec.volumes[?(@.name=="config")].secret.secretName}`))
 
 	_, err := r.run("helm", "rollback", r.name, "--namespace", r.namespace, "--timeout", patience.String())
 	require.NoError(t, err)
