@@ -53,7 +53,12 @@ func (a *appender) routeAll(b *model.Batch, res *model.AppendResult) {
 
 func (a *appender) route(b *model.Batch, series int) {
 	key := b.Series[series].Key
-	hash := model.HashKey(key)
+	var hash uint64
+	if ref := b.Ref(series, key); ref != nil {
+		hash = ref.Hash()
+	} else {
+		hash = model.HashKey(key)
+	}
 	k := a.set.Place(a.layout, key, hash)
 	a.items[k] = append(a.items[k], shard.Item{Series: series, Hash: hash, Key: key})
 }

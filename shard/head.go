@@ -199,6 +199,26 @@ func (h *head) number(items []Item) {
 	}
 }
 
+// numberByRefs is number for a batch with references. It looks up only the series whose number is unknown or has ended.
+func (h *head) numberByRefs(b *model.Batch, items []Item) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for i := range items {
+		it := &items[i]
+		ref := b.Ref(it.Series, it.Key)
+		if ref != nil {
+			it.no = ref.Number(h.mu.numbering)
+			if h.mu.byNo.get(it.no) != nil {
+				continue
+			}
+		}
+		it.no = h.mu.byKey.Find(it.Hash, h.seededHash(it.Key), nil)
+		if ref != nil {
+			ref.SetNumber(h.mu.numbering, it.no)
+		}
+	}
+}
+
 func (h *head) seededHash(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
 
 func (h *head) hashEntry(no uint32, key []byte) serieshash.Entry {

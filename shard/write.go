@@ -78,7 +78,11 @@ func (o *Op) Bytes(l *Limits) []byte { return o.w.finish(l.MaxSeries) }
 // those with a canonical key go with their labels, and the rest are returned for
 // the caller to canonicalise. The result is valid until the next Reset.
 func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown []Item) {
-	s.head.number(items)
+	if len(b.Refs) > 0 {
+		s.head.numberByRefs(b, items)
+	} else {
+		s.head.number(items)
+	}
 	if l.MaxSeries != HistoryLimit && s.History().Series > 0 {
 		s.head.unnumberHistorical(items)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // outputs are the series that a rule wrote last. They determine its stale markers. A query returns mostly the same
-// series in the same order each time, so they also save the work of labeling and encoding each result again.
-// They refer to no state of the storage. The zero value is empty.
+// series in the same order each time, so they also save the work of labeling, encoding and looking up each result again.
+// The zero value is empty.
 type outputs struct {
 	list  []*outputSeries // in the order of the results
 	byKey map[string]*outputSeries
@@ -23,17 +23,17 @@ type outputs struct {
 }
 
 type outputSeries struct {
-	key      string        // see model.AppendKey
+	model.SeriesRef
 	input    labels.Labels // of the query's result
 	position int           // in outputs.list, or unlisted
 }
 
 const unlisted = -1
 
-func (s *outputSeries) labels() labels.Labels { return model.LabelsOf(s.key) }
+func (s *outputSeries) labels() labels.Labels { return model.LabelsOf(s.Key()) }
 
 // bytes estimates the memory of a series in outputs.
-func (s *outputSeries) bytes() int64 { return 96 + int64(len(s.key)) + int64(s.input.ByteSize()) }
+func (s *outputSeries) bytes() int64 { return 128 + int64(len(s.Key())) + int64(s.input.ByteSize()) }
 
 func outputsBytes(list []*outputSeries) (n int64) {
 	for _, s := range list {
@@ -83,7 +83,7 @@ func (o *outputs) match(v promql.Vector, access *auth.Access, relabel relabelFun
 			}
 			key = model.AppendKey(key[:0], ls)
 			previous = o.byKey[string(key)]
-			r.series[i] = &outputSeries{key: string(key), position: unlisted}
+			r.series[i] = &outputSeries{SeriesRef: model.NewSeriesRef(string(key)), position: unlisted}
 			if access != nil {
 				r.series[i].input = input.Copy() // The result may share memory with other data.
 			}
@@ -94,8 +94,8 @@ func (o *outputs) match(v promql.Vector, access *auth.Access, relabel relabelFun
 			r.continued[previous.position] = true
 			next = previous.position + 1
 		} else {
-			duplicate = added[r.series[i].key]
-			added[r.series[i].key] = true
+			duplicate = added[r.series[i].Key()]
+			added[r.series[i].Key()] = true
 		}
 		if duplicate {
 			r.duplicates = append(r.duplicates, i)
@@ -115,7 +115,7 @@ func (o *outputs) matchLabeled(v promql.Vector) *results {
 func (o *outputs) replace(r *results, rejected []int) {
 	for i, s := range o.list {
 		if !r.continued[i] {
-			delete(o.byKey, s.key)
+			delete(o.byKey, s.Key())
 		}
 	}
 	for _, i := range r.duplicates {
@@ -123,7 +123,7 @@ func (o *outputs) replace(r *results, rejected []int) {
 	}
 	for _, i := range rejected {
 		if s := r.series[i]; s != nil {
-			delete(o.byKey, s.key)
+			delete(o.byKey, s.Key())
 			r.series[i] = nil
 		}
 	}
@@ -142,7 +142,7 @@ func (o *outputs) index(s *outputSeries) {
 	if o.byKey == nil {
 		o.byKey = map[string]*outputSeries{}
 	}
-	o.byKey[s.key] = s
+	o.byKey[s.Key()] = s
 	o.peak = max(o.peak, len(o.byKey))
 }
 
@@ -161,7 +161,7 @@ func (o *outputs) shrink() {
 func (o *outputs) add(series []labels.Labels) {
 	for _, ls := range series {
 		if key := seriesKey(ls); o.byKey[key] == nil {
-			s := &outputSeries{key: key, position: len(o.list)}
+			s := &outputSeries{SeriesRef: model.NewSeriesRef(key), position: len(o.list)}
 			o.list = append(o.list, s)
 			o.index(s)
 			o.access = nil

@@ -142,11 +142,11 @@ func (r *rule) sharedResults(access *auth.Access) []string {
 	}
 	var first, warning string // by the order of the keys, so that the example is stable
 	for _, s := range r.wrote.list {
-		if warning != "" && s.key > first {
+		if warning != "" && s.Key() > first {
 			continue
 		}
 		if text := access.Warning(s.labels()); text != "" {
-			first = s.key
+			first = s.Key()
 			warning = text
 		}
 	}

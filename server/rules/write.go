@@ -75,8 +75,8 @@ func (r *rule) store(ctx context.Context, to Appender, v *results, t int64, writ
 	n := len(v.samples)
 	var ended []string
 	for i, s := range r.wrote.list {
-		if !v.continued[i] && !written.has(s.key) {
-			ended = append(ended, s.key)
+		if !v.continued[i] && !written.has(s.Key()) {
+			ended = append(ended, s.Key())
 		}
 	}
 	size := n + len(ended)
@@ -84,8 +84,10 @@ func (r *rule) store(ctx context.Context, to Appender, v *results, t int64, writ
 		return nil, nil
 	}
 	b := &model.Batch{Series: make([]model.BatchSeries, 0, size), T: make([]int64, 0, size), V: make([]float64, 0, size)}
+	b.Refs = make([]*model.SeriesRef, n)
 	for i, s := range v.series {
-		appendSample(b, s.key, v.samples[i])
+		appendSample(b, s.Key(), v.samples[i])
+		b.Refs[i] = &s.SeriesRef
 	}
 	for _, key := range ended {
 		appendSample(b, key, promql.Sample{T: t, F: staleNaN})

@@ -25,6 +25,8 @@ type Batch struct {
 	Hist      []HistogramSample
 	Exemplars []Exemplar
 	Metadata  []Metadata
+	// Refs optionally has a reference for each element of Series. Append updates them.
+	Refs []*SeriesRef
 }
 
 // Add adds one sample. The samples of a series need not be added consecutively.
@@ -85,6 +87,8 @@ func (b *Batch) Reset() {
 	clear(b.Hist)
 	clear(b.Exemplars)
 	clear(b.Metadata)
+	clear(b.Refs)
+	b.Refs = b.Refs[:0]
 	b.Series, b.T, b.V, b.ST = b.Series[:0], b.T[:0], b.V[:0], b.ST[:0]
 	b.Hist, b.Exemplars, b.Metadata = b.Hist[:0], b.Exemplars[:0], b.Metadata[:0]
 }
