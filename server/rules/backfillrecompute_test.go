@@ -219,3 +219,28 @@ func TestRecomputeOfSLOAppliesTargetAfterEventsHaveExpired(t *testing.T) {
 		require.Equal(h.t, 4.0, v[0].F, "the kept error ratio divided by the new budget")
 	})
 }
+
+func TestDryRunCountsRepeatedBatchOnce(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		const file = "groups: [{name: g, rules: [{record: r:x, expr: %d * load}, {record: r:y, expr: %[1]d * load}]}]"
+		req.Rule = ""
+		req.Group = "g"
+		h.catalog.SetConfigured(h.parse(fmt.Sprintf(file, 1)))
+		h.backfill(req)
+		h.catalog.SetConfigured(h.parse(fmt.Sprintf(file, 2)))
+		req.Recompute = true
+		req.DryRun = true
+		want := h.backfill(req).SamplesReplaced
+		require.Positive(h.t, want)
+
+		calls := 0
+		h.LatestCutoff = func(context.Context) (int64, error) {
+			calls++
+			if calls == 2 { // for the second rule of the first batch
+				return 0, errors.New("node n2 is down")
+			}
+			return math.MinInt64, nil
+		}
+		require.Equal(h.t, want, h.backfill(req).SamplesReplaced)
+	})
+}

@@ -126,7 +126,7 @@ func (j *job) runBatch(ctx context.Context, g *plannedGroup, steps int) error {
 	defer j.mu.Unlock()
 	s := &j.mu.status
 	s.SamplesWritten += b.written
-	if j.recompute {
+	if j.recompute && (err == nil || !j.dryRun) { // A dry run finds the same results again when it repeats a batch.
 		s.SamplesReplaced += b.recompute.replaced
 	}
 	if err != nil {
