@@ -133,7 +133,12 @@ func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
 func sampleCounts(s *rules.Backfill) string {
 	switch {
 	case s.Request.DryRun:
-		return fmt.Sprintf("nothing written, at least %d results would be replaced, %d cannot be recomputed", s.SamplesReplaced, s.SamplesNotRecomputed)
+		counts := fmt.Sprintf("nothing written, at least %d results would be replaced, %d cannot be recomputed", s.SamplesReplaced, s.SamplesNotRecomputed)
+		if s.LargeChanges > 0 {
+			counts += fmt.Sprintf("\n%d results would change by more than 10%%. The largest change is %s. If this is unexpected, input samples may have been deleted.",
+				s.LargeChanges, s.LargestChange)
+		}
+		return counts
 	case s.Request.Recompute:
 		return fmt.Sprintf("%d samples written, %d results replaced, %d unchanged, %d cannot be recomputed",
 			s.SamplesWritten, s.SamplesReplaced, s.SamplesKept, s.SamplesNotRecomputed)

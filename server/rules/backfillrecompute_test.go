@@ -244,3 +244,25 @@ func TestDryRunCountsRepeatedBatchOnce(t *testing.T) {
 		require.Equal(h.t, want, h.backfill(req).SamplesReplaced)
 	})
 }
+
+func TestDryRunReportsLargeChanges(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		h.setRule("vector(100)")
+		h.backfill(req)
+		req.Recompute = true
+		req.DryRun = true
+
+		h.setRule("vector(95)")
+		status := h.backfill(req)
+		require.Positive(h.t, status.SamplesReplaced)
+		require.Zero(h.t, status.LargeChanges, "a change of 5%")
+		require.Empty(h.t, status.LargestChange)
+
+		h.setRule("vector(80) - 40 * (minute() == bool 15)")
+		status = h.backfill(req)
+		require.Equal(h.t, BackfillSucceeded, status.State, "%+v", status)
+		require.Equal(h.t, status.SamplesReplaced, status.LargeChanges)
+		require.Regexp(h.t, `r:x.* at .*:15:\d\dZ, from 100 to 40$`, status.LargestChange)
+	})
+}

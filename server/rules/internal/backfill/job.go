@@ -29,6 +29,7 @@ type job struct {
 	plan              *plan
 	recompute, dryRun bool           // see Request
 	skipped           skippedResults // only the goroutine of run uses it
+	changes           largeChanges   // likewise
 	mu                struct {
 		sync.Mutex
 		status Status
@@ -139,6 +140,11 @@ func (j *job) runBatch(ctx context.Context, g *plannedGroup, steps int) error {
 		for _, x := range b.recompute.skipped {
 			j.skipped.add(x)
 			s.SamplesNotRecomputed += x.kept
+		}
+		j.changes.add(b.recompute.changes)
+		if j.changes.count > 0 {
+			s.LargeChanges = j.changes.count
+			s.LargestChange = j.changes.largest.String()
 		}
 	}
 	g.next = last.Add(g.spec.Interval)

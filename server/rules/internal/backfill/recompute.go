@@ -23,6 +23,7 @@ type recomputation struct {
 	obstacles map[*plannedRule][]obstacle // by step
 	skipped   skippedResults
 	replaced  int64
+	changes   largeChanges // only in a dry run
 }
 
 // previousStep describes what a series had at one step before the batch.
@@ -151,6 +152,9 @@ func (b *batch) mustWrite(key string, s *batchSeries, sample promql.Sample) bool
 		return false
 	}
 	if old.hasResult {
+		if b.recompute.dryRun && old.isFloat && sample.H == nil {
+			b.recompute.changes.observe(key, sample.T, old.value, sample.F)
+		}
 		s.replacing++
 		old.current = true
 		old.value = sample.F // A later rule can return the same series.

@@ -54,6 +54,10 @@ type Status struct {
 	SamplesReplaced int64 `json:"samplesReplaced,omitempty"`
 	// SamplesNotRecomputed is the number of stored results that a recomputation has kept because it cannot replace them.
 	SamplesNotRecomputed int64 `json:"samplesNotRecomputed,omitempty"`
+	// LargeChanges is the number of float results that would change by more than 10%. Only a dry run has it.
+	LargeChanges int64 `json:"largeChanges,omitempty"`
+	// LargestChange describes the one with the largest relative difference.
+	LargestChange string `json:"largestChange,omitempty"`
 
 	revision uint64 // of the record
 }

@@ -32,6 +32,8 @@ export interface Backfill {
   samplesKept: number
   samplesReplaced?: number
   samplesNotRecomputed?: number
+  largeChanges?: number
+  largestChange?: string
 }
 
 const states = { running: 'pending', succeeded: 'ok', partial: 'ticket', failed: 'error', canceled: 'inactive' }
@@ -85,6 +87,10 @@ export function BackfillStatus({ target, backfills, collapsed = false }: { targe
       {b.state === 'running' && <button type="button" class="quiet" onClick={cancel}>Cancel {nameOf(b.request).toLowerCase()}</button>}
     </p>
     {[b.error, error].map(text => text && <p key={text} class="error">{text}</p>)}
+    {b.largeChanges !== undefined && <p>
+      {plural(b.largeChanges, 'result')} would change by more than 10%. The largest change is {b.largestChange}.
+      If this is unexpected, input samples may have been deleted.
+    </p>}
     {b.warnings && <details open={!collapsed}>
       <summary>{plural(b.warnings.length, 'warning')}</summary>
       {b.warnings.map(text => <p key={text} class="warning">{text}</p>)}
