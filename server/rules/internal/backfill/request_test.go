@@ -46,10 +46,13 @@ func TestTenantSelectsRules(t *testing.T) {
 func FuzzRequest(f *testing.F) {
 	f.Add([]byte(`{"rule":"a","start":"2026-01-01T00:00:00Z","end":"9999-01-01T00:00:00Z"}`))
 	f.Add([]byte(`{"slo":"a","start":"0001-01-01T00:00:00Z"}`))
+	f.Add([]byte(`{"rule":"a","start":"2026-01-01T00:00:00Z","recompute":true,"dryRun":true}`))
+	f.Add([]byte(`{"rule":"a","start":"2026-01-01T00:00:00Z","dryRun":true}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		now := time.Unix(1_800_000_000, 0)
 		if req, err := decodeRequest(body, now); err == nil {
 			require.True(t, req.Start.Unix() > 0 && req.Start.Before(req.End) && !req.End.After(now))
+			require.True(t, req.Recompute || !req.DryRun, "a plain backfill would write despite dryRun")
 		}
 	})
 }
