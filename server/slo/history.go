@@ -35,10 +35,12 @@ func historyOf(report coverage.Report) int64 {
 }
 
 // setHistory sets HistorySeconds if the status has a ratio. Measuring reads the whole window, so the result is cached.
-func (a *API) setHistory(ctx context.Context, s *Status, o *Objective, now time.Time) {
+func (a *API) setHistory(ctx context.Context, s *Status, e entry, now time.Time) {
 	if s.Ratio == nil || s.Error != "" {
 		return
 	}
+	o := e.Objective
+	ctx = a.contextOf(ctx, e)
 	within, options := scope.Of(ctx), queryOptions(ctx)
 	key := fmt.Appendf(nil, "history %q %s %q %q %q", within.String(), o.Window, o.Good, o.Total, o.ErrorRatio)
 	text, err := a.notes.Get(ctx, key, func(ctx context.Context) ([]byte, error) {
@@ -51,6 +53,9 @@ func (a *API) setHistory(ctx context.Context, s *Status, o *Objective, now time.
 	}
 	if err != nil {
 		s.warnUnknownHistory(err)
+		if e.restricted {
+			s.hideDetails(false)
+		}
 		return
 	}
 	s.HistorySeconds = &seconds

@@ -131,6 +131,10 @@ func (a *API) encodeStatuses(ctx context.Context, within *scope.Scope, entries [
 		for _, e := range entries {
 			list = append(list, a.statusOf(ctx, e, recorded, now))
 		}
+		// This reads whole windows. It runs last, so that a timeout causes only a warning, and no other SLO fails.
+		for i, e := range entries {
+			a.setHistory(ctx, &list[i], e, now)
+		}
 	}
 	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})
 }

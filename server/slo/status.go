@@ -106,12 +106,8 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	if e.document != nil && now.Sub(time.Unix(e.document.Saved, 0)) < longInterval+shortInterval {
 		recorded = nil
 	}
-	if a.o.Catalog != nil {
-		ctx = a.o.Catalog.Context(ctx, e.access.For(e.Good+e.Total+e.ErrorRatio))
-	}
 	if e.err == nil {
-		s = a.status(ctx, e.Objective, recorded.of(e.Objective), now)
-		a.setHistory(ctx, &s, e.Objective, now)
+		s = a.status(a.contextOf(ctx, e), e.Objective, recorded.of(e.Objective), now)
 	} else {
 		s = newStatus(e.Objective)
 		s.State, s.Error = "error", e.err.Error()
@@ -124,6 +120,14 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 		s.hideDetails(errors.Is(e.err, errSuspended) || errors.Is(e.err, auth.ErrSuspended))
 	}
 	return s
+}
+
+// contextOf returns a context with the scope and the limits of an SLO's queries.
+func (a *API) contextOf(ctx context.Context, e entry) context.Context {
+	if a.o.Catalog == nil {
+		return ctx
+	}
+	return a.o.Catalog.Context(ctx, e.access.For(e.Good+e.Total+e.ErrorRatio))
 }
 
 // hideDetails replaces the texts that can name series outside the viewer's scope.
