@@ -3,7 +3,6 @@ package slo
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/strandline-db/strandline/query"
@@ -34,31 +33,46 @@ func historyOf(report coverage.Report) int64 {
 	return seconds
 }
 
-// setHistory sets HistorySeconds if the status has a ratio. Measuring reads the whole window, so the result is cached.
-func (a *API) setHistory(ctx context.Context, s *Status, e entry, now time.Time) {
-	if s.Ratio == nil || s.Error != "" {
-		return
+const pendingHistoryWarning = "still measuring how much of the window has data; the numbers may be based on only a part of it"
+
+// setHistories sets HistorySeconds in the statuses that have a ratio. It waits at most historyWait in total.
+func (a *API) setHistories(ctx context.Context, list []Status, entries []entry, now time.Time) {
+	measurements := make([]*measurement, len(list))
+	for i, e := range entries {
+		if list[i].Ratio != nil && list[i].Error == "" {
+			measurements[i] = a.startMeasurement(a.contextOf(ctx, e), e.Objective, now)
+		}
 	}
-	o := e.Objective
-	ctx = a.contextOf(ctx, e)
+	for i, m := range measurements {
+		if m != nil {
+			list[i].setHistory(a.histories.await(ctx, m), entries[i].restricted)
+		}
+	}
+}
+
+// startMeasurement returns the current measurement of an SLO's history in the scope of ctx.
+func (a *API) startMeasurement(ctx context.Context, o *Objective, now time.Time) *measurement {
 	within, options := scope.Of(ctx), queryOptions(ctx)
-	key := fmt.Appendf(nil, "history %q %s %q %q %q", within.String(), o.Window, o.Good, o.Total, o.ErrorRatio)
-	text, err := a.notes.Get(ctx, key, func(ctx context.Context) ([]byte, error) {
+	key := fmt.Sprintf("%q %s %q %q %q", within.String(), o.Window, o.Good, o.Total, o.ErrorRatio)
+	return a.histories.start(key, func(ctx context.Context) (int64, error) {
 		report, err := a.measure(scope.With(ctx, within), o, now, options)
-		return strconv.AppendInt(nil, historyOf(report), 10), err
+		return historyOf(report), err
 	})
-	var seconds int64
-	if err == nil {
-		seconds, err = strconv.ParseInt(string(text), 10, 64)
-	}
-	if err != nil {
-		s.warnUnknownHistory(err)
-		if e.restricted {
+}
+
+// setHistory sets HistorySeconds or adds a warning. result is nil during the first measurement.
+func (s *Status) setHistory(result *historyResult, restricted bool) {
+	switch {
+	case result == nil:
+		s.Warnings = append(s.Warnings, pendingHistoryWarning)
+	case result.err != nil:
+		s.warnUnknownHistory(result.err)
+		if restricted {
 			s.hideDetails(false)
 		}
-		return
+	default:
+		s.HistorySeconds = new(result.seconds)
 	}
-	s.HistorySeconds = &seconds
 }
 
 // setCoverage sets the Coverage and the HistorySeconds of a preview.

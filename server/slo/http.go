@@ -52,6 +52,7 @@ type API struct {
 	o          Options
 	cache      *cache.Cache
 	notes      *cache.Cache // by expression
+	histories  *historyCache
 	objectives atomic.Pointer[[]Objective]
 }
 
@@ -72,6 +73,9 @@ func NewAPI(q *query.Engine, o *Options) (*API, error) {
 	if a.notes, err = cache.New(&cache.Options{Name: "slo_notes", Life: notesLife, Clock: a.o.Clock}); err != nil {
 		return nil, err
 	}
+	if a.histories, err = newHistoryCache(a.o.Clock); err != nil {
+		return nil, err
+	}
 	a.cache, err = cache.New(&cache.Options{Name: "slo", Life: life, Registerer: a.o.Registerer, Clock: a.o.Clock})
 	return a, err
 }
@@ -80,7 +84,9 @@ func NewAPI(q *query.Engine, o *Options) (*API, error) {
 func (a *API) Set(objectives []Objective) { a.objectives.Store(&objectives) }
 
 // Close ends what is being computed. It may be called more than once.
-func (a *API) Close() error { return errors.Join(a.cache.Close(), a.notes.Close()) }
+func (a *API) Close() error {
+	return errors.Join(a.cache.Close(), a.notes.Close(), a.histories.close())
+}
 
 func (a *API) serveList(rc *fasthttp.RequestCtx) {
 	body, err := a.list(rc)
@@ -131,10 +137,7 @@ func (a *API) encodeStatuses(ctx context.Context, within *scope.Scope, entries [
 		for _, e := range entries {
 			list = append(list, a.statusOf(ctx, e, recorded, now))
 		}
-		// This reads whole windows. It runs last, so that a timeout causes only a warning, and no other SLO fails.
-		for i, e := range entries {
-			a.setHistory(ctx, &list[i], e, now)
-		}
+		a.setHistories(ctx, list, entries, now)
 	}
 	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})
 }
