@@ -54,9 +54,9 @@ func (r Report) Unmatched() (list []string) {
 }
 
 // Measure reports the data that the selectors of expr have in the window before end. The window must be positive.
-// An offset moves the window of its selector. A failure is a *query.Error.
+// An offset or an @ modifier moves the window of its selector. A failure is a *query.Error.
 func Measure(ctx context.Context, q *query.Engine, expr parser.Expr, end time.Time, window time.Duration, o query.QueryOptions) (Report, error) {
-	selectors, err := selectorsOf(expr)
+	selectors, err := selectorsOf(expr, end)
 	if err != nil {
 		return Report{}, err
 	}
@@ -65,7 +65,7 @@ func Measure(ctx context.Context, q *query.Engine, expr parser.Expr, end time.Ti
 		report.HistorySeconds = report.WindowSeconds
 	}
 	for _, s := range selectors {
-		to := end.Add(time.Second - 1 - s.offset).Unix() // rounded up, to include the newest sample
+		to := s.end.Add(time.Second - 1).Unix() // rounded up, to include the newest sample
 		measured, err := probe{q: q, options: o, selector: s.bare}.measure(ctx, to-report.WindowSeconds, to)
 		if err != nil {
 			return Report{}, err
@@ -79,31 +79,43 @@ func Measure(ctx context.Context, q *query.Engine, expr parser.Expr, end time.Ti
 	return report, nil
 }
 
-// shiftedSelector is a selector with the sum of its own offset and those of the enclosing subqueries.
+// shiftedSelector is a selector with the modifiers that apply to it, including those of the enclosing subqueries.
 type shiftedSelector struct {
-	text   string // with the offset
-	bare   string // without it
-	offset time.Duration
+	text string    // with the modifiers
+	bare string    // without them
+	end  time.Time // of its window
+}
+
+// shift applies the modifiers of a selector and of the subqueries in its path to the end of the window.
+func shift(original *parser.VectorSelector, path []parser.Node, end time.Time) shiftedSelector {
+	v := &parser.VectorSelector{Name: original.Name, LabelMatchers: original.LabelMatchers}
+	bare := v.String()
+	v.OriginalOffset = original.OriginalOffset
+	v.Timestamp, v.StartOrEnd = original.Timestamp, original.StartOrEnd
+	for _, parent := range slices.Backward(path) {
+		if v.Timestamp != nil || v.StartOrEnd != 0 { // The innermost @ overrides all modifiers outside it.
+			break
+		}
+		if subquery, ok := parent.(*parser.SubqueryExpr); ok {
+			v.OriginalOffset += subquery.OriginalOffset
+			v.Timestamp, v.StartOrEnd = subquery.Timestamp, subquery.StartOrEnd
+		}
+	}
+	if v.Timestamp != nil { // In a rule, start() and end() are the evaluation time.
+		end = time.UnixMilli(*v.Timestamp)
+	}
+	return shiftedSelector{text: v.String(), bare: bare, end: end.Add(-v.OriginalOffset)}
 }
 
 // selectorsOf returns the distinct selectors of an expression in their order.
-func selectorsOf(expr parser.Expr) (list []shiftedSelector, _ error) {
+func selectorsOf(expr parser.Expr, end time.Time) (list []shiftedSelector, _ error) {
 	parser.Inspect(expr, func(node parser.Node, path []parser.Node) error {
 		original, ok := node.(*parser.VectorSelector)
 		if !ok || len(list) > maxSelectors {
 			return nil
 		}
-		s := shiftedSelector{offset: original.OriginalOffset}
-		for _, parent := range path {
-			if subquery, ok := parent.(*parser.SubqueryExpr); ok {
-				s.offset += subquery.OriginalOffset
-			}
-		}
-		plain := &parser.VectorSelector{Name: original.Name, LabelMatchers: original.LabelMatchers}
-		s.bare = plain.String()
-		plain.OriginalOffset = s.offset
-		s.text = plain.String()
-		if !slices.Contains(list, s) {
+		s := shift(original, path, end)
+		if !slices.ContainsFunc(list, func(other shiftedSelector) bool { return other.text == s.text }) {
 			list = append(list, s)
 		}
 		return nil

@@ -42,6 +42,7 @@ func TestMeasure(t *testing.T) {
 		return coverage.Measure(t.Context(), q, expr, now, week, query.QueryOptions{})
 	}
 
+	yesterday := fmt.Sprintf("@ %d.000", now.Add(-day).Unix())
 	for _, c := range []struct {
 		expr      string
 		history   time.Duration
@@ -57,6 +58,13 @@ func TestMeasure(t *testing.T) {
 		{`old / old{job="a"}`, week, []string{`old{job="a"}`}},
 		{"young - young offset 1d", time.Minute, []string{"young offset 1d"}},
 		{"max_over_time(young[1h:] offset 1d)", 0, []string{"young offset 1d"}},
+		{"young - young " + yesterday, time.Minute, []string{"young " + yesterday}},
+		{"expired " + yesterday, 10 * time.Minute, nil},
+		{"young " + yesterday + " offset -1d", time.Minute, nil},
+		{"max_over_time(young[1h:] " + yesterday + ")", 0, []string{"young " + yesterday}},
+		{"max_over_time((young " + yesterday + ")[1h:] offset -1d)", 0, []string{"young " + yesterday}},
+		{"max_over_time((young @ end())[1h:] offset 1d)", time.Minute, nil},
+		{"young @ 0", 0, []string{"young @ 0.000"}},
 		{"vector(1)", week, nil},
 	} {
 		report, err := measure(c.expr)
