@@ -62,7 +62,15 @@ func checkSLOTarget(p *tab, editor rulerClient, base string) {
 	require.Equal(t, "Edit SLO", p.read(`document.activeElement.textContent`), "the focus after saving")
 	p.click(".outdated button", "Go to history")
 	p.enter("") // Recompute history
-	editor.await("/api/v1/backfills", `"recompute":true`)
+	editor.await("/api/v1/backfills", `"dryRun":true`)
+	awaitBackfills()
+	p.awaitText(".backfill", "Preview finished", "nothing written", "cannot be recomputed", "has no samples")
+	p.awaitText(".confirm-recompute", "cannot be undone")
+	recomputations := func() int { return strings.Count(editor.send(200, "GET", "/api/v1/backfills", ""), `"recompute":true`) }
+	require.Equal(t, 1, recomputations(), "recomputations before the confirmation, including the preview")
+	editor.await("/api/v1/query?query="+url.QueryEscape("round(slo:error_budget_left:ratio offset 2d) <= bool 0"), `"1"]`)
+	p.click(".confirm-recompute button", "Replace results")
+	awaitMaintenance(t, "the start of the recomputation", func() bool { return recomputations() == 2 })
 	awaitBackfills()
 	p.awaitText(".backfill", "Recomputation incomplete", "has no samples") // The early 7-day ratios lack history.
 

@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { plural, seconds, time } from '../format'
 import { State } from '../parts'
@@ -38,8 +38,10 @@ export interface Backfill {
 
 const states = { running: 'pending', succeeded: 'ok', partial: 'ticket', failed: 'error', canceled: 'inactive' }
 
-export const startBackfill = (server: Server, target: BackfillTarget, range: number, mode: Mode = {}): Promise<unknown> =>
-  server.change('POST', 'backfills', { ...target, ...mode, start: new Date((serverNow() - range) * 1000).toISOString() })
+const post = (server: Server, request: Backfill['request']): Promise<Backfill> => server.change('POST', 'backfills', request) as Promise<Backfill>
+
+export const startBackfill = (server: Server, target: BackfillTarget, range: number, mode: Mode = {}): Promise<Backfill> =>
+  post(server, { ...target, ...mode, start: new Date((serverNow() - range) * 1000).toISOString() })
 
 /** Reports whether a request is for a target. It can omit the fields that only distinguish targets with the same name. */
 const selects = (request: BackfillTarget, target: BackfillTarget): boolean =>
@@ -59,8 +61,11 @@ export function useBackfills(): Backfills {
 
 const nameOf = ({ dryRun, recompute }: Mode): string => dryRun ? 'Preview' : recompute ? 'Recomputation' : 'Backfill'
 
-function stateText({ request, state }: Backfill): string {
-  if (request.dryRun && (state === 'succeeded' || state === 'partial')) return 'Preview finished'
+const isFinishedPreview = ({ request, state }: Backfill): boolean => request.dryRun === true && (state === 'succeeded' || state === 'partial')
+
+function stateText(b: Backfill): string {
+  if (isFinishedPreview(b)) return 'Preview finished'
+  const { request, state } = b
   return `${nameOf(request)} ${state === 'partial' ? 'incomplete' : state}`
 }
 
@@ -105,33 +110,57 @@ interface ActionProps {
   children?: ComponentChildren // fields before the buttons
 }
 
-/** Starts a backfill, a recomputation or the preview of one. */
+/** Starts a backfill or a recomputation, and shows the status. A recomputation starts with a preview, which the user must confirm. */
 export function HistoryActions({ target, range, backfills, children }: ActionProps): JSX.Element {
   const { server } = useSession()
   const [error, fail] = useState('')
-  const running = backfills.latest(target)?.state === 'running'
+  // Only a preview that was started here can be confirmed. Another one may be for an earlier definition.
+  const [preview, setPreview] = useState<{ id: string, range: number } | null>(null)
+  const recomputeButton = useRef<HTMLButtonElement>(null)
+  const latest = backfills.latest(target)
+  const running = latest?.state === 'running'
+  const showError = (e: unknown): void => fail(errorMessage(e))
   const start = (mode: Mode): void => {
     if (running) return // A disabled button would lose the keyboard focus.
     fail(range ? '' : 'Enter a duration such as 7d or 12h.')
-    if (range) startBackfill(server, target, range, mode).then(backfills.again, (e: unknown) => fail(errorMessage(e)))
+    if (!range) return
+    setPreview(null)
+    startBackfill(server, target, range, mode).then(({ id }) => {
+      if (mode.dryRun) setPreview({ id, range })
+      backfills.again()
+    }, showError)
   }
   const submit = (e: SubmitEvent): void => {
     e.preventDefault()
     start({})
   }
-  return <form aria-label="Recorded history" onSubmit={submit}>
-    <p class="history-actions">
-      {children}
-      <button aria-disabled={running}>Backfill</button>
-      <button type="button" class="recompute" aria-disabled={running} onClick={() => start({ recompute: true })}>Recompute history</button>
-      <button type="button" aria-disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Preview recomputation</button>
-    </p>
-    <p class="note">
-      A backfill adds missing results. Recomputing replaces stored results, and cannot be undone. It keeps those that it cannot recompute,
-      which the preview lists. If some input series were deleted, the new results omit them.
-    </p>
-    {error !== '' && <p class="error" role="alert">{error}</p>}
-  </form>
+  const closeConfirmation = (): void => {
+    setPreview(null)
+    recomputeButton.current?.focus()
+  }
+  const recompute = ({ request }: Backfill): void => {
+    closeConfirmation()
+    post(server, { ...target, recompute: true, start: request.start }).then(backfills.again, showError)
+  }
+  return <>
+    <form aria-label="Recorded history" onSubmit={submit}>
+      <p class="history-actions">
+        {children}
+        <button aria-disabled={running}>Backfill</button>
+        <button type="button" class="recompute" ref={recomputeButton} aria-disabled={running} onClick={() => start({ recompute: true, dryRun: true })}>Recompute history</button>
+      </p>
+      <p class="note">A backfill adds missing results. Recomputing shows a preview, and replaces stored results after you confirm it.</p>
+      {error !== '' && <p class="error" role="alert">{error}</p>}
+    </form>
+    <BackfillStatus target={target} backfills={backfills} />
+    {latest && latest.id === preview?.id && range === preview.range && isFinishedPreview(latest) && <div class="confirm-recompute">
+      <p>Replacing results cannot be undone. Results that cannot be recomputed are kept. If some input series were deleted, the new results omit them.</p>
+      <p class="history-actions">
+        <button type="button" class="primary" onClick={() => recompute(latest)}>Replace results</button>
+        <button type="button" onClick={closeConfirmation}>Cancel</button>
+      </p>
+    </div>}
+  </>
 }
 
 /** Backfills or recomputes a recording rule, and shows the status. */
@@ -140,10 +169,7 @@ export function BackfillRule({ target, isStored }: { target: BackfillTarget, isS
   const backfills = useBackfills()
   const [range, setRange] = useState('30d')
   if (!mayStore || scoped && !isStored) return <></>
-  return <>
-    <HistoryActions target={target} range={seconds(range)} backfills={backfills}>
-      <label>Evaluate over the last <input name="range" value={range} size={5} autocomplete="off" onInput={e => setRange(e.currentTarget.value)} /></label>
-    </HistoryActions>
-    <BackfillStatus target={target} backfills={backfills} />
-  </>
+  return <HistoryActions target={target} range={seconds(range)} backfills={backfills}>
+    <label>Evaluate over the last <input name="range" value={range} size={5} autocomplete="off" onInput={e => setRange(e.currentTarget.value)} /></label>
+  </HistoryActions>
 }

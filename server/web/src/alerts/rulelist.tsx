@@ -62,7 +62,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
     {groups.length > 0 && lines.length === 0 && <p class="note">No rules match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button></p>}
     <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
       <Details rule={l.rule} view={view} />
-      {l.rule.type === 'recording' && <BackfillRule target={{ rule: l.rule.name, group: l.group.name, file: l.group.file, ...targetOwner(l.group.stored) }} isStored={l.group.stored !== undefined} />}
+      {l.rule.type === 'recording' && <BackfillRule key={l.rule.query} target={{ rule: l.rule.name, group: l.group.name, file: l.group.file, ...targetOwner(l.group.stored) }} isStored={l.group.stored !== undefined} />}
       {l.group.stored?.kind === 'groups' && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule)}
     </>} />
     {stored.deleted}

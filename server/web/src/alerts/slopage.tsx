@@ -8,7 +8,7 @@ import { short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import { useSession } from '../session'
 import type { Span } from '../span'
-import { BackfillStatus, HistoryActions, type Backfills } from './backfill'
+import { HistoryActions, type Backfills } from './backfill'
 import { timeToExhaustion } from './budget'
 import { amountText, isComplete } from './coveragetext'
 import { OwnerBadge } from './owner'
@@ -90,8 +90,8 @@ export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Elem
       <Conditions of={of} />
       {mayChange(session, of) && <section>
         <h2>Recorded history of the last {of.window}</h2>
-        <HistoryActions target={target} range={windowOf(of)} backfills={backfills} />
-        <BackfillStatus target={target} backfills={backfills} />
+        {/* The key discards a preview when the definition may have changed. */}
+        <HistoryActions key={`${editing} ${of.target}`} target={target} range={windowOf(of)} backfills={backfills} />
       </section>}
     </div>
   </article>
