@@ -97,5 +97,6 @@ func testRotateCA(t *testing.T, r *release) {
 
 	r.replacePods(t, "strandline-1")
 	r.awaitNodes(t, 3)
+	r.checkLedger(t, 3)
 	r.requireNoRestarts(t, "strandline-0", "strandline-2")
 }
