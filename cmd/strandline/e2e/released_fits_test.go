@@ -257,6 +257,8 @@ func wideScenario(t *testing.T, now time.Time) readScenario {
 		read(false, heavyRead{route: "/api/v1/metrics/realtime"}, "metrics", "SERIES"),
 		read(false, heavyRead{route: "/api/v1/metrics/historical"}, "metric", "SERIES", "period", "1h", "granularity", "5m"),
 		read(false, heavyRead{route: "/api/v1/slo_preview"}, "definition", `{"target":99,"good":"SERIES","total":"SERIES"}`),
+		read(false, heavyRead{route: "/api/v1/query_coverage"}, "query", "SERIES", "window", "7d"),
+		read(false, heavyRead{route: "/api/v1/alert_preview"}, "query", "SERIES", "templates", `{"alert":"A"}`),
 		{sizes: sizes[len(sizes)-1:], of: func(int) heavyRead { return heavyRead{route: "/api/v1/status/metric_costs"} }},
 		read(false, heavyRead{route: "/api/v1/live/sse", subscriptions: 1}, "query", "sum(SERIES)"),
 		read(false, heavyRead{route: "/api/v1/live", subscriptions: 1, body: `{"op":"set","subs":[{"id":"a","query":"max(SERIES)"}]}`}),
