@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	firstPort = 10_000
+	firstPort = 10_200 // browsers refuse to connect to port 10080
 	endPort   = 32_000 // the ephemeral ports of Linux start at 32768
 	rangeSize = 200
 )
