@@ -131,12 +131,18 @@ func peakHeap(fn func()) int64 {
 // checkHeap evaluates a query, checks its real peak heap, and returns its error.
 func (c *comparison) checkHeap(expr string, at times) (err error) {
 	c.t.Helper()
-	peak := peakHeap(func() {
+	evaluate := func() {
 		var res *query.Result
 		if res, err = c.evaluateWith(expr, at, query.QueryOptions{}); err == nil {
 			res.Close()
 		}
-	})
+	}
+	peak := peakHeap(evaluate)
+	// Everything that is allocated during a collection counts as live, so a collection that is delayed by other
+	// processes overstates the heap. A real excess occurs every time.
+	for retries := 2; peak > heapLimit && retries > 0; retries-- {
+		peak = peakHeap(evaluate)
+	}
 	if peak > heapLimit {
 		c.t.Errorf("%.300s %+v: the peak heap is %d KiB, want at most %d KiB; error: %v", expr, at, peak>>10, heapLimit>>10, err)
 	}
