@@ -70,7 +70,9 @@ func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
 		args := []string{"copy", "--server", source, "--to", serverWith(t, c.existing) + "/api/v1/write"}
 		require.Regexp(t, `(?s)would split series.*specify --external-labels `+c.right+`.*exit status 1`, combinedOutput(append(args, "--external-labels", c.wrong)...))
 		require.Contains(t, tool(t, append(args, "--external-labels", c.right)...), "5 samples sent")
-		require.Contains(t, tool(t, append(args, "--external-labels", c.wrong, "--restart")...), "6 samples sent")
+		forced := combinedOutput(append(args, "--external-labels", c.wrong, "--restart")...)
+		require.Regexp(t, `(?s)warning: .*would split series.*6 samples sent`, forced)
+		require.NotContains(t, forced, "exit status")
 	}
 }
 

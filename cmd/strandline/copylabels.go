@@ -9,9 +9,9 @@ import (
 )
 
 // checkLabelChoice returns an error if --external-labels would split series, because the destination has a target of
-// the source only in the other form.
+// the source only in the other form. With --restart, it prints a warning instead.
 func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]string, destination *apiClient, errOut io.Writer) error {
-	if len(external) == 0 || f.restart {
+	if len(external) == 0 {
 		return nil
 	}
 	const targets = `last_over_time(up{job!="strandline"}[1h])` // another server's own metrics can have the same labels
@@ -35,10 +35,15 @@ func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]st
 			chosen, other = other, chosen
 			remedy = "keep"
 		}
-		if existing[chosen] == nil && existing[other] != nil {
-			return fmt.Errorf("--external-labels %s would split series: the destination has %s, but would receive %s; "+
-				"specify --external-labels %s, or --restart if they are different targets", f.externalLabels, other, chosen, remedy)
+		if existing[chosen] != nil || existing[other] == nil {
+			continue
 		}
+		split := fmt.Sprintf("--external-labels %s would split series: the destination has %s, but would receive %s", f.externalLabels, other, chosen)
+		if f.restart {
+			fmt.Fprintf(errOut, "warning: %s; continuing because of --restart\n", split)
+			return nil
+		}
+		return fmt.Errorf("%s; specify --external-labels %s, or --restart if they are different targets", split, remedy)
 	}
 	return nil
 }
