@@ -302,15 +302,15 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 	}
 	done, end := progressOfParts(total, s.Stored, cmd.ErrOrStderr())
 	defer end()
-	var damaged []error
-	r := transfer.Run{Sender: s, Filter: f.filter, State: state, Strict: f.strict, Done: done, Damage: func(err error) { damaged = append(damaged, err) }}
+	var corrupt []error
+	r := transfer.Run{Sender: s, Filter: f.filter, State: state, Strict: f.strict, Done: done, Damage: func(err error) { corrupt = append(corrupt, err) }}
 	if err := r.Do(cmd.Context(), parts); err != nil && state.Len() > 0 {
 		return fmt.Errorf("%w\nrun the same command again to resume", err)
 	} else if err != nil {
 		return err
 	}
 	// A corrupt index affects all parts that read it.
-	return errors.Join(slices.CompactFunc(damaged, func(a, b error) bool { return a.Error() == b.Error() })...)
+	return errors.Join(slices.CompactFunc(corrupt, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
 // state returns the progress of an earlier run of the same command. The progress is discarded if the

@@ -33,8 +33,8 @@ type Options struct {
 	Server string                    // its URL; may hold name:password@
 	Sign   func(*http.Request) error // adds credentials; nil: none
 	Lanes  int                       // requests under way; default 4
-	// Patience is how long a request is sent again that gets no answer, a 429 or a 5xx. Default 2m. Until
-	// the server has answered anything, it is a twentieth of that.
+	// Patience is how long a request is retried after a network error, a 429 or a 5xx. Default 2m. Until
+	// the server's first response, it is a twentieth of that.
 	Patience time.Duration
 	// History marks the requests as an import, whose old series count against no series limit.
 	History bool
