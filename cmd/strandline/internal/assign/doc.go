@@ -8,8 +8,9 @@
 // lack its configuration.
 //
 // A unit runs on the fittest nodes that offer it, so it leaves an unhealthy node, but still runs if all nodes are
-// unhealthy. A node whose discovery has not synchronized is no evidence that a unit is gone. A node whose clock
-// becomes wrong gives up its units immediately, and gets only those that no other node can run.
+// unhealthy. A node whose discovery has not synchronized is no evidence that a unit is gone. If only a Source has
+// not, this applies to the units that other nodes have from that source. A node whose clock becomes wrong gives up
+// its units immediately, and gets only those that no other node can run.
 //
 // Nothing is stored: a new leader continues with the units that the nodes report as running. If a member
 // runs a release without this protocol, the leader grants all units to itself, as that release expects.

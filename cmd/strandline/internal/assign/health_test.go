@@ -92,6 +92,36 @@ func TestSlowNodeHandsOverInOrder(t *testing.T) {
 	})
 }
 
+func TestIncompleteSourceIsNoEvidence(t *testing.T) {
+	const source, stray = 7, testUnits
+	units := []uint64{0, 1, 2, 3, 4, 5}
+	others := offers(1)
+	for _, id := range units {
+		delete(others, id)
+	}
+	simulate(t, func(t *testing.T, n *network) {
+		all := offers(1)
+		all[stray] = 1
+		n.work("n3").OfferWithSources(all, map[uint64]Source{source: {Units: units}})
+		for _, name := range []string{"n1", "n2"} { // the leader and a majority
+			n.work(name).OfferWithSources(others, map[uint64]Source{source: {Incomplete: true}})
+		}
+		time.Sleep(time.Minute)
+		for _, id := range units {
+			require.NotZero(t, n.work("n3").Grant(id), "the only node that has discovered unit %d must run it", id)
+		}
+		require.Zero(t, n.work("n3").Grant(stray), "the majority must still outvote a unit of another source")
+
+		for _, name := range []string{"n1", "n2"} {
+			n.work(name).OfferWithSources(others, map[uint64]Source{source: {}})
+		}
+		time.Sleep(2 * time.Second)
+		for _, id := range units {
+			require.Zero(t, n.work("n3").Grant(id), "the majority has synchronized without unit %d", id)
+		}
+	})
+}
+
 func TestUnsynchronizedNodesAreNoEvidence(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		id, grant := firstGrant(n.grants("n3"))

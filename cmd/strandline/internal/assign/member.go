@@ -51,7 +51,8 @@ type Cluster interface {
 
 // Discovery is the state of this node's service discovery. Its methods are called concurrently, and do not block.
 type Discovery interface {
-	// Synchronized reports whether this node knows all units. Otherwise, a unit that it lacks may still exist.
+	// Synchronized reports whether this node knows all units, except for those of an incomplete Source. Otherwise,
+	// a unit that it lacks may still exist.
 	Synchronized() bool
 	// Starting reports whether this node has just started and is waiting for discovery. Until then, no units
 	// move to it for balance.
@@ -232,7 +233,7 @@ func (m *Member) report(known uint64) report {
 	}
 	r.Shares = new([kinds]share)
 	for kind, w := range m.work {
-		s := share{make(map[uint64]uint64, len(w.offers)), make(map[uint64]float64, len(w.grants))}
+		s := share{Offers: make(map[uint64]uint64, len(w.offers)), Running: make(map[uint64]float64, len(w.grants)), Sources: w.sources}
 		for id, version := range w.offers {
 			s.Offers[id] = version ^ m.mu.settings
 		}

@@ -25,6 +25,26 @@ type node struct {
 
 	load    float64 // cost of its units
 	visited float64 // cost of those that rebalance has visited
+
+	undiscovered map[uint64]bool // units that any node has from a source that is incomplete on this one
+}
+
+// mayLack reports whether the node's discovery may have missed a unit, or a part of it.
+func (n *node) mayLack(id uint64) bool { return n.unsynchronized || n.undiscovered[id] }
+
+// findUndiscovered sets n.undiscovered.
+func (n *node) findUndiscovered(nodes []*node) {
+	n.undiscovered = map[uint64]bool{}
+	for sourceID, source := range n.Sources {
+		if !source.Incomplete {
+			continue
+		}
+		for _, other := range nodes {
+			for _, id := range other.Sources[sourceID].Units {
+				n.undiscovered[id] = true
+			}
+		}
+	}
 }
 
 // fitness ranks a node for one kind of work. A unit runs on the fittest nodes that offer it. The fields are in
@@ -71,6 +91,9 @@ type placement struct {
 // plan returns the units that must run, with their owners. It is deterministic, and moves a unit only if
 // its owner can no longer run it or has too much load.
 func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]unit {
+	for _, n := range nodes {
+		n.findUndiscovered(nodes)
+	}
 	byID := map[uint64]*placement{}
 	for _, n := range nodes {
 		for id := range n.Offers {
@@ -112,15 +135,15 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 func byLoad(a, b *node) int { return cmp.Compare(a.load, b.load) }
 
 // elect returns a unit with the fittest nodes that can run it, or nil if it must not run. At least one node must
-// offer it. A unit runs if the leader or at least half of the nodes offer it, not counting the unsynchronized nodes
-// that lack it. The leader does not decide alone, because its configuration may be the wrong one.
+// offer it. A unit runs if the leader or at least half of the nodes offer it, not counting the nodes whose
+// discovery may have missed it. The leader does not decide alone, because its configuration may be the wrong one.
 func elect(nodes []*node, leader string, id uint64) *placement {
 	var offering []*node
 	lacking := 0
 	for _, n := range nodes {
 		if _, ok := n.Offers[id]; ok {
 			offering = append(offering, n)
-		} else if !n.unsynchronized {
+		} else if !n.mayLack(id) {
 			lacking++
 		}
 	}
@@ -138,10 +161,10 @@ func elect(nodes []*node, leader string, id uint64) *placement {
 // node may lack a part of the unit, such as one of two groups with the same name, so it wins only if a
 // synchronized node has it too, or if there is none.
 func electVersion(offering []*node, leader string, id uint64) (version uint64) {
-	anySynchronized := slices.ContainsFunc(offering, func(n *node) bool { return !n.unsynchronized })
+	anySynchronized := slices.ContainsFunc(offering, func(n *node) bool { return !n.mayLack(id) })
 	best := 0
 	for _, n := range offering {
-		if n.unsynchronized && anySynchronized {
+		if n.mayLack(id) && anySynchronized {
 			continue
 		}
 		votes := 0

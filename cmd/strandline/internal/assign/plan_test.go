@@ -19,7 +19,7 @@ func replan(n int, costs []float64, previous map[uint64]unit) map[uint64]unit {
 	}
 	var nodes []*node
 	for i := range n {
-		x := &node{name: fmt.Sprint("n", i+1), share: share{offers, map[uint64]float64{}}, settled: true}
+		x := &node{name: fmt.Sprint("n", i+1), share: share{Offers: offers, Running: map[uint64]float64{}}, settled: true}
 		for id, u := range previous {
 			if u.owner == x.name {
 				x.Running[id] = costs[id]
@@ -136,4 +136,12 @@ func TestElection(t *testing.T) {
 		}
 		require.Equal(t, candidates, got, offers)
 	}
+}
+
+// A unit can have targets of several jobs, so the version of a node with an incomplete source may lack some.
+func TestVersionOfCompleteSourceWins(t *testing.T) {
+	partial := share{Offers: map[uint64]uint64{7: 1}, Sources: map[uint64]Source{9: {Incomplete: true}}}
+	complete := share{Offers: map[uint64]uint64{7: 2}, Sources: map[uint64]Source{9: {Units: []uint64{7}}}}
+	nodes := []*node{{name: "n1", share: partial}, {name: "n2", share: partial}, {name: "n3", share: complete}}
+	require.Equal(t, map[uint64]unit{7: {owner: "n3", version: 2}}, plan(nodes, "n1", nil))
 }

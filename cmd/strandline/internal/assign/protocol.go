@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -46,6 +47,19 @@ type report struct {
 type share struct {
 	Offers  map[uint64]uint64  // versions
 	Running map[uint64]float64 // costs; 0 if not measured yet
+	// Sources are keyed by their own IDs. Earlier releases neither send nor read them.
+	Sources map[uint64]Source `json:",omitempty"`
+}
+
+// Source is a part of discovery that can fail without making the node unsynchronized, such as the job of one team.
+// Its ID is the same on all nodes.
+type Source struct {
+	Units      []uint64 // the offered units that it has discovered, sorted
+	Incomplete bool     // it has not synchronized on this node
+}
+
+func (s Source) equal(other Source) bool {
+	return s.Incomplete == other.Incomplete && slices.Equal(s.Units, other.Units)
 }
 
 func (s share) offers(id, version uint64) bool {

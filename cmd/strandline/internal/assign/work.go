@@ -20,9 +20,10 @@ type Work struct {
 	changed chan struct{}
 
 	// These are guarded by m.mu. The keys are the IDs of units.
-	offers map[uint64]uint64
-	grants map[uint64]holding
-	costs  map[uint64]float64
+	offers  map[uint64]uint64
+	sources map[uint64]Source // by their own IDs
+	grants  map[uint64]holding
+	costs   map[uint64]float64
 }
 
 // holding is the grant of one unit.
@@ -33,12 +34,16 @@ type holding struct {
 
 // Offer replaces the versions of the units that this node can run. A unit whose version changes loses
 // its grant, because the other nodes may outvote the new version.
-func (w *Work) Offer(versions map[uint64]uint64) {
+func (w *Work) Offer(versions map[uint64]uint64) { w.OfferWithSources(versions, nil) }
+
+// OfferWithSources is Offer, and also replaces the sources. A unit can belong to any number of them.
+func (w *Work) OfferWithSources(versions map[uint64]uint64, sources map[uint64]Source) {
 	w.m.lock()
 	defer w.m.mu.Unlock()
-	if !maps.Equal(w.offers, versions) {
+	if !maps.Equal(w.offers, versions) || !maps.EqualFunc(w.sources, sources, Source.equal) {
 		maps.DeleteFunc(w.grants, func(id uint64, _ holding) bool { return !share{Offers: versions}.offers(id, w.offers[id]) })
 		w.offers = versions
+		w.sources = sources
 		w.changedLocked()
 	}
 }

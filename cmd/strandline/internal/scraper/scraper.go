@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -38,7 +39,7 @@ const (
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
 type Cluster interface {
 	// These methods are those of assign.Work. See units.go for the units of a Scraper.
-	Offer(versions map[uint64]uint64)
+	OfferWithSources(versions map[uint64]uint64, sources map[uint64]assign.Source)
 	Changed() <-chan struct{}
 	Grant(id uint64) uint64
 	Epoch() uint64
@@ -267,7 +268,7 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 			withhold = withhold && c.awaitsCovering(synchronized)
 			discovered = s.selectEndpoints(c, groups, synchronized, withhold)
 			if s.o.Cluster != nil {
-				s.offer(discovered)
+				s.offer(discovered, synchronized)
 			}
 		})
 	}

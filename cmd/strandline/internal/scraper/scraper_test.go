@@ -23,6 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -157,8 +158,9 @@ func (m member) Epoch() uint64 {
 func (m member) Leads() bool                 { return m.Epoch() != 0 }
 func (m member) Grant(uint64) uint64         { return m.Epoch() }
 func (m member) Changed() <-chan struct{}    { return nil }
-func (m member) Offer(map[uint64]uint64)     {}
 func (m member) SetCosts(map[uint64]float64) {}
+
+func (m member) OfferWithSources(map[uint64]uint64, map[uint64]assign.Source) {}
 
 func (m member) Fence(uint64) (int64, bool) { return 0, m.Leads() }
 

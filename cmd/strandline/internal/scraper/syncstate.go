@@ -44,7 +44,7 @@ func (s *Scraper) DiscoveryProblem() string {
 }
 
 // Synchronized reports whether this node knows all targets, Alertmanagers and Kubernetes objects, so that the
-// absence of one is meaningful. It does not block.
+// absence of one is meaningful. It ignores the confined jobs that pendingTargets omits. It does not block.
 func (s *Scraper) Synchronized() bool {
 	pending, _ := s.syncState()
 	return len(pending) == 0
@@ -72,7 +72,8 @@ func (s *Scraper) syncState() (pending []Pending, started time.Time) {
 }
 
 // pendingTargets omits the providers of confined objects that have failed or are overdue. Otherwise, a team's mistake
-// would make all nodes unhealthy. Their failures are still reported as notifications.
+// would make all nodes unhealthy. Their failures are still reported as notifications, and to the cluster as
+// incomplete sources.
 func (s *Scraper) pendingTargets() []Pending {
 	c := s.config.Load()
 	return slices.DeleteFunc(s.targets.pending(), func(p Pending) bool {

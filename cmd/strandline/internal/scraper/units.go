@@ -3,6 +3,7 @@ package scraper
 import (
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/config"
@@ -10,6 +11,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v2"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 )
 
 // The units that a cluster assigns to its nodes are:
@@ -59,10 +62,37 @@ type keptTarget struct {
 }
 
 // offer replaces the index, and offers its units to the cluster.
-func (s *Scraper) offer(discovered map[string][]*targetgroup.Group) {
+func (s *Scraper) offer(discovered map[string][]*targetgroup.Group, synchronized map[string]bool) {
 	index := newUnitIndex(s.config.Load(), discovered, s.units.Load())
 	s.units.Store(index)
-	s.o.Cluster.Offer(index.offers)
+	s.o.Cluster.OfferWithSources(index.offers, index.sources(synchronized))
+}
+
+// sources returns a source for each confined job, because Scraper.Synchronized does not wait for those that fail.
+func (index *unitIndex) sources(synchronized map[string]bool) map[uint64]assign.Source {
+	sources := map[uint64]assign.Source{}
+	for name, j := range index.jobs {
+		if index.config.isConfined(name) {
+			sources[j.id] = assign.Source{Units: index.offeredUnits(j), Incomplete: !synchronized[name]}
+		}
+	}
+	return sources
+}
+
+// offeredUnits returns the sorted IDs of the offered units that have targets of a job.
+func (index *unitIndex) offeredUnits(j *jobUnits) []uint64 {
+	ids := []uint64{j.id}
+	for _, targets := range j.kept {
+		for _, t := range targets {
+			ids = append(ids, t.id)
+		}
+	}
+	ids = slices.DeleteFunc(ids, func(id uint64) bool {
+		_, offered := index.offers[id]
+		return !offered
+	})
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // newUnitIndex relabels only the groups that have changed since the previous index, which may be nil.

@@ -18,6 +18,8 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 )
 
 // granting is a cluster in which the test sets the grants of this node.
@@ -62,6 +64,22 @@ func TestUnitVersions(t *testing.T) {
 		require.NotEqual(t, base.offers, changed.offers, more)
 	}
 	require.NotEqual(t, indexOf(t, nil, "a", "basic_auth: {username: u, password: p}").offers, indexOf(t, nil, "a", "basic_auth: {username: u, password: q}").offers)
+}
+
+func TestConfinedJobsAreSources(t *testing.T) {
+	c := withJobs(t, map[Precedence]string{
+		Independent: "[{job_name: working, static_configs: [{targets: [a, a]}]}, {job_name: failing}]",
+		Covering:    "[{job_name: trusted, static_configs: [{targets: [b]}]}]",
+	})
+	discovered := map[string][]*targetgroup.Group{}
+	for _, name := range []string{"working", "trusted"} {
+		discovered[name] = c.jobs[name].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
+	}
+	index := newUnitIndex(c, discovered, nil)
+	require.Equal(t, map[uint64]assign.Source{
+		index.jobs["working"].id: {Units: []uint64{labels.StableHash(labels.FromStrings("instance", "a", "job", "working"))}},
+		index.jobs["failing"].id: {Units: []uint64{}, Incomplete: true},
+	}, index.sources(map[string]bool{"working": true}))
 }
 
 func TestEachTargetIsInOneUnit(t *testing.T) {
