@@ -124,13 +124,14 @@ func New(o Options) *Scraper {
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
-	s.targets = newProviderSet(false)
-	s.alertmanagers = newProviderSet(true)
+	s.memory = newMemoryBudget(o.MemoryBytes)
+	maxDiscoveryBytes := s.memory.targetLimit / 2 // as for the response of a target
+	s.targets = newProviderSet(false, maxDiscoveryBytes)
+	s.alertmanagers = newProviderSet(true, maxDiscoveryBytes)
 	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.sdMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) { return discovery.CreateAndRegisterSDMetrics(o.Registerer) })
-	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
