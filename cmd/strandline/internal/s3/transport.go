@@ -11,28 +11,39 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+	commonconfig "github.com/prometheus/common/config"
 )
 
-func newTransport() (*http.Transport, error) {
-	t := &http.Transport{
+// newTransport returns a transport that trusts the current contents of AWS_CA_BUNDLE, if that is set.
+func newTransport() (http.RoundTripper, error) {
+	name := os.Getenv("AWS_CA_BUNDLE")
+	if name == "" {
+		return newHTTPTransport(nil), nil
+	}
+	pem, err := os.ReadFile(name)
+	if err != nil {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE: %s contains no PEM certificate", name)
+	}
+	files := commonconfig.TLSRoundTripperSettings{CA: commonconfig.NewFileSecret(name)}
+	return commonconfig.NewTLSRoundTripper(&tls.Config{RootCAs: roots}, files, func(c *tls.Config) (http.RoundTripper, error) {
+		return newHTTPTransport(c), nil
+	})
+}
+
+func newHTTPTransport(c *tls.Config) *http.Transport {
+	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: stallTimeout / 2, Control: limitUnsentBytes}).DialContext,
+		TLSClientConfig:     c,
 		TLSHandshakeTimeout: stallTimeout,
 		MaxIdleConnsPerHost: 64,
 		IdleConnTimeout:     15 * time.Second, // Amazon S3 closes idle connections after about 20 seconds
 		DisableCompression:  true,
 	}
-	if name := os.Getenv("AWS_CA_BUNDLE"); name != "" {
-		pem, err := os.ReadFile(name)
-		if err != nil {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
-		}
-		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s contains no PEM certificate", name)
-		}
-	}
-	return t, nil
 }
 
 type metrics struct {
