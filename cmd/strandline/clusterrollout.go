@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,10 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/rollout"
 )
+
+// rolloutJobVariable has the name of the Job that runs the command, unless that is a Helm hook. It is not a flag,
+// because the chart also runs older images.
+const rolloutJobVariable = "STRANDLINE_ROLLOUT_JOB"
 
 func newClusterRollout() *cobra.Command {
 	var (
@@ -43,8 +48,13 @@ The Helm chart runs this command as a Job.`,
 			if err != nil {
 				return err
 			}
-			r := &rollout.Rollout{Apps: client.AppsV1(), Core: client.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api,
-				Logger: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))}
+			logger := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			if job := os.Getenv(rolloutJobVariable); job != "" {
+				if err := rollout.KeepJobForArgoCD(cmd.Context(), client.BatchV1().Jobs(namespace), job); err != nil {
+					logger.Warn("failed to keep the Job after it has finished, so Argo CD may not see its result", "job", job, "err", err)
+				}
+			}
+			r := &rollout.Rollout{Apps: client.AppsV1(), Core: client.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api, Logger: logger}
 			if draining {
 				return r.Drain(cmd.Context(), drainTo)
 			}

@@ -8,10 +8,9 @@ dir=$1
 shift
 header='# Generated from the Helm chart by `make manifests`.'
 
-# Nothing random is generated: the user creates the Secrets, and Kustomize creates the ConfigMap. The Job keeps its
-# name when the user edits the manifests, so it must be gone before the next apply.
+# Nothing random is generated: the user creates the Secrets, and Kustomize creates the ConfigMap.
 render() {
-	helm template strandline "$chart" --namespace metrics --kube-version 1.34.0 --set rollout.hooks=false,rollout.keepSeconds=0 \
+	helm template strandline "$chart" --namespace metrics --kube-version 1.34.0 --set rollout.hooks=false \
 		--set auth.existingSecret=strandline-tokens --set certificates.provider=existing,certificates.existingSecret=strandline-certs "$@"
 }
 

@@ -212,7 +212,7 @@ rollout:
   # Run the rollout Jobs as Helm hooks. If false, an ordinary Job replaces the pods, and you must drain nodes
   # before you lower replicas.
   hooks: true
-  # Without hooks, how long a finished Job is kept, so that Argo CD can see its result.
+  # How long a finished Job that Argo CD has created is kept, so that Argo CD can see its result.
   keepSeconds: 300
   # How long a pod must be ready before the next one is replaced.
   minReadySeconds: 10

@@ -32,17 +32,30 @@ func testReleasedManifests(t *testing.T, previous *release) {
 	_, err = r.run("../manifests.sh", dir, "--values", "testdata/values.yaml", "--set", onlyKubelets)
 	require.NoError(t, err)
 	r.kubectl(t, "apply", "--kustomize", dir)
-	await(t, "the rollout Job has finished", func() error {
-		jobs, err := r.client.BatchV1().Jobs(r.namespace).List(t.Context(), metav1.ListOptions{})
-		if err == nil && len(jobs.Items) > 0 {
-			err = fmt.Errorf("its status is %+v", jobs.Items[0].Status)
-		}
-		return err
-	})
+	r.awaitNoJobs(t)
 	require.ElementsMatch(t, []stop{{"strandline-2", 2}, {"strandline-1", 2}, {"strandline-0", 2}}, r.takeStops())
 	r.awaitNodes(t, 3)
 	for _, base := range r.endpoints(r.name) {
 		_, err := request(t.Context(), http.MethodGet, base+"/api/v1/query?query=up", "", "")
 		require.ErrorContains(t, err, "401")
 	}
+
+	// Argo CD applies the same manifests under its own name.
+	r.kubectl(t, "-n", r.namespace, "apply", "--filename", filepath.Join(dir, "rollout.yaml"), "--field-manager=argocd-controller")
+	r.kubectl(t, "-n", r.namespace, "wait", "job/strandline-rollout", "--for=condition=Complete", "--timeout", patience.String())
+	ttl := r.kubectl(t, "-n", r.namespace, "get", "job/strandline-rollout", "-o", "jsonpath={.spec.ttlSecondsAfterFinished}")
+	require.Equal(t, "300", ttl, "Argo CD must have time to see the finished Job")
+}
+
+// awaitNoJobs waits until the rollout Job has finished and is deleted. It fails if the Job would be kept, because the
+// next apply would not run it again.
+func (r *release) awaitNoJobs(t *testing.T) {
+	await(t, "the rollout Job has finished", func() error {
+		jobs, err := r.client.BatchV1().Jobs(r.namespace).List(t.Context(), metav1.ListOptions{})
+		if err != nil || len(jobs.Items) == 0 {
+			return err
+		}
+		require.Zero(t, *jobs.Items[0].Spec.TTLSecondsAfterFinished, "the time for which the finished Job is kept")
+		return fmt.Errorf("its status is %+v", jobs.Items[0].Status)
+	})
 }

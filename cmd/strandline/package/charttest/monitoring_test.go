@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -113,21 +112,4 @@ func TestMonitoringFiles(t *testing.T) {
 		require.NoError(t, err, result)
 	}
 	require.Contains(t, files["x-strandline-default-datasource.yaml"], "Bearer "+files["read"]+"\n", "the data source must have the generated token")
-}
-
-// TestJobWithoutHooks checks that Argo CD has time to see the finished Job, and that it cannot block the next change.
-func TestJobWithoutHooks(t *testing.T) {
-	needTools(t)
-	jobName := func(values string) string {
-		out, err := render("rollout.hooks=false," + values)
-		require.NoError(t, err, out)
-		require.Contains(t, out, "ttlSecondsAfterFinished: 300")
-		match := regexp.MustCompile(`kind: Job\nmetadata:\n  name: (\S+)`).FindStringSubmatch(out)
-		require.NotNil(t, match, "the Job is missing")
-		return match[1]
-	}
-	name := jobName("config.retention=1y")
-	require.Equal(t, name, jobName("config.retention=1y"), "the name of the Job without a change")
-	require.NotEqual(t, name, jobName("config.retention=2y"), "the name of the Job after a change")
-	require.NotEqual(t, name, jobName("config.retention=1y,rollout.podLabels.a=b"), "the name of the Job after a change of its own pod")
 }

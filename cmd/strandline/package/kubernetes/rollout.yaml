@@ -33,6 +33,10 @@ rules:
   resources: [persistentvolumeclaims]
   resourceNames: ["data-strandline-3","data-strandline-4","data-strandline-5","data-strandline-6","data-strandline-7","data-strandline-8","data-strandline-9","data-strandline-10","data-strandline-11","data-strandline-12","data-strandline-13","data-strandline-14","data-strandline-15","data-strandline-16","data-strandline-17","data-strandline-18","data-strandline-19","data-strandline-20","data-strandline-21","data-strandline-22","data-strandline-23","data-strandline-24","data-strandline-25","data-strandline-26","data-strandline-27","data-strandline-28","data-strandline-29","data-strandline-30","data-strandline-31"]
   verbs: [get, delete]
+- apiGroups: [batch]
+  resources: [jobs]
+  resourceNames: [strandline-rollout]
+  verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -54,8 +58,10 @@ metadata:
     app.kubernetes.io/name: strandline
   annotations:
     argocd.argoproj.io/hook: Sync # otherwise, Argo CD would recreate the finished Job forever
+    strandline/argocd-keep-seconds: "300"
 spec:
-  # The finished Job is deleted, so that the next apply runs it again.
+  # The finished Job is deleted, so that the next apply runs it again. Argo CD must first see the result, so a Job that
+  # it has created raises this value to strandline/argocd-keep-seconds when it starts.
   ttlSecondsAfterFinished: 0
   podReplacementPolicy: Failed
   template:
@@ -93,6 +99,7 @@ spec:
         - name: POD_NAMESPACE
           valueFrom:
             fieldRef: {fieldPath: metadata.namespace}
+        - {name: STRANDLINE_ROLLOUT_JOB, value: strandline-rollout}
         resources:
           requests: {cpu: 10m, memory: 64Mi}
           limits: {memory: 256Mi}

@@ -31,6 +31,12 @@ rules:
   resources: [persistentvolumeclaims]
   resourceNames: {{ toJson $claims }}
   verbs: [get, delete]
+{{- if not .Values.rollout.hooks }}
+- apiGroups: [batch]
+  resources: [jobs]
+  resourceNames: [{{ $name }}-rollout]
+  verbs: [get, patch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -40,15 +46,6 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-rol
 subjects:
 - {kind: ServiceAccount, name: {{ $name }}-rollout, namespace: {{ quote .Release.Namespace }}}
 {{- end }}
-{{- /*
-An ordinary Job is deleted after it has finished, so that the next apply runs it again. Argo CD must first see the result.
-Its pod template is immutable, so a Job that is kept has a name that depends on the StatefulSet and on its own values.
-*/}}
-{{- $keep := int (dig "keepSeconds" 300 .Values.rollout) }}
-{{- $suffix := "-rollout" }}
-{{- if and (not .Values.rollout.hooks) $keep }}
-{{- $suffix = print "-rollout-" (print (include (print .Template.BasePath "/nodes.yaml") .) (toJson .Values.rollout) | sha256sum | trunc 6) }}
-{{- end }}
 {{- /* Both hooks have the same name, so that each one first deletes a Job that is still running. */}}
 {{- range $phase := ternary (list "drain" "finish") (list "finish") .Values.rollout.hooks }}
 {{- with $ }}
@@ -56,7 +53,7 @@ Its pod template is immutable, so a Job that is kept has a name that depends on 
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "strandline.metadata" (list . $suffix) | nindent 2 }}
+  {{- include "strandline.metadata" (list . "-rollout") | nindent 2 }}
   annotations:
     {{- if .Values.rollout.hooks }}
     helm.sh/hook: {{ ternary "pre-upgrade,pre-rollback" "post-install,post-upgrade,post-rollback" (eq $phase "drain") }}
@@ -64,11 +61,13 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
     {{- else }}
     argocd.argoproj.io/hook: Sync # otherwise, Argo CD would recreate the finished Job forever
+    strandline/argocd-keep-seconds: {{ dig "keepSeconds" 300 .Values.rollout | int | quote }}
     {{- end }}
 spec:
   {{- if not .Values.rollout.hooks }}
-  # The finished Job is deleted, so that the next apply runs it again.
-  ttlSecondsAfterFinished: {{ $keep }}
+  # The finished Job is deleted, so that the next apply runs it again. Argo CD must first see the result, so a Job that
+  # it has created raises this value to strandline/argocd-keep-seconds when it starts.
+  ttlSecondsAfterFinished: 0
   {{- end }}
   podReplacementPolicy: Failed
   template:
@@ -106,6 +105,9 @@ spec:
         - name: POD_NAMESPACE
           valueFrom:
             fieldRef: {fieldPath: metadata.namespace}
+        {{- if not .Values.rollout.hooks }}
+        - {name: STRANDLINE_ROLLOUT_JOB, value: {{ $name }}-rollout}
+        {{- end }}
         resources:
           requests: {cpu: 10m, memory: 64Mi}
           limits: {memory: 256Mi}
