@@ -37,6 +37,7 @@ func testStack(t *testing.T, c *controlPlane) {
 	r.write(t)
 
 	r.runInOrder(t, []step{
+		{"inherit kube-state-metrics", testInheritStateMetrics},
 		{"upgrade from the release", testUpgradeFromRelease},
 		{"next to the stack", testNextToStack},
 		{"replace the stack", testReplaceStack},
@@ -78,13 +79,11 @@ func testUpgradeFromRelease(t *testing.T, r *release) {
 	before := claims()
 	require.NoError(t, r.deploy(chart, "--reuse-values", "--dry-run=server"), "the chart must work without its new defaults")
 	require.ErrorContains(t, r.deploy(chart, "--reuse-values", "--set", "monitoring.enabled=true"), "--reset-then-reuse-values")
-	out, err := r.run("helm", "upgrade", r.name, chart, "--namespace", r.namespace, "--reuse-values", "--dry-run=server", "--set", "kubernetes.namespaces={shop}")
-	require.NoError(t, err)
-	require.Contains(t, out, "only in these namespaces: kube-system, replacement, shop, monitoring.", "the upgrade must keep the kube-state-metrics in monitoring")
 
 	require.NoError(t, r.deploy(chart, "--reuse-values"), "the chart must work with the released server")
 	r.awaitNodes(t, 3)
 	r.awaitResult(t, `count(last_over_time(kube_pod_info{job="kube-state-metrics",pod="crashing"}[15s]))`)
+	r.requireInheritanceIsChecked(t)
 
 	require.NoError(t, r.deploy(chart, "--reset-then-reuse-values", "--values", chart+"/values-next-to-stack.yaml", "--set", "image.tag=new"))
 	r.awaitNodes(t, 3)

@@ -32,39 +32,93 @@ namespaces, and the server of another image.tag may not have it.
 
 {{/*
 Earlier charts searched all namespaces. If an upgrade from them would end the series of kube-state-metrics, this returns
-the namespaces in which it is installed, separated by commas. An annotation of the StatefulSet keeps them for later upgrades.
+the namespaces in which it is installed, separated by commas. An annotation of the StatefulSet keeps them for later upgrades,
+which check them again.
 */}}
 {{- define "strandline.inheritedStateMetrics" -}}
-{{- if not (hasKey . "inheritedStateMetrics") }}{{/* The context caches the result, because the lookups are slow. */}}
-{{- $_ := set . "inheritedStateMetrics" (include "strandline.lookupStateMetrics" .) }}
-{{- end }}
-{{- .inheritedStateMetrics }}
+{{- include "strandline.lookupStateMetrics" . }}
+{{- .stateMetrics.inherited | uniq | sortAlpha | join "," }}
 {{- end }}
 
+{{/* The namespaces whose kube-state-metrics this upgrade stops scraping, separated by commas. */}}
+{{- define "strandline.droppedStateMetrics" -}}
+{{- include "strandline.lookupStateMetrics" . }}
+{{- $dropped := .stateMetrics.previous }}
+{{- range include "strandline.stateMetricsNamespaces" . | splitList "," }}{{ $dropped = without $dropped . }}{{ end }}
+{{- $dropped | uniq | sortAlpha | join "," }}
+{{- end }}
+
+{{/* Stores two lists of namespaces in the context as stateMetrics. It does that once, because the lookups are slow. */}}
 {{- define "strandline.lookupStateMetrics" -}}
+{{- if not (hasKey . "stateMetrics") }}
+{{- $previous := list }}
+{{- $inherited := list }}
 {{- $k := .Values.kubernetes }}
 {{- $searched := include "strandline.defaultStateMetricsNamespaces" . | splitList "," | compact }}
 {{- $confined := or $k.enforcedNamespaceLabel (get .Values.config "kubernetes-enforced-namespace-label") }}
 {{- if and (include "strandline.findsStateMetrics" .) $searched .Values.rbac.create (not $confined) (not $k.stateMetricsNamespaces) }}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "strandline.name" .) }}
-{{- $found := dig "metadata" "annotations" "strandline/state-metrics-namespaces" "" $set | splitList "," | compact }}
-{{- $jobs := "" }}
-{{- range dig "spec" "template" "spec" "volumes" list $set }}
+{{- $previous = dig "metadata" "annotations" "strandline/state-metrics-namespaces" "" $set | splitList "," | compact }}
+{{- $scope := ternary (list "") $previous (eq (include "strandline.searchedAllNamespaces" $set) "true") }}
+{{- $accounts := include "strandline.stateMetricsAccounts" $scope | splitList "," | compact }}
+{{- range $accounts }}{{ $previous = append $previous (dir .) }}{{ end }}
+{{- range include "strandline.clusterWideAccounts" $accounts | splitList "," | compact }}{{ $inherited = append $inherited (dir .) }}{{ end }}
+{{- range $searched }}{{ if has . $inherited }}{{ $inherited = list }}{{ end }}{{ end }}
+{{- end }}
+{{- $_ := set . "stateMetrics" (dict "previous" $previous "inherited" $inherited) }}
+{{- end }}
+{{- end }}
+
+{{/* "true" if the configuration of a StatefulSet has the job of earlier charts. */}}
+{{- define "strandline.searchedAllNamespaces" -}}
+{{- range dig "spec" "template" "spec" "volumes" list . }}
 {{- if and (eq .name "config") .secret }}
-{{- $jobs = lookup "v1" "Secret" $.Release.Namespace .secret.secretName | dig "data" "prometheus.yml" "" | b64dec }}
+{{- $jobs := lookup "v1" "Secret" $.metadata.namespace .secret.secretName | dig "data" "prometheus.yml" "" | b64dec }}
+{{- if and (contains "job_name: kube-state-metrics\n" $jobs) (contains "label: app.kubernetes.io/name=kube-state-metrics\n" $jobs) }}true{{ end }}
 {{- end }}
 {{- end }}
-{{- if and (contains "job_name: kube-state-metrics\n" $jobs) (contains "label: app.kubernetes.io/name=kube-state-metrics\n" $jobs) }}
+{{- end }}
+
+{{/*
+The service accounts of the workloads that are labeled as kube-state-metrics in a list of namespaces, as NAMESPACE/NAME
+separated by commas. The empty namespace selects all.
+*/}}
+{{- define "strandline.stateMetricsAccounts" -}}
+{{- range $namespace := . }}
 {{- range $kind := list "Deployment" "StatefulSet" }}
-{{- range (lookup "apps/v1" $kind "" "").items }}
+{{- range (lookup "apps/v1" $kind $namespace "").items }}
 {{- if eq (dig "spec" "template" "metadata" "labels" "app.kubernetes.io/name" "" .) "kube-state-metrics" }}
-{{- $found = append $found .metadata.namespace }}
+{{- printf "%s/%s," .metadata.namespace (.spec.template.spec.serviceAccountName | default "default") }}
 {{- end }}
 {{- end }}
 {{- end }}
-{{- range $searched }}{{ if has . $found }}{{ $found = list }}{{ end }}{{ end }}
 {{- end }}
-{{- $found | uniq | sortAlpha | join "," }}
+{{- end }}
+
+{{/*
+The service accounts in a list that can list the pods of all namespaces, separated by commas. Anyone can label a workload as
+kube-state-metrics, but only an administrator of the cluster can grant it this permission.
+*/}}
+{{- define "strandline.clusterWideAccounts" -}}
+{{- if . }}
+{{- range $binding := (lookup "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "" "").items }}
+{{- range .subjects }}
+{{- $account := printf "%s/%s" (.namespace | default "") .name }}
+{{- if and (eq .kind "ServiceAccount") (has $account $) }}
+{{- if include "strandline.listsPods" (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $binding.roleRef.name) }}{{ $account }},{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if a role permits listing pods. */}}
+{{- define "strandline.listsPods" -}}
+{{- range .rules }}
+{{- $group := or (has "" .apiGroups) (has "*" .apiGroups) }}
+{{- $resource := or (has "pods" .resources) (has "*" .resources) }}
+{{- $verb := or (has "list" .verbs) (has "*" .verbs) }}
+{{- if and $group $resource $verb (not .resourceNames) }}true{{ end }}
 {{- end }}
 {{- end }}
 
