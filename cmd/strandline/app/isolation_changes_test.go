@@ -102,7 +102,7 @@ func (c *teamChanges) apply(to *company, defined bool) (statuses []int) {
 	return statuses
 }
 
-var volatileFields = regexp.MustCompile(`"(time|activeAt|url|version)":"[^"]*"|"saved":\d+`)
+var volatileFields = regexp.MustCompile(`"(time|activeAt|url|version)":"[^"]*"|"(saved|history_seconds)":\d+`)
 
 // view returns all that a team sees, and the notifications of its alerts. It omits the series of SLOs, which are
 // evaluated too rarely to wait for.
@@ -116,6 +116,10 @@ func (m member) view() map[string]string {
 	}
 	rules, err := json.MarshalIndent(groups, "", " ")
 	require.NoError(m.t, err)
+	m.until("the measurement of the SLO's history", func() (bool, any) {
+		text := m.get("/api/v1/slo")
+		return !strings.Contains(text, "still measuring"), text
+	})
 	view := map[string]string{
 		"series":        strings.Join(m.query(`{__name__=~".+",__name__!="ALERTS_FOR_STATE",slo=""}`), "\n"),
 		"rules":         string(rules),
