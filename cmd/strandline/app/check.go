@@ -47,7 +47,7 @@ func Check(c *config.Config) error {
 			errs = append(errs, fmt.Errorf("audit-log: %w", err))
 		}
 	}
-	if _, err := objectOptions(&c.ObjectStore, nil); err != nil {
+	if _, err := objectOptions(&c.ObjectStore, nil, nil); err != nil {
 		errs = append(errs, err)
 	}
 	if err := kafka.Check(&c.Kafka); err != nil {

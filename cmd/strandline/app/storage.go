@@ -36,7 +36,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 	o := engineOptions(env)
 	o.InitialSeriesBytes = env.restoreReserve()
 	var err error
-	if o.Objects, err = objectOptions(&env.cfg.ObjectStore, env.reg); err != nil {
+	if o.Objects, err = objectOptions(&env.cfg.ObjectStore, env.reg, env.log); err != nil {
 		return nil, err
 	}
 	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup

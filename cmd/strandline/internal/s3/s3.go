@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strings"
@@ -48,6 +49,8 @@ type Options struct {
 	StorageClass string
 	// Registerer receives the request metrics. It may be nil.
 	Registerer prometheus.Registerer
+	// Logger receives warnings. Default: slog.Default.
+	Logger *slog.Logger
 
 	transport http.RoundTripper // for tests
 }

@@ -2,8 +2,7 @@ package s3
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -15,20 +14,16 @@ import (
 )
 
 // newTransport returns a transport that trusts the current contents of AWS_CA_BUNDLE, if that is set.
-func newTransport() (http.RoundTripper, error) {
+func newTransport(log *slog.Logger) (http.RoundTripper, error) {
 	name := os.Getenv("AWS_CA_BUNDLE")
 	if name == "" {
 		return newHTTPTransport(nil), nil
 	}
-	pem, err := os.ReadFile(name)
+	bundle, roots, err := openCABundle(name, log)
 	if err != nil {
-		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		return nil, err
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("AWS_CA_BUNDLE: %s contains no PEM certificate", name)
-	}
-	files := commonconfig.TLSRoundTripperSettings{CA: commonconfig.NewFileSecret(name)}
+	files := commonconfig.TLSRoundTripperSettings{CA: bundle}
 	return commonconfig.NewTLSRoundTripper(&tls.Config{RootCAs: roots}, files, func(c *tls.Config) (http.RoundTripper, error) {
 		return newHTTPTransport(c), nil
 	})

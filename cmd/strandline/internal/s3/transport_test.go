@@ -6,11 +6,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,7 +39,8 @@ func TestCABundleIsReloaded(t *testing.T) {
 	bundle := filepath.Join(t.TempDir(), "ca.pem")
 	t.Setenv("AWS_CA_BUNDLE", bundle)
 	require.NoError(t, os.WriteFile(bundle, oldCA, 0o600))
-	transport, err := newTransport()
+	var log strings.Builder
+	transport, err := newTransport(slog.New(slog.NewTextHandler(&log, nil)))
 	require.NoError(t, err)
 	get := func(url string) error {
 		response, err := (&http.Client{Transport: transport}).Get(url)
@@ -52,4 +55,13 @@ func TestCABundleIsReloaded(t *testing.T) {
 	require.NoError(t, os.WriteFile(bundle, newCA, 0o600))
 	require.NoError(t, get(newURL))
 	require.ErrorContains(t, get(oldURL), "unknown authority", "the replaced CA must no longer be trusted")
+	require.Empty(t, log.String())
+
+	require.NoError(t, os.Remove(bundle))
+	require.NoError(t, get(newURL), "the last valid bundle must apply while the file is missing")
+	require.Contains(t, log.String(), "failed to reload AWS_CA_BUNDLE")
+	require.NoError(t, os.WriteFile(bundle, oldCA[:len(oldCA)/2], 0o600))
+	require.NoError(t, get(newURL), "the last valid bundle must apply while the file is incomplete")
+	require.NoError(t, os.WriteFile(bundle, oldCA, 0o600))
+	require.NoError(t, get(oldURL), "the corrected file must apply")
 }
