@@ -19,9 +19,9 @@ import (
 // the providers, but its results do not distinguish a provider without targets from one that has not responded yet.
 // It is safe for concurrent use.
 type providerSet struct {
-	failures         discoveryFailures
-	maxResponseBytes int64         // of HTTP discovery
-	changed          chan struct{} // receives a value after a reload, and when a provider has synchronized
+	failures      discoveryFailures
+	responseLimit *discoveryLimit
+	changed       chan struct{} // receives a value after a reload, and when a provider has synchronized
 
 	mu struct {
 		sync.Mutex
@@ -52,8 +52,8 @@ type provider struct {
 	invalid      bool // its discoverer could not be created
 }
 
-func newProviderSet(alerting bool, maxResponseBytes int64) *providerSet {
-	s := &providerSet{maxResponseBytes: maxResponseBytes, changed: make(chan struct{}, 1)}
+func newProviderSet(alerting bool, responseLimit *discoveryLimit) *providerSet {
+	s := &providerSet{responseLimit: responseLimit, changed: make(chan struct{}, 1)}
 	s.failures.alerting = alerting
 	return s
 }
@@ -211,7 +211,7 @@ func (p *provider) NewDiscoverer(o discovery.DiscovererOptions) (discovery.Disco
 		o.Logger = slog.New(failureHandler{o.Logger.Handler(), p, o.SetName})
 	}
 	if _, ok := p.Config.(*http.SDConfig); ok {
-		o.HTTPClientOptions = slices.Concat(o.HTTPClientOptions, limitResponses(p.set.maxResponseBytes))
+		o.HTTPClientOptions = slices.Concat(o.HTTPClientOptions, p.set.responseLimit.clientOptions())
 	}
 	inner, err := p.Config.NewDiscoverer(o)
 	p.set.mu.Lock()

@@ -125,9 +125,9 @@ func New(o Options) *Scraper {
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
-	maxDiscoveryBytes := s.memory.targetLimit / 2 // as for the response of a target
-	s.targets = newProviderSet(false, maxDiscoveryBytes)
-	s.alertmanagers = newProviderSet(true, maxDiscoveryBytes)
+	responseLimit := newDiscoveryLimit(s.memory.targetLimit / 2) // as for the response of a target
+	s.targets = newProviderSet(false, responseLimit)
+	s.alertmanagers = newProviderSet(true, responseLimit)
 	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
