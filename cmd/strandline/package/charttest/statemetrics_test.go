@@ -28,6 +28,11 @@ func testInheritStateMetrics(t *testing.T, r *release) {
 	text = notes("impostor")
 	require.Contains(t, text, "only in these namespaces: kube-system, replacement, impostor, monitoring.", "an impostor must not displace it")
 	require.NotContains(t, text, "no longer scraped")
+
+	text, err := r.run("helm", "upgrade", r.name, chart, "--namespace", r.namespace, "--reset-then-reuse-values", "--dry-run=server",
+		"--set", "kubernetes.enforcedNamespaceLabel=namespace")
+	require.NoError(t, err)
+	require.Contains(t, text, "no longer scraped in these namespaces: impostor, monitoring.", "confinement inherits nothing, so it must warn")
 }
 
 // requireInheritanceIsChecked checks that an upgrade keeps only the inherited namespaces that still have a real kube-state-metrics.

@@ -56,13 +56,15 @@ which check them again.
 {{- $k := .Values.kubernetes }}
 {{- $searched := include "strandline.defaultStateMetricsNamespaces" . | splitList "," | compact }}
 {{- $confined := or $k.enforcedNamespaceLabel (get .Values.config "kubernetes-enforced-namespace-label") }}
-{{- if and (include "strandline.findsStateMetrics" .) $searched .Values.rbac.create (not $confined) (not $k.stateMetricsNamespaces) }}
+{{- if and (include "strandline.findsStateMetrics" .) $searched .Values.rbac.create (not $k.stateMetricsNamespaces) }}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "strandline.name" .) }}
 {{- $previous = dig "metadata" "annotations" "strandline/state-metrics-namespaces" "" $set | splitList "," | compact }}
 {{- $scope := ternary (list "") $previous (eq (include "strandline.searchedAllNamespaces" $set) "true") }}
 {{- $accounts := include "strandline.stateMetricsAccounts" $scope | splitList "," | compact }}
 {{- range $accounts }}{{ $previous = append $previous (dir .) }}{{ end }}
+{{- if not $confined }}
 {{- range include "strandline.clusterWideAccounts" $accounts | splitList "," | compact }}{{ $inherited = append $inherited (dir .) }}{{ end }}
+{{- end }}
 {{- range $searched }}{{ if has . $inherited }}{{ $inherited = list }}{{ end }}{{ end }}
 {{- end }}
 {{- $_ := set . "stateMetrics" (dict "previous" $previous "inherited" $inherited) }}
