@@ -162,6 +162,48 @@ func (c *loadedCluster) testThrottling(t *testing.T) {
 	require.InDeltaMapValues(t, map[string]float64{"app": want, "sidecar": 0}, got, 1e-9, "the fraction of throttled periods")
 }
 
+// kube-state-metrics reports a native sidecar as an init container.
+func TestDashboardsShowCrashingSidecar(t *testing.T) {
+	c := &loadedCluster{
+		engine: promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery),
+		store: promqltest.LoadedStorage(t, `load 1m
+			kube_pod_owner{namespace="shop",pod="db-0",owner_kind="StatefulSet",owner_name="db"} 1x30
+			kube_pod_container_status_ready{namespace="shop",pod="db-0",container="app"} 1x30
+			kube_pod_container_status_restarts_total{namespace="shop",pod="db-0",container="app"} 0x30
+			kube_pod_init_container_info{namespace="shop",pod="db-0",container="setup"} 1x30
+			kube_pod_init_container_status_ready{namespace="shop",pod="db-0",container="setup"} 1x30
+			kube_pod_init_container_info{namespace="shop",pod="db-0",container="proxy",restart_policy="Always"} 1x30
+			kube_pod_init_container_status_ready{namespace="shop",pod="db-0",container="proxy"} 0x30
+			kube_pod_init_container_status_restarts_total{namespace="shop",pod="db-0",container="proxy"} 0+1x30
+			kube_pod_init_container_status_waiting_reason{namespace="shop",pod="db-0",container="proxy",reason="CrashLoopBackOff"} 1x30
+			kube_pod_init_container_status_last_terminated_reason{namespace="shop",pod="db-0",container="proxy",reason="OOMKilled"} 1x30`),
+	}
+	variables := map[string]string{"namespace": "shop", "kind": "StatefulSet", "workload": "db", "pod": "db-0"}
+	const waiting = `{container="proxy", namespace="shop", pod="db-0", reason="CrashLoopBackOff"}`
+	for _, test := range []struct {
+		dashboard, query string
+		want             map[string]float64
+	}{
+		{"cluster", "Container restarts:{{namespace}}", map[string]float64{`{namespace="shop"}`: 5}},
+		{"cluster", "Waiting", map[string]float64{waiting: 1}},
+		{"namespace", "Restarts in the last hour:", map[string]float64{`{}`: 30}},
+		{"namespace", "Waiting", map[string]float64{waiting: 1}},
+		{"workload", "Container restarts:{{pod}}", map[string]float64{`{pod="db-0"}`: 5}},
+		{"pod", "Restarts:", map[string]float64{`{}`: 30}},
+		{"pod", "Readiness:{{container}}", map[string]float64{`{container="app"}`: 1, `{container="proxy"}`: 0}},
+		{"pod", "Terminated", map[string]float64{`{container="proxy", reason="OOMKilled"}`: 1}},
+	} {
+		what := test.dashboard + " / " + test.query
+		queries := panelQueries(t, test.dashboard, variables)[test.query]
+		require.Len(t, queries, 1, what)
+		got := map[string]float64{}
+		for _, s := range c.query(t, queries[0]) {
+			got[s.Metric.String()] = s.F
+		}
+		require.InDeltaMapValues(t, test.want, got, 1e-9, what)
+	}
+}
+
 type chartAlert struct {
 	Alert, Expr string
 	For         model.Duration

@@ -165,7 +165,10 @@ data:
         type: graph
         unit: number
         queries:
-        - expr: sum by (namespace) (max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total[$__rate_interval])))
+        - expr: |-
+            sum by (namespace) (max by (namespace, pod, container) (
+              increase(kube_pod_container_status_restarts_total[$__rate_interval])
+              or increase(kube_pod_init_container_status_restarts_total[$__rate_interval])))
           legend: '{{namespace}}'
       - title: Waiting containers
         type: table
@@ -174,7 +177,10 @@ data:
           links:
           - {title: Pod, dashboard: kubernetes-pod, variables: {namespace: '{{namespace}}', pod: '{{pod}}'}}
         queries:
-        - expr: max by (namespace, pod, container, reason) (kube_pod_container_status_waiting_reason) == 1
+        - expr: |-
+            max by (namespace, pod, container, reason) (
+              kube_pod_container_status_waiting_reason
+              or kube_pod_init_container_status_waiting_reason) == 1
           name: Waiting
   kubernetes-namespace.yaml: |
     title: Kubernetes namespace
@@ -215,7 +221,10 @@ data:
         unit: integer
         thresholds: [{color: green}, {value: 1, color: orange}]
         queries:
-        - expr: round(sum(max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[1h]))))
+        - expr: |-
+            round(sum(max by (namespace, pod, container) (
+              increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[1h])
+              or increase(kube_pod_init_container_status_restarts_total{namespace="$namespace"}[1h]))))
       - title: CPU usage
         type: number
         unit: cores
@@ -289,7 +298,10 @@ data:
           links:
           - {title: Pod, dashboard: kubernetes-pod, variables: {namespace: '{{namespace}}', pod: '{{pod}}'}}
         queries:
-        - expr: max by (namespace, pod, container, reason) (kube_pod_container_status_waiting_reason{namespace="$namespace"}) == 1
+        - expr: |-
+            max by (namespace, pod, container, reason) (
+              kube_pod_container_status_waiting_reason{namespace="$namespace"}
+              or kube_pod_init_container_status_waiting_reason{namespace="$namespace"}) == 1
           name: Waiting
     - title: Network and storage
       panels:
@@ -514,7 +526,10 @@ data:
         width: 6
         thresholds: [{color: green}, {value: 1, color: orange}]
         queries:
-        - expr: sum(max by (container) (kube_pod_container_status_restarts_total{namespace="$namespace",pod="$pod"}))
+        - expr: |-
+            sum(max by (container) (
+              kube_pod_container_status_restarts_total{namespace="$namespace",pod="$pod"}
+              or kube_pod_init_container_status_restarts_total{namespace="$namespace",pod="$pod"}))
     - title: Resources
       panels:
       - title: CPU usage
@@ -582,13 +597,20 @@ data:
         type: timeline
         mappings: [{value: 1, text: ready, color: green}, {value: 0, text: not ready, color: red}]
         queries:
-        - expr: max by (container) (kube_pod_container_status_ready{namespace="$namespace",pod="$pod"})
+        - expr: |-
+            max by (container) (
+              kube_pod_container_status_ready{namespace="$namespace",pod="$pod"}
+              or kube_pod_init_container_status_ready{namespace="$namespace",pod="$pod"}
+                and on (namespace, pod, container) kube_pod_init_container_info{namespace="$namespace",restart_policy="Always"})
           legend: '{{container}}'
       - title: Last termination
         type: table
         width: 12
         queries:
-        - expr: max by (container, reason) (kube_pod_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}) == 1
+        - expr: |-
+            max by (container, reason) (
+              kube_pod_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}
+              or kube_pod_init_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}) == 1
           name: Terminated
   kubernetes-workload.yaml: |
     title: Kubernetes workload
@@ -770,7 +792,9 @@ data:
         unit: number
         queries:
         - expr: |-
-            sum by (pod) (max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[$__rate_interval]))
+            sum by (pod) (max by (namespace, pod, container) (
+                increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[$__rate_interval])
+                or increase(kube_pod_init_container_status_restarts_total{namespace="$namespace"}[$__rate_interval]))
               and on (namespace, pod) (
                 kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
                 or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(

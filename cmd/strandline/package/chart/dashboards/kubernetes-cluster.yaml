@@ -155,7 +155,10 @@ rows:
     type: graph
     unit: number
     queries:
-    - expr: sum by (namespace) (max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total[$__rate_interval])))
+    - expr: |-
+        sum by (namespace) (max by (namespace, pod, container) (
+          increase(kube_pod_container_status_restarts_total[$__rate_interval])
+          or increase(kube_pod_init_container_status_restarts_total[$__rate_interval])))
       legend: '{{namespace}}'
   - title: Waiting containers
     type: table
@@ -164,5 +167,8 @@ rows:
       links:
       - {title: Pod, dashboard: kubernetes-pod, variables: {namespace: '{{namespace}}', pod: '{{pod}}'}}
     queries:
-    - expr: max by (namespace, pod, container, reason) (kube_pod_container_status_waiting_reason) == 1
+    - expr: |-
+        max by (namespace, pod, container, reason) (
+          kube_pod_container_status_waiting_reason
+          or kube_pod_init_container_status_waiting_reason) == 1
       name: Waiting

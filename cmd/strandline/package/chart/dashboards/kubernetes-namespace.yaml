@@ -36,7 +36,10 @@ rows:
     unit: integer
     thresholds: [{color: green}, {value: 1, color: orange}]
     queries:
-    - expr: round(sum(max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[1h]))))
+    - expr: |-
+        round(sum(max by (namespace, pod, container) (
+          increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[1h])
+          or increase(kube_pod_init_container_status_restarts_total{namespace="$namespace"}[1h]))))
   - title: CPU usage
     type: number
     unit: cores
@@ -110,7 +113,10 @@ rows:
       links:
       - {title: Pod, dashboard: kubernetes-pod, variables: {namespace: '{{namespace}}', pod: '{{pod}}'}}
     queries:
-    - expr: max by (namespace, pod, container, reason) (kube_pod_container_status_waiting_reason{namespace="$namespace"}) == 1
+    - expr: |-
+        max by (namespace, pod, container, reason) (
+          kube_pod_container_status_waiting_reason{namespace="$namespace"}
+          or kube_pod_init_container_status_waiting_reason{namespace="$namespace"}) == 1
       name: Waiting
 - title: Network and storage
   panels:

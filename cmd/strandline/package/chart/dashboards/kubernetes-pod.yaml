@@ -45,7 +45,10 @@ rows:
     width: 6
     thresholds: [{color: green}, {value: 1, color: orange}]
     queries:
-    - expr: sum(max by (container) (kube_pod_container_status_restarts_total{namespace="$namespace",pod="$pod"}))
+    - expr: |-
+        sum(max by (container) (
+          kube_pod_container_status_restarts_total{namespace="$namespace",pod="$pod"}
+          or kube_pod_init_container_status_restarts_total{namespace="$namespace",pod="$pod"}))
 - title: Resources
   panels:
   - title: CPU usage
@@ -113,11 +116,18 @@ rows:
     type: timeline
     mappings: [{value: 1, text: ready, color: green}, {value: 0, text: not ready, color: red}]
     queries:
-    - expr: max by (container) (kube_pod_container_status_ready{namespace="$namespace",pod="$pod"})
+    - expr: |-
+        max by (container) (
+          kube_pod_container_status_ready{namespace="$namespace",pod="$pod"}
+          or kube_pod_init_container_status_ready{namespace="$namespace",pod="$pod"}
+            and on (namespace, pod, container) kube_pod_init_container_info{namespace="$namespace",restart_policy="Always"})
       legend: '{{container}}'
   - title: Last termination
     type: table
     width: 12
     queries:
-    - expr: max by (container, reason) (kube_pod_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}) == 1
+    - expr: |-
+        max by (container, reason) (
+          kube_pod_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}
+          or kube_pod_init_container_status_last_terminated_reason{namespace="$namespace",pod="$pod"}) == 1
       name: Terminated

@@ -177,7 +177,9 @@ rows:
     unit: number
     queries:
     - expr: |-
-        sum by (pod) (max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[$__rate_interval]))
+        sum by (pod) (max by (namespace, pod, container) (
+            increase(kube_pod_container_status_restarts_total{namespace="$namespace"}[$__rate_interval])
+            or increase(kube_pod_init_container_status_restarts_total{namespace="$namespace"}[$__rate_interval]))
           and on (namespace, pod) (
             kube_pod_owner{namespace="$namespace",owner_kind="$kind",owner_name="$workload"}
             or kube_pod_owner{namespace="$namespace",owner_kind="ReplicaSet"} and on (owner_name) label_replace(

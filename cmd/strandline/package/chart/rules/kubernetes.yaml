@@ -77,8 +77,12 @@ groups:
       summary: Pod {{ $labels.namespace }}/{{ $labels.pod }} is not ready.
   - alert: ContainerOOMKilled
     expr: |-
-      max by (namespace, pod, container) (increase(kube_pod_container_status_restarts_total[15m])) > 0
-      and on (namespace, pod, container) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
+      max by (namespace, pod, container) (
+        increase(kube_pod_container_status_restarts_total[15m])
+        or increase(kube_pod_init_container_status_restarts_total[15m])) > 0
+      and on (namespace, pod, container) (
+        kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}
+        or kube_pod_init_container_status_last_terminated_reason{reason="OOMKilled"}) == 1
     labels: {severity: warning}
     annotations:
       summary: Container {{ $labels.container }} of pod {{ $labels.namespace }}/{{ $labels.pod }} ran out of memory and was restarted.

@@ -148,6 +148,8 @@ tests:
   input_series:
   - {series: 'kube_pod_container_status_restarts_total{namespace="shop",pod="a",container="app"}', values: 0x7 1x2}
   - {series: 'kube_pod_container_status_last_terminated_reason{namespace="shop",pod="a",container="app",reason="OOMKilled"}', values: _x8 1x2}
+  - {series: 'kube_pod_init_container_status_restarts_total{namespace="shop",pod="b",container="sidecar"}', values: 0x7 1x2}
+  - {series: 'kube_pod_init_container_status_last_terminated_reason{namespace="shop",pod="b",container="sidecar",reason="OOMKilled"}', values: _x8 1x2}
   - {series: 'kube_pod_container_status_restarts_total{namespace="shop",pod="long-ago",container="app"}', values: 1x10}
   - {series: 'kube_pod_container_status_last_terminated_reason{namespace="shop",pod="long-ago",container="app",reason="OOMKilled"}', values: 1x10}
   - {series: 'kube_pod_container_status_restarts_total{namespace="shop",pod="error",container="app"}', values: 0+1x10}
@@ -159,6 +161,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: shop, pod: a, container: app}
       exp_annotations: {summary: 'Container app of pod shop/a ran out of memory and was restarted.'}
+    - exp_labels: {severity: warning, namespace: shop, pod: b, container: sidecar}
+      exp_annotations: {summary: 'Container sidecar of pod shop/b ran out of memory and was restarted.'}
 
 - name: DeploymentReplicasUnavailable
   interval: 1m
