@@ -79,6 +79,21 @@ func TestMonitoringValues(t *testing.T) {
 	}
 }
 
+// Rules that were written for another installation can use the metrics of any default resource.
+func TestStateMetricsResources(t *testing.T) {
+	needTools(t)
+	out, err := render("monitoring.enabled=true")
+	require.NoError(t, err, out)
+	_, rest, found := strings.Cut(out, "- --resources=")
+	require.True(t, found, "kube-state-metrics must have the flag --resources")
+	resources, _, _ := strings.Cut(rest, "\n")
+	require.ElementsMatch(t, strings.Fields(`certificatesigningrequests cronjobs daemonsets deployments endpoints
+		horizontalpodautoscalers ingresses jobs leases limitranges mutatingwebhookconfigurations namespaces networkpolicies nodes
+		persistentvolumeclaims persistentvolumes poddisruptionbudgets pods replicasets replicationcontrollers resourcequotas
+		services statefulsets storageclasses validatingwebhookconfigurations volumeattachments`),
+		strings.Split(resources, ","), "the default resources of kube-state-metrics, without Secrets and ConfigMaps")
+}
+
 func TestInvalidMonitoringValues(t *testing.T) {
 	needTools(t)
 	for values, want := range map[string]string{

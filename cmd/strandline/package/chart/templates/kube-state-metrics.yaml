@@ -2,15 +2,21 @@
 {{- $component := list . "kube-state-metrics" }}
 {{- $name := include "strandline.componentName" $component }}
 {{- $values := .Values.monitoring.kubeStateMetrics }}
-{{- /* By API group. Secrets and ConfigMaps are omitted, because the permission to list them reveals their contents. */}}
+{{- /*
+The default resources of kube-state-metrics 2.17 by API group, because users' own rules can depend on any of them. Secrets
+and ConfigMaps are omitted, because the permission to list them reveals their contents.
+*/}}
 {{- $resources := dict
-  "" (list "namespaces" "nodes" "persistentvolumeclaims" "persistentvolumes" "pods" "resourcequotas" "services")
+  "" (list "endpoints" "limitranges" "namespaces" "nodes" "persistentvolumeclaims" "persistentvolumes" "pods" "replicationcontrollers" "resourcequotas" "services")
+  "admissionregistration.k8s.io" (list "mutatingwebhookconfigurations" "validatingwebhookconfigurations")
   "apps" (list "daemonsets" "deployments" "replicasets" "statefulsets")
   "autoscaling" (list "horizontalpodautoscalers")
   "batch" (list "cronjobs" "jobs")
-  "networking.k8s.io" (list "ingresses")
+  "certificates.k8s.io" (list "certificatesigningrequests")
+  "coordination.k8s.io" (list "leases")
+  "networking.k8s.io" (list "ingresses" "networkpolicies")
   "policy" (list "poddisruptionbudgets")
-  "storage.k8s.io" (list "storageclasses")
+  "storage.k8s.io" (list "storageclasses" "volumeattachments")
 }}
 {{- $all := list }}
 {{- range $resources }}{{ $all = concat $all . }}{{ end }}
