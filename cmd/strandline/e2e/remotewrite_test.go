@@ -6,27 +6,32 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 )
 
-// remoteWriteFlags returns the flags for forwarding to a receiver that responds to all requests with a status.
-func remoteWriteFlags(t *testing.T, status int) []string {
+// provokeRemoteWrite forwards to a receiver that responds with a status until the alert fires.
+func provokeRemoteWrite(t *testing.T, d *drill, status int) {
+	var failing atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		w.WriteHeader(status)
+		if failing.Load() {
+			w.WriteHeader(status)
+		}
 	}))
 	t.Cleanup(server.Close)
 	file := filepath.Join(t.TempDir(), "prometheus.yml")
 	write(t, file, fmt.Sprintf("remote_write: [{name: test, url: %q}]\n", server.URL))
-	return []string{"--config.file", file, "--remote-write"}
+	d.single(t, t.TempDir(), "--config.file", file, "--remote-write")
+	failing.Store(true)
+	d.fires(t)
+	failing.Store(false)
 }
 
 func failRemoteWrite(t *testing.T, d *drill) {
-	d.single(t, t.TempDir(), remoteWriteFlags(t, http.StatusServiceUnavailable)...)
-	d.fires(t)
+	provokeRemoteWrite(t, d, http.StatusServiceUnavailable)
 }
 
 func rejectRemoteWrite(t *testing.T, d *drill) {
-	d.single(t, t.TempDir(), remoteWriteFlags(t, http.StatusBadRequest)...)
-	d.fires(t)
+	provokeRemoteWrite(t, d, http.StatusBadRequest)
 }
