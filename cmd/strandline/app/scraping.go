@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
@@ -36,7 +37,7 @@ func (f *scrapeFeature) start(s *services) error {
 	env, store := s.env, s.store
 	o := scraper.Options{Appender: s.front.ingest, Storage: s.query.Queryable(), Node: env.cfg.ClusterNode,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg,
-		DiscoveryFailures: s.workload.failureTexts}
+		DiscoveryFailures: s.workload.failureTexts, StateFile: filepath.Join(env.cfg.Data, "scrape-targets.json")}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now

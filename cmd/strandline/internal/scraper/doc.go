@@ -13,6 +13,7 @@
 //   - Stale markers (series.go, term.go, inherit.go). The scrape package writes markers speculatively and relies
 //     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
 //     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
+//   - Stale markers for the targets that are removed during a restart (restart.go, savedtargets.go).
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
 //     targets that package assign grants to it. It confirms that no other node has taken over a target before
 //     it writes a stale marker or an up sample of 0.

@@ -41,6 +41,17 @@ func (uses endpointUses) add(name string, j *jobEndpoints, covering map[endpoint
 	}
 }
 
+// units returns the units of all targets.
+func (uses endpointUses) units() map[uint64]bool {
+	units := make(map[uint64]bool, len(uses))
+	for _, targets := range uses {
+		for use := range targets {
+			units[use.unit] = true
+		}
+	}
+	return units
+}
+
 // duplicate describes the endpoints that one set of jobs scrapes more than once.
 type duplicate struct {
 	jobs      string // such as `jobs "a" and "b"`

@@ -54,6 +54,8 @@ func endpointOf(job *config.ScrapeConfig, target *scrape.Target, ls labels.Label
 type endpointIndex struct {
 	jobs       map[string]*jobEndpoints
 	duplicates []duplicate
+	units      map[uint64]bool // of the targets that are scraped; see unitOf
+	withheld   bool            // units lacks those of Fallback jobs
 }
 
 type jobEndpoints struct {
@@ -78,7 +80,7 @@ type endpointTarget struct {
 // scraped. With withhold, Fallback jobs get no targets. synchronized has the jobs whose targets are complete.
 func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgroup.Group, synchronized map[string]bool, withhold bool) map[string][]*targetgroup.Group {
 	previous := s.endpoints.Load()
-	index := &endpointIndex{jobs: map[string]*jobEndpoints{}}
+	index := &endpointIndex{jobs: map[string]*jobEndpoints{}, withheld: withhold}
 	for name, job := range c.jobs {
 		index.jobs[name] = newJobEndpoints(job, discovered[name], previous.jobs[name])
 		index.jobs[name].synchronized = synchronized[name]
@@ -104,6 +106,7 @@ func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgrou
 			scraped.add(name, j, covering)
 		}
 	}
+	index.units = scraped.units()
 	index.duplicates = scraped.duplicates()
 	s.dateDuplicates(index.duplicates, previous.duplicates)
 	s.endpoints.Store(index)

@@ -63,6 +63,7 @@ type Options struct {
 	Cluster     Cluster           // nil in standalone mode
 	Node        string            // name of this node in the cluster
 	UserAgent   string
+	StateFile   string         // keeps the targets across a restart
 	MemoryBytes int64          // for all targets and their writes; 0 means no limit
 	Budget      *budget.Budget // for the listings that other nodes request
 	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
@@ -99,7 +100,10 @@ type Scraper struct {
 	created                time.Time
 	started                atomic.Pointer[time.Time]
 
-	// These are set by the first configuration that has a job, before any term starts.
+	// saved has the targets of earlier processes that may need stale markers. While a term exists, only its watcher uses it.
+	saved []savedTarget
+
+	// These are set by the first configuration if there is a job or a saved target, before any term starts.
 	manager   *scrape.Manager
 	discovery *discovery.Manager
 	stop      func()
@@ -130,6 +134,7 @@ func New(o Options) *Scraper {
 	s.alertmanagers = newProviderSet(true, responseLimit)
 	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
+	s.loadTargets()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.sdMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) { return discovery.CreateAndRegisterSDMetrics(o.Registerer) })
 	s.responses.New = func() any { return &response{} }
@@ -157,7 +162,7 @@ func (s *Scraper) Apply(c *Config) error {
 		s.o.Logger.Warn("scrape configuration: " + warning)
 	}
 	if s.stop == nil {
-		if len(c.jobs) == 0 {
+		if len(c.jobs) == 0 && len(s.saved) == 0 {
 			return nil
 		}
 		if err := s.start(); err != nil {
@@ -211,8 +216,10 @@ func (s *Scraper) start() error {
 		wg.Go(func() { s.watchLeader(ctx) })
 	}
 	s.stop = sync.OnceFunc(func() {
+		last := s.term.Load()
 		cancel()
 		wg.Wait()
+		s.saveTargets(last)
 		stopped := make(chan struct{})
 		go func() { s.manager.Stop(); close(stopped) }()
 		select {
@@ -223,8 +230,8 @@ func (s *Scraper) start() error {
 	return nil
 }
 
-// Close stops scraping without writing stale markers, because the targets still exist. Scrapes in
-// flight are canceled and not stored.
+// Close stops scraping without writing stale markers, because the targets still exist, and saves them for the
+// next process. Scrapes in flight are canceled and not stored.
 func (s *Scraper) Close() {
 	if s.stop != nil {
 		s.stop()

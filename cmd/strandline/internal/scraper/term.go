@@ -54,6 +54,7 @@ type targetState struct {
 	interval    time.Duration
 	lastScrape  time.Time
 	writing     bool
+	saved       bool  // an earlier process has scraped it; see restart.go
 	err         error // why the last scrape was not stored completely
 
 	metadataSize int
@@ -75,6 +76,7 @@ func (t *term) watchRemovals() {
 			report.Do(func() { cluster.SetCosts(t.costs()) })
 		}
 		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.manager.TargetsActive)
+		t.markSavedTargets(t.scraper.o.Now())
 	}
 }
 
@@ -246,7 +248,7 @@ func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string
 	overdue := map[*scrape.Target]*targetState{}
 	t.mu.Lock()
 	for target, state := range t.mu.targets {
-		if !state.writing && now.Sub(state.lastScrape) > state.interval*21/10 {
+		if !state.writing && isOverdue(state.lastScrape, state.interval, now) {
 			overdue[target] = state
 		}
 	}
@@ -274,6 +276,11 @@ func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string
 	}
 }
 
+// isOverdue reports whether a target has missed two scrapes.
+func isOverdue(lastScrape time.Time, interval time.Duration, now time.Time) bool {
+	return now.Sub(lastScrape) > interval*21/10
+}
+
 // markStale writes stale markers for all series that a removed target still owns, unless the target has
 // only moved to another node, and forgets it.
 func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
@@ -286,9 +293,9 @@ func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
 	b := &scrapeBatch{time: last + state.interval.Milliseconds()}
 	t.mu.table.resolve(&state.list, b, false)
 	t.mu.Unlock()
-	if o := &t.scraper.o; o.Cluster != nil && o.Storage != nil {
+	if o := &t.scraper.o; (o.Cluster != nil || state.saved) && o.Storage != nil {
 		now := o.Now().UnixMilli()
-		// If another node has scraped the target before it was removed, that node writes the markers.
+		// If another node or process has scraped the target before it was removed, that one writes the markers.
 		later, _, err := lastScrape(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), last+1, now)
 		if err != nil {
 			return false

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"testing"
@@ -116,7 +117,7 @@ func (r *release) awaitSingleScrapes(t *testing.T, want map[string]int) {
 		}
 		return nil
 	})
-	// A job that ends with a restart gets no stale markers, so only the last two scrapes count.
+	// The released server writes no stale markers for a job that ends with a restart, so only the last two scrapes count.
 	r.awaitResult(t, `count(last_over_time(kubelet_running_pods[25s])) == 1`)
 	r.awaitResult(t, `count(last_over_time(container_memory_working_set_bytes{container="app"}[25s])) == 1`)
 	r.awaitResult(t, `sum(last_over_time(kube_pod_container_resource_requests{pod="crashing",resource="cpu"}[25s])) == 3`)
@@ -171,6 +172,15 @@ func testReplaceStack(t *testing.T, r *release) {
 	pools := map[string]int{"kubernetes/kubelet": hostCount, "kubernetes/cadvisor": hostCount, "kube-state-metrics": 1, "node-exporter": linuxHosts,
 		"alertmanager": 2, teamPool: 1}
 	r.awaitSingleScrapes(t, pools)
+	// With this lookback, the series of the stack's jobs disappear only if they have stale markers.
+	await(t, "the series of the stack's jobs have ended", func() error {
+		var data struct{ Result []any }
+		err := r.get(t.Context(), "/api/v1/query?lookback_delta=1h&query="+url.QueryEscape(`{service=~"stack-.+"}`), &data)
+		if err == nil && len(data.Result) > 0 {
+			err = fmt.Errorf("%d remain, such as %v", len(data.Result), data.Result[0])
+		}
+		return err
+	})
 
 	r.kubectl(t, "delete", "-f", stackObjects, "--wait=false", "--ignore-not-found") // Endpoints are also deleted with their Service
 	r.awaitSingleScrapes(t, pools)
