@@ -10,22 +10,31 @@ import (
 	"testing"
 )
 
-// provokeRemoteWrite forwards to a receiver that responds with a status until the alert fires.
-func provokeRemoteWrite(t *testing.T, d *drill, status int) {
-	var failing atomic.Bool
+// remoteWriteFlags returns the flags for forwarding to a receiver that responds to all requests with a status.
+func remoteWriteFlags(t *testing.T, status int) []string {
+	return changingRemoteWriteFlags(t, func() int { return status })
+}
+
+// changingRemoteWriteFlags is remoteWriteFlags for a status that can change.
+func changingRemoteWriteFlags(t *testing.T, status func() int) []string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		if failing.Load() {
-			w.WriteHeader(status)
-		}
+		w.WriteHeader(status())
 	}))
 	t.Cleanup(server.Close)
 	file := filepath.Join(t.TempDir(), "prometheus.yml")
 	write(t, file, fmt.Sprintf("remote_write: [{name: test, url: %q}]\n", server.URL))
-	d.single(t, t.TempDir(), "--config.file", file, "--remote-write")
-	failing.Store(true)
+	return []string{"--config.file", file, "--remote-write"}
+}
+
+// provokeRemoteWrite makes the receiver respond with a status until the alert fires.
+func provokeRemoteWrite(t *testing.T, d *drill, status int64) {
+	var current atomic.Int64
+	current.Store(http.StatusNoContent)
+	d.single(t, t.TempDir(), changingRemoteWriteFlags(t, func() int { return int(current.Load()) })...)
+	current.Store(status)
 	d.fires(t)
-	failing.Store(false)
+	current.Store(http.StatusNoContent)
 }
 
 func failRemoteWrite(t *testing.T, d *drill) {
