@@ -173,9 +173,11 @@ func testReplaceStack(t *testing.T, r *release) {
 		"alertmanager": 2, teamPool: 1}
 	r.awaitSingleScrapes(t, pools)
 	// With this lookback, the series of the stack's jobs disappear only if they have stale markers.
+	// The query omits the series that can end during the test for other reasons, such as those of rollout pods.
+	const stackSeries = `{__name__=~"up|kubelet_running_pods|container_memory_working_set_bytes|node_exporter_build_info|kube_node_info",service=~"stack-.+"}`
 	await(t, "the series of the stack's jobs have ended", func() error {
 		var data struct{ Result []any }
-		err := r.get(t.Context(), "/api/v1/query?lookback_delta=1h&query="+url.QueryEscape(`{service=~"stack-.+"}`), &data)
+		err := r.get(t.Context(), "/api/v1/query?lookback_delta=1h&query="+url.QueryEscape(stackSeries), &data)
 		if err == nil && len(data.Result) > 0 {
 			err = fmt.Errorf("%d remain, such as %v", len(data.Result), data.Result[0])
 		}
