@@ -27,20 +27,22 @@ func changingRemoteWriteFlags(t *testing.T, status func() int) []string {
 	return []string{"--config.file", file, "--remote-write"}
 }
 
-// provokeRemoteWrite makes the receiver respond with a status until the alert fires.
-func provokeRemoteWrite(t *testing.T, d *drill, status int64) {
+// provokeRemoteWrite makes the receiver respond with a status until the alert fires. It first waits for an earlier
+// symptom, because the threshold of an alert can take longer than one wait.
+func provokeRemoteWrite(t *testing.T, d *drill, status int64, symptom string) {
 	var current atomic.Int64
 	current.Store(http.StatusNoContent)
 	d.single(t, t.TempDir(), changingRemoteWriteFlags(t, func() int { return int(current.Load()) })...)
 	current.Store(status)
+	d.sees(t, symptom)
 	d.fires(t)
 	current.Store(http.StatusNoContent)
 }
 
 func failRemoteWrite(t *testing.T, d *drill) {
-	provokeRemoteWrite(t, d, http.StatusServiceUnavailable)
+	provokeRemoteWrite(t, d, http.StatusServiceUnavailable, "strandline_remote_write_lag_seconds > 30")
 }
 
 func rejectRemoteWrite(t *testing.T, d *drill) {
-	provokeRemoteWrite(t, d, http.StatusBadRequest)
+	provokeRemoteWrite(t, d, http.StatusBadRequest, "strandline_remote_write_rejected_samples_total > 0")
 }
