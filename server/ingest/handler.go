@@ -123,6 +123,9 @@ func (h *Handler) SetRelabeling(rules []*relabel.Config, cacheBytes int64) {
 	h.dropper.Set(nil, cacheBytes/8)
 }
 
+// KeyAfterRelabeling returns the key under which Append stores a series, or nil if the series is dropped.
+func (h *Handler) KeyAfterRelabeling(key []byte) []byte { return h.relabeler.Key(key) }
+
 // Handle answers one write request: 204 when everything is stored, 400 when
 // something never will be (the rest is stored), 503 with Retry-After when it is
 // worth trying again.

@@ -37,7 +37,8 @@ func (f *scrapeFeature) start(s *services) error {
 	env, store := s.env, s.store
 	o := scraper.Options{Appender: s.front.ingest, Storage: s.query.Queryable(), Node: env.cfg.ClusterNode,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg,
-		DiscoveryFailures: s.workload.failureTexts, StateFile: filepath.Join(env.cfg.Data, "scrape-targets.json")}
+		DiscoveryFailures: s.workload.failureTexts, StateFile: filepath.Join(env.cfg.Data, "scrape-targets.json"),
+		StoredKey: s.front.ingest.KeyAfterRelabeling}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now

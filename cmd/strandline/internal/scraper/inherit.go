@@ -9,6 +9,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
@@ -77,26 +78,68 @@ func matchersOf(ls labels.Labels) (matchers []*labels.Matcher) {
 	return matchers
 }
 
-// withoutContinued removes the stale markers of series that have samples after a removed target's last scrape.
-// A target on another node can continue the series that lack the removed target's instance label, as with
-// honor_labels. If a query fails, it removes all such markers, because a missing marker does less harm.
-func withoutContinued(ctx context.Context, q storage.Queryable, markers []model.BatchSeries, instance string, last, now int64) []model.BatchSeries {
-	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+// removeFalseMarkers removes those stale markers of a removed target that the storage contradicts. last is the time of
+// the target's last scrape, and saved is targetState.saved.
+func (t *term) removeFalseMarkers(target *scrape.Target, b *scrapeBatch, last int64, saved bool) error {
+	o := &t.scraper.o
+	var stored int64 // time of the last stored scrape
+	targetLabels := target.Labels(labels.NewBuilder(labels.EmptyLabels()))
+	upKey := o.StoredKey(model.AppendKey(nil, upSeries(targetLabels)))
+	if upKey != nil {
+		var err error
+		stored, _, err = lastScrape(t.ctx, o.Storage, model.KeyLabels(upKey), last-inheritWindow.Milliseconds(), o.Now().UnixMilli())
+		if err != nil {
+			return err
+		}
+	}
+	switch {
+	case stored > last: // Another node or process has scraped the target since, and writes the markers.
+		b.Series = nil
+	case stored == 0 && saved && upKey != nil: // The file belongs to other data, or the series were deleted.
+		b.Series = nil
+	default:
+		t.removeContinued(b, targetLabels, last)
+	}
+	return nil
+}
+
+// removeContinued removes the stale markers of series that another target has continued, which honor_labels and
+// relabeling make possible. If a query fails, it removes the markers in question, because a missing marker does less harm.
+func (t *term) removeContinued(b *scrapeBatch, target labels.Labels, last int64) {
+	o := &t.scraper.o
+	ctx, cancel := context.WithTimeout(t.ctx, inheritTimeout)
 	defer cancel()
 	queried, continued := map[string]error{}, map[string]bool{}
-	return slices.DeleteFunc(markers, func(s model.BatchSeries) bool {
-		if string(model.KeyValue(s.Key, commonmodel.InstanceLabel)) == instance {
-			return false
+	b.Series = slices.DeleteFunc(b.Series, func(s model.BatchSeries) bool {
+		key := o.StoredKey(s.Key)
+		if key == nil {
+			return true
 		}
-		name := string(model.KeyValue(s.Key, commonmodel.MetricNameLabel))
-		if _, ok := queried[name]; !ok {
-			matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}
-			queried[name] = lastSamples(ctx, q, matchers, last+1, now, func(ls labels.Labels, _ int64, _ float64) {
+		selector := sharedLabels(target, key)
+		from := b.time // the target's own timestamps can be later than the start of its last scrape
+		if !selector.Has(commonmodel.InstanceLabel) {
+			selector = labels.FromStrings(commonmodel.MetricNameLabel, string(model.KeyValue(key, commonmodel.MetricNameLabel)))
+			from = last + 1
+		}
+		id := selector.String()
+		if _, ok := queried[id]; !ok {
+			queried[id] = lastSamples(ctx, o.Storage, matchersOf(selector), from, o.Now().UnixMilli(), func(ls labels.Labels, _ int64, _ float64) {
 				continued[string(model.AppendKey(nil, ls))] = true
 			})
 		}
-		return queried[name] != nil || continued[string(s.Key)]
+		return queried[id] != nil || continued[string(key)]
 	})
+}
+
+// sharedLabels returns the labels of a target that a series has too.
+func sharedLabels(target labels.Labels, key []byte) labels.Labels {
+	shared := labels.NewBuilder(target)
+	target.Range(func(l labels.Label) {
+		if string(model.KeyValue(key, l.Name)) != l.Value {
+			shared.Del(l.Name)
+		}
+	})
+	return shared.Labels()
 }
 
 // lastSamples calls f with the last sample of each matching series in a time range. The value of a

@@ -1,11 +1,14 @@
 package scraper
 
 import (
+	"os"
 	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/scrape"
+
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // On Kubernetes, a change of the configuration is a restart. If it replaces a job, the old series need stale markers, or
@@ -33,6 +36,7 @@ func (s *Scraper) saveTargets(last *term) {
 		return
 	}
 	if err := writeSavedTargets(s.o.StateFile, s.saved, last); err != nil {
+		_ = os.Remove(s.o.StateFile + vfs.TempSuffix) // on a full disk, the storage needs that space
 		s.o.Logger.Warn("failed to save the scrape targets; those that are removed before the next start get no stale markers", "file", s.o.StateFile, "err", err)
 	}
 }
@@ -43,8 +47,8 @@ func (s *Scraper) expireSavedTargets(now time.Time) {
 	})
 }
 
-// markSavedTargets writes the stale markers of saved targets that no longer exist, once they are overdue and discovery
-// has synchronized.
+// markSavedTargets writes the stale markers of the saved targets that synchronized discovery has lacked for two intervals.
+// The downtime does not count, because a new target can continue their series only once it has been scraped.
 func (t *term) markSavedTargets(now time.Time) {
 	s := t.scraper
 	s.expireSavedTargets(now)
@@ -60,15 +64,25 @@ func (t *term) markSavedTargets(now time.Time) {
 		if j := index.jobs[saved.Job]; j != nil && !j.synchronized { // Synchronized ignores a confined job that fails
 			return false
 		}
-		if failed || !isOverdue(time.UnixMilli(saved.LastScrape), saved.Interval, now) {
+		overdue := isOverdue(time.UnixMilli(saved.LastScrape), saved.Interval, now)
+		target := scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil)
+		unit := unitOf(target)
+		if index.units[unit] {
+			delete(t.missingSince, unit)
+			return overdue
+		}
+		if t.missingSince[unit].IsZero() {
+			t.missingSince[unit] = now
+		}
+		if failed || !overdue || !isOverdue(t.missingSince[unit], saved.Interval, now) {
 			return false
 		}
-		target := scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil)
-		if !index.units[unitOf(target)] {
-			failed = !t.markSavedTarget(target, &saved)
-		}
+		failed = !t.markSavedTarget(target, &saved)
 		return !failed
 	})
+	if len(s.saved) == 0 {
+		t.missingSince = nil
+	}
 }
 
 // markSavedTarget returns false if it must be called again. It keeps the series in memory only during the call.

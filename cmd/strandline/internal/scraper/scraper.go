@@ -70,6 +70,9 @@ type Options struct {
 	Registerer  prometheus.Registerer
 	// Now returns the time for the timestamps of samples. The default is time.Now.
 	Now func() time.Time
+	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
+	// returns its argument.
+	StoredKey func(key []byte) []byte
 	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
 	// Kubernetes client, without credentials. It is called concurrently.
 	DiscoveryFailures func() []string
@@ -121,6 +124,9 @@ func New(o Options) *Scraper {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.StoredKey == nil {
+		o.StoredKey = func(key []byte) []byte { return key }
 	}
 	if o.DiscoveryFailures == nil {
 		o.DiscoveryFailures = func() []string { return nil }

@@ -38,6 +38,8 @@ type term struct {
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
 	epoch   uint64 // see Cluster.Epoch
+	// missingSince has the time at which discovery first lacked the unit of a saved target. Only the watcher uses it.
+	missingSince map[uint64]time.Time
 
 	mu struct {
 		sync.Mutex
@@ -62,7 +64,7 @@ type targetState struct {
 }
 
 func newTerm(s *Scraper, epoch uint64) *term {
-	t := &term{scraper: s, epoch: epoch}
+	t := &term{scraper: s, epoch: epoch, missingSince: map[uint64]time.Time{}}
 	t.ctx, t.cancel = context.WithCancel(cmp.Or(s.ctx, context.Background()))
 	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
@@ -294,15 +296,9 @@ func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
 	t.mu.table.resolve(&state.list, b, false)
 	t.mu.Unlock()
 	if o := &t.scraper.o; (o.Cluster != nil || state.saved) && o.Storage != nil {
-		now := o.Now().UnixMilli()
-		// If another node or process has scraped the target before it was removed, that one writes the markers.
-		later, _, err := lastScrape(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), last+1, now)
-		if err != nil {
+		if err := t.removeFalseMarkers(target, b, last, state.saved); err != nil {
 			return false
-		} else if later != 0 {
-			b.Series = nil
 		}
-		b.Series = withoutContinued(t.ctx, o.Storage, b.Series, target.GetValue(commonmodel.InstanceLabel), last, now)
 	}
 	if len(b.Series) > 0 {
 		if res, err := t.write(&b.Batch, state, true, time.Time{}); err != nil && !errors.Is(err, errMoved) {
