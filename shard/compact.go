@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -192,22 +190,6 @@ func (c *compactor) compactView(ctx context.Context, v *view, job compaction) er
 	return nil
 }
 
-// groupSource returns a source that merges a group of blocks and applies all pending changes.
-func (bs *blockSet) groupSource(v *view, group []BlockRef) (*blockSource, error) {
-	m := bs.manifest
-	src := &blockSource{blocks: bs, deletes: m.Deletes}
-	for _, b := range v.blocks {
-		if slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) {
-			src.cursors = append(src.cursors, &cursor{b: b, Scan: b.r.Scan()})
-		}
-	}
-	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
-		return src, nil
-	}
-	src.dedups = m.Dedups
-	return src, src.findPairs()
-}
-
 // rewrite replaces blocks by what the source reads of them.
 func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPlan, removed map[string]bool) error {
 	if err := c.claimSpace(Hot, 0); err != nil { // for the manifest
@@ -237,108 +219,4 @@ func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPla
 	c.opts.fail("merge-after-manifest")
 	c.head.countLost(&lost)
 	return nil
-}
-
-// cursor walks one block in order of key.
-type cursor struct {
-	*block.Scan
-	b   *liveBlock
-	ord uint32
-	end bool
-}
-
-// load finds the series at hand, or the next that can be read if r may omit any.
-func (c *cursor) load(r *seriesReader) error {
-	if err := c.b.r.Load(); err != nil {
-		c.end = true
-		return r.orOmit(c.b, err)
-	}
-	for ; int(c.ord) < c.b.r.Meta().Series; c.ord++ {
-		if err := c.Seek(c.ord); err == nil || r.orOmit(c.b, err) != nil {
-			return err
-		}
-	}
-	c.end = true
-	return nil
-}
-
-// blockSource reads blocks together, by key. Its cursors are oldest in the log first.
-type blockSource struct {
-	blocks  *blockSet
-	cursors []*cursor
-	current []*cursor // at the current key
-	key     []byte
-	pairs   map[string]*selected // series of which not all is kept; nil if there is nothing to deduplicate
-	dedups  []Dedup              // nil if none is pending
-	deletes deletes              // to be done
-	r       seriesReader
-	err     error // of next
-}
-
-func (f *blockSource) start() error {
-	for _, c := range f.cursors {
-		if err := c.load(&f.r); err != nil {
-			return f.blocks.suspect(c.b, err)
-		}
-	}
-	return nil
-}
-
-func (f *blockSource) next() ([]byte, uint32, bool) {
-	for _, c := range f.current {
-		c.ord++
-		if f.err = c.load(&f.r); f.err != nil {
-			f.err = f.blocks.suspect(c.b, f.err)
-			return nil, 0, false
-		}
-	}
-	f.current = f.current[:0]
-	for _, c := range f.cursors {
-		if c.end {
-			continue
-		}
-		cmp := -1
-		if len(f.current) > 0 {
-			cmp = bytes.Compare(c.Key, f.current[0].Key)
-		}
-		if cmp < 0 {
-			f.current = f.current[:0]
-		}
-		if cmp <= 0 {
-			f.current = append(f.current, c)
-		}
-	}
-	if len(f.current) == 0 {
-		return nil, 0, false
-	}
-	last := f.current[len(f.current)-1]
-	f.key = last.Key
-	return f.key, uint32(last.No), true
-}
-
-func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
-	gone := f.deletes.of(f.key)
-	if gone.bySplit() { // the series belongs to another shard: it is neither decoded nor counted as deleted
-		return ex, nil
-	}
-	if x := f.grouped(); x != nil {
-		if err := x.gatherDeduped(&f.r); err != nil {
-			return ex, err
-		}
-		*m, f.r.m = f.r.m, *m
-		return append(ex, f.r.ex...), nil
-	}
-	f.r.m.reset()
-	f.r.ex = f.r.ex[:0]
-	for _, c := range f.current {
-		had := len(f.r.ex)
-		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64); err != nil {
-			return ex, f.blocks.suspect(c.b, err)
-		}
-		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, f.key, c.b.ref.MinT)
-		f.r.ex = ks.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
-		f.r.ex = gone.filter(c.b.ref.pendingFrom(), &f.r.m, f.r.ex, had)
-	}
-	*m, f.r.m = f.r.m, *m // the other is reset before it is read into
-	return append(ex, f.r.ex...), nil
 }

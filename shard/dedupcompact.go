@@ -3,7 +3,6 @@ package shard
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 )
 
@@ -81,63 +80,4 @@ func (c *compactor) note(names map[string]bool, change func(*BlockRef)) error {
 	c.blocks.manifest = &noted
 	next := noted
 	return c.blocks.commit(&next, nil, nil, nil)
-}
-
-// findPairs finds the series of the cursors' blocks that the compaction must deduplicate.
-func (f *blockSource) findPairs() error {
-	label := latestOf(f.dedups).Label
-	if label == "" || !slices.ContainsFunc(f.cursors, func(c *cursor) bool { return c.b.hasLabel(label) }) {
-		return nil
-	}
-	g := pairGroups{label: label, byKey: map[string][]*selected{}}
-	byKey := map[string]*selected{}
-	for _, c := range f.cursors {
-		if err := c.b.r.Load(); err != nil {
-			return f.blocks.suspect(c.b, err)
-		}
-		scan := c.b.r.Scan()
-		for ord := range c.b.r.Meta().Series {
-			if err := scan.Seek(uint32(ord)); err != nil {
-				return f.blocks.suspect(c.b, err)
-			}
-			x := byKey[string(scan.Key)]
-			if x == nil {
-				x = &selected{key: string(scan.Key)}
-				byKey[x.key] = x
-				g.add(x)
-			}
-			x.blocks = append(x.blocks, blockPart{b: c.b, list: scan.List})
-		}
-	}
-	f.pairs = map[string]*selected{}
-	g.each(func(members []*selected) {
-		f.group(members)
-		for _, x := range members {
-			f.pairs[x.key] = x
-		}
-	})
-	return nil
-}
-
-// group makes series the members of a group.
-func (f *blockSource) group(members []*selected) {
-	m := f.blocks.manifest
-	ks := m.Retention.narrow(m.Keeps, members[0].Key(), math.MinInt64)
-	group := &pairGroup{blocks: f.blocks, members: members, dedups: f.dedups, keeps: ks, deletes: f.deletes, minT: m.Cut, maxT: math.MaxInt64}
-	for _, x := range members {
-		x.group = group
-	}
-}
-
-// grouped returns the current series if gatherDeduped must read it, and otherwise nil.
-func (f *blockSource) grouped() *selected {
-	if x := f.pairs[string(f.key)]; x != nil || !f.awaitsDownsampling() {
-		return x
-	}
-	x := &selected{key: string(f.key)}
-	for _, c := range f.current {
-		x.blocks = append(x.blocks, blockPart{b: c.b, list: c.List})
-	}
-	f.group([]*selected{x})
-	return x
 }
