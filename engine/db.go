@@ -28,6 +28,7 @@ import (
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -120,6 +121,9 @@ func Open(dir string, o *Options) (*DB, error) {
 
 // newDB returns a DB without open files. The options must have their defaults.
 func newDB(dir string, o Options) *DB {
+	if o.Jobs == nil {
+		o.Jobs = budget.NewJobs(budget.JobOptions{Reads: o.Budget, Clock: o.Clock, Logger: o.Logger})
+	}
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
 	db := &DB{opts: o, dir: dir, disk: disk, corrupt: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		proposing: make(timing.Mutex, 1)}
@@ -322,6 +326,7 @@ func (db *DB) checkLogReaches() error {
 
 func (db *DB) shardOptions(i int) shard.Options {
 	o := db.opts.dirs().ShardDirs(db.dir, i)
+	o.Jobs = db.opts.Jobs
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, func() bool { return db.histograms.useColumns(db.set) }

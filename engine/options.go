@@ -28,6 +28,7 @@ type Options struct {
 	Clock      clock.Clock // default: the system clock
 	Logger     *slog.Logger
 	Budget     *budget.Budget        // for background reads; default: no limit
+	Jobs       *budget.Jobs          // runs the jobs of this engine only; default: a new registry
 	Registerer prometheus.Registerer // nil: no metrics
 
 	// Shards is the number of hash partitions in a new data directory. An existing directory keeps

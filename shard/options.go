@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/internal/storage"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -23,6 +24,7 @@ type Options struct {
 	IndexCache       *block.Cache  // for what selections read of blocks' indexes; nil: none
 	Bucket           *block.Bucket // reads the chunks of tiered blocks; nil if there is no object store
 	Partition        *Partition    // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
+	Jobs             *budget.Jobs  // runs flushes, compactions and other jobs; may be nil
 	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
 
 	// InitialLayout returns the store's shard count before any split, and its replica label. Tier objects

@@ -28,6 +28,7 @@ type environment struct {
 	log     *slog.Logger
 	reg     *prometheus.Registry
 	traces  *tracing.Tracer // nil if tracing is disabled
+	jobs    *budget.Jobs    // set together with budget
 	budget  *budget.Budget  // of all reads; set after the memory limit is known
 	pool    *mempool.Pool   // set together with budget
 	reloads *reloadStatus

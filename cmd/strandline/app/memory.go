@@ -91,6 +91,7 @@ func (e *environment) createPool() {
 		o.Bytes = m.poolSizes().ReadFloor()
 	}
 	e.budget = budget.New(o)
+	e.jobs = budget.NewJobs(budget.JobOptions{Reads: e.budget, Logger: e.log})
 	e.pool = mempool.New(m.poolSizes(), e.budget)
 	e.reg.MustRegister(e.pool.Collector())
 }

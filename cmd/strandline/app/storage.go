@@ -40,6 +40,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 		return nil, err
 	}
 	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup
+	o.Jobs = env.jobs
 	o.Budget, o.OnFailure = env.budget, func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode

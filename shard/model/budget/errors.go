@@ -21,6 +21,9 @@ var (
 	errEvicted  error = memoryError{fmt.Errorf("%w: %s", model.ErrOverloaded, evictedText)}
 )
 
+// ErrPostponed means that a job was not started, because the process has repeatedly died while it was running.
+var ErrPostponed = fmt.Errorf("%w: the job is postponed because the server crashed repeatedly while it was running", model.ErrUnavailable)
+
 // memoryError is the type of all errors for lack of memory.
 type memoryError struct{ error }
 

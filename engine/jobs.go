@@ -1,0 +1,9 @@
+package engine
+
+import "github.com/strandline-db/strandline/shard/model/budget"
+
+// Jobs returns the registry through which flushes, compactions and all other jobs run.
+func (db *DB) Jobs() *budget.Jobs { return db.opts.Jobs }
+
+// Jobs returns the registry of DB.Jobs.
+func (r *Replicas) Jobs() *budget.Jobs { return r.db.opts.Jobs }

@@ -1,0 +1,92 @@
+package budget
+
+// JobKind is a kind of work that runs in the background or at the request of an administrator.
+// engine/DESIGN.md describes what bounds the memory of each kind.
+type JobKind uint8
+
+// The kinds of jobs. Their numbers are not stored or sent, and can change.
+const (
+	JobFlush            JobKind = iota // writes the head of a shard to blocks
+	JobCompaction                      // merges blocks, or moves them to the next tier
+	JobDeduplication                   // merges the series of HA pairs
+	JobDownsampling                    // replaces samples with summaries
+	JobRetention                       // rewrites a block without the series that a retention rule has expired
+	JobPurge                           // rewrites a block without its deleted samples
+	JobRollup                          // builds the rollup file of a block
+	JobSplit                           // divides a shard
+	JobTierUpload                      // uploads a sealed window to the object-store tier
+	JobTierDownload                    // copies a tiered block back to the local disk
+	JobScrub                           // verifies the checksums of blocks
+	JobRepair                          // replaces a corrupt block
+	JobSnapshotInstall                 // copies a shard from another replica
+	JobHash                            // hashes the contents of a shard to compare replicas
+	JobBackup                          // writes a local backup
+	JobContinuousBackup                // uploads the blocks of a shard to the backup in the object store
+	JobBackupAudit                     // compares that backup with the contents of the bucket
+	JobBucketGC                        // deletes unreferenced objects
+	JobDelete                          // commits a delete
+	JobUsage                           // measures the disk usage of series
+	JobMetadataExpiry                  // removes the metadata of metrics that have no series
+	JobRetentionPreview                // estimates the effect of retention settings
+	jobKinds
+)
+
+// lane is a group of job kinds that share slots. A job never waits for a job in another lane.
+type lane uint8
+
+const (
+	// noLane is for jobs that can wait for a lock or for another node, and therefore must not hold a slot.
+	// Their callers limit how many of them run.
+	noLane lane = iota
+	rewriteLane
+	hashLane
+	lanes
+)
+
+// jobTraits determine how the jobs of one kind run.
+type jobTraits struct {
+	name string
+	lane lane
+	// reads marks a job that selects series like a query. It is charged to JobOptions.Reads, so a
+	// reservation can wait or fail. Other jobs have a bounded working set, and their reservations always succeed.
+	reads bool
+}
+
+func (k JobKind) traits() jobTraits {
+	return [jobKinds]jobTraits{
+		JobFlush:            {name: "flush"},
+		JobCompaction:       {name: "compaction", lane: rewriteLane},
+		JobDeduplication:    {name: "deduplication", lane: rewriteLane},
+		JobDownsampling:     {name: "downsampling", lane: rewriteLane},
+		JobRetention:        {name: "retention", lane: rewriteLane},
+		JobPurge:            {name: "purge", lane: rewriteLane},
+		JobRollup:           {name: "rollup", lane: rewriteLane},
+		JobSplit:            {name: "split"},
+		JobTierUpload:       {name: "tier_upload"},
+		JobTierDownload:     {name: "tier_download"},
+		JobScrub:            {name: "scrub"},
+		JobRepair:           {name: "repair"},
+		JobSnapshotInstall:  {name: "snapshot_install"},
+		JobHash:             {name: "hash", lane: hashLane},
+		JobBackup:           {name: "backup"},
+		JobContinuousBackup: {name: "continuous_backup"},
+		JobBackupAudit:      {name: "backup_audit"},
+		JobBucketGC:         {name: "bucket_gc"},
+		JobDelete:           {name: "delete", reads: true},
+		JobUsage:            {name: "usage", reads: true},
+		JobMetadataExpiry:   {name: "metadata_expiry", reads: true},
+		JobRetentionPreview: {name: "retention_preview", reads: true},
+	}[k]
+}
+
+// String returns the name of the kind in metrics, in the API and in the server log.
+func (k JobKind) String() string { return k.traits().name }
+
+// JobKinds returns all kinds of jobs.
+func JobKinds() []JobKind {
+	all := make([]JobKind, jobKinds)
+	for i := range all {
+		all[i] = JobKind(i)
+	}
+	return all
+}
