@@ -69,7 +69,6 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 			continue
 		}
 		if s.Busy() {
-			s.Hasten()
 			continue
 		}
 		if !db.disk.CanFlush(s.FlushBytes()) && (!freesSpace || db.claimSpace(s.FlushBytes()) != nil) {

@@ -9,11 +9,11 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// TestFlushBesideMerge: while a shard merges blocks, which may take hours, the others are
-// flushed when it is time; the shard itself is after the merge at hand, before the next one.
+// A compaction may take hours, and delays neither flushes nor backups. After a flush, the rest of the
+// backlog waits for the next call of Maintain, so that other shards get their turn.
 //
 //tier:basic,race
-func TestFlushBesideMerge(t *testing.T) {
+func TestFlushDuringCompaction(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	merging, goOn := make(chan struct{}), make(chan struct{})
 	var first sync.Once
@@ -46,18 +46,18 @@ func TestFlushBesideMerge(t *testing.T) {
 		t.Fatal(err)
 	}
 	reached := func(i int) bool { return f.shards()[i].Manifest().Applied == f.shards()[i].Applied() }
-	if reached(0) || !reached(1) {
+	if !reached(0) || !reached(1) {
 		t.Errorf("while shard 0 merges it is flushed: %v; shard 1: %v", reached(0), reached(1))
+	}
+	if _, err := f.Backup(t.Context(), "during", &BackupOptions{Dir: "backups"}); err != nil {
+		t.Error(err)
 	}
 	close(goOn)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if n := f.shards()[0].Stats().Blocks; n != [3]int{2, 1, 0} {
+	if n := f.shards()[0].Stats().Blocks; n != [3]int{3, 1, 0} {
 		t.Errorf("a flush was due after the first of three merges: %v", n)
-	}
-	if err := f.flushDue(t.Context(), flushed); err != nil || !reached(0) {
-		t.Errorf("after the merge: %v, %v", reached(0), err)
 	}
 	if err := f.Maintain(t.Context()); err != nil {
 		t.Fatal(err)

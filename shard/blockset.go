@@ -23,17 +23,28 @@ type blockSet struct {
 	live    views
 	durable atomic.Pointer[Manifest] // the last manifest written; readable without maintain
 
+	// nextBlock is the number of the next new block. Each commit saves it as Manifest.NextBlock.
+	nextBlock atomic.Uint64
+
 	preempt preemption // see seize
 
-	// maintain is held by every operation that changes blocks. It guards the fields below.
+	// maintain is held by every operation that changes blocks, but by the compactor only while it takes a
+	// snapshot or commits. It guards the fields below.
 	maintain turn
-	manifest *Manifest
-	failed   error // a change of files failed, and the shard must be reopened
+	manifest *Manifest // replaced, never modified, once the blocks are open
+	failed   error     // a change of files failed, and the shard must be reopened
 	closed   bool
+	// cancelCompactor cancels the current run of the compactor, which then commits nothing more.
+	cancelCompactor context.CancelCauseFunc
 }
 
 func newBlockSet(o *Options, h *head) *blockSet {
-	return &blockSet{opts: o, head: h, maintain: newTurn()}
+	return &blockSet{opts: o, head: h, maintain: newTurn(), cancelCompactor: func(error) {}}
+}
+
+// asOf returns a blockSet that can only be used to read blocks with the state of a manifest.
+func (bs *blockSet) asOf(m *Manifest) *blockSet {
+	return &blockSet{opts: bs.opts, head: bs.head, manifest: m}
 }
 
 // begin makes the manifest of a new shard, which is there before any block is. So blocks
@@ -122,8 +133,7 @@ func (bs *blockSet) openBlock(ref *BlockRef) (*liveBlock, error) {
 
 // nextName returns the file name of a new block.
 func (bs *blockSet) nextName() string {
-	bs.manifest.NextBlock++
-	return fmt.Sprintf("%016x%s", bs.manifest.NextBlock-1, blockSuffix)
+	return fmt.Sprintf("%016x%s", bs.nextBlock.Add(1)-1, blockSuffix)
 }
 
 // commit makes next the shard's state, with blocks added and removed: first the durable one, then
@@ -151,7 +161,7 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 		}
 	}
 	next.Blocks = append(next.Blocks, added...)
-	next.NextBlock = bs.manifest.NextBlock
+	next.NextBlock = bs.nextBlock.Load()
 	next.tidy()
 	if err := writeManifest(bs.opts.FS, bs.opts.Dir, next); err != nil {
 		return err
@@ -164,6 +174,18 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 		return err
 	}
 	return bs.retireTable(oldTable)
+}
+
+// amend commits a change to the manifest entries of the blocks. Open blocks keep their previous entries.
+func (bs *blockSet) amend(change func(*BlockRef)) error {
+	amended := *bs.manifest
+	amended.Blocks = slices.Clone(amended.Blocks)
+	for i := range amended.Blocks {
+		change(&amended.Blocks[i])
+	}
+	bs.manifest = &amended
+	next := amended
+	return bs.commit(&next, nil, nil, nil)
 }
 
 // tidy sorts the blocks, oldest in the log first, and removes the pending changes that no block needs.

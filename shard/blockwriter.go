@@ -15,8 +15,8 @@ import (
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 )
 
-// blockWriter encodes series into new blocks for flushes and compactions. The caller must hold
-// blockSet.maintain.
+// blockWriter encodes series into new blocks for flushes and compactions. It is not safe for
+// concurrent use.
 type blockWriter struct {
 	opts   *Options
 	blocks *blockSet
@@ -63,12 +63,13 @@ func (o *Options) inPlaceOf(ref *BlockRef) blockPlan {
 // writeBlocks writes a source into a block for each window and syncs the folder. The blocks are not
 // live until a manifest names them. Of lost, Overwritten counts the values that a newer one of the
 // same timestamp replaced. Unchosen counts what deduplication dropped.
-func (bw *blockWriter) writeBlocks(ctx context.Context, src source, p blockPlan) (_ []BlockRef, lost Counts, _ error) {
+func (bw *blockWriter) writeBlocks(ctx context.Context, src source, p blockPlan) (_ []BlockRef, lost Counts, failure error) {
 	ws := make([]*pendingBlock, len(p.starts))
 	defer func() {
 		for _, w := range ws {
-			if w != nil {
-				_ = w.w.Abort() // no-op after Finish; before it, the error that matters is being returned
+			if w != nil && failure != nil { // the next startup removes any file that remains
+				_ = w.w.Abort()
+				_ = bw.opts.removeIfThere(path.Join(bw.opts.tierDir(p.tier), w.name))
 			}
 		}
 	}()

@@ -3,7 +3,6 @@ package shard
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -21,9 +20,17 @@ type compactor struct {
 	blocks *blockSet
 	writer *blockWriter
 
-	awaited atomic.Bool     // a flush is waiting; see Shard.Hasten
-	needed  [3]atomic.Int64 // by tier; see Shard.SpaceNeeded
-	lacking [3]int64        // the next value of needed; guarded by blockSet.maintain
+	needed [3]atomic.Int64 // by tier; see Shard.SpaceNeeded
+
+	// running is held during a run (compactrun.go), and is taken before blockSet.maintain. It guards the
+	// writer and the fields below.
+	running turn
+	// manifest and view are the snapshot, and list the same blocks in the same order. Each commit of the
+	// compactor replaces them.
+	manifest *Manifest
+	view     *view
+	epoch    int      // increases when a new snapshot includes another operation's commit
+	lacking  [3]int64 // the next value of needed
 }
 
 // Maintain does the background work that is due at now:
@@ -35,48 +42,23 @@ type compactor struct {
 //  5. It rewrites blocks that have many deleted samples.
 //  6. It builds missing rollups.
 //
-// Each step replaces the manifest once, so a crash between two steps leaves nothing to repair. When
-// a flush is due, the remaining work waits for the next call.
+// Each step replaces the manifest once, so a crash between two steps leaves nothing to repair.
+//
+// Flushes and offers do not wait for Maintain. After a flush, the step in progress finishes its current
+// rewrite and leaves the rest to the next call, so that a backlog cannot starve later steps or other shards.
 func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
-	err := s.compactor.upkeep(ctx, func(ctx context.Context) error { return s.compactor.maintainLocked(ctx, now) })
+	err := s.compactor.run(ctx, func(ctx context.Context) error { return s.compactor.maintain(ctx, now) })
 	if errors.Is(err, errPreempted) {
 		return nil
 	}
 	return err
 }
 
-// upkeep runs fn, which changes blocks. Any failure other than cancellation, errPreempted or ErrNoSpace
-// is final.
-func (c *compactor) upkeep(ctx context.Context, fn func(context.Context) error) error {
-	ctx, release, err := c.blocks.takePreemptibly(ctx)
-	if err != nil {
+func (c *compactor) maintain(ctx context.Context, now time.Time) error {
+	if err := c.dropExpired(ctx); err != nil {
 		return err
 	}
-	defer release()
-	if c.blocks.failed != nil {
-		return c.blocks.failed
-	}
-	c.awaited.Store(false)
-	c.lacking = [3]int64{}
-	err = fn(ctx)
-	for t, bytes := range c.lacking {
-		c.needed[t].Store(bytes)
-	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoSpace) {
-		c.blocks.failed = fmt.Errorf("shard %d: background maintenance failed: %w", c.opts.ID, err)
-		return c.blocks.failed
-	}
-	if err != nil && c.blocks.failed == nil && errors.Is(context.Cause(ctx), errPreempted) {
-		return errPreempted
-	}
-	return err
-}
-
-func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
-	if err := c.dropExpired(); err != nil {
-		return err
-	}
-	if err := c.noteDeleted(); err != nil {
+	if err := c.noteDeleted(ctx); err != nil {
 		return err
 	}
 	for _, into := range [...]Tier{Cold, Warm, Hot} {
@@ -85,16 +67,13 @@ func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
 				return err
 			}
 		}
-		for {
+		for epoch := c.epoch; c.epoch == epoch; {
 			job, ok := c.nextCompaction(into, now)
 			if !ok {
 				break
 			}
 			if err := c.compact(ctx, job); err != nil && !c.failedOnCorruption(job.blocks, err) {
 				return err
-			}
-			if c.awaited.Load() {
-				return nil
 			}
 		}
 	}
@@ -111,13 +90,13 @@ func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
 // is now quarantined, so its group is not due until it is repaired. Nothing was removed.
 func (c *compactor) failedOnCorruption(group []BlockRef, err error) bool {
 	bad := c.blocks.quarantined()
-	return c.blocks.failed == nil && model.IsDamage(err) && slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] })
+	return model.IsDamage(err) && slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] })
 }
 
 // dropExpired removes the blocks whose samples have all expired.
-func (c *compactor) dropExpired() error {
+func (c *compactor) dropExpired(ctx context.Context) error {
 	st, removed := c.head.state(), map[string]bool{}
-	for _, b := range c.blocks.manifest.Blocks {
+	for _, b := range c.manifest.Blocks {
 		if lo, hi := st.keeps.span(b.ToIndex, st.cut, math.MaxInt64); b.MaxT < lo || b.MinT > hi {
 			removed[b.Name] = true
 		}
@@ -125,18 +104,14 @@ func (c *compactor) dropExpired() error {
 	if len(removed) == 0 {
 		return nil
 	}
-	if err := c.claimSpace(Hot, 0); err != nil {
-		return err
-	}
-	next := *c.blocks.manifest
-	return c.blocks.commit(&next, nil, removed, nil)
+	return c.replace(ctx, nil, removed)
 }
 
-// planner returns a planner for the current state. The caller must hold blockSet.maintain.
+// planner returns a planner for the snapshot.
 func (c *compactor) planner() *compactionPlanner {
-	p := &compactionPlanner{opts: c.opts, manifest: c.blocks.manifest, lastDedup: latestOf(c.head.state().dedups),
+	p := &compactionPlanner{opts: c.opts, manifest: c.manifest, lastDedup: latestOf(c.head.state().dedups),
 		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}}
-	for _, b := range c.blocks.live.current().blocks {
+	for _, b := range c.view.blocks {
 		if b.outdated.Load() {
 			p.outdated[b.ref.Name] = true
 		}
@@ -156,29 +131,20 @@ func (c *compactor) nextCompaction(into Tier, now time.Time) (compaction, bool) 
 
 // compact runs a compaction.
 func (c *compactor) compact(ctx context.Context, job compaction) error {
-	v := c.blocks.live.acquire()
-	err := c.compactView(ctx, v, job)
-	if rerr := v.release(); err == nil {
-		err = rerr
-	}
-	return err
-}
-
-func (c *compactor) compactView(ctx context.Context, v *view, job compaction) error {
 	c.opts.fail("merge-start")
-	src, err := c.blocks.groupSource(v, job.blocks)
+	src, err := c.blocks.asOf(c.manifest).groupSource(c.view, job.blocks)
 	if err != nil {
 		return err
 	}
-	plan := blockPlan{tier: job.into, window: c.opts.tierWindow(job.into), starts: []int64{job.start}, cut: c.blocks.manifest.Cut, from: job.blocks[0].FromIndex}
+	plan := blockPlan{tier: job.into, window: c.opts.tierWindow(job.into), starts: []int64{job.start}, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}
 	removed := map[string]bool{}
 	for _, b := range job.blocks {
 		removed[b.Name] = true
 		plan.from, plan.to = min(plan.from, b.FromIndex), max(plan.to, b.ToIndex)
 		plan.verify = plan.verify || b.awaitsDownsampling(src.dedups)
 	}
-	plan.deduped = lastDedup(c.blocks.manifest)
-	plan.deletedBy = max(src.deletes.last(), lastDownsampling(c.blocks.manifest.Dedups).Index)
+	plan.deduped = lastDedup(c.manifest)
+	plan.deletedBy = max(src.deletes.last(), lastDownsampling(c.manifest.Dedups).Index)
 	if err := c.rewrite(ctx, src, plan, removed); err != nil {
 		return err
 	}
@@ -190,7 +156,7 @@ func (c *compactor) compactView(ctx context.Context, v *view, job compaction) er
 	return nil
 }
 
-// rewrite replaces blocks by what the source reads of them.
+// rewrite replaces blocks with the samples that src reads from them.
 func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPlan, removed map[string]bool) error {
 	if err := c.claimSpace(Hot, 0); err != nil { // for the manifest
 		return err
@@ -199,22 +165,16 @@ func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPla
 	if err := src.start(); err != nil {
 		return err
 	}
-	firstBlock := c.blocks.manifest.NextBlock
 	added, lost, err := c.writer.writeBlocks(ctx, src, plan)
 	if err == nil {
 		err = src.err
 	}
-	if err == nil {
-		err = c.claimSpace(Hot, 0)
-	}
 	if err != nil {
-		return c.blocks.abandon(err, firstBlock)
+		return c.blocks.abandon(err, added)
 	}
 	c.opts.fail("merge-before-manifest")
-	next := *c.blocks.manifest
-	if err := c.blocks.commit(&next, added, removed, nil); err != nil {
-		c.blocks.failed = fmt.Errorf("shard %d: compaction failed: %w", c.opts.ID, err)
-		return c.blocks.failed
+	if err := c.replace(ctx, added, removed); err != nil {
+		return err
 	}
 	c.opts.fail("merge-after-manifest")
 	c.head.countLost(&lost)

@@ -1,14 +1,13 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"slices"
 )
 
 // runDedups applies, window by window, the deduplications that no compaction into another tier has applied.
 func (c *compactor) runDedups(ctx context.Context) error {
-	for ctx.Err() == nil && !c.awaited.Load() {
+	for epoch := c.epoch; ctx.Err() == nil && c.epoch == epoch; {
 		job, ok := c.nextDedup()
 		if !ok {
 			return nil
@@ -33,21 +32,21 @@ func (c *compactor) nextDedup() (compaction, bool) {
 }
 
 func (c *compactor) runDedup(ctx context.Context, job compaction) error {
-	m, group := c.blocks.manifest, job.blocks
-	v := c.blocks.live.acquire()
+	m := c.manifest
+	group := job.blocks
 	changes := slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDedup(m.Dedups, m.Deletes) }) &&
-		slices.ContainsFunc(v.blocks, func(b *liveBlock) bool {
+		slices.ContainsFunc(c.view.blocks, func(b *liveBlock) bool {
 			return slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) && b.hasLabel(lastDedup(m).Label)
 		})
 	var err error
 	if !changes {
-		changes, err = c.changesGroup(ctx, v, group)
+		changes, err = c.changesGroup(ctx, group)
 	}
-	if err := cmp.Or(v.release(), err); err != nil {
+	if err != nil {
 		return err
 	}
 	if !changes {
-		return c.noteDeduped(group)
+		return c.noteDeduped(ctx, group)
 	}
 	if c.planner().inSealedWindow(&group[0]) {
 		c.leaveToSeal(group...)
@@ -57,27 +56,14 @@ func (c *compactor) runDedup(ctx context.Context, job compaction) error {
 }
 
 // noteDeduped records that blocks hold nothing to deduplicate.
-func (c *compactor) noteDeduped(group []BlockRef) error {
-	last, names := lastDedup(c.blocks.manifest), map[string]bool{}
+func (c *compactor) noteDeduped(ctx context.Context, group []BlockRef) error {
+	last := lastDedup(c.manifest)
+	names := map[string]bool{}
 	for _, b := range group {
 		names[b.Name] = true
 	}
-	return c.note(names, func(b *BlockRef) { b.DedupedBy, b.DedupedTo = last.Index, last.T })
-}
-
-// note changes what the manifest says of some blocks.
-func (c *compactor) note(names map[string]bool, change func(*BlockRef)) error {
-	if err := c.claimSpace(Hot, 0); err != nil {
-		return err
-	}
-	noted := *c.blocks.manifest
-	noted.Blocks = slices.Clone(noted.Blocks)
-	for i := range noted.Blocks {
-		if names[noted.Blocks[i].Name] {
-			change(&noted.Blocks[i])
-		}
-	}
-	c.blocks.manifest = &noted
-	next := noted
-	return c.blocks.commit(&next, nil, nil, nil)
+	return c.note(ctx, names, func(b *BlockRef) {
+		b.DedupedBy = last.Index
+		b.DedupedTo = last.T
+	})
 }

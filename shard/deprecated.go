@@ -15,3 +15,6 @@ func AppendChooseOp(dst []byte, t int64, label string) []byte { return AppendDed
 func (s *Shard) DueChoice(now time.Time, label string) (t int64, due bool) {
 	return s.DueDedup(now, label)
 }
+
+// Deprecated: Hasten has no effect, because flushes do not wait for compactions.
+func (s *Shard) Hasten() {}

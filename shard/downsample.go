@@ -257,11 +257,11 @@ func (s *Shard) DueDownsampling(now time.Time, rules Cutoffs, label string) []by
 
 // changesGroup reports whether the pending downsamplings require a group of blocks to be rewritten.
 // Every entry makes all old blocks pending, but most of them have nothing left to downsample.
-func (c *compactor) changesGroup(ctx context.Context, v *view, group []BlockRef) (bool, error) {
-	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDownsampling(c.blocks.manifest.Dedups) }) {
+func (c *compactor) changesGroup(ctx context.Context, group []BlockRef) (bool, error) {
+	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDownsampling(c.manifest.Dedups) }) {
 		return false, nil
 	}
-	src, err := c.blocks.groupSource(v, group)
+	src, err := c.blocks.asOf(c.manifest).groupSource(c.view, group)
 	if err == nil {
 		err = src.start()
 	}

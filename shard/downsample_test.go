@@ -389,7 +389,7 @@ func TestRawSamplesSurviveFailedVerification(t *testing.T) {
 	w.must2(r.Flush(context.Background()))
 	r.Shard.opts.Failpoint = func(name string) { // a valid block, but not the one that was written
 		if name == "block-before-verify" {
-			w.must(vfs.WriteFile(r.fs, path.Join(r.Shard.opts.ColdDir, fmt.Sprintf("%016x%s", r.blocks.manifest.NextBlock-1, blockSuffix)), other))
+			w.must(vfs.WriteFile(r.fs, path.Join(r.Shard.opts.ColdDir, fmt.Sprintf("%016x%s", r.blocks.nextBlock.Load()-1, blockSuffix)), other))
 		}
 	}
 	if err := r.Maintain(context.Background(), time.UnixMilli(w.now)); err == nil || !strings.Contains(err.Error(), "failed to verify") {

@@ -30,9 +30,11 @@ func (r *Retention) unchecked(b *BlockRef) bool {
 // with samples that only former rules hide. It records in the manifest which blocks need no rewrite,
 // so that it reads their indexes only once. A new block is checked in the next run.
 func (c *compactor) runRetention(ctx context.Context) error {
-	r, clean := c.blocks.manifest.Retention, map[string]bool{}
-	for _, ref := range c.blocks.manifest.Blocks {
-		if ctx.Err() != nil || c.awaited.Load() {
+	r := c.manifest.Retention
+	clean := map[string]bool{}
+	epoch := c.epoch
+	for _, ref := range c.manifest.Blocks {
+		if ctx.Err() != nil || c.epoch != epoch {
 			break
 		}
 		if !r.unchecked(&ref) || c.planner().awaitsSeal(&ref) {
@@ -47,26 +49,23 @@ func (c *compactor) runRetention(ctx context.Context) error {
 	if len(clean) == 0 {
 		return context.Cause(ctx)
 	}
-	return c.note(clean, func(b *BlockRef) { b.RetainedBy, b.ExpiredRules = r.Index, r.expiredRules(b) })
+	return c.note(ctx, clean, func(b *BlockRef) {
+		b.RetainedBy = r.Index
+		b.ExpiredRules = r.expiredRules(b)
+	})
 }
 
 // expire rewrites a block without its expired samples. It returns true if that is not necessary.
 func (c *compactor) expire(ctx context.Context, ref *BlockRef) (clean bool, err error) {
-	v := c.blocks.live.acquire()
-	defer func() {
-		if rerr := v.release(); err == nil && rerr != nil {
-			clean, err = false, rerr
-		}
-	}()
-	b, err := v.find(ref.Name)
+	b, err := c.view.find(ref.Name)
 	if err != nil || b.bad.Load() != nil {
 		return false, err
 	}
-	due, left, err := b.survey(ctx, c.blocks.manifest)
+	due, left, err := b.survey(ctx, c.manifest)
 	if err != nil || !due {
 		return err == nil, c.blocks.suspect(b, err)
 	}
-	if c.blocks.manifest.sealed(ref) {
+	if c.manifest.sealed(ref) {
 		c.leaveToSeal(*ref)
 		return false, nil
 	}
@@ -76,7 +75,7 @@ func (c *compactor) expire(ctx context.Context, ref *BlockRef) (clean bool, err 
 			return false, err
 		}
 	}
-	src := &blockSource{blocks: c.blocks, cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
+	src := &blockSource{blocks: c.blocks.asOf(c.manifest), cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
 	return false, c.rewrite(ctx, src, c.opts.inPlaceOf(ref), map[string]bool{ref.Name: true})
 }
 

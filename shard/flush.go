@@ -21,15 +21,12 @@ type flusher struct {
 	dec    chunk.Decoder
 }
 
-// Busy tells whether a flush would have to wait for other changes of the shard's blocks.
+// Busy reports whether a flush would have to wait, for example for another flush or an installation.
+// A compaction makes the shard busy only while it commits.
 func (s *Shard) Busy() bool { return len(s.blocks.maintain) > 0 }
 
-// Hasten ends upkeep that is under way with the compaction at hand, since a flush is due.
-func (s *Shard) Hasten() { s.compactor.awaited.Store(true) }
-
-// Await hastens upkeep and returns when a flush need not wait.
+// Await returns when the shard is not Busy.
 func (s *Shard) Await(ctx context.Context) error {
-	s.Hasten()
 	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
@@ -114,7 +111,7 @@ func (fl *flusher) persistLocked(ctx context.Context, c *FrozenHead, m Mark) err
 func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 	c.sortByKey()
 	fl.opts.fail("flush-start")
-	firstBlock, tablePath := fl.blocks.manifest.NextBlock, path.Join(fl.opts.Dir, fl.blocks.tableName(m.Applied))
+	tablePath := path.Join(fl.opts.Dir, fl.blocks.tableName(m.Applied))
 	added, err := fl.writeFrozen(ctx, c)
 	next := *fl.blocks.manifest
 	if err == nil && c.table != nil {
@@ -124,7 +121,7 @@ func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 		err = CheckSpace(fl.opts.FS, fl.opts.Dir, fl.opts.Headroom)
 	}
 	if err != nil {
-		return fl.blocks.abandon(err, firstBlock, tablePath, tablePath+tmpSuffix)
+		return fl.blocks.abandon(err, added, tablePath, tablePath+tmpSuffix)
 	}
 	fl.opts.fail("flush-before-manifest")
 	c.record(&next, &m)
@@ -190,7 +187,8 @@ func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
 
 // writeFrozen writes the cut's series into one block for each time window that they touch. Samples
 // out of order may touch many windows, which are written some at a time. What came before a
-// deduplication or a seal and what came after it go into blocks of their own.
+// deduplication or a seal and what came after it go into blocks of their own. After an error, it returns
+// the blocks that it has written, for blockSet.abandon.
 func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, error) {
 	ends := c.boundaries(fl.blocks.manifest.Applied)
 	parts := make([][]frozenSeries, len(ends)+1)
@@ -215,10 +213,11 @@ func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, 
 		gone := c.deletes.upTo(to) // a deduplication comes before those behind it
 		refs, err := fl.writeFrozenPart(ctx, &frozenSource{series: part, of: c, gone: gone},
 			blockPlan{tier: Hot, window: fl.opts.HotWindow, cut: c.cut, from: min(from, to), to: to, deletedBy: gone.last()}, out)
+		out = append(out, refs...)
 		if err != nil {
-			return nil, err
+			return out, err
 		}
-		out, from = append(out, refs...), to+1
+		from = to + 1
 	}
 	return out, nil
 }
@@ -246,7 +245,7 @@ func (fl *flusher) writeFrozenPart(ctx context.Context, src *frozenSource, plan 
 	cold.tier, cold.window = Cold, fl.opts.ColdWindow
 	out, err := fl.writeWindows(ctx, src, cold, fl.coarser(touched, before))
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	hot, err := fl.writeWindows(ctx, src, plan, touched)
 	return append(out, hot...), err
@@ -259,7 +258,7 @@ func (fl *flusher) writeWindows(ctx context.Context, src *frozenSource, plan blo
 		src.at, src.to = 0, 0
 		refs, _, err := fl.writer.writeBlocks(ctx, src, plan)
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		out = append(out, refs...)
 	}

@@ -19,27 +19,26 @@ func (m *Manifest) toDelete(b *BlockRef) deletes {
 	return m.Deletes.those(func(d *Delete) bool { return d.reaches(b) })
 }
 
-// noteDeleted records of blocks which hold nothing of what deletes removed that these are done.
-func (c *compactor) noteDeleted() error {
-	v := c.blocks.live.acquire()
+// noteDeleted marks the deletes as applied to the blocks that contain none of their samples.
+func (c *compactor) noteDeleted(ctx context.Context) error {
 	done := map[string]bool{}
-	for i := range c.blocks.manifest.Blocks {
-		b, todo := v.blocks[i], c.blocks.manifest.toDelete(&c.blocks.manifest.Blocks[i]) // they have one order
+	for i, b := range c.view.blocks {
+		todo := c.manifest.toDelete(&c.manifest.Blocks[i])
 		if b.bad.Load() != nil || len(todo) == 0 || b.looked >= todo.last() && b.gone > 0 {
 			continue
 		}
 		n, err := b.deleted(todo)
 		if err = c.blocks.suspect(b, err); err != nil && b.bad.Load() == nil {
-			return errors.Join(err, v.release())
+			return err
 		}
 		if b.looked, b.gone = todo.last(), n; n == 0 && err == nil {
 			done[b.ref.Name] = true
 		}
 	}
-	if err := v.release(); err != nil || len(done) == 0 {
-		return err
+	if len(done) == 0 {
+		return nil
 	}
-	return c.note(done, func(b *BlockRef) { b.DeletedBy = c.blocks.manifest.Deletes.last() })
+	return c.note(ctx, done, func(b *BlockRef) { b.DeletedBy = c.manifest.Deletes.last() })
 }
 
 // deleted estimates how many samples of a block deletes have removed: 0 if it is none.
@@ -88,8 +87,9 @@ func (d *Delete) samplesOf(scan *block.Scan) (n int64) {
 
 // runDeletes rewrites the blocks that have many deleted samples, or that a purge applies to.
 func (c *compactor) runDeletes(ctx context.Context) error {
-	for _, ref := range c.blocks.manifest.Blocks {
-		if ctx.Err() != nil || c.awaited.Load() {
+	epoch := c.epoch
+	for _, ref := range c.manifest.Blocks {
+		if ctx.Err() != nil || c.epoch != epoch {
 			return context.Cause(ctx)
 		}
 		if err := c.runDelete(ctx, ref); err != nil && !errors.Is(err, ErrNoSpace) && !c.failedOnCorruption([]BlockRef{ref}, err) {
@@ -99,33 +99,29 @@ func (c *compactor) runDeletes(ctx context.Context) error {
 	return nil
 }
 
-func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
-	todo := c.blocks.manifest.toDelete(&ref)
-	if len(todo) == 0 || ref.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
+func (c *compactor) runDelete(ctx context.Context, ref BlockRef) error {
+	todo := c.manifest.toDelete(&ref)
+	if len(todo) == 0 || ref.pending(c.manifest.Dedups, c.manifest.Deletes) {
 		return nil
 	}
-	v := c.blocks.live.acquire()
-	defer func() {
-		if rerr := v.release(); err == nil {
-			err = rerr
-		}
-	}()
-	b, err := v.find(ref.Name)
+	b, err := c.view.find(ref.Name)
 	if err != nil || b.bad.Load() != nil {
 		return err
 	}
-	if todo[0].Index > c.blocks.manifest.Purge && b.gone*worthPurging < ref.Samples && !todo.bySplit() {
+	if todo[0].Index > c.manifest.Purge && b.gone*worthPurging < ref.Samples && !todo.bySplit() {
 		return nil
 	}
-	if c.blocks.manifest.sealed(&ref) {
-		c.leaveToSeal(ref)
+	if c.manifest.sealed(&ref) {
+		if b.looked >= todo.last() { // otherwise, a delete was flushed after noteDeleted and may match nothing
+			c.leaveToSeal(ref)
+		}
 		return nil
 	}
 	// Only the remaining samples need space. A block without any is removed without writing a file.
 	if left := ref.Samples - b.gone; left > 0 && c.claimSpace(ref.Tier, int64(float64(ref.Bytes)*float64(left)/float64(ref.Samples))) != nil {
 		return nil
 	}
-	src := &blockSource{blocks: c.blocks, deletes: c.blocks.manifest.Deletes, cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
+	src := &blockSource{blocks: c.blocks.asOf(c.manifest), deletes: c.manifest.Deletes, cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
 	plan := c.opts.inPlaceOf(&ref)
 	plan.deletedBy = src.deletes.last()
 	return c.rewrite(ctx, src, plan, map[string]bool{ref.Name: true})
@@ -142,14 +138,14 @@ func (s *Shard) Unflushed() (deleted, purged bool) {
 			lastDownsampling(st.dedups).Index > m.Applied || !st.seals.equal(m.Seals)
 }
 
-// Purge drops what deletes have removed from the blocks, as far as a purge that was flushed wants it.
-// It is not done if a flush is due meanwhile. It fails with model.ErrUnavailable where a block waits
-// for room on the disk or for a repair, and with ErrSealed if only objects remain to be rewritten.
+// Purge removes the deleted samples that a flushed purge request applies to from the blocks. After a
+// concurrent flush, it may not be done, and must be called again. It fails with model.ErrUnavailable if a block
+// waits for disk space or for a repair, and with ErrSealed if only objects remain to be rewritten.
 func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	var waits string
 	var sealed bool
-	err = s.compactor.upkeep(ctx, func(ctx context.Context) (err error) {
-		waits, sealed, err = s.compactor.purgeLocked(ctx)
+	err = s.compactor.run(ctx, func(ctx context.Context) (err error) {
+		waits, sealed, err = s.compactor.purge(ctx)
 		return err
 	})
 	if errors.Is(err, errPreempted) {
@@ -161,9 +157,6 @@ func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	if err != nil || waits == "" {
 		return err == nil, err
 	}
-	if s.compactor.awaited.Load() {
-		return false, nil
-	}
 	why := fmt.Errorf("%w: it is corrupt or waiting for disk space", model.ErrUnavailable)
 	for t := Hot; t <= Cold; t++ {
 		why = cmp.Or(CheckSpace(s.opts.FS, s.opts.tierDir(t), s.SpaceNeeded(t)), why)
@@ -171,10 +164,11 @@ func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	return false, fmt.Errorf("shard %d: cannot rewrite block %s without its deleted samples: %w", s.opts.ID, waits, why)
 }
 
-// purgeLocked returns the name of a block that must wait. If there is none, it reports whether a
+// purge returns the name of a block that must wait. If there is none, it reports whether a
 // sealed window must.
-func (c *compactor) purgeLocked(ctx context.Context) (waits string, sealed bool, err error) {
-	if err := c.noteDeleted(); err != nil {
+func (c *compactor) purge(ctx context.Context) (waits string, sealed bool, err error) {
+	epoch := c.epoch
+	if err := c.noteDeleted(ctx); err != nil {
 		return "", false, err
 	}
 	if err := c.runDedups(ctx); err != nil {
@@ -183,9 +177,12 @@ func (c *compactor) purgeLocked(ctx context.Context) (waits string, sealed bool,
 	if err := c.runDeletes(ctx); err != nil {
 		return "", false, err
 	}
-	for _, b := range c.blocks.manifest.sources() {
-		if todo := c.blocks.manifest.toDelete(&b); len(todo) == 0 || todo[0].Index > c.blocks.manifest.Purge {
+	for _, b := range c.manifest.sources() {
+		if todo := c.manifest.toDelete(&b); len(todo) == 0 || todo[0].Index > c.manifest.Purge {
 			continue
+		}
+		if c.epoch != epoch {
+			return "", false, errPreempted
 		}
 		if !c.planner().inSealedWindow(&b) {
 			return b.Name, false, nil

@@ -103,6 +103,7 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	if err != nil {
 		return err
 	}
+	s.blocks.cancelCompactor(errPreempted)
 	s.opts.fail("repair-before-manifest")
 	next := *s.blocks.manifest
 	// The other's blocks must hear of what this replica may have forgotten, since it was done here.

@@ -85,16 +85,14 @@ func (bs *blockSet) scrubRollups(ctx context.Context, b *liveBlock, pace func(by
 }
 
 // buildRollups writes missing rollup files, for the newest blocks first.
-func (c *compactor) buildRollups(ctx context.Context) (err error) {
+func (c *compactor) buildRollups(ctx context.Context) error {
 	if c.opts.DisableRollups {
 		return nil
 	}
-	v := c.blocks.live.acquire()
-	defer func() { err = errors.Join(err, v.release()) }()
-	blocks := slices.SortedFunc(slices.Values(v.blocks), func(a, b *liveBlock) int { return cmp.Compare(b.ref.MaxT, a.ref.MaxT) })
+	blocks := slices.SortedFunc(slices.Values(c.view.blocks), func(a, b *liveBlock) int { return cmp.Compare(b.ref.MaxT, a.ref.MaxT) })
 	budget := int64(rollupBudget)
 	for _, b := range blocks {
-		if budget <= 0 || c.awaited.Load() {
+		if budget <= 0 {
 			break
 		}
 		if b.ref.Object != nil || b.rollups.Load() != nil || b.bad.Load() != nil || uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupSpan.Milliseconds()) {

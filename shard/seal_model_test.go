@@ -276,6 +276,26 @@ func (w *tierWorld) checkPairs(r *pairReplica, whole bool) {
 	}
 }
 
+// mixedStep is step with retention rules, deletes, purges and keeps.
+func (w *pairWorld) mixedStep() {
+	past := w.now - w.rng.Int64N(40*pair.Bucket)
+	switch w.rng.IntN(16) {
+	case 0:
+		w.apply(w.retain(floorTo(past-20*pair.Bucket, pair.Bucket), w.someRules()...))
+	case 1, 2:
+		w.apply(w.encode(w.batch(past, past+pair.Bucket)), w.delete(w.someSeries(), past, past+w.rng.Int64N(12*pair.Bucket)))
+	case 3:
+		w.apply(AppendPurgeOp(nil))
+	case 4:
+		if maxT := floorTo(past+30*pair.Bucket, pair.Bucket) - 1; len(w.rules) == 0 {
+			w.drop(w.cut, maxT)
+			w.apply(AppendKeepOp(nil, w.cut, maxT))
+		}
+	default:
+		w.step()
+	}
+}
+
 // TestTierModel mixes seals and adoptions with late samples, deletes, retention, deduplications and splits,
 // while replicas flush, compact, restart, install snapshots and repair blocks independently.
 func TestTierModel(t *testing.T) {
@@ -288,22 +308,7 @@ func TestTierModel(t *testing.T) {
 				if steps++; slices.Contains(splits, steps) {
 					w.split()
 				}
-				past := w.now - w.rng.Int64N(40*pair.Bucket)
-				switch w.rng.IntN(16) {
-				case 0:
-					w.apply(w.retain(floorTo(past-20*pair.Bucket, pair.Bucket), w.someRules()...))
-				case 1, 2:
-					w.apply(w.encode(w.batch(past, past+pair.Bucket)), w.delete(w.someSeries(), past, past+w.rng.Int64N(12*pair.Bucket)))
-				case 3:
-					w.apply(AppendPurgeOp(nil))
-				case 4:
-					if maxT := floorTo(past+30*pair.Bucket, pair.Bucket) - 1; len(w.rules) == 0 {
-						w.drop(w.cut, maxT)
-						w.apply(AppendKeepOp(nil, w.cut, maxT))
-					}
-				default:
-					w.step()
-				}
+				w.mixedStep()
 			}, w.checkPairs)
 			adopted, resealed, confirmed = adopted+w.adopted, resealed+w.resealed, confirmed+w.confirmed
 			inherited += w.inherited

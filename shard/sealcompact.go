@@ -20,7 +20,7 @@ func (m *Manifest) sealed(b *BlockRef) bool {
 
 // leaveToSeal records that a group of blocks must be rewritten by the next seal of their window.
 func (c *compactor) leaveToSeal(group ...BlockRef) {
-	for _, b := range c.blocks.live.current().blocks {
+	for _, b := range c.view.blocks {
 		if slices.ContainsFunc(group, func(ref BlockRef) bool { return ref.Name == b.ref.Name }) {
 			b.outdated.Store(true)
 		}

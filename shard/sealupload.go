@@ -80,7 +80,7 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 		}
 		blocks, asOf.Blocks = append(blocks, b), append(asOf.Blocks, m.Blocks[i])
 	}
-	return &sealedWindow{seal: *s, asOf: &blockSet{opts: t.opts, head: t.head, manifest: asOf}, v: newView(blocks),
+	return &sealedWindow{seal: *s, asOf: t.blocks.asOf(asOf), v: newView(blocks),
 		lastDelete: min(index, max(m.LastDelete, lastDownsampling(asOf.Dedups).Index))}, nil
 }
 

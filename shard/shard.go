@@ -31,7 +31,7 @@ func newShard(o Options) *Shard {
 		opts: &o, head: h, blocks: blocks, writer: writer,
 		querier:   &querier{opts: &o, head: h, blocks: blocks},
 		flusher:   &flusher{opts: &o, head: h, blocks: blocks, writer: writer},
-		compactor: &compactor{opts: &o, head: h, blocks: blocks, writer: writer},
+		compactor: &compactor{opts: &o, head: h, blocks: blocks, writer: &blockWriter{opts: &o, blocks: blocks}, running: newTurn()},
 		fetcher:   &fetcher{opts: &o, blocks: blocks},
 		tierer:    &tierer{opts: &o, head: h, blocks: blocks},
 	}
@@ -79,6 +79,7 @@ func Prepare(o Options) (_ *Shard, err error) {
 		return nil, err
 	}
 	s.blocks.publish()
+	s.blocks.nextBlock.Store(s.blocks.manifest.NextBlock)
 	if s.blocks.manifest.Shard != o.ID {
 		return nil, fmt.Errorf("%w: %s belongs to shard %d, not %d", ErrManifest, o.Dir, s.blocks.manifest.Shard, o.ID)
 	}
@@ -195,6 +196,10 @@ func (s *Shard) eachBlock(fn func(withRollups BlockRef, rollupBytes int64)) {
 // Close closes the shard's files. Samples that were not flushed must be in the WAL. Afterwards, methods
 // that would change files fail with model.ErrClosed.
 func (s *Shard) Close() error {
+	if err := s.compactor.running.take(context.Background()); err != nil {
+		return err
+	}
+	defer s.compactor.running.give()
 	if err := s.blocks.maintain.take(context.Background()); err != nil {
 		return err
 	}

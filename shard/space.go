@@ -59,7 +59,7 @@ func (c *compactor) hasSpaceFor(job compaction) bool {
 	purges := false
 	for i := range group {
 		bytes += group[i].Bytes
-		purges = purges || group[i].Tier == into && group[i].pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) && len(c.blocks.manifest.toDelete(&group[i])) > 0
+		purges = purges || group[i].Tier == into && group[i].pending(c.manifest.Dedups, c.manifest.Deletes) && len(c.manifest.toDelete(&group[i])) > 0
 	}
 	if purges {
 		return c.claimSpace(into, bytes) == nil
@@ -77,23 +77,19 @@ func outOfSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// abandon handles the failure of a flush or compaction that has not touched the manifest. If it ran
-// out of disk space, abandon removes its blocks, numbered from firstBlock, and its other files, and
-// returns ErrNoSpace. Otherwise, it returns the cause.
-func (bs *blockSet) abandon(cause error, firstBlock uint64, files ...string) error {
-	if !errors.Is(cause, ErrNoSpace) && !outOfSpace(cause) {
-		return cause
-	}
-	for n := firstBlock; n < bs.manifest.NextBlock; n++ {
-		for t := Hot; t <= Cold; t++ {
-			name := path.Join(bs.opts.tierDir(t), fmt.Sprintf("%016x%s", n, blockSuffix))
-			files = append(files, name, name+tmpSuffix)
-		}
+// abandon handles the failure of a flush or compaction that has not touched the manifest. It removes
+// the new blocks and other files. It returns ErrNoSpace if the disk was full, and otherwise the cause.
+func (bs *blockSet) abandon(cause error, blocks []BlockRef, files ...string) error {
+	for _, b := range blocks {
+		files = append(files, path.Join(bs.opts.tierDir(b.Tier), b.Name))
 	}
 	for _, name := range files {
 		if err := bs.opts.removeIfThere(name); err != nil {
-			return err
+			return fmt.Errorf("failed to remove a file after the error %q: %w", cause, err)
 		}
+	}
+	if !errors.Is(cause, ErrNoSpace) && !outOfSpace(cause) {
+		return cause
 	}
 	bs.opts.Logger.Warn("ran out of disk space while writing blocks; will retry", "shard", bs.opts.ID, "err", cause)
 	if errors.Is(cause, ErrNoSpace) {

@@ -49,6 +49,7 @@ func (s *Shard) Split(ctx context.Context, p *Partition, at Mark, child *Shard) 
 // splitLocked commits the child's manifest before the parent's, so that every series is in a manifest
 // at all times.
 func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *Shard) error {
+	s.blocks.cancelCompactor(errPreempted)
 	frozen := s.head.freezeAll()
 	frozen.sortByKey()
 	s.opts.fail("split-start")
@@ -57,6 +58,7 @@ func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *S
 		return err
 	}
 	flushed := *s.blocks.manifest
+	flushed.NextBlock = s.blocks.nextBlock.Load()
 	frozen.record(&flushed, &at)
 	flushed.Active = nil // it counts the series of both halves
 
@@ -146,6 +148,7 @@ func (bs *blockSet) inherit(parent *Options, m Manifest, frozen *FrozenHead, spl
 		return nil, err
 	}
 	bs.manifest = next
+	bs.nextBlock.Store(next.NextBlock)
 	return series, nil
 }
 

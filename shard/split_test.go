@@ -34,7 +34,7 @@ func TestSplitPreemptsMaintenance(t *testing.T) {
 	defer func() { require.NoError(t, s.Close()) }()
 	running, ended := make(chan struct{}), make(chan error)
 	go func() {
-		ended <- s.compactor.upkeep(t.Context(), func(ctx context.Context) error {
+		ended <- s.compactor.run(t.Context(), func(ctx context.Context) error {
 			close(running)
 			<-ctx.Done()
 			return ctx.Err()
@@ -46,5 +46,5 @@ func TestSplitPreemptsMaintenance(t *testing.T) {
 	require.NoError(t, err)
 	require.ErrorIs(t, <-ended, errPreempted)
 	require.Equal(t, p, s.Partition())
-	require.NoError(t, s.compactor.upkeep(t.Context(), context.Context.Err), "later work must run")
+	require.NoError(t, s.compactor.run(t.Context(), context.Context.Err), "later work must run")
 }

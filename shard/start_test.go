@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -116,7 +117,9 @@ func TestDamagedContents(t *testing.T) {
 			return model.IsDamage(err)
 		},
 		"compaction": func(s *Shard) bool {
-			return model.IsDamage(s.compactor.compact(t.Context(), compaction{blocks: s.Blocks(), into: Hot}))
+			return model.IsDamage(s.compactor.run(t.Context(), func(ctx context.Context) error {
+				return s.compactor.compact(ctx, compaction{blocks: s.Blocks(), into: Hot})
+			}))
 		},
 		"scrub":    func(s *Shard) bool { return s.Scrub(t.Context(), nil) == nil },
 		"recovery": func(s *Shard) bool { return s.LoadBlocks() == nil },

@@ -33,7 +33,7 @@ func (bs *blockSet) removeStrays() error {
 	incomplete := slices.Max(missing[:]) > 0
 	return bs.removeFiles(func(t Tier, name string) bool {
 		if no, isBlock := blockNumber(name); isBlock && incomplete {
-			bs.manifest.NextBlock = max(bs.manifest.NextBlock, no+1)
+			bs.nextBlock.Store(max(bs.nextBlock.Load(), no+1))
 			return false
 		}
 		return !listed[name] && (strayBlock.MatchString(name) || t == Hot && strayState.MatchString(name))

@@ -41,10 +41,10 @@ func (bs *blockSet) lock(ctx context.Context) error {
 	return nil
 }
 
-// errPreempted means that a split has canceled background work. The work is still due.
-var errPreempted = fmt.Errorf("%w: interrupted by a shard split", model.ErrUnavailable)
+// errPreempted means that another change of the blocks has canceled background work. The work is still due.
+var errPreempted = fmt.Errorf("%w: interrupted by another change of the shard's blocks", model.ErrUnavailable)
 
-// preemption lets a split, during which writes wait, cancel a compaction that may take hours.
+// preemption lets a split, during which writes wait, cancel a repair that is fetching blocks.
 type preemption struct {
 	mu struct {
 		sync.Mutex

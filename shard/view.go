@@ -27,7 +27,7 @@ type liveBlock struct {
 	dead    atomic.Bool           // no manifest names it any more
 	// outdated is set if the block is due to be rewritten, which only a new seal of its window can do.
 	outdated atomic.Bool
-	// The last Delete that was looked for in it, and how many samples are gone. Guarded by Shard.maintain.
+	// The last Delete that was looked for in it, and how many samples are gone. Guarded by compactor.running.
 	looked  uint64
 	gone    int64
 	storage storage.Storage

@@ -16,6 +16,7 @@ func (s *Shard) Wipe(ctx context.Context) error {
 	if s.blocks.failed != nil {
 		return s.blocks.failed
 	}
+	s.blocks.cancelCompactor(errPreempted)
 	next := Manifest{Shard: s.opts.ID, Term: 1, Cut: math.MinInt64, NextNo: 1}
 	removed := map[string]bool{}
 	for _, b := range s.blocks.manifest.Blocks {

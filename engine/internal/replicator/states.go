@@ -237,8 +237,6 @@ func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (of
 	s := u.env.Shards.All()[i]
 	if s.Manifest().Applied < p.Start {
 		err = u.env.Flush(ctx, i)
-	} else if !p.complete() {
-		err = s.Await(ctx)
 	}
 	if err == nil {
 		offer, err = s.Offer(ctx)
