@@ -101,11 +101,10 @@ type Node struct {
 	reads     *reads.Service
 
 	// Repairs.
-	repairer  *blockRepairer
-	fetches   *fetches
-	offers    *offers
-	notes     *notes
-	hashToken chan struct{} // held while a replica is hashed
+	repairer *blockRepairer
+	fetches  *fetches
+	offers   *offers
+	notes    *notes
 }
 
 var _ engine.Committer = (*Node)(nil)
@@ -238,7 +237,6 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	}
 	n.repairer = &blockRepairer{ctx: n.ctx, storage: n.storage, groups: &n.groups, peers: n.peers, fetches: n.fetches, repairs: n.metrics.repairs}
 	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
-	n.hashToken = make(chan struct{}, 1)
 	return n, nil
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // A mark is a log entry of a shard's group that changes nothing. The replicas that it names hash
@@ -42,7 +44,9 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 	if err != nil || !ranged && !slices.Contains(names, g.node.name) {
 		return err
 	}
+	kind := budget.JobReplicaComparison
 	if !ranged {
+		kind = budget.JobHash
 		r = allTime
 	} else if now := g.started.Load(); now == nil || index+nearEntries < now.CommitIndex() {
 		return nil // of long ago: after a start there are many
@@ -57,9 +61,7 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 	g.marks.mu.Unlock()
 	g.node.wg.Go(func() {
 		_ = take(g.ctx) // if it fails, so does finish
-		g.node.hashToken <- struct{}{}
-		_, sum, err := finish(g.ctx)
-		<-g.node.hashToken
+		sum, err := g.runHash(kind, finish)
 		g.marks.mu.Lock()
 		m.sum, m.err, m.done = sum, err, true
 		g.marks.mu.Unlock()
@@ -68,6 +70,22 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 		}
 	})
 	return nil
+}
+
+// runHash calls the finish function of engine.Replica.BeginHashOf as a job.
+func (g *group) runHash(kind budget.JobKind, finish func(context.Context) (index, sum uint64, err error)) (sum uint64, err error) {
+	started := false
+	err = g.node.replicas.Jobs().Run(g.ctx, kind, int(g.id), func(ctx context.Context) (err error) {
+		started = true
+		_, sum, err = finish(ctx)
+		return err
+	})
+	if !started { // Only finish releases the snapshot.
+		canceled, cancel := context.WithCancel(g.ctx)
+		cancel()
+		_, _, _ = finish(canceled)
+	}
+	return sum, err
 }
 
 // answerVerify puts a mark into the log, and says at which entry.

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -98,7 +99,7 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 			err = errors.Join(err, vfs.RemoveAll(db.opts.FS, b.dir))
 		}
 	}()
-	if err := b.make(ctx); err != nil {
+	if err := db.opts.Jobs.Run(ctx, budget.JobBackup, budget.NoShard, b.make); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(db.opts.FS.Rename(b.dir, final), db.opts.FS.SyncDir(o.Dir)); err != nil {

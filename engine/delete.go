@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 var (
@@ -51,7 +52,10 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 			return ErrDeletes
 		}
 	}
-	if err := db.orderAll(ctx, op); err != nil {
+	err = db.opts.Jobs.Run(budget.OnRequest(ctx), budget.JobDelete, budget.NoShard, func(ctx context.Context) error {
+		return db.orderAll(ctx, op)
+	})
+	if err != nil {
 		return err
 	}
 	db.opts.Logger.Info("samples were deleted", "series", fmt.Sprint(selectors), "between", model.Span(minT, maxT))
@@ -126,7 +130,7 @@ func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) (err 
 	if err := db.dropIdle(ctx, sync); err != nil {
 		return err
 	}
-	return db.purgeShards(ctx)
+	return db.purgeShards(budget.OnRequest(ctx))
 }
 
 // purgeShards purges every shard. A block that lacks disk space is retried as long as other blocks

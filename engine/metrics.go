@@ -10,6 +10,7 @@ import (
 // collector turns the engine's figures into metrics when they are asked for.
 type collector struct {
 	db    *DB
+	jobs  *jobCollector
 	descs []*prometheus.Desc
 
 	deletions, deletedSamples *prometheus.Desc
@@ -90,7 +91,7 @@ func (db *DB) registerMetrics() error {
 	if db.opts.Registerer == nil {
 		return nil
 	}
-	c := &collector{db: db}
+	c := &collector{db: db, jobs: newJobCollector(db.opts.Jobs)}
 	for _, f := range figures() {
 		c.descs = append(c.descs, prometheus.NewDesc(f.name, f.help, nil, nil))
 	}
@@ -118,6 +119,7 @@ func (db *DB) registerMetrics() error {
 
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	c.jobs.Describe(ch)
 	for _, d := range c.descs {
 		ch <- d
 	}
@@ -130,6 +132,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for i, f := range fs {
 		ch <- prometheus.MustNewConstMetric(c.descs[i], f.kind, f.of(&st))
 	}
+	c.jobs.Collect(ch)
 	c.collectCapacity(ch)
 	c.collectObjectStatus(ch)
 	for _, t := range c.db.retention.Totals() {

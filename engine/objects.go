@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -164,7 +165,7 @@ func (db *DB) SyncObjects(ctx context.Context) (err error) {
 	if db.shipper == nil {
 		return errors.New("continuous backup is not enabled; set Objects.BackupKeep")
 	}
-	return db.replicator.Sync(ctx)
+	return db.replicator.Sync(budget.OnRequest(ctx))
 }
 
 // GarbageStatus describes the garbage collection in the object store.
@@ -247,6 +248,7 @@ func (c *collector) collectObjectStatus(ch chan<- prometheus.Metric) {
 func (db *DB) prepareObjects() {
 	o := &db.opts
 	env := &tier.Env{
+		Jobs:         o.Jobs,
 		Bucket:       db.bucket,
 		Name:         o.Objects.Name,
 		TierAfter:    o.Objects.TierAfter,
@@ -276,6 +278,7 @@ func (db *DB) prepareObjects() {
 func (db *DB) replicatorEnv() *replicator.Env {
 	o := &db.opts
 	return &replicator.Env{
+		Jobs:           o.Jobs,
 		Store:          o.Objects.Store,
 		Name:           o.Objects.Name,
 		BackupKeep:     o.Objects.BackupKeep,

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Remains describes the data that can still be read from a corrupt block.
@@ -50,7 +51,10 @@ func (db *DB) Damaged(ctx context.Context) (_ []Remains, err error) {
 	defer end(&err)
 	out := []Remains{}
 	for _, s := range db.shards() {
-		rs, err := s.Damaged(ctx)
+		if s.Sound() {
+			continue
+		}
+		rs, err := budget.RunJob(budget.OnRequest(ctx), db.opts.Jobs, budget.JobRepair, s.ID(), s.Damaged)
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +74,9 @@ func (db *DB) Remains(ctx context.Context, name string) (_ *Remains, err error) 
 	if err != nil {
 		return nil, err
 	}
-	return s.Remains(ctx, file)
+	return budget.RunJob(budget.OnRequest(ctx), db.opts.Jobs, budget.JobRepair, s.ID(), func(ctx context.Context) (*Remains, error) {
+		return s.Remains(ctx, file)
+	})
 }
 
 // GiveUp replaces a corrupt block with a new block that contains its readable data, and keeps the
@@ -89,5 +95,7 @@ func (db *DB) GiveUp(ctx context.Context, name string) (_ *Remains, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.GiveUp(ctx, file)
+	return budget.RunJob(budget.OnRequest(ctx), db.opts.Jobs, budget.JobRepair, s.ID(), func(ctx context.Context) (*Remains, error) {
+		return s.GiveUp(ctx, file)
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -192,7 +193,10 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 		return err
 	}
 	defer release()
-	if err := r.s.Install(ctx, data, m, r.whileSpaceLasts(fetch)); err != nil {
+	err = r.db.opts.Jobs.Run(ctx, budget.JobSnapshotInstall, int(r.id), func(ctx context.Context) error {
+		return r.s.Install(ctx, data, m, r.whileSpaceLasts(fetch))
+	})
+	if err != nil {
 		return err
 	}
 	r.db.shipper.NoteReached(int(r.id), m.Applied)
@@ -206,11 +210,19 @@ var ErrBehind = shard.ErrBehind
 
 // Repair replaces a corrupt block with blocks from another replica's offer.
 func (r *Replica) Repair(ctx context.Context, block string, data []byte, fetch shard.Fetch) error {
-	return r.s.Repair(ctx, block, data, r.whileSpaceLasts(fetch))
+	return r.db.opts.Jobs.Run(ctx, budget.JobRepair, int(r.id), func(ctx context.Context) error {
+		return r.s.Repair(ctx, block, data, r.whileSpaceLasts(fetch))
+	})
 }
 
 // Hash returns a hash of all of the replica's data, and the index of the last applied entry.
-func (r *Replica) Hash(ctx context.Context) (index, sum uint64, err error) { return r.s.Hash(ctx) }
+func (r *Replica) Hash(ctx context.Context) (index, sum uint64, err error) {
+	err = r.db.opts.Jobs.Run(budget.OnRequest(ctx), budget.JobHash, int(r.id), func(ctx context.Context) (err error) {
+		index, sum, err = r.s.Hash(ctx)
+		return err
+	})
+	return index, sum, err
+}
 
 // BeginHash quickly takes a snapshot of the replica. The caller must call finish once to hash it.
 func (r *Replica) BeginHash() (finish func(context.Context) (index, sum uint64, err error)) {

@@ -2,9 +2,12 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -32,7 +35,10 @@ func (db *DB) scrub(ctx context.Context) {
 	pace := func(n int) error { return limit.WaitN(ctx, min(n, scrubBurst)) }
 	for {
 		for i, s := range db.shards() {
-			if err := s.Scrub(ctx, pace); err != nil && ctx.Err() == nil {
+			err := db.opts.Jobs.Run(ctx, budget.JobScrub, i, func(ctx context.Context) error {
+				return s.Scrub(ctx, pace)
+			})
+			if err != nil && ctx.Err() == nil && !errors.Is(err, budget.ErrPostponed) {
 				db.opts.Logger.Error("failed to scrub blocks", "shard", i, "err", err)
 			}
 		}

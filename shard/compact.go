@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // compactor removes, merges and rewrites blocks. It applies retention, tiering, deduplication
@@ -58,7 +59,7 @@ func (c *compactor) maintain(ctx context.Context, now time.Time) error {
 	if err := c.dropExpired(ctx); err != nil {
 		return err
 	}
-	if err := c.noteDeleted(ctx); err != nil {
+	if err := c.scanDeletes(ctx); err != nil {
 		return err
 	}
 	for _, into := range [...]Tier{Cold, Warm, Hot} {
@@ -72,7 +73,11 @@ func (c *compactor) maintain(ctx context.Context, now time.Time) error {
 			if !ok {
 				break
 			}
-			if err := c.compact(ctx, job); err != nil && !c.failedOnCorruption(job.blocks, err) {
+			err := c.opts.runJob(ctx, c.manifest.rewriteKind(job.blocks), func(ctx context.Context) error { return c.compact(ctx, job) })
+			if errors.Is(err, budget.ErrPostponed) {
+				break
+			}
+			if err != nil && !c.failedOnCorruption(job.blocks, err) {
 				return err
 			}
 		}

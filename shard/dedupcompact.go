@@ -12,8 +12,9 @@ func (c *compactor) runDedups(ctx context.Context) error {
 		if !ok {
 			return nil
 		}
-		if err := c.runDedup(ctx, job); err != nil && !c.failedOnCorruption(job.blocks, err) {
-			return err
+		err := c.opts.runJob(ctx, c.manifest.rewriteKind(job.blocks), func(ctx context.Context) error { return c.runDedup(ctx, job) })
+		if err != nil && !c.failedOnCorruption(job.blocks, err) {
+			return skipPostponed(err)
 		}
 	}
 	return context.Cause(ctx)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math"
 	"slices"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // expiredRules counts the current rules whose series have expired in the whole of a block.
@@ -26,10 +28,23 @@ func (r *Retention) unchecked(b *BlockRef) bool {
 	return slices.ContainsFunc(r.former(), func(f FormerRules) bool { return f.reaches(b) })
 }
 
-// runRetention rewrites the blocks in which all samples of a rule's series have expired, and those
+// runRetention runs expireBlocks as a job if any block requires it.
+func (c *compactor) runRetention(ctx context.Context) error {
+	if !slices.ContainsFunc(c.manifest.Blocks, c.mayHaveExpired) {
+		return nil
+	}
+	return skipPostponed(c.opts.runJob(ctx, budget.JobRetention, c.expireBlocks))
+}
+
+// mayHaveExpired reports whether expireBlocks must read the index of a block.
+func (c *compactor) mayHaveExpired(ref BlockRef) bool {
+	return c.manifest.Retention.unchecked(&ref) && !c.planner().awaitsSeal(&ref)
+}
+
+// expireBlocks rewrites the blocks in which all samples of a rule's series have expired, and those
 // with samples that only former rules hide. It records in the manifest which blocks need no rewrite,
 // so that it reads their indexes only once. A new block is checked in the next run.
-func (c *compactor) runRetention(ctx context.Context) error {
+func (c *compactor) expireBlocks(ctx context.Context) error {
 	r := c.manifest.Retention
 	clean := map[string]bool{}
 	epoch := c.epoch
@@ -37,7 +52,7 @@ func (c *compactor) runRetention(ctx context.Context) error {
 		if ctx.Err() != nil || c.epoch != epoch {
 			break
 		}
-		if !r.unchecked(&ref) || c.planner().awaitsSeal(&ref) {
+		if !c.mayHaveExpired(ref) {
 			continue
 		}
 		if ok, err := c.expire(ctx, &ref); ok {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -43,6 +44,9 @@ type Fetch func(ctx context.Context, name string, off int64, n int, use func([]b
 // fetchBlocks copies blocks here and makes them durable under names of ours. Those
 // that an earlier attempt has fetched are not fetched again.
 func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch) ([]BlockRef, error) {
+	for _, ref := range refs {
+		budget.JobOf(ctx).AddTotal(ref.Bytes + ref.RollupBytes)
+	}
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(fetchBlocksAhead)
 	for _, ref := range refs {
@@ -116,6 +120,7 @@ func (fe *fetcher) fetchBlock(ctx context.Context, ref BlockRef, fetch Fetch) er
 	err := checkSums(ctx, *fe.opts, file, ref)
 	var damage *model.CorruptionError
 	if err == nil || !errors.Is(err, fs.ErrNotExist) && !errors.As(err, &damage) {
+		budget.JobOf(ctx).Advance(ref.Bytes)
 		return err
 	}
 	if err := copyPieces(ctx, fe.opts.FS, file+tmpSuffix, ref.Name, ref.Bytes, fetch); err != nil {
@@ -139,6 +144,11 @@ func copyPieces(ctx context.Context, fsys vfs.FS, file, name string, size int64,
 	for off := int64(0); off < size && ctx.Err() == nil; off += fetchPiece {
 		g.Go(func() error {
 			n := int(min(fetchPiece, size-off))
+			if err := budget.Of(ctx).Reserve(int64(n)); err != nil {
+				return err
+			}
+			defer budget.Of(ctx).Release(int64(n))
+			defer budget.JobOf(ctx).Advance(int64(n))
 			return fetch(ctx, name, off, n, func(b []byte) error {
 				if len(b) != n {
 					return &model.CorruptionError{Path: name, Offset: off, Err: errors.New("unexpected end of file")}
@@ -190,6 +200,7 @@ func takeTable(ctx context.Context, fsys vfs.FS, file string, ref *TableRef, raw
 	if len(raw) > 0 {
 		return vfs.WriteFile(fsys, file, raw)
 	}
+	budget.JobOf(ctx).AddTotal(ref.Size)
 	if err := copyPieces(ctx, fsys, file+tmpSuffix, ref.Name, ref.Size, fetch); err != nil {
 		return fmt.Errorf("series table: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // flusher writes a frozen head to blocks. The caller must hold blockSet.maintain.
@@ -95,7 +96,7 @@ func (fl *flusher) persistLocked(ctx context.Context, c *FrozenHead, m Mark) err
 	}
 	err := CheckSpace(fl.opts.FS, fl.opts.Dir, c.flushBytes()+fl.opts.Headroom)
 	if err == nil {
-		err = fl.flushCut(ctx, c, m)
+		err = fl.opts.runJob(ctx, budget.JobFlush, func(ctx context.Context) error { return fl.flushCut(ctx, c, m) })
 	}
 	if errors.Is(err, ErrNoSpace) {
 		fl.head.unfreeze(c)
@@ -190,6 +191,9 @@ func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
 // deduplication or a seal and what came after it go into blocks of their own. After an error, it returns
 // the blocks that it has written, for blockSet.abandon.
 func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, error) {
+	if err := budget.Of(ctx).Reserve(c.memoryBytes()); err != nil {
+		return nil, err
+	}
 	ends := c.boundaries(fl.blocks.manifest.Applied)
 	parts := make([][]frozenSeries, len(ends)+1)
 	if len(ends) == 0 {

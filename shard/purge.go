@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // A block is rewritten only to remove deleted samples if they are at least 1/worthPurging of its samples.
@@ -19,12 +20,27 @@ func (m *Manifest) toDelete(b *BlockRef) deletes {
 	return m.Deletes.those(func(d *Delete) bool { return d.reaches(b) })
 }
 
+// scanDeletes runs noteDeleted as a job if any block requires it.
+func (c *compactor) scanDeletes(ctx context.Context) error {
+	for i, b := range c.view.blocks {
+		if b.needsDeleteScan(c.manifest.toDelete(&c.manifest.Blocks[i])) {
+			return skipPostponed(c.opts.runJob(ctx, budget.JobDeleteScan, c.noteDeleted))
+		}
+	}
+	return nil
+}
+
+// needsDeleteScan reports whether the samples that the pending deletes remove from a block must be counted.
+func (b *liveBlock) needsDeleteScan(pending deletes) bool {
+	return b.bad.Load() == nil && len(pending) > 0 && (b.looked < pending.last() || b.gone == 0)
+}
+
 // noteDeleted marks the deletes as applied to the blocks that contain none of their samples.
 func (c *compactor) noteDeleted(ctx context.Context) error {
 	done := map[string]bool{}
 	for i, b := range c.view.blocks {
 		todo := c.manifest.toDelete(&c.manifest.Blocks[i])
-		if b.bad.Load() != nil || len(todo) == 0 || b.looked >= todo.last() && b.gone > 0 {
+		if !b.needsDeleteScan(todo) {
 			continue
 		}
 		n, err := b.deleted(todo)
@@ -124,7 +140,9 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) error {
 	src := &blockSource{blocks: c.blocks.asOf(c.manifest), deletes: c.manifest.Deletes, cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
 	plan := c.opts.inPlaceOf(&ref)
 	plan.deletedBy = src.deletes.last()
-	return c.rewrite(ctx, src, plan, map[string]bool{ref.Name: true})
+	return skipPostponed(c.opts.runJob(ctx, budget.JobPurge, func(ctx context.Context) error {
+		return c.rewrite(ctx, src, plan, map[string]bool{ref.Name: true})
+	}))
 }
 
 // Unflushed reports whether a delete, and whether a purge of deletes, has been applied since the last
@@ -168,7 +186,7 @@ func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 // sealed window must.
 func (c *compactor) purge(ctx context.Context) (waits string, sealed bool, err error) {
 	epoch := c.epoch
-	if err := c.noteDeleted(ctx); err != nil {
+	if err := c.scanDeletes(ctx); err != nil {
 		return "", false, err
 	}
 	if err := c.runDedups(ctx); err != nil {

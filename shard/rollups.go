@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // The rollups of a block are an index in a file next to it. The file is not part of the manifest,
@@ -90,9 +91,9 @@ func (c *compactor) buildRollups(ctx context.Context) error {
 		return nil
 	}
 	blocks := slices.SortedFunc(slices.Values(c.view.blocks), func(a, b *liveBlock) int { return cmp.Compare(b.ref.MaxT, a.ref.MaxT) })
-	budget := int64(rollupBudget)
+	samplesLeft := int64(rollupBudget)
 	for _, b := range blocks {
-		if budget <= 0 {
+		if samplesLeft <= 0 {
 			break
 		}
 		if b.ref.Object != nil || b.rollups.Load() != nil || b.bad.Load() != nil || uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupSpan.Milliseconds()) {
@@ -101,8 +102,8 @@ func (c *compactor) buildRollups(ctx context.Context) error {
 		err := b.r.Load()
 		if err == nil && b.ref.Samples >= minRollupSamples*int64(b.r.Meta().Series) &&
 			CheckSpace(c.opts.FS, c.opts.tierDir(b.ref.Tier), b.ref.Bytes/2+c.opts.Reserve) == nil {
-			budget -= b.ref.Samples
-			err = c.writeRollups(ctx, b)
+			samplesLeft -= b.ref.Samples
+			err = skipPostponed(c.opts.runJob(ctx, budget.JobRollup, func(ctx context.Context) error { return c.writeRollups(ctx, b) }))
 		}
 		if err = c.blocks.suspect(b, err); err != nil && !model.IsDamage(err) && !outOfSpace(err) {
 			return err

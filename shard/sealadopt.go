@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -24,7 +25,7 @@ import (
 func (s *Shard) SyncObjects(ctx context.Context, tiered bool) error {
 	var errs []error
 	for _, r := range s.tierer.dueReplacements(tiered) {
-		err := s.tierer.replace(ctx, r)
+		err := s.opts.runJob(ctx, budget.JobTierDownload, func(ctx context.Context) error { return s.tierer.replace(ctx, r) })
 		if err == nil && r.tiered && r.name != "" && slices.ContainsFunc(s.tierer.dueReplacements(true), func(x replacement) bool { return x.seal.Index == r.seal.Index }) {
 			err = errors.New("the new index or rollup file cannot be read; check the disk") // or it would be downloaded again and again
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"path"
 	"slices"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Split applies the log entry of SplitPayload, in place of Apply. It flushes the head, gives the child
@@ -39,7 +41,8 @@ func (s *Shard) Split(ctx context.Context, p *Partition, at Mark, child *Shard) 
 		}
 	}
 	if s.blocks.failed == nil {
-		if err := s.splitLocked(context.WithoutCancel(ctx), p, at, child); err != nil {
+		err := s.opts.runJob(context.WithoutCancel(ctx), budget.JobSplit, func(ctx context.Context) error { return s.splitLocked(ctx, p, at, child) })
+		if err != nil {
 			s.blocks.failed = fmt.Errorf("shard %d: split failed: %w", s.ID(), err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // turn is a lock that is held for long, while a disk writes or another node sends: whoever
@@ -19,6 +20,8 @@ func (t turn) take(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	resume := budget.JobOf(ctx).Wait("another job of the shard")
+	defer resume()
 	select {
 	case t <- struct{}{}:
 		return nil

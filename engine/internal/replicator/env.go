@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -33,6 +34,7 @@ type Env struct {
 	Clock       clock.Clock
 	Ages        *timing.AgeClock
 	Logger      *slog.Logger
+	Jobs        *budget.Jobs
 	Failpoint   func(name string)
 
 	Shards  Shards

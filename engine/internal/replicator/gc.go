@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -117,7 +118,9 @@ func (c *Collector) Collect(ctx context.Context) error {
 	if c.writeState(ctx, s) != nil || since < 0 { // The clock was set back, so the day starts again.
 		return nil
 	}
-	err := c.Pass(ctx, s)
+	err := env.Jobs.Run(ctx, budget.JobBucketGC, budget.NoShard, func(ctx context.Context) error {
+		return c.Pass(ctx, s)
+	})
 	if err == nil {
 		c.failure.Store(nil)
 	} else {

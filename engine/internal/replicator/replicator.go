@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -86,12 +87,17 @@ func (b *Replicator) Start(ctx context.Context) {
 	})
 	every(&b.shipping, maxShipRetryDelay, "failed to upload log entries to the object store",
 		func(failing bool) bool { return b.Shipper.due() || claimDue(failing) },
-		func(ctx context.Context) error { return b.Shipper.Ship(ctx, false) })
+		b.asJob(budget.JobContinuousBackup, func(ctx context.Context) error { return b.Shipper.Ship(ctx, false) }))
 	every(&b.uploading, MaxStateRetryDelay, "failed to upload blocks to the object store",
 		func(bool) bool { return b.shipping.failure.Load() == nil },
 		func(ctx context.Context) error { return b.states.uploadDue(ctx, false) })
 	every(&b.auditing, MaxAuditRetryDelay, "failed to audit the backup in the object store",
-		func(failing bool) bool { return failing || b.audit.due() }, b.audit.run)
+		func(failing bool) bool { return failing || b.audit.due() }, b.asJob(budget.JobBackupAudit, b.audit.run))
+}
+
+// asJob returns a function that runs fn as a job.
+func (b *Replicator) asJob(kind budget.JobKind, fn func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return b.env.Jobs.Run(ctx, kind, budget.NoShard, fn) }
 }
 
 // Stop stops the loops and uploads the remaining log entries, so the Node must still work. It does nothing

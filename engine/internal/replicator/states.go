@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -129,7 +130,10 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	}
 	m := env.Shards.All()[i].Manifest()
 	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && env.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
-		if err := u.upload(ctx, state.Store, i, p); errors.Is(err, errSplitNotShipped) {
+		err := env.Jobs.Run(ctx, budget.JobContinuousBackup, i, func(ctx context.Context) error {
+			return u.upload(ctx, state.Store, i, p)
+		})
+		if errors.Is(err, errSplitNotShipped) {
 			return nil
 		} else if err != nil {
 			return err

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -42,6 +43,7 @@ type Env struct {
 	Clock     clock.Clock
 	Ages      *timing.AgeClock
 	Logger    *slog.Logger
+	Jobs      *budget.Jobs
 	Shards    Shards
 
 	Flush        func(ctx context.Context, shard int) error
@@ -334,7 +336,9 @@ func (t *Tier) upload(ctx context.Context, key bucket.Key) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	u, err := s.Upload(ctx, key.Seq, key.String())
+	u, err := budget.RunJob(ctx, env.Jobs, budget.JobTierUpload, key.Shard, func(ctx context.Context) (*shard.Upload, error) {
+		return s.Upload(ctx, key.Seq, key.String())
+	})
 	if err == nil {
 		defer func() { err = errors.Join(err, u.Close()) }()
 		err = env.Confirmer().ConfirmObject(ctx, key.Shard, key.Seq, u.Object)
@@ -402,7 +406,9 @@ func (t *Tier) VerifyObject(ctx context.Context, i int, seal uint64, o shard.Obj
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	sum, err := t.env.Shards.All()[i].HashSeal(ctx, seal)
+	sum, err := budget.RunJob(ctx, t.env.Jobs, budget.JobTierVerification, i, func(ctx context.Context) (uint64, error) {
+		return t.env.Shards.All()[i].HashSeal(ctx, seal)
+	})
 	if err == nil && sum != o.Content {
 		err = fmt.Errorf("its samples have the hash %016x, but those in the object have %016x", sum, o.Content)
 	}

@@ -6,28 +6,31 @@ type JobKind uint8
 
 // The kinds of jobs. Their numbers are not stored or sent, and can change.
 const (
-	JobFlush            JobKind = iota // writes the head of a shard to blocks
-	JobCompaction                      // merges blocks, or moves them to the next tier
-	JobDeduplication                   // merges the series of HA pairs
-	JobDownsampling                    // replaces samples with summaries
-	JobRetention                       // rewrites a block without the series that a retention rule has expired
-	JobPurge                           // rewrites a block without its deleted samples
-	JobRollup                          // builds the rollup file of a block
-	JobSplit                           // divides a shard
-	JobTierUpload                      // uploads a sealed window to the object-store tier
-	JobTierDownload                    // copies a tiered block back to the local disk
-	JobScrub                           // verifies the checksums of blocks
-	JobRepair                          // replaces a corrupt block
-	JobSnapshotInstall                 // copies a shard from another replica
-	JobHash                            // hashes the contents of a shard to compare replicas
-	JobBackup                          // writes a local backup
-	JobContinuousBackup                // uploads the blocks of a shard to the backup in the object store
-	JobBackupAudit                     // compares that backup with the contents of the bucket
-	JobBucketGC                        // deletes unreferenced objects
-	JobDelete                          // commits a delete
-	JobUsage                           // measures the disk usage of series
-	JobMetadataExpiry                  // removes the metadata of metrics that have no series
-	JobRetentionPreview                // estimates the effect of retention settings
+	JobFlush             JobKind = iota // writes the head of a shard to blocks
+	JobCompaction                       // merges blocks, or moves them to the next tier
+	JobDeduplication                    // merges the series of HA pairs
+	JobDownsampling                     // replaces samples with summaries
+	JobRetention                        // rewrites a block without the series that a retention rule has expired
+	JobDeleteScan                       // counts the deleted samples in blocks
+	JobPurge                            // rewrites a block without its deleted samples
+	JobRollup                           // builds the rollup file of a block
+	JobSplit                            // divides a shard
+	JobTierUpload                       // uploads a sealed window to the object-store tier
+	JobTierVerification                 // compares a sealed window with the upload of another replica
+	JobTierDownload                     // replaces local blocks with the index of a tier object, or with its copy
+	JobScrub                            // verifies the checksums of blocks
+	JobRepair                           // inspects or replaces a corrupt block
+	JobSnapshotInstall                  // copies a shard from another replica
+	JobHash                             // hashes a whole shard, to verify a move or on request
+	JobReplicaComparison                // hashes a time range for the periodic comparison of replicas
+	JobBackup                           // writes a local backup
+	JobContinuousBackup                 // uploads log entries, or the blocks of a shard, to the backup in the object store
+	JobBackupAudit                      // compares that backup with the contents of the bucket
+	JobBucketGC                         // deletes unreferenced objects
+	JobDelete                           // commits a delete
+	JobUsage                            // measures the disk usage of series
+	JobMetadataExpiry                   // removes the metadata of metrics that have no series
+	JobRetentionPreview                 // estimates the effect of retention settings
 	jobKinds
 )
 
@@ -35,10 +38,11 @@ const (
 type lane uint8
 
 const (
-	// noLane is for jobs that can wait for a lock or for another node, and therefore must not hold a slot.
+	// noLane is for jobs that can wait for other jobs or for another node, and therefore must not hold a slot.
 	// Their callers limit how many of them run.
 	noLane lane = iota
 	rewriteLane
+	sealLane // can wait for the object store
 	hashLane
 	lanes
 )
@@ -54,28 +58,31 @@ type jobTraits struct {
 
 func (k JobKind) traits() jobTraits {
 	return [jobKinds]jobTraits{
-		JobFlush:            {name: "flush"},
-		JobCompaction:       {name: "compaction", lane: rewriteLane},
-		JobDeduplication:    {name: "deduplication", lane: rewriteLane},
-		JobDownsampling:     {name: "downsampling", lane: rewriteLane},
-		JobRetention:        {name: "retention", lane: rewriteLane},
-		JobPurge:            {name: "purge", lane: rewriteLane},
-		JobRollup:           {name: "rollup", lane: rewriteLane},
-		JobSplit:            {name: "split"},
-		JobTierUpload:       {name: "tier_upload"},
-		JobTierDownload:     {name: "tier_download"},
-		JobScrub:            {name: "scrub"},
-		JobRepair:           {name: "repair"},
-		JobSnapshotInstall:  {name: "snapshot_install"},
-		JobHash:             {name: "hash", lane: hashLane},
-		JobBackup:           {name: "backup"},
-		JobContinuousBackup: {name: "continuous_backup"},
-		JobBackupAudit:      {name: "backup_audit"},
-		JobBucketGC:         {name: "bucket_gc"},
-		JobDelete:           {name: "delete", reads: true},
-		JobUsage:            {name: "usage", reads: true},
-		JobMetadataExpiry:   {name: "metadata_expiry", reads: true},
-		JobRetentionPreview: {name: "retention_preview", reads: true},
+		JobFlush:             {name: "flush"},
+		JobCompaction:        {name: "compaction", lane: rewriteLane},
+		JobDeduplication:     {name: "deduplication", lane: rewriteLane},
+		JobDownsampling:      {name: "downsampling", lane: rewriteLane},
+		JobRetention:         {name: "retention", lane: rewriteLane},
+		JobDeleteScan:        {name: "delete_scan", lane: rewriteLane},
+		JobPurge:             {name: "purge", lane: rewriteLane},
+		JobRollup:            {name: "rollup", lane: rewriteLane},
+		JobSplit:             {name: "split"},
+		JobTierUpload:        {name: "tier_upload", lane: sealLane},
+		JobTierVerification:  {name: "tier_verification", lane: sealLane},
+		JobTierDownload:      {name: "tier_download"},
+		JobScrub:             {name: "scrub"},
+		JobRepair:            {name: "repair"},
+		JobSnapshotInstall:   {name: "snapshot_install"},
+		JobHash:              {name: "hash", lane: hashLane},
+		JobReplicaComparison: {name: "replica_comparison", lane: hashLane},
+		JobBackup:            {name: "backup"},
+		JobContinuousBackup:  {name: "continuous_backup"},
+		JobBackupAudit:       {name: "backup_audit"},
+		JobBucketGC:          {name: "bucket_gc"},
+		JobDelete:            {name: "delete", reads: true},
+		JobUsage:             {name: "usage", reads: true},
+		JobMetadataExpiry:    {name: "metadata_expiry", reads: true},
+		JobRetentionPreview:  {name: "retention_preview", reads: true},
 	}[k]
 }
 

@@ -14,7 +14,7 @@ import (
 type JobOptions struct {
 	// Reads is charged for the jobs that select series like a query. Default: no limit.
 	Reads *Budget
-	// Slots is the number of block rewrites that run concurrently, and also the number of hashes. Default: 1.
+	// Slots is the number of jobs that run concurrently in each of three groups: block rewrites, seals and hashes. Default: 1.
 	Slots int
 	// Clock is the system clock by default.
 	Clock clock.Clock
@@ -51,7 +51,7 @@ func NewJobs(o JobOptions) *Jobs {
 // Run calls fn as a job on the calling goroutine, and returns its error. The context of fn carries the Job
 // and a Read. When fn returns, that context is canceled and the memory of the Read is released.
 //
-// Block rewrites and hashes first wait for a slot, unless an enclosing job has one. To prevent deadlocks,
+// Block rewrites, seals and hashes first wait for a slot, unless an enclosing job has one. To prevent deadlocks,
 // the caller must take the locks that such jobs hold for their duration before it calls Run.
 //
 // Run returns ErrPostponed without calling fn if the job is postponed. The work is then still due.
@@ -129,4 +129,13 @@ func (js *Jobs) Used() int64 {
 		return 0
 	}
 	return js.memory.Used()
+}
+
+// RunJob is like Jobs.Run for a job that has a result.
+func RunJob[T any](ctx context.Context, js *Jobs, kind JobKind, shard int, fn func(context.Context) (T, error)) (result T, err error) {
+	err = js.Run(ctx, kind, shard, func(ctx context.Context) (err error) {
+		result, err = fn(ctx)
+		return err
+	})
+	return result, err
 }

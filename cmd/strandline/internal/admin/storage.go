@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func (s *Service) backup(ctx context.Context, p api.Params) (any, error) {
@@ -41,7 +42,7 @@ func BackupOptions(node *cluster.Node, dir string) *engine.BackupOptions {
 func (s *Service) backupInto(ctx context.Context, dir, name string, skipHead bool) (*engine.Backup, error) {
 	o := BackupOptions(s.Cluster, dir)
 	o.SkipHead = skipHead
-	b, err := s.DB.Backup(ctx, name, o)
+	b, err := s.DB.Backup(budget.OnRequest(ctx), name, o)
 	kind := query.KindOf(err)
 	switch {
 	case err == nil:
