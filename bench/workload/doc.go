@@ -7,6 +7,8 @@
 // Each request body belongs to a lane. All samples of a series are in one lane, in time
 // order, so a sender with one connection per lane never reorders a series.
 //
+// Aged is an exception: it writes a data directory, because years of pod churn take too long to ingest.
+//
 // A Writer is not safe for concurrent use. A File is.
 //
 // This package is not meant for embedders.

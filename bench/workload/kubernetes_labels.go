@@ -20,7 +20,7 @@ func (c *kubernetes) newIdentity(slot int) podIdentity {
 	r, n := &c.rnd, slot/podsPerWorkload
 	id := podIdentity{namespace: namespaces[n%len(namespaces)], node: int(r.next() % uint64(c.Pods/podsPerNode))}
 	id.workload = id.namespace + "-" + roles[n/len(namespaces)%len(roles)]
-	id.uid = fmt.Sprintf("%08x-%04x-4%03x-a%03x-%012x", r.next()>>32, r.next()>>48, r.next()>>52, r.next()>>52, r.next()>>16)
+	id.uid = newUID(r)
 	if n%(len(namespaces)+1) == 0 {
 		id.workloadType, id.ownerKind, id.owner = "statefulset", "StatefulSet", id.workload
 		id.name = fmt.Sprintf("%s-%d", id.owner, slot%podsPerWorkload)
@@ -34,6 +34,10 @@ func (c *kubernetes) newIdentity(slot int) podIdentity {
 		id.name += string(alphabet[r.next()%uint64(len(alphabet))])
 	}
 	return id
+}
+
+func newUID(r *rng) string {
+	return fmt.Sprintf("%08x-%04x-4%03x-a%03x-%012x", r.next()>>32, r.next()>>48, r.next()>>52, r.next()>>52, r.next()>>16)
 }
 
 func (id podIdentity) nodeIP() string { return fmt.Sprintf("10.0.%d.%d", 100+id.node%3, 10+id.node) }
