@@ -160,6 +160,7 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 			next.Blocks = append(next.Blocks, b)
 		}
 	}
+	recordAbsentLabels(next.Blocks, bs.live.current())
 	next.Blocks = append(next.Blocks, added...)
 	next.NextBlock = bs.nextBlock.Load()
 	next.tidy()

@@ -190,7 +190,7 @@ func (q *querier) hasLabelLocked(name string, within model.TimeRange) bool {
 	q.blocks.live.mu.Lock()
 	defer q.blocks.live.mu.Unlock()
 	return slices.ContainsFunc(q.blocks.live.mu.current.blocks, func(b *liveBlock) bool {
-		return b.ref.MaxT >= within.MinT && b.ref.MinT <= within.MaxT && (b.r == nil || b.r.MayHave(name))
+		return b.ref.MaxT >= within.MinT && b.ref.MinT <= within.MaxT && b.mayHaveLabel(name)
 	})
 }
 

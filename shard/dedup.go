@@ -469,8 +469,3 @@ func (q *querier) dueDedup(t int64, label string) (wanted, due bool) {
 	ids, err := h.mu.postings.Has(label)
 	return true, err == nil && len(ids) > 0
 }
-
-// hasLabel tells whether a block has a series with the label; also if it can't be read.
-func (b *liveBlock) hasLabel(name string) bool {
-	return b.r == nil || b.r.Load() != nil || b.r.MayHave(name)
-}

@@ -340,8 +340,9 @@ func (f *filling) anyLeft(x *selected) bool {
 
 // anyChunkLeft tells whether some of a block's series from minT to maxT is not gone.
 func (sel *Selection) anyChunkLeft(b *liveBlock, at *block.Scan, minT, maxT int64) bool {
-	gone := sel.deletesOf(at.Key)
-	minT, maxT = sel.retention.narrow(nil, at.Key, max(minT, b.ref.MinT)).span(b.ref.ToIndex, minT, maxT)
+	key := at.BorrowKey()
+	gone := sel.deletesOf(key)
+	minT, maxT = sel.retention.narrow(nil, key, max(minT, b.ref.MinT)).span(b.ref.ToIndex, minT, maxT)
 	return slices.ContainsFunc(at.Chunks, func(m block.ChunkMeta) bool {
 		lo, hi := max(m.MinT, minT), min(m.MaxT, maxT)
 		return lo <= hi && !gone.covers(b.ref.ToIndex, lo, hi)

@@ -84,6 +84,7 @@ func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch
 // fetchedName follows from what the other replica's manifest says of a block: blocks
 // of which it says the same hold the same.
 func (fe *fetcher) fetchedName(ref BlockRef) string {
+	ref.AbsentLabel = "" // It can change between attempts.
 	b, err := json.Marshal(&ref)
 	if err != nil {
 		panic(err) // numbers and a string

@@ -46,6 +46,8 @@ type BlockRef struct {
 	ToIndex   uint64 `json:"toIndex"`
 	// IndexBytes are those of Bytes that are not chunks; 0 in a manifest of an earlier version.
 	IndexBytes int64 `json:"indexBytes,omitempty"`
+	// AbsentLabel is a label that no series of the block has, or "". It saves searching old blocks for HA pairs after a restart.
+	AbsentLabel string `json:"absentLabel,omitempty"`
 	// DedupedBy is the entry of the last Dedup that is done in the block, and DedupedTo the time that it
 	// reached; 0 if none is.
 	DedupedBy uint64 `json:"chosen,omitempty"`

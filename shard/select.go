@@ -167,7 +167,7 @@ func (sel *Selection) MayHave(name string) bool {
 	defer sel.q.head.mu.RUnlock()
 	return sel.snapshot == nil || sel.snapshot.postings == nil || sel.snapshot.postings.HasName(name) ||
 		slices.ContainsFunc(sel.v.blocks, func(b *liveBlock) bool {
-			return b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi && (b.r == nil || b.r.MayHave(name))
+			return b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi && b.mayHaveLabel(name)
 		})
 }
 
@@ -413,17 +413,15 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
 	f.reserve(len(ords))
 	for i, ord := range ords {
-		if err := scan.Locate(ord); err != nil {
+		if err := scan.Peek(ord); err != nil {
 			return err
 		}
-		if !scan.Overlaps(lo, hi) || shared && !sel.partition.has(scan.Key) {
+		if !scan.Overlaps(lo, hi) || shared && !sel.partition.has(scan.BorrowKey()) {
 			continue
 		}
-		hides := sel.mayHide(scan.Key)
+		hides := sel.hidesSeries() && sel.mayHide(scan.BorrowKey())
 		if scan.Downsampled || hides {
-			if err := scan.Seek(ord); err != nil {
-				return err
-			}
+			scan.DecodeChunks()
 		}
 		x, size := f.find(scan.Hash), 0
 		if x == nil {

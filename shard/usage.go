@@ -69,7 +69,7 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 	}
 	sel.EndSnapshot()
 	for _, b := range sel.v.blocks {
-		if b.r == nil || b.r.Meta().Series == 0 { // quarantined or empty
+		if b.r == nil { // quarantined
 			continue
 		}
 		var recent seriesSample
@@ -84,7 +84,7 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 		if err != nil {
 			return u, err
 		}
-		u.Bytes += int64(sel.ownBytes(b) * float64(len(ids)) / float64(b.r.Meta().Series))
+		u.Bytes += int64(sel.ownBytes(b) * float64(len(ids)) / float64(max(1, b.r.Meta().Series)))
 		if err := u.addRate(ctx, sel, b, recent); err != nil {
 			return u, err
 		}

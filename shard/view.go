@@ -25,6 +25,8 @@ type liveBlock struct {
 	refs    atomic.Int64
 	bad     atomic.Pointer[error] // it is damaged; see suspect
 	dead    atomic.Bool           // no manifest names it any more
+	// replicaLabel is the last result of hasLabel, or nil.
+	replicaLabel atomic.Pointer[labelPresence]
 	// outdated is set if the block is due to be rewritten, which only a new seal of its window can do.
 	outdated atomic.Bool
 	// The last Delete that was looked for in it, and how many samples are gone. Guarded by compactor.running.

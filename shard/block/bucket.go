@@ -243,30 +243,23 @@ func (b *Bucket) acquire(ctx context.Context, key string, size int64) (release f
 	}
 }
 
+// extent is the part of a tiered block that one segment of its page table describes. A request stays within an
+// extent, so that it needs no other segment.
+type extent struct {
+	*Reader
+	*segment
+}
+
 // pageRange is consecutive chunk pages of a tiered block, with any series pages between them.
 type pageRange struct {
-	r           *Reader
+	r           extent
 	first, last int
 	data        []byte
 	valid       []bool // from first to last
 }
 
-// span returns the number of bytes from the start of one chunk page to the end of another.
-func (c *contents) span(first, last int) int64 {
-	return c.chunkPages[last].off + int64(c.chunkPages[last].len) - c.chunkPages[first].off
-}
-
-// lastWithin returns the last page with which a range from first has at most size bytes.
-func (c *contents) lastWithin(first int, size int64) int {
-	last := first
-	for last < len(c.chunkPages)-1 && c.span(first, last+1) <= size {
-		last++
-	}
-	return last
-}
-
 func (p *pageRange) bytes(first, last int) []byte {
-	return p.data[p.r.chunkPages[first].off-p.r.chunkPages[p.first].off:][:p.r.span(first, last)]
+	return p.data[p.r.at(first).off-p.r.at(p.first).off:][:p.r.span(first, last)]
 }
 
 // download requests and verifies the pages. It requests invalid pages a second time.
@@ -274,7 +267,7 @@ func (p *pageRange) download(ctx context.Context, get func(ctx context.Context, 
 	p.data, p.valid = make([]byte, p.r.span(p.first, p.last)), make([]bool, p.last-p.first+1)
 	first, last := p.first, p.last
 	for attempt := 0; attempt < 2 && first <= last; attempt++ {
-		if err := get(ctx, p.r.tiered.Key, p.bytes(first, last), p.r.chunkPages[first].off); err != nil {
+		if err := get(ctx, p.r.tiered.Key, p.bytes(first, last), p.r.at(first).off); err != nil {
 			return err
 		}
 		for n := first; n <= last; n++ {
@@ -293,7 +286,7 @@ func (p *pageRange) download(ctx context.Context, get func(ctx context.Context, 
 // page returns a copy of a downloaded page.
 func (p *pageRange) page(n int) ([]byte, error) {
 	if !p.valid[n-p.first] {
-		return nil, wrongBytes(p.r.tiered.Key, p.r.chunkPages[n].off, errChecksum)
+		return nil, wrongBytes(p.r.tiered.Key, p.r.at(n).off, errChecksum)
 	}
 	return slices.Clone(p.bytes(n, n)), nil
 }
@@ -307,7 +300,7 @@ type fetch struct {
 }
 
 // fetchOf returns the fetch in flight that contains a page, or nil.
-func (b *Bucket) fetchOf(r *Reader, page int) *fetch {
+func (b *Bucket) fetchOf(r extent, page int) *fetch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.fetches[pageKey{r.tiered.id(), page}]
@@ -315,12 +308,12 @@ func (b *Bucket) fetchOf(r *Reader, page int) *fetch {
 
 // claim returns fetches for those of the sorted pages that are neither cached nor in flight. The caller
 // must run them.
-func (b *Bucket) claim(r *Reader, pages []int, maxBytes int64) (fetches []*fetch) {
+func (b *Bucket) claim(r extent, pages []int, maxBytes int64) (fetches []*fetch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	id := r.tiered.id()
 	present := func(n int) bool {
-		return b.mu.fetches[pageKey{id, n}] != nil || b.cache.Has(id, r.chunkPages[n].off, int64(r.chunkPages[n].len))
+		return b.mu.fetches[pageKey{id, n}] != nil || b.cache.Has(id, r.at(n).off, int64(r.at(n).len))
 	}
 	for _, group := range r.group(slices.DeleteFunc(slices.Clone(pages), present), maxBytes) {
 		f := &fetch{pageRange: pageRange{r: r, first: group[0], last: group[len(group)-1]}, done: make(chan struct{})}
@@ -356,7 +349,7 @@ func (b *Bucket) run(ctx context.Context, f *fetch) {
 			continue
 		}
 		if start < n {
-			b.cache.Put(f.r.tiered.id(), f.r.chunkPages[start].off, f.bytes(start, n-1))
+			b.cache.Put(f.r.tiered.id(), f.r.at(start).off, f.bytes(start, n-1))
 		}
 		start = n + 1
 	}

@@ -1,7 +1,6 @@
 package block
 
 import (
-	"container/list"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -12,46 +11,62 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Cache holds the pieces of indexes that were used last, of any number of blocks, in bounded memory.
-// It is safe for concurrent use. A nil one holds nothing.
+// Cache holds the recently used parts of any number of blocks in bounded memory. It is safe for concurrent use.
+// A block that is opened with a nil Cache gets a private one of size 0.
 type Cache struct {
 	files   *storage.Pool // nil: every reader keeps its file open
 	readers atomic.Uint64
 	// sharedDecoder serves all readers, because a decoder retains its buffers and its last input.
 	sharedDecoder func() (*zstd.Decoder, error)
 	buffers       sync.Pool // of *[]byte, for pages
+	reserve       int64     // bytes; see class
 	mu            struct {
 		sync.Mutex
-		of    map[cacheKey]*cacheEntry
-		queue list.List // of *cacheEntry, in the order of eviction
-		limit int64     // bytes
+		entries map[uint64]map[int64]*cacheEntry // by the fields of cacheKey
+		queues  [classes]queue
+		clock   uint64 // counts the entries that have joined a queue
+		limit   int64  // bytes
 		CacheStats
 	}
 }
 
-// CacheStats say how much a Cache holds, and how often it had what was wanted.
+// CacheStats are the size of a Cache, and the results of its lookups of index pages and rollups.
 type CacheStats struct{ Bytes, Hits, Misses int64 }
 
 type cacheKey struct {
-	reader uint64
-	off    int64
+	owner uint64 // usually the ID of a file
+	off   int64
 }
 
-type cacheEntry struct {
-	key   cacheKey
-	value any
-	bytes int64
-	used  bool // since it entered the queue. It then gets a second chance, which is cheaper than moving it on each hit.
+const (
+	// derivedOwner and filterOwner own the entries that belong to no file.
+	derivedOwner = 1 << 63
+	filterOwner  = derivedOwner + 1
+)
+
+// part is a kind of cache entry that is identified by a number instead of a file offset.
+type part int64
+
+const (
+	labelTablePart  part = iota
+	chunkTablePart       // by segment
+	seriesTablePart      // by segment
+	chunkPagePart
+	seriesPagePart
+	spansPart // by series page
+	parts
+)
+
+// partKey returns the cache key of a part of the block. It is negative, unlike an offset.
+func (r *Reader) partKey(kind part, n int) cacheKey {
+	return cacheKey{r.id, ^(int64(n)*int64(parts) + int64(kind))}
 }
 
-// entryBytes is about what an entry takes beside its value.
-const entryBytes = 160
-
-// NewCache returns a cache of so many bytes.
+// NewCache returns a cache with a maximum size in bytes; see Resize.
 func NewCache(bytes int64) *Cache {
-	c := &Cache{sharedDecoder: sync.OnceValues(newDecoder)}
+	c := &Cache{sharedDecoder: sync.OnceValues(newDecoder), reserve: max(bytes/reserveShare, minReserve)}
 	c.mu.limit = bytes
-	c.mu.of = map[cacheKey]*cacheEntry{}
+	c.mu.entries = map[uint64]map[int64]*cacheEntry{}
 	return c
 }
 
@@ -77,20 +92,8 @@ func newDecoder() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true))
 }
 
-func (c *Cache) decoder() (*zstd.Decoder, error) {
-	if c == nil {
-		return newDecoder()
-	}
-	return c.sharedDecoder()
-}
-
 // newID returns the number under which the contents of one file are cached.
-func (c *Cache) newID() uint64 {
-	if c == nil {
-		return 0
-	}
-	return c.readers.Add(1)
-}
+func (c *Cache) newID() uint64 { return c.readers.Add(1) }
 
 // Stats returns the cache's figures.
 func (c *Cache) Stats() CacheStats {
@@ -108,67 +111,38 @@ func (c *Cache) get(key cacheKey) any {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at := c.mu.of[key]
+	at := c.findLocked(key)
 	if at == nil {
 		c.mu.Misses++
 		return nil
 	}
 	c.mu.Hits++
-	at.used = true
+	at.touch()
 	return at.value
 }
 
-// peek is like get, but counts nothing, because the caller reads nothing after a miss.
+// peek is like get, but counts neither a hit nor a miss.
 func (c *Cache) peek(key cacheKey) any {
 	if c == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at := c.mu.of[key]
+	at := c.findLocked(key)
 	if at == nil {
 		return nil
 	}
-	at.used = true
+	at.touch()
 	return at.value
 }
 
-// Resize changes the maximum size of the cache in bytes, and evicts the entries that exceed it.
+// Resize changes the maximum size of the cache in bytes, and evicts the entries that exceed it. Page tables and chunk
+// pages are essential for reads, so together they can always use a quarter of the initial size, and at least 1 MiB.
 func (c *Cache) Resize(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.limit = max(0, bytes)
 	c.evictLocked()
-}
-
-// put adds an entry, unless it would evict more than a quarter of the cache.
-func (c *Cache) put(e *cacheEntry) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e.bytes > c.mu.limit/4 || c.mu.of[e.key] != nil { // Two readers can load an entry concurrently.
-		return
-	}
-	c.mu.Bytes += e.bytes
-	c.evictLocked()
-	c.mu.of[e.key] = e
-	c.mu.queue.PushBack(e)
-}
-
-func (c *Cache) evictLocked() {
-	for c.mu.Bytes > c.mu.limit {
-		front := c.mu.queue.Front()
-		if oldest := front.Value.(*cacheEntry); oldest.used {
-			oldest.used = false
-			c.mu.queue.MoveToBack(front)
-		} else {
-			c.mu.queue.Remove(front)
-			delete(c.mu.of, oldest.key)
-			c.mu.Bytes -= oldest.bytes
-		}
-	}
 }
 
 // load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.
@@ -178,7 +152,7 @@ func load[T any](c *Cache, key cacheKey, read func() (T, int, error)) (T, error)
 	}
 	v, size, err := read()
 	if err == nil {
-		c.put(&cacheEntry{key: key, value: v, bytes: int64(size) + entryBytes})
+		c.put(newEntry(indexClass, key, v, size))
 	}
 	return v, err
 }
@@ -188,37 +162,11 @@ func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error)
 	return load(r.cache, cacheKey{r.id, off}, read)
 }
 
-// recent holds the values that a file has used last, so that reading a series takes no lock.
-type recent[T any] struct {
-	keys   [4]atomic.Uint32
-	values [4]atomic.Pointer[T]
-	next   atomic.Uint32
-}
-
-// get returns the value of a key, or nil. The caller must check it: during a put, it can be that of another key.
-func (r *recent[T]) get(key uint32) *T {
-	for i := range r.keys {
-		if r.keys[i].Load() == key+1 {
-			return r.values[i].Load()
-		}
-	}
-	return nil
-}
-
-func (r *recent[T]) put(key uint32, v *T) {
-	i := r.next.Add(1) % uint32(len(r.keys))
-	r.values[i].Store(v)
-	r.keys[i].Store(key + 1)
-}
-
 // pageBufferSize is enough for nearly all pages.
 const pageBufferSize = chunkPageSize + 16<<10
 
 // buffer returns a buffer for a page, which the caller may pass to recycle.
 func (c *Cache) buffer() *[]byte {
-	if c == nil {
-		return new([]byte)
-	}
 	if b, ok := c.buffers.Get().(*[]byte); ok {
 		return b
 	}
@@ -227,7 +175,7 @@ func (c *Cache) buffer() *[]byte {
 
 // recycle accepts a buffer that is no longer in use, or nil.
 func (c *Cache) recycle(b *[]byte) {
-	if c != nil && b != nil {
+	if b != nil {
 		c.buffers.Put(b)
 	}
 }

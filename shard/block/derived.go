@@ -5,20 +5,17 @@ import "sync/atomic"
 // A Cache also holds values that its users derive from blocks. Their keys are hashes that the users choose.
 
 const (
-	// derivedReader and filterReader take the place of a reader's ID in a cacheKey.
-	derivedReader, filterReader = 1 << 63, 1<<63 + 1
-
 	filterWords = 1 << 14
 	// typicalDerivedBytes converts the size of the cache to a number of derived values.
 	typicalDerivedBytes = 1 << 10
 )
 
 // Derived returns the value that PutDerived has stored for a key, or nil.
-func (c *Cache) Derived(key uint64) any { return c.peek(cacheKey{derivedReader, int64(key)}) }
+func (c *Cache) Derived(key uint64) any { return c.peek(cacheKey{derivedOwner, int64(key)}) }
 
 // PutDerived stores an immutable value with a size in bytes, and replaces the previous value of the key.
 func (c *Cache) PutDerived(key uint64, value any, size int) {
-	e := &cacheEntry{key: cacheKey{derivedReader, int64(key)}, value: value, bytes: int64(size) + entryBytes}
+	e := newEntry(indexClass, cacheKey{derivedOwner, int64(key)}, value, size)
 	if c != nil && !c.replace(e) {
 		c.put(e)
 	}
@@ -28,11 +25,11 @@ func (c *Cache) PutDerived(key uint64, value any, size int) {
 func (c *Cache) replace(e *cacheEntry) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.mu.of[e.key]
+	old := c.findLocked(e.key)
 	if old == nil {
 		return false
 	}
-	c.mu.Bytes += e.bytes - old.bytes
+	c.chargeLocked(old.class, e.bytes-old.bytes)
 	old.value = e.value
 	old.bytes = e.bytes
 	c.evictLocked()
@@ -55,14 +52,14 @@ func (c *Cache) Repeated(key uint64) bool {
 	c.mu.Lock()
 	limit := c.mu.limit
 	c.mu.Unlock()
-	filter, _ := c.peek(cacheKey{reader: filterReader}).(*keyFilter)
+	filter, _ := c.peek(cacheKey{owner: filterOwner}).(*keyFilter)
 	if filter == nil {
 		const size = 8*filterWords + entryBytes
 		if limit/4 < size { // see put
 			return false
 		}
 		filter = &keyFilter{}
-		c.put(&cacheEntry{key: cacheKey{reader: filterReader}, value: filter, bytes: size})
+		c.put(&cacheEntry{key: cacheKey{owner: filterOwner}, value: filter, bytes: size})
 	}
 	bits := uint64(1)<<(key>>58) | 1<<(key>>52&63)
 	if filter.words[key%filterWords].Or(bits)&bits == bits {

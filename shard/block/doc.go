@@ -5,7 +5,9 @@
 // that match label matchers, a [Scan] returns their keys and chunk metadata, and [Reader.Chunk]
 // returns the bytes of a chunk, which package chunk decodes.
 //
-// The index is loaded on demand through a [Cache] that all blocks of an engine share. The cache can
+// An open block keeps only a summary of constant size. Its page tables, index pages, chunk pages and rollups
+// are loaded on demand into a [Cache] that all blocks of an engine share, and are evicted when the block is
+// closed. Series pages stay prefix-compressed there. An open Scan holds one series page. The cache can
 // also limit the number of open files.
 //
 // Files are read with ReadAt instead of mmap, so a disk failure causes an error, not a signal. Every

@@ -44,8 +44,10 @@ func FuzzTOC(f *testing.F) {
 	f.Add([]byte("\x02{}\x00\x00\x00"))
 	f.Add([]byte("\x0c{\"series\":1}\x01\x10\x08\x01\x18\x08\x01\x01a\x20\x09"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		r := &Reader{state: &state{path: "b"}}
-		_ = r.parse(b)
+		var c contents
+		if c.parse(b) == nil {
+			c.contiguous(0)
+		}
 	})
 }
 
@@ -59,8 +61,13 @@ func FuzzSeriesPage(f *testing.F) {
 			return
 		}
 		for i, e := range p.series {
-			if int(e.keyEnd-e.key) > len(b) {
+			if e.keyLen() > len(b) {
 				t.Fatal("a key is longer than its page")
+			}
+			key := make([]byte, e.keyLen())
+			p.copyKey(key, &e)
+			if HashKey(key) != e.hash {
+				t.Fatalf("series %d has the wrong key %q", i, key)
 			}
 			if _, _, ok := p.chunks(uint32(i), nil, false); !ok {
 				t.Fatalf("the chunk list of series %d was accepted, but is malformed", i)

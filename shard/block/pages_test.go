@@ -32,12 +32,7 @@ func TestReleasePages(t *testing.T) {
 			}
 		}
 		r.ReleasePages(metas)
-		cached := 0
-		for _, p := range r.chunkCache.pages {
-			if p.b != nil {
-				cached++
-			}
-		}
+		cached := r.cache.mu.queues[chunkClass].Len()
 		if cached != want {
 			t.Errorf("%d pages are cached after series %d, want %d", cached, ord, want)
 		}

@@ -64,7 +64,7 @@ func TestPieces(t *testing.T) {
 		want = append(binary.AppendUvarint(want, uint64(len(v))), v...)
 		want = binary.AppendUvarint(append(want, 1), uint64(i))
 	}
-	if got, err := readSection(r.f, r.path, r.postings[0], r.dec); err != nil || !bytes.Equal(got, want) {
+	if got, err := readSection(r.f, r.path, r.cachedLabels().postings[0], r.dec); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("as one section: %d bytes, want %d: %v", len(got), len(want), err)
 	}
 }
@@ -80,7 +80,8 @@ func TestDamagedPieces(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for p, at := r.postings[0], int64(0); at < int64(p.len)-4; at += 1 + at/40 {
+	p := r.cachedLabels().postings[0]
+	for at := int64(0); at < int64(p.len)-4; at += 1 + at/40 {
 		flip := func() {
 			var b [1]byte
 			_, rerr := f.ReadAt(b[:], p.off+at)

@@ -102,7 +102,7 @@ type plannedBlock struct {
 }
 
 type plannedRequest struct {
-	r       *Reader
+	r       extent
 	pages   []int // sorted
 	rank    int   // index in Plan.mu.requests
 	started bool
@@ -122,12 +122,12 @@ func (r *Reader) WithPlan(ctx context.Context, p *Plan) *Reader {
 }
 
 // tieredPage returns chunk page n of a tiered block, decompressed.
-func (r *Reader) tieredPage(n int) (stored []byte, err error) {
+func (r *Reader) tieredPage(table *segment, n int) (stored []byte, err error) {
 	ctx, b := r.f.ctx, r.tiered.bucket
 	if b == nil {
 		return nil, &objectError{cmp.Or(r.tiered.Key, r.path), errNoBucket}
 	}
-	kept := r.WithContext(ctx) // by requests; a copy, so that the readers of local blocks need not be on the heap
+	kept := extent{r.WithContext(ctx), table} // by requests; a copy, so that the readers of local blocks need not be on the heap
 	if s, ok := ctx.Value(sequentialKey{}).(*sequential); ok {
 		stored, err = s.page(ctx, kept, n)
 	} else {
@@ -146,14 +146,14 @@ func (r *Reader) tieredPage(n int) (stored []byte, err error) {
 	}
 	page, err := inflate(nil, stored[:len(stored)-4], r.dec)
 	if err != nil {
-		return nil, wrongBytes(r.tiered.Key, r.chunkPages[n].off, err)
+		return nil, wrongBytes(r.tiered.Key, table.at(n).off, err)
 	}
 	return page, nil
 }
 
 // page returns the verified, stored bytes of page n.
-func (p *Plan) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
-	b, at := r.tiered.bucket, r.chunkPages[n]
+func (p *Plan) page(ctx context.Context, r extent, n int) ([]byte, error) {
+	b, at := r.tiered.bucket, r.at(n)
 	for missed := false; ; missed = true {
 		if ctx.Err() != nil {
 			return nil, storage.Cause(ctx)
@@ -186,7 +186,7 @@ func (p *Plan) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
 }
 
 // prepare is called before a read waits for the store. It fails if the read must not wait.
-func (p *Plan) prepare(ctx context.Context, r *Reader) error {
+func (p *Plan) prepare(ctx context.Context, r extent) error {
 	if err := p.failure(ctx, r); err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (p *Plan) prepare(ctx context.Context, r *Reader) error {
 }
 
 // failure returns the error that makes further requests for a block pointless, if there is one.
-func (p *Plan) failure(ctx context.Context, r *Reader) error {
+func (p *Plan) failure(ctx context.Context, r extent) error {
 	if p.requests.closed() {
 		return model.ErrClosed
 	}
@@ -208,43 +208,71 @@ func (p *Plan) failure(ctx context.Context, r *Reader) error {
 	return cmp.Or(p.blockLocked(r).err, omissions.Outage())
 }
 
-func (p *Plan) blockLocked(r *Reader) *plannedBlock {
+func (p *Plan) blockLocked(r extent) *plannedBlock {
 	if p.mu.blocks[r.state] == nil {
 		p.mu.blocks[r.state] = &plannedBlock{}
 	}
 	return p.mu.blocks[r.state]
 }
 
+// listedExtent has the pages of an extent that will be read.
+type listedExtent struct {
+	r     extent
+	ranks map[int]int // by page: the order in which the pages are first needed
+}
+
+// listExtents returns the extents that will be read, sorted by their first page, and the number of their blocks.
+func (p *Plan) listExtents(ctx context.Context) ([]listedExtent, int) {
+	if p.list == nil {
+		return nil, 0
+	}
+	type segmentKey struct {
+		block   *state
+		segment int
+	}
+	var extents []listedExtent
+	ranks := map[segmentKey]map[int]int{}
+	blocks := map[*state]bool{}
+	next := 0
+	p.list(ctx, func(r *Reader, m *ChunkMeta) {
+		page := int(m.page)
+		if page >= r.chunkPageCount {
+			return
+		}
+		key := segmentKey{r.state, page / pagesPerSegment}
+		if ranks[key] == nil {
+			ranks[key] = map[int]int{}
+			blocks[r.state] = true
+			table, err := r.segmentOf(chunkTablePart, page)
+			if err == nil { // Otherwise, the read of the chunk reports the error.
+				extents = append(extents, listedExtent{extent{r, table}, ranks[key]})
+			}
+		}
+		if _, listed := ranks[key][page]; !listed {
+			ranks[key][page] = next
+			next++
+		}
+	})
+	slices.SortFunc(extents, func(a, b listedExtent) int { return a.r.first - b.r.first })
+	return extents, len(blocks)
+}
+
 // build lists the chunks and merges their pages into requests.
 func (p *Plan) build(ctx context.Context, capacity int64) {
-	type listed struct {
-		r     *Reader
-		ranks map[int]int // by page
-	}
-	blocks, next := map[*state]listed{}, 0
-	if p.list != nil {
-		p.list(ctx, func(r *Reader, m *ChunkMeta) {
-			if blocks[r.state].r == nil {
-				blocks[r.state] = listed{r, map[int]int{}}
-			}
-			ranks := blocks[r.state].ranks
-			if _, ok := ranks[int(m.page)]; !ok && int(m.page) < len(r.chunkPages) {
-				ranks[int(m.page)], next = next, next+1
-			}
-		})
-	}
+	extents, blocks := p.listExtents(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Series are read one after another, so one request of every block is in use at any time.
 	p.mu.readAhead = min(capacity/readAheadPerSize, maxReadAhead)
-	p.mu.maxBytes = min(max(p.mu.readAhead/int64(2*max(len(blocks), 1)), minRequestBytes), maxRequestBytes)
-	for _, l := range blocks {
+	p.mu.maxBytes = min(max(p.mu.readAhead/int64(2*max(blocks, 1)), minRequestBytes), maxRequestBytes)
+	for _, l := range extents {
 		b := p.blockLocked(l.r)
 		for _, pages := range l.r.group(slices.Sorted(maps.Keys(l.ranks)), p.mu.maxBytes) {
 			first := slices.MinFunc(pages, func(a, b int) int { return l.ranks[a] - l.ranks[b] })
-			b.requests = append(b.requests, &plannedRequest{r: l.r, pages: pages, rank: l.ranks[first]})
+			q := &plannedRequest{r: l.r, pages: pages, rank: l.ranks[first]}
+			b.requests = append(b.requests, q)
+			p.mu.requests = append(p.mu.requests, q)
 		}
-		p.mu.requests = append(p.mu.requests, b.requests...)
 	}
 	slices.SortFunc(p.mu.requests, func(a, b *plannedRequest) int { return a.rank - b.rank })
 	for i, q := range p.mu.requests {
@@ -253,11 +281,11 @@ func (p *Plan) build(ctx context.Context, capacity int64) {
 }
 
 // group divides sorted chunk pages into those of separate requests.
-func (c *contents) group(pages []int, maxBytes int64) (groups [][]int) {
+func (s *segment) group(pages []int, maxBytes int64) (groups [][]int) {
 	start := 0
 	for i := 1; i <= len(pages); i++ {
-		if i < len(pages) && c.span(pages[start], pages[i]) <= maxBytes {
-			if before := c.chunkPages[pages[i-1]]; c.chunkPages[pages[i]].off-before.off-int64(before.len) <= maxGap {
+		if i < len(pages) && s.span(pages[start], pages[i]) <= maxBytes {
+			if s.at(pages[i]).off-s.at(pages[i-1]).end() <= maxGap {
 				continue
 			}
 		}
@@ -267,7 +295,7 @@ func (c *contents) group(pages []int, maxBytes int64) (groups [][]int) {
 }
 
 // readAhead starts the planned request that contains a page, and those that follow it.
-func (p *Plan) readAhead(ctx context.Context, r *Reader, page int) {
+func (p *Plan) readAhead(ctx context.Context, r extent, page int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	requests := p.blockLocked(r).requests
@@ -293,7 +321,7 @@ func (p *Plan) readAhead(ctx context.Context, r *Reader, page int) {
 
 // request starts to fetch a page that was not planned or has been evicted, with a few that follow it. It
 // returns nil if it did not start a fetch of that page.
-func (p *Plan) request(ctx context.Context, r *Reader, first int) *fetch {
+func (p *Plan) request(ctx context.Context, r extent, first int) *fetch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var pages []int
@@ -307,7 +335,7 @@ func (p *Plan) request(ctx context.Context, r *Reader, first int) *fetch {
 }
 
 // startLocked fetches those of the pages that are neither cached nor in flight.
-func (p *Plan) startLocked(ctx context.Context, r *Reader, pages []int) []*fetch {
+func (p *Plan) startLocked(ctx context.Context, r extent, pages []int) []*fetch {
 	if p.blockLocked(r).err != nil {
 		return nil
 	}
@@ -323,7 +351,7 @@ func (p *Plan) startLocked(ctx context.Context, r *Reader, pages []int) []*fetch
 }
 
 // fail records an error of a block, so that a partial read does not wait for it once per series.
-func (p *Plan) fail(r *Reader, err error) {
+func (p *Plan) fail(r extent, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.blockLocked(r)
@@ -336,7 +364,7 @@ func (p *Plan) fail(r *Reader, err error) {
 }
 
 // await returns page n of a fetch, or nil and no error if the query that started the fetch canceled it.
-func (p *Plan) await(ctx context.Context, r *Reader, f *fetch, n int) (page []byte, err error) {
+func (p *Plan) await(ctx context.Context, r extent, f *fetch, n int) (page []byte, err error) {
 	omissions := model.ObjectOmissionsOf(ctx)
 	var late <-chan time.Time // leaves time to complete a partial result
 	if deadline, ok := ctx.Deadline(); ok && omissions != nil {

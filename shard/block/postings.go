@@ -14,21 +14,23 @@ import (
 // Select returns the ordinals of the matching series, ascending.
 func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) { return index.Select(r, ms) }
 
-// MayHave tells whether a series has the label; true while the block is not loaded. It does no I/O.
+// MayHave returns false if no series has the label. It does no I/O, and returns true if the label names are not cached.
 func (r *Reader) MayHave(name string) bool {
-	if !r.loaded.Load() {
+	table := r.cachedLabels()
+	if table == nil {
 		return true
 	}
-	_, ok := slices.BinarySearch(r.names, name)
-	return ok
+	_, found := table.find(name)
+	return found
 }
 
 // Names implements index.Source.
 func (r *Reader) Names() ([]string, error) {
-	if err := r.Load(); err != nil {
+	table, err := r.labels()
+	if err != nil {
 		return nil, err
 	}
-	return slices.Clone(r.names), nil
+	return slices.Clone(table.names), nil
 }
 
 // All implements index.Source.
@@ -56,14 +58,15 @@ func (r *Reader) Postings(name, value string) (out []uint32, err error) {
 
 // Has implements index.Source. The result is cached, because matchers such as container!="" are common.
 func (r *Reader) Has(name string) ([]uint32, error) {
-	if err := r.Load(); err != nil {
+	table, err := r.labels()
+	if err != nil {
 		return nil, err
 	}
-	i, ok := slices.BinarySearch(r.names, name)
+	section, ok := table.find(name)
 	if !ok {
 		return nil, nil
 	}
-	return cached(r, r.postings[i].off+2, func() (all []uint32, _ int, _ error) { // no section starts there
+	return cached(r, section.off+2, func() (all []uint32, _ int, _ error) { // no section starts there
 		err := r.eachValue(name, "", func(_ string, ids []uint32) (bool, error) {
 			all = append(all, ids...)
 			return true, nil
@@ -96,14 +99,15 @@ func (r *Reader) ValueNames(name string, fn func(string)) error {
 // eachValue calls fn with the values of a label that are not less than from, in ascending order, and
 // with their ordinals. It stops if fn returns false.
 func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (more bool, _ error)) error {
-	if err := r.Load(); err != nil {
+	table, err := r.labels()
+	if err != nil {
 		return err
 	}
-	i, ok := slices.BinarySearch(r.names, name)
+	section, ok := table.find(name)
 	if !ok {
 		return nil
 	}
-	pieces, err := r.piecesOf(r.postings[i])
+	pieces, err := r.piecesOf(section)
 	if err != nil {
 		return err
 	}

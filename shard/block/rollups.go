@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"weak"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
@@ -101,8 +102,9 @@ type Rollups struct {
 
 // recordGroup locates consecutive records. It is immutable.
 type recordGroup struct {
-	first   uint32 // ordinal
-	data    []byte // the records as stored; nil if they are read individually
+	self    *weak.Pointer[recordGroup] // for Rollups.groups
+	first   uint32                     // ordinal
+	data    []byte                     // the records as stored; nil if they are read individually
 	offsets [groupRecords + 1]uint64
 }
 
@@ -168,7 +170,7 @@ func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) (_ []byte
 		}); err != nil {
 			return nil, err
 		}
-		x.groups.put(first, g)
+		x.groups.put(first, g.self)
 	}
 	return x.record(ctx, g, ord, buf, x.cache)
 }
@@ -188,6 +190,7 @@ func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*r
 		return nil, 0, err
 	}
 	g := &recordGroup{first: first}
+	g.self = new(weak.Make(g))
 	for i := range g.offsets {
 		off := binary.LittleEndian.Uint64(offsets[1+8*(min(first+uint32(i), x.series)-pageFirst):])
 		if g.offsets[i] = off; off > uint64(x.offsets) || i > 0 && off-g.offsets[i-1] > maxSection {
@@ -245,4 +248,7 @@ func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) (err e
 }
 
 // Close closes the file. Concurrent and later reads fail.
-func (x *Rollups) Close() error { return x.f.Close() }
+func (x *Rollups) Close() error {
+	x.cache.removeOwner(x.id)
+	return x.f.Close()
+}

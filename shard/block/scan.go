@@ -1,15 +1,10 @@
 package block
 
 import (
-	"fmt"
-	"math"
-	"math/bits"
 	"slices"
 	"unsafe"
 
-	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // HashKey returns a hash of a series key that is valid only in this process.
@@ -17,22 +12,24 @@ func HashKey(key []byte) uint64 { return model.Fingerprint(key) }
 
 // Scan finds series by ordinal, most efficiently in ascending order. It is not safe for concurrent use.
 type Scan struct {
-	// The current series. Key must not be modified, and Chunks is valid until the next Seek.
+	// The current series. Key must not be modified and stays valid. Chunks is valid until the next Seek.
 	Key         []byte
 	Hash        uint64 // HashKey(Key)
 	List        ChunkList
 	Downsampled bool        // it has a chunk of that kind
-	No          uint64      // its number in the shard; set only by Seek
-	Chunks      []ChunkMeta // without statistics; set only by Seek
+	No          uint64      // its number in the shard; set by Seek and DecodeChunks
+	Chunks      []ChunkMeta // without statistics; set by Seek and DecodeChunks
 
-	r    *Reader
-	keep bool // pages go into the cache
-	page *seriesPage
-	own  *seriesPage // if set, every page is decoded into it
-
-	retained        bool // a result of KeepKey refers to page
-	kept, keptPages int  // bytes that KeepKey has returned, and bytes of the pages that they refer to
+	r        *Reader
+	keep     bool // pages go into the cache
+	page     *seriesPage
+	own      *seriesPage // if set, every page is decoded into it
+	keys     []byte      // the buffer to which expanded keys are appended
+	borrowed []byte      // see BorrowKey
 }
+
+// maxKeyBuffer limits the memory that one key can retain, unless the key is longer.
+const maxKeyBuffer = 16 << 10
 
 // ChunkList identifies the list of a series' chunks.
 type ChunkList struct{ ord uint32 }
@@ -52,26 +49,61 @@ func (s *Scan) Seek(ord uint32) error {
 	if err := s.Locate(ord); err != nil {
 		return err
 	}
-	no, chunks, _ := s.page.chunks(ord, s.Chunks[:0], false) // seriesPage.decode has checked the list
-	s.No = no
-	s.Chunks = chunks
+	if n := ord / seriesPerPage; s.own == nil && s.r.recentSeries.slot(n) < 0 {
+		s.r.recentSeries.put(n, s.page.self) // Other scans have displaced the page, which Reader.Chunks will need.
+	}
+	s.DecodeChunks()
 	return nil
 }
 
-// Locate is Seek without No and Chunks. It decodes and copies nothing if the page is cached.
-func (s *Scan) Locate(ord uint32) (err error) {
+// DecodeChunks sets No and Chunks after Locate or Peek.
+func (s *Scan) DecodeChunks() {
+	s.No, s.Chunks, _ = s.page.chunks(s.List.ord, s.Chunks[:0], false) // seriesPage.decode has checked the list
+}
+
+// Locate is Seek without No and Chunks.
+func (s *Scan) Locate(ord uint32) error {
+	if err := s.Peek(ord); err != nil {
+		return err
+	}
+	s.expandKey()
+	return nil
+}
+
+// Peek is Locate without Key. It decodes and copies nothing if the page is cached.
+func (s *Scan) Peek(ord uint32) (err error) {
 	if s.page == nil || !s.page.has(ord) {
 		if s.page, err = s.loadPage(ord); err != nil {
 			return err
 		}
-		s.retained = false
+	}
+	if ord != s.List.ord {
+		s.Key = nil
 	}
 	e := &s.page.series[ord%seriesPerPage]
-	s.Key = s.page.keys[e.key:e.keyEnd:e.keyEnd]
 	s.Hash = e.hash
 	s.List = ChunkList{ord}
 	s.Downsampled = e.downsampled
 	return nil
+}
+
+// expandKey sets Key, unless it is set.
+func (s *Scan) expandKey() {
+	if s.Key != nil {
+		return
+	}
+	if s.own != nil {
+		s.keys = s.keys[:0]
+	}
+	e := &s.page.series[s.List.ord%seriesPerPage]
+	size := e.keyLen()
+	if size > cap(s.keys)-len(s.keys) {
+		s.keys = make([]byte, 0, max(size, min(2*cap(s.keys), maxKeyBuffer)))
+	}
+	start := len(s.keys)
+	s.keys = s.keys[:start+size]
+	s.Key = slices.Clip(s.keys[start:])
+	s.page.copyKey(s.Key, e)
 }
 
 // loadPage returns the page of series ord.
@@ -92,19 +124,22 @@ func (s *Scan) Overlaps(minT, maxT int64) bool {
 	if overlaps, certain := s.page.series[s.List.ord%seriesPerPage].span().overlaps(minT, maxT); certain {
 		return overlaps
 	}
-	_, s.Chunks, _ = s.page.chunks(s.List.ord, s.Chunks[:0], false)
+	s.DecodeChunks()
 	return slices.ContainsFunc(s.Chunks, func(m ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
 }
 
-// KeepKey returns Key as a string. It avoids a copy unless the results would then retain more than
-// four times their size.
+// BorrowKey returns the key, even after Peek. It is valid until the next call.
+func (s *Scan) BorrowKey() []byte {
+	e := &s.page.series[s.List.ord%seriesPerPage]
+	s.borrowed = slices.Grow(s.borrowed[:0], e.keyLen())[:e.keyLen()]
+	s.page.copyKey(s.borrowed, e)
+	return s.borrowed
+}
+
+// KeepKey returns the key as a string, even after Peek. The string retains the neighboring keys that the scan has
+// returned, so the caller should use Peek for series that it may skip.
 func (s *Scan) KeepKey() string {
-	if s.kept += len(s.Key); !s.retained {
-		if s.keptPages+len(s.page.keys) > 4*s.kept {
-			return string(s.Key)
-		}
-		s.retained, s.keptPages = true, s.keptPages+len(s.page.keys)
-	}
+	s.expandKey()
 	return unsafe.String(unsafe.SliceData(s.Key), len(s.Key))
 }
 
@@ -116,170 +151,7 @@ func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta
 	}
 	_, metas, ok := page.chunks(l.ord, metas, stats)
 	if !ok {
-		return metas, r.corrupt(r.seriesPages[l.ord/seriesPerPage].off, errFormat)
+		return metas, r.corruptPage(seriesTablePart, int(l.ord/seriesPerPage), errFormat)
 	}
 	return metas, nil
-}
-
-// seriesPage is a decoded page of series. It is immutable, unless a transient scan owns it.
-type seriesPage struct {
-	first  uint32 // ordinal
-	keys   []byte // without prefix compression
-	lists  []byte // the number and the chunk list of each series, as stored
-	series []pageEntry
-}
-
-// pageEntry has all that a selection needs to know about a series.
-type pageEntry struct {
-	hash              uint64
-	minT, maxT        int64
-	key, keyEnd, list uint32 // offsets in seriesPage.keys and lists
-	gapBits           uint8  // bit length of the longest time between chunks, or more
-	downsampled       bool
-}
-
-func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.series)) }
-
-func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
-	c := cursor{varint.Reader{B: p.lists[p.series[ord-p.first].list:]}}
-	no, metas = c.Uvarint(), c.chunks(metas, stats)
-	return no, metas, !c.Bad
-}
-
-// seriesPage returns the page of series ord, through the shared cache if keep is set.
-func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error) {
-	if page = r.seriesCache.get(ord / seriesPerPage); page != nil && page.has(ord) {
-		return page, nil
-	}
-	n, err := r.pageOf(ord)
-	if err != nil {
-		return nil, err
-	}
-	if keep {
-		page, err = cached(r, r.seriesPages[n].off, func() (*seriesPage, int, error) { return r.readSeriesPage(n, &seriesPage{}) })
-	} else {
-		page, _, err = r.readSeriesPage(n, &seriesPage{})
-	}
-	if err == nil {
-		r.seriesCache.put(uint32(n), page)
-	}
-	return page, err
-}
-
-// pageOf returns the number of the page that has series ord.
-func (r *Reader) pageOf(ord uint32) (int, error) {
-	if err := r.Load(); err != nil {
-		return 0, err
-	}
-	if int64(ord) >= int64(r.meta.Series) {
-		return 0, fmt.Errorf("%s: series %d does not exist", r.path, ord)
-	}
-	return int(ord / seriesPerPage), nil
-}
-
-// readSeriesPage decodes page n into p, and returns p and its size in bytes.
-func (r *Reader) readSeriesPage(n int, p *seriesPage) (*seriesPage, int, error) {
-	b, buf, err := r.readPooled(r.seriesPages[n])
-	if err != nil {
-		return nil, 0, err
-	}
-	defer r.cache.recycle(buf)
-	if !p.decode(b, min(seriesPerPage, r.meta.Series-n*seriesPerPage)) {
-		return nil, 0, r.corrupt(r.seriesPages[n].off, errFormat)
-	}
-	p.first = uint32(n * seriesPerPage)
-	return p, len(p.keys) + len(p.lists) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
-}
-
-// decode replaces p with a page of n series, and reports whether that is well-formed. p does not alias b.
-func (p *seriesPage) decode(b []byte, n int) bool {
-	var stored [seriesPerPage]struct {
-		shared       uint64
-		suffix, list []byte
-	}
-	var room [16]ChunkMeta
-	var keyLen, keyBytes, listBytes uint64
-	c, metas := cursor{varint.Reader{B: b}}, room[:]
-	p.series = slices.Grow(p.series[:0], n)[:n]
-	for i := range n {
-		s := &stored[i]
-		s.shared, s.suffix = c.Uvarint(), c.Bytes()
-		list := c.B
-		c.Uvarint()
-		if metas = c.chunks(metas[:0], false); c.Bad || s.shared > keyLen {
-			return false
-		}
-		s.list, keyLen = list[:len(list)-len(c.B)], s.shared+uint64(len(s.suffix))
-		keyBytes, listBytes = keyBytes+keyLen, listBytes+uint64(len(s.list))
-		p.series[i] = summarize(metas)
-	}
-	if max(keyBytes, listBytes) > math.MaxUint32 {
-		return false
-	}
-	p.keys = slices.Grow(p.keys[:0], int(keyBytes))
-	p.lists = slices.Grow(p.lists[:0], int(listBytes))
-	var key []byte
-	for i, s := range stored[:n] {
-		e := &p.series[i]
-		e.key, e.list = uint32(len(p.keys)), uint32(len(p.lists))
-		p.keys = append(append(p.keys, key[:s.shared]...), s.suffix...)
-		p.lists = append(p.lists, s.list...)
-		key = p.keys[e.key:]
-		e.keyEnd, e.hash = uint32(len(p.keys)), HashKey(key)
-	}
-	return true
-}
-
-// summarize returns the fields of an entry that describe its chunks.
-func summarize(metas []ChunkMeta) pageEntry {
-	e := pageEntry{minT: math.MaxInt64, maxT: math.MinInt64}
-	for i := range metas {
-		m := &metas[i]
-		if gap := max(m.MinT, e.minT) - min(m.MaxT, e.maxT); i > 0 && (m.MinT > e.maxT || m.MaxT < e.minT) {
-			e.gapBits = max(e.gapBits, uint8(bits.Len64(uint64(gap))))
-		}
-		e.minT, e.maxT = min(e.minT, m.MinT), max(e.maxT, m.MaxT)
-		e.downsampled = e.downsampled || m.Kind == chunk.Downsampled
-	}
-	return e
-}
-
-// chunks decodes the list of a series' chunks.
-func (c *cursor) chunks(metas []ChunkMeta, stats bool) []ChunkMeta {
-	var prevT int64
-	var prevPage uint64
-	for n := c.Count(); n > 0 && !c.Bad; n-- {
-		var u [6]uint64
-		b, at := c.B, 1 // after the kind
-		for i := range u {
-			u[i], at = varint.UvarintAt(b, at)
-		}
-		minT := prevT + (int64(u[0]>>1) ^ -int64(u[0]&1))
-		maxT, count, off, size := minT+int64(u[1]), u[2], u[4], u[5]
-		prevT, prevPage = maxT, prevPage+u[3]
-		if at > len(b) || maxT < minT || count == 0 || count > math.MaxInt32 || prevPage > math.MaxUint32 || off > maxSection || size > maxSection {
-			c.Fail()
-			break
-		}
-		metas = append(metas, ChunkMeta{})
-		m := &metas[len(metas)-1]
-		m.Kind, m.MinT, m.MaxT, m.Count, m.page, m.off, m.len = chunk.Kind(b[0]), minT, maxT, int(count), uint32(prevPage), uint32(off), uint32(size)
-		if c.B = b[at:]; m.Kind == chunk.Floats {
-			c.stats(m, stats)
-		}
-	}
-	return metas
-}
-
-// stats decodes the statistics of a chunk, or passes over them.
-func (c *cursor) stats(m *ChunkMeta, wanted bool) {
-	var err error
-	if wanted {
-		m.Stats, c.B, err = chunk.ReadStats(c.B)
-	} else {
-		c.B, err = chunk.SkipStats(c.B)
-	}
-	if err != nil {
-		c.Bad = true
-	}
 }

@@ -44,6 +44,8 @@ type place struct {
 	len uint32 // stored, with flag and checksum
 }
 
+func (p place) end() int64 { return p.off + int64(p.len) }
+
 func appendPlace(dst []byte, p place) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.off)), uint64(p.len))
 }

@@ -29,7 +29,7 @@ type sequential struct {
 }
 
 // page returns the verified, stored bytes of page n.
-func (s *sequential) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
+func (s *sequential) page(ctx context.Context, r extent, n int) ([]byte, error) {
 	p := s.find(r, n)
 	if p == nil {
 		p = &pageRange{r: r, first: n, last: r.lastWithin(n, sequentialBytes)}
@@ -41,7 +41,7 @@ func (s *sequential) page(ctx context.Context, r *Reader, n int) ([]byte, error)
 	return p.page(n)
 }
 
-func (s *sequential) find(r *Reader, n int) *pageRange {
+func (s *sequential) find(r extent, n int) *pageRange {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.ranges[r.state] {

@@ -62,7 +62,7 @@ func (f *RangeFilter) Overlaps(ord uint32) (bool, error) {
 		return overlaps, nil
 	}
 	scan := f.r.CachedScan()
-	if err := scan.Locate(ord); err != nil {
+	if err := scan.Peek(ord); err != nil {
 		return false, err
 	}
 	return scan.Overlaps(f.minT, f.maxT), nil
@@ -70,7 +70,7 @@ func (f *RangeFilter) Overlaps(ord uint32) (bool, error) {
 
 func (f *RangeFilter) spansOf(page int) (_ *pageSpans, err error) {
 	if f.groups == nil {
-		f.groups = make([]*spanGroup, len(f.r.seriesPages)/pagesPerSpanGroup+1)
+		f.groups = make([]*spanGroup, f.r.meta.Series/seriesPerPage/pagesPerSpanGroup+1)
 	}
 	group := &f.groups[page/pagesPerSpanGroup]
 	if *group == nil {
@@ -78,8 +78,7 @@ func (f *RangeFilter) spansOf(page int) (_ *pageSpans, err error) {
 	}
 	spans := &(*group)[page%pagesPerSpanGroup]
 	if *spans == nil {
-		offset := f.r.seriesPages[page].off + 1 // no section starts there
-		*spans, err = cached(f.r, offset, func() (*pageSpans, int, error) { return f.readSpans(page) })
+		*spans, err = load(f.r.cache, f.r.partKey(spansPart, page), func() (*pageSpans, int, error) { return f.readSpans(page) })
 		f.pages++
 	}
 	return *spans, err
@@ -87,7 +86,7 @@ func (f *RangeFilter) spansOf(page int) (_ *pageSpans, err error) {
 
 // readSpans returns the spans of a page, and their size in bytes.
 func (f *RangeFilter) readSpans(n int) (*pageSpans, int, error) {
-	page, _ := f.r.cache.peek(cacheKey{f.r.id, f.r.seriesPages[n].off}).(*seriesPage)
+	page, _ := f.r.cache.peek(f.r.partKey(seriesPagePart, n)).(*seriesPage)
 	if page == nil {
 		if f.decoded == nil {
 			f.decoded = &seriesPage{}

@@ -76,17 +76,24 @@ func (r *Reader) blockTOCOffset() int64 {
 // relocate changes the locations of the index sections to those in the index file, and reads the
 // checksums of the chunk pages.
 func (r *Reader) relocate(c *contents) error {
-	if !c.contiguous(r.blockTOCOffset()) {
+	if !r.loaded.Load() && !c.contiguous(r.blockTOCOffset()) {
 		return r.corrupt(r.toc.off, errOtherObject)
 	}
 	at := int64(headerSize)
-	for _, places := range [][]place{c.seriesPages, c.postings} {
-		for i := range places {
-			places[i].off = at
-			at += int64(places[i].len)
-		}
+	var local pageTable
+	for n := range c.seriesPages.len() {
+		p := place{at, c.seriesPages.at(n).len}
+		local.add(p)
+		at = p.end()
 	}
-	size, fixed := r.toc.off-at, 1+sha256.Size+crc32.Size*int64(len(c.chunkPages))
+	c.seriesPages = local
+	for i := range c.labels.postings {
+		p := &c.labels.postings[i]
+		p.off = at
+		at = p.end()
+	}
+	size := r.toc.off - at
+	fixed := 1 + sha256.Size + crc32.Size*int64(c.chunkPageCount)
 	if size < fixed+crc32.Size || size > maxSection {
 		return r.corrupt(r.toc.off, errFormat)
 	}
@@ -97,14 +104,18 @@ func (r *Reader) relocate(c *contents) error {
 	if r.tiered.Key != "" && !bytes.Equal(b[1:1+sha256.Size], r.tiered.SHA256[:]) {
 		return r.corrupt(at, errOtherObject)
 	}
-	c.checksums, c.descriptor = b[1+sha256.Size:fixed], b[fixed:]
+	checksums := b[1+sha256.Size : fixed]
+	for _, s := range c.chunkPages {
+		s.checksums = bytes.Clone(checksums[crc32.Size*s.first : crc32.Size*s.end])
+	}
+	c.descriptor = bytes.Clone(b[fixed:])
 	return nil
 }
 
 // contiguous reports whether the sections fill a block file from the header to the TOC.
 func (c *contents) contiguous(toc int64) bool {
 	at := int64(headerSize)
-	for _, p := range append(c.merged(), c.postings...) {
+	for p := range c.sections {
 		if p.off != at || p.len < sectionFixed {
 			return false
 		}
@@ -115,8 +126,8 @@ func (c *contents) contiguous(toc int64) bool {
 
 // validPage reports whether b is chunk page n of a tiered block. The page's own checksum is not enough,
 // because every other page of the same length has a valid one too.
-func (r *Reader) validPage(n int, b []byte) bool {
-	return validSection(b) && bytes.Equal(b[len(b)-crc32.Size:], r.checksums[crc32.Size*n:][:crc32.Size])
+func (s *segment) validPage(n int, b []byte) bool {
+	return validSection(b) && bytes.Equal(b[len(b)-crc32.Size:], s.checksums[crc32.Size*(n-s.first):][:crc32.Size])
 }
 
 func validSection(b []byte) bool {
@@ -129,13 +140,14 @@ func validSection(b []byte) bool {
 // directory. The file is opened like a block, and its Descriptor method returns descriptor.
 func (r *Reader) WriteIndex(ctx context.Context, s storage.Storage, path string, o Object, descriptor []byte) error {
 	r = r.WithContext(ctx)
-	if err := r.Load(); err != nil {
+	c, err := r.readContents()
+	if err != nil {
 		return err
 	}
 	if r.Tiered() || r.meta.Bytes != o.Size {
 		return fmt.Errorf("%s is not the block file of object %s", r.path, o.Key)
 	}
-	if !r.contiguous(r.toc.off) {
+	if !c.contiguous(r.toc.off) {
 		return r.corrupt(r.toc.off, errFormat)
 	}
 	f, err := s.Create(ctx, path)
@@ -143,7 +155,7 @@ func (r *Reader) WriteIndex(ctx context.Context, s storage.Storage, path string,
 		return err
 	}
 	w := bufio.NewWriterSize(f, 256<<10)
-	if err = r.copyIndex(w, &o, descriptor); err == nil {
+	if err = r.copyIndex(w, c, &o, descriptor); err == nil {
 		err = w.Flush()
 	}
 	if err == nil {
@@ -156,29 +168,38 @@ func (r *Reader) WriteIndex(ctx context.Context, s storage.Storage, path string,
 }
 
 // copyIndex writes an index file to w, whose Flush reports any write error.
-func (r *Reader) copyIndex(w *bufio.Writer, o *Object, descriptor []byte) error {
+func (r *Reader) copyIndex(w *bufio.Writer, c *contents, o *Object, descriptor []byte) error {
 	hash := sha256.New()
 	in := bufio.NewReaderSize(io.TeeReader(io.NewSectionReader(r.f, 0, o.Size), hash), sequentialBytes)
 	if _, err := in.Discard(headerSize); err != nil {
 		return err
 	}
 	written, _ := w.Write(appendHeader(nil, indexMagic, o.Size))
-	checksums, chunkPages := bytes.Clone(o.SHA256[:]), r.chunkPages
+	checksums := bytes.Clone(o.SHA256[:])
 	var section bytes.Buffer
-	for _, p := range append(append(r.merged(), r.postings...), r.toc) {
+	read := func(p place) error {
 		section.Reset()
 		if _, err := io.CopyN(&section, in, int64(p.len)); err != nil {
 			return err
 		}
-		switch b := section.Bytes(); {
-		case !validSection(b):
+		if !validSection(section.Bytes()) {
 			return r.corrupt(p.off, errChecksum)
-		case len(chunkPages) > 0 && p == chunkPages[0]:
-			checksums, chunkPages = append(checksums, b[len(b)-crc32.Size:]...), chunkPages[1:]
-		case p != r.toc:
+		}
+		return nil
+	}
+	for p, isChunkPage := range c.sections {
+		if err := read(p); err != nil {
+			return err
+		}
+		if b := section.Bytes(); isChunkPage {
+			checksums = append(checksums, b[len(b)-crc32.Size:]...)
+		} else {
 			n, _ := w.Write(b)
 			written += n
 		}
+	}
+	if err := read(r.toc); err != nil {
+		return err
 	}
 	if _, err := in.Discard(footerSize); err != nil {
 		return err

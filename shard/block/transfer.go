@@ -74,14 +74,14 @@ func (b *Bucket) Copy(ctx context.Context, w io.Writer, key string, size int64) 
 // valid block causes a model.CorruptionError.
 func (b *Bucket) Meta(ctx context.Context, key string, size int64) (_ Meta, err error) {
 	r := &Reader{f: boundFile{objectFile{b, key, size}, ctx}, state: &state{path: key}}
-	if r.dec, err = r.cache.decoder(); err != nil {
+	if r.dec, err = newDecoder(); err != nil {
 		return Meta{}, err
 	}
 	if r.toc, err = r.findTOC(size); err == nil && r.Tiered() {
 		err = r.corrupt(0, errMagic)
 	}
 	if err == nil {
-		err = r.Load()
+		_, err = r.readContents()
 	}
 	return r.meta, err
 }

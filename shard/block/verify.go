@@ -42,12 +42,12 @@ func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data [
 		if err != nil {
 			return err
 		}
-		at := r.seriesPages[ord/seriesPerPage].off
+		page := int(ord / seriesPerPage)
 		if err := model.CheckKey(scan.Key); err != nil {
-			return r.corrupt(at, err)
+			return r.corruptPage(seriesTablePart, page, err)
 		}
 		if ord > 0 && bytes.Compare(prev, scan.Key) >= 0 {
-			return r.corrupt(at, fmt.Errorf("%w: series out of order", errFormat))
+			return r.corruptPage(seriesTablePart, page, fmt.Errorf("%w: series out of order", errFormat))
 		}
 		prev = append(prev[:0], scan.Key...)
 		for i := range metas {
@@ -74,7 +74,7 @@ func (r *Reader) verifyChunk(m *ChunkMeta, decode func(kind chunk.Kind, data []b
 		return err
 	}
 	if err := decode(m.Kind, data); err != nil {
-		return r.corrupt(r.chunkPages[m.page].off, err)
+		return r.corruptPage(chunkTablePart, int(m.page), err)
 	}
 	return nil
 }
@@ -93,39 +93,23 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 	}
 	at := int64(headerSize)
 	var buf []byte
-	for _, places := range [][]place{c.merged(), c.postings} {
-		for _, p := range places {
-			if p.off != at {
-				return r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
-			}
-			if pace != nil {
-				if err := pace(int(p.len)); err != nil {
-					return err
-				}
-			}
-			packed, err := readPacked(r.f, r.path, p, buf)
-			if err != nil {
+	for p := range c.sections {
+		if p.off != at {
+			return r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
+		}
+		if pace != nil {
+			if err := pace(int(p.len)); err != nil {
 				return err
 			}
-			buf = packed
-			at += int64(p.len)
 		}
+		packed, err := readPacked(r.f, r.path, p, buf)
+		if err != nil {
+			return err
+		}
+		buf = packed
+		at += int64(p.len)
 	}
 	return nil
-}
-
-// merged returns chunk and series pages in the order of the file.
-func (r *contents) merged() []place {
-	var out []place
-	a, b := r.chunkPages, r.seriesPages
-	for len(a)+len(b) > 0 {
-		if len(b) == 0 || len(a) > 0 && a[0].off < b[0].off {
-			out, a = append(out, a[0]), a[1:]
-		} else {
-			out, b = append(out, b[0]), b[1:]
-		}
-	}
-	return out
 }
 
 // verifyPostings compares the labels of each series with those that the postings assign to it. It
@@ -133,7 +117,11 @@ func (r *contents) merged() []place {
 func (r *Reader) verifyPostings() error {
 	sums, labels := make([]uint64, r.meta.Series), 0
 	var label []byte
-	for _, name := range r.names {
+	names, err := r.Names()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
 		if err := r.eachValue(name, "", func(v string, ids []uint32) (bool, error) {
 			label = model.AppendKeyLabel(label[:0], name, v)
 			hash := HashKey(label)

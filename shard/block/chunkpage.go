@@ -1,0 +1,122 @@
+package block
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// chunkPage is a decompressed chunk page in the cache. Chunks are copied out while it is locked, so that its
+// buffer can be reused after it is evicted.
+type chunkPage struct {
+	number uint32
+	entry  *cacheEntry
+	mu     struct {
+		sync.Mutex
+		data []byte  // nil after release
+		buf  *[]byte // from Cache.buffer; may be nil
+	}
+}
+
+// appendChunk appends a chunk to dst. It returns nil if the page is evicted or too short.
+func (p *chunkPage) appendChunk(dst []byte, m *ChunkMeta) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	end := uint64(m.off) + uint64(m.len)
+	if end > uint64(len(p.mu.data)) {
+		return nil
+	}
+	return append(slices.Grow(dst, int(m.len)+1), p.mu.data[m.off:end]...)
+}
+
+// release frees the data of a page that is not in the cache.
+func (p *chunkPage) release(c *Cache) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.recycle(p.mu.buf)
+	p.mu.buf = nil
+	p.mu.data = nil
+}
+
+// chunkSlots refer to the cached chunk pages of a block. There are only a few, so that reading a whole block
+// does not flush the cache.
+type chunkSlots struct {
+	pages [4]atomic.Pointer[chunkPage]
+	next  atomic.Uint32
+}
+
+// Chunk returns the bytes of a chunk. For a tiered block, it can make a small request; see Sequential
+// and WithPlan for reading many chunks.
+func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) { return r.AppendChunk(nil, m) }
+
+// AppendChunk is like Chunk, but appends the bytes to dst.
+func (r *Reader) AppendChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
+	for i := range r.chunks.pages {
+		if p := r.chunks.pages[i].Load(); p != nil && p.number == m.page {
+			if b := p.appendChunk(dst, m); b != nil {
+				p.entry.touch()
+				return b, nil
+			}
+		}
+	}
+	p, err := r.readChunkPage(int(m.page))
+	if err != nil {
+		return nil, err
+	}
+	dst = p.appendChunk(dst, m)
+	if dst == nil {
+		return nil, r.corruptPage(chunkTablePart, int(m.page), errFormat)
+	}
+	if !r.cache.put(p.entry) {
+		p.release(r.cache)
+		return dst, nil
+	}
+	slot := &r.chunks.pages[r.chunks.next.Add(1)%uint32(len(r.chunks.pages))]
+	oldest := slot.Swap(p)
+	if oldest != nil {
+		r.cache.remove(oldest.entry)
+	}
+	return dst, nil
+}
+
+func (r *Reader) readChunkPage(n int) (*chunkPage, error) {
+	if n >= r.chunkPageCount {
+		return nil, r.corrupt(0, errFormat)
+	}
+	s, err := r.segmentOf(chunkTablePart, n)
+	if err != nil {
+		return nil, err
+	}
+	at := s.at(n)
+	p := &chunkPage{number: uint32(n)}
+	switch {
+	case r.Tiered():
+		p.mu.data, err = r.tieredPage(s, n)
+	case n == r.chunkPageCount-1: // The last page can be much smaller than a buffer.
+		p.mu.data, err = readSection(r.f, r.path, at, r.dec)
+	default:
+		p.mu.data, p.mu.buf, err = r.readPooled(at)
+	}
+	p.entry = newEntry(chunkClass, r.partKey(chunkPagePart, n), p, cap(p.mu.data))
+	return p, err
+}
+
+// ReleasePages frees the cached pages of a series that has been read, unless its chunks are smaller
+// than a page. In that case, the next series is likely to need the same page.
+func (r *Reader) ReleasePages(chunks []ChunkMeta) {
+	size := 0
+	for i := 0; i < len(chunks) && size < chunkPageSize; i++ {
+		size += chunks[i].Size()
+	}
+	if size < chunkPageSize {
+		return
+	}
+	for i := range r.chunks.pages {
+		slot := &r.chunks.pages[i]
+		p := slot.Load()
+		if p != nil && chunks[0].page <= p.number && p.number <= chunks[len(chunks)-1].page {
+			slot.CompareAndSwap(p, nil)
+			r.cache.remove(p.entry)
+		}
+	}
+}

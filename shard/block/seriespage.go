@@ -1,0 +1,194 @@
+package block
+
+import (
+	"fmt"
+	"math"
+	"math/bits"
+	"slices"
+	"unsafe"
+	"weak"
+
+	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/wal/varint"
+)
+
+// seriesPage is a page of series, with prefix-compressed keys. It is immutable, unless a transient scan owns it.
+type seriesPage struct {
+	first  uint32 // ordinal
+	data   []byte // see FORMAT.md
+	series []pageEntry
+	self   *weak.Pointer[seriesPage] // for Reader.recentSeries
+}
+
+// pageEntry has all that a selection needs to know about a series.
+type pageEntry struct {
+	hash         uint64
+	minT, maxT   int64
+	shared       uint32 // length of the prefix that the key shares with the previous one
+	suffix, list uint32 // offsets in seriesPage.data; the list follows the suffix
+	parent       uint8  // the last earlier entry with a shorter prefix, whose suffix has the end of this prefix
+	gapBits      uint8  // bit length of the longest time between chunks, or more
+	downsampled  bool
+}
+
+func (e *pageEntry) keyLen() int { return int(e.shared + e.list - e.suffix) }
+
+// copyKey fills dst, which has the length of the key of e, from back to front.
+func (p *seriesPage) copyKey(dst []byte, e *pageEntry) {
+	for len(dst) > 0 {
+		copy(dst[e.shared:], p.data[e.suffix:])
+		dst = dst[:e.shared]
+		e = &p.series[e.parent]
+	}
+}
+
+func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.series)) }
+
+func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
+	c := cursor{varint.Reader{B: p.data[p.series[ord-p.first].list:]}}
+	no, metas = c.Uvarint(), c.chunks(metas, stats)
+	return no, metas, !c.Bad
+}
+
+// seriesPage returns the page of series ord, through the shared cache if keep is set.
+func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error) {
+	if page = r.recentSeries.get(ord / seriesPerPage); page != nil && page.has(ord) {
+		return page, nil
+	}
+	n, err := r.pageOf(ord)
+	if err != nil {
+		return nil, err
+	}
+	var cache *Cache
+	if keep {
+		cache = r.cache
+	}
+	page, err = load(cache, r.partKey(seriesPagePart, n), func() (*seriesPage, int, error) {
+		p := &seriesPage{}
+		p.self = new(weak.Make(p))
+		return r.readSeriesPage(n, p)
+	})
+	if err == nil {
+		r.recentSeries.put(uint32(n), page.self)
+	}
+	return page, err
+}
+
+// pageOf returns the number of the page that has series ord.
+func (r *Reader) pageOf(ord uint32) (int, error) {
+	if err := r.Load(); err != nil {
+		return 0, err
+	}
+	if int64(ord) >= int64(r.meta.Series) {
+		return 0, fmt.Errorf("%s: series %d does not exist", r.path, ord)
+	}
+	return int(ord / seriesPerPage), nil
+}
+
+// readSeriesPage decodes page n into p, and returns p and its size in bytes.
+func (r *Reader) readSeriesPage(n int, p *seriesPage) (*seriesPage, int, error) {
+	s, err := r.segmentOf(seriesTablePart, n)
+	if err != nil {
+		return nil, 0, err
+	}
+	b, buf, err := r.readPooled(s.at(n))
+	if err != nil {
+		return nil, 0, err
+	}
+	defer r.cache.recycle(buf)
+	if !p.decode(b, min(seriesPerPage, r.meta.Series-n*seriesPerPage)) {
+		return nil, 0, r.corrupt(s.at(n).off, errFormat)
+	}
+	p.first = uint32(n * seriesPerPage)
+	return p, cap(p.data) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
+}
+
+// decode replaces p with a page of n series, and reports whether that is well-formed. p does not alias b.
+func (p *seriesPage) decode(b []byte, n int) bool {
+	if uint64(len(b)) > math.MaxUint32 {
+		return false
+	}
+	metas := make([]ChunkMeta, 0, 16)
+	key := make([]byte, 0, 1024)
+	c := cursor{varint.Reader{B: b}}
+	p.series = slices.Grow(p.series[:0], n)[:n]
+	for i := range n {
+		shared := c.Uvarint()
+		suffix := c.Bytes()
+		list := len(b) - len(c.B)
+		c.Uvarint() // the series number
+		metas = c.chunks(metas[:0], false)
+		if c.Bad || shared > uint64(len(key)) {
+			return false
+		}
+		key = append(key[:shared], suffix...)
+		e := summarize(metas)
+		e.hash = HashKey(key)
+		e.shared = uint32(shared)
+		e.suffix = uint32(list - len(suffix))
+		e.list = uint32(list)
+		if shared > 0 {
+			e.parent = uint8(i - 1)
+			for p.series[e.parent].shared >= e.shared {
+				e.parent = p.series[e.parent].parent
+			}
+		}
+		p.series[i] = e
+	}
+	p.data = append(p.data[:0], b...)
+	return true
+}
+
+// summarize returns the fields of an entry that describe its chunks.
+func summarize(metas []ChunkMeta) pageEntry {
+	e := pageEntry{minT: math.MaxInt64, maxT: math.MinInt64}
+	for i := range metas {
+		m := &metas[i]
+		if gap := max(m.MinT, e.minT) - min(m.MaxT, e.maxT); i > 0 && (m.MinT > e.maxT || m.MaxT < e.minT) {
+			e.gapBits = max(e.gapBits, uint8(bits.Len64(uint64(gap))))
+		}
+		e.minT, e.maxT = min(e.minT, m.MinT), max(e.maxT, m.MaxT)
+		e.downsampled = e.downsampled || m.Kind == chunk.Downsampled
+	}
+	return e
+}
+
+// chunks decodes the list of a series' chunks.
+func (c *cursor) chunks(metas []ChunkMeta, stats bool) []ChunkMeta {
+	var prevT int64
+	var prevPage uint64
+	for n := c.Count(); n > 0 && !c.Bad; n-- {
+		var u [6]uint64
+		b, at := c.B, 1 // after the kind
+		for i := range u {
+			u[i], at = varint.UvarintAt(b, at)
+		}
+		minT := prevT + (int64(u[0]>>1) ^ -int64(u[0]&1))
+		maxT, count, off, size := minT+int64(u[1]), u[2], u[4], u[5]
+		prevT, prevPage = maxT, prevPage+u[3]
+		if at > len(b) || maxT < minT || count == 0 || count > math.MaxInt32 || prevPage > math.MaxUint32 || off > maxSection || size > maxSection {
+			c.Fail()
+			break
+		}
+		metas = append(metas, ChunkMeta{})
+		m := &metas[len(metas)-1]
+		m.Kind, m.MinT, m.MaxT, m.Count, m.page, m.off, m.len = chunk.Kind(b[0]), minT, maxT, int(count), uint32(prevPage), uint32(off), uint32(size)
+		if c.B = b[at:]; m.Kind == chunk.Floats {
+			c.stats(m, stats)
+		}
+	}
+	return metas
+}
+
+// stats decodes the statistics of a chunk, or passes over them.
+func (c *cursor) stats(m *ChunkMeta, wanted bool) {
+	var err error
+	if wanted {
+		m.Stats, c.B, err = chunk.ReadStats(c.B)
+	} else {
+		c.B, err = chunk.SkipStats(c.B)
+	}
+	if err != nil {
+		c.Bad = true
+	}
+}
