@@ -9,7 +9,7 @@ import (
 // These patterns match the names of the files that a shard creates. It deletes no other files.
 var (
 	// strayBlock matches blocks, their rollups, and the temporary files of writing, fetching and tiering them.
-	strayBlock = regexp.MustCompile(`^[0-9a-f]{16}\.((blk|rollup\.tbl|staged)(\.tmp)?|fetched\.tmp)$`)
+	strayBlock = regexp.MustCompile(`^[0-9a-f]{16}\.((blk|rollup\.tbl|staged)(\.tmp)?|(fetched|(blk|staged)\.scratch)\.tmp)$`)
 	// strayState matches series tables and the temporary files in the shard's main directory.
 	strayState = regexp.MustCompile(`^((series-[0-9a-f]{16}[^.]*|spare)\.tbl(\.tmp)?|MANIFEST\.tmp)$`)
 	// fetchedBlock matches fetched blocks that are not in use yet.

@@ -13,12 +13,21 @@ import (
 
 // labelIndex collects the labels of a block while it is written. With labels such as container IDs, a block has
 // more distinct labels than series, so nothing is allocated per label. The index records which value each series
-// has, and is inverted into postings at the end, one label name at a time.
+// has, and is inverted into postings, one label name at a time, when it is full or the block ends.
 type labelIndex struct {
 	symbols *serieskeys.Symbols // may be nil
 	columns map[string]*labelColumn
 	current []seriesLabel // of the key that was set last
+	bytes   int           // approximate memory, including that of the inversion
 }
+
+// The memory of the parts of a labelIndex, in bytes and without their text.
+const (
+	labelColumnBytes = 320
+	labelValueBytes  = 64
+	labelRunBytes    = 6
+	ordinalBytes     = 4
+)
 
 // seriesLabel is one label of a series.
 type seriesLabel struct {
@@ -84,6 +93,7 @@ func (x *labelIndex) findFirst(key []byte, l *seriesLabel) bool {
 			return false
 		}
 		number = column.labels.Add(x.symbols.Share(label))
+		x.bytes += labelValueBytes + len(label)
 	}
 	*l = seriesLabel{column, number, column.labels.Label(number)}
 	return true
@@ -95,20 +105,44 @@ func (x *labelIndex) column(name []byte) *labelColumn {
 	if c == nil {
 		c = &labelColumn{name: string(name)}
 		x.columns[c.name] = c
+		x.bytes += labelColumnBytes + len(name)
 	}
 	return c
 }
 
 // addSeries records that a series has the key that was set last. Ordinals must ascend.
 func (x *labelIndex) addSeries(ord uint32) {
+	x.bytes += ordinalBytes
 	for _, l := range x.current {
 		c := l.column
 		if c.open.end != ord || c.open.number != l.number {
 			c.closeRun()
 			c.open = labelRun{first: ord, number: l.number}
+			x.bytes += labelRunBytes
 		}
 		c.open.end = ord + 1
 	}
+}
+
+// drain is a postingsSeq that empties the index.
+func (x *labelIndex) drain(fn func(*labelPostings) error) error {
+	var p labelPostings
+	for _, name := range x.names() {
+		values, ordinals := x.takePostings(name)
+		for _, v := range values {
+			p.reset(model.KeyBytes(name), model.KeyBytes(v.value))
+			for _, ord := range ordinals[v.from:v.to] {
+				p.add(uint64(ord))
+			}
+			if err := fn(&p); err != nil {
+				return err
+			}
+		}
+	}
+	clear(x.columns)
+	x.current = nil
+	x.bytes = 0
+	return nil
 }
 
 // names returns the sorted label names of the series.

@@ -1,16 +1,11 @@
 package block
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"io"
-	"slices"
 
-	"github.com/klauspost/compress/zstd"
-
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -29,58 +24,6 @@ type piece struct {
 	from  string // none of its values is less, and all before it are
 	crc   uint32
 	whole bool // it is a section
-}
-
-// appendPostings appends the section of one label's values and their ordinals, both ascending, and
-// returns how long it is inflated, too.
-func appendPostings(dst []byte, values []valuePostings, ordinals []uint32, enc *zstd.Encoder) (_ []byte, inflated int64) {
-	var directory, frame []byte
-	var frames [][]byte // A single growing buffer would leave several times their size as garbage.
-	framesSize := 0
-	from := ""
-	b := binary.AppendUvarint(nil, uint64(len(values)))
-	for i, l := range values {
-		b = appendValue(b, l.value, ordinals[l.from:l.to])
-		last := i == len(values)-1
-		if last && frames == nil {
-			return appendSection(dst, b, enc), int64(len(b))
-		}
-		if len(b) < pieceSize && !last {
-			continue
-		}
-		frame = enc.EncodeAll(b, frame[:0])
-		frames = append(frames, bytes.Clone(frame))
-		framesSize += len(frame)
-		inflated += int64(len(b))
-		b = b[:0]
-		directory = append(binary.AppendUvarint(directory, uint64(len(from))), from...)
-		directory = binary.AppendUvarint(directory, uint64(len(frame)))
-		directory = binary.AppendUvarint(directory, uint64(crc32.Checksum(frame, castagnoli)))
-		if !last {
-			next := values[i+1].value
-			from = next[:model.SharedPrefix([]byte(l.value), []byte(next))+1]
-		}
-	}
-	start := len(dst)
-	directory = appendSection(nil, directory, enc)
-	dst = slices.Grow(dst, directoryHead+len(directory)+framesSize+crc32.Size)
-	dst = binary.LittleEndian.AppendUint32(append(dst, directoryStart...), uint32(len(directory)))
-	dst = append(dst, directory...)
-	for _, frame := range frames {
-		dst = append(dst, frame...)
-	}
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli)), inflated
-}
-
-func appendValue(b []byte, v string, ordinals []uint32) []byte {
-	b = append(binary.AppendUvarint(b, uint64(len(v))), v...)
-	b = binary.AppendUvarint(b, uint64(len(ordinals)))
-	var prev uint32
-	for _, ord := range ordinals {
-		b = binary.AppendUvarint(b, uint64(ord-prev))
-		prev = ord
-	}
-	return b
 }
 
 // piecesOf returns the pieces of a section of postings.

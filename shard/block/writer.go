@@ -8,13 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"unsafe"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
+	"github.com/strandline-db/strandline/shard/internal/spill"
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -68,7 +71,8 @@ type WriterOptions struct {
 	Symbols *serieskeys.Symbols
 }
 
-// Writer writes one block.
+// Writer writes one block. It sorts a large label index in temporary files, so that its memory does not grow with the
+// number of labels.
 type Writer struct {
 	f    storage.Writable
 	path string
@@ -91,7 +95,17 @@ type Writer struct {
 	inPage      int
 	pageKey     []byte // key before, in the page
 	seriesPages []place
-	labels      labelIndex
+
+	labels        labelIndex // of the series since the last run of sorter
+	maxLabelBytes int
+	sorter        labelSorter
+	frames        *spill.Buffer // see postingsWriter
+	memory        budget.Meter
+}
+
+// encoderBytes returns the approximate memory of a Writer's encoders and buffers.
+func encoderBytes(compression int) int {
+	return [...]int{1 << 20, 3 << 20, 4 << 20, 8 << 20, 40 << 20}[max(0, min(compression, 4))]
 }
 
 // NewWriter is Create for a file system.
@@ -99,9 +113,15 @@ func NewWriter(fsys vfs.FS, path string, o WriterOptions) (*Writer, error) {
 	return Create(context.Background(), storage.Local{FS: fsys}, path, o)
 }
 
-// Create starts a block, which appears at path when it is finished.
+// Create starts a block, which appears at path when it is finished. The writer charges its memory to the
+// budget of ctx.
 func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions) (_ *Writer, err error) {
 	w := &Writer{path: path, meta: o.Meta, labels: labelIndex{symbols: o.Symbols, columns: map[string]*labelColumn{}}}
+	scratch := func() (storage.Scratch, error) { return s.CreateScratch(path) }
+	w.maxLabelBytes = labelIndexBytes
+	w.sorter = labelSorter{ctx: ctx, buffer: spill.New(scratch)}
+	w.frames = spill.New(scratch)
+	w.memory.Read = budget.Of(ctx)
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
 	level := zstd.SpeedDefault
@@ -133,25 +153,55 @@ func (w *Writer) write(b []byte) error {
 	return err
 }
 
+// fileWriter is Writer.write as an io.Writer.
+type fileWriter struct{ w *Writer }
+
+func (f fileWriter) Write(b []byte) (int, error) { return len(b), f.w.write(b) }
+
+// section writes b as a section, which is uncompressed if enc is nil.
 func (w *Writer) section(b []byte, enc *zstd.Encoder) (place, error) {
-	return w.writeSection(appendSection(w.buf[:0], b, enc), int64(len(b)))
-}
-
-func (w *Writer) writeSection(b []byte, inflated int64) (place, error) {
-	if w.buf = b; len(b) > maxSection || inflated > maxInflated {
-		return place{}, fmt.Errorf("%s: section is too large to be read back (%d bytes uncompressed, %d stored)", w.path, inflated, len(b))
+	start := w.off
+	w.buf = appendSection(w.buf[:0], b, enc)
+	if err := w.write(w.buf); err != nil {
+		return place{}, err
 	}
-	p := place{off: w.off, len: uint32(len(w.buf))}
-	return p, w.write(w.buf)
+	return w.sectionSince(start, int64(len(b)))
 }
 
-// StartSeries begins the next series. Keys are canonical and ascend.
+// sectionSince returns the location of the section that has been written since an offset.
+func (w *Writer) sectionSince(start, inflated int64) (place, error) {
+	stored := w.off - start
+	if stored > maxSection || inflated > maxInflated {
+		return place{}, fmt.Errorf("%s: section is too large to be read back (%d bytes uncompressed, %d stored)", w.path, inflated, stored)
+	}
+	return place{off: start, len: uint32(stored)}, nil
+}
+
+// limitMemory charges for the memory of the writer, and moves a full label index to a sorted run.
+func (w *Writer) limitMemory() error {
+	size := encoderBytes(w.meta.Compression) + w.labels.bytes + int(unsafe.Sizeof(place{}))*(cap(w.chunkPages)+cap(w.seriesPages))
+	if len(w.sorter.runs) > 0 {
+		size += 2 * spill.MemoryBytes
+	}
+	if err := w.memory.GrowTo(size); err != nil {
+		return err
+	}
+	if w.labels.bytes < w.maxLabelBytes {
+		return nil
+	}
+	return w.sorter.addRun(w.labels.drain)
+}
+
+// StartSeries starts the next series. Keys must be canonical and in ascending order.
 func (w *Writer) StartSeries(key []byte, no uint64) error {
 	if err := w.endSeries(); err != nil {
 		return err
 	}
 	if w.meta.Series > 0 && bytes.Compare(key, w.prevKey) <= 0 {
 		return fmt.Errorf("%s: series keys must be in ascending order", w.path)
+	}
+	if err := w.limitMemory(); err != nil {
+		return err
 	}
 	if !w.labels.setKey(key) {
 		return fmt.Errorf("%s: %w", w.path, model.CheckKey(key))
@@ -243,7 +293,7 @@ func (w *Writer) endSeriesPage() error {
 
 // Finish writes the index and makes the contents durable. The caller must sync the directory.
 func (w *Writer) Finish() (Meta, error) {
-	if err := w.finish(); err != nil {
+	if err := errors.Join(w.finish(), w.release()); err != nil {
 		return Meta{}, err
 	}
 	w.meta.Bytes = w.off
@@ -260,14 +310,9 @@ func (w *Writer) finish() error {
 	if err := w.endSeriesPage(); err != nil {
 		return err
 	}
-	names := w.labels.names()
-	places := make([]place, len(names))
-	for i, name := range names {
-		values, ordinals := w.labels.takePostings(name)
-		var err error
-		if places[i], err = w.writeSection(appendPostings(w.buf[:0], values, ordinals, w.indexEnc)); err != nil {
-			return err
-		}
+	names, places, err := w.writePostings()
+	if err != nil {
+		return err
 	}
 	toc, err := w.toc(names, places)
 	if err != nil {
@@ -281,6 +326,41 @@ func (w *Writer) finish() error {
 		return err
 	}
 	return w.f.Finish()
+}
+
+// writePostings writes one section per label name.
+func (w *Writer) writePostings() (names []string, places []place, _ error) {
+	labels, err := w.sorter.finish(w.labels.drain)
+	if err != nil {
+		return nil, nil, err
+	}
+	var section *postingsWriter
+	endSection := func() error {
+		if section == nil {
+			return nil
+		}
+		start := w.off
+		if err := section.finish(fileWriter{w}); err != nil {
+			return err
+		}
+		p, err := w.sectionSince(start, section.inflated)
+		places = append(places, p)
+		return err
+	}
+	err = labels(func(p *labelPostings) error {
+		if section == nil || names[len(names)-1] != string(p.name) {
+			if err := endSection(); err != nil {
+				return err
+			}
+			names = append(names, string(p.name))
+			section = &postingsWriter{enc: w.indexEnc, frames: w.frames}
+		}
+		return section.add(p)
+	})
+	if err == nil {
+		err = endSection()
+	}
+	return names, places, err
 }
 
 func (w *Writer) toc(names []string, places []place) ([]byte, error) {
@@ -304,4 +384,10 @@ func (w *Writer) toc(names []string, places []place) ([]byte, error) {
 }
 
 // Abort closes and removes an unfinished file. After Finish it does nothing.
-func (w *Writer) Abort() error { return w.f.Abort() }
+func (w *Writer) Abort() error { return errors.Join(w.f.Abort(), w.release()) }
+
+// release frees the temporary files and the charged memory. It is idempotent.
+func (w *Writer) release() error {
+	w.memory.ReleaseTo(0)
+	return errors.Join(w.sorter.buffer.Close(), w.frames.Close())
+}

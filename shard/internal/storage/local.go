@@ -25,6 +25,19 @@ func (l Local) Create(ctx context.Context, name string) (Writable, error) {
 	return &localWriter{ctx: ctx, fsys: l.FS, name: name, f: f}, nil
 }
 
+// CreateScratch implements Storage. The file has the suffix ".scratch.tmp", and is unlinked immediately.
+func (l Local) CreateScratch(name string) (Scratch, error) {
+	name += ".scratch" + vfs.TempSuffix
+	f, err := l.FS.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.FS.Remove(name); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // Sync implements Storage.
 func (l Local) Sync(_ context.Context, dir string) error { return l.FS.SyncDir(dir) }
 

@@ -17,6 +17,8 @@ type Storage interface {
 	// Create starts a file, which appears under its name only when it is finished. The context
 	// applies to all writes.
 	Create(ctx context.Context, name string) (Writable, error)
+	// CreateScratch creates a temporary file next to the file with a name. It cannot be opened again.
+	CreateScratch(name string) (Scratch, error)
 	// Sync makes the names of the finished files in a directory durable.
 	Sync(ctx context.Context, dir string) error
 	// Open opens a finished file. If there is none, the error matches fs.ErrNotExist.
@@ -42,4 +44,11 @@ type Readable interface {
 	Size() int64
 	// Close makes later reads fail.
 	Close() error
+}
+
+// Scratch is a temporary file for one goroutine. Closing it, or the end of the process, frees its disk space.
+type Scratch interface {
+	io.ReaderAt
+	io.WriterAt
+	io.Closer
 }
