@@ -1,112 +1,95 @@
 package shard
 
 import (
-	"bytes"
+	"context"
 	"math"
 	"slices"
 
-	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
+// cursorBytes is the typical memory of the pages that a blockSource holds per block.
+const cursorBytes = 128 << 10
+
+// blockSource reads the series of several blocks together, in the order of their keys.
+type blockSource struct {
+	keyMerge
+	manifest *Manifest
+	dedups   []Dedup      // nil if none is pending
+	deletes  deletes      // to apply
+	pairs    *pairBatches // nil if there is nothing to deduplicate
+	job      *budget.Job
+	r        seriesReader
+	err      error // of next
+}
+
+// newSource returns a source that applies only the retention of m. The blocks must be ordered as in the log.
+func (bs *blockSet) newSource(m *Manifest, blocks ...*liveBlock) *blockSource {
+	src := &blockSource{keyMerge: keyMerge{blocks: bs}, manifest: m}
+	for _, b := range blocks {
+		src.add(b)
+	}
+	return src
+}
+
 // groupSource returns a source that merges a group of blocks and applies all pending changes.
-func (bs *blockSet) groupSource(v *view, group []BlockRef) (*blockSource, error) {
-	m := bs.manifest
-	src := &blockSource{blocks: bs, deletes: m.Deletes}
+func (bs *blockSet) groupSource(m *Manifest, v *view, group []BlockRef) *blockSource {
+	src := bs.newSource(m)
+	src.deletes = m.Deletes
 	for _, b := range v.blocks {
 		if slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) {
-			src.cursors = append(src.cursors, &cursor{b: b, Scan: b.r.Scan()})
+			src.add(b)
 		}
 	}
-	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
-		return src, nil
+	if slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
+		src.dedups = m.Dedups
 	}
-	src.dedups = m.Dedups
-	return src, src.findPairs()
+	return src
 }
 
-// cursor walks one block in order of key.
-type cursor struct {
-	*block.Scan
-	b   *liveBlock
-	ord uint32
-	end bool
-}
-
-// load finds the series at hand, or the next that can be read if r may omit any.
-func (c *cursor) load(r *seriesReader) error {
-	if err := c.b.r.Load(); err != nil {
-		c.end = true
-		return r.orOmit(c.b, err)
-	}
-	for ; int(c.ord) < c.b.r.Meta().Series; c.ord++ {
-		if err := c.Seek(c.ord); err == nil || r.orOmit(c.b, err) != nil {
-			return err
-		}
-	}
-	c.end = true
-	return nil
-}
-
-// blockSource reads blocks together, by key. Its cursors are oldest in the log first.
-type blockSource struct {
-	blocks  *blockSet
-	cursors []*cursor
-	current []*cursor // at the current key
-	key     []byte
-	pairs   map[string]*selected // series of which not all is kept; nil if there is nothing to deduplicate
-	dedups  []Dedup              // nil if none is pending
-	deletes deletes              // to be done
-	r       seriesReader
-	err     error // of next
-}
-
-func (f *blockSource) start() error {
+// start must be called before next. The job of ctx receives the progress, and is charged until it ends.
+func (f *blockSource) start(ctx context.Context) (err error) {
+	f.r.ctx = ctx
+	f.job = budget.JobOf(ctx)
+	var blocks []*liveBlock
 	for _, c := range f.cursors {
-		if err := c.load(&f.r); err != nil {
+		if err := f.unlessSkipped(c.b.r.Load()); err != nil {
 			return f.blocks.suspect(c.b, err)
 		}
+		f.job.AddTotal(int64(c.b.r.Meta().Series))
+		blocks = append(blocks, c.b)
 	}
-	return nil
+	size := cursorBytes * len(blocks)
+	label := latestOf(f.dedups).Label
+	if label != "" && slices.ContainsFunc(blocks, func(b *liveBlock) bool { return b.hasLabel(label) }) {
+		if f.pairs, err = newPairBatches(ctx, f.blocks, blocks, label); err != nil {
+			return err
+		}
+		size += 3 * f.blocks.opts.pieceBytes // a batch of keys, and their groups
+	}
+	return budget.Of(ctx).Reserve(int64(size))
 }
 
-func (f *blockSource) next() ([]byte, uint32, bool) {
-	for _, c := range f.current {
-		c.ord++
-		if f.err = c.load(&f.r); f.err != nil {
-			f.err = f.blocks.suspect(c.b, f.err)
-			return nil, 0, false
-		}
-	}
-	f.current = f.current[:0]
-	for _, c := range f.cursors {
-		if c.end {
-			continue
-		}
-		cmp := -1
-		if len(f.current) > 0 {
-			cmp = bytes.Compare(c.Key, f.current[0].Key)
-		}
-		if cmp < 0 {
-			f.current = f.current[:0]
-		}
-		if cmp <= 0 {
-			f.current = append(f.current, c)
-		}
-	}
-	if len(f.current) == 0 {
+// next implements source.
+func (f *blockSource) next() (key []byte, no uint32, ok bool) {
+	if ok, f.err = f.advance(); !ok {
 		return nil, 0, false
 	}
-	last := f.current[len(f.current)-1]
-	f.key = last.Key
-	return f.key, uint32(last.No), true
+	f.job.Advance(int64(len(f.current)))
+	return f.key, uint32(f.current[len(f.current)-1].No), true
 }
 
+// read implements source.
 func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 	gone := f.deletes.of(f.key)
 	if gone.bySplit() { // the series belongs to another shard: it is neither decoded nor counted as deleted
 		return ex, nil
 	}
-	if x := f.grouped(); x != nil {
+	x, err := f.grouped()
+	if err != nil {
+		return ex, err
+	}
+	if x != nil {
 		if err := x.gatherDeduped(&f.r); err != nil {
 			return ex, err
 		}
@@ -120,7 +103,7 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64); err != nil {
 			return ex, f.blocks.suspect(c.b, err)
 		}
-		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, f.key, c.b.ref.MinT)
+		ks := f.manifest.Retention.narrow(f.manifest.Keeps, f.key, c.b.ref.MinT)
 		f.r.ex = ks.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
 		f.r.ex = gone.filter(c.b.ref.pendingFrom(), &f.r.m, f.r.ex, had)
 	}
@@ -128,61 +111,31 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 	return append(ex, f.r.ex...), nil
 }
 
-// findPairs finds the series of the cursors' blocks that the compaction must deduplicate.
-func (f *blockSource) findPairs() error {
-	label := latestOf(f.dedups).Label
-	if label == "" || !slices.ContainsFunc(f.cursors, func(c *cursor) bool { return c.b.hasLabel(label) }) {
-		return nil
+// grouped returns the current series if gatherDeduped must read it, and otherwise nil.
+func (f *blockSource) grouped() (*selected, error) {
+	members, err := f.pairs.membersOf(f.key)
+	if err != nil {
+		return nil, err
 	}
-	g := pairGroups{label: label, byKey: map[string][]*selected{}}
-	byKey := map[string]*selected{}
-	for _, c := range f.cursors {
-		if err := c.b.r.Load(); err != nil {
-			return f.blocks.suspect(c.b, err)
+	if members == nil {
+		if !f.awaitsDownsampling() {
+			return nil, nil
 		}
-		scan := c.b.r.Scan()
-		for ord := range c.b.r.Meta().Series {
-			if err := scan.Seek(uint32(ord)); err != nil {
-				return f.blocks.suspect(c.b, err)
-			}
-			x := byKey[string(scan.Key)]
-			if x == nil {
-				x = &selected{key: string(scan.Key)}
-				byKey[x.key] = x
-				g.add(x)
-			}
-			x.blocks = append(x.blocks, blockPart{b: c.b, list: scan.List})
+		single := &selected{key: string(f.key)}
+		for _, c := range f.current {
+			single.blocks = append(single.blocks, blockPart{b: c.b, list: c.List})
 		}
+		members = []*selected{single}
 	}
-	f.pairs = map[string]*selected{}
-	g.each(func(members []*selected) {
-		f.group(members)
-		for _, x := range members {
-			f.pairs[x.key] = x
-		}
-	})
-	return nil
-}
-
-// group makes series the members of a group.
-func (f *blockSource) group(members []*selected) {
-	m := f.blocks.manifest
+	m := f.manifest
 	ks := m.Retention.narrow(m.Keeps, members[0].Key(), math.MinInt64)
 	group := &pairGroup{blocks: f.blocks, members: members, dedups: f.dedups, keeps: ks, deletes: f.deletes, minT: m.Cut, maxT: math.MaxInt64}
+	var current *selected
 	for _, x := range members {
 		x.group = group
+		if x.key == string(f.key) {
+			current = x
+		}
 	}
-}
-
-// grouped returns the current series if gatherDeduped must read it, and otherwise nil.
-func (f *blockSource) grouped() *selected {
-	if x := f.pairs[string(f.key)]; x != nil || !f.awaitsDownsampling() {
-		return x
-	}
-	x := &selected{key: string(f.key)}
-	for _, c := range f.current {
-		x.blocks = append(x.blocks, blockPart{b: c.b, list: c.List})
-	}
-	f.group([]*selected{x})
-	return x
+	return current, nil
 }

@@ -137,10 +137,7 @@ func (c *compactor) nextCompaction(into Tier, now time.Time) (compaction, bool) 
 // compact runs a compaction.
 func (c *compactor) compact(ctx context.Context, job compaction) error {
 	c.opts.fail("merge-start")
-	src, err := c.blocks.asOf(c.manifest).groupSource(c.view, job.blocks)
-	if err != nil {
-		return err
-	}
+	src := c.blocks.groupSource(c.manifest, c.view, job.blocks)
 	plan := blockPlan{tier: job.into, window: c.opts.tierWindow(job.into), starts: []int64{job.start}, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}
 	removed := map[string]bool{}
 	for _, b := range job.blocks {
@@ -166,8 +163,7 @@ func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPla
 	if err := c.claimSpace(Hot, 0); err != nil { // for the manifest
 		return err
 	}
-	src.r.ctx = ctx
-	if err := src.start(); err != nil {
+	if err := src.start(ctx); err != nil {
 		return err
 	}
 	added, lost, err := c.writer.writeBlocks(ctx, src, plan)

@@ -132,7 +132,7 @@ func newPairWorld(t *testing.T, seed uint64, replicas int) *pairWorld {
 		r := &pairReplica{name: fmt.Sprint("replica ", i), fs: vfs.NewMem()}
 		r.opts = Options{Dir: "s", FS: r.fs, HotWindow: 2 * pair.Bucket * time.Millisecond, WarmWindow: 6 * pair.Bucket * time.Millisecond,
 			ColdWindow: 12 * pair.Bucket * time.Millisecond, WarmAfter: 6 * pair.Bucket * time.Millisecond, ColdAfter: 20 * pair.Bucket * time.Millisecond,
-			MergeAt: 3, Logger: slog.New(slog.DiscardHandler),
+			MergeAt: 3, pieceBytes: [...]int{4 << 10, 0, 16 << 10}[i%3], Logger: slog.New(slog.DiscardHandler),
 			ColumnarHistograms: func() bool { return i%2 == 0 }} // replicas may differ in their encodings
 		w.replicas = append(w.replicas, r)
 		w.open(r)
@@ -453,6 +453,9 @@ func (w *pairWorld) sameHash() {
 	w.t.Helper()
 	_, want, err := w.replicas[0].Hash(context.Background())
 	w.must(err)
+	if first := w.replicas[0]; len(first.Seals()) == 0 && want != hashOfWholeSelection(w.t, first.Shard, math.MinInt64, math.MaxInt64) {
+		w.t.Fatal("the hash differs from that of an undivided selection")
+	}
 	for _, r := range w.replicas[1:] {
 		index, got, err := r.Hash(context.Background())
 		w.must(err)

@@ -261,11 +261,8 @@ func (c *compactor) changesGroup(ctx context.Context, group []BlockRef) (bool, e
 	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDownsampling(c.manifest.Dedups) }) {
 		return false, nil
 	}
-	src, err := c.blocks.asOf(c.manifest).groupSource(c.view, group)
-	if err == nil {
-		err = src.start()
-	}
-	if err != nil {
+	src := c.blocks.groupSource(c.manifest, c.view, group)
+	if err := src.start(ctx); err != nil {
 		return false, err
 	}
 	var m merger

@@ -342,20 +342,13 @@ func (w *downsampleWorld) settle(r *pairReplica) {
 	w.must(r.Maintain(context.Background(), time.UnixMilli(w.now)))
 }
 
-func storedSamples(r *pairReplica) (n int64) {
-	for _, b := range r.Blocks() {
-		n += b.Samples
-	}
-	return n
-}
-
 func TestDownsamplingCrash(t *testing.T) {
 	w := newDownsampleWorld(t, 3, 1)
 	r, start := w.replicas[0], w.now
 	w.now += 20 * halfHour
 	w.apply(w.write(start, start+5*halfHour))
 	w.settle(r)
-	raw := storedSamples(r)
+	raw := storedSamples(r.Shard)
 	w.apply(w.write(start+halfHour, start+2*halfHour), w.downsample(Cutoffs{{T: start + 4*halfHour}}, senderLabel))
 	w.apply(w.write(start, start+halfHour/2))
 	steps := map[string]int{}
@@ -371,8 +364,8 @@ func TestDownsamplingCrash(t *testing.T) {
 	}
 	w.settle(r)
 	r.Shard.opts.Failpoint = nil
-	if w.check(r, true); steps["block-before-verify"] == 0 || steps["merge-after-manifest"] == 0 || storedSamples(r) > raw*2/3 {
-		t.Errorf("%d of %d samples remain after the steps %v", storedSamples(r), raw, steps)
+	if w.check(r, true); steps["block-before-verify"] == 0 || steps["merge-after-manifest"] == 0 || storedSamples(r.Shard) > raw*2/3 {
+		t.Errorf("%d of %d samples remain after the steps %v", storedSamples(r.Shard), raw, steps)
 	}
 }
 

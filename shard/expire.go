@@ -90,7 +90,7 @@ func (c *compactor) expire(ctx context.Context, ref *BlockRef) (clean bool, err 
 			return false, err
 		}
 	}
-	src := &blockSource{blocks: c.blocks.asOf(c.manifest), cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
+	src := c.blocks.newSource(c.manifest, b)
 	return false, c.rewrite(ctx, src, c.opts.inPlaceOf(ref), map[string]bool{ref.Name: true})
 }
 

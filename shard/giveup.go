@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (s *Shard) Remains(ctx context.Context, name string) (_ *Remains, err error
 		return nil, fmt.Errorf("shard %d: %w", s.opts.ID, err)
 	}
 	out := s.blocks.remains(b)
-	src, err := s.blocks.salvage(b)
+	src, err := s.blocks.salvage(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func (s *Shard) Remains(ctx context.Context, name string) (_ *Remains, err error
 		}
 		out.Kept += int64(len(m.cols.T) + len(m.hist) + m.intervals.samples() + len(ex))
 	}
-	return out, context.Cause(ctx)
+	return out, cmp.Or(src.err, context.Cause(ctx))
 }
 
 func (bs *blockSet) remains(b *liveBlock) *Remains {
@@ -103,15 +104,14 @@ func (v *view) find(name string) (*liveBlock, error) {
 	return v.blocks[i], nil
 }
 
-// salvage walks what can be read of a block.
-func (bs *blockSet) salvage(b *liveBlock) (*blockSource, error) {
-	src := &blockSource{blocks: bs}
-	if b.r == nil || b.ref.Object != nil {
-		return src, nil
-	}
+// salvage returns a source of the readable samples of a block. It requires no lock.
+func (bs *blockSet) salvage(ctx context.Context, b *liveBlock) (*blockSource, error) {
+	src := &blockSource{keyMerge: keyMerge{blocks: bs, skipCorrupt: true}, manifest: bs.durable.Load()}
 	src.r.omit = func(_ *liveBlock, err error) bool { return model.IsDamage(err) }
-	src.cursors = []*cursor{{Scan: b.r.Scan(), b: b}}
-	return src, src.start()
+	if b.r != nil && b.ref.Object == nil {
+		src.add(b)
+	}
+	return src, src.start(ctx)
 }
 
 // GiveUp replaces a live block by one of all that can still be read of it, and puts its file
@@ -138,7 +138,7 @@ func (s *Shard) GiveUp(ctx context.Context, name string) (_ *Remains, err error)
 	if b.ref.Object != nil {
 		return nil, fmt.Errorf("%w: block %d/%s is in the object store, from which the server restores its index automatically", model.ErrConflict, s.opts.ID, name)
 	}
-	src, err := s.blocks.salvage(b)
+	src, err := s.blocks.salvage(ctx, b)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/shard/internal/rollup"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Hash reads everything the shard holds above its retention cut and returns a hash of
@@ -33,7 +34,7 @@ func (s *Shard) BeginHashOf(minT, maxT int64) (take func(context.Context) error,
 	parts := s.querier.hashParts(minT, maxT)
 	take = func(ctx context.Context) (err error) {
 		for _, p := range parts {
-			err = cmp.Or(p.sel.Take(ctx), err)
+			err = cmp.Or(p.sel.copyHead(ctx), err)
 		}
 		return err
 	}
@@ -46,32 +47,30 @@ func (s *Shard) BeginHashOf(minT, maxT int64) (take func(context.Context) error,
 	}
 }
 
+// hashSelection hashes the series of a selection in the order of their labels, and closes it.
 func hashSelection(ctx context.Context, sel *Selection) (index, sum uint64, err error) {
 	defer func() {
 		if cerr := sel.Close(); err == nil {
 			err = cerr
 		}
 	}()
-	if err := sel.Fill(ctx); err != nil {
-		return 0, 0, err
-	}
-	sel.Sort()
 	d := xxhash.New()
-	var r seriesReader
+	r := seriesReader{ctx: ctx, memory: budget.Meter{Read: budget.Of(ctx)}}
 	var buf []byte
-	for _, x := range sel.Series {
-		if ctx.Err() != nil {
-			return 0, 0, context.Cause(ctx)
-		}
-		series := x.(*selected)
+	err = sel.eachInOrder(ctx, func(series *selected) error {
+		defer r.memory.ReleaseTo(0)
 		if err := series.gather(&r); err != nil {
-			return 0, 0, err
+			return err
 		}
 		// An interval belongs to the range that contains its first sample.
 		r.m.intervals = slices.DeleteFunc(r.m.intervals, func(iv rollup.Interval) bool { return iv.T[0] < sel.minT || iv.T[0] > sel.maxT })
 		if len(r.m.cols.T)+len(r.m.hist)+len(r.m.intervals)+len(r.ex) > 0 {
 			buf = hashSeries(d, buf, series.Key(), &r.m, r.ex)
 		}
+		return nil
+	})
+	if err != nil {
+		return 0, 0, err
 	}
 	return sel.applied, d.Sum64(), nil
 }

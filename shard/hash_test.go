@@ -1,10 +1,14 @@
 package shard
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -37,4 +41,21 @@ func TestHashOfExemplars(t *testing.T) {
 	if hash(a, b, c) == hash(b, a, c) {
 		t.Error("which is the last makes no difference")
 	}
+}
+
+// hashOfWholeSelection computes the hash with all series in memory, as earlier releases in the same cluster do.
+func hashOfWholeSelection(t *testing.T, s *Shard, minT, maxT int64) uint64 {
+	sel, err := s.Select(t.Context(), &model.SelectRequest{MinT: minT, MaxT: maxT})
+	require.NoError(t, err)
+	defer sel.Close()
+	digest := xxhash.New()
+	var r seriesReader
+	for _, x := range sel.Series {
+		require.NoError(t, x.(*selected).gather(&r))
+		r.m.intervals = slices.DeleteFunc(r.m.intervals, func(iv rollup.Interval) bool { return iv.T[0] < sel.minT || iv.T[0] > sel.maxT })
+		if !r.m.empty() || len(r.ex) > 0 {
+			hashSeries(digest, nil, x.Key(), &r.m, r.ex)
+		}
+	}
+	return digest.Sum64()
 }

@@ -65,6 +65,9 @@ type Options struct {
 	// Failpoint is called with a name at each step at which a crash is interesting.
 	// Nil outside tests.
 	Failpoint func(name string)
+
+	// pieceBytes is the memory of the series that a job loads at a time. Default: 2 MiB.
+	pieceBytes int
 }
 
 // Symbols stores the text of each label once for all shards of a node, because the series of a target are
@@ -107,6 +110,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.FlushFiles <= 0 || o.FlushFiles > maxFlushFiles {
 		o.FlushFiles = maxFlushFiles
+	}
+	if o.pieceBytes == 0 {
+		o.pieceBytes = 2 << 20
 	}
 	if o.OfferedTable == 0 {
 		o.OfferedTable = 160 << 20

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -43,7 +44,7 @@ func (c *compactor) noteDeleted(ctx context.Context) error {
 		if !b.needsDeleteScan(todo) {
 			continue
 		}
-		n, err := b.deleted(todo)
+		n, err := b.deleted(ctx, todo)
 		if err = c.blocks.suspect(b, err); err != nil && b.bad.Load() == nil {
 			return err
 		}
@@ -57,38 +58,56 @@ func (c *compactor) noteDeleted(ctx context.Context) error {
 	return c.note(ctx, done, func(b *BlockRef) { b.DeletedBy = c.manifest.Deletes.last() })
 }
 
-// deleted estimates how many samples of a block deletes have removed: 0 if it is none.
-func (b *liveBlock) deleted(ds deletes) (n int64, err error) {
-	scan, gone := b.r.Scan(), map[uint32]int64{} // by series, because deletes may overlap
-	for _, d := range ds {
-		sets := d.Series
-		if d.Outside != nil {
-			sets = []Matchers{nil}
+// deleted estimates how many samples of a block the deletes have removed. It returns 0 only if there are none.
+func (b *liveBlock) deleted(ctx context.Context, ds deletes) (total int64, _ error) {
+	r := b.r.WithContext(ctx)
+	matches, err := ds.matchesIn(r)
+	if err != nil {
+		return 0, err
+	}
+	scan := r.TransientScan()
+	for ord, match := range matches {
+		if !match {
+			continue
 		}
-		for _, ms := range sets {
-			ords, err := b.r.Select(ms)
+		if err := scan.Seek(uint32(ord)); err != nil {
+			return 0, err
+		}
+		var all, gone int64
+		for _, m := range scan.Chunks {
+			all += int64(m.Count)
+		}
+		for _, d := range ds {
+			if d.fits(scan.Key) {
+				gone += d.samplesOf(scan)
+			}
+		}
+		total += min(gone, all) // Deletes may overlap.
+	}
+	return total, nil
+}
+
+// matchesIn reports for each series of a block whether a delete may apply to it.
+func (ds deletes) matchesIn(r *block.Reader) ([]bool, error) {
+	if err := r.Load(); err != nil {
+		return nil, err
+	}
+	if ds.bySplit() {
+		return slices.Repeat([]bool{true}, r.Meta().Series), nil
+	}
+	matches := make([]bool, r.Meta().Series)
+	for _, d := range ds {
+		for _, ms := range d.Series {
+			ords, err := r.Select(ms)
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			for _, ord := range ords {
-				if err := scan.Seek(ord); err != nil {
-					return 0, err
-				}
-				if d.Outside != nil && d.Outside.has(scan.Key) {
-					continue
-				}
-				var all int64
-				for _, m := range scan.Chunks {
-					all += int64(m.Count)
-				}
-				gone[ord] = min(gone[ord]+d.samplesOf(scan), all)
+				matches[ord] = true
 			}
 		}
 	}
-	for _, samples := range gone {
-		n += samples
-	}
-	return n, nil
+	return matches, nil
 }
 
 // samplesOf estimates how many samples of a block's series are gone.
@@ -137,7 +156,8 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) error {
 	if left := ref.Samples - b.gone; left > 0 && c.claimSpace(ref.Tier, int64(float64(ref.Bytes)*float64(left)/float64(ref.Samples))) != nil {
 		return nil
 	}
-	src := &blockSource{blocks: c.blocks.asOf(c.manifest), deletes: c.manifest.Deletes, cursors: []*cursor{{b: b, Scan: b.r.Scan()}}}
+	src := c.blocks.newSource(c.manifest, b)
+	src.deletes = c.manifest.Deletes
 	plan := c.opts.inPlaceOf(&ref)
 	plan.deletedBy = src.deletes.last()
 	return skipPostponed(c.opts.runJob(ctx, budget.JobPurge, func(ctx context.Context) error {

@@ -216,10 +216,10 @@ func TestDownsamplingSealsOnce(t *testing.T) {
 	d.now = start + 40*halfHour
 	w.apply(d.write(start, start+6*halfHour), d.write(start+7*halfHour, start+7*halfHour+time.Minute.Milliseconds()))
 	w.tierAll()
-	raw := storedSamples(w.replicas[0])
+	raw := storedSamples(w.replicas[0].Shard)
 	w.apply(d.downsample(Cutoffs{{T: start + 8*halfHour}}, senderLabel))
-	if n := w.tierAll(); n != 1 || storedSamples(w.replicas[0]) > raw*2/3 {
-		t.Errorf("%d windows were sealed again, and %d of %d samples remain", n, storedSamples(w.replicas[0]), raw)
+	if n := w.tierAll(); n != 1 || storedSamples(w.replicas[0].Shard) > raw*2/3 {
+		t.Errorf("%d windows were sealed again, and %d of %d samples remain", n, storedSamples(w.replicas[0].Shard), raw)
 	}
 	for i := range int64(2) {
 		w.apply(d.downsample(Cutoffs{{T: start + (10+i)*halfHour}}, senderLabel))

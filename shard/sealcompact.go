@@ -125,7 +125,7 @@ func (bs *blockSet) awaitsPurge(m *Manifest, b *liveBlock) bool {
 	if len(todo) == 0 {
 		return false
 	}
-	n, err := b.deleted(todo)
+	n, err := b.deleted(context.Background(), todo)
 	return bs.suspect(b, err) == nil && n > 0
 }
 

@@ -98,12 +98,8 @@ func (w *sealedWindow) source(ctx context.Context) (*blockSource, error) {
 			break
 		}
 	}
-	src, err := w.asOf.groupSource(w.v, group)
-	if err != nil {
-		return nil, err
-	}
-	src.r.ctx = block.Sequential(ctx)
-	return src, src.start()
+	src := w.asOf.groupSource(w.asOf.manifest, w.v, group)
+	return src, src.start(block.Sequential(ctx))
 }
 
 // plan describes the block that replaces the window's blocks.

@@ -34,6 +34,9 @@ const maxKeyBuffer = 16 << 10
 // ChunkList identifies the list of a series' chunks.
 type ChunkList struct{ ord uint32 }
 
+// ListOf returns the ChunkList of series ord.
+func ListOf(ord uint32) ChunkList { return ChunkList{ord} }
+
 // Scan begins a scan that passes the series once, and so leaves nothing in the cache.
 func (r *Reader) Scan() *Scan { return &Scan{r: r} }
 
