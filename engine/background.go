@@ -212,6 +212,16 @@ func (db *DB) Maintain(ctx context.Context) (err error) {
 		return err
 	}
 	defer end(&err)
+	for {
+		err := db.maintainOnce(ctx)
+		if err != nil || !db.retention.SizeLimitUnblocked() {
+			return err
+		}
+	}
+}
+
+// maintainOnce proposes the operations that are due, and then maintains each shard.
+func (db *DB) maintainOnce(ctx context.Context) error {
 	db.tryUpkeep(ctx)
 	if f := db.failure.Load(); f != nil {
 		return *f

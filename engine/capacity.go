@@ -104,26 +104,33 @@ func dailyGrowth(shards []*shard.Shard, now time.Time) (bytes float64) {
 // localShare estimates the part of a tiered block that stays on disk, as its index and rollups.
 const localShare = 0.25
 
-// daysUntilFull is TierCapacity.DaysUntilFull. Tiers in different folders are taken to have a disk each.
+// daysOnDisk returns the maximum size of the local blocks, in days of growth.
+func (db *DB) daysOnDisk(windows *shard.Options, growth float64, st *Stats) float64 {
+	policy := db.retention.Policy()
+	kept := float64(math.MaxInt32)
+	if longest := policy.Longest(); longest > 0 {
+		kept = days(longest) + days(windows.MaxBlockWidth(longest))
+	}
+	if limit := policy.MaxBytes(); limit > 0 {
+		kept = min(kept, float64(limit)/growth)
+	}
+	if after := db.opts.Objects.TierAfter; after > 0 && st.Tier.Error == "" {
+		kept += (1 - localShare) * min(0, days(after+windows.ColdWindow)-kept)
+	}
+	return kept
+}
+
+// daysUntilFull is TierCapacity.DaysUntilFull. It assumes that each tier directory has its own disk.
 func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 	dirs := db.disk.Dirs
 	free, err := db.opts.FS.Free(dirs[tier])
 	if err != nil || growth == 0 {
 		return nil
 	}
-	kept := float64(math.MaxInt32)
-	if longest := db.retention.Policy().Longest(); longest > 0 {
-		kept = days(longest)
-	}
-	if limit := db.retention.Policy().MaxBytes(); limit > 0 {
-		kept = min(kept, float64(limit)/growth)
-	}
-	// Data moves on a whole window at a time: so it may be older by one.
+	// Data expires and changes tiers one block at a time, so it stays longer by the width of a block.
 	windows := db.shardOptions(0)
 	windows.EnsureDefaults()
-	if after := db.opts.Objects.TierAfter; after > 0 && st.Tier.Error == "" {
-		kept += (1 - localShare) * min(0, days(after+windows.ColdWindow)-kept)
-	}
+	kept := db.daysOnDisk(&windows, growth, st)
 	enters := [3]float64{0, days(db.opts.WarmAfter), days(db.opts.ColdAfter)}
 	leaves := [3]float64{enters[1] + days(windows.WarmWindow), enters[2] + days(windows.ColdWindow), kept}
 	room, toCome, counted := max(0, float64(free)-float64(max(0, db.opts.MinFreeBytes))), 0.0, 0.0

@@ -29,7 +29,11 @@ func TestCapacity(t *testing.T) {
 	if hot.BytesPerSample != float64(twoDays)/(49*40) || hot.DaysUntilFull == nil || math.Round(*hot.DaysUntilFull) != 100 {
 		t.Errorf("with room for 100 days: %+v", hot)
 	}
-	f.mem.SetFree(uint64(roomWanted + 200*twoDays))
+	f.mem.SetFree(uint64(roomWanted + 210*twoDays))
+	if left := f.Capacity().Tiers[0].DaysUntilFull; left == nil || math.Round(*left) != 420 {
+		t.Error("the estimate must include the 28 days of expired samples in the oldest block")
+	}
+	f.mem.SetFree(uint64(roomWanted + 211*twoDays))
 	if left := f.Capacity().Tiers[0].DaysUntilFull; left != nil {
 		t.Errorf("with room for all of the retention it is full in %v days", *left)
 	}

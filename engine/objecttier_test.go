@@ -364,11 +364,20 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 		s := newTierServer(t)
 		s.awaitTiered()
 		st := s.Stats()
-		s.more = func(o *Options) { o.RetentionBytes = st.Tier.Bytes + st.BlockBytes[shard.Cold] - 1 }
+		total := st.Tier.Bytes + st.BlockBytes[shard.Cold]
+		s.more = func(o *Options) { o.RetentionBytes = total * 76 / 100 }
 		s.restart()
 		s.wait(3 * time.Minute)
 		for k := range s.want {
-			s.want[k] /= 2
+			s.want[k] = tierSamples * 3 / 4 // the cutoff is in the middle of the first object
+		}
+		s.must(s.verify())
+
+		s.more = func(o *Options) { o.RetentionBytes = total * 49 / 100 }
+		s.restart()
+		s.wait(3 * time.Minute)
+		for k := range s.want {
+			s.want[k] = tierSamples / 2
 		}
 		if s.must(s.verify()); s.Stats().Tier.Windows != uploaderShards {
 			t.Errorf("the tier has %+v", s.Stats().Tier)

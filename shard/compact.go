@@ -20,6 +20,7 @@ type compactor struct {
 	head   *head
 	blocks *blockSet
 	writer *blockWriter
+	widths widthPolicy
 
 	needed [3]atomic.Int64 // by tier; see Shard.SpaceNeeded
 
@@ -41,13 +42,15 @@ type compactor struct {
 //  3. It moves windows that are old enough from hot to warm, and from warm to cold.
 //  4. It rewrites blocks in which the series of a retention rule have expired.
 //  5. It rewrites blocks that have many deleted samples.
-//  6. It builds missing rollups.
+//  6. It halves the wide blocks that retention has reached.
+//  7. It builds missing rollups.
 //
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair.
 //
 // Flushes and offers do not wait for Maintain. After a flush, the step in progress finishes its current
 // rewrite and leaves the rest to the next call, so that a backlog cannot starve later steps or other shards.
 func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
+	s.compactor.widths.setTime(now)
 	err := s.compactor.run(ctx, func(ctx context.Context) error { return s.compactor.maintain(ctx, now) })
 	if errors.Is(err, errPreempted) {
 		return nil
@@ -88,6 +91,9 @@ func (c *compactor) maintain(ctx context.Context, now time.Time) error {
 	if err := c.runDeletes(ctx); err != nil {
 		return err
 	}
+	if err := c.runHalvings(ctx); err != nil {
+		return err
+	}
 	return c.buildRollups(ctx)
 }
 
@@ -115,7 +121,8 @@ func (c *compactor) dropExpired(ctx context.Context) error {
 // planner returns a planner for the snapshot.
 func (c *compactor) planner() *compactionPlanner {
 	p := &compactionPlanner{opts: c.opts, manifest: c.manifest, lastDedup: latestOf(c.head.state().dedups),
-		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}}
+		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}, cutoff: c.head.state().cut}
+	p.retention, p.halve = c.widths.at(p.cutoff)
 	for _, b := range c.view.blocks {
 		if b.outdated.Load() {
 			p.outdated[b.ref.Name] = true
@@ -138,7 +145,8 @@ func (c *compactor) nextCompaction(into Tier, now time.Time) (compaction, bool) 
 func (c *compactor) compact(ctx context.Context, job compaction) error {
 	c.opts.fail("merge-start")
 	src := c.blocks.groupSource(c.manifest, c.view, job.blocks)
-	plan := blockPlan{tier: job.into, window: c.opts.tierWindow(job.into), starts: []int64{job.start}, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}
+	plan := blockPlan{tier: job.into, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}
+	plan.window, plan.starts = c.opts.partsOf(job, c.planner().retention)
 	removed := map[string]bool{}
 	for _, b := range job.blocks {
 		removed[b.Name] = true
@@ -151,7 +159,7 @@ func (c *compactor) compact(ctx context.Context, job compaction) error {
 		return err
 	}
 	if src.r.group.downsampled {
-		_, end := c.opts.windowOf(job.start, plan.window)
+		_, end := c.opts.windowOf(job.start, c.opts.tierWindow(job.into))
 		c.opts.Logger.Info("downsampled a block", "shard", c.opts.ID, "tier", job.into.String(), "samples_between", model.Span(job.start, end))
 	}
 	c.opts.Logger.Debug("compacted blocks", "shard", c.opts.ID, "tier", job.into.String(), "blocks", len(job.blocks))

@@ -15,9 +15,13 @@ type compactionPlanner struct {
 	lastDedup   Dedup           // the last one applied, which the manifest may not include yet
 	quarantined map[string]bool // by block name
 	outdated    map[string]bool // by block name; see liveBlock.outdated
+
+	cutoff    int64         // the last retention cutoff applied
+	retention time.Duration // see SizeLimit.effectiveRetention
+	halve     []string      // see SizeLimit.Halve
 }
 
-// compaction replaces blocks of one window with one block.
+// compaction replaces blocks of one window with one blockRun.
 type compaction struct {
 	blocks []BlockRef // oldest in the log first
 	into   Tier
@@ -59,7 +63,7 @@ func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now t
 	promotes := slices.ContainsFunc(group, func(b BlockRef) bool { return b.Tier < into })
 	switch {
 	case into == Hot && end < cutoff(p.opts.HotWindow)-1:
-		// The window is unlikely to receive more samples, so it becomes one block.
+		// The window is unlikely to receive more samples, so it becomes one run.
 		return atLeast(2, group)
 	case into == Hot:
 		// The window still receives flushes, which are merged in batches.
@@ -67,16 +71,16 @@ func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now t
 	case promotes && (into == Warm && end < cutoff(p.opts.WarmAfter) || into == Cold && end < cutoff(p.opts.ColdAfter)):
 		// The window is old enough for the tier. A single block moves too.
 		return p.withoutLargeBySamples(group, into)
-	case !promotes && into == Cold && len(group) >= p.opts.MergeAt:
+	case !promotes && into == Cold && len(runsOf(group)) >= p.opts.MergeAt:
 		// A backfill has been flushed directly to the cold tier; see flusher.coarser.
 		return atLeast(2, p.withoutLargeBySamples(group, into))
 	}
 	return nil
 }
 
-// atLeast returns the group if it has at least n blocks, and otherwise nil.
+// atLeast returns the group if it has at least n runs, and otherwise nil.
 func atLeast(n int, group []BlockRef) []BlockRef {
-	if len(group) < n {
+	if len(runsOf(group)) < n {
 		return nil
 	}
 	return group
@@ -85,17 +89,15 @@ func atLeast(n int, group []BlockRef) []BlockRef {
 // smallBlock is the size in bytes up to which the cost of rewriting a block is negligible.
 const smallBlock = 4 << 20
 
-// withoutLargeByBytes omits the oldest blocks of a group while they are large compared with the rest.
+// withoutLargeByBytes omits the oldest runs of a group while they are large compared with the rest.
 // Otherwise a window with many flushes would be rewritten completely after every few of them.
 func withoutLargeByBytes(group []BlockRef) []BlockRef {
-	var rest int64
-	for _, b := range group {
-		rest += b.Bytes
-	}
-	for i, b := range group {
-		if rest -= b.Bytes; b.Bytes <= max(smallBlock, rest/2) {
-			return group[i:]
+	for _, run := range runsOf(group) {
+		rest := group[len(run):]
+		if totalBytes(run) <= max(smallBlock, totalBytes(rest)/2) {
+			return group
 		}
+		group = rest
 	}
 	return nil
 }
@@ -107,23 +109,36 @@ const (
 	lateFloor = 10_000
 )
 
-// withoutLargeBySamples omits the oldest blocks of a group while they are already in the target tier and
+// withoutLargeBySamples omits the oldest runs of a group while they are already in the target tier and
 // are much larger than the rest. A pending deduplication needs all blocks of the window.
 func (p *compactionPlanner) withoutLargeBySamples(group []BlockRef, into Tier) []BlockRef {
 	if slices.ContainsFunc(group, p.pending) {
 		return group
 	}
-	var rest int64
-	for _, b := range group {
-		rest += b.Samples
-	}
-	for ; len(group) > 1; group = group[1:] {
-		b := &group[0]
-		if rest -= b.Samples; b.Tier != into || b.Samples <= max(lateFloor, rest*lateShare) {
+	for _, run := range runsOf(group) {
+		rest := group[len(run):]
+		if len(rest) == 0 || run[0].Tier != into || totalSamples(run) <= max(lateFloor, totalSamples(rest)*lateShare) {
 			break
 		}
+		group = rest
 	}
 	return group
+}
+
+// halvings yields the blocks that are too wide to be deleted whole. A block is halved only when retention has reached
+// it, so a change of the retention does not rewrite the rest of the history.
+func (p *compactionPlanner) halvings(yield func(BlockRef) bool) {
+	maxWidth := p.opts.MaxBlockWidth(p.retention).Milliseconds()
+	for _, b := range p.manifest.Blocks {
+		expiring := b.MinT < p.cutoff && p.cutoff <= b.MaxT
+		due := expiring && b.MaxT-b.MinT >= maxWidth || slices.Contains(p.halve, b.Name)
+		if !due || p.quarantined[b.Name] || p.manifest.sealed(&b) {
+			continue
+		}
+		if _, ok := p.opts.Midpoint(&b); ok && !yield(b) {
+			return
+		}
+	}
 }
 
 // pending reports whether a deduplication or a downsampling has yet to be applied to a block.

@@ -18,9 +18,10 @@ import (
 // consists of commands, a line "----" and the expected plans, which -rewrite updates. Times are in days, and
 // the options are the defaults with a MergeAt of 3.
 //
-//	hot|warm|cold NAME DAY [samples=N] [mib=N] [index=N] [object] [quarantined] [outdated]
+//	hot|warm|cold NAME DAY [days=N] [samples=N] [mib=N] [index=N] [object] [quarantined] [outdated] [halve]
 //	dedup INDEX DAY [unflushed]   a deduplication of the samples before DAY
 //	seal INDEX DAY                a seal of the cold window that contains DAY
+//	retention DAYS                the retention for the following plans
 //	plan DAY                      lists all compactions that are due at that time
 //
 // A block's log index defaults to its position in the scenario.
@@ -51,6 +52,7 @@ func runPlanScenario(t *testing.T, commands string) string {
 	m := &Manifest{Applied: 100}
 	p := &compactionPlanner{opts: &Options{MergeAt: 3}, manifest: m, quarantined: map[string]bool{}, outdated: map[string]bool{}}
 	p.opts.EnsureDefaults()
+	p.retention = unlimitedRetention
 	number := func(s string) float64 {
 		n, err := strconv.ParseFloat(s, 64)
 		require.NoError(t, err)
@@ -79,7 +81,10 @@ func runPlanScenario(t *testing.T, commands string) string {
 			s := Seal{Index: uint64(number(f[1]))}
 			s.MinT, s.MaxT = p.opts.windowOf(millis(f[2]), p.opts.ColdWindow)
 			m.Seals = append(m.Seals, s)
+		case "retention":
+			p.retention = time.Duration(millis(f[1])) * time.Millisecond
 		case "plan":
+			p.cutoff = millis(f[1]) - p.retention.Milliseconds()
 			fmt.Fprintf(&out, "day %s: %s\n", f[1], describePlans(p, time.UnixMilli(millis(f[1]))))
 		default:
 			t.Fatalf("unknown command %q", line)
@@ -91,6 +96,12 @@ func runPlanScenario(t *testing.T, commands string) string {
 func setBlockOption(t *testing.T, p *compactionPlanner, b *BlockRef, option string) {
 	var err error
 	switch name, value, _ := strings.Cut(option, "="); name {
+	case "days":
+		var days float64
+		days, err = strconv.ParseFloat(value, 64)
+		b.MaxT = b.MinT + int64(days*float64(dayMillis)) - 1
+	case "halve":
+		p.halve = append(p.halve, b.Name)
 	case "samples":
 		b.Samples, err = strconv.ParseInt(value, 10, 64)
 	case "mib":
@@ -120,13 +131,21 @@ func describePlans(p *compactionPlanner, now time.Time) string {
 			for _, b := range job.blocks {
 				names = append(names, b.Name)
 			}
-			plans = append(plans, fmt.Sprintf("%s %v into %s@%d", verb, names, job.into, job.start/dayMillis))
+			plan := fmt.Sprintf("%s %v into %s@%d", verb, names, job.into, job.start/dayMillis)
+			if _, starts := p.opts.partsOf(job, p.retention); len(starts) > 1 {
+				plan += fmt.Sprintf(" in %d parts", len(starts))
+			}
+			plans = append(plans, plan)
 		}
 	}
 	add("compact", p.compactions(Cold, now))
 	add("compact", p.compactions(Warm, now))
 	add("dedup", p.dedups)
 	add("compact", p.compactions(Hot, now))
+	for b := range p.halvings {
+		midpoint, _ := p.opts.Midpoint(&b)
+		plans = append(plans, fmt.Sprintf("halve %s at %g", b.Name, float64(midpoint)/float64(dayMillis)))
+	}
 	if len(plans) == 0 {
 		return "nothing"
 	}

@@ -114,6 +114,7 @@ type pairReplica struct {
 type pairWorld struct {
 	t        *testing.T
 	rng      *rand.Rand
+	widths   *rand.Rand // for size limits
 	model    pairModel
 	log      [][]byte // entry i+1
 	replicas []*pairReplica
@@ -128,6 +129,7 @@ type pairWorld struct {
 
 func newPairWorld(t *testing.T, seed uint64, replicas int) *pairWorld {
 	w := &pairWorld{t: t, rng: rand.New(rand.NewPCG(seed, 7)), model: pairModel{}, now: 100 * pair.Bucket, cut: math.MinInt64, deduped: math.MinInt64}
+	w.widths = rand.New(rand.NewPCG(seed, 8))
 	for i := range replicas {
 		r := &pairReplica{name: fmt.Sprint("replica ", i), fs: vfs.NewMem()}
 		r.opts = Options{Dir: "s", FS: r.fs, HotWindow: 2 * pair.Bucket * time.Millisecond, WarmWindow: 6 * pair.Bucket * time.Millisecond,
@@ -339,6 +341,7 @@ func (w *pairWorld) work(r *pairReplica) {
 		w.must(err)
 	case 2, 3:
 		// Clocks differ: what is merged where, and when, must not matter.
+		r.SetSizeLimit(randomSizeLimit(w.widths, r.Shard))
 		w.must(r.Maintain(ctx, time.UnixMilli(w.now+w.rng.Int64N(20*pair.Bucket)-10*pair.Bucket)))
 	case 4:
 		r.cut = r.Freeze()

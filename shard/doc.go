@@ -38,7 +38,8 @@
 //  3. [Shard.Flush] freezes the head at a log index, writes it to blocks and atomically replaces
 //     the manifest (freeze.go, flush.go, manifest.go). The log can then be truncated to that index.
 //  4. [Shard.Maintain] removes expired blocks, compacts small ones and moves old ones to the next
-//     tier (compactplan.go, compact.go). It then builds the rollups of new blocks (rollups.go).
+//     tier (compactplan.go, compact.go). It keeps blocks narrow compared with the retention (width.go,
+//     halve.go). It then builds the rollups of new blocks (rollups.go).
 //
 // # Read path
 //

@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -14,38 +13,58 @@ import (
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
-const (
-	// farFuture is the distance from the clock beyond which samples effectively never expire, such as
-	// those with timestamps in microseconds.
-	farFuture = 24 * time.Hour
-	// Samples in the far future are deleted only if they use more than 1/futureShare of the size limit.
-	futureShare = 100
-	// cutoffMargin is how far a retention cutoff may be ahead of the clock. Earlier versions used the end
-	// of a bucket, and clocks differ.
-	cutoffMargin = 3 * pair.Bucket * time.Millisecond
-)
+// cutoffMargin is how far a retention cutoff may be ahead of the clock. Earlier versions used the end
+// of a bucket, and clocks differ.
+const cutoffMargin = 3 * pair.Bucket * time.Millisecond
 
 // span is a time range in milliseconds, inclusive.
 type span struct{ minT, maxT int64 }
 
-// retained returns the time range that a policy keeps of at least one series. By age it moves in
-// steps of an hour, since each step is a log entry.
+// retained returns the time range that a policy keeps of at least one series, and passes the size limit to the
+// shards. The cutoff by age moves in steps of an hour, because each step is a log entry.
 func (m *Manager) retained(p *Policy, now time.Time) span {
-	kept := span{math.MinInt64, math.MaxInt64}
-	if longest := p.Longest(); longest > 0 {
-		kept.minT = now.Add(-longest).Truncate(time.Hour).UnixMilli()
+	plan := m.planSizeLimit(p.bytes, now)
+	m.halving.Store(&plan.halve)
+	for i, s := range m.env.Shards.All() {
+		limit := shard.SizeLimit{Retention: plan.retention}
+		for _, b := range plan.halve {
+			if b.shard == i {
+				limit.Halve = append(limit.Halve, b.Name)
+			}
+		}
+		s.SetSizeLimit(limit)
 	}
-	if p.bytes > 0 {
-		kept.fit(m.retainedBlocks(), now.UnixMilli(), p.bytes)
+	kept := plan.kept
+	if longest := p.Longest(); longest > 0 {
+		kept.minT = max(kept.minT, now.Add(-longest).Truncate(time.Hour).UnixMilli())
 	}
 	return kept
 }
 
-// predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
+// planSizeLimit returns the plan for this node's blocks. A limit that is not positive keeps everything.
+func (m *Manager) planSizeLimit(limit int64, now time.Time) sizePlan {
+	if limit <= 0 {
+		all := span{math.MinInt64, math.MaxInt64}
+		return sizePlan{kept: all, eventual: all}
+	}
+	return planSize(m.retainedBlocks(), now.UnixMilli(), limit)
+}
+
+// SizeLimitUnblocked reports whether a block for which the last call of Ops postponed a deletion has been replaced.
+// It returns true at most once per call of Ops.
+func (m *Manager) SizeLimitUnblocked() bool {
+	halving := m.halving.Swap(nil)
+	return halving != nil && slices.ContainsFunc(*halving, func(b sizedBlock) bool {
+		live := m.env.Shards.All()[b.shard].Manifest().Blocks
+		return !slices.ContainsFunc(live, func(ref shard.BlockRef) bool { return ref.Name == b.Name })
+	})
+}
+
+// predictSizeLimit estimates the time range that a size limit would keep. Any node can become the leader of
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
 	limit = m.eventualLimit(limit)
-	kept = m.retained(newPolicy(noLimit, nil, limit), now)
+	kept = m.planSizeLimit(limit, now).eventual
 	if c := m.env.Peers(); c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)
 		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {
@@ -60,58 +79,22 @@ func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Ti
 }
 
 // retainedBlocks returns this node's blocks, with the sizes that count against retention-bytes.
-func (m *Manager) retainedBlocks() (blocks []shard.BlockRef) {
-	for _, s := range m.env.Shards.All() {
+func (m *Manager) retainedBlocks() (blocks []sizedBlock) {
+	for i, s := range m.env.Shards.All() {
 		manifest := s.Manifest()
 		for _, b := range s.BlocksOnDisk() {
 			if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
 				b.Bytes += b.Object.Size
 			}
 			b.Bytes >>= manifest.PendingSplits(b.Name) // a shared block must count only once in total
-			blocks = append(blocks, b)
+			blocks = append(blocks, sizedBlock{b, i})
 		}
 	}
 	return blocks
 }
 
 // RetainedBytes returns the total size of retainedBlocks.
-func (m *Manager) RetainedBytes() (bytes int64) {
-	for _, b := range m.retainedBlocks() {
-		bytes += b.Bytes
-	}
-	return bytes
-}
-
-// fit narrows the range until the blocks have at most limit bytes. It first drops samples in the far future,
-// starting with the latest, because they would never expire. It then drops the oldest blocks, but only those
-// that end before now, because a later cutoff would reject current writes.
-func (k *span) fit(blocks []shard.BlockRef, now, limit int64) {
-	far := now + farFuture.Milliseconds()
-	var total, ahead int64
-	for _, b := range blocks {
-		if total += b.Bytes; b.MinT > far {
-			ahead += b.Bytes
-		}
-	}
-	slices.SortFunc(blocks, func(a, b shard.BlockRef) int { return cmp.Compare(b.MinT, a.MinT) })
-	for _, b := range blocks {
-		if total <= limit || b.MinT <= far {
-			break
-		}
-		if total -= b.Bytes; ahead > limit/futureShare {
-			k.maxT = pair.Floor(b.MinT) - 1
-		}
-	}
-	slices.SortFunc(blocks, func(a, b shard.BlockRef) int { return cmp.Compare(a.MaxT, b.MaxT) })
-	for _, b := range blocks {
-		// Deduplication requires that whole buckets are deleted; see shard.Dedup.
-		end := pair.Floor(b.MaxT) + pair.Bucket
-		if total <= limit || end > now {
-			break
-		}
-		k.minT, total = max(k.minT, end), total-b.Bytes
-	}
-}
+func (m *Manager) RetainedBytes() int64 { return totalBytes(m.retainedBlocks()) }
 
 // retain returns the operation that reduces a shard to the kept range, or nil if none is due. It also returns
 // the range that remains after the operation.

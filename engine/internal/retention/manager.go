@@ -65,6 +65,7 @@ type Manager struct {
 	env      *Env
 	settings atomic.Pointer[Settings]
 	report   atomic.Pointer[Report]
+	halving  atomic.Pointer[[]sizedBlock] // see SizeLimitUnblocked
 	cache    atomic.Pointer[policyRecord]
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
@@ -143,7 +144,7 @@ func (m *Manager) KeepsBefore(cutoff int64) bool {
 
 // SizeCutoff implements engine.Replicas.SizeCutoff.
 func (m *Manager) SizeCutoff(limit int64) int64 {
-	return m.retained(newPolicy(noLimit, nil, limit), m.env.Ages.Now(m.env.Clock.Now())).minT
+	return m.planSizeLimit(limit, m.env.Ages.Now(m.env.Clock.Now())).eventual.minT
 }
 
 func (m *Manager) writable() bool { return !m.env.ReadOnly() && !m.env.Failed() }

@@ -46,7 +46,7 @@ func (m *Manager) Preview(ctx context.Context, r model.Reader, s Settings, sampl
 		warnings = append(warnings, fmt.Sprintf("retention-bytes may delete more samples than shown, because these nodes did not report the size of their blocks: %s.", strings.Join(unknown, ", ")))
 	}
 	if limited := cs.AtLeast(kept.minT); !cs.Covers(limited) || kept.maxT < math.MaxInt64 {
-		cs, warnings = limited, append(warnings, "The blocks of a node exceed retention-bytes. The counts include the oldest samples that the limit would delete, but no samples in the future.")
+		cs, warnings = limited, append(warnings, "The blocks of a node exceed retention-bytes. The counts include an estimate of the oldest samples that the limit would delete, but no samples in the future.")
 	}
 	effects, err := effectsOf(ctx, r, p, cs, now, sampleBytes)
 	return effects, warnings, err

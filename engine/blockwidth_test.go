@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// widthFixture is a store of two shards that starts with 70 days of history. The first 28 are one block per shard.
+type widthFixture struct {
+	*DB
+	t     *testing.T
+	mem   *vfs.MemFS
+	clock *clock.Manual
+	rng   *rand.Rand
+}
+
+func newWidthFixture(t *testing.T) *widthFixture {
+	first := time.Unix(0, 0).Add(700 * 28 * oneDay)
+	f := &widthFixture{t: t, mem: vfs.NewMem(), clock: clock.NewManual(first.Add(70 * oneDay)), rng: rand.New(rand.NewPCG(1, 2))}
+	var err error
+	f.DB, err = Open("data", &Options{FS: f.mem, Clock: f.clock, Shards: 2, Retention: -1, MinFreeBytes: 40_000})
+	require.NoError(t, err)
+	f.stop() // the tests run the background work
+	f.wg.Wait()
+	t.Cleanup(func() { require.NoError(t, f.Close()) })
+	f.writeSince(first)
+	require.Equal(t, 2, f.Stats().Blocks[shard.Cold])
+	return f
+}
+
+// writeSince writes samples up to the current time, flushes them and runs the maintenance.
+func (f *widthFixture) writeSince(from time.Time) {
+	for series := range 8 {
+		var times []int64
+		var values []float64
+		for at := from; at.Before(f.clock.Now()); at = at.Add(10 * time.Minute) {
+			times = append(times, at.UnixMilli())
+			values = append(values, f.rng.Float64())
+		}
+		_, err := f.Append(f.t.Context(), floats(labels.FromStrings("__name__", "m", "s", fmt.Sprint(series)), times, values))
+		require.NoError(f.t, err)
+	}
+	require.NoError(f.t, f.Flush(f.t.Context()))
+	require.NoError(f.t, f.Maintain(f.t.Context()))
+}
+
+// passDay advances the clock by one day, in steps that retention does not mistake for a clock jump.
+func (f *widthFixture) passDay() {
+	from := f.clock.Now()
+	for range 24 {
+		f.clock.Advance(time.Hour)
+		require.NoError(f.t, f.proposeUpkeep(f.t.Context()))
+	}
+	f.writeSince(from)
+}
+
+func (f *widthFixture) setRetention(s RetentionSettings) {
+	require.NoError(f.t, f.SetRetention(f.t.Context(), s))
+	require.NoError(f.t, f.Maintain(f.t.Context()))
+}
+
+// visibleDays returns the minimum number of days for which a series has samples.
+func (f *widthFixture) visibleDays() float64 {
+	set, err := f.Select(f.t.Context(), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}})
+	require.NoError(f.t, err)
+	defer set.Close()
+	require.Len(f.t, set.Series, 8)
+	samples := math.MaxInt
+	for _, s := range set.Series {
+		var c model.Columns
+		require.NoError(f.t, s.Read(&c))
+		samples = min(samples, len(c.T))
+	}
+	return days(time.Duration(samples) * 10 * time.Minute)
+}
+
+func TestRetentionBytesDeletesLittleMoreThanNeeded(t *testing.T) {
+	f := newWidthFixture(t)
+	limit := f.retention.RetainedBytes() * 100 / 102
+	f.setRetention(RetentionSettings{Bytes: limit})
+	require.Equal(t, 66.5, f.visibleDays())
+	for day := range 70 {
+		require.LessOrEqual(t, f.retention.RetainedBytes(), limit, "day %d", day)
+		require.Greater(t, f.visibleDays(), 0.88*70, "day %d", day)
+		f.passDay()
+		require.NoError(t, f.Maintain(t.Context())) // the limit now includes the new rollups
+	}
+}
+
+func TestRetentionBytesWaitsForSpaceToHalve(t *testing.T) {
+	f := newWidthFixture(t)
+	f.mem.SetFree(50_000)
+	f.setRetention(RetentionSettings{Bytes: f.retention.RetainedBytes() * 100 / 102})
+	require.Equal(t, 70.0, f.visibleDays())
+	require.Positive(t, f.shards()[0].SpaceNeeded(shard.Cold))
+
+	f.mem.SetFree(1 << 30)
+	require.NoError(t, f.Maintain(t.Context()))
+	require.Equal(t, 66.5, f.visibleDays())
+}
+
+func TestShortRetentionKeepsFewExpiredSamples(t *testing.T) {
+	f := newWidthFixture(t)
+	f.setRetention(RetentionSettings{Retention: 60 * oneDay})
+	for day := range 70 {
+		f.passDay()
+		require.Equal(t, 60.0, f.visibleDays(), "day %d", day)
+		for _, b := range f.shards()[0].Blocks() {
+			require.Less(t, days(f.clock.Now().Sub(time.UnixMilli(b.MinT))), 63.5, "day %d", day)
+		}
+	}
+	blocks := f.shards()[0].Blocks()
+	for _, b := range blocks {
+		require.Less(t, b.MaxT-b.MinT, 84*hour)
+	}
+	for _, retention := range []time.Duration{395 * oneDay, 60 * oneDay, -1} {
+		f.setRetention(RetentionSettings{Retention: retention})
+		require.Equal(t, blocks, f.shards()[0].Blocks(), "a change of the retention must not rewrite blocks")
+	}
+}

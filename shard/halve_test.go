@@ -1,0 +1,61 @@
+package shard
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/pair"
+)
+
+// randomSizeLimit returns no limit, or one that changes the width of new blocks and halves some existing ones.
+func randomSizeLimit(rng *rand.Rand, s *Shard) (limit SizeLimit) {
+	if rng.IntN(3) == 0 {
+		return limit
+	}
+	limit.Retention = blocksPerRetention * s.opts.ColdWindow >> rng.IntN(5)
+	for _, b := range s.Blocks() {
+		if rng.IntN(2) == 0 {
+			limit.Halve = append(limit.Halve, b.Name)
+		}
+	}
+	return limit
+}
+
+// TestHalvingCrash cuts the power at every step of the halvings that a retention cutoff causes.
+func TestHalvingCrash(t *testing.T) {
+	const from = 120 * pair.Bucket
+	const cutoff = from + 10*pair.Bucket
+	w := newPairWorld(t, 1, 1)
+	r := w.replicas[0]
+	w.now = from + 40*pair.Bucket
+	w.apply(w.encode(scrapes(from, 480)))
+	w.must2(r.Flush(t.Context()))
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	require.Len(t, r.Blocks(), 1)
+	w.apply(AppendCutOp(nil, cutoff))
+	_, want, err := r.Hash(t.Context())
+	w.must(err)
+
+	finish := func(r *pairReplica) {
+		w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+		_, got, err := r.Hash(t.Context())
+		w.must(err)
+		require.Equal(t, want, got, r.name)
+		require.Len(t, r.Blocks(), 1, r.name)
+		require.EqualValues(t, from+9*pair.Bucket, r.Blocks()[0].MinT, r.name)
+	}
+	steps := map[string]int{}
+	r.Shard.opts.Failpoint = func(name string) {
+		steps[name]++
+		clone := &pairReplica{name: name, fs: r.fs.CrashClone(w.rng, 50), opts: r.opts}
+		clone.opts.FS = clone.fs
+		w.open(clone)
+		finish(clone)
+		w.must(clone.Close())
+	}
+	finish(r)
+	require.Equal(t, 2, steps["merge-before-manifest"])
+}
