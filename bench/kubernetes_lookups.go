@@ -16,9 +16,9 @@ import (
 // kubernetesLookup is a request of Grafana's variables or of its metric browser.
 type kubernetesLookup struct {
 	name     string
-	span     time.Duration
-	endpoint string // below /api/v1/
-	selector string // may be empty
+	span     time.Duration // 0 for an instant query
+	endpoint string        // below /api/v1/
+	selector string        // may be empty
 }
 
 func kubernetesLookups() []kubernetesLookup {
@@ -28,6 +28,7 @@ func kubernetesLookups() []kubernetesLookup {
 		{"lookup-names", hour, "labels", ""},
 		{"lookup-names-day", day, "labels", ""},
 		{"lookup-names-of-metric", 6 * hour, "labels", cpu},
+		{"lookup-names-of-metric-days", 2 * day, "labels", cpu},
 		{"lookup-names-of-namespace", hour, "labels", `{namespace="payments"}`},
 		{"lookup-metrics", hour, "label/__name__/values", ""},
 		{"lookup-metrics-day", day, "label/__name__/values", ""},
@@ -35,6 +36,7 @@ func kubernetesLookups() []kubernetesLookup {
 		{"lookup-metrics-by-substring", hour, "label/__name__/values", `{__name__=~".*memory.*"}`},
 		{"lookup-pods", day, "label/pod/values", ""},
 		{"lookup-pods-of-namespace", 6 * hour, "label/pod/values", `kube_pod_info{namespace="payments"}`},
+		{"lookup-pods-of-namespace-days", 2 * day, "label/pod/values", `{namespace="payments"}`},
 		{"lookup-clusters", hour, "label/cluster/values", "kube_pod_info"},
 		{"lookup-namespaces", day, "label/namespace/values", `kube_pod_info{cluster="prod-eu-west-1"}`},
 		{"lookup-nodes", 6 * hour, "label/node/values", cpu},
@@ -42,6 +44,7 @@ func kubernetesLookups() []kubernetesLookup {
 		{"lookup-series-of-pod", 6 * hour, "series", `{namespace="monitoring", pod="monitoring-store-0"}`},
 		{"lookup-series-of-namespace", hour, "series", `kube_pod_info{namespace="payments"}`},
 		{"search-infix", 6 * hour, "label/pod/values", cpu + `{id=~".*containerd-ab.*"}`},
+		{"search-infix-instant", 0, "query", cpu + `{id=~".*containerd-ab.*"}`},
 		{"search-prefix", day, "label/pod/values", `{pod=~"payments-api-.*"}`},
 		{"search-prefix-any-case", day, "label/pod/values", `{pod=~"(?i)Payments-API-.*"}`},
 		{"search-suffix", 6 * hour, "label/container/values", cpu + `{container=~".*-worker"}`},
@@ -51,11 +54,25 @@ func kubernetesLookups() []kubernetesLookup {
 // path returns the request for data that ends at end, in milliseconds.
 func (l kubernetesLookup) path(end int64) string {
 	to := time.UnixMilli(end)
+	if l.span == 0 {
+		return "/api/v1/query?" + url.Values{"query": {l.selector}, "time": {strconv.FormatInt(to.Unix(), 10)}}.Encode()
+	}
 	params := url.Values{"start": {strconv.FormatInt(to.Add(-l.span).Unix(), 10)}, "end": {strconv.FormatInt(to.Unix(), 10)}}
 	if l.selector != "" {
 		params.Set("match[]", l.selector)
 	}
 	return "/api/v1/" + l.endpoint + "?" + params.Encode()
+}
+
+// results returns the names, values or series of a response.
+func (l kubernetesLookup) results(ctx context.Context, u string) ([]json.RawMessage, error) {
+	var vector struct{ Result []json.RawMessage }
+	var data any = &vector.Result
+	if l.span == 0 {
+		data = &vector
+	}
+	err := getData(ctx, http.DefaultClient, u, data)
+	return vector.Result, err
 }
 
 func (s *kubernetesSet) measureLookups(ctx context.Context, out *report, servers []*peers.Process, runs int) error {
@@ -74,8 +91,7 @@ func (s *kubernetesSet) measureLookups(ctx context.Context, out *report, servers
 		path := l.path(s.info.End)
 		costs := make([]cost, len(servers))
 		for i, p := range servers {
-			var results []json.RawMessage
-			err := getData(ctx, http.DefaultClient, p.Base+path, &results)
+			results, err := l.results(ctx, p.Base+path+p.Query)
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", l.name, p.Name, err)
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -76,4 +77,23 @@ func TestLookupSkipsShardWithKnownValues(t *testing.T) {
 	if reads := cache.Stats().Misses; reads != 2 {
 		t.Errorf("the second shard read %d parts of its index, want only the directory and the postings of node", reads)
 	}
+}
+
+// cacheLookups returns the number of times that fn uses the index cache.
+func cacheLookups(cache *block.Cache, fn func()) int {
+	before := cache.Stats()
+	fn()
+	after := cache.Stats()
+	return int(after.Hits + after.Misses - before.Hits - before.Misses)
+}
+
+func TestValuesOfFewSeriesReadOnlyPostings(t *testing.T) {
+	s, cache := flushedPods(t, 0, 2000)
+	req := allTimeRequest(labels.MustNewMatcher(labels.MatchRegexp, "pod", ".*[05]0"))
+	lookups := cacheLookups(cache, func() {
+		values, err := s.LabelValues(t.Context(), "node", req)
+		require.NoError(t, err)
+		require.Equal(t, []string{"0", "1", "2"}, values)
+	})
+	require.Equal(t, 5, lookups, "the regular expression, and the directories and postings of two labels")
 }

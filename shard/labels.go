@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -26,9 +27,11 @@ type labelCollector interface {
 	// missing calls visit with postings of each item in src that is not in the result. It may divide the postings of an
 	// item among several calls, until visit returns true.
 	missing(src labelSource, visit visitFunc) error
-	// hasAll reports whether the result has every item in src, so that matchers need not be evaluated for it. It may
-	// return false if that would take long to find out.
-	hasAll(src index.Source) (bool, error)
+	// hasAll reports whether the result has every item that a block can add, so that the block need not be searched. It
+	// may return false if that would take long to find out.
+	hasAll(ctx context.Context, r *block.Reader) (bool, error)
+	// postingsPerSeries returns the number of a block's series for which missing takes as long as reading one series.
+	postingsPerSeries() int
 	// filters reports whether missing applies all matchers of the request itself.
 	filters() bool
 	len() int
@@ -50,8 +53,14 @@ type labelNames struct {
 
 func (c labelNames) filters() bool { return len(c.matchers) == 0 }
 
-func (c labelNames) hasAll(src index.Source) (bool, error) {
-	names, err := src.Names()
+func (labelNames) postingsPerSeries() int { return postingsPerSeries }
+
+func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
+	names, err := r.Names()
+	if err != nil || !slices.ContainsFunc(names, c.lacks) {
+		return err == nil, err
+	}
+	names, err = r.NamesOf(c.matchers)
 	return !slices.ContainsFunc(names, c.lacks), err
 }
 
@@ -122,11 +131,14 @@ func (c labelValues) filters() bool {
 	return !slices.ContainsFunc(c.matchers, func(m *labels.Matcher) bool { return !c.matchesOwnLabel(m) })
 }
 
-func (c labelValues) hasAll(src index.Source) (bool, error) {
+// The postings of one label are small, whereas each matching series can require another page.
+func (labelValues) postingsPerSeries() int { return 16 * postingsPerSeries }
+
+func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) {
 	if c.len() == 0 || slices.ContainsFunc(c.matchers, c.matchesOwnLabel) {
 		return false, nil
 	}
-	err := src.Values(c.name, "", c.lacks, func(string, []uint32) error { return errStopValues })
+	err := index.Cancelable(ctx, r).Values(c.name, "", c.lacks, func(string, []uint32) error { return errStopValues })
 	if errors.Is(err, errStopValues) {
 		return false, nil
 	}
@@ -184,12 +196,12 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 		return s.addInRange(ctx)
 	}
 	err := s.sel.readIndex(ctx, s.block, func() error {
-		src := index.Cancelable(ctx, s.block.r.WithContext(ctx))
-		complete, err := s.c.hasAll(src)
+		r := s.block.r.WithContext(ctx)
+		complete, err := s.c.hasAll(ctx, r)
 		if err != nil || complete {
 			return err
 		}
-		s.matches, err = index.Select(src, s.sel.matchers)
+		s.matches, err = index.Select(index.Cancelable(ctx, r), s.sel.matchers)
 		return err
 	})
 	if err != nil || len(s.matches) == 0 {
@@ -208,13 +220,13 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 const postingsPerSeries = 32
 
 func (s labelSearch) run(ctx context.Context) error {
-	var series int
+	var few int
 	if s.block != nil {
-		series = s.block.r.Meta().Series
+		few = s.block.r.Meta().Series / s.c.postingsPerSeries()
 	} else {
-		series = s.sel.snapshot.byNo.held
+		few = s.sel.snapshot.byNo.held / postingsPerSeries
 	}
-	if len(s.matches) == 0 || len(s.matches) < series/postingsPerSeries {
+	if len(s.matches) == 0 || len(s.matches) < few {
 		return s.check(ctx, s.matches)
 	}
 	if !s.sel.hidesSeries() {
@@ -249,12 +261,13 @@ func (s labelSearch) addInRange(ctx context.Context) error {
 // eachInRange calls fn with each missing item and its matching series that have samples in the range, until fn
 // returns true for that item. It ignores deletes and retention rules.
 func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id uint32) (done bool, _ error)) error {
+	matches := &index.MatchSet{IDs: s.matches}
 	search := func(src labelSource, overlaps func(id uint32) (bool, error)) error {
 		return s.c.missing(src, func(item string, ids []uint32) (done bool, err error) {
 			if ctx.Err() != nil {
 				return false, context.Cause(ctx)
 			}
-			done = s.anyMatch(ids, func(id uint32) (stop bool) {
+			done = s.anyMatch(matches, ids, func(id uint32) (stop bool) {
 				if stop, err = overlaps(id); stop {
 					stop, err = fn(item, id)
 				}
@@ -271,7 +284,12 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 	}
 	return sel.readIndex(ctx, s.block, func() error {
 		r := s.block.r.WithContext(ctx)
-		filter := r.RangeFilter(sel.keeps.span(s.block.ref.ToIndex, sel.minT, sel.maxT))
+		src := labelSource{index.Cancelable(ctx, r), func(string) bool { return true }}
+		minT, maxT := sel.keeps.span(s.block.ref.ToIndex, sel.minT, sel.maxT)
+		if minT <= s.block.ref.MinT && s.block.ref.MaxT <= maxT { // Every series of a block has samples.
+			return search(src, func(uint32) (bool, error) { return true, nil })
+		}
+		filter := r.RangeFilter(minT, maxT)
 		memory := budget.Meter{Read: budget.Of(ctx)}
 		defer memory.ReleaseTo(0)
 		overlaps := func(ord uint32) (bool, error) {
@@ -280,17 +298,16 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 			}
 			return filter.Overlaps(ord)
 		}
-		isCached := func(string) bool { return true }
-		return search(labelSource{index.Cancelable(ctx, r), isCached}, overlaps)
+		return search(src, overlaps)
 	})
 }
 
 // anyMatch reports whether accept accepts one of the given series that match.
-func (s labelSearch) anyMatch(ids []uint32, accept func(uint32) bool) bool {
+func (s labelSearch) anyMatch(matches *index.MatchSet, ids []uint32, accept func(uint32) bool) bool {
 	if s.all {
 		return slices.ContainsFunc(ids, accept)
 	}
-	return index.AnyCommon(ids, s.matches, accept)
+	return matches.AnyCommon(ids, accept)
 }
 
 // check adds the labels of those series that Select would return.

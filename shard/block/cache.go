@@ -53,7 +53,9 @@ const (
 	seriesTablePart      // by segment
 	chunkPagePart
 	seriesPagePart
-	spansPart // by series page
+	spansPart   // by series page
+	matchesPart // by a hash of the matcher
+	namesPart   // by a hash of the matchers
 	parts
 )
 

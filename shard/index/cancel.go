@@ -30,3 +30,12 @@ func (c cancelable) Values(name, prefix string, keep func(string) bool, emit fun
 	}
 	return context.Cause(c.ctx)
 }
+
+// matchCacheOf returns the MatchCache of a source, or nil.
+func matchCacheOf(src Source) MatchCache {
+	if c, ok := src.(cancelable); ok {
+		src = c.Source
+	}
+	cache, _ := src.(MatchCache)
+	return cache
+}

@@ -43,11 +43,12 @@ func cloneOf(ids []uint32, err error) ([]uint32, error) {
 // term is a set of series: those that have the label name with a value that
 // accept accepts. One without an accept and values stands for all that have it.
 type term struct {
-	name   string
-	values []string // if not nil, the only values that count
-	prefix string
-	accept func(string) bool
-	cost   int // rough order of evaluation
+	name    string
+	values  []string // if not nil, the only values that count
+	prefix  string
+	accept  func(string) bool
+	matcher *labels.Matcher // from which accept is derived
+	cost    int             // rough order of evaluation
 }
 
 // plan is what matchers ask for: the intersection of some terms (all series, if
@@ -109,7 +110,7 @@ func refused(m *labels.Matcher) term {
 
 // scan tries accept on the values of m's label, or on the few that m can tell of.
 func scan(m *labels.Matcher, accept func(string) bool) term {
-	t := term{name: m.Name, accept: accept, cost: costScan}
+	t := term{name: m.Name, accept: accept, matcher: m, cost: costScan}
 	// What m says of its pattern holds for the set looked for only if both are the
 	// values that match the pattern.
 	if (m.Type == labels.MatchRegexp) != m.Matches("") {
@@ -130,8 +131,8 @@ func (t *term) ids(src Source) ([]uint32, error) {
 	if len(t.values) == 1 && t.values[0] != "" && (t.accept == nil || t.accept(t.values[0])) {
 		return src.Postings(t.name, t.values[0])
 	}
-	var out []uint32
 	if t.values != nil {
+		var out []uint32
 		for _, v := range t.values {
 			if v == "" || (t.accept != nil && !t.accept(v)) {
 				continue
@@ -144,6 +145,16 @@ func (t *term) ids(src Source) ([]uint32, error) {
 		}
 		return SortSet(out), nil
 	}
+	if cache := matchCacheOf(src); cache != nil {
+		term := *t // A copy keeps the other terms off the heap.
+		return cache.CachedMatches(t.matcher, func() ([]uint32, error) { return term.search(src) })
+	}
+	return t.search(src)
+}
+
+// search returns the series of the values that the term accepts.
+func (t *term) search(src Source) ([]uint32, error) {
+	var out []uint32
 	err := src.Values(t.name, t.prefix, t.accept, func(_ string, ids []uint32) error {
 		out = append(out, ids...)
 		return nil

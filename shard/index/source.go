@@ -1,5 +1,7 @@
 package index
 
+import "github.com/prometheus/prometheus/model/labels"
+
 // Source lists the labels of a set of series. Identifiers are unique in the set.
 // Slices that a method returns are sorted, and neither side writes to them.
 type Source interface {
@@ -18,4 +20,11 @@ type Source interface {
 	// ValueNames calls fn for each value of label name, in any order. The string
 	// may be kept.
 	ValueNames(name string, fn func(value string)) error
+}
+
+// MatchCache is an immutable Source that caches the results of regular expressions, which are otherwise matched
+// against all values of a label.
+type MatchCache interface {
+	// CachedMatches returns the result of search, or that of an earlier successful search for an equal matcher.
+	CachedMatches(m *labels.Matcher, search func() ([]uint32, error)) ([]uint32, error)
 }

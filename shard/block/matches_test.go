@@ -1,0 +1,55 @@
+package block
+
+import (
+	"context"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+func TestMatchersAreEvaluatedOnce(t *testing.T) {
+	in := benchFleet()[:2000]
+	in[70].key = model.AppendKeyLabel(in[70].key, "zz", "rare")
+	fsys := vfs.NewMem()
+	writeBlock(t, fsys, "b", 0, in)
+	uncached := openBlock(t, fsys, "b")
+	r, err := NewCache(32<<20).Open(fsys, "b")
+	require.NoError(t, err)
+	defer r.Close()
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, m := range []*labels.Matcher{
+		labels.MustNewMatcher(labels.MatchRegexp, "__name__", ".*001.*"),
+		labels.MustNewMatcher(labels.MatchRegexp, "__name__", ".*002.*"),
+		labels.MustNewMatcher(labels.MatchRegexp, "instance", ".*002.*"),
+		labels.MustNewMatcher(labels.MatchNotRegexp, "instance", ".*002.*|"),
+		labels.MustNewMatcher(labels.MatchRegexp, "instance", ".*none.*"),
+	} {
+		ms := []*labels.Matcher{m}
+		wantOrds, err := uncached.Select(ms)
+		require.NoError(t, err)
+		wantNames, err := index.LabelNames(uncached, ms)
+		require.NoError(t, err)
+		_, err = index.Select(index.Cancelable(canceled, r), ms)
+		require.ErrorIs(t, err, context.Canceled)
+
+		var want CacheStats
+		for range 2 {
+			want = r.cache.Stats()
+			ords, err := index.Select(index.Cancelable(t.Context(), r), ms)
+			require.NoError(t, err)
+			require.Equal(t, wantOrds, ords, m)
+			clear(ords) // The caller owns them.
+			names, err := r.NamesOf(ms)
+			require.NoError(t, err)
+			require.ElementsMatch(t, wantNames, names, m)
+		}
+		want.Hits += 2
+		require.Equal(t, want, r.cache.Stats(), "the repetition of %s", m)
+	}
+}
