@@ -42,7 +42,11 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limiter.Warner(db.opts.Clock, db.opts.Logger)) })
 	db.wg.Go(func() {
-		db.each(ctx, warnTick, func(context.Context) error { db.disk.UpdateTiers(db.shards()); return nil })
+		db.each(ctx, warnTick, func(context.Context) error {
+			db.disk.UpdateTiers(db.shards())
+			db.opts.Jobs.LogProgress()
+			return nil
+		})
 	})
 	db.wg.Go(func() { db.each(ctx, 30*time.Minute, db.metadataExpirer()) })
 	flushed := slices.Repeat([]time.Time{db.opts.Clock.Now()}, len(db.shards()))

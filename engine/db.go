@@ -90,6 +90,7 @@ type DB struct {
 	replicator   *replicator.Replicator // nil without Objects.Store
 	shipper      *replicator.Shipper    // nil without continuous backup
 	tier         *tier.Tier
+	stopTracking func()     // nil without Options.PostponeCrashingJobs
 	backingUp    sync.Mutex // held during a backup
 	collector    *collector // nil without a registerer
 
@@ -197,6 +198,9 @@ func (db *DB) openFiles() error {
 // openStored opens the metadata, the shards and the log.
 func (db *DB) openStored() (err error) {
 	_ = db.claimSpace(0) // opening writes a little, and reports its own errors
+	if db.opts.PostponeCrashingJobs {
+		db.stopTracking = db.opts.Jobs.TrackCrashes(db.opts.FS, path.Join(db.dir, activeJobsName))
+	}
 	if db.opts.Replicate != nil {
 		db.meta, err = metastore.OpenReplica(db.opts.FS, db.dir, db.opts.Logger)
 	} else if err = metastore.CheckPresent(db.opts.FS, db.dir); err == nil {

@@ -128,6 +128,9 @@ func (db *DB) closeFiles() error {
 	if db.meta != nil {
 		errs = append(errs, db.meta.Close())
 	}
+	if db.stopTracking != nil {
+		db.stopTracking()
+	}
 	if db.claim != nil {
 		errs = append(errs, db.claim.Release())
 	}

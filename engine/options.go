@@ -123,6 +123,9 @@ type Options struct {
 	ScrubRate int64
 	// SegmentBytes is the size of a WAL segment. Default: that of package wal.
 	SegmentBytes int64
+	// PostponeCrashingJobs records the running jobs in the data directory, and delays a job during which the
+	// process has died repeatedly. See budget.Jobs.TrackCrashes.
+	PostponeCrashingJobs bool
 	// OnFailure is called once, from one of the engine's goroutines, if a WAL write or a file
 	// update fails. From then on, the engine returns model.ErrFailed, and the process should be
 	// restarted.

@@ -41,6 +41,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 	}
 	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup
 	o.Jobs = env.jobs
+	o.PostponeCrashingJobs = true
 	o.Budget, o.OnFailure = env.budget, func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode

@@ -1,5 +1,5 @@
 // Package budget limits the memory and the concurrency of all reads in a process, and shares them
-// fairly between clients.
+// fairly between clients. It also runs the background jobs.
 //
 // A read begins with Budget.Admit, which waits for a slot, or with Budget.Hold, which needs none. The
 // returned context carries the Read, so that every layer can charge it for memory before allocating:
@@ -28,4 +28,11 @@
 // reads, and the last tenth of the slots only to clients that have none. A read that can be repeated
 // passes the larger reads of its own client, as long as it stays small (see trial.go). A read that waits for
 // the object store moves to a second set of slots, so that a slow store cannot starve reads of local data.
+//
+// # Jobs
+//
+// Work that runs in the background or at the request of an administrator is a job, and must run through Jobs.Run.
+// Its context carries a Read, so it is charged like a read, and a Job, to which it reports its progress. The
+// registry limits how many jobs run concurrently (jobslots.go), and postpones a job during which the process
+// has died repeatedly (jobpostpone.go).
 package budget

@@ -25,7 +25,11 @@ type Job struct {
 	hasSlot     bool // its own, or that of an enclosing job
 	done, total atomic.Int64
 
-	waits []string // guarded by Jobs.mu
+	slots []slot // only for the goroutine of Jobs.Run
+
+	// The remaining fields are guarded by Jobs.mu.
+	waits   []string
+	nextLog time.Duration // the age at which the job is logged again; 0 if it has not been logged
 }
 
 type jobContextKey struct{}

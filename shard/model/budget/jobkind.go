@@ -1,5 +1,7 @@
 package budget
 
+import "time"
+
 // JobKind is a kind of work that runs in the background or at the request of an administrator.
 // engine/DESIGN.md describes what bounds the memory of each kind.
 type JobKind uint8
@@ -34,7 +36,7 @@ const (
 	jobKinds
 )
 
-// lane is a group of job kinds that share slots. A job never waits for a job in another lane.
+// lane is a group of job kinds that run one at a time.
 type lane uint8
 
 const (
@@ -53,12 +55,14 @@ type jobTraits struct {
 	lane lane
 	// reads marks a job that selects series like a query. It is charged to JobOptions.Reads, so a
 	// reservation can wait or fail. Other jobs have a bounded working set, and their reservations always succeed.
-	reads bool
+	reads      bool
+	crashLimit int           // default: usualCrashLimit
+	logAfter   time.Duration // default: longJob
 }
 
 func (k JobKind) traits() jobTraits {
 	return [jobKinds]jobTraits{
-		JobFlush:             {name: "flush"},
+		JobFlush:             {name: "flush", crashLimit: neverPostponed}, // or the head and the WAL would grow
 		JobCompaction:        {name: "compaction", lane: rewriteLane},
 		JobDeduplication:     {name: "deduplication", lane: rewriteLane},
 		JobDownsampling:      {name: "downsampling", lane: rewriteLane},
@@ -66,17 +70,17 @@ func (k JobKind) traits() jobTraits {
 		JobDeleteScan:        {name: "delete_scan", lane: rewriteLane},
 		JobPurge:             {name: "purge", lane: rewriteLane},
 		JobRollup:            {name: "rollup", lane: rewriteLane},
-		JobSplit:             {name: "split"},
+		JobSplit:             {name: "split", crashLimit: neverPostponed}, // applies a log entry
 		JobTierUpload:        {name: "tier_upload", lane: sealLane},
 		JobTierVerification:  {name: "tier_verification", lane: sealLane},
 		JobTierDownload:      {name: "tier_download"},
-		JobScrub:             {name: "scrub"},
-		JobRepair:            {name: "repair"},
-		JobSnapshotInstall:   {name: "snapshot_install"},
+		JobScrub:             {name: "scrub", crashLimit: highCrashLimit, logAfter: 30 * time.Minute},
+		JobRepair:            {name: "repair", crashLimit: highCrashLimit},
+		JobSnapshotInstall:   {name: "snapshot_install", crashLimit: highCrashLimit},
 		JobHash:              {name: "hash", lane: hashLane},
 		JobReplicaComparison: {name: "replica_comparison", lane: hashLane},
 		JobBackup:            {name: "backup"},
-		JobContinuousBackup:  {name: "continuous_backup"},
+		JobContinuousBackup:  {name: "continuous_backup", crashLimit: highCrashLimit},
 		JobBackupAudit:       {name: "backup_audit"},
 		JobBucketGC:          {name: "bucket_gc"},
 		JobDelete:            {name: "delete", reads: true},

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -14,36 +16,37 @@ import (
 type JobOptions struct {
 	// Reads is charged for the jobs that select series like a query. Default: no limit.
 	Reads *Budget
-	// Slots is the number of jobs that run concurrently in each of three groups: block rewrites, seals and hashes. Default: 1.
-	Slots int
 	// Clock is the system clock by default.
 	Clock clock.Clock
-	// Logger, if set, receives the progress of long jobs.
+	// Logger, if set, receives the postponements and the progress of long jobs.
 	Logger *slog.Logger
 }
 
-// Jobs is the registry through which all jobs of a process run. It is safe for concurrent use. A nil
-// *Jobs runs every job immediately and records nothing.
+// Jobs is the registry through which all jobs of a process run. It is safe for concurrent use. Run,
+// Used, Status and Totals accept a nil *Jobs, which runs every job immediately and records nothing.
 type Jobs struct {
-	opts   JobOptions
-	memory *Budget // has no limit; for the jobs with a bounded working set
-	slots  [lanes]chan struct{}
+	opts    JobOptions
+	memory  *Budget // has no limit; for the jobs with a bounded working set
+	slots   [lanes]slot
+	writer  slot // for block rewrites and seals together, while memory is scarce
+	scarce  atomic.Bool
+	crashes atomic.Pointer[crashFile] // nil without TrackCrashes
 
 	mu struct {
 		sync.Mutex
-		active []*Job // oldest first
-		totals [jobKinds]JobTotals
+		active    []*Job // oldest first
+		postponed map[jobKey]postponement
+		totals    [jobKinds]JobTotals
 	}
 }
 
 // NewJobs returns an empty registry.
 func NewJobs(o JobOptions) *Jobs {
-	o.Slots = cmp.Or(o.Slots, 1)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.Real{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	js := &Jobs{opts: o, memory: New(Options{Clock: o.Clock})}
+	js := &Jobs{opts: o, memory: New(Options{Clock: o.Clock}), writer: make(slot, 1)}
 	for l := noLane + 1; l < lanes; l++ {
-		js.slots[l] = make(chan struct{}, o.Slots)
+		js.slots[l] = make(slot, 1)
 	}
 	return js
 }
@@ -55,20 +58,52 @@ func NewJobs(o JobOptions) *Jobs {
 // the caller must take the locks that such jobs hold for their duration before it calls Run.
 //
 // Run returns ErrPostponed without calling fn if the job is postponed. The work is then still due.
-func (js *Jobs) Run(ctx context.Context, kind JobKind, shard int, fn func(context.Context) error) (err error) {
+func (js *Jobs) Run(ctx context.Context, kind JobKind, shard int, fn func(context.Context) error) error {
 	if js == nil {
 		return fn(ctx)
 	}
-	jobCtx, j := js.begin(ctx, jobKey{kind, shard})
-	defer func() { js.end(j, err, ctx.Err() != nil) }()
-
-	if slots := js.slots[kind.traits().lane]; slots != nil && !j.hasSlot {
-		if err := j.acquireSlot(jobCtx, slots); err != nil {
+	key := jobKey{kind, shard}
+	var crashes *crashFile
+	if mayPostpone(ctx, kind) {
+		if err := js.checkPostponed(key); err != nil {
 			return err
 		}
-		defer func() { <-slots }()
+		crashes = js.crashes.Load()
 	}
-	return fn(jobCtx)
+
+	jobCtx, j := js.begin(ctx, key)
+	result := jobCanceled
+	defer func() { js.end(j, result) }()
+	if err := j.acquireSlots(jobCtx); err != nil {
+		return err
+	}
+
+	crashes.begin(key)
+	result = jobPanicked // Deferred calls also run before a panic ends the process.
+	defer func() { crashes.end(key, result) }()
+	err := fn(jobCtx)
+	result = resultOf(ctx, err)
+	return err
+}
+
+// jobResult is how a run has ended.
+type jobResult string
+
+const (
+	jobCompleted jobResult = "completed"
+	jobFailed    jobResult = "failed"
+	jobCanceled  jobResult = "canceled"
+	jobPanicked  jobResult = "panicked"
+)
+
+func resultOf(ctx context.Context, err error) jobResult {
+	switch {
+	case err == nil:
+		return jobCompleted
+	case ctx.Err() != nil:
+		return jobCanceled
+	}
+	return jobFailed
 }
 
 // begin registers a job.
@@ -90,36 +125,21 @@ func (js *Jobs) begin(ctx context.Context, key jobKey) (context.Context, *Job) {
 	return context.WithValue(ctx, jobContextKey{}, j), j
 }
 
-func (j *Job) acquireSlot(ctx context.Context, slots chan<- struct{}) error {
-	resume := j.Wait("other jobs")
-	defer resume()
-	select {
-	case slots <- struct{}{}:
-		j.hasSlot = true
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// end releases the memory of a job and records its result.
-func (js *Jobs) end(j *Job, err error, canceled bool) {
+// end releases the memory and the slots of a job, and records its result.
+func (js *Jobs) end(j *Job, result jobResult) {
 	peak := j.peakBytes()
+	duration := max(0, js.opts.Clock.Now().Sub(j.since))
 	j.read.Close()
+	j.releaseSlots()
 
 	js.mu.Lock()
-	defer js.mu.Unlock()
 	js.mu.active = slices.DeleteFunc(js.mu.active, func(x *Job) bool { return x == j })
-	t := &js.mu.totals[j.kind]
-	t.PeakBytes = max(t.PeakBytes, peak)
-	t.Duration += js.opts.Clock.Now().Sub(j.since)
-	switch {
-	case err == nil:
-		t.Completed++
-	case canceled:
-		t.Canceled++
-	default:
-		t.Failed++
+	js.mu.totals[j.kind].add(result, duration, peak)
+	logged := j.nextLog > 0
+	js.mu.Unlock()
+
+	if logged {
+		js.opts.Logger.Info("background job has finished", j.logAttrs("result", result, "duration", duration.Round(time.Second), "peak_memory_bytes", peak)...)
 	}
 }
 

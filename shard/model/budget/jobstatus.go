@@ -21,6 +21,10 @@ type JobStatus struct {
 	Since       time.Time
 	Done, Total int64 // units of work; Total is 0 if it is unknown
 	Bytes       int64 // charged memory
+
+	// These are set only for a postponed job.
+	Until   time.Time
+	Crashes int
 }
 
 // JobTotals describe the finished runs of one kind of job.
@@ -28,6 +32,19 @@ type JobTotals struct {
 	Completed, Failed, Canceled int64
 	Duration                    time.Duration // including waits
 	PeakBytes                   int64         // the most memory that one run was charged for
+}
+
+func (t *JobTotals) add(result jobResult, duration time.Duration, peakBytes int64) {
+	t.Duration += duration
+	t.PeakBytes = max(t.PeakBytes, peakBytes)
+	switch result {
+	case jobCompleted:
+		t.Completed++
+	case jobCanceled:
+		t.Canceled++
+	case jobFailed, jobPanicked:
+		t.Failed++
+	}
 }
 
 // Totals returns the totals of a kind since the registry was created.
@@ -40,7 +57,7 @@ func (js *Jobs) Totals(kind JobKind) JobTotals {
 	return js.mu.totals[kind]
 }
 
-// Status returns the jobs that have not finished, oldest first.
+// Status returns the running and waiting jobs, oldest first, and then the postponed ones.
 func (js *Jobs) Status() (all []JobStatus) {
 	if js == nil {
 		return nil
@@ -50,7 +67,7 @@ func (js *Jobs) Status() (all []JobStatus) {
 	for _, j := range js.mu.active {
 		all = append(all, j.statusLocked())
 	}
-	return all
+	return append(all, js.postponedLocked()...)
 }
 
 func (j *Job) statusLocked() JobStatus {
