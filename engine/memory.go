@@ -1,8 +1,8 @@
 package engine
 
-// rewriteBytesPerSeries is the memory that a flush or a compaction needs per series of its shard, with the labels
-// of Kubernetes: the samples, the index of the new block and the series table.
-const rewriteBytesPerSeries = 320
+// flushBytesPerSeries is the memory that a flush needs per series of its shard, with the labels of Kubernetes:
+// the samples, the index of the new block and the series table.
+const flushBytesPerSeries = 320
 
 // MemoryUsage is the approximate memory of an engine, in bytes.
 type MemoryUsage struct {
@@ -10,22 +10,18 @@ type MemoryUsage struct {
 	Series  int64 // labels and indexes of the series in the head; see Options.SeriesBytes
 	Samples int64 // in the head, excluding those that are being flushed
 	Caches  int64 // see Options.IndexCacheBytes
-	// Rewrites is a high estimate for the flushes and compactions in progress.
+	// Rewrites is the memory that the flushes, compactions and other storage jobs in progress have reserved.
 	Rewrites int64
-	// LargestRewrite is the same estimate for a flush or a compaction of the shard with the most series.
+	// LargestRewrite is an estimate for the next flush of the shard with the most series.
 	LargestRewrite int64
 }
 
 // MemoryUsage returns the current usage. It does not wait for writes.
 func (db *DB) MemoryUsage() MemoryUsage {
-	var count, rewritten int64
+	var count int64
 	for _, s := range db.shards() {
 		n, _ := s.SeriesUsage()
 		count += n
-		if s.Busy() {
-			history := s.History()
-			rewritten += n + int64(history.Series+history.Ended)
-		}
 	}
 	series := db.limiter.Usage()
 	return MemoryUsage{
@@ -33,8 +29,8 @@ func (db *DB) MemoryUsage() MemoryUsage {
 		Series:         series.Bytes + db.limiter.HistoryBytes(),
 		Samples:        db.limiter.SampleBytes(),
 		Caches:         db.indexCache.Stats().Bytes + db.orders.size(),
-		Rewrites:       rewritten * rewriteBytesPerSeries,
-		LargestRewrite: series.Fullest * rewriteBytesPerSeries,
+		Rewrites:       db.opts.Jobs.Used(),
+		LargestRewrite: series.Fullest * flushBytesPerSeries,
 	}
 }
 

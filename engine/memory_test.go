@@ -32,7 +32,7 @@ func largeSeries(from, to int) *model.Batch {
 func TestMemoryUsageEstimatesTheLargestRewrite(t *testing.T) {
 	f := newFixture(t, Options{Shards: 1})
 	f.stores(largeSeries(0, 10), 10, "")
-	require.EqualValues(t, 10*rewriteBytesPerSeries, f.MemoryUsage().LargestRewrite, "memory for a flush of 10 series")
+	require.EqualValues(t, 10*flushBytesPerSeries, f.MemoryUsage().LargestRewrite, "memory for a flush of 10 series")
 }
 
 func TestSeriesBytes(t *testing.T) {

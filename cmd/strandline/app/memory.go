@@ -105,10 +105,11 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 	s.env.pool.Attach(&mempool.Consumers{
 		Series: func() mempool.SeriesUsage {
 			u := db.MemoryUsage()
-			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, Rewrites: u.Rewrites, LargestRewrite: u.LargestRewrite}
+			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
 		Writes:         func() int64 { return front.ingest.ReservedBytes() + s.scraper.WriteBytes() },
+		Jobs:           s.env.jobs,
 		Degraded:       s.store.degraded,
 		State: []mempool.Consumer{
 			{Name: "scrape_targets", Floor: m.limit / 32, Max: s.scraper.MaxTargetBytes(), Used: s.scraper.TargetBytes, SetLimit: s.scraper.LimitTargetBytes},

@@ -35,8 +35,8 @@ func (s Sizes) seriesFloor() int64 { return s.Limit / 8 }
 // chunkBytes is set aside for compressed samples.
 func (s Sizes) chunkBytes() int64 { return min(s.Head, s.Limit/16) }
 
-// flushBytes is the minimum that is set aside for flushes and compactions. It is enough for the default number of shards.
-func (s Sizes) flushBytes() int64 { return max(s.chunkBytes(), s.Limit/20) }
+// jobFloor is the minimum that is set aside for jobs. It is enough for a flush with the default number of shards.
+func (s Sizes) jobFloor() int64 { return max(s.chunkBytes(), s.Limit/20) }
 
 // MaxSeriesBytes returns the limit of series with large labels in a pool that contains nothing else.
 func (s Sizes) MaxSeriesBytes() int64 { return s.divide(usage{}).series }
@@ -45,8 +45,7 @@ func (s Sizes) MaxSeriesBytes() int64 { return s.divide(usage{}).series }
 type SeriesUsage struct {
 	Count           int64 // of active series
 	Series, Samples int64 // bytes; Series is for labels and indexes
-	Rewrites        int64 // bytes that the flushes and compactions in progress may use
-	LargestRewrite  int64 // bytes that a flush or a compaction of the largest shard would use
+	LargestFlush    int64 // bytes that a flush of the largest shard would use
 }
 
 // share is the memory of a Consumer, and the bounds of its limit.
@@ -55,11 +54,13 @@ type share struct{ used, floor, max int64 }
 // usage is a measurement of all consumers, in bytes.
 type usage struct {
 	SeriesUsage
-	state  []share // except for series
-	other  int64   // not reported by any consumer
-	writes int64
-	reads  int64 // reserved
-	caches []share
+	state      []share // except for series
+	other      int64   // not reported by any consumer
+	writes     int64
+	reads      int64 // reserved
+	jobs       int64 // reserved
+	recentJobs int64 // that the heap may still contain; see jobPeak
+	caches     []share
 	demand
 }
 
@@ -81,14 +82,16 @@ type limits struct {
 	series      int64
 	samples     int64 // the newest of each series
 	state       []int64
-	reads       int64 // without writes in flight
+	reads       int64 // without writes in flight and jobs
 	usableReads int64
+	jobs        int64
 	caches      []int64
 }
 
 // divide returns the limits for a usage.
 func (s Sizes) divide(u usage) limits {
-	shared := s.capacity() - realReadBytes(s.ReadFloor()) - s.writeFloor() - s.cacheFloor() - max(s.flushBytes(), u.LargestRewrite)
+	forJobs := max(s.jobFloor(), u.LargestFlush)
+	shared := s.capacity() - realReadBytes(s.ReadFloor()) - s.writeFloor() - s.cacheFloor() - forJobs
 	free := shared - u.held()
 	var l limits
 
@@ -106,6 +109,8 @@ func (s Sizes) divide(u usage) limits {
 
 	l.reads = s.ReadFloor() + reservableBytes(max(0, free))
 	free -= max(0, u.writes-s.writeFloor())
+	l.jobs = forJobs + max(0, free)
+	free -= max(0, u.jobs-forJobs)
 	l.usableReads = s.ReadFloor() + reservableBytes(max(0, free))
 
 	free -= realReadBytes(max(0, u.reads-s.ReadFloor()))

@@ -14,7 +14,7 @@ func container(bytes int64) Sizes { return Sizes{Limit: bytes / 10 * 9, Head: 48
 
 // seriesOf returns the usage of series with the labels of kube-prometheus in 8 shards.
 func seriesOf(count int64) SeriesUsage {
-	return SeriesUsage{Count: count, Series: count * 440, Samples: count * tailBytes, LargestRewrite: count / 8 * 320}
+	return SeriesUsage{Count: count, Series: count * 440, Samples: count * tailBytes, LargestFlush: count / 8 * 320}
 }
 
 func TestSeriesTargetsFit(t *testing.T) {
@@ -29,9 +29,9 @@ func TestSeriesLeaveMemoryToFlushTheLargestShard(t *testing.T) {
 	var u usage
 	for s.divide(u).series > u.Series {
 		u.SeriesUsage = seriesOf(u.Count + 1000)
-		u.LargestRewrite *= 8 // a single shard
+		u.LargestFlush *= 8 // a single shard
 	}
-	total := u.held() + u.LargestRewrite + realReadBytes(s.divide(u).reads)
+	total := u.held() + u.LargestFlush + realReadBytes(s.divide(u).reads)
 	require.LessOrEqual(t, total, s.capacity(), "memory of %d series, their flush and reads", u.Count)
 }
 
@@ -96,7 +96,7 @@ func TestLimitsAddUp(t *testing.T) {
 			for i, limit := range s.divide(u).caches {
 				u.caches[i].used = min(u.caches[i].used, limit)
 			}
-			total := u.held() + s.flushBytes() + u.writes + realReadBytes(u.reads) + sumUsed(u.caches)
+			total := u.held() + s.jobFloor() + u.writes + realReadBytes(u.reads) + sumUsed(u.caches)
 			require.LessOrEqual(t, total, s.capacity()+s.cacheFloor()+u.state[0].floor, "total of %+v with %+v", u, s)
 			require.GreaterOrEqual(t, l.usableReads, s.ReadFloor())
 		}

@@ -47,7 +47,7 @@ type lowerBound struct {
 	bytes int64
 }
 
-// observe updates the estimate after each garbage collection. The real size of reads, writes and flushes is uncertain,
+// observe updates the estimate after each garbage collection. The real size of reads, writes and jobs is uncertain,
 // so a collection gives only bounds, and the estimate changes only if it is outside them.
 func (e *unreported) observe(now time.Time, h Heap, u *usage) {
 	if h.Cycles == e.cycles {
@@ -55,8 +55,8 @@ func (e *unreported) observe(now time.Time, h Heap, u *usage) {
 	}
 	e.cycles = h.Cycles
 	upper := h.Live - u.Series - u.Samples - sumUsed(u.state) - sumUsed(u.caches)
-	// A collection counts what is allocated meanwhile as live, and a flush allocates several times its memory.
-	e.recent = append(e.recent, lowerBound{now, upper - 2*u.Rewrites - u.writes - u.reads/2*3})
+	// A collection counts what is allocated meanwhile as live, and a job allocates several times its memory.
+	e.recent = append(e.recent, lowerBound{now, upper - 2*u.recentJobs - u.writes - u.reads/2*3})
 	for len(e.recent) > unreportedCycles && now.Sub(e.recent[1].at) >= unreportedAfter {
 		e.recent = e.recent[1:]
 	}
@@ -77,15 +77,15 @@ type guard struct {
 	inUse      int64 // at the last cancellation
 }
 
-// rewritePeak remembers the memory of flushes and compactions for as long as the heap can contain it.
-type rewritePeak struct {
+// jobPeak remembers the memory of jobs for as long as the heap can contain it.
+type jobPeak struct {
 	cycles uint64   // of the last observation
 	bytes  [3]int64 // the maximum since the last collection, and in the intervals before it
 }
 
-// observe returns the most memory that rewrites have used since the third-last collection. Memory that is released
+// observe returns the most memory that jobs have used since the third-last collection. Memory that is released
 // during a collection counts as live until the next one has finished.
-func (p *rewritePeak) observe(cycles uint64, bytes int64) int64 {
+func (p *jobPeak) observe(cycles uint64, bytes int64) int64 {
 	for range min(cycles-p.cycles, uint64(len(p.bytes))) {
 		copy(p.bytes[1:], p.bytes[:])
 		p.bytes[0] = 0
@@ -105,7 +105,7 @@ func without(h Heap, transient, limit int64) Heap {
 // urgent reports whether even a rule or a small read must be canceled. The collector of a full server can fall behind
 // a flush, or behind a read that streams many times the memory that it has reserved. Neither is a reason.
 func urgent(h Heap, u *usage, limit int64) bool {
-	return exceeded(without(h, u.Rewrites+2*u.reads, limit), limit)
+	return exceeded(without(h, u.recentJobs+2*u.reads, limit), limit)
 }
 
 // overfull reports whether the live heap leaves the collector too little headroom, or the heap has exceeded the limit.
@@ -116,8 +116,8 @@ func exceeded(h Heap, limit int64) bool { return h.InUse > limit+limit/50 }
 
 // due reports whether to cancel a read. It does not if the consumers that cannot be canceled explain the size of the heap.
 func (g *guard) due(h Heap, u *usage, limit int64) bool {
-	explained := u.held() + u.writes + min(u.Rewrites, limit/8) // a high estimate must not disable the guard
-	if !overfull(without(h, u.Rewrites, limit), limit) || max(h.Live, h.InUse-limit/8)-explained < limit/16 {
+	explained := u.held() + u.writes + min(u.recentJobs, limit/8) // a high estimate must not disable the guard
+	if !overfull(without(h, u.recentJobs, limit), limit) || max(h.Live, h.InUse-limit/8)-explained < limit/16 {
 		return false
 	}
 	return h.Cycles >= g.staleUntil || h.InUse > max(g.inUse, limit)+limit/50

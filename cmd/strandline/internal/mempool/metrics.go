@@ -44,6 +44,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.used, "samples", u.Samples)
 	gauge(c.used, "other", u.other)
 	gauge(c.used, "writes", u.writes)
+	gauge(c.used, "jobs", u.jobs)
+	gauge(c.limit, "jobs", l.jobs)
 	gauge(c.used, "reads", u.reads)
 	gauge(c.limit, "reads", l.usableReads)
 	for i, consumer := range consumers.State {

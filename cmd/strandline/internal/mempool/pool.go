@@ -15,6 +15,8 @@ const (
 	idleInterval, busyInterval = 100 * time.Millisecond, 20 * time.Millisecond
 	// reclaimTimeout is the maximum time that a write waits for canceled reads to release their memory.
 	reclaimTimeout = time.Second
+	// maxUnreservedJobBytes limits the heap that is attributed to jobs regardless of their reservations.
+	maxUnreservedJobBytes = 64 << 20
 )
 
 // Consumer is a component with an adjustable limit. Its functions must be fast and safe for concurrent use.
@@ -27,12 +29,20 @@ type Consumer struct {
 	SetLimit   func(bytes int64)
 }
 
+// Jobs is the part of budget.Jobs that a pool uses.
+type Jobs interface {
+	Used() int64
+	Busy() bool
+	SetCapacity(bytes int64)
+}
+
 // Consumers are the components that share a pool with its reads.
 type Consumers struct {
 	Series         func() SeriesUsage
 	SetSeriesLimit func(series, samples int64) // see engine.DB.LimitSeriesBytes
 	// Writes returns the memory of the writes and scrapes in flight.
 	Writes func() int64
+	Jobs   Jobs
 	// Degraded reports whether this node may have to do the work of another one. It is optional.
 	Degraded func() bool
 	State    []Consumer // keep their memory if their limit falls below it
@@ -53,7 +63,7 @@ type Pool struct {
 		limits     limits
 		unreported unreported
 		history    history
-		rewrites   rewritePeak
+		jobs       jobPeak
 		guard      guard
 		canceled   int64 // reads, by the guard
 	}
@@ -93,7 +103,12 @@ func (p *Pool) balance() (fits bool) {
 	}
 	heap := p.readHeap()
 	u := usage{SeriesUsage: c.Series(), state: measure(c.State), caches: measure(c.Caches), writes: c.Writes(), reads: p.reads.Used()}
-	u.Rewrites = p.mu.rewrites.observe(heap.Cycles, u.Rewrites)
+	u.jobs = c.Jobs.Used()
+	jobsOnHeap := u.jobs
+	if c.Jobs.Busy() { // Memory that a job fails to reserve must not be taken from series.
+		jobsOnHeap = max(jobsOnHeap, min(p.sizes.jobFloor(), maxUnreservedJobBytes))
+	}
+	u.recentJobs = p.mu.jobs.observe(heap.Cycles, jobsOnHeap)
 	p.mu.unreported.observe(p.clock.Now(), heap, &u)
 	u.other = p.mu.unreported.bytes
 	degraded := c.Degraded != nil && c.Degraded()
@@ -106,6 +121,7 @@ func (p *Pool) balance() (fits bool) {
 	setLimits(c.Caches, l.caches)
 	setLimits(c.State, l.state)
 	c.SetSeriesLimit(l.series, l.samples)
+	c.Jobs.SetCapacity(l.jobs)
 	p.reads.SetCapacity(l.reads, l.usableReads)
 	if p.mu.guard.due(heap, &u, p.sizes.Limit) && p.reads.CancelLargest(urgent(heap, &u, p.sizes.Limit)) {
 		p.mu.guard.canceled(heap)
@@ -158,7 +174,7 @@ func (p *Pool) spareBytes() (free, idle int64) {
 	u := &p.mu.usage
 	lendable := p.sizes.Limit - realReadBytes(p.sizes.ReadFloor()) - p.sizes.cacheFloor()
 	measured := p.readHeap().Live - u.reads - sumUsed(u.caches)
-	return lendable - max(u.held(), measured), lendable - u.held()
+	return lendable - max(u.held()+u.jobs, measured), lendable - u.held()
 }
 
 // Short reports whether the live heap exceeded the capacity of the pool at the last garbage collection.

@@ -21,10 +21,20 @@ type fixture struct {
 	heap                    Heap
 	series                  SeriesUsage
 	writes, targets         int64
+	jobs                    fakeJobs
 	degraded                bool
 	targetLimit             int64
 	seriesLimit, cacheLimit int64
 }
+
+type fakeJobs struct {
+	used, capacity int64
+	busy           bool
+}
+
+func (j *fakeJobs) Used() int64             { return j.used }
+func (j *fakeJobs) Busy() bool              { return j.busy }
+func (j *fakeJobs) SetCapacity(bytes int64) { j.capacity = bytes }
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, Pool: New(container(512*mib), budget.New(budget.Options{Bytes: mib}))}
@@ -33,6 +43,7 @@ func newFixture(t *testing.T) *fixture {
 		Series:         func() SeriesUsage { return f.series },
 		SetSeriesLimit: func(series, _ int64) { f.seriesLimit = series },
 		Writes:         func() int64 { return f.writes },
+		Jobs:           &f.jobs,
 		Degraded:       func() bool { return f.degraded },
 		State:          []Consumer{{Max: 180 * mib, Used: func() int64 { return f.targets }, SetLimit: func(n int64) { f.targetLimit = n }}},
 		Caches:         []Consumer{{Max: 30 * mib, Used: func() int64 { return 0 }, SetLimit: func(n int64) { f.cacheLimit = n }}},
@@ -111,7 +122,7 @@ func TestFlushesDoNotLowerTheSeriesLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		initial := f.seriesLimit
-		f.series.Rewrites = 40 * mib
+		f.jobs.used = 40 * mib
 		for range 120 {
 			f.collect(90 * mib) // including garbage
 		}
@@ -119,10 +130,41 @@ func TestFlushesDoNotLowerTheSeriesLimit(t *testing.T) {
 	})
 }
 
+func TestUnreservedMemoryOfJobsDoesNotLowerTheSeriesLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		initial := f.seriesLimit
+		f.jobs.busy = true
+		for range 120 {
+			f.collect(70 * mib)
+		}
+		require.Equal(t, initial, f.seriesLimit)
+	})
+}
+
+func TestJobsTakeMemoryFromReadsButNotFromSeries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		initial := f.seriesLimit
+		large := f.read("a", 180*mib)
+		f.jobs.used = 200 * mib
+		for range 120 {
+			f.collect(220 * mib)
+		}
+		require.Equal(t, initial, f.seriesLimit, "the limit of series")
+		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
+
+		f.series = seriesOf(600_000)
+		f.balance()
+		require.Equal(t, f.sizes.jobFloor(), f.jobs.capacity, "the memory for jobs in a full pool")
+	})
+}
+
 func TestFlushDoesNotCancelReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		f.series = SeriesUsage{Series: 340 * mib, Rewrites: 200 * mib}
+		f.series = SeriesUsage{Series: 340 * mib}
+		f.jobs.used = 200 * mib
 		read := f.read("a", 10*mib)
 		f.collect(420 * mib)
 		require.NoError(t, read.Err(), "a read while a flush explains the size of the heap")
@@ -138,11 +180,11 @@ func TestFlushDoesNotCancelRules(t *testing.T) {
 		require.NoError(t, err)
 		defer rule.Close()
 		f.series = seriesOf(420_000)
-		f.series.Rewrites = 20 * mib
+		f.jobs.used = 20 * mib
 		f.collect(480 * mib)
 		require.NoError(t, ctx.Err(), "a rule while only a flush makes the heap exceed the limit")
 
-		f.series.Rewrites = 0
+		f.jobs.used = 0
 		for cycles := 1; cycles <= 2; cycles++ {
 			f.collect(480 * mib)
 			require.NoError(t, ctx.Err(), "that rule %d collections after the flush", cycles)
@@ -174,7 +216,7 @@ func TestFlushDoesNotDisableTheGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		small := f.read("a", 1)
-		f.series.Rewrites = 200 * mib
+		f.jobs.used = 200 * mib
 		f.collect(495 * mib)
 		require.Error(t, small.Err(), "a read while the heap is close to the limit of the container")
 	})
