@@ -25,6 +25,8 @@ const sound = `load 1m
 	strandline_cluster_moves{instance="a",state="going on"} 2x360
 	strandline_cluster_moves{instance="a",state="failing"} 0x360
 	strandline_read_only{instance="a"} 0x360
+	strandline_jobs{instance="a",kind="scrub",state="running"} 1x360
+	strandline_jobs{instance="a",kind="scrub",state="postponed"} 0x360
 	strandline_tier_full{instance="a",tier="cold"} 0x360
 	strandline_disk_free_bytes{instance="a",tier="hot"} 100e9-1e6x360
 	strandline_disk_full_in_seconds{instance="a",tier="hot"} 3e6x360
@@ -74,6 +76,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineUnderReplicated":   `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
 		"StrandlineMoveFailing":       `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
 		"StrandlineReadOnly":          `strandline_read_only{instance="c"} 1x360`,
+		"StrandlineJobPostponed":      `strandline_jobs{instance="c",kind="compaction",state="postponed"} 1x360`,
 		"StrandlineTierFull":          `strandline_tier_full{instance="c",tier="cold"} 1x360`,
 		"StrandlineDiskFillsUp":       `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
 		"StrandlineDiskTooSmall":      `strandline_disk_full_in_seconds{instance="c",tier="cold"} 2e6x360`,

@@ -38,6 +38,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	all, kinds := standalone.describeMetrics(), map[string]string{}
 	kinds["strandline_cluster_node_unhealthy"] = "gauge"   // absent while all nodes are healthy
 	kinds["strandline_remote_write_lag_seconds"] = "gauge" // absent without a destination
+	kinds["strandline_job_progress_ratio"] = "gauge"       // absent while no job is running
 	for _, name := range []string{"strandline_memory_pool_used_bytes", "strandline_memory_pool_limit_bytes"} {
 		kinds[name] = "gauge" // absent without a memory limit
 	}

@@ -75,6 +75,12 @@ groups:
     annotations:
       summary: Compaction on {{ or $labels.node $labels.instance }} is paused because the disk of a tier is full.
       description: Enlarge the disk or shorten the retention period. The tier label of strandline_tier_full shows which tier is full.
+  - alert: StrandlineJobPostponed
+    expr: max without (state) (strandline_jobs{state="postponed"}) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} has postponed a {{ $labels.kind }} job because it crashed repeatedly while the job was running.'
+      description: Find the cause in the server log, and raise the memory limit if the server was OOM-killed. A clean restart retries the job immediately.
   - alert: StrandlineDiskFillsUp
     expr: min without (tier) (predict_linear(strandline_disk_free_bytes[6h], 4 * 86400)) < 0
     for: 1h

@@ -28,6 +28,14 @@ func (s *Service) statusRoutes() []api.Route {
 			Response: api.Schema{Name: "Capacity", Value: engine.Capacity{}},
 			Data:     s.capacity,
 		},
+		{
+			Methods: []string{"GET"}, Path: "/api/v1/status/jobs",
+			Summary: "List the running, waiting and postponed background jobs of all nodes",
+			Role:    auth.Read, Admission: api.QueuedSeparately,
+			Strict:   true,
+			Response: api.Schema{Name: "BackgroundJobs", Value: []BackgroundJob{}},
+			Data:     s.serveJobs,
+		},
 	})
 }
 
