@@ -214,20 +214,12 @@ func (r *recovery) findPairLabel(ctx context.Context) error {
 	return errors.New("FORMAT is corrupt, and no replica label matches the distribution of the series across the shards")
 }
 
-// placed tells whether all series lie in the shard in which the pair label places them.
+// placed reports whether every series is in the shard to which the replica label assigns it.
 func (r *recovery) placed(ctx context.Context) (bool, error) {
+	layout := r.db.set.Layout()
 	for i, s := range r.db.shards() {
-		sel, err := s.Select(model.AllowOmissions(ctx), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
-		if err != nil {
-			return false, err
-		}
-		for _, x := range sel.Series {
-			key := model.AppendKey(nil, x.Labels())
-			if r.db.set.Place(r.db.set.Layout(), key, model.HashKey(key)) != i {
-				return false, sel.Close()
-			}
-		}
-		if err := sel.Close(); err != nil {
+		ok, err := s.AllKeys(ctx, func(key []byte) bool { return r.db.set.Place(layout, key, model.HashKey(key)) == i })
+		if !ok || err != nil {
 			return false, err
 		}
 	}
@@ -238,7 +230,22 @@ func (r *recovery) placed(ctx context.Context) (bool, error) {
 type tail struct {
 	base        uint64 // entries up to it are discarded, although they may still be readable
 	first, last uint64
-	maxNo       uint32 // the highest series number that an entry names
+	maxNo       uint32          // the highest series number that an entry names
+	numbers     map[uint32]bool // of the series that entries refer to by number
+	keyHashes   map[uint64]bool // of those that they refer to by labels
+}
+
+func (t *tail) add(b shard.Brought) {
+	if b.No == 0 {
+		t.keyHashes[b.KeyHash] = true
+	} else {
+		t.numbers[b.No] = true
+	}
+}
+
+// has implements shard.Options.InLog.
+func (t *tail) has(no uint32, key []byte) bool {
+	return t.numbers[no] || t.keyHashes[model.HashKey(key)]
 }
 
 // readLog finds what can be read of the log.
@@ -258,11 +265,11 @@ func (r *recovery) readLog() ([]tail, error) {
 	}
 	for i := range tails {
 		id := wal.StreamID(i)
-		tails[i] = tail{base: r.log.Base(id), first: r.log.First(id), last: r.log.Last(id)}
+		tails[i] = tail{base: r.log.Base(id), first: r.log.First(id), last: r.log.Last(id), numbers: map[uint32]bool{}, keyHashes: map[uint64]bool{}}
 	}
 	return tails, r.log.Replay(func(e *wal.Entry) error {
 		if int(e.Stream) < len(tails) && e.Type == 0 {
-			w, _ := shard.Walk(e.Data, func(shard.Brought) {}) // what is malformed is found by replay
+			w, _ := shard.Walk(e.Data, tails[e.Stream].add) // The replay reports malformed entries.
 			tails[e.Stream].maxNo = max(tails[e.Stream].maxNo, w.MaxNo)
 		}
 		return nil
@@ -306,6 +313,7 @@ func (r *recovery) openShards(tails []tail) error {
 	for i, t := range tails {
 		o := r.shardOptions(i)
 		o.Partition = r.partitionOf(layout, i)
+		o.InLog = t.has
 		damage, err := r.rebuild(o, layout, t)
 		if err != nil {
 			return err

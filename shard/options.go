@@ -27,6 +27,10 @@ type Options struct {
 	Jobs             *budget.Jobs  // runs flushes, compactions and other jobs; may be nil
 	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
 
+	// InLog reports whether the log refers to a series by its number or its key. If the series table is lost, Rebuild
+	// restores only such series, because the others may have ended long ago. Nil selects all series in hot blocks.
+	InLog func(no uint32, key []byte) bool
+
 	// InitialLayout returns the store's shard count before any split, and its replica label. Tier objects
 	// record them, so that a restore knows the series of a shard that has no Partition. It may be nil.
 	InitialLayout func() (shards int, pairLabel string)

@@ -289,7 +289,7 @@ func (rb *rebuilder) pickTable(tables []string, first uint64) error {
 	return err
 }
 
-// tableOfBlocks makes the table of what hot blocks say: there lies what has come of late.
+// tableOfBlocks rebuilds the series table from the hot blocks, which have the recent series.
 func (rb *rebuilder) tableOfBlocks() error {
 	byKey := map[string]uint32{}
 	for _, ref := range rb.blocks.manifest.Blocks {
@@ -303,12 +303,17 @@ func (rb *rebuilder) tableOfBlocks() error {
 		if err != nil {
 			return err
 		}
-		scan := r.Scan()
+		scan := r.TransientScan()
 		for ord := range uint32(r.Meta().Series) {
-			if err := scan.Seek(ord); err == nil {
-				byKey[string(scan.Key)] = max(byKey[string(scan.Key)], uint32(scan.No))
-			} else if !model.IsDamage(err) {
+			if err := scan.Seek(ord); model.IsDamage(err) {
+				continue
+			} else if err != nil {
 				return errors.Join(err, r.Close())
+			}
+			no := uint32(scan.No)
+			rb.blocks.manifest.NextNo = max(rb.blocks.manifest.NextNo, no+1)
+			if rb.opts.InLog == nil || rb.opts.InLog(no, scan.Key) {
+				byKey[string(scan.Key)] = max(byKey[string(scan.Key)], no)
 			}
 		}
 		if err := r.Close(); err != nil {
@@ -318,7 +323,6 @@ func (rb *rebuilder) tableOfBlocks() error {
 	entries := tableOf(func(add func(uint32, []byte)) {
 		for _, key := range slices.SortedFunc(maps.Keys(byKey), func(a, b string) int { return cmp.Compare(byKey[a], byKey[b]) }) {
 			add(byKey[key], model.KeyBytes(key))
-			rb.blocks.manifest.NextNo = max(rb.blocks.manifest.NextNo, byKey[key]+1)
 		}
 	})
 	if t := rb.blocks.manifest.Table; t != nil {

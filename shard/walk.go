@@ -2,12 +2,15 @@ package shard
 
 import (
 	"math"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Brought is what one series of a write operation brings in a payload.
 type Brought struct {
 	Op, Series int    // positions: of the operation, and of the series in it
 	No         uint32 // 0: it is named by its labels
+	KeyHash    uint64 // model.HashKey of the labels, if No is 0
 	Samples    int
 }
 
@@ -38,7 +41,7 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 			for i, n := 0, r.Uvarint(); i < int(n) && !r.Bad; i++ {
 				x := Brought{Op: op, Series: i, No: uint32(r.Uvarint())}
 				if x.No == 0 {
-					r.Bytes()
+					x.KeyHash = model.HashKey(r.Bytes())
 				}
 				w.MaxNo = max(w.MaxNo, x.No)
 				x.Samples = r.walkSamples(&w, &t)
