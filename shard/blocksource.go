@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -49,7 +50,7 @@ func (bs *blockSet) groupSource(m *Manifest, v *view, group []BlockRef) *blockSo
 
 // start must be called before next. The job of ctx receives the progress, and is charged until it ends.
 func (f *blockSource) start(ctx context.Context) (err error) {
-	f.r.ctx = ctx
+	f.r.ctx = block.Sequential(ctx)
 	f.job = budget.JobOf(ctx)
 	var blocks []*liveBlock
 	for _, c := range f.cursors {

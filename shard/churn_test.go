@@ -105,7 +105,7 @@ func jobMemory(t *testing.T, seriesPerDay int) map[string]int64 {
 		}
 		return probe.observe(op)
 	}
-	o := Options{Dir: t.TempDir(), FS: vfs.NewFault(vfs.OS{}, observe), IndexCache: block.NewCache(2 << 20)}
+	o := Options{Dir: t.TempDir(), FS: vfs.NewFault(vfs.OS{}, observe), IndexCache: block.NewCache(256 << 20)}
 	s, err := Open(o)
 	require.NoError(t, err)
 	const days = 7
@@ -149,4 +149,29 @@ func TestJobMemoryIsIndependentOfEndedSeries(t *testing.T) {
 			t.Errorf("the memory of %s grows with the series", job)
 		}
 	}
+}
+
+func TestRebuiltTableOmitsEndedSeries(t *testing.T) {
+	o := Options{Dir: "s", FS: vfs.NewMem(), InLog: func(no uint32, _ []byte) bool { return no == 2 }}
+	s, err := Open(o)
+	require.NoError(t, err)
+	scrapeContainers(t, s, 100, 1)
+	flushChurn(t, s)
+	require.NoError(t, s.Close())
+	names, err := o.FS.List(o.Dir)
+	require.NoError(t, err)
+	for _, name := range names {
+		if name == manifestName || strings.HasSuffix(name, ".tbl") {
+			require.NoError(t, o.FS.Remove("s/"+name))
+		}
+	}
+
+	_, err = Rebuild(o, 0, func(_ uint64, least uint32) (uint32, error) { return least, nil })
+	require.NoError(t, err)
+	m, err := ReadManifest(o.FS, o.Dir)
+	require.NoError(t, err)
+	table := map[uint32]string{}
+	require.NoError(t, readTable(o.FS, o.Dir, m.Table, func(no uint32, key []byte) { table[no] = string(key) }))
+	require.Equal(t, map[uint32]string{2: string(containerKey(1))}, table)
+	require.EqualValues(t, 101, m.NextNo, "the numbers of omitted series must not be reused")
 }

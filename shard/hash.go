@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -54,6 +55,7 @@ func hashSelection(ctx context.Context, sel *Selection) (index, sum uint64, err 
 			err = cerr
 		}
 	}()
+	ctx = block.Sequential(ctx)
 	d := xxhash.New()
 	r := seriesReader{ctx: ctx, memory: budget.Meter{Read: budget.Of(ctx)}}
 	var buf []byte

@@ -60,7 +60,7 @@ func (c *compactor) noteDeleted(ctx context.Context) error {
 
 // deleted estimates how many samples of a block the deletes have removed. It returns 0 only if there are none.
 func (b *liveBlock) deleted(ctx context.Context, ds deletes) (total int64, _ error) {
-	r := b.r.WithContext(ctx)
+	r := b.r.WithContext(block.Sequential(ctx))
 	matches, err := ds.matchesIn(r)
 	if err != nil {
 		return 0, err

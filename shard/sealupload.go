@@ -99,7 +99,7 @@ func (w *sealedWindow) source(ctx context.Context) (*blockSource, error) {
 		}
 	}
 	src := w.asOf.groupSource(w.asOf.manifest, w.v, group)
-	return src, src.start(block.Sequential(ctx))
+	return src, src.start(ctx)
 }
 
 // plan describes the block that replaces the window's blocks.

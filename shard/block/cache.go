@@ -148,20 +148,20 @@ func (c *Cache) Resize(bytes int64) {
 }
 
 // load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.
-func load[T any](c *Cache, key cacheKey, read func() (T, int, error)) (T, error) {
+func load[T any](ctx context.Context, c *Cache, key cacheKey, read func() (T, int, error)) (T, error) {
 	if v, ok := c.get(key).(T); ok {
 		return v, nil
 	}
 	v, size, err := read()
 	if err == nil {
-		c.put(newEntry(indexClass, key, v, size))
+		c.put(newEntry(indexClassOf(ctx), key, v, size))
 	}
 	return v, err
 }
 
 // cached is load for the data at an offset of a block.
 func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error) {
-	return load(r.cache, cacheKey{r.id, off}, read)
+	return load(r.f.ctx, r.cache, cacheKey{r.id, off}, read)
 }
 
 // pageBufferSize is enough for nearly all pages.

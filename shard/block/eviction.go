@@ -17,6 +17,9 @@ const (
 	// chunkClass is for chunk pages. It has a reserve, because a page would otherwise be read once per chunk.
 	// It uses at most half of the cache, so that a scan of many blocks does not flush the indexes.
 	chunkClass
+	// sequentialClass replaces indexClass for reads with a Sequential context. It uses at most sequentialCacheBytes, so
+	// that a job that passes all series does not flush the pages of queries.
+	sequentialClass
 	classes
 )
 
@@ -24,9 +27,13 @@ const (
 	// A reserve is 1/reserveShare of the initial size of the cache, and at least minReserve bytes.
 	reserveShare = 8
 	minReserve   = 512 << 10
+	// sequentialCacheBytes is enough for a few pages of every block of a shard.
+	sequentialCacheBytes = 4 << 20
 	// entryBytes is the approximate memory of an entry without its value.
 	entryBytes = 160
 )
+
+func (c class) hasReserve() bool { return c == tableClass || c == chunkClass }
 
 type cacheEntry struct {
 	key     cacheKey
@@ -64,7 +71,7 @@ func (c *Cache) put(e *cacheEntry) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.class == indexClass && e.bytes > c.mu.limit/4 || c.findLocked(e.key) != nil {
+	if !e.class.hasReserve() && e.bytes > c.mu.limit/4 || c.findLocked(e.key) != nil {
 		return false
 	}
 	c.chargeLocked(e.class, e.bytes)
@@ -167,12 +174,15 @@ func (c *Cache) victimLocked() (victim *cacheEntry) {
 	if q := &c.mu.queues[chunkClass]; q.Len() > 0 && q.bytes > max(c.mu.limit/2, c.reserve) {
 		return q.oldest()
 	}
+	if q := &c.mu.queues[sequentialClass]; q.Len() > 0 && q.bytes > sequentialCacheBytes {
+		return q.oldest()
+	}
 	if c.mu.Bytes <= c.mu.limit {
 		return nil
 	}
 	for class := range classes {
 		q := &c.mu.queues[class]
-		if q.Len() == 0 || class != indexClass && q.bytes <= c.reserve {
+		if q.Len() == 0 || class.hasReserve() && q.bytes <= c.reserve {
 			continue
 		}
 		if victim == nil || q.oldest().queued < victim.queued {

@@ -31,29 +31,30 @@ var errOtherBlock = errors.New("the rollups belong to a different block")
 
 // RollupWriter writes the rollup file of a block.
 type RollupWriter struct {
-	w       io.Writer
-	block   *Reader
-	offsets []uint64 // of each record, and of the end of the last
-	buf     []byte
+	w      io.Writer
+	block  *Reader
+	series int
+	sizes  []byte // one uvarint per record
+	buf    []byte
 }
 
 // NewRollupWriter starts the rollup file of a loaded block.
 func NewRollupWriter(w io.Writer, block *Reader) *RollupWriter {
-	return &RollupWriter{w: w, block: block, offsets: []uint64{0}}
+	return &RollupWriter{w: w, block: block}
 }
 
 // Add writes the record of the next series. Every series must have one, which may be empty.
 func (w *RollupWriter) Add(record []byte) error {
-	ord := len(w.offsets) - 1
-	w.buf = appendSection(w.buf[:0], append(binary.AppendUvarint(nil, uint64(ord)), record...), nil)
-	w.offsets = append(w.offsets, w.offsets[ord]+uint64(len(w.buf)))
+	w.buf = appendSection(w.buf[:0], append(binary.AppendUvarint(nil, uint64(w.series)), record...), nil)
+	w.sizes = binary.AppendUvarint(w.sizes, uint64(len(w.buf)))
+	w.series++
 	_, err := w.w.Write(w.buf)
 	return err
 }
 
 // Finish writes the offsets and the footer. grid is the grid of the rollups, in milliseconds.
 func (w *RollupWriter) Finish(grid int64) error {
-	series := len(w.offsets) - 1
+	series := w.series
 	if series != w.block.meta.Series {
 		return fmt.Errorf("%s: got rollups for %d of %d series", w.block.path, series, w.block.meta.Series)
 	}
@@ -62,20 +63,25 @@ func (w *RollupWriter) Finish(grid int64) error {
 		return err
 	}
 	var out []byte
+	var offset uint64
+	sizes := varint.Reader{B: w.sizes}
 	for first := 0; first < series; first += offsetsPerPage {
-		w.buf = w.buf[:0]
-		for _, off := range w.offsets[first : min(first+offsetsPerPage, series)+1] {
-			w.buf = binary.LittleEndian.AppendUint64(w.buf, off)
+		w.buf = binary.LittleEndian.AppendUint64(w.buf[:0], offset)
+		for range min(offsetsPerPage, series-first) {
+			offset += sizes.Uvarint()
+			w.buf = binary.LittleEndian.AppendUint64(w.buf, offset)
 		}
-		out = appendSection(out, w.buf, nil)
+		out = appendSection(out[:0], w.buf, nil)
+		if _, err := w.w.Write(out); err != nil {
+			return err
+		}
 	}
-	start := len(out)
-	out = binary.LittleEndian.AppendUint32(append(out, rollupMagic...), rollupVersion)
-	out = binary.LittleEndian.AppendUint64(out, w.offsets[series])
+	out = binary.LittleEndian.AppendUint32(append(out[:0], rollupMagic...), rollupVersion)
+	out = binary.LittleEndian.AppendUint64(out, offset)
 	out = binary.LittleEndian.AppendUint32(out, uint32(series))
 	out = binary.LittleEndian.AppendUint32(out, uint32(grid))
 	out = binary.LittleEndian.AppendUint64(out, identity)
-	_, err = w.w.Write(binary.LittleEndian.AppendUint32(out, crc32.Checksum(out[start:], castagnoli)))
+	_, err = w.w.Write(binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, castagnoli)))
 	return err
 }
 
@@ -165,7 +171,7 @@ func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) (_ []byte
 	first := ord / groupRecords * groupRecords
 	g := x.groups.get(first)
 	if g == nil || g.first != first {
-		if g, err = load(x.cache, cacheKey{x.id, ^int64(first)}, func() (*recordGroup, int, error) { // negative, unlike offsets
+		if g, err = load(ctx, x.cache, cacheKey{x.id, ^int64(first)}, func() (*recordGroup, int, error) { // negative, unlike offsets
 			return x.readGroup(ctx, first, x.cache)
 		}); err != nil {
 			return nil, err
@@ -182,7 +188,7 @@ func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*r
 		off: x.offsets + int64(first/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
 		len: 8*(min(x.series-pageFirst, offsetsPerPage)+1) + sectionFixed,
 	}
-	offsets, err := load(cache, cacheKey{x.id, page.off}, func() ([]byte, int, error) {
+	offsets, err := load(ctx, cache, cacheKey{x.id, page.off}, func() ([]byte, int, error) {
 		b, err := readPacked(f, x.path, page, nil)
 		return b, cap(b), err
 	})
@@ -211,7 +217,7 @@ func (x *Rollups) record(ctx context.Context, g *recordGroup, ord uint32, buf *[
 	case g.data != nil:
 		b, err = checkSection(x.path, at.off, g.data[start-g.offsets[0]:][:at.len])
 	case cache != nil && at.len >= sectionFixed && at.len <= cachedRecord:
-		b, err = load(cache, cacheKey{x.id, at.off}, func() ([]byte, int, error) {
+		b, err = load(ctx, cache, cacheKey{x.id, at.off}, func() ([]byte, int, error) {
 			b, err := readPacked(f, x.path, at, nil)
 			return b, cap(b), err
 		})

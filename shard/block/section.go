@@ -138,6 +138,43 @@ func checkSection(path string, off int64, b []byte) ([]byte, error) {
 	return body, nil
 }
 
+// sectionBufferBytes is the size of the buffer for streamSection.
+const sectionBufferBytes = 256 << 10
+
+// streamSection reads the stored section p from in, passes it to fn in parts, and then verifies its checksum, which it
+// returns. A postings section can be too large to hold in memory.
+func (r *Reader) streamSection(in io.Reader, p place, buf []byte, fn func(part []byte) error) (checksum uint32, _ error) {
+	if p.len < sectionFixed {
+		return 0, r.corrupt(p.off, errFormat)
+	}
+	for left := int(p.len); ; {
+		last := left <= len(buf)
+		part := buf[:len(buf)-crc32.Size] // The last part must contain the whole checksum.
+		if last {
+			part = buf[:left]
+		}
+		if _, err := io.ReadFull(in, part); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return 0, r.corrupt(p.off, io.ErrUnexpectedEOF)
+		} else if err != nil {
+			return 0, err
+		}
+		if err := fn(part); err != nil {
+			return 0, err
+		}
+		if !last {
+			checksum = crc32.Update(checksum, castagnoli, part)
+			left -= len(part)
+			continue
+		}
+		end := len(part) - crc32.Size
+		checksum = crc32.Update(checksum, castagnoli, part[:end])
+		if checksum != binary.LittleEndian.Uint32(part[end:]) {
+			return 0, r.corrupt(p.off, errChecksum)
+		}
+		return checksum, nil
+	}
+}
+
 // cursor reads what is in a section.
 type cursor struct{ varint.Reader }
 

@@ -14,14 +14,22 @@ const (
 	sequentialRanges = 4
 )
 
-// Sequential returns a context for reading most of the chunks of tiered blocks in order, as a rewrite
-// does. Such reads request large ranges one at a time, bypass the cache, ignore plans, and
-// fail only if they make no progress.
+// Sequential returns a context for reading most of a block once and in order, as a rewrite does. Such reads use only
+// a small part of the index cache. From tiered blocks, they request large ranges one at a time, bypass the cache of
+// the bucket, ignore plans, and fail only if they make no progress.
 func Sequential(ctx context.Context) context.Context {
 	return context.WithValue(ctx, sequentialKey{}, &sequential{ranges: map[*state][]*pageRange{}})
 }
 
 type sequentialKey struct{}
+
+// indexClassOf returns the class of the index pages that are read with a context.
+func indexClassOf(ctx context.Context) class {
+	if ctx.Value(sequentialKey{}) != nil {
+		return sequentialClass
+	}
+	return indexClass
+}
 
 type sequential struct {
 	mu     sync.Mutex

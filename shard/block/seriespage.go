@@ -63,7 +63,7 @@ func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error)
 	if keep {
 		cache = r.cache
 	}
-	page, err = load(cache, r.partKey(seriesPagePart, n), func() (*seriesPage, int, error) {
+	page, err = load(r.f.ctx, cache, r.partKey(seriesPagePart, n), func() (*seriesPage, int, error) {
 		p := &seriesPage{}
 		p.self = new(weak.Make(p))
 		return r.readSeriesPage(n, p)

@@ -78,7 +78,7 @@ func (f *RangeFilter) spansOf(page int) (_ *pageSpans, err error) {
 	}
 	spans := &(*group)[page%pagesPerSpanGroup]
 	if *spans == nil {
-		*spans, err = load(f.r.cache, f.r.partKey(spansPart, page), func() (*pageSpans, int, error) { return f.readSpans(page) })
+		*spans, err = load(f.r.f.ctx, f.r.cache, f.r.partKey(spansPart, page), func() (*pageSpans, int, error) { return f.readSpans(page) })
 		f.pages++
 	}
 	return *spans, err

@@ -176,30 +176,29 @@ func (r *Reader) copyIndex(w *bufio.Writer, c *contents, o *Object, descriptor [
 	}
 	written, _ := w.Write(appendHeader(nil, indexMagic, o.Size))
 	checksums := bytes.Clone(o.SHA256[:])
-	var section bytes.Buffer
-	read := func(p place) error {
-		section.Reset()
-		if _, err := io.CopyN(&section, in, int64(p.len)); err != nil {
-			return err
-		}
-		if !validSection(section.Bytes()) {
-			return r.corrupt(p.off, errChecksum)
-		}
-		return nil
-	}
+	buf := make([]byte, sectionBufferBytes)
 	for p, isChunkPage := range c.sections {
-		if err := read(p); err != nil {
+		checksum, err := r.streamSection(in, p, buf, func(part []byte) error {
+			if isChunkPage {
+				return nil
+			}
+			n, err := w.Write(part)
+			written += n
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		if b := section.Bytes(); isChunkPage {
-			checksums = append(checksums, b[len(b)-crc32.Size:]...)
-		} else {
-			n, _ := w.Write(b)
-			written += n
+		if isChunkPage {
+			checksums = binary.LittleEndian.AppendUint32(checksums, checksum)
 		}
 	}
-	if err := read(r.toc); err != nil {
+	storedTOC := make([]byte, r.toc.len)
+	if _, err := io.ReadFull(in, storedTOC); err != nil {
 		return err
+	}
+	if !validSection(storedTOC) {
+		return r.corrupt(r.toc.off, errChecksum)
 	}
 	if _, err := in.Discard(footerSize); err != nil {
 		return err
@@ -209,7 +208,7 @@ func (r *Reader) copyIndex(w *bufio.Writer, c *contents, o *Object, descriptor [
 	}
 	tail := appendSection(nil, append(checksums, descriptor...), nil)
 	toc := place{int64(written + len(tail)), r.toc.len}
-	_, err := w.Write(appendFooter(append(tail, section.Bytes()...), toc, indexMagic))
+	_, err := w.Write(appendFooter(append(tail, storedTOC...), toc, indexMagic))
 	return err
 }
 

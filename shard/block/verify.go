@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"math"
-	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
@@ -18,7 +18,7 @@ import (
 // Verify reads everything in the block: every checksum, the order of the series,
 // that postings and series say the same, and, through decode, every chunk unless the block is tiered.
 func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data []byte) error) error {
-	r = r.WithContext(ctx)
+	r = r.WithContext(Sequential(ctx))
 	if err := r.Load(); err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func (r *Reader) verifyChunk(m *ChunkMeta, decode func(kind chunk.Kind, data []b
 }
 
 // VerifySums reads every section and verifies its checksum. The sections must fill the file without
-// a gap, so that no byte goes unchecked. pace, if there is one, is told the size of what is about
-// to be read, and may wait. For a tiered block, it reads only the index file.
+// a gap, so that no byte goes unchecked. pace, if not nil, receives the size of each read, and may
+// wait. For a tiered block, it reads only the index file.
 func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) error {
 	r = r.WithContext(ctx)
 	c, err := r.readContents() // verifies it again, and keeps nothing in memory
@@ -92,21 +92,20 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 		c.chunkPages = nil
 	}
 	at := int64(headerSize)
-	var buf []byte
+	buf := make([]byte, min(sectionBufferBytes, r.meta.Bytes))
+	afterRead := func(part []byte) error {
+		if pace == nil {
+			return nil
+		}
+		return pace(len(part))
+	}
 	for p := range c.sections {
 		if p.off != at {
 			return r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
 		}
-		if pace != nil {
-			if err := pace(int(p.len)); err != nil {
-				return err
-			}
-		}
-		packed, err := readPacked(r.f, r.path, p, buf)
-		if err != nil {
+		if _, err := r.streamSection(io.NewSectionReader(r.f, p.off, int64(p.len)), p, buf, afterRead); err != nil {
 			return err
 		}
-		buf = packed
 		at += int64(p.len)
 	}
 	return nil
@@ -115,7 +114,10 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 // verifyPostings compares the labels of each series with those that the postings assign to it. It
 // compares sums of hashes, because looking up the series of each list would read every page many times.
 func (r *Reader) verifyPostings() error {
-	sums, labels := make([]uint64, r.meta.Series), 0
+	type posting struct{ label, ord uint64 }
+	seed := maphash.MakeSeed()
+	var sum uint64
+	labels := 0
 	var label []byte
 	names, err := r.Names()
 	if err != nil {
@@ -126,7 +128,7 @@ func (r *Reader) verifyPostings() error {
 			label = model.AppendKeyLabel(label[:0], name, v)
 			hash := HashKey(label)
 			for _, ord := range ids {
-				sums[ord] += hash
+				sum += maphash.Comparable(seed, posting{hash, uint64(ord)})
 			}
 			labels += len(ids)
 			return true, nil
@@ -134,21 +136,21 @@ func (r *Reader) verifyPostings() error {
 			return err
 		}
 	}
-	scan := r.Scan()
-	for ord := range sums {
+	scan := r.TransientScan()
+	for ord := range r.meta.Series {
 		if err := scan.Locate(uint32(ord)); err != nil {
 			return err
 		}
 		for key := scan.Key; len(key) > 0; labels-- {
 			_, _, rest, _ := model.NextKeyLabel(key)
-			sums[ord] -= HashKey(key[:len(key)-len(rest)])
+			sum -= maphash.Comparable(seed, posting{HashKey(key[:len(key)-len(rest)]), uint64(ord)})
 			key = rest
 		}
 	}
 	if labels < 0 {
 		return r.corrupt(0, fmt.Errorf("%w: a series is missing from the postings", errFormat))
 	}
-	if slices.ContainsFunc(sums, func(sum uint64) bool { return sum != 0 }) {
+	if sum != 0 {
 		return r.corrupt(0, fmt.Errorf("%w: a postings list includes a series that does not have the label", errFormat))
 	}
 	return nil
