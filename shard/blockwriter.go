@@ -44,6 +44,7 @@ type blockPlan struct {
 	deduped   Dedup   // the last that is done in the blocks
 	deletedBy uint64  // the last Delete that is
 	verify    bool    // read the blocks back, because they replace raw samples that are about to be dropped
+	fromHead  bool    // see block.WriterOptions.FromHead
 
 	staged *pendingBlock // the name and hash of the only block, if it is that of a seal
 	origin block.Origin  // likewise
@@ -123,6 +124,7 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 		},
 		Compression: tierCompression(p.tier),
 		Symbols:     &bw.opts.Symbols.labels,
+		FromHead:    p.fromHead,
 	})
 	if err != nil {
 		return nil, err

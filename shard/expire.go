@@ -86,7 +86,7 @@ func (c *compactor) expire(ctx context.Context, ref *BlockRef) (clean bool, err 
 	}
 	// Only the remaining samples need space. A block without any is removed without writing a file.
 	if left > 0 {
-		if err := c.claimSpace(ref.Tier, int64(float64(ref.Bytes)*float64(left)/float64(max(left, ref.Samples)))); err != nil {
+		if err := c.claimSpace(ref.Tier, int64(float64(ref.rewriteBytes())*float64(left)/float64(max(left, ref.Samples)))); err != nil {
 			return false, err
 		}
 	}

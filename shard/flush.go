@@ -216,7 +216,7 @@ func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, 
 		}
 		gone := c.deletes.upTo(to) // a deduplication comes before those behind it
 		refs, err := fl.writeFrozenPart(ctx, &frozenSource{series: part, of: c, gone: gone},
-			blockPlan{tier: Hot, window: fl.opts.HotWindow, cut: c.cut, from: min(from, to), to: to, deletedBy: gone.last()}, out)
+			blockPlan{tier: Hot, window: fl.opts.HotWindow, cut: c.cut, from: min(from, to), to: to, deletedBy: gone.last(), fromHead: true}, out)
 		out = append(out, refs...)
 		if err != nil {
 			return out, err

@@ -59,7 +59,7 @@ func (c *compactor) runHalvings(ctx context.Context) error {
 // nextHalving returns the first block that is due to be halved and has enough disk space.
 func (c *compactor) nextHalving() (BlockRef, bool) {
 	for b := range c.planner().halvings {
-		if c.claimSpace(b.Tier, b.Bytes+b.IndexBytes) == nil {
+		if c.claimSpace(b.Tier, b.rewriteBytes()+b.IndexBytes) == nil {
 			return b, true
 		}
 	}

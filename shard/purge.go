@@ -153,7 +153,7 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) error {
 		return nil
 	}
 	// Only the remaining samples need space. A block without any is removed without writing a file.
-	if left := ref.Samples - b.gone; left > 0 && c.claimSpace(ref.Tier, int64(float64(ref.Bytes)*float64(left)/float64(ref.Samples))) != nil {
+	if left := ref.Samples - b.gone; left > 0 && c.claimSpace(ref.Tier, int64(float64(ref.rewriteBytes())*float64(left)/float64(ref.Samples))) != nil {
 		return nil
 	}
 	src := c.blocks.newSource(c.manifest, b)

@@ -228,7 +228,8 @@ func (t *tierer) build(ctx context.Context, seal uint64, file string, origin blo
 	}
 	var need int64
 	for _, c := range src.cursors {
-		need += c.b.ref.Local().Bytes
+		local := c.b.ref.Local()
+		need += local.rewriteBytes()
 	}
 	if err := CheckSpace(t.opts.FS, t.opts.ColdDir, need+t.opts.Reserve); err != nil && need > 0 {
 		return nil, 0, err

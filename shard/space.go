@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/strandline-db/strandline/shard/internal/spill"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -51,6 +52,16 @@ func (c *compactor) claimSpace(t Tier, bytes int64) error {
 	return c.requireSpace(t, need)
 }
 
+// rewriteBytes estimates the disk space for rewriting a block. The temporary files in which a large label index is
+// sorted were measured at 1.5 times the size of the block's index.
+func (b *BlockRef) rewriteBytes() int64 {
+	scratch := b.IndexBytes * 3 / 2
+	if scratch < spill.MemoryBytes {
+		return b.Bytes
+	}
+	return b.Bytes + scratch
+}
+
 // hasSpaceFor reports whether there is disk space for a compaction, whose blocks are removed only
 // afterwards. A compaction that drops deleted samples within a tier may use Options.Reserve.
 func (c *compactor) hasSpaceFor(job compaction) bool {
@@ -58,7 +69,7 @@ func (c *compactor) hasSpaceFor(job compaction) bool {
 	var bytes int64
 	purges := false
 	for i := range group {
-		bytes += group[i].Bytes
+		bytes += group[i].rewriteBytes()
 		purges = purges || group[i].Tier == into && group[i].pending(c.manifest.Dedups, c.manifest.Deletes) && len(c.manifest.toDelete(&group[i])) > 0
 	}
 	if purges {

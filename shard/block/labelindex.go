@@ -15,10 +15,11 @@ import (
 // more distinct labels than series, so nothing is allocated per label. The index records which value each series
 // has, and is inverted into postings, one label name at a time, when it is full or the block ends.
 type labelIndex struct {
-	symbols *serieskeys.Symbols // may be nil
-	columns map[string]*labelColumn
-	current []seriesLabel // of the key that was set last
-	bytes   int           // approximate memory, including that of the inversion
+	symbols   *serieskeys.Symbols // may be nil
+	allShared bool                // symbols has the text of every label
+	columns   map[string]*labelColumn
+	current   []seriesLabel // of the key that was set last
+	bytes     int           // approximate memory, including that of the inversion
 }
 
 // The memory of the parts of a labelIndex, in bytes and without their text.
@@ -93,7 +94,10 @@ func (x *labelIndex) findFirst(key []byte, l *seriesLabel) bool {
 			return false
 		}
 		number = column.labels.Add(x.symbols.Share(label))
-		x.bytes += labelValueBytes + len(label)
+		x.bytes += labelValueBytes
+		if !x.allShared {
+			x.bytes += len(label)
+		}
 	}
 	*l = seriesLabel{column, number, column.labels.Label(number)}
 	return true

@@ -69,6 +69,9 @@ type WriterOptions struct {
 	Compression int
 	// Symbols, if set, has labels whose text the writer shares instead of keeping a copy.
 	Symbols *serieskeys.Symbols
+	// FromHead specifies that Symbols has all labels. The head then bounds the label index, so it stays in memory. That
+	// saves time and disk space, which a flush may lack.
+	FromHead bool
 }
 
 // Writer writes one block. It sorts a large label index in temporary files, so that its memory does not grow with the
@@ -119,6 +122,10 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 	w := &Writer{path: path, meta: o.Meta, labels: labelIndex{symbols: o.Symbols, columns: map[string]*labelColumn{}}}
 	scratch := func() (storage.Scratch, error) { return s.CreateScratch(path) }
 	w.maxLabelBytes = labelIndexBytes
+	if o.FromHead {
+		w.maxLabelBytes = math.MaxInt
+		w.labels.allShared = true
+	}
 	w.sorter = labelSorter{ctx: ctx, buffer: spill.New(scratch)}
 	w.frames = spill.New(scratch)
 	w.memory.Read = budget.Of(ctx)
