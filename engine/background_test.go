@@ -49,7 +49,7 @@ func TestFlushDuringCompaction(t *testing.T) {
 	if !reached(0) || !reached(1) {
 		t.Errorf("while shard 0 merges it is flushed: %v; shard 1: %v", reached(0), reached(1))
 	}
-	if _, err := f.Backup(t.Context(), "during", &BackupOptions{Dir: "backups"}); err != nil {
+	if _, err := f.Backup(t.Context(), "during", &BackupOptions{Dir: t.TempDir()}); err != nil {
 		t.Error(err)
 	}
 	close(goOn)

@@ -56,6 +56,9 @@ type BackupOptions struct {
 	SkipHead bool
 	// Skip reports whether to omit the record with the given key. If nil, all records are included.
 	Skip func(key string) bool
+	// Verify makes the backup fail unless it passes the checks of VerifyBackup. A block that the previous
+	// backup contains is checked again only every 128 days.
+	Verify bool
 }
 
 // Backup writes a backup to the subdirectory name of o.Dir while the engine keeps running. The
@@ -111,12 +114,16 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 
 // backup is one in the making.
 type backup struct {
-	db     *DB
-	o      *BackupOptions
-	dir    string
-	info   Backup
-	former string // folder of the newest backup that is there; "": none
-	copied int64  // bytes not linked
+	db   *DB
+	o    *BackupOptions
+	dir  string
+	info Backup
+	// throttled is the file system for reading blocks; see Options.BackupRate.
+	throttled vfs.FS
+	previous  string // directory of the newest existing backup, or ""
+	// earlier holds the blocks of that backup and those copied so far, by SHA-256, with their full paths.
+	earlier map[string]shard.CopiedFile
+	copied  int64 // bytes not linked
 	// synced holds the shards that had a local replica before the last call of o.Sync.
 	synced map[int]bool
 }
@@ -131,7 +138,8 @@ func (b *backup) make(ctx context.Context) error {
 	if err := fsys.MkdirAll(shards); err != nil {
 		return err
 	}
-	b.findFormer()
+	b.throttled = throttleReads(ctx, fsys, b.db.opts.BackupRate)
+	b.loadPrevious()
 	if err := b.addMeta(); err != nil {
 		return err
 	}
@@ -148,7 +156,11 @@ func (b *backup) make(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(b.dir, datadir.BackupName), manifest) // syncs the directory
+	err = vfs.WriteFile(fsys, path.Join(b.dir, datadir.BackupName), manifest) // syncs the directory
+	if err != nil || !b.o.Verify {
+		return err
+	}
+	return b.verify(ctx)
 }
 
 // addFormat must follow the shards, so that the feature level covers all they contain.
@@ -176,44 +188,33 @@ func (b *backup) addFile(name string, content []byte) error {
 	return vfs.WriteFile(b.db.opts.FS, path.Join(b.dir, name), content)
 }
 
-// findFormer looks for the newest backup that is there: on another disk than the data's, what has
-// not changed since is linked to it.
-func (b *backup) findFormer() {
-	names, err := b.db.opts.FS.List(b.o.Dir)
-	if err != nil {
-		return // there is none to be found
-	}
-	var newest *Backup
-	for _, name := range names {
-		if x, err := ReadBackup(b.db.opts.FS, path.Join(b.o.Dir, name)); err == nil && (x.Store == "" || b.db.OwnsBackup(x, b.o)) && (newest == nil || x.Made.After(newest.Made)) {
-			newest, b.former = x, path.Join(b.o.Dir, name)
-		}
-	}
+// copier returns the copier for shard i.
+func (b *backup) copier(i int) shard.Copier {
+	return shard.Copier{FS: b.throttled, Reserve: b.reserve(), SkipTiered: true,
+		Earlier: func(name, sha256 string) shard.CopiedFile { return b.findEarlier(i, name, sha256) }}
 }
 
-// formerFiles returns a function that finds an earlier copy of a file of shard i, or returns "". That is the
-// file with the same name in the previous backup, or in an ancestor of the shard in either backup.
-func (b *backup) formerFiles(i int) func(name string) string {
-	var dirs []string
-	for id, l := i, b.db.set.Layout(); ; id = l.Parent(id) {
-		if id != i {
-			dirs = append(dirs, path.Join(b.dir, datadir.ShardPath(id)))
-		}
-		if b.former != "" {
-			dirs = append(dirs, path.Join(b.former, datadir.ShardPath(id)))
-		}
-		if id < l.Base {
-			break
+// verify checks the finished backup, except for its trusted blocks.
+func (b *backup) verify(ctx context.Context) error {
+	if _, err := ReadBackup(b.throttled, b.dir); err != nil {
+		return err
+	}
+	var problems []error
+	err := verifyBackupFiles(ctx, b.throttled, b.dir, &b.info, func(name string, err error) {
+		problems = append(problems, err, b.scrubOriginal(ctx, name))
+	})
+	return errors.Join(append(problems, err)...)
+}
+
+// scrubOriginal scrubs the live block, if there is one, of a file that has failed verification. If both are
+// corrupt, it is quarantined, so that no later backup links it.
+func (b *backup) scrubOriginal(ctx context.Context, name string) error {
+	for i, s := range b.db.shards() {
+		if strings.HasPrefix(name, path.Join(b.dir, datadir.ShardPath(i))+"/") {
+			return s.ScrubBlock(ctx, path.Base(name), nil)
 		}
 	}
-	return func(name string) string {
-		for _, dir := range dirs {
-			if file := dir + strings.TrimPrefix(name, path.Join(b.dir, datadir.ShardPath(i))); datadir.Exists(b.db.opts.FS, file) {
-				return file
-			}
-		}
-		return ""
-	}
+	return nil
 }
 
 // reserve is how much of the disk stays free.

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -280,8 +281,8 @@ func (d twoDisks) Link(oldname, newname string) error {
 	return d.FS.Link(oldname, newname)
 }
 
-// TestBackupIncrement: on another disk a backup takes room only for what has changed since the one
-// before, of which it uses nothing that is damaged.
+// TestBackupIncrement: on another disk, a backup uses space only for new files, and replaces a silently
+// corrupted copy within reverifyPeriod.
 func TestBackupIncrement(t *testing.T) {
 	fsys := twoDisks{vfs.NewMem()}
 	db, l, write := filled(t, fsys, "data")
@@ -307,6 +308,9 @@ func TestBackupIncrement(t *testing.T) {
 		t.Fatal("nothing was linked to the backup before")
 	}
 	flip(t, fsys, path.Join("backups/second", second[0]), rand.New(rand.NewPCG(1, 1)))
+	db.stop() // no compaction may replace the block
+	db.wg.Wait()
+	db.opts.Clock.(*clock.Manual).Advance(reverifyPeriod)
 	if third := linked("third"); slices.Contains(third, second[0]) || len(third) == 0 {
 		t.Fatalf("%s is damaged; linked were %q", second[0], third)
 	}

@@ -23,8 +23,9 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 		return nil, 0, fmt.Errorf("%w: %w", model.ErrReadOnly, err)
 	}
 	defer func() { err = errors.Join(err, vfs.RemoveAll(db.opts.FS, staging)) }()
-	former := func(name string) string { return b.formerFiles(i)(dir + name[len(staging):]) }
-	staged, err := offer.CopyTo(ctx, staging, former, b.reserve())
+	stager := shard.Copier{FS: b.throttled, Reserve: b.reserve(),
+		Earlier: func(name, sha256 string) shard.CopiedFile { return b.findEarlier(i, dir+name[len(staging):], sha256) }}
+	staged, err := stager.CopyLocal(ctx, offer, staging)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -45,7 +46,7 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, flushed.Release()) }()
-	files, err := flushed.CopyTo(ctx, dir, nil, b.reserve())
+	files, err := b.copier(i).CopyLocal(ctx, flushed, dir)
 	shared := map[string]bool{} // with files outside the staging directory
 	for _, f := range staged {
 		shared[path.Base(f.Path)] = f.Linked

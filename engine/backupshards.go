@@ -72,11 +72,12 @@ func (b *backup) copyShard(ctx context.Context, i, minSplit int) (c *shardCopy, 
 		return err
 	})
 	if err == nil {
-		err = shard.Localize(ctx, b.db.opts.FS, b.db.bucket, path.Join(b.dir, datadir.ShardPath(i)), c.files, b.formerFiles(i), b.reserve())
+		err = b.copier(i).Localize(ctx, b.db.bucket, path.Join(b.dir, datadir.ShardPath(i)), c.files)
 	}
 	if err != nil {
 		return nil, err
 	}
+	b.remember(c.files)
 	b.db.opts.Logger.Info("shard backup completed", "name", b.info.Name, "shard", i, "of", len(b.db.shards()),
 		"index", c.index, "files", len(c.files), "elsewhere", away != nil)
 	return c, nil
@@ -166,7 +167,7 @@ func (b *backup) copyHere(ctx context.Context, i, minSplit int) (_ *shardCopy, e
 	case err != nil:
 	case offer.Manifest.Applied >= least:
 		c.index = offer.Manifest.Applied
-		c.files, err = offer.CopyTo(ctx, path.Join(b.dir, datadir.ShardPath(i)), b.formerFiles(i), b.reserve())
+		c.files, err = b.copier(i).CopyLocal(ctx, offer, path.Join(b.dir, datadir.ShardPath(i)))
 	case noSpace:
 		c.files, c.index, err = b.copyWithWAL(ctx, i, offer, least)
 	default:
@@ -183,7 +184,7 @@ func (b *backup) copyElsewhere(ctx context.Context, i, minSplit int) (c *shardCo
 			c, err = b.prepareCopy(i, p, minSplit)
 		}
 		if err == nil {
-			c.files, c.index, err = shard.CopyOffer(ctx, b.db.opts.FS, i, path.Join(b.dir, datadir.ShardPath(i)), data, fetch, b.reserve())
+			c.files, c.index, err = b.copier(i).CopyRemote(ctx, i, path.Join(b.dir, datadir.ShardPath(i)), data, fetch)
 		}
 		return err
 	})

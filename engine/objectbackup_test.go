@@ -136,14 +136,14 @@ func (u *uploader) replay(key bucket.Key, until int64) (values []int) {
 	state, err := bucket.DecodeState(key, u.get(key))
 	u.must(err)
 	fsys, ctx := vfs.NewMem(), u.t.Context()
-	_, _, err = shard.CopyOffer(ctx, fsys, key.Shard, "/s", state.Offer, func(_ context.Context, name string, off int64, n int, use func([]byte) error) error {
+	_, _, err = shard.Copier{FS: fsys}.CopyRemote(ctx, key.Shard, "/s", state.Offer, func(_ context.Context, name string, off int64, n int, use func([]byte) error) error {
 		f := state.Files[slices.IndexFunc(state.Files, func(f bucket.File) bool { return f.Name == name })]
 		b := u.get(f.Key)
 		if fmt.Sprintf("%x", sha256.Sum256(b)) != f.Key.ID {
 			return fmt.Errorf("%s has another hash", f.Key)
 		}
 		return use(b[off : off+int64(n)])
-	}, 0)
+	})
 	u.must(err)
 	s, err := shard.Open(shard.Options{ID: key.Shard, Dir: "/s", FS: fsys})
 	u.must(err)

@@ -74,6 +74,8 @@ type Options struct {
 	// BackupDir is the default for BackupOptions.Dir. Open verifies that it is not a directory of
 	// another store.
 	BackupDir string
+	// BackupRate is the maximum rate, in bytes per second, at which DB.Backup reads blocks. Default: no limit.
+	BackupRate int64
 	// Objects configures continuous backup and the object-store tier. Default: neither.
 	Objects ObjectOptions
 	// NodeName is the name of the cluster node. It identifies the owner of a directory in errors.
@@ -192,8 +194,8 @@ func (o *Options) Validate() error {
 	if o.FlushInterval < 0 || o.HeadBytes < 0 {
 		errs = append(errs, errors.New("flush-interval and head-bytes must not be negative"))
 	}
-	if o.MaxFuture < 0 || o.SegmentBytes < 0 || o.ScrubRate < 0 {
-		errs = append(errs, errors.New("max-future, segment-bytes and scrub-rate must not be negative"))
+	if o.MaxFuture < 0 || o.SegmentBytes < 0 || o.BackupRate < 0 || o.ScrubRate < 0 {
+		errs = append(errs, errors.New("max-future, segment-bytes, backup-rate and scrub-rate must not be negative"))
 	}
 	if o.IdleAfter < 0 || o.IndexCacheBytes < 0 || o.PieceSeries < 0 {
 		errs = append(errs, errors.New("series-idle-after, index-cache-bytes and PieceSeries must not be negative"))

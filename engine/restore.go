@@ -27,16 +27,26 @@ func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path
 	if err != nil {
 		return nil, err
 	}
+	return b, verifyBackupFiles(ctx, fsys, dir, b, report)
+}
+
+// verifyBackupFiles verifies the files of a backup that are not Trusted. A result of ReadBackup trusts none.
+func verifyBackupFiles(ctx context.Context, fsys vfs.FS, dir string, b *Backup, report func(path string, err error)) error {
 	faults := false
+	trusted := map[string]bool{}
 	for i := range b.Files {
 		f := &b.Files[i]
 		name := path.Join(dir, f.Path)
+		if f.Trusted {
+			trusted[name] = true
+			continue
+		}
 		size, crc, err := shard.SumFile(ctx, fsys, name)
 		if err == nil {
 			err = compareFile(name, f, size, crc)
 		}
 		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 		if err != nil {
 			faults = true
@@ -44,14 +54,14 @@ func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path
 		}
 	}
 	if faults {
-		return b, nil
+		return nil
 	}
 	if _, err := readImage(fsys, dir); err != nil {
 		report(path.Join(dir, datadir.ImageName), err)
 	}
 	for i := range b.Shards {
 		at := path.Join(dir, datadir.ShardPath(i))
-		shard.Check(ctx, shard.Options{ID: i, Dir: at, FS: fsys}, report)
+		shard.CheckExcept(ctx, shard.Options{ID: i, Dir: at, FS: fsys}, trusted, report)
 		switch m, err := shard.ReadManifest(fsys, at); {
 		case err != nil: // Check has reported it
 		case m.Applied != b.Indexes[i]:
@@ -60,7 +70,7 @@ func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path
 			report(at, fmt.Errorf("%w: its series are not those of shard %d of %d", ErrBackup, i, b.Shards))
 		}
 	}
-	return b, ctx.Err()
+	return ctx.Err()
 }
 
 func compareFile(name string, f *shard.CopiedFile, size int64, crc uint32) error {

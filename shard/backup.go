@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,44 +18,89 @@ type CopiedFile struct {
 	Path string `json:"path"`
 	Size int64  `json:"size"` // in bytes
 	CRC  uint32 `json:"crc"`
-	// Linked says that the file is a second name of the shard's own, and takes no room.
+	// SHA256 is that of a block, in hexadecimal. Earlier versions did not record it.
+	SHA256 string `json:"sha256,omitempty"`
+	// Linked reports that the file is a hard link, which uses no disk space.
 	Linked bool `json:"-"`
+	// Trusted reports that an earlier copy has the same block, which need not be verified again.
+	Trusted bool `json:"-"`
 }
 
-// CopyTo makes dir, which must be empty, a closed shard that holds what is offered, with
-// all tiers below it, and durable. Blocks are linked where the file system can. The copy
-// is that of a single node: of another node's log it needs nothing. Every checksum in the
-// blocks is verified: a copy of damage is none. What is copied must leave reserve bytes of
-// the disk free; otherwise it fails with model.ErrReadOnly. former returns the
-// file of an earlier copy for one of this, or "": where they are equal it gets a second name. Nil:
-// there is no earlier copy.
-func (o *Offer) CopyTo(ctx context.Context, dir string, former func(name string) string, reserve int64) ([]CopiedFile, error) {
-	paths := map[string]string{}
-	for _, b := range o.v.blocks {
-		paths[b.ref.Name] = b.path
+// copiedBlock describes a block file with a checksum.
+func copiedBlock(name string, size int64, sum Checksum) *CopiedFile {
+	return &CopiedFile{Path: name, Size: size, CRC: sum.CRC, SHA256: sum.SHA256}
+}
+
+// A Copier writes offers to empty directories. Each becomes a durable, closed shard of a standalone
+// server, with all tiers below it. The Copier verifies each block that it copies, but does not read a
+// block that it can link if its checksum is known.
+type Copier struct {
+	FS vfs.FS
+	// Reserve is the disk space that must remain free, in bytes. Otherwise, a copy fails with model.ErrReadOnly.
+	Reserve int64
+	// Earlier, if set, returns a file of an earlier copy that may equal the block that is to be written to
+	// a path, or the zero value. Unless the file is Trusted, only its Path is used, and it is verified.
+	Earlier func(name, sha256 string) CopiedFile
+	// SkipTiered omits the index files of tiered blocks. Localize must then complete the copy.
+	SkipTiered bool
+}
+
+// earlierByName returns a Copier.Earlier that trusts no file. former may be nil.
+func earlierByName(former func(name string) string) func(name, sha256 string) CopiedFile {
+	if former == nil {
+		return nil
 	}
-	files, _, err := copyOffer(ctx, o.s.opts.FS, o.s.opts.ID, dir, o.Data, o.fetch, func(ref *BlockRef, name string) (*CopiedFile, error) {
-		earlier := ""
-		if former != nil {
-			earlier = former(name)
-		}
-		return linkOrCopy(ctx, o.s.opts.FS, paths[ref.Name], name, earlier, reserve+ref.Bytes)
-	})
-	return files, err
+	return func(name, _ string) CopiedFile { return CopiedFile{Path: former(name)} }
 }
 
-// CopyOffer is CopyTo for the offer that another replica of shard id made, whose data this
-// is: it fetches the blocks. It also returns the last entry of the log that is in the copy.
-func CopyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte, fetch Fetch, reserve int64) ([]CopiedFile, uint64, error) {
-	return copyOffer(ctx, fsys, id, dir, data, fetch, func(ref *BlockRef, name string) (*CopiedFile, error) {
-		if err := needRoom(fsys, name, reserve+ref.Bytes); err != nil {
+// CopyTo is Copier.CopyLocal on the shard's file system. former, which may be nil, returns the path of
+// the file that Copier.Earlier would return.
+func (o *Offer) CopyTo(ctx context.Context, dir string, former func(name string) string, reserve int64) ([]CopiedFile, error) {
+	return Copier{FS: o.s.opts.FS, Reserve: reserve, Earlier: earlierByName(former)}.CopyLocal(ctx, o, dir)
+}
+
+// CopyLocal copies the offer of a local shard. It fails if a block is in quarantine, and quarantines one
+// that it finds to be corrupt. It records any missing checksums in the shard's manifest.
+func (c Copier) CopyLocal(ctx context.Context, o *Offer, dir string) ([]CopiedFile, error) {
+	bs := o.s.blocks
+	computed := map[*liveBlock]Checksum{}
+	files, _, err := c.copyOffer(ctx, bs.opts.ID, dir, o.Data, o.fetch, func(ref BlockRef, name string) (*CopiedFile, error) {
+		b, err := o.v.find(ref.Name)
+		if err != nil {
 			return nil, err
 		}
-		if err := copyPieces(ctx, fsys, name, ref.Name, ref.Bytes, fetch); err != nil {
-			return nil, err
+		if !ref.Checksum.known() || !hasSize(c.FS, b.path, ref.Bytes) {
+			ref.Checksum, err = c.verify(ctx, bs.opts.ID, b.path, ref)
+			if err != nil {
+				return nil, bs.suspect(b, err)
+			}
+			if ref.Object == nil {
+				computed[b] = ref.Checksum
+			}
 		}
-		size, crc, err := SumFile(ctx, fsys, name)
-		return &CopiedFile{Path: name, Size: size, CRC: crc}, err
+		f, err := c.linkOrCopy(ctx, bs.opts.ID, ref, b.path, name)
+		if model.IsDamage(err) { // of the copy, or also of the original
+			_, cause := c.verify(ctx, bs.opts.ID, b.path, ref)
+			err = cmp.Or(bs.suspect(b, cause), err)
+		}
+		return f, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range o.v.blocks {
+		if cause := b.bad.Load(); cause != nil {
+			return nil, bs.inQuarantine(b, *cause)
+		}
+	}
+	return files, bs.recordChecksums(ctx, computed)
+}
+
+// CopyRemote copies the offer of another replica of shard id, given its Offer.Data. It also returns the
+// last log index in the copy.
+func (c Copier) CopyRemote(ctx context.Context, id int, dir string, data []byte, fetch Fetch) ([]CopiedFile, uint64, error) {
+	return c.copyOffer(ctx, id, dir, data, fetch, func(ref BlockRef, name string) (*CopiedFile, error) {
+		return c.reuseOrWrite(ctx, id, ref, name, func() error { return copyPieces(ctx, c.FS, name, ref.Name, ref.Bytes, fetch) })
 	})
 }
 
@@ -68,7 +114,7 @@ func (o *Offer) fetch(_ context.Context, name string, off int64, n int, use func
 }
 
 // copyOffer copies what an offer names; place puts a block at the given path.
-func copyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte, fetch Fetch, place func(ref *BlockRef, name string) (*CopiedFile, error)) ([]CopiedFile, uint64, error) {
+func (c Copier) copyOffer(ctx context.Context, id int, dir string, data []byte, fetch Fetch, place func(ref BlockRef, name string) (*CopiedFile, error)) ([]CopiedFile, uint64, error) {
 	m, table, err := decodeOffer(data)
 	if err != nil {
 		return nil, 0, err
@@ -76,10 +122,10 @@ func copyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte
 	if m.Shard != id {
 		return nil, 0, fmt.Errorf("%w: received a snapshot of shard %d, expected shard %d", ErrManifest, m.Shard, id)
 	}
-	to := Options{ID: id, Dir: dir, FS: fsys}
+	to := Options{ID: id, Dir: dir, FS: c.FS}
 	to.EnsureDefaults()
 	for _, d := range []string{dir, to.WarmDir, to.ColdDir} {
-		if err := fsys.MkdirAll(d); err != nil {
+		if err := c.FS.MkdirAll(d); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -87,12 +133,16 @@ func copyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte
 	for i := range m.Blocks {
 		ref := &m.Blocks[i]
 		name := path.Join(to.tierDir(ref.Tier), path.Base(ref.Name))
-		f, err := place(ref, name)
-		if err != nil {
-			return nil, 0, err
+		if ref.Object != nil && c.SkipTiered {
+			out = append(out, CopiedFile{Path: name})
+			continue
 		}
-		if err := checkSums(ctx, to, name, *ref); err != nil {
+		f, err := place(*ref, name)
+		if err != nil {
 			return nil, 0, fmt.Errorf("block %s: %w", ref.Name, err)
+		}
+		if ref.Object == nil {
+			ref.Checksum = Checksum{CRC: f.CRC, SHA256: f.SHA256}
 		}
 		out = append(out, *f)
 	}
@@ -101,7 +151,7 @@ func copyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte
 		return nil, 0, err
 	}
 	for _, d := range []string{to.WarmDir, to.ColdDir, dir} {
-		if err := fsys.SyncDir(d); err != nil {
+		if err := c.FS.SyncDir(d); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -130,29 +180,69 @@ func copySmall(ctx context.Context, to Options, m *Manifest, table []byte, fetch
 	return out, vfs.WriteFile(to.FS, name, b)
 }
 
-// linkOrCopy gives a file that never changes a second name. On another disk it gives one to the
-// former copy, if there is one and it is still equal, or makes a new copy.
-func linkOrCopy(ctx context.Context, fsys vfs.FS, from, to, former string, need int64) (*CopiedFile, error) {
-	if fsys.Link(from, to) == nil {
-		size, crc, err := SumFile(ctx, fsys, to)
-		return &CopiedFile{Path: to, Size: size, CRC: crc, Linked: true}, err
+// linkOrCopy links or copies a block whose checksum is known.
+func (c Copier) linkOrCopy(ctx context.Context, id int, ref BlockRef, from, to string) (*CopiedFile, error) {
+	if c.FS.Link(from, to) == nil {
+		f := copiedBlock(to, ref.Bytes, ref.Checksum)
+		f.Linked = true
+		f.Trusted = c.earlier(to, f.SHA256).Trusted
+		return f, nil
 	}
-	if former != "" && fsys.Link(former, to) == nil {
-		size, crc, err := SumFile(ctx, fsys, from)
-		if err != nil {
-			return nil, err
-		}
-		if again, sum, err := SumFile(ctx, fsys, to); err == nil && again == size && sum == crc {
-			return &CopiedFile{Path: to, Size: size, CRC: crc, Linked: true}, nil
-		}
-		if err := fsys.Remove(to); err != nil {
-			return nil, err
-		}
+	return c.reuseOrWrite(ctx, id, ref, to, func() error {
+		_, err := CopyFile(ctx, c.FS, from, to)
+		return err
+	})
+}
+
+// reuseOrWrite links an earlier copy of a block. If there is none, it calls write and verifies the result.
+func (c Copier) reuseOrWrite(ctx context.Context, id int, ref BlockRef, name string, write func() error) (*CopiedFile, error) {
+	if f, err := c.linkEarlier(ctx, name, ref.Bytes, ref.Checksum.SHA256); f != nil || err != nil {
+		return f, err
 	}
-	if err := needRoom(fsys, to, need); err != nil {
+	if err := needRoom(c.FS, name, c.Reserve+ref.Bytes); err != nil {
 		return nil, err
 	}
-	return CopyFile(ctx, fsys, from, to)
+	if err := write(); err != nil {
+		return nil, err
+	}
+	sum, err := c.verify(ctx, id, name, ref)
+	return copiedBlock(name, ref.Bytes, sum), err
+}
+
+// linkEarlier links a file of an earlier copy that has the given contents. It returns nil if there is none.
+func (c Copier) linkEarlier(ctx context.Context, name string, size int64, sha256 string) (*CopiedFile, error) {
+	earlier := c.earlier(name, sha256)
+	if earlier.Path == "" || !hasSize(c.FS, earlier.Path, size) || c.FS.Link(earlier.Path, name) != nil {
+		return nil, nil
+	}
+	sum := Checksum{CRC: earlier.CRC, SHA256: earlier.SHA256}
+	var err error
+	if !earlier.Trusted {
+		sum, err = checksumOf(ctx, c.FS, name)
+	}
+	if err != nil || sum.SHA256 != sha256 {
+		return nil, c.FS.Remove(name)
+	}
+	f := copiedBlock(name, size, sum)
+	f.Linked = true
+	f.Trusted = earlier.Trusted
+	return f, nil
+}
+
+func (c Copier) earlier(name, sha256 string) CopiedFile {
+	if c.Earlier == nil || sha256 == "" {
+		return CopiedFile{}
+	}
+	return c.Earlier(name, sha256)
+}
+
+func (c Copier) verify(ctx context.Context, id int, name string, ref BlockRef) (Checksum, error) {
+	return verifyFile(ctx, Options{ID: id, FS: c.FS}, name, ref)
+}
+
+func hasSize(fsys vfs.FS, name string, size int64) bool {
+	info, err := fsys.Stat(name)
+	return err == nil && info.Size() == size
 }
 
 func needRoom(fsys vfs.FS, to string, need int64) error {

@@ -106,6 +106,7 @@ type pendingBlock struct {
 	w    *block.Writer
 	name string
 	hash *xxhash.Digest // of the series, if the plan requires verification
+	file *checksummer
 }
 
 // tierCompression returns block.WriterOptions.Compression for a tier.
@@ -117,7 +118,8 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 	if b == nil {
 		b = &pendingBlock{name: bw.blocks.nextName(), hash: xxhash.New()}
 	}
-	w, err := block.Create(ctx, bw.opts.storage(), path.Join(bw.opts.tierDir(p.tier), b.name), block.WriterOptions{
+	file := summingStorage{Storage: bw.opts.storage(), name: path.Join(bw.opts.tierDir(p.tier), b.name), sum: newChecksummer()}
+	w, err := block.Create(ctx, file, file.name, block.WriterOptions{
 		Meta: block.Meta{
 			ID: strings.TrimSuffix(b.name, path.Ext(b.name)), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
 			FromIndex: p.from, ToIndex: p.to, Origin: p.origin,
@@ -129,7 +131,7 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 	if err != nil {
 		return nil, err
 	}
-	return &pendingBlock{w: w, name: b.name, hash: b.hash}, nil
+	return &pendingBlock{w: w, name: b.name, hash: b.hash, file: file.sum}, nil
 }
 
 func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p blockPlan) ([]BlockRef, error) {
@@ -151,6 +153,7 @@ func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p b
 		out = append(out, BlockRef{
 			Name: w.name, Tier: p.tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
 			FromIndex: p.from, ToIndex: p.to, DedupedBy: p.deduped.Index, DedupedTo: p.deduped.T, DeletedBy: p.deletedBy,
+			Checksum: w.file.sum(),
 		})
 	}
 	if len(out) == 0 {

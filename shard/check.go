@@ -13,6 +13,11 @@ import (
 
 // Check verifies a closed shard's files and reports each fault. It verifies only the index of a tiered block.
 func Check(ctx context.Context, o Options, report func(path string, err error)) {
+	CheckExcept(ctx, o, nil, report)
+}
+
+// CheckExcept is like Check, but omits the blocks whose paths are in skip.
+func CheckExcept(ctx context.Context, o Options, skip map[string]bool, report func(path string, err error)) {
 	o.EnsureDefaults()
 	m, err := ReadManifest(o.FS, o.Dir)
 	if notExist(err) {
@@ -34,6 +39,9 @@ func Check(ctx context.Context, o Options, report func(path string, err error)) 
 	}
 	for _, ref := range m.Blocks {
 		name := path.Join(o.tierDir(ref.Tier), ref.Name)
+		if skip[name] {
+			continue
+		}
 		if err := checkBlock(ctx, o, name, ref); err != nil {
 			report(name, err)
 		}

@@ -1,6 +1,12 @@
 package shard
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
 
 // Deprecated: Use [FrozenHead].
 type Cut = FrozenHead
@@ -18,3 +24,13 @@ func (s *Shard) DueChoice(now time.Time, label string) (t int64, due bool) {
 
 // Deprecated: Hasten has no effect, because flushes do not wait for compactions.
 func (s *Shard) Hasten() {}
+
+// Deprecated: Use [Copier.CopyRemote].
+func CopyOffer(ctx context.Context, fsys vfs.FS, id int, dir string, data []byte, fetch Fetch, reserve int64) ([]CopiedFile, uint64, error) {
+	return Copier{FS: fsys, Reserve: reserve}.CopyRemote(ctx, id, dir, data, fetch)
+}
+
+// Deprecated: Use [Copier.Localize].
+func Localize(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, dir string, files []CopiedFile, former func(name string) string, reserve int64) error {
+	return Copier{FS: fsys, Reserve: reserve, Earlier: earlierByName(former)}.Localize(ctx, bucket, dir, files)
+}

@@ -85,7 +85,7 @@
 // # Replication and recovery
 //
 // [Shard.Offer] pins the durable state as a snapshot. Another replica copies all of it with
-// [Shard.Install], or replaces one corrupt block with [Shard.Repair]. [Offer.CopyTo] writes it to a
+// [Shard.Install], or replaces one corrupt block with [Shard.Repair]. A [Copier] writes it to a
 // backup. A corrupt block is quarantined: reads that need it fail until it is repaired, or discarded
 // with [Shard.GiveUp]. [Check] verifies a closed shard, and [Rebuild] reconstructs its manifest.
 //

@@ -49,8 +49,12 @@ func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(fetchBlocksAhead)
-	for _, ref := range refs {
-		g.Go(func() error { return fe.fetchBlock(gctx, ref, fetch) })
+	sums := make([]Checksum, len(refs))
+	for i, ref := range refs {
+		g.Go(func() (err error) {
+			sums[i], err = fe.fetchBlock(gctx, ref, fetch)
+			return err
+		})
 		if ref.RollupBytes > 0 {
 			g.Go(func() error { return fe.fetchRollups(gctx, ref, fetch) })
 		}
@@ -59,9 +63,12 @@ func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch
 		return nil, err
 	}
 	var added []BlockRef
-	for _, ref := range refs {
+	for i, ref := range refs {
 		have, rollups := fe.fetchedName(ref), fe.fetchedRollups(ref)
 		ref.Name = fe.blocks.nextName()
+		if ref.Object == nil {
+			ref.Checksum = sums[i]
+		}
 		name := path.Join(fe.opts.tierDir(ref.Tier), ref.Name)
 		if err := fe.opts.FS.Rename(have, name); err != nil {
 			return nil, err
@@ -115,22 +122,22 @@ func (fe *fetcher) fetchRollups(ctx context.Context, ref BlockRef, fetch Fetch) 
 	return errors.Join(context.Cause(ctx), fe.opts.removeIfThere(file+tmpSuffix))
 }
 
-// fetchBlock copies one block here and verifies its checksums.
-func (fe *fetcher) fetchBlock(ctx context.Context, ref BlockRef, fetch Fetch) error {
+// fetchBlock copies one block here, verifies it and returns its checksum.
+func (fe *fetcher) fetchBlock(ctx context.Context, ref BlockRef, fetch Fetch) (Checksum, error) {
 	file := fe.fetchedName(ref)
-	err := checkSums(ctx, *fe.opts, file, ref)
+	sum, err := verifyFile(ctx, *fe.opts, file, ref)
 	var damage *model.CorruptionError
 	if err == nil || !errors.Is(err, fs.ErrNotExist) && !errors.As(err, &damage) {
-		budget.JobOf(ctx).Advance(ref.Bytes)
-		return err
+		return sum, err
 	}
 	if err := copyPieces(ctx, fe.opts.FS, file+tmpSuffix, ref.Name, ref.Bytes, fetch); err != nil {
-		return errors.Join(err, fe.opts.removeIfThere(file+tmpSuffix))
+		return sum, errors.Join(err, fe.opts.removeIfThere(file+tmpSuffix))
 	}
-	if err := checkSums(ctx, *fe.opts, file+tmpSuffix, ref); err != nil {
-		return errors.Join(fmt.Errorf("failed to verify block %s after fetching it: %w", ref.Name, err), fe.opts.removeIfThere(file+tmpSuffix))
+	sum, err = verifyFile(ctx, *fe.opts, file+tmpSuffix, ref)
+	if err != nil {
+		return sum, errors.Join(fmt.Errorf("failed to verify block %s after fetching it: %w", ref.Name, err), fe.opts.removeIfThere(file+tmpSuffix))
 	}
-	return fe.opts.FS.Rename(file+tmpSuffix, file)
+	return sum, fe.opts.FS.Rename(file+tmpSuffix, file)
 }
 
 // copyPieces fetches a file of another replica by its name there, several pieces at a time.
@@ -167,16 +174,24 @@ func copyPieces(ctx context.Context, fsys vfs.FS, file, name string, size int64,
 
 // checkSums verifies that a file is the block that ref describes, and all its
 // checksums. It decodes no samples: the replica that wrote them has.
-func checkSums(ctx context.Context, o Options, name string, ref BlockRef) (err error) {
-	r, err := block.Open(o.FS, name)
+func checkSums(ctx context.Context, o Options, name string, ref BlockRef) error {
+	r, err := openDescribed(o, name, ref)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	if err := describes(o, &ref, r.Meta()); err != nil {
-		return &model.CorruptionError{Path: name, Err: err}
+	return errors.Join(r.VerifySums(ctx, nil), r.Close())
+}
+
+// openDescribed opens a block, and fails unless it matches its manifest entry.
+func openDescribed(o Options, name string, ref BlockRef) (*block.Reader, error) {
+	r, err := block.Open(o.FS, name)
+	if err != nil {
+		return nil, err
 	}
-	return r.VerifySums(ctx, nil)
+	if err := describes(o, &ref, r.Meta()); err != nil {
+		return nil, errors.Join(&model.CorruptionError{Path: name, Err: err}, r.Close())
+	}
+	return r, nil
 }
 
 // installTable brings the series table of an offer here, under a name of ours that the

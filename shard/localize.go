@@ -2,8 +2,6 @@ package shard
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -16,13 +14,13 @@ import (
 
 // Localize makes the copy of a shard in dir independent of the object store, which deletes objects
 // without regard to copies. It replaces the index of each tiered block with the whole block, removes the
-// seals, and updates files, the result of Offer.CopyTo or CopyOffer. former and reserve are as for CopyTo.
-func Localize(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, dir string, files []CopiedFile, former func(name string) string, reserve int64) error {
-	m, err := ReadManifest(fsys, dir)
+// seals, and updates files, the result of CopyLocal or CopyRemote.
+func (c Copier) Localize(ctx context.Context, bucket *block.Bucket, dir string, files []CopiedFile) error {
+	m, err := ReadManifest(c.FS, dir)
 	if err != nil || len(m.Seals)+len(m.Objects()) == 0 {
 		return err
 	}
-	o := Options{Dir: dir, FS: fsys}
+	o := Options{Dir: dir, FS: c.FS}
 	o.EnsureDefaults()
 	update := func(f CopiedFile) {
 		files[slices.IndexFunc(files, func(old CopiedFile) bool { return old.Path == f.Path })] = f
@@ -32,12 +30,16 @@ func Localize(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, dir string
 			continue
 		}
 		name := path.Join(o.tierDir(ref.Tier), ref.Name)
-		f, err := copyObject(ctx, fsys, bucket, ref.Object, name, former(name), reserve)
+		if err := o.removeIfThere(name); err != nil { // it may be a link to the live index
+			return err
+		}
+		f, err := c.copyObject(ctx, bucket, ref.Object, name)
 		if err != nil {
 			return fmt.Errorf("failed to download block %s: %w", ref.Name, err)
 		}
-		update(f)
+		update(*f)
 		m.Blocks[i] = ref.Local()
+		m.Blocks[i].Checksum = Checksum{CRC: f.CRC, SHA256: f.SHA256}
 	}
 	m.Seals = nil
 	b, err := encodeManifest(m)
@@ -46,31 +48,20 @@ func Localize(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, dir string
 	}
 	name := path.Join(dir, manifestName)
 	update(CopiedFile{Path: name, Size: int64(len(b)), CRC: crc32.Checksum(b, castagnoli)})
-	return errors.Join(fsys.SyncDir(o.ColdDir), vfs.WriteFile(fsys, name, b))
+	return errors.Join(c.FS.SyncDir(o.ColdDir), vfs.WriteFile(c.FS, name, b))
 }
 
-// copyObject replaces a file with an object. It links the file former instead if that is a copy of the object.
-func copyObject(ctx context.Context, fsys vfs.FS, bucket *block.Bucket, o *ObjectRef, name, former string, reserve int64) (f CopiedFile, err error) {
-	if err := fsys.Remove(name); err != nil { // it may be a link to the live index
+// copyObject writes an object to a new file, or links an earlier copy of it.
+func (c Copier) copyObject(ctx context.Context, bucket *block.Bucket, o *ObjectRef, name string) (*CopiedFile, error) {
+	if f, err := c.linkEarlier(ctx, name, o.Size, o.SHA256); f != nil || err != nil {
 		return f, err
 	}
-	if former != "" && fsys.Link(former, name) == nil {
-		sum := sha256.New()
-		size, crc, err := eachPiece(ctx, fsys, name, func(b []byte, _ int64) error { _, err := sum.Write(b); return err })
-		if err == nil && hex.EncodeToString(sum.Sum(nil)) == o.SHA256 {
-			return CopiedFile{Path: name, Size: size, CRC: crc, Linked: true}, nil
-		}
-		if err := fsys.Remove(name); err != nil {
-			return f, err
-		}
+	if err := needRoom(c.FS, name, c.Reserve+o.Size); err != nil {
+		return nil, err
 	}
-	if err := needRoom(fsys, name, reserve+o.Size); err != nil {
-		return f, err
+	if err := downloadObject(ctx, c.FS, bucket, o, name); err != nil {
+		return nil, err
 	}
-	if err := downloadObject(ctx, fsys, bucket, o, name); err != nil {
-		return f, err
-	}
-	f.Path = name
-	f.Size, f.CRC, err = SumFile(ctx, fsys, name)
-	return f, err
+	size, crc, err := SumFile(ctx, c.FS, name)
+	return copiedBlock(name, size, Checksum{CRC: crc, SHA256: o.SHA256}), err
 }

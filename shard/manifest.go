@@ -67,6 +67,9 @@ type BlockRef struct {
 	RollupBytes int64 `json:"rollupBytes,omitempty"`
 	// Inherited is set if the block was written by a shard that this one was split from.
 	Inherited bool `json:"inherited,omitempty"`
+	// Checksum is that of the file. It is zero for a tiered block, and after an earlier version has written the
+	// manifest, until the next backup.
+	Checksum Checksum `json:"checksum,omitzero"`
 }
 
 // TableRef names the file that holds the series table.

@@ -16,6 +16,8 @@ type OfferedFile struct {
 	Size int64 // in bytes
 	// Identity is equal for two files of the same replica only if their contents are equal.
 	Identity string
+	// SHA256 is that of the contents in hexadecimal, or empty if it is not recorded.
+	SHA256 string
 }
 
 // Identity is the OfferedFile.Identity of the block. It omits the fields that can change while the file
@@ -27,11 +29,11 @@ func (b *BlockRef) Identity() string {
 // Files returns the files that the offer's manifest names.
 func (o *Offer) Files() (files []OfferedFile) {
 	if t := o.Manifest.Table; t != nil {
-		files = append(files, OfferedFile{t.Name, t.Size, fmt.Sprintf("%s %d %d", t.Name, t.Size, t.CRC)})
+		files = append(files, OfferedFile{Name: t.Name, Size: t.Size, Identity: fmt.Sprintf("%s %d %d", t.Name, t.Size, t.CRC)})
 	}
 	for i := range o.Manifest.Blocks {
 		b := &o.Manifest.Blocks[i]
-		files = append(files, OfferedFile{b.Name, b.Bytes, b.Identity()})
+		files = append(files, OfferedFile{Name: b.Name, Size: b.Bytes, Identity: b.Identity(), SHA256: b.Checksum.SHA256})
 	}
 	return files
 }

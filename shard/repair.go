@@ -23,14 +23,16 @@ var errRemoved = errors.New("the block was removed")
 // A scrub can take hours, so it does not keep removed blocks on disk.
 func (s *Shard) Scrub(ctx context.Context, pace func(bytes int) error) error {
 	for _, ref := range s.Blocks() {
-		if err := s.blocks.scrubBlock(ctx, ref.Name, pace); err != nil {
+		if err := s.ScrubBlock(ctx, ref.Name, pace); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (bs *blockSet) scrubBlock(ctx context.Context, name string, pace func(bytes int) error) error {
+// ScrubBlock is Scrub for one block. It is not an error if the block is gone, or is corrupt and now quarantined.
+func (s *Shard) ScrubBlock(ctx context.Context, name string, pace func(bytes int) error) error {
+	bs := s.blocks
 	v := bs.live.acquire()
 	b, err := v.find(name)
 	if err != nil || b.bad.Load() != nil { // removed meanwhile, or already in quarantine

@@ -49,7 +49,7 @@ func (m *Manifest) FileChecks() map[string]FileCheck {
 	return checks
 }
 
-// Assemble is CopyOffer for a result of OfferedManifest whose files are on the same file system. All blocks
+// Assemble is Copier.CopyRemote for a result of OfferedManifest whose files are on the same file system. All blocks
 // become local. files maps each name in the manifest to the path of the series table or the whole block. Blocks
 // are hard-linked if possible.
 func Assemble(ctx context.Context, fsys vfs.FS, id int, dir string, m *Manifest, files map[string]string) error {
@@ -72,8 +72,13 @@ func Assemble(ctx context.Context, fsys vfs.FS, id int, dir string, m *Manifest,
 			return fmt.Errorf("%w: the series table is empty", ErrManifest)
 		}
 	}
-	_, _, err = copyOffer(ctx, fsys, id, dir, data, nil, func(ref *BlockRef, name string) (*CopiedFile, error) {
-		return linkOrCopy(ctx, fsys, files[ref.Name], name, "", ref.Bytes)
+	c := Copier{FS: fsys}
+	_, _, err = c.copyOffer(ctx, id, dir, data, nil, func(ref BlockRef, name string) (_ *CopiedFile, err error) {
+		ref.Checksum, err = c.verify(ctx, id, files[ref.Name], ref)
+		if err != nil {
+			return nil, err
+		}
+		return c.linkOrCopy(ctx, id, ref, files[ref.Name], name)
 	})
 	return err
 }

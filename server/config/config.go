@@ -55,6 +55,7 @@ type Config struct {
 
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
+	BackupRate                                                int64
 	WarmDir, ColdDir, BackupDir, BackupSchedule               string
 	BackupKeep                                                int
 	SeriesLimits                                              []SeriesLimit

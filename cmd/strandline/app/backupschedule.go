@@ -78,11 +78,12 @@ func (s *schedule) run(ctx context.Context) {
 // backup makes and verifies the backup that is due at the given time, and prunes old backups.
 func (s *schedule) backup(ctx context.Context, at time.Time) error {
 	o := admin.BackupOptions(s.store.cluster, s.cfg.BackupDir)
+	o.Verify = true
 	name := at.UTC().Format(scheduledName)
-	err := s.create(ctx, name)
+	b, err := s.create(ctx, name, o)
 	if errors.Is(err, engine.ErrBackupExists) && s.madeByCluster(name, o) == nil {
 		name += "-" + s.store.db.BackupStore(o)
-		err = s.create(ctx, name)
+		b, err = s.create(ctx, name, o)
 	}
 	if errors.Is(err, engine.ErrBackupExists) {
 		if b := s.madeByCluster(name, o); b != nil {
@@ -93,15 +94,6 @@ func (s *schedule) backup(ctx context.Context, at time.Time) error {
 	}
 	if err != nil {
 		return err
-	}
-	var problems []error
-	b, err := engine.VerifyBackup(ctx, vfs.OS{}, filepath.Join(o.Dir, name), func(_ string, err error) { problems = append(problems, err) })
-	if ctx.Err() != nil {
-		s.log.Warn("the server is stopping before a scheduled backup was verified; run strandline backup verify", "name", name)
-		return ctx.Err()
-	}
-	if err = errors.Join(append(problems, err)...); err != nil {
-		return errors.Join(err, s.store.db.RemoveBackup(name, o))
 	}
 	s.recordSuccess(b)
 	return s.prune(o, at)
@@ -123,17 +115,17 @@ func (s *schedule) madeByCluster(name string, o *engine.BackupOptions) *engine.B
 }
 
 // create makes a backup, after waiting for any other backup that is in progress.
-func (s *schedule) create(ctx context.Context, name string) error {
+func (s *schedule) create(ctx context.Context, name string, o *engine.BackupOptions) (*engine.Backup, error) {
 	report := rate.Sometimes{Interval: backupRetry}
 	for {
-		if _, err := s.store.db.Backup(ctx, name, admin.BackupOptions(s.store.cluster, s.cfg.BackupDir)); !errors.Is(err, engine.ErrBackupRuns) {
-			return err
+		if b, err := s.store.db.Backup(ctx, name, o); !errors.Is(err, engine.ErrBackupRuns) {
+			return b, err
 		}
 		report.Do(func() { s.log.Info("a scheduled backup is waiting for another backup to finish", "name", name) })
 		select {
 		case <-time.After(rand.N(time.Second)): // Jitter keeps servers with the same schedule from starving each other.
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }

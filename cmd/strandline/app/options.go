@@ -35,7 +35,7 @@ func engineOptions(env *environment) *engine.Options {
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: env.pool.Short, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
 		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
-		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
+		ScrubRate: c.ScrubRate, BackupRate: c.BackupRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
 		ReplicateEarly: true,

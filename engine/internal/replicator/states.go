@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -341,19 +342,14 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 	if key, ok := stored.bySource[file.Source]; found(key, ok) {
 		return file, nil
 	}
-	if key, ok := stored.bySum[own.sums[file.Source]]; found(key, ok) {
+	if key, ok := stored.bySum[cmp.Or(f.SHA256, own.sums[file.Source])]; found(key, ok) {
 		return file, nil
 	}
 	err := offer.UseFile(ctx, f.Name, func(r io.ReaderAt) error {
-		h := sha256.New()
-		for rest := io.NewSectionReader(r, 0, f.Size); ; {
-			if _, err := io.CopyN(h, rest, 16<<20); errors.Is(err, io.EOF) {
-				break
-			} else if err != nil || ctx.Err() != nil {
-				return errors.Join(err, context.Cause(ctx))
-			}
+		sum, err := fileSHA256(ctx, f, r)
+		if err != nil {
+			return err
 		}
-		sum := hex.EncodeToString(h.Sum(nil))
 		if own.sums == nil {
 			own.sums = map[string]string{}
 		}
@@ -370,6 +366,21 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 		return u.env.putObject(ctx, file.Key, r, f.Size)
 	})
 	return file, err
+}
+
+// fileSHA256 returns the recorded hash of a file, or computes it from r.
+func fileSHA256(ctx context.Context, f shard.OfferedFile, r io.ReaderAt) (string, error) {
+	if f.SHA256 != "" {
+		return f.SHA256, nil
+	}
+	h := sha256.New()
+	for rest := io.NewSectionReader(r, 0, f.Size); ; {
+		if _, err := io.CopyN(h, rest, 16<<20); errors.Is(err, io.EOF) {
+			return hex.EncodeToString(h.Sum(nil)), nil
+		} else if err != nil || ctx.Err() != nil {
+			return "", errors.Join(err, context.Cause(ctx))
+		}
+	}
 }
 
 // publish writes a state whose files are in the bucket, if nothing has invalidated it during their upload.
