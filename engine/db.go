@@ -90,7 +90,8 @@ type DB struct {
 	replicator   *replicator.Replicator // nil without Objects.Store
 	shipper      *replicator.Shipper    // nil without continuous backup
 	tier         *tier.Tier
-	stopTracking func()     // nil without Options.PostponeCrashingJobs
+	stopTracking func() // nil without Options.PostponeCrashingJobs
+	scrubber     *scrubber
 	backingUp    sync.Mutex // held during a backup
 	collector    *collector // nil without a registerer
 
@@ -159,6 +160,7 @@ func open(dir string, o Options, early *early) (_ *DB, err error) {
 		return nil, err
 	}
 	db.bucket = db.opts.newBucket(dir)
+	db.scrubber = newScrubber(&db.opts, dir, db.shards)
 	if err := db.openFiles(); err != nil {
 		return nil, db.opts.withRecoveryAdvice(err, db.dir)
 	}
@@ -175,7 +177,7 @@ func open(dir string, o Options, early *early) (_ *DB, err error) {
 		db.replicator.Start(ctx)
 	}
 	db.wg.Go(func() { db.background(ctx) })
-	db.wg.Go(func() { db.scrub(ctx) })
+	db.wg.Go(func() { db.scrubber.run(ctx) })
 	db.wg.Go(func() { db.splitter.Run(ctx) })
 	db.tier.Start(ctx, &db.wg)
 	return db, nil

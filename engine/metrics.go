@@ -77,6 +77,8 @@ func figures() []figure {
 		{"strandline_shards", "Number of shards, including those on other nodes.", g, func(s *Stats) float64 { return float64(s.Split.Shards) }},
 		{"strandline_shards_target", "Number of shards after the split in progress. It equals strandline_shards if there is none.", g, func(s *Stats) float64 { return float64(s.Split.Target) }},
 		{"strandline_split_shared_bytes", "Size of this node's blocks that still contain series of another shard after a split, in bytes. A block counts once for each shard.", g, func(s *Stats) float64 { return float64(s.Split.SharedBytes) }},
+		{"strandline_scrub_progress_ratio", "Fraction of this node's block bytes that the current pass of the scrub has covered.", g, func(s *Stats) float64 { return s.Scrub.Progress }},
+		{"strandline_scrub_last_completed_timestamp_seconds", "End of the last pass of the scrub that reached every block, in Unix seconds. 0 if there has been none.", g, func(s *Stats) float64 { return float64(max(0, s.Scrub.Completed.Unix())) }},
 		{"strandline_feeds", "Number of open sample feeds.", g, func(s *Stats) float64 { return float64(s.Feeds) }},
 		{"strandline_log_fsyncs_total", "Total number of WAL fsyncs.", c, func(s *Stats) float64 { return float64(s.Log.Fsyncs) }},
 		{"strandline_log_fsync_seconds_total", "Total time spent in WAL fsyncs, in seconds.", c, func(s *Stats) float64 { return s.Log.SyncTime.Seconds() }},

@@ -35,6 +35,8 @@ type Stats struct {
 	Tier TierStatus
 	// Split describes the progress of DB.Split.
 	Split SplitStatus
+	// Scrub describes the background verification of blocks.
+	Scrub ScrubStatus
 }
 
 // Stats returns a snapshot of the engine's statistics.
@@ -45,6 +47,7 @@ func (db *DB) Stats() Stats {
 	if t.SeriesLimit = db.MaxSeries(); t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
 	}
+	t.Scrub = db.scrubber.status()
 	t.ObjectReads = db.bucket.Stats()
 	t.RulesPending = db.retention.RulesPending()
 	for i := range t.TierFull {
