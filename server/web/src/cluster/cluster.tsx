@@ -9,6 +9,7 @@ import { useSession } from '../session'
 import { Budget } from './budget'
 import { Differences } from './differences'
 import { Problems, useOverview, useSilences } from './health'
+import { Jobs } from './jobs'
 import { Nodes } from './nodes'
 import { backupSummary } from './objectstore'
 import { Quotas } from './quotas'
@@ -59,6 +60,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {settings.data && <RemoteWrite node={me} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     <ActiveQueries />
     <Budget />
+    <Jobs />
     {status.data && <Shards status={status.data} />}
     {top}
     <Usage />
