@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -36,11 +37,12 @@ type crashFile struct {
 	log *slog.Logger
 	mu  struct {
 		sync.Mutex
-		file    vfs.File // nil after it is closed
-		size    int
-		failing bool
-		crashes map[jobKey]int // without the runs in progress
-		running map[jobKey]int
+		file           vfs.File // nil after it is closed
+		size           int
+		failing        bool
+		crashes        map[jobKey]int // without the runs in progress
+		running        map[jobKey]int
+		firstCompleted map[jobKey]time.Time // see noteCompletedLocked
 	}
 }
 
@@ -88,6 +90,7 @@ func openCrashFile(fsys vfs.FS, path string, log *slog.Logger) (*crashFile, erro
 	}
 	f.mu.size = max(len(data), crashFileBytes)
 	f.mu.crashes = decodeCrashes(data)
+	f.mu.firstCompleted = map[jobKey]time.Time{}
 	f.mu.running = map[jobKey]int{}
 	f.saveLocked()
 	return f, nil
@@ -130,7 +133,7 @@ func (f *crashFile) begin(key jobKey) {
 }
 
 // end records the result of a run.
-func (f *crashFile) end(key jobKey, result jobResult) {
+func (f *crashFile) end(key jobKey, result jobResult, now time.Time) {
 	if f == nil {
 		return
 	}
@@ -144,10 +147,22 @@ func (f *crashFile) end(key jobKey, result jobResult) {
 	case jobPanicked:
 		f.mu.crashes[key]++
 	case jobCompleted:
-		delete(f.mu.crashes, key)
+		f.noteCompletedLocked(key, now)
 	case jobFailed, jobCanceled: // The run may have ended before the step that crashes.
 	}
 	f.saveLocked()
+}
+
+// noteCompletedLocked resets the count of a job. A job that only reads makes no durable progress: after every
+// start, it can complete for the same small inputs and then crash on a large one. It must therefore keep
+// completing for a while.
+func (f *crashFile) noteCompletedLocked(key jobKey, now time.Time) {
+	if _, ok := f.mu.firstCompleted[key]; !ok {
+		f.mu.firstCompleted[key] = now
+	}
+	if !key.kind.traits().reads || now.Sub(f.mu.firstCompleted[key]) >= minPostponement {
+		delete(f.mu.crashes, key)
+	}
 }
 
 func (f *crashFile) saveLocked() {

@@ -75,6 +75,19 @@ func TestPostponementBacksOff(t *testing.T) {
 	})
 }
 
+func TestRepeatedReadsDoNotHideACrashLoop(t *testing.T) {
+	for uptime, want := range map[time.Duration]int{time.Second: 1, time.Hour: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newJobProcess(t)
+			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, p.crash))
+			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, emptyJob))
+			time.Sleep(uptime)
+			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, emptyJob))
+			require.Equal(t, want, p.crashUntilPostponed(JobUsage, NoShard), "further crashes after %v", uptime)
+		})
+	}
+}
+
 func TestScopeOfPostponement(t *testing.T) {
 	p := newJobProcess(t)
 	for shard, want := range []int{2, 2, 0} {

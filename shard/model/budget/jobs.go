@@ -80,7 +80,7 @@ func (js *Jobs) Run(ctx context.Context, kind JobKind, shard int, fn func(contex
 
 	crashes.begin(key)
 	result = jobPanicked // Deferred calls also run before a panic ends the process.
-	defer func() { crashes.end(key, result) }()
+	defer func() { crashes.end(key, result, js.opts.Clock.Now()) }()
 	err := fn(jobCtx)
 	result = resultOf(ctx, err)
 	return err
