@@ -66,9 +66,9 @@ func TestPageShowsBackupStatus(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithBackup(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	url := "file://" + t.TempDir()
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
 	c.more = func(name string) []string {
 		if c.programs[name[1]-'1'] != program {
 			return nil
@@ -93,7 +93,7 @@ func TestReleasedClusterWithBackup(t *testing.T) {
 	require.NoError(t, err, out)
 	l.check(t, serve(t, restored).base, now, now+1)
 
-	c.programs[0] = *released
+	c.programs[0] = *beforeZones
 	c.launch(t, 0)
 	c.await(t, 0)
 	l.check(t, c.nodes[0].base, now, now+1)

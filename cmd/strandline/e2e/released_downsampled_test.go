@@ -24,8 +24,8 @@ import (
 //tier:released
 func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *previous)
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *previous}}
+	needRelease(t, *beforeRules)
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeRules}}
 	c.more = func(string) []string { return []string{"--shards=2", "--flush-interval=2h", "--head-bytes=64MiB"} }
 	c.place(t)
 	c.form(t)
@@ -58,7 +58,7 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, res.Body.Close())
 	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
-	change(0, *previous)
+	change(0, *beforeRules)
 	change(0, program)
 	change(2, program)
 
@@ -83,18 +83,18 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 		}
 	}
 	c.nodes[2].terminate(t)
-	c.programs[2] = *previous
+	c.programs[2] = *beforeRules
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
 }
 
 // TestReleasedClusterWithDownsamplingRule checks that upgraded nodes postpone downsampling while a node runs
-// the latest release, that they can be rolled back meanwhile, and that they keep irregular series raw afterwards.
+// an earlier release, that they can be rolled back meanwhile, and that they keep irregular series raw afterwards.
 //
 //tier:released
 func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
+	needRelease(t, *beforeHealth)
 	const series, samples = 8, 120 // of each metric, and per series
 	dir := t.TempDir()
 	config, file := filepath.Join(dir, "strandline.yml"), filepath.Join(dir, "history.jsonl")
@@ -102,7 +102,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	at := time.Now().Add(-120 * time.Hour).Truncate(time.Hour)
 	require.NoError(t, os.WriteFile(file, meterHistory(t, at, series, samples), 0o600))
 
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
 	c.place(t)
 	c.form(t)
@@ -136,7 +136,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	strand(t, "import", file, "--server", c.nodes[0].base)
 	awaitLog("downsampling is postponed")
 	require.Equal(t, series, rawSeries("regular"), "series that wait for the upgrade")
-	change(1, *latest)
+	change(1, *beforeHealth)
 	checkTotals("after the rollback")
 	change(1, program)
 	change(2, program)
@@ -146,7 +146,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	c.sameHashes(t)
 
 	c.nodes[2].terminate(t)
-	c.programs[2] = *latest
+	c.programs[2] = *beforeHealth
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
 }

@@ -38,7 +38,7 @@ type readScenario struct {
 //
 //tier:released
 func TestReleasedReadsStillFit(t *testing.T) {
-	needRelease(t, *previous)
+	needRelease(t, *beforeRules)
 	for _, scenario := range readScenarios(t, time.Now()) {
 		t.Run(scenario.name, scenario.run)
 	}
@@ -76,7 +76,7 @@ func (c *readScenario) run(t *testing.T) {
 // process, because its peak would otherwise include memory that remains from previous requests.
 func (c *readScenario) checkRejection(t *testing.T, r heavyRead, rejection string) {
 	t.Run("earlier release", func(t *testing.T) {
-		earlier := c.serve(t, *previous)
+		earlier := c.serve(t, *beforeRules)
 		takePeak(t, earlier)
 		// Beyond the limit, it would spend minutes collecting garbage. It is killed, as it would be in a container.
 		killed := false

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net/http"
 	"slices"
@@ -14,16 +13,14 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-var latest = flag.String("latest", "", "the binary of the latest release")
-
-// TestReleasedHealth upgrades a cluster from the latest release, which has no health records, and rolls it back, while
+// TestReleasedHealth upgrades a cluster from a release that has no health records, and rolls it back, while
 // it receives writes, scrapes and alerts. At each step, all nodes must be healthy and share the work.
 //
 //tier:released
 func TestReleasedHealth(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: spreadFlags(t)}
+	needRelease(t, *beforeHealth)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}, more: spreadFlags(t)}
 	c.place(t)
 	c.form(t)
 	l := newLedger()
@@ -40,7 +37,7 @@ func TestReleasedHealth(t *testing.T) {
 		}
 	})
 
-	for _, binary := range []string{program, *latest} {
+	for _, binary := range []string{program, *beforeHealth} {
 		for i := range c.nodes {
 			c.programs[i] = binary
 			c.restart(t, i)

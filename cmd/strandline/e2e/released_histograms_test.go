@@ -17,8 +17,8 @@ import (
 //tier:released
 func TestReleasedClusterWithHistogramSums(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}, more: func(string) []string { return []string{"--shards", "4"} }}
+	needRelease(t, *beforeZones)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeZones, *beforeZones, *beforeZones}, more: func(string) []string { return []string{"--shards", "4"} }}
 	c.place(t)
 	c.form(t)
 	var req prompb.WriteRequest

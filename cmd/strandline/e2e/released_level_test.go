@@ -67,8 +67,8 @@ func (l *histogramLoad) more(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithHistograms(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c, held := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}, "n3"
+	needRelease(t, *beforeZones)
+	c, held := &trio{dir: t.TempDir(), programs: [3]string{*beforeZones, *beforeZones, *beforeZones}}, "n3"
 	c.more = func(name string) []string {
 		if name == held && c.programs[name[1]-'1'] == program {
 			return []string{"--shards=2", "--flush-interval=1s", "--max-feature-level=3"}
@@ -102,7 +102,7 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	logged("node n3 runs an older version")
 	change(2, program)
 	logged("max-feature-level holds node n3 at level 3")
-	for _, to := range []string{*released, program} {
+	for _, to := range []string{*beforeZones, program} {
 		for i := range c.nodes {
 			change(i, to)
 		}
@@ -133,7 +133,7 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 		require.True(t, strings.Join(want, "") == strings.Join(seriesOf(t, base, "query", raw), ""), "%s has different samples", base)
 	}
 	c.nodes[2].terminate(t)
-	c.programs[2] = *released
+	c.programs[2] = *beforeZones
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
 	t.Logf("the released version reports: %s", c.nodes[2].wrote())

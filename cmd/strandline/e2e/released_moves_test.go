@@ -1,15 +1,12 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/strandline-db/strandline/cluster"
 )
-
-var previous = flag.String("previous", "", "the binary of a release without stored rules and the assignment of work")
 
 // TestReleasedMoves moves a replica within a zone and back under load, at each step of an upgrade from an earlier
 // release and of a rollback. The source, the destination, the shard's leader and the coordinator thereby run
@@ -18,8 +15,8 @@ var previous = flag.String("previous", "", "the binary of a release without stor
 //tier:released
 func TestReleasedMoves(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *previous)
-	c := newZonedCluster(t, *previous)
+	needRelease(t, *beforeRules)
+	c := newZonedCluster(t, *beforeRules)
 	move := func() {
 		t.Helper()
 		from, to := "n1", "n2"
@@ -38,7 +35,7 @@ func TestReleasedMoves(t *testing.T) {
 	}
 	c.awaitStatus(t, "the initial rebalance", func(s *cluster.Status) bool { return s.Plan != nil && !s.Plan.Open() })
 	c.command(t, 0, "pause-healing")
-	for _, binary := range []string{program, *previous} {
+	for _, binary := range []string{program, *beforeRules} {
 		for i := range c.nodes {
 			c.restart(t, binary, i)
 			move()

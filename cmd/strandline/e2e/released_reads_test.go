@@ -31,10 +31,10 @@ const mixedRules = `groups:
 //
 //tier:released
 func TestReleasedReads(t *testing.T) {
-	needRelease(t, *previous)
+	needRelease(t, *beforeRules)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	write(t, rules, mixedRules)
-	c := formClusterIn(t, "aaaaa", *previous, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
+	c := formClusterIn(t, "aaaaa", *beforeRules, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
 	restart := func(i int, binary string) {
 		c.nodes[i].terminate(t)
 		c.launch(t, i, binary)
@@ -85,7 +85,7 @@ func TestReleasedReads(t *testing.T) {
 		}
 	}
 	check(2000)
-	restart(evaluator, *previous)
+	restart(evaluator, *beforeRules)
 	check(3000)
 }
 
@@ -114,7 +114,7 @@ func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
 //
 //tier:released
 func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
-	needRelease(t, *previous)
+	needRelease(t, *beforeRules)
 	dir, addr := t.TempDir(), freeAddr(t)
 	launch := func(binary string) *strandline {
 		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
@@ -137,7 +137,7 @@ func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 	}
 	const batches = 48 // of 1 MB; the new limit of series is below 40 MB
 	var s *strandline
-	for _, binary := range []string{*previous, program} {
+	for _, binary := range []string{*beforeRules, program} {
 		if s != nil {
 			s.terminate(t)
 		}

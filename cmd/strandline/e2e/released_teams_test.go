@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReleasedTeams upgrades a cluster on which the latest release has stored the rules, an SLO and a subscription of
+// TestReleasedTeams upgrades a cluster on which an earlier release has stored the rules, an SLO and a subscription of
 // teams, and rolls it back. At each step, they must be evaluated, and write the same series.
 //
 //tier:released
 func TestReleasedTeams(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
+	needRelease(t, *beforeHealth)
 	config := filepath.Join(t.TempDir(), "config.yml")
 	token := func(name, more string) string {
 		return fmt.Sprintf("- {name: %s, sha256: '%x', %s}\n", name, sha256.Sum256([]byte(name)), more)
@@ -29,7 +29,7 @@ func TestReleasedTeams(t *testing.T) {
 		token("prod", `role: editor, team: bank, scope: ['{tenant="prod"}']`)+
 		token("dev", `role: editor, team: bank, scope: ['{tenant="dev"}']`)+
 		token("platform", `role: editor, team: platform, scope: ['{job="node"}']`))
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: func(string) []string { return []string{"--config", config} }}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}, more: func(string) []string { return []string{"--config", config} }}
 	c.place(t)
 	c.form(t)
 	as := func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
@@ -69,7 +69,7 @@ func TestReleasedTeams(t *testing.T) {
 		`{name: g, rules: [{record: copy, expr: load}, {alert: Loaded, expr: load > 0}, {record: added, expr: load}]}`)
 	as("shop", 0).await("/api/v1/query?query=added", `"job":"node","strandline_team":"shop"`)
 	for i := range c.nodes {
-		c.programs[i] = *latest
+		c.programs[i] = *beforeHealth
 		c.restart(t, i)
 	}
 	require.Equal(t, want, writtenFromNowOn(0), "series after the rollback")

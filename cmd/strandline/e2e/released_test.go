@@ -17,7 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var released = flag.String("released", "", "the program of an earlier version, for TestReleased")
+// The binaries of earlier releases, newest first. The Makefile specifies their commits.
+var (
+	latest       = flag.String("latest", "", "binary of the latest release")
+	beforeHealth = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
+	beforeRules  = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
+	beforeZones  = flag.String("before-zones", "", "binary of a release without zones, healing and the feature levels above 2")
+)
 
 // needRelease skips the test unless the binary of an earlier version was specified.
 func needRelease(t *testing.T, binary string) {
@@ -38,8 +44,8 @@ func needRelease(t *testing.T, binary string) {
 //tier:released
 func TestReleased(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}
+	needRelease(t, *beforeZones)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeZones, *beforeZones, *beforeZones}}
 	got := collectSpans(t)
 	c.more = func(name string) []string { // the new nodes tell the others of their traces
 		if c.programs[name[1]-'1'] != program {
@@ -77,10 +83,10 @@ func TestReleased(t *testing.T) {
 	for _, step := range []struct {
 		node int
 		to   string
-	}{{1, program}, {0, *released}, {1, *released}, {2, program}, {0, program}} {
+	}{{1, program}, {0, *beforeZones}, {1, *beforeZones}, {2, program}, {0, program}} {
 		change(step.node, step.to)
 	}
-	deletes := start(t, *released, "delete", "--help").awaitExit(t) == nil // the first release does not
+	deletes := start(t, *beforeZones, "delete", "--help").awaitExit(t) == nil // the first release does not
 	if out, err := remove(); deletes != (err == nil) || !deletes && !(strings.Contains(out, "n2") && strings.Contains(out, "upgrade it")) {
 		t.Errorf("a delete beside an older version, which knows deletes (%t): %v\n%s", deletes, err, out)
 	}
@@ -97,7 +103,7 @@ func TestReleased(t *testing.T) {
 	c.sameHashes(t)
 
 	c.nodes[2].terminate(t)
-	back := start(t, *released, "check", "data", filepath.Join(c.dir, "n3"))
+	back := start(t, *beforeZones, "check", "data", filepath.Join(c.dir, "n3"))
 	if err := back.awaitExit(t); deletes != (err == nil) || !deletes && !strings.Contains(string(back.wrote()), "version") {
 		t.Errorf("the earlier version with a newer folder: %v\n%s", err, back.wrote())
 	}
@@ -127,7 +133,7 @@ func rejectsNewerFormat(t *testing.T, back *child) {
 //tier:released
 func TestReleasedRollbackWithRules(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	dir, file, l := t.TempDir(), rulesFile(t), newLedger()
 	s := serve(t, dir)
 	old := time.Now().AddDate(-2, 0, 0).UnixMilli()
@@ -144,14 +150,14 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 	s.terminate(t)
 
 	addr := freeAddr(t)
-	s = &strandline{child: start(t, *released, "serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"), base: "http://" + addr}
+	s = &strandline{child: start(t, *beforeZones, "serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"), base: "http://" + addr}
 	awaitReady(t, s.child, s.base+"/-/ready")
 	l.check(t, s.base, old, old+1)
 	s.terminate(t)
 
 	dir = t.TempDir()
 	serve(t, dir, "--config", file).terminate(t)
-	rejectsNewerFormat(t, start(t, *released, "serve", "--data", dir, "--listen", addr))
+	rejectsNewerFormat(t, start(t, *beforeZones, "serve", "--data", dir, "--listen", addr))
 }
 
 // TestReleasedClusterWithRules checks that retention rules wait for a node of the released version, which
@@ -160,12 +166,12 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithRules(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	file := filepath.Join(t.TempDir(), "strandline.yml")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
 	c.more = func(name string) []string {
 		if c.programs[name[1]-'1'] != program {
 			return nil
@@ -195,7 +201,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	awaitMaintenance(t, "the warning about n3", func() bool {
 		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "differ from those of n3")
 	})
-	change(0, *released)
+	change(0, *beforeZones)
 	l.check(t, c.nodes[0].base, now, now+1)
 	change(0, program)
 	change(2, program)
@@ -205,7 +211,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	}
 	c.sameHashes(t)
 	c.nodes[2].terminate(t)
-	c.programs[2] = *released
+	c.programs[2] = *beforeZones
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
 }
@@ -216,7 +222,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithLongerRetention(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	retention := "31d"
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, program}}
 	c.more = func(string) []string { return []string{"--retention", retention, "--shards", "4"} }
@@ -249,7 +255,7 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 	}
 	restart("30d", program) // too small a change for a grace period
 	awaitMaintenance(t, "the expiry", func() bool { return stored(c.nodes[2], "1") == 0 })
-	restart("90d", *released)
+	restart("90d", *beforeZones)
 	awaitMaintenance(t, "an accepted sample", func() bool { write(2); return stored(c.nodes[2], "2") > 0 })
 	for i, n := range c.nodes {
 		if got := stored(n, "1"); got != 0 {
@@ -275,8 +281,8 @@ func awaitMaintenance(t *testing.T, what string, done func() bool) {
 //tier:released
 func TestReleasedDashboards(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	needRelease(t, *beforeZones)
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
 	c.place(t)
 	c.form(t)
 	change := func(to string, nodes ...int) {
@@ -314,7 +320,7 @@ func TestReleasedDashboards(t *testing.T) {
 	awaitResponse(2, "dashboards", `unknown key \"scale\"`)
 	awaitResponse(2, "dashboards/plain", "Plain")
 
-	change(*released, 0, 1)
+	change(*beforeZones, 0, 1)
 	awaitResponse(0, "dashboards", `unknown key \"scale\"`)
 	save(0, "plain", "Edited", "min: 0")
 

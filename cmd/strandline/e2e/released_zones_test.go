@@ -60,13 +60,13 @@ func formClusterIn(t *testing.T, zones, binary string, flags ...string) *zonedCl
 	return c
 }
 
-// launch starts a node. The version in -released has no zones and no healing.
+// launch starts a node. The version in -before-zones has no zones and no healing.
 func (c *zonedCluster) launch(t *testing.T, i int, binary string) {
 	t.Helper()
 	name := fmt.Sprintf("n%d", i+1)
 	args := []string{"serve", "--data", filepath.Join(c.dir, name), "--listen", c.addrs[i], "--retention=0", "--self-scrape-interval=0",
 		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency=linearizable", "--flush-interval=2s"}
-	if binary != *released {
+	if binary != *beforeZones {
 		args = append(args, "--cluster-zone", c.zones[i:i+1], "--cluster-heal-after=1s")
 	}
 	c.nodes[i] = &strandline{child: start(t, binary, append(args, c.flags...)...), base: "http://" + c.addrs[i]}
@@ -165,15 +165,15 @@ func (c *zonedCluster) verify(t *testing.T) {
 //tier:released
 func TestReleasedRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c := newZonedCluster(t, *released)
+	needRelease(t, *beforeZones)
+	c := newZonedCluster(t, *beforeZones)
 	c.gaps.more(t, 100)
 
 	c.restart(t, program, 0)
 	require.Equal(t, "0", c.cacheHits(t, 0), "n1 has cached data from nodes that cannot report changes")
 	c.command(t, 0, "pause-healing")
 	c.restart(t, program, 2, 4)
-	c.restart(t, *released, 2)
+	c.restart(t, *beforeZones, 2)
 	c.cacheHits(t, 0)
 	c.restart(t, program, 1, 3, 2)
 	await(t, "cache hits", func() error {
@@ -209,7 +209,7 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 //tier:released
 func TestReleasedRollbackWithThreeVoters(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	c := formClusterIn(t, "aaabc", program, "--max-feature-level=0", "--cluster-heal-after=0")
 	threeVoters := func(s *cluster.Status) bool {
 		voters := slices.DeleteFunc(s.Groups[len(s.Groups)-1].Members, func(m cluster.Member) bool { return !m.Voter })
@@ -217,7 +217,7 @@ func TestReleasedRollbackWithThreeVoters(t *testing.T) {
 	}
 	c.awaitStatus(t, "three metadata voters", threeVoters)
 	c.flags = nil // the released version may not have them
-	for _, binary := range []string{*released, program} {
+	for _, binary := range []string{*beforeZones, program} {
 		for i := range 3 {
 			c.nodes[i].terminate(t)
 			c.launch(t, i, binary)

@@ -69,8 +69,8 @@ func TestRuleSavedDuringLeaderChange(t *testing.T) {
 //tier:released
 func TestReleasedRuler(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *previous)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*previous, program, program}, more: spreadFlags(t)}
+	needRelease(t, *beforeRules)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeRules, program, program}, more: spreadFlags(t)}
 	c.place(t)
 	c.form(t)
 	awaitRejection := func(reason string) {

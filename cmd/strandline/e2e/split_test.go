@@ -275,8 +275,8 @@ func TestSplitThenAddNode(t *testing.T) {
 //tier:released
 func TestReleasedRejectsSplit(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
-	c := &trio{dir: t.TempDir(), programs: [3]string{2: *released}, more: func(string) []string { return []string{"--shards=2"} }}
+	needRelease(t, *beforeZones)
+	c := &trio{dir: t.TempDir(), programs: [3]string{2: *beforeZones}, more: func(string) []string { return []string{"--shards=2"} }}
 	c.place(t)
 	c.form(t)
 	load := startSplitLoad(t, c.addrs[:]...)
@@ -291,7 +291,7 @@ func TestReleasedRejectsSplit(t *testing.T) {
 	out, err = clusterCommand(t, c.nodes[2], "split", "--yes")
 	require.Error(t, err)
 	require.Contains(t, out, "does not support splits")
-	for _, binary := range []string{*released, program} { // the rejected request must not prevent a rollback
+	for _, binary := range []string{*beforeZones, program} { // the rejected request must not prevent a rollback
 		restart(0, binary)
 		c.await(t, 0)
 	}
@@ -301,14 +301,14 @@ func TestReleasedRejectsSplit(t *testing.T) {
 	c.await(t, 2)
 	awaitSplit(t, startSplit(t, c.nodes[0]), 4)
 	load.verify(t, 4, c.nodes[:]...)
-	restart(2, *released)
+	restart(2, *beforeZones)
 	rejectsNewerFormat(t, c.nodes[2].child)
 
 	dir := t.TempDir()
 	s := serve(t, dir, "--shards=1")
 	awaitSplit(t, startSplit(t, s), 2)
 	s.terminate(t)
-	old := start(t, *released, "serve", "--data", dir, "--listen", freeAddr(t))
+	old := start(t, *beforeZones, "serve", "--data", dir, "--listen", freeAddr(t))
 	rejectsNewerFormat(t, old)
 	t.Logf("the released version reports: %s", old.wrote())
 }

@@ -155,8 +155,8 @@ func (c *trio) awaitWorkers(t *testing.T, step string, workers int) {
 //tier:released
 func TestReleasedSpread(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *previous)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*previous, program, program}, more: spreadFlags(t)}
+	needRelease(t, *beforeRules)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeRules, program, program}, more: spreadFlags(t)}
 	c.place(t)
 	c.form(t)
 	l, first := newLedger(), time.Now().Add(-time.Hour).UnixMilli()
@@ -173,7 +173,7 @@ func TestReleasedSpread(t *testing.T) {
 	c.programs[0] = program
 	c.restart(t, 0)
 	c.awaitWorkers(t, "upgrade", 3)
-	c.programs[2] = *previous // the preferred metadata leader
+	c.programs[2] = *beforeRules // the preferred metadata leader
 	c.restart(t, 2)
 	c.awaitWorkers(t, "rollback", 1)
 	stop()

@@ -183,9 +183,9 @@ func TestTierCluster(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithTier(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *released)
+	needRelease(t, *beforeZones)
 	x := newTiered(t, s3test.Versitygw)
-	x.programs = [3]string{program, program, *released}
+	x.programs = [3]string{program, program, *beforeZones}
 	x.more = func(name string) []string {
 		if x.programs[name[1]-'1'] != program {
 			return []string{"--shards=6"}

@@ -163,8 +163,8 @@ func TestUsageAndDropsInCluster(t *testing.T) {
 //tier:released
 func TestReleasedRejectsDrops(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *previous)
-	c := &trio{dir: t.TempDir(), programs: [3]string{2: *previous}, more: func(string) []string { return []string{"--shards=2"} }}
+	needRelease(t, *beforeRules)
+	c := &trio{dir: t.TempDir(), programs: [3]string{2: *beforeRules}, more: func(string) []string { return []string{"--shards=2"} }}
 	c.place(t)
 	c.form(t)
 	restart := func(i int, binary string) {
@@ -181,7 +181,7 @@ func TestReleasedRejectsDrops(t *testing.T) {
 	report := costsOf(t, c.nodes[0], "")
 	require.Equal(t, []string{"n3"}, report.MissingNodes)
 	require.Equal(t, "unknown", report.Metrics[0].Use)
-	restart(0, *previous) // Neither the rejected drop nor the saved usage prevents a rollback.
+	restart(0, *beforeRules) // Neither the rejected drop nor the saved usage prevents a rollback.
 	c.await(t, 0)
 
 	for _, i := range []int{0, 2} {
@@ -195,7 +195,7 @@ func TestReleasedRejectsDrops(t *testing.T) {
 		return nil
 	})
 	awaitDropped(t, true, "junk", c.nodes[:]...)
-	restart(2, *previous)
+	restart(2, *beforeRules)
 	rejectsNewerFormat(t, c.nodes[2].child)
 }
 

@@ -24,11 +24,11 @@ import (
 
 // `make test-kubernetes` sets these flags.
 var (
-	binary         = flag.String("binary", "", "static strandline binary")
-	releasedBinary = flag.String("released", "", "binary of the previous release")
-	releasedSource = flag.String("released-source", "", "source directory of the previous release")
-	latestBinary   = flag.String("latest", "", "binary of the latest release")
-	releasedChart  = flag.String("released-chart", "", "directory of the chart of the latest release")
+	binary          = flag.String("binary", "", "static strandline binary")
+	manifestsBinary = flag.String("manifests-binary", "", "binary of the release whose plain manifests are upgraded")
+	manifestsSource = flag.String("manifests-source", "", "source directory of the release in -manifests-binary")
+	chartBinary     = flag.String("chart-binary", "", "binary of the release whose chart is upgraded")
+	releasedChart   = flag.String("released-chart", "", "directory of the chart of the release in -chart-binary")
 )
 
 const (

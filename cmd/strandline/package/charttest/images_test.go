@@ -18,9 +18,9 @@ func prepareImage(image string) (program, commands string, err error) {
 	var source string
 	switch {
 	case name == "strandline" && tag == "released":
-		source = *releasedBinary
-	case name == "strandline" && tag == "latest-release":
-		source = *latestBinary
+		source = *manifestsBinary
+	case name == "strandline" && tag == "chart-release":
+		source = *chartBinary
 	case name == "strandline":
 		source = *binary
 	case name == kubeStateMetricsProgram:

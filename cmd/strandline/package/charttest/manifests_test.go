@@ -20,7 +20,7 @@ func testReleasedManifests(t *testing.T, previous *release) {
 	r.kubectl(t, "-n", r.namespace, "create", "secret", "generic", "strandline-certs", "--from-file", r.path("certs"))
 
 	dir := r.path("manifests")
-	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(*releasedSource, "cmd/strandline/package/kubernetes"))))
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(*manifestsSource, "cmd/strandline/package/kubernetes"))))
 	require.NoError(t, shell("sed -i 's/newTag: .*/newTag: released/' "+dir+"/kustomization.yaml"))
 	r.kubectl(t, "-n", r.namespace, "apply", "--kustomize", dir)
 	r.write(t)

@@ -31,7 +31,7 @@ func testStack(t *testing.T, c *controlPlane) {
 	receiver := startReceiver(t)
 	r := &release{kubelet: startKubelet(t, c, "replacement"), name: "strandline"}
 	r.createSecret(t, certificateSecret, r.newCertificates(t))
-	require.NoError(t, r.deploy(*releasedChart, "--values", stackValues, "--set", "image.tag=latest-release"))
+	require.NoError(t, r.deploy(*releasedChart, "--values", stackValues, "--set", "image.tag=chart-release"))
 	secret, err := r.client.CoreV1().Secrets(r.namespace).Get(t.Context(), "strandline-tokens", metav1.GetOptions{})
 	require.NoError(t, err)
 	r.tokens = secret.Data
