@@ -227,18 +227,6 @@ func TestImportFollowsExternalLabelsOfTheDestination(t *testing.T) {
 	require.Equal(t, 4, got[seriesName(map[string]string{"__name__": "up", "instance": "a", "site": "eu"})])
 }
 
-func TestServerWarnsOfStoredExternalLabels(t *testing.T) {
-	dir := t.TempDir()
-	p := start(t, dir, "--self-scrape-interval=0")
-	p.postLines(scrapeLine(`"__name__":"up","job":"node","site":"eu"`, twoHoursAgo(), 1))
-	p.stop()
-	p = start(t, dir, "--self-scrape-interval=0", "--config.file", tempFile(t, "prometheus.yml", "global: {external_labels: {site: eu}}"))
-	const warning = "stored series have this server's external labels"
-	if !strings.Contains(p.seen.String(), warning) {
-		p.waitFor(warning)
-	}
-}
-
 func TestImportFollowsBucketFormatOfTheDestination(t *testing.T) {
 	destination, first := startForImport(t), twoHoursAgo()
 	destination.postLines(scrapeLine(`"__name__":"scraped_bucket","le":"1.0"`, first.Add(time.Hour), 1),

@@ -119,7 +119,6 @@ func (s *services) startTasks() {
 		s.scraper.Close,
 		s.alertmanagers.Close,
 		background(s.tenants.Measure),
-		background(s.checkExternalLabels),
 		background(s.waste.MarkStaleSeries),
 		startBackups(s.env, s.store),
 		startSelfScrape(s.env, s.front, s.store, s.query),
