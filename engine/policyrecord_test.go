@@ -211,17 +211,6 @@ func TestReaddedDownsamplingHasGracePeriod(t *testing.T) {
 	w.has(16, 120, 120)
 }
 
-func TestRuleWithoutSeriesWarns(t *testing.T) {
-	w := newRuleWorld(t, -1)
-	w.fill(1)
-	w.set(keepRule("a", year), keepRule("x", year))
-	require.Len(t, w.RetentionWarnings(), 1)
-	require.Contains(t, w.warnings(), `rule 2, {s=~"x"}, applies to no stored series`)
-	w.write("x", 0)
-	w.after(retention.MatchInterval)
-	require.Empty(t, w.warnings())
-}
-
 func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	var log bytes.Buffer
 	reg := prometheus.NewRegistry()

@@ -29,7 +29,7 @@ type RetentionSettings = retention.Settings
 //   - Settings (opaque) identifies the node's settings.
 //   - Harmless (opaque) identifies an agreed policy that needs no grace period for the node's samples.
 //   - New (bool) reports that the node started empty, and knows of no member that did not.
-//   - Unmatched ([]int) are the positions of the node's rules that apply to none of its series.
+//   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //
 // Cluster only.
@@ -97,7 +97,7 @@ func (r *Replicas) SuspendSizeLimit() error {
 func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Settings() }
 
 // RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
-// effect, and the rules that match no series. Each warning says what to do. The caller must not modify them.
+// effect. Each warning says what to do. The caller must not modify them.
 func (db *DB) RetentionWarnings() []string { return db.retention.Warnings() }
 
 // CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.
@@ -216,7 +216,7 @@ func (db *DB) initRetention() {
 		Shards:                   db.set,
 		Records:                  db.meta,
 		Holds:                    db.caps.holds,
-		LocalReader:              func(from, to int) model.Reader { return &part{db: db, shards: db.shards()[from:to]} },
+		LocalReader:              func(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} },
 		ChangeUrgently:           db.changeRecordsUrgently,
 		ReadOnly:                 db.disk.ReadOnly,
 		Failed:                   db.failed,

@@ -153,7 +153,6 @@ func (m *Manager) lowerCutoffOp(ctx context.Context, p *Policy, i int, kept span
 // Ops returns the operations that apply the recorded policy to the shards that this node leads,
 // and what they delete.
 func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample map[int][]byte, _ *Deletions) {
-	m.findUnmatchedRules(ctx, now)
 	p, withheld, err := m.updatePolicy(ctx, now)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) { // after a conflict, the next run uses the new record
 		m.env.Logger.Warn("failed to confirm the retention policy; no samples expire until this succeeds", "err", err)

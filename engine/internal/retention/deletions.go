@@ -55,19 +55,25 @@ func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
 		// Counting tiered samples would download their blocks every hour.
 		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
-			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.m.shardReader(i), cs, rule, within))
+			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.m.env.LocalReader(i), cs, rule, within))
 			return
 		}
-		_, samples, err := countWithin(model.AllowOmissions(ctx), d.m.shardReader(i), cs, rule, within)
+		_, samples, err := countWithin(model.AllowOmissions(ctx), d.m.env.LocalReader(i), cs, rule, within)
 		d.add(reason, i, cutoff, samples, err == nil)
 	}
+	current := s.RetentionRules()
 	for rule, c := range cs {
 		reason := byRules
 		if rule == len(cs)-1 {
 			reason = byAge
 		}
-		if c.T > oldest {
-			count(reason, cs, rule, span{oldest, c.T - 1}, c.T)
+		// Other rules may keep years of older blocks, which must not be searched every hour.
+		visible := oldest
+		if current.SameMatchers(cs) {
+			visible = max(oldest, current[rule].T)
+		}
+		if c.T > visible {
+			count(reason, cs, rule, span{visible, c.T - 1}, c.T)
 		}
 		if from := max(oldest, c.T); remains.minT > from {
 			count(bySize, cs, rule, span{from, remains.minT - 1}, remains.minT)
@@ -82,7 +88,7 @@ func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 func (d *Deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
 	oldest := oldestSample(d.m.env.Shards.All()[i])
 	for rule, c := range cs {
-		if oldest < c.T && mayHaveSeries(ctx, d.m.shardReader(i), cs, rule, span{oldest, c.T - 1}) {
+		if oldest < c.T && mayHaveSeries(ctx, d.m.env.LocalReader(i), cs, rule, span{oldest, c.T - 1}) {
 			d.add(byDownsampling, i, c.T, 0, false)
 		}
 	}

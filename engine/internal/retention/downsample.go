@@ -88,7 +88,7 @@ func (m *Manager) countAbruptDownsampling(ctx context.Context, from, to *Policy,
 			key := model.AppendKey(nil, x.Labels())
 			return min(applied.Of(key), previous.Of(key)) < overdue[rule].T
 		}
-		samples, err := countRaw(ctx, m.shardReader(i), target, rule, retention[rule].T, abrupt)
+		samples, err := countRaw(ctx, m.env.LocalReader(i), target, rule, retention[rule].T, abrupt)
 		if n += samples; err != nil {
 			return n, err
 		}

@@ -22,8 +22,7 @@ import (
 // marks the start of the grace period for all nodes of a cluster.
 const (
 	GraceDuration = time.Hour
-	GracePrefix   = "retention/"     // of the records that a restore removes
-	MatchInterval = 10 * time.Minute // between searches for rules that match no series
+	GracePrefix   = "retention/" // of the records that a restore removes
 )
 
 // Withheld describes a change of the retention or of the retention rules that would delete much data,
@@ -121,7 +120,7 @@ func (m *Manager) countAffected(ctx context.Context, from, to *Policy, now time.
 			return w, err
 		}
 		for rule := range cs {
-			_, samples, err := countBefore(ctx, m.shardReader(i), cs, rule)
+			_, samples, err := countBefore(ctx, m.env.LocalReader(i), cs, rule)
 			if w.Samples += samples; err != nil {
 				return w, err
 			}
@@ -131,7 +130,7 @@ func (m *Manager) countAffected(ctx context.Context, from, to *Policy, now time.
 }
 
 // Warnings describes, as of the last maintenance run, the settings that are missing or not in
-// effect, and the rules that match no series. Each warning says what to do. The caller must not modify them.
+// effect. Each warning says what to do. The caller must not modify them.
 func (m *Manager) Warnings() []string {
 	if w := m.warnings.Load(); w != nil {
 		return *w
@@ -140,18 +139,8 @@ func (m *Manager) Warnings() []string {
 }
 
 // reportWarnings publishes the warnings of a decision.
-func (m *Manager) reportWarnings(d *policyDecision, peers map[string]*Report) {
-	own := m.Settings()
-	warnings := append(d.warnings(own), m.suspensionWarnings(d.policy.bytes)...)
-	for _, i := range m.Report().Unmatched {
-		unmatched := len(d.differing)+len(d.unreachable) == 0
-		for _, r := range peers {
-			unmatched = unmatched && slices.Contains(r.Unmatched, i)
-		}
-		if unmatched {
-			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
-		}
-	}
+func (m *Manager) reportWarnings(d *policyDecision) {
+	warnings := append(d.warnings(m.Settings()), m.suspensionWarnings(d.policy.bytes)...)
 	if d.behind {
 		warnings = append(warnings, "The changed retention settings wait until this node's replicas are up to date, and no samples expire by age meanwhile. If this persists, run `strandline cluster status` to find shards that have no leader or lag.")
 	}
@@ -211,21 +200,4 @@ var errMatched = errors.New("a series matches")
 // reads only indexes.
 func mayHaveSeries(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span) bool {
 	return eachSeriesOfRule(model.AllowOmissions(ctx), r, cs, i, within, func(model.Series) error { return errMatched }) != nil
-}
-
-// findUnmatchedRules updates Report.Unmatched when it is due.
-func (m *Manager) findUnmatchedRules(ctx context.Context, now time.Time) {
-	rules := m.Settings().Rules
-	if !m.matched.IsZero() && (len(m.report.Load().Unmatched) == 0 || now.Sub(m.matched).Abs() < MatchInterval) {
-		return
-	}
-	cs := newPolicy(noLimit, rules, noLimit).hourly(now)
-	var unmatched []int
-	for i := range rules {
-		if !mayHaveSeries(ctx, m.env.LocalReader(0, len(m.env.Shards.All())), cs, i, span{-maxTime, maxTime}) {
-			unmatched = append(unmatched, i)
-		}
-	}
-	m.matched = now
-	m.updateReport(func(r *Report) { r.Unmatched = unmatched })
 }

@@ -26,7 +26,7 @@ type Env struct {
 	Records Records
 
 	Holds             func(shard int) bool                             // whether the replica is complete
-	LocalReader       func(from, to int) model.Reader                  // of Shards.All()[from:to]
+	LocalReader       func(shard int) model.Reader                     // of the local replica
 	ChangeUrgently    func(context.Context, *model.RecordChange) error // also in read-only mode
 	ReadOnly          func() bool
 	Failed            func() bool
@@ -69,8 +69,7 @@ type Manager struct {
 	cache    atomic.Pointer[policyRecord]
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
-	matched  time.Time // when report.Unmatched was computed
-	counted  []bool    // heldShards when withheld was counted; nil if they were not up to date
+	counted  []bool // heldShards when withheld was counted; nil if they were not up to date
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 }
 
@@ -104,7 +103,6 @@ func (m *Manager) SetSettings(s Settings) (changed bool) {
 	}
 	m.settings.Store(&s)
 	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New} })
-	m.matched = time.Time{}
 	return true
 }
 
@@ -157,6 +155,3 @@ func (m *Manager) heldShards() []bool {
 	}
 	return held
 }
-
-// shardReader returns a reader of the local replica of shard i.
-func (m *Manager) shardReader(i int) model.Reader { return m.env.LocalReader(i, i+1) }

@@ -53,7 +53,7 @@ type fakeNode struct {
 
 func (n *fakeNode) All() []*shard.Shard                             { return []*shard.Shard{n.shard} }
 func (n *fakeNode) Holds(int) bool                                  { return true }
-func (n *fakeNode) LocalReader(int, int) model.Reader               { return n }
+func (n *fakeNode) LocalReader(int) model.Reader                    { return n }
 func (n *fakeNode) DedupLabel() string                              { return "" }
 func (n *fakeNode) Record(key string) model.Record                  { return n.records[key] }
 func (n *fakeNode) SetAge(*timing.Age) error                        { return nil }

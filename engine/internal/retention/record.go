@@ -173,7 +173,7 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 	}
 	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
 	m.reportGrace(ctx, &d, now, held, catchUp)
-	m.reportWarnings(&d, peers)
+	m.reportWarnings(&d)
 	return d.policy, d.pending != nil, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -68,6 +69,9 @@ func (s *Service) retentionDryRun(ctx context.Context, p api.Params) (any, error
 		r := api.RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes, Downsampled: e.Downsampled}
 		if i < len(effects)-1 {
 			r.Match = e.Rule.Selector()
+			if e.Matched == 0 {
+				out.Warnings = append(out.Warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, r.Match))
+			}
 		}
 		if e.Rule.Keep > 0 {
 			r.Keep = commonmodel.Duration(e.Rule.Keep).String()
