@@ -2,13 +2,11 @@ package engine
 
 import (
 	"context"
-	"math"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Usage is the number of active Series in a set, with estimates of their SamplesPerSecond in the last five
@@ -16,7 +14,8 @@ import (
 type Usage = shard.Usage
 
 // Usage measures the series that match any of the selectors. It covers only the shards that this node
-// leads, so the usage of a cluster is the sum over its nodes. It searches the index of every block.
+// leads, so the usage of a cluster is the sum over its nodes. The first call for some selectors
+// searches the index of every block.
 func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
@@ -74,13 +73,16 @@ func (db *DB) LargestValues(ctx context.Context, label string, limit int) (_ []S
 	defer end(&err)
 	counts := map[string]int{}
 	for _, s := range ledShards(db.shards(), db.committer) {
-		values, err := s.LabelValues(ctx, label, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
+		values, err := s.StoredValues(ctx, label, limit)
 		if err != nil {
 			return nil, err
 		}
 		for _, v := range values {
-			counts[v] += s.SeriesWith(label, v)
+			if _, found := counts[v]; !found {
+				counts[v] = 0
+			}
 		}
+		s.AddSeriesByValue(counts, label)
 	}
 	return limiter.Largest(counts, limit), nil
 }

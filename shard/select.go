@@ -30,6 +30,9 @@ type querier struct {
 	readers     sync.Pool
 	batches     headBatches
 	deleteCache atomic.Pointer[deleteCache]
+
+	usageBytes   tierSummaries[int64]    // see Shard.Usage
+	storedValues tierSummaries[[]string] // see Shard.StoredValues
 }
 
 // selected is one series of a selection: where its samples lie, oldest in the log

@@ -3,7 +3,9 @@ package shard
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -41,25 +43,13 @@ func (u *Usage) Add(v Usage) {
 	u.Series, u.SamplesPerSecond, u.Bytes = u.Series+v.Series, u.SamplesPerSecond+v.SamplesPerSecond, u.Bytes+v.Bytes
 }
 
-// Usage measures the series that match any of the selectors. It searches the index of every block, and
-// assumes that all series of a block are equally large.
+// Usage measures the series that match any of the selectors. It assumes that all series of a block are equally
+// large. A repeated call searches only the recent blocks, and the tiers whose blocks have changed.
 func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now time.Time) (u Usage, err error) {
-	sel := s.selectUsageWindow(now)
+	sel := s.selectUsageWindow(ctx, now)
 	defer func() { err = cmp.Or(err, sel.Close()) }()
-	var ids []uint32
-	search := func(src index.Source) error {
-		ids = ids[:0]
-		for _, ms := range selectors {
-			more, err := index.Select(index.Cancelable(ctx, src), ms)
-			if err != nil {
-				return err
-			}
-			ids = append(ids, more...)
-		}
-		ids = index.SortSet(ids)
-		return nil
-	}
-	if err := search(snapshotIndex{s.head, sel.snapshot}); err != nil {
+	ids, err := sel.matchAny(ctx, snapshotIndex{s.head, sel.snapshot}, selectors)
+	if err != nil {
 		return u, err
 	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
@@ -68,33 +58,84 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 		return u, err
 	}
 	sel.EndSnapshot()
-	for _, b := range sel.v.blocks {
-		if b.r == nil { // quarantined
-			continue
-		}
-		var recent seriesSample
-		err := sel.readIndex(ctx, b, func() (err error) {
-			r := b.r.WithContext(ctx)
-			if err := search(r); err != nil {
-				return err
-			}
-			recent, err = sel.recentInBlock(b, r.RangeFilter(sel.minT, sel.maxT), ids)
-			return err
-		})
-		if err != nil {
-			return u, err
-		}
-		u.Bytes += int64(sel.ownBytes(b) * float64(len(ids)) / float64(max(1, b.r.Meta().Series)))
-		if err := u.addRate(ctx, sel, b, recent); err != nil {
-			return u, err
-		}
+	if err := sel.eachBlock(ctx, func(b *liveBlock) error { return u.addBlockRate(ctx, sel, b, selectors) }); err != nil {
+		return u, err
 	}
-	return u, nil
+	byTier, err := sel.q.usageBytes.get(ctx, sel, fmt.Sprint(selectors), func(sum int64, b *liveBlock) (int64, error) {
+		ids, err := sel.matchAny(ctx, b.r.WithContext(ctx), selectors)
+		return sum + int64(sel.ownBytes(b)*float64(len(ids))/float64(max(1, b.r.Meta().Series))), err
+	})
+	for _, bytes := range byTier {
+		u.Bytes += bytes
+	}
+	return u, err
+}
+
+// matchAny returns the series of an index that match any of the selectors. The selection is charged for the
+// largest such result.
+func (sel *Selection) matchAny(ctx context.Context, src index.Source, selectors [][]*labels.Matcher) (ids []uint32, _ error) {
+	for _, ms := range selectors {
+		more, err := index.Select(index.Cancelable(ctx, src), ms)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, more...)
+	}
+	return index.SortSet(ids), sel.memory.GrowTo(matchBytes * cap(ids))
+}
+
+// addBlockRate adds the sample rate of the matching series in a block.
+func (u *Usage) addBlockRate(ctx context.Context, sel *Selection, b *liveBlock, selectors [][]*labels.Matcher) error {
+	if b.r == nil { // quarantined
+		return nil
+	}
+	var recent seriesSample
+	err := sel.readIndex(ctx, b, func() error {
+		r := b.r.WithContext(ctx)
+		ids, err := sel.matchAny(ctx, r, selectors)
+		if err == nil {
+			recent, err = sel.recentInBlock(b, r.RangeFilter(sel.minT, sel.maxT), ids)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return u.addRate(ctx, sel, b, recent)
+}
+
+// StoredValues returns the first values of a label in sorted order, up to limit. Unlike LabelValues, it includes deleted
+// and expired series that still use space. A repeated call searches only the tiers whose blocks have changed.
+func (s *Shard) StoredValues(ctx context.Context, name string, limit int) (_ []string, err error) {
+	sel := s.Hold().Fix([]*model.SelectRequest{{}})[0]
+	defer func() { err = cmp.Or(err, sel.Close()) }()
+	inHead, err := addFirstValues(nil, snapshotIndex{s.head, sel.snapshot}, name, limit)
+	if err != nil {
+		return nil, err
+	}
+	sel.EndSnapshot()
+	byTier, err := sel.q.storedValues.get(ctx, sel, fmt.Sprint(limit, " ", name), func(values []string, b *liveBlock) ([]string, error) {
+		return addFirstValues(values, b.r.WithContext(ctx), name, limit)
+	})
+	values := slices.Concat(append(byTier, inHead)...)
+	slices.Sort(values)
+	values = slices.Compact(values)
+	return values[:min(len(values), limit)], err
+}
+
+// addFirstValues adds the values of a label to a sorted list, and keeps only the first limit entries.
+func addFirstValues(values []string, src index.Source, name string, limit int) ([]string, error) {
+	err := src.ValueNames(name, func(value string) {
+		if i, found := slices.BinarySearch(values, value); !found && i < limit {
+			values = slices.Insert(values[:min(len(values), limit-1)], i, strings.Clone(value))
+		}
+	})
+	return values, err
 }
 
 // AddUsageByMetric adds the usage of each metric to usage. It reads the index of every block.
 func (s *Shard) AddUsageByMetric(ctx context.Context, usage map[string]Usage, now time.Time) (err error) {
-	sel := s.selectUsageWindow(now)
+	sel := s.selectUsageWindow(ctx, now)
 	defer func() { err = cmp.Or(err, sel.Close()) }()
 	err = snapshotIndex{s.head, sel.snapshot}.Values(commonmodel.MetricNameLabel, "", nil, func(metric string, ids []uint32) error {
 		end, _ := slices.BinarySearch(ids, sel.snapshot.end)
@@ -160,8 +201,10 @@ func (sel *Selection) ownBytes(b *liveBlock) float64 {
 	return float64(b.ref.Bytes >> len(sel.deletes.those(func(d *Delete) bool { return d.Outside != nil && d.reaches(&b.ref) })))
 }
 
-func (s *Shard) selectUsageWindow(now time.Time) *Selection {
-	return s.Hold().Fix([]*model.SelectRequest{{MinT: now.Add(-usageWindow).UnixMilli() + 1, MaxT: now.UnixMilli()}})[0]
+func (s *Shard) selectUsageWindow(ctx context.Context, now time.Time) *Selection {
+	sel := s.Hold().Fix([]*model.SelectRequest{{MinT: now.Add(-usageWindow).UnixMilli() + 1, MaxT: now.UnixMilli()}})[0]
+	sel.chargeTo(ctx)
+	return sel
 }
 
 // seriesSample has some series of a set, each of which represents weight series.
