@@ -115,6 +115,11 @@ func (sel *Selection) eachSeries(ctx context.Context, fn func(*selected) error) 
 	return err
 }
 
+// Scan calls fn for each series of an unfilled selection, in no particular order. A series is valid until fn returns.
+func (sel *Selection) Scan(ctx context.Context, fn func(model.Series) error) error {
+	return sel.eachSeries(ctx, func(x *selected) error { return fn(x) })
+}
+
 // add adds a match in a block, or in the head if that is nil. They come in order.
 func (f *found) add(b *liveBlock, id uint32) {
 	if b == nil {

@@ -96,10 +96,8 @@ func (a *API) checkOwned(ctx context.Context, owned *scope.Scope, d *Deletion) e
 		return err
 	}
 	defer read.Close()
-	filter := newSeriesFilter(ctx, len(d.Selectors))
-	defer filter.close()
 	for batch := range slices.Chunk(selectRequests(d.MinT, d.MaxT, d.Selectors), selectorBatch) {
-		err := eachSeries(ctx, a.r, batch, filter, func(_ int, _ model.Series, ls labels.Labels) error {
+		err := eachSeries(ctx, a.r, batch, nil, func(_ int, _ model.Series, ls labels.Labels) error {
 			if owned.Matches(ls) {
 				return nil
 			}
@@ -138,14 +136,16 @@ func (a *API) snapshot(ctx context.Context, f *form) (*answer, error) {
 	return reflected(snapshotName{name}), nil
 }
 
-// CountDeletion counts what a deletion would remove of what r reads, but for the bytes.
+// CountDeletion counts the series and samples of r that a deletion would remove. It does not set Bytes.
 func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, error) {
 	out := &Deleted{}
-	filter := newSeriesFilter(ctx, len(d.Selectors))
-	defer filter.close()
-	cols, memory := model.Columns{Context: ctx}, budget.Meter{Read: budget.Of(ctx)}
-	for batch := range slices.Chunk(selectRequests(d.MinT, d.MaxT, d.Selectors), selectorBatch) {
-		err := eachSeries(ctx, r, batch, filter, func(_ int, s model.Series, _ labels.Labels) error {
+	cols := model.Columns{Context: ctx}
+	memory := budget.Meter{Read: budget.Of(ctx)}
+	for i, req := range selectRequests(d.MinT, d.MaxT, d.Selectors) {
+		err := model.Scan(ctx, r, req, func(s model.Series) error {
+			if listed(d.Selectors[:i], s.Labels()) {
+				return nil
+			}
 			err := readSeries(s, &cols, &memory)
 			if n := len(cols.T) + len(cols.Hist); n > 0 {
 				out.Series++

@@ -77,24 +77,9 @@ func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs 
 
 // openSelections opens selections of shards at the link's node.
 func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	late := func(b []byte, err error) { // the caller has stopped waiting
-		if err == nil {
-			for _, r := range openedSelections(l, wire.Decode(b), len(reqs)) {
-				r.close()
-			}
-		}
-	}
-	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), wire.PutSelect(wire.PutUvarints(nil, life), shards, reqs...))
+	all, d, err := callSelect(ctx, l, life, shards, reqs)
 	if err != nil {
 		return nil, err
-	}
-	d := wire.Decode(b)
-	all := openedSelections(l, d, len(reqs))
-	if d.Bad {
-		return nil, rpc.ErrMessage
-	}
-	if all == nil {
-		return nil, model.TooManySeries(reqs[0].MaxSeries)
 	}
 	out := make([]*model.Selection, len(all))
 	for i, r := range all {
@@ -118,6 +103,30 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 	return out, nil
 }
 
+// callSelect sends rpc.KindSelect. The caller must close the selections. The decoder has the first page of their keys.
+func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*remoteSelection, *wire.Decoder, error) {
+	late := func(b []byte, err error) { // the caller has stopped waiting
+		if err == nil {
+			for _, r := range openedSelections(l, wire.Decode(b), len(reqs)) {
+				r.close()
+			}
+		}
+	}
+	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), wire.PutSelect(wire.PutUvarints(nil, life), shards, reqs...))
+	if err != nil {
+		return nil, nil, err
+	}
+	d := wire.Decode(b)
+	all := openedSelections(l, d, len(reqs))
+	if d.Bad {
+		return nil, nil, rpc.ErrMessage
+	}
+	if all == nil {
+		return nil, nil, model.TooManySeries(reqs[0].MaxSeries)
+	}
+	return all, d, nil
+}
+
 // openedSelections decodes the selections in a response to rpc.KindSelect. It returns nil if they have too many
 // series.
 func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelection) {
@@ -125,12 +134,18 @@ func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelecti
 		return nil
 	}
 	for range n {
-		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), inFlight: make(chan struct{}, 1)}
-		if r.mu.pages = map[seriesRead][]byte{}; !d.Bad {
+		r := newRemoteSelection(l, d.Uvarint(), d.Count())
+		if !d.Bad {
 			all = append(all, r)
 		}
 	}
 	return all
+}
+
+func newRemoteSelection(l *rpc.Link, id uint64, series int) *remoteSelection {
+	r := &remoteSelection{link: l, id: id, total: series, inFlight: make(chan struct{}, 1)}
+	r.mu.pages = map[seriesRead][]byte{}
+	return r
 }
 
 // close closes the selection on the other node.

@@ -60,11 +60,12 @@ func peerRequest(ctx context.Context, what string) budget.Request {
 
 // selection is a selection that another node has opened.
 type selection struct {
-	busy sync.Mutex // one request at a time
-	sel  *model.Selection
-	last seriesRead // the read whose result is in cols
-	cols model.Columns
-	page []byte // scratch
+	busy   sync.Mutex // one request at a time
+	sel    *model.Selection
+	pieces *pieceReader // nil unless the request has the limit wire.InPieces
+	last   seriesRead   // the read whose result is in cols
+	cols   model.Columns
+	page   []byte // scratch
 
 	memory  budget.Meter // for cols and page
 	release func()       // ends this selection's use of the read
@@ -115,6 +116,11 @@ func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) 
 		return nil, err
 	}
 	sel := selectAll
+	var pieces *pieceReader
+	if len(reqs) == 1 && reqs[0].Limit == wire.InPieces {
+		pieces = &pieceReader{}
+		sel = pieces.open
+	}
 	if reqs[0].Limited() {
 		sel = func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 			streams, err := model.SelectStreams(ctx, r, reqs, together)
@@ -139,17 +145,17 @@ func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) 
 	for i := 0; i < len(sels) && len(out) <= PageBytes; i++ {
 		out = appendKeys(out, sels[i].Series)
 	}
-	return out, l.registerSelections(ctx, from, sels, ids)
+	return out, l.registerSelections(ctx, from, sels, ids, pieces)
 }
 
 // registerSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
 // which it closes with the last of them.
-func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64) (err error) {
+func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64, pieces *pieceReader) (err error) {
 	var open atomic.Int64
 	open.Store(int64(len(sels)))
 	read := budget.Of(ctx)
 	for i, sel := range sels {
-		x := &selection{sel: sel, last: seriesRead{series: -1}, memory: budget.Meter{Read: read}}
+		x := &selection{sel: sel, pieces: pieces, last: seriesRead{series: -1}, memory: budget.Meter{Read: read}}
 		x.cols.Context, x.cancel = context.WithCancel(rejectObjects(context.Background()))
 		x.busy.Lock()
 		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errSelection)) })
@@ -220,6 +226,8 @@ func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	switch {
 	case x.err != nil:
 		return nil, x.err
+	case mode == wire.ReadNextPiece:
+		return x.nextPiece()
 	case mode == wire.ReadKeys:
 		return appendKeys(nil, x.sel.Series[min(i, len(x.sel.Series)):]), nil
 	case mode == wire.ReadSamples:

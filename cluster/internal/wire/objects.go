@@ -23,6 +23,9 @@ const (
 	ReadSamples byte = iota
 	ReadKeys
 	ReadObjects
+	// ReadNextPiece replaces the series of a selection with the limit InPieces. The response has their number as a
+	// uvarint, which is 0 after the last piece, and the first page of their keys.
+	ReadNextPiece
 )
 
 // ObjectTerms are the conditions under which a read may wait for the object store.
@@ -36,7 +39,7 @@ func (d *Decoder) ReadMode() (mode byte, terms ObjectTerms) {
 	if mode = d.Byte(); mode == ReadObjects {
 		terms = ObjectTerms{d.Bool(), time.Duration(d.Uvarint())}
 	}
-	d.Bad = d.Bad || mode > ReadObjects || terms.Timeout < 0
+	d.Bad = d.Bad || mode > ReadNextPiece || terms.Timeout < 0
 	return mode, terms
 }
 

@@ -242,10 +242,22 @@ func WithLimits(reqs []*model.SelectRequest, together string) []*model.SelectReq
 		if !req.Limited() {
 			return reqs
 		}
-		out[i] = new(*req)
-		out[i].Matchers = append(slices.Clip(req.Matchers), &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(req.Limit)})
+		out[i] = withLimit(req, req.Limit, together)
 	}
 	return out
+}
+
+// InPieces is the limit of a request whose series are read with ReadNextPiece. Its selection is empty until then.
+// Older nodes reject it with rpc.ErrMessage.
+const InPieces = -1
+
+// WithPieces returns the request for PutSelect that has the limit InPieces.
+func WithPieces(req *model.SelectRequest) *model.SelectRequest { return withLimit(req, InPieces, "") }
+
+func withLimit(req *model.SelectRequest, limit int, together string) *model.SelectRequest {
+	out := *req
+	out.Matchers = append(slices.Clip(req.Matchers), &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(limit)})
+	return &out
 }
 
 // request decodes a request, whose matchers require CompileMatchers. It accepts a limit only if together is not nil.
@@ -255,7 +267,9 @@ func (d *Decoder) request(together *string) *model.SelectRequest {
 		kind, name, value := d.Uvarint(), string(d.Bytes()), string(d.Bytes())
 		if kind == uint64(matchLimit) && together != nil {
 			limit, err := strconv.Atoi(value)
-			req.Limit, *together, d.Bad = limit, name, d.Bad || err != nil || limit <= 0
+			req.Limit = limit
+			*together = name
+			d.Bad = d.Bad || err != nil || limit <= 0 && limit != InPieces
 			continue
 		}
 		if kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic

@@ -121,28 +121,12 @@ func countFloats(c *model.Columns, from int) (n int64) {
 
 // eachSeriesOfRule calls fn with the series that rule i applies to and that have samples in a time range.
 func eachSeriesOfRule(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span, fn func(model.Series) error) error {
-	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{{MinT: within.minT, MaxT: within.maxT, Matchers: cs[i].Match}}, "")
-	if err != nil {
-		return err
-	}
-	defer model.CloseStreams(streams)
 	var key []byte
-	for k := range streams[0].Pieces {
-		series, err := streams[0].Piece(ctx, k)
-		if err != nil {
-			return err
+	return model.Scan(ctx, r, &model.SelectRequest{MinT: within.minT, MaxT: within.maxT, Matchers: cs[i].Match}, func(s model.Series) error {
+		key = model.AppendKey(key[:0], s.Labels())
+		if cs[:i].Find(key) >= 0 {
+			return nil
 		}
-		for _, s := range series {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			if key = model.AppendKey(key[:0], s.Labels()); cs[:i].Find(key) >= 0 {
-				continue
-			}
-			if err := fn(s); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		return fn(s)
+	})
 }

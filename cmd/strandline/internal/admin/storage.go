@@ -74,11 +74,11 @@ func (s *Service) PreviewDelete(ctx context.Context, d *api.Deletion) (*api.Dele
 	if err := engine.CheckDelete(d.Selectors, d.MinT, d.MaxT); err != nil {
 		return nil, &query.Error{Kind: query.BadData, Err: err}
 	}
-	reader := model.Reader(s.DB)
-	if s.Cluster != nil {
-		reader = s.Cluster.Reader()
-	}
-	out, err := api.CountDeletion(ctx, reader, d)
+	var out *api.Deleted
+	err := s.DB.Jobs().Run(budget.OnRequest(ctx), budget.JobDelete, budget.NoShard, func(ctx context.Context) (err error) {
+		out, err = api.CountDeletion(ctx, s.Reader, d)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
