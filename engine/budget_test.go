@@ -292,3 +292,41 @@ func TestStreamOfManyActiveSeries(t *testing.T) {
 		}
 	}
 }
+
+// TestReadsWithoutABudgetAreCharged reads with a plain context from an engine that has a budget.
+func TestReadsWithoutABudgetAreCharged(t *testing.T) {
+	const series = 10_000
+	b := budget.New(budget.Options{Bytes: 64 << 20})
+	f := newFixture(t, Options{Shards: 2, Budget: b})
+	f.append(pods("m", 0, series, start))
+	f.flush()
+	ctx := t.Context()
+	req := requestFor("m")
+
+	sel, err := f.Select(ctx, req)
+	require.NoError(t, err)
+	require.Len(t, sel.Series, series)
+	require.NoError(t, sel.Series[0].Read(&model.Columns{}))
+	require.Len(t, b.Status().Reads, 1, "all shards share one read")
+	require.Greater(t, b.Used(), int64(100*series))
+	sel.Close()
+
+	b.SetCapacity(200<<10, 200<<10)
+	_, err = f.Select(ctx, req)
+	require.ErrorIs(t, err, model.ErrLimit, "a selection")
+	_, err = f.LabelValues(ctx, "pod", req)
+	require.ErrorIs(t, err, model.ErrLimit, "label values")
+	_, err = f.shards()[0].Select(ctx, req)
+	require.ErrorIs(t, err, model.ErrLimit, "a selection of a shard")
+	_, err = f.shards()[0].LabelValues(ctx, "pod", req)
+	require.ErrorIs(t, err, model.ErrLimit, "label values of a shard")
+
+	b.SetCapacity(2<<20, 2<<20)
+	streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+	require.NoError(t, err, "a stream is divided to fit")
+	got := 0
+	require.NoError(t, streams[0].Each(ctx, req, func(list []model.Series) { got += len(list) }))
+	model.CloseStreams(streams)
+	require.Equal(t, series, got)
+	require.Empty(t, b.Status().Reads)
+}

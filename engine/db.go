@@ -333,6 +333,7 @@ func (db *DB) checkLogReaches() error {
 func (db *DB) shardOptions(i int) shard.Options {
 	o := db.opts.dirs().ShardDirs(db.dir, i)
 	o.Jobs = db.opts.Jobs
+	o.Budget = db.opts.Budget
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, func() bool { return db.histograms.useColumns(db.set) }

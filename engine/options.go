@@ -27,7 +27,7 @@ type Options struct {
 	FS         vfs.FS      // default: the operating system's file system
 	Clock      clock.Clock // default: the system clock
 	Logger     *slog.Logger
-	Budget     *budget.Budget        // for background reads; default: no limit
+	Budget     *budget.Budget        // for reads whose context has no budget.Read; default: no limit
 	Jobs       *budget.Jobs          // runs the jobs of this engine only; default: a new registry
 	Registerer prometheus.Registerer // nil: no metrics
 

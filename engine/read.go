@@ -103,6 +103,8 @@ func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Chan
 
 // fill returns the selections of each shard for each request.
 func (p *part) fill(ctx context.Context, reqs []*model.SelectRequest) ([][]*shard.Selection, error) {
+	ctx, read := p.db.opts.Budget.Ensure(ctx)
+	defer read.Close()
 	parts, err := p.fix(reqs)
 	if err != nil {
 		return nil, err
@@ -207,6 +209,8 @@ func (p *part) LabelValues(ctx context.Context, name string, req *model.SelectRe
 
 // lookUp searches the first shard before the others, which then skip most names or values.
 func (p *part) lookUp(ctx context.Context, lookup *shard.LabelLookup) ([]string, error) {
+	ctx, read := p.db.opts.Budget.Ensure(ctx)
+	defer read.Close()
 	err := p.each(ctx, false, func(ctx context.Context, i int) error {
 		return p.readVerified(i, func(s *shard.Shard) error { return lookup.Add(ctx, s) })
 	})
@@ -218,6 +222,8 @@ func (p *part) lookUp(ctx context.Context, lookup *shard.LabelLookup) ([]string,
 
 // Exemplars implements model.Reader.
 func (p *part) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
+	ctx, read := p.db.opts.Budget.Ensure(ctx)
+	defer read.Close()
 	parts, err := fanOut(ctx, p, func(ctx context.Context, i int) (found []model.SeriesExemplars, err error) {
 		err = p.readVerified(i, func(s *shard.Shard) (err error) {
 			found, err = s.Exemplars(ctx, req)

@@ -38,6 +38,8 @@ const (
 
 // SelectStreams implements model.StreamReader.
 func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
+	ctx, read := p.db.opts.Budget.Ensure(ctx)
+	defer read.Close()
 	parts, err := p.fix(reqs)
 	if err != nil {
 		return nil, err

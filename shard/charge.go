@@ -36,9 +36,11 @@ func MatchBytes(key []byte) int {
 	return max(headSeriesBytes, int(unsafe.Sizeof(blockSeries{}))) + 2*blockPartBytes + keyBytes(string(key))
 }
 
-// chargeTo makes the read of ctx the one that pays for the selection, unless it already has one.
+// chargeTo charges the selection to the read of ctx, unless it is already charged. Every search of an index
+// calls it. If ctx has no read, the selection begins one in Options.Budget.
 func (sel *Selection) chargeTo(ctx context.Context) {
 	if sel.memory.Read == nil {
+		ctx, sel.implicitRead = sel.q.opts.Budget.Ensure(context.WithoutCancel(ctx)) // The selection can outlive ctx.
 		sel.memory.Read = budget.Of(ctx)
 	}
 }

@@ -49,6 +49,8 @@ func LookUpValues(name string, req *model.SelectRequest) *LabelLookup {
 
 // Add searches a shard. It is safe for concurrent use.
 func (l *LabelLookup) Add(ctx context.Context, s *Shard) error {
+	ctx, read := s.querier.opts.Budget.Ensure(ctx)
+	defer read.Close()
 	set := l.acquire()
 	defer l.release(set.own)
 	return s.querier.collectLabels(ctx, l.req, l.collector(set))

@@ -21,11 +21,12 @@ type Options struct {
 	WarmDir, ColdDir string
 	FS               vfs.FS // the machine's, if nil
 	Logger           *slog.Logger
-	IndexCache       *block.Cache  // for what selections read of blocks' indexes; nil: none
-	Bucket           *block.Bucket // reads the chunks of tiered blocks; nil if there is no object store
-	Partition        *Partition    // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
-	Jobs             *budget.Jobs  // runs flushes, compactions and other jobs; may be nil
-	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
+	IndexCache       *block.Cache   // for what selections read of blocks' indexes; nil: none
+	Bucket           *block.Bucket  // reads the chunks of tiered blocks; nil if there is no object store
+	Partition        *Partition     // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
+	Budget           *budget.Budget // for reads whose context has no budget.Read; may be nil
+	Jobs             *budget.Jobs   // runs flushes, compactions and other jobs; may be nil
+	Symbols          *Symbols       // shared by the shards of a node; nil: this one has its own
 
 	// InLog reports whether the log refers to a series by its number or its key. If the series table is lost, Rebuild
 	// restores only such series, because the others may have ended long ago. Nil selects all series in hot blocks.

@@ -93,6 +93,7 @@ type Selection struct {
 	requests       *block.Requests  // to the object store; nil if the range has no tiered block
 	deleteCache    *deleteCache     // nil if the deletes must be matched one by one
 	memory         budget.Meter
+	implicitRead   *budget.Read      // see chargeTo; may be nil
 	pieceBytes     int64             // the part of memory that is for the latest piece
 	snapshotLimit  *SnapshotLimit    // may be nil
 	repeat         *repetition       // nil unless Reuse was called
@@ -104,6 +105,7 @@ type Selection struct {
 // Close unpins the blocks and releases the selection's memory.
 func (s *Selection) Close() error {
 	s.memory.ReleaseTo(0)
+	s.implicitRead.Close()
 	s.EndSnapshot()
 	if s.requests != nil {
 		s.requests.Close()

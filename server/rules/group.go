@@ -324,7 +324,7 @@ func (g *group) awaitsDiscovery(ctx context.Context) bool {
 		if r.alerts.recallsFiring() {
 			return true
 		}
-		active, err := r.alerts.stored(ctx, g.o, now.Add(-g.o.OutageTolerance), now)
+		active, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
 		return err != nil || len(active) > 0
 	})
 }

@@ -48,7 +48,7 @@ func (g *group) advanceRestore(ctx context.Context, r *rule) {
 // restore reads the start times of the active alerts from ALERTS_FOR_STATE, as it was before
 // a restart, and lets the rule write its series from now on. It returns false if it must be repeated.
 func (g *group) restore(ctx context.Context, r *rule, now time.Time) bool {
-	newest, err := r.alerts.restore(ctx, g.o, now, g.takeoverTime())
+	last, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
 	if ctx.Err() != nil {
 		return false
 	}
@@ -58,6 +58,7 @@ func (g *group) restore(ctx context.Context, r *rule, now time.Time) bool {
 			return false
 		}
 	}
+	newest := r.alerts.restore(last, g.o, now, g.takeoverTime())
 	// The rule has been evaluated twice since it was started. Any longer gap was downtime, without scrapes.
 	if stopped := newest.Add(g.spec.Offset + 3*g.spec.Interval); !newest.IsZero() && stopped.Before(now) && r.alerts.recallsFiring() {
 		r.outage.observe(stopped, false, g.o.ForGracePeriod)
@@ -76,7 +77,7 @@ func (g *group) skipEmptyRestore(ctx context.Context, r *rule) {
 		return
 	}
 	now := g.o.Clock.Now()
-	if last, err := r.alerts.stored(ctx, g.o, now.Add(-max(g.o.OutageTolerance, g.takeoverTime())), now); err != nil || len(last) > 0 {
+	if last, err := g.storedState(ctx, r, now.Add(-max(g.o.OutageTolerance, g.takeoverTime())), now); err != nil || len(last) > 0 {
 		return
 	}
 	r.restoreStep = 3
@@ -98,7 +99,7 @@ func (g *group) takeoverTime() time.Duration {
 // their state in the next evaluation. If they had to wait for restore, Alertmanager would resolve the firing ones.
 func (g *group) continueAlerts(ctx context.Context, r *rule) {
 	now := g.o.Clock.Now()
-	last, err := r.alerts.stored(ctx, g.o, now.Add(-g.takeoverTime()), now)
+	last, err := g.storedState(ctx, r, now.Add(-g.takeoverTime()), now)
 	if err != nil { // restore tries again
 		return
 	}
@@ -171,11 +172,7 @@ func (r *Alerts) recallsFiring() bool {
 }
 
 // restore sets the start times of the active alerts. It returns the time of the newest stored sample, if there is one.
-func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeover time.Duration) (newest time.Time, err error) {
-	last, err := r.stored(ctx, o, now.Add(-o.OutageTolerance), now)
-	if err != nil {
-		return time.Time{}, err
-	}
+func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, takeover time.Duration) (newest time.Time) {
 	for _, l := range last {
 		if t := time.UnixMilli(l.t); t.After(newest) {
 			newest = t
@@ -190,7 +187,14 @@ func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeove
 			a.ActiveAt = r.resumed(a, l, now, o.ForGracePeriod)
 		}
 	}
-	return newest, nil
+	return newest
+}
+
+// storedState calls Alerts.stored with the same priority in the budget as an evaluation of the rule.
+func (g *group) storedState(ctx context.Context, r *rule, from, to time.Time) (map[string]lastSample, error) {
+	ctx, read := g.spec.party().Hold(ctx, g.o.Budget, "rules: "+r.spec.Name, "ALERTS_FOR_STATE")
+	defer read.Close()
+	return r.alerts.stored(ctx, g.o, from, to)
 }
 
 // stored returns the last sample of ALERTS_FOR_STATE in a time range for each alert, unless that is a stale marker.

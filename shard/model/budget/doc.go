@@ -8,6 +8,8 @@
 //		return err
 //	}
 //
+// Storage calls Budget.Ensure, so a selection or label lookup is charged even if its context has no Read.
+//
 // # Memory
 //
 // One client can use three quarters of the budget. All clients together can use seven eighths; the rest

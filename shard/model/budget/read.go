@@ -43,11 +43,12 @@ type account struct {
 // Read is the slot and the memory of one read. It is safe for concurrent use. A nil *Read has no
 // limits.
 type Read struct {
-	account *account
-	parent  *Read
-	ctx     context.Context
-	bytes   atomic.Int64 // negative after Close
-	objects model.ObjectReads
+	account  *account
+	parent   *Read
+	ctx      context.Context
+	bytes    atomic.Int64 // negative after Close
+	objects  model.ObjectReads
+	implicit bool // see Budget.Ensure
 
 	moving  sync.Once
 	moveErr error
