@@ -30,7 +30,7 @@ import (
 //  4. Without a majority nobody can tell which is right, and it is reported. If all have told their
 //     hashes, they come to what the first of them has, one after another. What each held is kept.
 //
-// It begins with the newest samples and goes back. A range is as long as compareBytes of blocks.
+// A pass goes from the newest samples to the oldest. A range is as long as compareBytes of blocks.
 // The leader rests so long after it that a node reads no more than scrub-rate. A node of an earlier
 // version knows no ranges, and takes no part.
 //
@@ -89,6 +89,24 @@ func rangeBelow(m *engine.Manifest, to int64) (r timeRange, cost int64) {
 	return timeRange{from, to}, cost
 }
 
+// firstCompared returns the end of the first range that a process compares. It is the end of a random block, weighted
+// by size, because a pass over a large shard can take longer than the time between restarts.
+func firstCompared(m *engine.Manifest, random func(n int64) int64) int64 {
+	total := int64(0)
+	to := int64(math.MaxInt64)
+	for i := range m.Blocks {
+		b := &m.Blocks[i]
+		total += b.Bytes
+		if b.Bytes > 0 && random(total) < b.Bytes {
+			to = b.MaxT
+		}
+	}
+	if total <= compareBytes {
+		return math.MaxInt64
+	}
+	return to
+}
+
 // compareReplicas is the goroutine that has the shards compared which this node leads, one after
 // another.
 func (n *Node) compareReplicas() {
@@ -112,13 +130,14 @@ func (n *Node) compareReplicas() {
 		}
 		last = g.id
 		to, begun := below[g.id]
-		if !begun {
-			to = math.MaxInt64
-		}
 		m := n.replicas.Shard(int(g.id)).Manifest()
+		if !begun {
+			to = firstCompared(&m, rand.Int64N)
+		}
 		r, cost := rangeBelow(&m, to)
-		if below[g.id] = r.from - 1; r.from == math.MinInt64 {
-			delete(below, g.id)
+		below[g.id] = math.MaxInt64
+		if r.from > math.MinInt64 {
+			below[g.id] = r.from - 1
 		}
 		g.raft.Apply(wire.PutMark(fmt.Sprintf("%016x", rand.Uint64()), r.String()), n.opts.CommitTimeout)
 		// Each node reads for all leaders of the shards that it holds: as many times what it leads
@@ -146,7 +165,7 @@ func (n *Node) nextLed(last uint64) *group {
 func (n *Node) compareRecords() {
 	if g := n.groups.meta(); g.has(n.raftID) && n.identity.get().Lost[g.id] == 0 {
 		index, sum := n.storage.hashRecords()
-		g.compare(&markHash{token: tokenNow, index: index, sum: sum}, allTime)
+		g.compare(g.ctx, &markHash{token: tokenNow, index: index, sum: sum}, allTime)
 	}
 }
 
@@ -161,10 +180,8 @@ func (st *storage) hashRecords() (index, sum uint64) {
 	return image.Applied, d.Sum64()
 }
 
-// compare looks whether the others have hashed the same as this replica.
-func (g *group) compare(m *markHash, r timeRange) {
-	ctx, cancel := context.WithTimeout(g.ctx, compareWait)
-	defer cancel()
+// compare checks whether the other replicas have the same hash as this one.
+func (g *group) compare(ctx context.Context, m *markHash, r timeRange) {
 	hashes, where := map[uint64]int{m.sum: 1}, map[string]uint64{g.node.name: m.sum}
 	voters := g.voters()
 	for _, s := range voters {
@@ -185,7 +202,7 @@ func (g *group) compare(m *markHash, r timeRange) {
 	if right == m.sum && n > len(voters)/2 {
 		g.node.notes.clearDifference(g.id, r)
 	}
-	if g.ctx.Err() != nil || len(hashes) == 1 {
+	if ctx.Err() != nil || len(hashes) == 1 {
 		return
 	}
 	g.node.metrics.differences.Inc()
@@ -225,10 +242,18 @@ func (g *group) yields(voters []raft.Server, hashes map[string]uint64) bool {
 	return next >= 0 && voters[next].ID == g.node.raftID
 }
 
-// hashedBy waits for what another replica has hashed at a mark; false if it has not.
+// hashedBy returns the hash of another replica at a mark. It waits for as long as that replica reports that it is
+// computing the hash, and otherwise for compareWait.
 func (g *group) hashedBy(ctx context.Context, name string, m *markHash) (sum uint64, ok bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(compareWait, cancel)
+	defer timeout.Stop()
 	for {
 		b, err := g.node.peers.Call(ctx, name, rpc.KindHashOf, g.id, []byte(m.token))
+		if errors.Is(err, wire.ErrBehind) {
+			timeout.Reset(compareWait)
+		}
 		if errors.Is(err, rpc.ErrDown) {
 			return 0, false
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -18,7 +17,7 @@ import (
 // It is markByte, a token, and the names. No payload of the engine begins so. In place of names may
 // stand a range of time, of which all replicas hash what they hold (repair_compare.go).
 const (
-	marksKept = 8 // hashes of the last marks
+	marksKept = 8 // hashes of the last marks of each kind
 )
 
 // marks are the hashes at the last marks of one replica.
@@ -30,11 +29,42 @@ type marks struct {
 }
 
 type markHash struct {
-	token string
-	index uint64
-	sum   uint64
-	err   error
-	done  bool
+	token  string
+	index  uint64
+	sum    uint64
+	err    error
+	done   bool
+	kind   budget.JobKind
+	cancel context.CancelFunc // stops the hash and its comparison
+}
+
+// errHashing is the response for a hash that is in progress. That can take hours, and does not make a move blocked.
+var errHashing = fmt.Errorf("%w: the hash has not been computed yet", wire.ErrBehind)
+
+// add adds a hash, and cancels the oldest one of the same kind if there are too many. Periodic comparisons
+// therefore cannot displace the hash of a move.
+func (ms *marks) add(m *markHash) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.mu.kept = append(ms.mu.kept, m)
+	count := 0
+	for i, old := range slices.Backward(ms.mu.kept) {
+		if old.kind == m.kind {
+			count++
+		}
+		if count > marksKept {
+			old.cancel()
+			ms.mu.kept = slices.Delete(ms.mu.kept, i, i+1)
+			return
+		}
+	}
+}
+
+// hashing reports whether a hash is running or waiting.
+func (ms *marks) hashing() bool {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return slices.ContainsFunc(ms.mu.kept, func(m *markHash) bool { return !m.done })
 }
 
 // hashAtMark begins to hash the replica as it is now; it comes from apply.
@@ -50,32 +80,31 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 		r = allTime
 	} else if now := g.started.Load(); now == nil || index+nearEntries < now.CommitIndex() {
 		return nil // of long ago: after a start there are many
+	} else if g.marks.hashing() {
+		return nil // Each waiting hash holds a copy of the head, and pins blocks.
 	}
 	take, finish := g.node.replicas.Shard(int(g.id)).BeginHashOf(r.from, r.to)
-	m := &markHash{token: token, index: index}
-	g.marks.mu.Lock()
-	g.marks.mu.kept = append(g.marks.mu.kept, m)
-	if over := len(g.marks.mu.kept) - marksKept; over > 0 {
-		g.marks.mu.kept = slices.Delete(g.marks.mu.kept, 0, over)
-	}
-	g.marks.mu.Unlock()
+	ctx, cancel := context.WithCancel(g.ctx)
+	m := &markHash{token: token, index: index, kind: kind, cancel: cancel}
+	g.marks.add(m)
 	g.node.wg.Go(func() {
-		_ = take(g.ctx) // if it fails, so does finish
-		sum, err := g.runHash(kind, finish)
+		defer cancel()
+		_ = take(ctx) // if it fails, so does finish
+		sum, err := g.runHash(ctx, kind, finish)
 		g.marks.mu.Lock()
 		m.sum, m.err, m.done = sum, err, true
 		g.marks.mu.Unlock()
 		if ranged && err == nil {
-			g.compare(m, r)
+			g.compare(ctx, m, r)
 		}
 	})
 	return nil
 }
 
 // runHash calls the finish function of engine.Replica.BeginHashOf as a job.
-func (g *group) runHash(kind budget.JobKind, finish func(context.Context) (index, sum uint64, err error)) (sum uint64, err error) {
+func (g *group) runHash(ctx context.Context, kind budget.JobKind, finish func(context.Context) (index, sum uint64, err error)) (sum uint64, err error) {
 	started := false
-	err = g.node.replicas.Jobs().Run(g.ctx, kind, int(g.id), func(ctx context.Context) (err error) {
+	err = g.node.replicas.Jobs().Run(ctx, kind, int(g.id), func(ctx context.Context) (err error) {
 		started = true
 		_, sum, err = finish(ctx)
 		return err
@@ -121,7 +150,7 @@ func (g *group) answerHash(token []byte) ([]byte, error) {
 		switch {
 		case m.token != string(token):
 		case !m.done:
-			return nil, fmt.Errorf("%w: the hash has not been computed yet", model.ErrUnavailable)
+			return nil, errHashing
 		case m.err != nil:
 			g.marks.mu.kept = slices.Delete(g.marks.mu.kept, i, i+1)
 			return nil, m.err

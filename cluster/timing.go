@@ -89,7 +89,7 @@ const (
 	repairEvery  = 10 * rejoinPause // a damaged block that could not be repaired is tried again
 	offerLease   = 10 * time.Minute // of an offer of blocks that is not used
 	compareEvery = time.Minute      // or more, between a leader's comparisons of replicas
-	compareWait  = time.Minute      // for the others' hashes
+	compareWait  = time.Minute      // for another replica to start its hash
 	// refetchPause: a replica that differs again so soon is not fetched once more. That does not
 	// help.
 	refetchPause = 24 * time.Hour
