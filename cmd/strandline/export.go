@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -87,9 +88,10 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		fmt.Fprintln(stderr, "note:", api.ExportWarning(before, f.format))
 	}
 	out := bufio.NewWriter(w)
-	lines := api.ExportLines(ctx, db, minT, maxT, [][]*labels.Matcher{match}, f.maxRows)
+	reader := exportReader{db.Reader()}
+	lines := api.ExportLines(ctx, reader, minT, maxT, [][]*labels.Matcher{match}, f.maxRows)
 	if f.format == "csv" {
-		lines = api.ExportCSV(ctx, db, minT, maxT, [][]*labels.Matcher{match})
+		lines = api.ExportCSV(ctx, reader, minT, maxT, [][]*labels.Matcher{match})
 	}
 	for line, err := range lines {
 		if err != nil {
@@ -152,4 +154,12 @@ func setTime(at *int64, text string) error {
 	t, err := parseTime(text)
 	*at = t.UnixMilli()
 	return err
+}
+
+// exportReader reads a data directory in pieces.
+type exportReader struct{ model.Reader }
+
+// SelectStreams implements model.StreamReader.
+func (r exportReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, _ string) ([]*model.Stream, error) {
+	return model.SelectStored(ctx, r.Reader, reqs)
 }

@@ -117,6 +117,16 @@ func SelectStreams(ctx context.Context, r Reader, reqs []*SelectRequest, togethe
 	return Streams(r.SelectAll(ctx, reqs))
 }
 
+// SelectStored is SelectStreams for a caller that does not depend on the order of the pieces. It keeps the HA pairs of a
+// Placed reader together, because a selection of deduplicated data cannot be divided otherwise.
+func SelectStored(ctx context.Context, r Reader, reqs []*SelectRequest) ([]*Stream, error) {
+	together := ""
+	if placed, ok := As[Placed](r); ok {
+		together = placed.PairLabel()
+	}
+	return SelectStreams(ctx, r, reqs, together)
+}
+
 // Streams converts each selection that SelectAll returns into a stream of one piece.
 func Streams(sels []*Selection, err error) ([]*Stream, error) {
 	if err != nil {

@@ -159,11 +159,7 @@ type pieceReader struct {
 
 // open is the selectFunc for one request. It returns an empty selection that owns the stream.
 func (p *pieceReader) open(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	together := "" // A selection can be divided only if HA pairs stay together.
-	if placed, ok := model.As[model.Placed](r); ok {
-		together = placed.PairLabel()
-	}
-	streams, err := model.SelectStreams(ctx, r, reqs, together)
+	streams, err := model.SelectStored(ctx, r, reqs)
 	if err != nil {
 		return nil, err
 	}
