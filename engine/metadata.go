@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/metastore"
@@ -32,32 +33,74 @@ func (db *DB) describe(ctx context.Context, mds []model.Metadata) ([]model.Metad
 // metadataExpirer returns a function that removes the metadata of metrics without stored series. It spares
 // entries added since its last call, whose samples may follow.
 func (db *DB) metadataExpirer() func(context.Context) error {
-	candidates, reader := db.meta.Metadata(""), model.Reader(db)
+	candidates := db.meta.Metadata("")
+	search := &metadataSearch{reader: db}
 	if db.caps.reader != nil {
-		reader = db.caps.reader.Reader()
+		search.reader = db.caps.reader.Reader()
 	}
 	return func(ctx context.Context) error {
 		defer func() { candidates = db.meta.Metadata("") }()
 		if len(candidates) == 0 || !db.committer.Leads(0) || db.opts.Passive || db.writable() != nil {
 			return nil
 		}
-		ctx, read := db.opts.Budget.Hold(ctx, budget.Request{Client: "metadata expiry", What: "metric names"})
-		defer read.Close()
-		var err error
-		// Most metrics have recent samples, so the indexes of older blocks are rarely needed.
-		for _, minT := range []int64{db.opts.Clock.Now().Add(-time.Hour).UnixMilli(), -maxTime} {
-			if len(candidates) > 0 && err == nil {
-				var names []string
-				names, err = reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: minT, MaxT: maxTime})
-				candidates = metastore.Expired(candidates, names)
+		err := db.opts.Jobs.Run(ctx, budget.JobMetadataExpiry, budget.NoShard, func(ctx context.Context) error {
+			tombstones, err := search.expired(ctx, candidates, db.opts.Clock.Now())
+			if err == nil {
+				_, err = db.describe(ctx, tombstones)
 			}
-		}
-		if err == nil {
-			_, err = db.describe(ctx, candidates)
-		}
+			return err
+		})
 		if err != nil && ctx.Err() == nil {
 			db.opts.Logger.Warn("failed to expire metric metadata", "err", err)
 		}
 		return nil
 	}
+}
+
+// inactiveMetadataInterval is how often the history is searched for the same inactive metric.
+const inactiveMetadataInterval = 24 * time.Hour
+
+// metadataSearch finds the metadata of metrics without stored series.
+type metadataSearch struct {
+	reader   model.Reader
+	searched time.Time       // the last search of the history
+	inactive map[string]bool // the metrics that only that search has found
+}
+
+// expired returns the tombstones that are due. An old store always has inactive metrics, so they cause only a daily
+// search of all blocks, unless the metadata exceeds half of its limit.
+func (s *metadataSearch) expired(ctx context.Context, candidates []model.Metadata, now time.Time) ([]model.Metadata, error) {
+	bytes := int64(0)
+	for _, md := range candidates {
+		bytes += metastore.MetadataBytes(md)
+	}
+	if now.Sub(s.searched).Abs() >= inactiveMetadataInterval || bytes > metastore.MaxMetadataBytes/2 {
+		s.inactive = nil
+	}
+	inactive, err := s.absentSince(ctx, candidates, now.Add(-time.Hour).UnixMilli())
+	if err != nil || !slices.ContainsFunc(inactive, func(md model.Metadata) bool { return !s.inactive[md.Metric] }) {
+		return nil, err
+	}
+	tombstones, err := s.absentSince(ctx, inactive, -maxTime)
+	if err != nil {
+		return nil, err
+	}
+	s.searched = now
+	s.inactive = map[string]bool{}
+	for _, md := range inactive {
+		s.inactive[md.Metric] = true
+	}
+	for _, md := range tombstones {
+		delete(s.inactive, md.Metric)
+	}
+	return tombstones, nil
+}
+
+// absentSince returns tombstones for the candidates that have no samples from minT on.
+func (s *metadataSearch) absentSince(ctx context.Context, candidates []model.Metadata, minT int64) ([]model.Metadata, error) {
+	names, err := s.reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: minT, MaxT: maxTime})
+	if err != nil {
+		return nil, err
+	}
+	return metastore.Expired(candidates, names), nil
 }

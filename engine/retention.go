@@ -213,6 +213,7 @@ func (db *DB) initRetention() {
 		Clock:                    db.opts.Clock,
 		Ages:                     db.ages,
 		Logger:                   db.opts.Logger,
+		Jobs:                     db.opts.Jobs,
 		Shards:                   db.set,
 		Records:                  db.meta,
 		Holds:                    db.caps.holds,

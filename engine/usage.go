@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Usage is the number of active Series in a set, with estimates of their SamplesPerSecond in the last five
@@ -17,17 +18,13 @@ type Usage = shard.Usage
 // leads, so the usage of a cluster is the sum over its nodes. The first call for some selectors
 // searches the index of every block.
 func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, err error) {
-	ctx, end, err := db.begin(ctx)
+	err = db.measureUsage(ctx, func(ctx context.Context, s *shard.Shard) error {
+		u, err := s.Usage(ctx, selectors, db.opts.Clock.Now())
+		total.Add(u)
+		return err
+	})
 	if err != nil {
 		return Usage{}, err
-	}
-	defer end(&err)
-	for _, s := range ledShards(db.shards(), db.committer) {
-		u, err := s.Usage(ctx, selectors, db.opts.Clock.Now())
-		if err != nil {
-			return Usage{}, err
-		}
-		total.Add(u)
 	}
 	return total, nil
 }
@@ -43,20 +40,13 @@ type MetricUsage struct {
 //
 // Server only.
 func (db *DB) UsageByMetric(ctx context.Context) (_ *MetricUsage, err error) {
-	ctx, end, err := db.begin(ctx)
+	u := &MetricUsage{Metrics: map[string]Usage{}, Shards: len(db.shards())}
+	err = db.measureUsage(ctx, func(ctx context.Context, s *shard.Shard) error {
+		u.Led = append(u.Led, s.ID())
+		return s.AddUsageByMetric(ctx, u.Metrics, db.opts.Clock.Now())
+	})
 	if err != nil {
 		return nil, err
-	}
-	defer end(&err)
-	shards := db.shards()
-	u := &MetricUsage{Metrics: map[string]Usage{}, Shards: len(shards)}
-	for i, s := range shards {
-		if db.committer.Leads(i) {
-			if err := s.AddUsageByMetric(ctx, u.Metrics, db.opts.Clock.Now()); err != nil {
-				return nil, err
-			}
-			u.Led = append(u.Led, i)
-		}
 	}
 	return u, nil
 }
@@ -66,25 +56,41 @@ func (db *DB) UsageByMetric(ctx context.Context) (_ *MetricUsage, err error) {
 //
 // Server only.
 func (db *DB) LargestValues(ctx context.Context, label string, limit int) (_ []SeriesCount, err error) {
-	ctx, end, err := db.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer end(&err)
 	counts := map[string]int{}
-	for _, s := range ledShards(db.shards(), db.committer) {
+	err = db.measureUsage(ctx, func(ctx context.Context, s *shard.Shard) error {
 		values, err := s.StoredValues(ctx, label, limit)
-		if err != nil {
-			return nil, err
-		}
 		for _, v := range values {
 			if _, found := counts[v]; !found {
 				counts[v] = 0
 			}
 		}
 		s.AddSeriesByValue(counts, label)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return limiter.Largest(counts, limit), nil
+}
+
+// measureUsage runs a job that calls measure for each shard that this node leads.
+func (db *DB) measureUsage(ctx context.Context, measure func(context.Context, *shard.Shard) error) (err error) {
+	ctx, end, err := db.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end(&err)
+	return db.opts.Jobs.Run(ctx, budget.JobUsage, budget.NoShard, func(ctx context.Context) error {
+		shards := ledShards(db.shards(), db.committer)
+		budget.JobOf(ctx).AddTotal(int64(len(shards)))
+		for _, s := range shards {
+			if err := measure(ctx, s); err != nil {
+				return err
+			}
+			budget.JobOf(ctx).Advance(1)
+		}
+		return nil
+	})
 }
 
 func ledShards(shards []*shard.Shard, c Committer) (led []*shard.Shard) {

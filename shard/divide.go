@@ -83,43 +83,6 @@ func (sel *Selection) Piece(ctx context.Context, i int) ([]model.KeyedSeries, er
 	return sel.fill(ctx, taken, sel.pieces[i].blocks)
 }
 
-// eachSeries calls fn for the series of an unfilled selection, in no order. It holds only one piece of a
-// large selection at a time, unless it must count the series.
-func (sel *Selection) eachSeries(ctx context.Context, fn func(*selected) error) error {
-	const pieceMatches, maxWhole = 1024, 4096
-	each := func(series []model.KeyedSeries, err error) error {
-		for i := 0; i < len(series) && err == nil; i++ {
-			if err = context.Cause(ctx); err == nil {
-				err = fn(series[i].(*selected))
-			}
-		}
-		return err
-	}
-	m, err := sel.Find(ctx)
-	if err != nil {
-		return err
-	}
-	if m.All <= maxWhole || sel.most > 0 {
-		err := sel.Fill(ctx)
-		return each(sel.Series, err)
-	}
-	bounds, err := sel.Sample(ctx, pieceMatches)
-	if err != nil {
-		return err
-	}
-	slices.SortFunc(bounds, model.CompareKeys)
-	_, err = sel.Divide(ctx, bounds, latestOf(sel.dedups).Label)
-	for i := 0; i <= len(bounds) && err == nil; i++ {
-		err = each(sel.Piece(ctx, i))
-	}
-	return err
-}
-
-// Scan calls fn for each series of an unfilled selection, in no particular order. A series is valid until fn returns.
-func (sel *Selection) Scan(ctx context.Context, fn func(model.Series) error) error {
-	return sel.eachSeries(ctx, func(x *selected) error { return fn(x) })
-}
-
 // add adds a match in a block, or in the head if that is nil. They come in order.
 func (f *found) add(b *liveBlock, id uint32) {
 	if b == nil {

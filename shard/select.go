@@ -219,17 +219,24 @@ func (sel *Selection) Find(ctx context.Context) (Matches, error) {
 }
 
 func (sel *Selection) findInBlocks(ctx context.Context) error {
+	return sel.searchBlocks(ctx, func(b *liveBlock, ords []uint32) error {
+		sel.found.blocks = append(sel.found.blocks, foundIn{b, ords})
+		return sel.memory.Add(matchBytes * cap(ords))
+	})
+}
+
+// searchBlocks calls fn with the matching ordinals of each block that has any.
+func (sel *Selection) searchBlocks(ctx context.Context, fn func(b *liveBlock, ords []uint32) error) error {
 	return sel.eachBlock(ctx, func(b *liveBlock) error {
 		return sel.readIndex(ctx, b, func() error {
 			ords, err := index.Select(index.Cancelable(ctx, b.r.WithContext(ctx)), sel.matchers)
 			if err != nil || len(ords) == 0 {
 				return err
 			}
-			sel.found.blocks = append(sel.found.blocks, foundIn{b, ords})
 			if b.r.Tiered() && sel.requests == nil {
 				sel.requests = &block.Requests{}
 			}
-			return sel.memory.Add(matchBytes * cap(ords))
+			return fn(b, ords)
 		})
 	})
 }

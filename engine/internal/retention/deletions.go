@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"slices"
@@ -55,10 +56,14 @@ func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
 		// Counting tiered samples would download their blocks every hour.
 		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
-			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.m.env.LocalReader(i), cs, rule, within))
+			d.add(reason, i, cutoff, 0, !d.mayHaveSeries(ctx, i, cs, rule, within))
 			return
 		}
-		_, samples, err := countWithin(model.AllowOmissions(ctx), d.m.env.LocalReader(i), cs, rule, within)
+		var samples int64
+		err := d.m.readShard(ctx, i, func(ctx context.Context, r model.Reader) (err error) {
+			_, samples, err = countWithin(ctx, r, cs, rule, within)
+			return err
+		})
 		d.add(reason, i, cutoff, samples, err == nil)
 	}
 	current := s.RetentionRules()
@@ -88,10 +93,26 @@ func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 func (d *Deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
 	oldest := oldestSample(d.m.env.Shards.All()[i])
 	for rule, c := range cs {
-		if oldest < c.T && mayHaveSeries(ctx, d.m.env.LocalReader(i), cs, rule, span{oldest, c.T - 1}) {
+		if oldest < c.T && d.mayHaveSeries(ctx, i, cs, rule, span{oldest, c.T - 1}) {
 			d.add(byDownsampling, i, c.T, 0, false)
 		}
 	}
+}
+
+var errMatched = errors.New("a series matches")
+
+// mayHaveSeries reports whether a rule applies to a series of shard i in a time range, or the search has failed. It
+// reads only indexes.
+func (d *Deletions) mayHaveSeries(ctx context.Context, i int, cs shard.Cutoffs, rule int, within span) (found bool) {
+	err := d.m.readShard(ctx, i, func(ctx context.Context, r model.Reader) error {
+		err := eachSeriesOfRule(ctx, r, cs, rule, within, func(model.Series) error { return errMatched })
+		found = errors.Is(err, errMatched)
+		if found {
+			return nil
+		}
+		return err
+	})
+	return found || err != nil
 }
 
 // Log writes one line per reason.

@@ -3,7 +3,6 @@ package retention
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -113,20 +112,19 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 // countAffected counts the samples on this node that are before their cutoff, or that are downsampled
 // abruptly. It skips corrupt blocks.
 func (m *Manager) countAffected(ctx context.Context, from, to *Policy, now time.Time, cs shard.Cutoffs) (w Withheld, err error) {
-	ctx = model.AllowOmissions(ctx)
-	for i := range m.env.Shards.All() {
-		samples, err := m.countAbruptDownsampling(ctx, from, to, i, now, cs)
-		if w.Samples, w.Downsampled = w.Samples+samples, w.Downsampled+samples; err != nil {
-			return w, err
-		}
-		for rule := range cs {
-			_, samples, err := countBefore(ctx, m.env.LocalReader(i), cs, rule)
-			if w.Samples += samples; err != nil {
-				return w, err
+	for i := 0; i < len(m.env.Shards.All()) && err == nil; i++ {
+		err = m.readShard(ctx, i, func(ctx context.Context, r model.Reader) error {
+			samples, err := m.countAbruptDownsampling(ctx, from, to, i, now, cs)
+			w.Samples += samples
+			w.Downsampled += samples
+			for rule := 0; rule < len(cs) && err == nil; rule++ {
+				_, samples, err = countBefore(ctx, r, cs, rule)
+				w.Samples += samples
 			}
-		}
+			return err
+		})
 	}
-	return w, nil
+	return w, err
 }
 
 // Warnings describes, as of the last maintenance run, the settings that are missing or not in
@@ -192,12 +190,4 @@ func formatKeep(keep time.Duration) string {
 		return "forever"
 	}
 	return commonmodel.Duration(keep).String()
-}
-
-var errMatched = errors.New("a series matches")
-
-// mayHaveSeries reports whether rule i applies to a series in a time range, or the search has failed. It
-// reads only indexes.
-func mayHaveSeries(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span) bool {
-	return eachSeriesOfRule(model.AllowOmissions(ctx), r, cs, i, within, func(model.Series) error { return errMatched }) != nil
 }

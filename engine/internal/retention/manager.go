@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -22,6 +23,7 @@ type Env struct {
 	Clock   clock.Clock
 	Ages    *timing.AgeClock
 	Logger  *slog.Logger
+	Jobs    *budget.Jobs
 	Shards  Shards
 	Records Records
 
@@ -154,4 +156,11 @@ func (m *Manager) heldShards() []bool {
 		held[i] = m.env.Holds(i)
 	}
 	return held
+}
+
+// readShard runs a job that reads the local replica of shard i. It skips corrupt blocks.
+func (m *Manager) readShard(ctx context.Context, i int, read func(context.Context, model.Reader) error) error {
+	return m.env.Jobs.Run(ctx, budget.JobRetentionPreview, i, func(ctx context.Context) error {
+		return read(model.AllowOmissions(ctx), m.env.LocalReader(i))
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Effect is the result of a dry run for one retention rule.
@@ -48,7 +49,11 @@ func (m *Manager) Preview(ctx context.Context, r model.Reader, s Settings, sampl
 	if limited := cs.AtLeast(kept.minT); !cs.Covers(limited) || kept.maxT < math.MaxInt64 {
 		cs, warnings = limited, append(warnings, "The blocks of a node exceed retention-bytes. The counts include an estimate of the oldest samples that the limit would delete, but no samples in the future.")
 	}
-	effects, err := effectsOf(ctx, r, p, cs, now, sampleBytes)
+	var effects []Effect
+	err = m.env.Jobs.Run(budget.OnRequest(ctx), budget.JobRetentionPreview, budget.NoShard, func(ctx context.Context) (err error) {
+		effects, err = effectsOf(ctx, r, p, cs, now, sampleBytes)
+		return err
+	})
 	return effects, warnings, err
 }
 

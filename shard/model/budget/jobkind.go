@@ -29,10 +29,10 @@ const (
 	JobContinuousBackup                 // uploads log entries, or the blocks of a shard, to the backup in the object store
 	JobBackupAudit                      // compares that backup with the contents of the bucket
 	JobBucketGC                         // deletes unreferenced objects
-	JobDelete                           // commits a delete
+	JobDelete                           // commits a delete, or counts its samples in a dry run
 	JobUsage                            // measures the disk usage of series
 	JobMetadataExpiry                   // removes the metadata of metrics that have no series
-	JobRetentionPreview                 // estimates the effect of retention settings
+	JobRetentionPreview                 // counts the samples that retention settings remove
 	jobKinds
 )
 
