@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -60,6 +61,8 @@ func TestScan(t *testing.T) {
 			require.Empty(t, m.node.opts.Budget.Status().Reads, name)
 		}
 
+		require.NoError(t, c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"))
+		c.planEnds(placement.PlanDone)
 		c.stop("n2")
 		time.Sleep(10 * time.Second)
 		check("n4")

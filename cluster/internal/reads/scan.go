@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -21,7 +20,7 @@ var errScanFailed = errors.New("the scan has failed")
 
 // Scan implements model.Scanner. It fails over to another replica only until it has visited a series of the shard.
 func (r *reader) Scan(ctx context.Context, req *model.SelectRequest, fn func(model.Series) error) error {
-	s := &scan{svc: (*Service)(r), req: req, fn: fn, done: map[int]bool{}}
+	s := &scan{svc: (*Service)(r), req: req, fn: fn, turn: make(chan struct{}, 1), done: map[int]bool{}}
 	err := s.svc.read(ctx, func(ctx context.Context, p *Read) error {
 		if len(s.done) > 0 && s.layout != p.layout {
 			return fmt.Errorf("%w: %v; retry the request", model.ErrUnavailable, engine.ErrSplit)
@@ -48,7 +47,7 @@ type scan struct {
 	fn     func(model.Series) error
 	layout model.Layout
 
-	turn    sync.Mutex // held while a shard is read; guards the following fields
+	turn    chan struct{} // holds a token while a shard is read; guards the following fields
 	done    map[int]bool
 	visited bool  // whether fn has received a series of the current shard
 	failure error // the cause of errScanFailed
@@ -56,8 +55,8 @@ type scan struct {
 
 // eachShard reads the shards that no earlier attempt has read, one at a time.
 func (s *scan) eachShard(shards []int, read func(shard int) error) error {
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
 	if s.failure != nil {
 		return errScanFailed
 	}
