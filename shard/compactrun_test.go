@@ -175,3 +175,18 @@ func TestOperationsDuringCompaction(t *testing.T) {
 		})
 	}
 }
+
+// After a repair, a block can reach the same log index as the next flush, which must still take precedence.
+func TestRewriteConflictsWithEarlierLogIndex(t *testing.T) {
+	input := BlockRef{Name: "0", MaxT: 10, ToIndex: 7}
+	output := BlockRef{Name: "2", MaxT: 10, ToIndex: 7}
+	c := &compactor{manifest: &Manifest{Blocks: []BlockRef{input}}}
+	for flushed, want := range map[BlockRef]bool{
+		{Name: "1", MaxT: 10, ToIndex: 7}:           true,
+		{Name: "1", MaxT: 10, ToIndex: 8}:           false,
+		{Name: "1", MinT: 11, MaxT: 20, ToIndex: 7}: false,
+	} {
+		current := &Manifest{Blocks: []BlockRef{input, flushed}}
+		require.Equal(t, want, c.conflicts(current, []BlockRef{output}, map[string]bool{input.Name: true}), "%+v", flushed)
+	}
+}

@@ -117,9 +117,12 @@ func TestDamagedContents(t *testing.T) {
 			return model.IsDamage(err)
 		},
 		"compaction": func(s *Shard) bool {
-			return model.IsDamage(s.compactor.run(t.Context(), func(ctx context.Context) error {
-				return s.compactor.compact(ctx, compaction{blocks: s.Blocks(), into: Hot})
-			}))
+			var failure error
+			err := s.compactor.run(t.Context(), func(ctx context.Context) error {
+				failure = s.compactor.compact(ctx, compaction{blocks: s.Blocks(), into: Hot})
+				return nil // as in Maintain, corruption does not stop the shard
+			})
+			return err == nil && model.IsDamage(failure)
 		},
 		"scrub":    func(s *Shard) bool { return s.Scrub(t.Context(), nil) == nil },
 		"recovery": func(s *Shard) bool { return s.LoadBlocks() == nil },

@@ -40,7 +40,7 @@ func (s *Sender) postWithRetries(packed []byte, r *request) error {
 	}
 }
 
-// flushPatience is how long a request is retried while the server must flush imported series, which can wait for a compaction.
+// flushPatience is how long a request is retried while the server must flush imported series, which can wait for other flushes.
 const flushPatience = time.Hour
 
 // patience returns how long a request is retried after an error. It is short until the server has responded.

@@ -18,7 +18,7 @@ import (
 const (
 	// maxBatchRetries is the number of consecutive temporary errors, one second apart, that a backfill tolerates.
 	maxBatchRetries = 60
-	// maxFlushRetries is the same for model.ErrHistoryFull. The flush that ends it can wait for a compaction.
+	// maxFlushRetries is the same for model.ErrHistoryFull. The flush that ends it can wait for other flushes.
 	maxFlushRetries = 3600
 	maxWarnings     = 16
 )
