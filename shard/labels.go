@@ -132,7 +132,7 @@ func (c labelValues) filters() bool {
 }
 
 // The postings of one label are small, whereas each matching series can require another page.
-func (labelValues) postingsPerSeries() int { return 16 * postingsPerSeries }
+func (labelValues) postingsPerSeries() int { return 8 * postingsPerSeries }
 
 func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) {
 	if c.len() == 0 || slices.ContainsFunc(c.matchers, c.matchesOwnLabel) {
@@ -261,13 +261,12 @@ func (s labelSearch) addInRange(ctx context.Context) error {
 // eachInRange calls fn with each missing item and its matching series that have samples in the range, until fn
 // returns true for that item. It ignores deletes and retention rules.
 func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id uint32) (done bool, _ error)) error {
-	matches := &index.MatchSet{IDs: s.matches}
 	search := func(src labelSource, overlaps func(id uint32) (bool, error)) error {
 		return s.c.missing(src, func(item string, ids []uint32) (done bool, err error) {
 			if ctx.Err() != nil {
 				return false, context.Cause(ctx)
 			}
-			done = s.anyMatch(matches, ids, func(id uint32) (stop bool) {
+			done = s.anyMatch(ids, func(id uint32) (stop bool) {
 				if stop, err = overlaps(id); stop {
 					stop, err = fn(item, id)
 				}
@@ -284,7 +283,11 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 	}
 	return sel.readIndex(ctx, s.block, func() error {
 		r := s.block.r.WithContext(ctx)
-		src := labelSource{index.Cancelable(ctx, r), func(string) bool { return true }}
+		var postings index.Source = r
+		if !s.all {
+			postings = r.Among(s.matches)
+		}
+		src := labelSource{index.Cancelable(ctx, postings), func(string) bool { return true }}
 		minT, maxT := sel.keeps.span(s.block.ref.ToIndex, sel.minT, sel.maxT)
 		if minT <= s.block.ref.MinT && s.block.ref.MaxT <= maxT { // Every series of a block has samples.
 			return search(src, func(uint32) (bool, error) { return true, nil })
@@ -303,11 +306,11 @@ func (s labelSearch) eachInRange(ctx context.Context, fn func(item string, id ui
 }
 
 // anyMatch reports whether accept accepts one of the given series that match.
-func (s labelSearch) anyMatch(matches *index.MatchSet, ids []uint32, accept func(uint32) bool) bool {
+func (s labelSearch) anyMatch(ids []uint32, accept func(uint32) bool) bool {
 	if s.all {
 		return slices.ContainsFunc(ids, accept)
 	}
-	return matches.AnyCommon(ids, accept)
+	return index.AnyCommon(ids, s.matches, accept)
 }
 
 // check adds the labels of those series that Select would return.

@@ -9,8 +9,8 @@ import (
 // chunkPage is a decompressed chunk page in the cache. Chunks are copied out while it is locked, so that its
 // buffer can be reused after it is evicted.
 type chunkPage struct {
+	entry  cacheEntry
 	number uint32
-	entry  *cacheEntry
 	mu     struct {
 		sync.Mutex
 		data []byte  // nil after release
@@ -41,8 +41,9 @@ func (p *chunkPage) release(c *Cache) {
 // chunkSlots refer to the cached chunk pages of a block. There are only a few, so that reading a whole block
 // does not flush the cache.
 type chunkSlots struct {
-	pages [4]atomic.Pointer[chunkPage]
-	next  atomic.Uint32
+	pages   [4]atomic.Pointer[chunkPage]
+	numbers [4]atomic.Uint32 // of the pages; a hint that saves CPU cache misses
+	next    atomic.Uint32
 }
 
 // Chunk returns the bytes of a chunk. For a tiered block, it can make a small request; see Sequential
@@ -52,6 +53,9 @@ func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) { return r.AppendChunk(nil,
 // AppendChunk is like Chunk, but appends the bytes to dst.
 func (r *Reader) AppendChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
 	for i := range r.chunks.pages {
+		if r.chunks.numbers[i].Load() != m.page {
+			continue
+		}
 		if p := r.chunks.pages[i].Load(); p != nil && p.number == m.page {
 			if b := p.appendChunk(dst, m); b != nil {
 				p.entry.touch()
@@ -67,14 +71,15 @@ func (r *Reader) AppendChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
 	if dst == nil {
 		return nil, r.corruptPage(chunkTablePart, int(m.page), errFormat)
 	}
-	if !r.cache.put(p.entry) {
+	if !r.cache.put(&p.entry) {
 		p.release(r.cache)
 		return dst, nil
 	}
-	slot := &r.chunks.pages[r.chunks.next.Add(1)%uint32(len(r.chunks.pages))]
-	oldest := slot.Swap(p)
+	slot := r.chunks.next.Add(1) % uint32(len(r.chunks.pages))
+	oldest := r.chunks.pages[slot].Swap(p)
+	r.chunks.numbers[slot].Store(p.number)
 	if oldest != nil {
-		r.cache.remove(oldest.entry)
+		r.cache.remove(&oldest.entry)
 	}
 	return dst, nil
 }
@@ -97,7 +102,7 @@ func (r *Reader) readChunkPage(n int) (*chunkPage, error) {
 	default:
 		p.mu.data, p.mu.buf, err = r.readPooled(at)
 	}
-	p.entry = newEntry(chunkClass, r.partKey(chunkPagePart, n), p, cap(p.mu.data))
+	p.entry = cacheEntry{class: chunkClass, key: r.partKey(chunkPagePart, n), value: p, bytes: int64(cap(p.mu.data)) + entryBytes}
 	return p, err
 }
 
@@ -116,7 +121,7 @@ func (r *Reader) ReleasePages(chunks []ChunkMeta) {
 		p := slot.Load()
 		if p != nil && chunks[0].page <= p.number && p.number <= chunks[len(chunks)-1].page {
 			slot.CompareAndSwap(p, nil)
-			r.cache.remove(p.entry)
+			r.cache.remove(&p.entry)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"github.com/stretchr/testify/require"
 
@@ -152,7 +153,18 @@ func TestSeriesPagesStayPrefixCompressed(t *testing.T) {
 	for _, ord := range rand.New(rand.NewPCG(1, 1)).Perm(len(in)) {
 		readSeries(t, r, scan, ord, &in[ord])
 	}
-	require.Less(t, int(r.cache.Stats().Bytes)/len(in), 100, "cached bytes per series")
+	var last [2]string
+	for i := range last {
+		scan := r.CachedScan()
+		for ord := range in {
+			require.NoError(t, scan.Peek(uint32(ord)))
+			require.Equal(t, in[ord].key, scan.BorrowKey())
+			last[i] = scan.KeepKey()
+			require.Equal(t, string(in[ord].key), last[i])
+		}
+	}
+	require.Same(t, unsafe.StringData(last[0]), unsafe.StringData(last[1]), "concurrent queries share keys")
+	require.Less(t, int(r.cache.Stats().Bytes)/len(in), 120, "cached bytes per series")
 }
 
 func TestTieredReadAcrossSegments(t *testing.T) {

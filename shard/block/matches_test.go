@@ -2,6 +2,8 @@ package block
 
 import (
 	"context"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -51,5 +53,27 @@ func TestMatchersAreEvaluatedOnce(t *testing.T) {
 		}
 		want.Hits += 2
 		require.Equal(t, want, r.cache.Stats(), "the repetition of %s", m)
+	}
+}
+
+func TestAmongSkipsOtherValues(t *testing.T) {
+	in := benchFleet()[:2000]
+	fsys := vfs.NewMem()
+	writeBlock(t, fsys, "b", 0, in)
+	r := openBlock(t, fsys, "b")
+	rng := rand.New(rand.NewPCG(1, 1))
+	for count := range 100 {
+		var ords []uint32
+		var want, got []string
+		for _, ord := range rng.Perm(len(in))[:count+1] {
+			ords = append(ords, uint32(ord))
+			want = append(want, in[ord].labels.Get("instance"))
+		}
+		require.NoError(t, r.Among(index.SortSet(ords)).Values("instance", "", nil, func(value string, _ []uint32) error {
+			got = append(got, value)
+			return nil
+		}))
+		slices.Sort(want)
+		require.Equal(t, slices.Compact(want), got)
 	}
 }

@@ -99,6 +99,18 @@ func (r *Reader) ValueNames(name string, fn func(string)) error {
 // eachValue calls fn with the values of a label that are not less than from, in ascending order, and
 // with their ordinals. It stops if fn returns false.
 func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (more bool, _ error)) error {
+	return r.eachPostingsPage(name, from, func(p *postings) (bool, error) {
+		for i := sort.Search(p.len(), func(i int) bool { return p.value(i) >= from }); i < p.len(); i++ {
+			if more, err := fn(p.value(i), p.list(i)); err != nil || !more {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+}
+
+// eachPostingsPage is like eachValue for the pages that can contain those values.
+func (r *Reader) eachPostingsPage(name, from string, fn func(*postings) (more bool, _ error)) error {
 	table, err := r.labels()
 	if err != nil {
 		return err
@@ -117,12 +129,8 @@ func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (m
 		if err != nil {
 			return err
 		}
-		n := len(p.starts) - 1
-		for i := sort.Search(n, func(i int) bool { return p.value(i) >= from }); i < n; i++ {
-			end := p.starts[i+1].ids
-			if more, err := fn(p.value(i), p.ids[p.starts[i].ids:end:end]); err != nil || !more {
-				return err
-			}
+		if more, err := fn(p); err != nil || !more {
+			return err
 		}
 	}
 	return nil
@@ -136,6 +144,10 @@ type postings struct {
 }
 
 type postingsStart struct{ value, ids int }
+
+func (p *postings) len() int { return len(p.starts) - 1 }
+
+func (p *postings) list(i int) []uint32 { return slices.Clip(p.ids[p.starts[i].ids:p.starts[i+1].ids]) }
 
 func (p *postings) value(i int) string { return p.values[p.starts[i].value:p.starts[i+1].value] }
 

@@ -26,6 +26,10 @@ type Scan struct {
 	own      *seriesPage // if set, every page is decoded into it
 	keys     []byte      // the buffer to which expanded keys are appended
 	borrowed []byte      // see BorrowKey
+
+	keptPage        *seriesPage // of the last call of KeepKey
+	shared          []byte      // its expanded keys; nil if KeepKey copies them
+	kept, keptPages int         // bytes that KeepKey has returned, and bytes of all keys in their pages
 }
 
 // maxKeyBuffer limits the memory that one key can retain, unless the key is longer.
@@ -139,10 +143,24 @@ func (s *Scan) BorrowKey() []byte {
 	return s.borrowed
 }
 
-// KeepKey returns the key as a string, even after Peek. The string retains the neighboring keys that the scan has
-// returned, so the caller should use Peek for series that it may skip.
+// KeepKey returns the key as a string, even after Peek. If the scan keeps many keys, it shares them with other scans.
+// They then retain up to about four times their size.
 func (s *Scan) KeepKey() string {
-	s.expandKey()
+	if s.keptPage != s.page {
+		s.keptPage = s.page
+		s.shared = nil
+		if s.keptPages+s.page.keyBytes <= 4*s.kept {
+			s.shared = s.page.expandedKeys(s.keptPages <= 2*s.kept)
+		}
+		s.keptPages += s.page.keyBytes
+	}
+	e := &s.page.series[s.List.ord%seriesPerPage]
+	s.kept += e.keyLen()
+	if s.shared != nil {
+		s.Key = s.shared[e.key:e.keyEnd:e.keyEnd]
+	} else {
+		s.expandKey()
+	}
 	return unsafe.String(unsafe.SliceData(s.Key), len(s.Key))
 }
 

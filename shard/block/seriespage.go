@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"sync"
 	"unsafe"
 	"weak"
 
@@ -14,38 +15,65 @@ import (
 
 // seriesPage is a page of series, with prefix-compressed keys. It is immutable, unless a transient scan owns it.
 type seriesPage struct {
-	first  uint32 // ordinal
-	data   []byte // see FORMAT.md
-	series []pageEntry
-	self   *weak.Pointer[seriesPage] // for Reader.recentSeries
+	first    uint32 // ordinal
+	lists    []byte // the number and the chunk list of each series, as stored
+	series   []pageEntry
+	suffixes []byte
+	keyBytes int                       // of all keys without compression
+	self     *weak.Pointer[seriesPage] // for Reader.recentSeries
+	// expanded has all keys without compression for as long as queries use them, so that they share one copy.
+	expanded struct {
+		sync.Mutex
+		start weak.Pointer[byte]
+	}
 }
 
 // pageEntry has all that a selection needs to know about a series.
 type pageEntry struct {
 	hash         uint64
 	minT, maxT   int64
+	key, keyEnd  uint32 // offsets in seriesPage.expanded
 	shared       uint32 // length of the prefix that the key shares with the previous one
-	suffix, list uint32 // offsets in seriesPage.data; the list follows the suffix
+	suffix, list uint32 // offsets in seriesPage.suffixes and lists
 	parent       uint8  // the last earlier entry with a shorter prefix, whose suffix has the end of this prefix
 	gapBits      uint8  // bit length of the longest time between chunks, or more
 	downsampled  bool
 }
 
-func (e *pageEntry) keyLen() int { return int(e.shared + e.list - e.suffix) }
+func (e *pageEntry) keyLen() int { return int(e.keyEnd - e.key) }
 
 // copyKey fills dst, which has the length of the key of e, from back to front.
 func (p *seriesPage) copyKey(dst []byte, e *pageEntry) {
 	for len(dst) > 0 {
-		copy(dst[e.shared:], p.data[e.suffix:])
+		copy(dst[e.shared:], p.suffixes[e.suffix:])
 		dst = dst[:e.shared]
 		e = &p.series[e.parent]
 	}
 }
 
+// expandedKeys returns all keys without compression. Unless create is set, it returns nil if they are not in memory.
+func (p *seriesPage) expandedKeys(create bool) []byte {
+	p.expanded.Lock()
+	defer p.expanded.Unlock()
+	if start := p.expanded.start.Value(); start != nil {
+		return unsafe.Slice(start, p.keyBytes)
+	}
+	if !create || p.keyBytes == 0 {
+		return nil
+	}
+	keys := make([]byte, p.keyBytes)
+	for i := range p.series {
+		e := &p.series[i]
+		p.copyKey(keys[e.key:e.keyEnd], e)
+	}
+	p.expanded.start = weak.Make(&keys[0])
+	return keys
+}
+
 func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.series)) }
 
 func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
-	c := cursor{varint.Reader{B: p.data[p.series[ord-p.first].list:]}}
+	c := cursor{varint.Reader{B: p.lists[p.series[ord-p.first].list:]}}
 	no, metas = c.Uvarint(), c.chunks(metas, stats)
 	return no, metas, !c.Bad
 }
@@ -100,7 +128,7 @@ func (r *Reader) readSeriesPage(n int, p *seriesPage) (*seriesPage, int, error) 
 		return nil, 0, r.corrupt(s.at(n).off, errFormat)
 	}
 	p.first = uint32(n * seriesPerPage)
-	return p, cap(p.data) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
+	return p, int(unsafe.Sizeof(*p)) + cap(p.suffixes) + cap(p.lists) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
 }
 
 // decode replaces p with a page of n series, and reports whether that is well-formed. p does not alias b.
@@ -108,25 +136,34 @@ func (p *seriesPage) decode(b []byte, n int) bool {
 	if uint64(len(b)) > math.MaxUint32 {
 		return false
 	}
+	var suffixes, lists [seriesPerPage][]byte
+	var suffixBytes, listBytes int
+	p.keyBytes = 0
 	metas := make([]ChunkMeta, 0, 16)
 	key := make([]byte, 0, 1024)
 	c := cursor{varint.Reader{B: b}}
 	p.series = slices.Grow(p.series[:0], n)[:n]
 	for i := range n {
 		shared := c.Uvarint()
-		suffix := c.Bytes()
-		list := len(b) - len(c.B)
+		suffixes[i] = c.Bytes()
+		rest := c.B
 		c.Uvarint() // the series number
 		metas = c.chunks(metas[:0], false)
 		if c.Bad || shared > uint64(len(key)) {
 			return false
 		}
-		key = append(key[:shared], suffix...)
+		key = append(key[:shared], suffixes[i]...)
+		lists[i] = rest[:len(rest)-len(c.B)]
 		e := summarize(metas)
 		e.hash = HashKey(key)
 		e.shared = uint32(shared)
-		e.suffix = uint32(list - len(suffix))
-		e.list = uint32(list)
+		e.suffix = uint32(suffixBytes)
+		suffixBytes += len(suffixes[i])
+		e.list = uint32(listBytes)
+		listBytes += len(lists[i])
+		e.key = uint32(p.keyBytes)
+		p.keyBytes += len(key)
+		e.keyEnd = uint32(p.keyBytes)
 		if shared > 0 {
 			e.parent = uint8(i - 1)
 			for p.series[e.parent].shared >= e.shared {
@@ -135,8 +172,13 @@ func (p *seriesPage) decode(b []byte, n int) bool {
 		}
 		p.series[i] = e
 	}
-	p.data = append(p.data[:0], b...)
-	return true
+	p.suffixes = slices.Grow(p.suffixes[:0], suffixBytes)
+	p.lists = slices.Grow(p.lists[:0], listBytes)
+	for i := range n {
+		p.suffixes = append(p.suffixes, suffixes[i]...)
+		p.lists = append(p.lists, lists[i]...)
+	}
+	return uint64(p.keyBytes) <= math.MaxUint32
 }
 
 // summarize returns the fields of an entry that describe its chunks.
