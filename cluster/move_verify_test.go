@@ -9,8 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // TestTargetLosesFolder has a move's target lose its folder in each phase in which it is to be
@@ -106,5 +110,41 @@ func TestMarkLost(t *testing.T) {
 			marks.mu.Unlock()
 			c.await("equal hashes at another mark", verify)
 		}
+	})
+}
+
+func TestVerificationWaitsForAPostponedHash(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		n := c.nodes["n1"].node
+		m, err := n.clusterMap.Fresh(t.Context())
+		require.NoError(t, err)
+		m.Plan = &placement.Plan{ID: "test"}
+		view, err := n.membership.View(t.Context(), 1)
+		require.NoError(t, err)
+		target := "n3"
+		if view.Leader == target {
+			target = "n2"
+		}
+		verifier := &mover.Verifier{Peers: n.peers}
+		verify := func() error {
+			return verifier.Verify(t.Context(), m, &placement.Move{Shard: 1, To: target, Phase: placement.PhaseVerifying}, view)
+		}
+
+		fsys := vfs.NewMem()
+		require.NoError(t, vfs.WriteFile(fsys, "jobs", []byte(`[{"kind":"hash","shard":1,"crashes":2}]`)))
+		jobs := c.nodes[target].db.Jobs()
+		stop := jobs.TrackCrashes(fsys, "jobs")
+		for range 8 {
+			require.Error(t, verify())
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.ErrorContains(t, verify(), "postponed")
+		require.EqualValues(t, 1, c.nodes[view.Leader].db.Jobs().Totals(budget.JobHash).Completed, "hashes on the leader")
+
+		stop()
+		t.Cleanup(jobs.TrackCrashes(fsys, "jobs"))
+		c.await("equal hashes after the postponement", verify)
 	})
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -151,6 +152,8 @@ func (g *group) answerHash(token []byte) ([]byte, error) {
 		case m.token != string(token):
 		case !m.done:
 			return nil, errHashing
+		case errors.Is(m.err, budget.ErrPostponed) && g.node.replicas.Jobs().Postponed(budget.JobHash, int(g.id)):
+			return nil, m.err // Another mark would only make the other replica repeat its hash.
 		case m.err != nil:
 			g.marks.mu.kept = slices.Delete(g.marks.mu.kept, i, i+1)
 			return nil, m.err

@@ -3,7 +3,6 @@ package budget
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -50,23 +49,23 @@ func mayPostpone(ctx context.Context, kind JobKind) bool {
 	return kind.traits().crashLimit != neverPostponed && ctx.Value(requestedKey{}) == nil
 }
 
-// checkPostponed returns ErrPostponed if a job must not start yet. While a kind is postponed for two shards,
+// Postponed reports whether a job must not start yet. While a kind is postponed for two shards,
 // it is for all, because each of the others would probably crash the process twice as well.
-func (js *Jobs) checkPostponed(key jobKey) error {
+func (js *Jobs) Postponed(kind JobKind, shard int) bool {
 	now := js.opts.Clock.Now()
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	shards := 0
 	for other, p := range js.mu.postponed {
-		if other.kind != key.kind || !now.Before(p.until) {
+		if other.kind != kind || !now.Before(p.until) {
 			continue
 		}
 		shards++
-		if other == key || shards == 2 {
-			return fmt.Errorf("%s: %w", key.kind, ErrPostponed)
+		if other.shard == shard || shards == 2 {
+			return true
 		}
 	}
-	return nil
+	return false
 }
 
 // postponedLocked returns the status of the jobs that are still postponed.

@@ -3,6 +3,7 @@ package budget
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -65,8 +66,8 @@ func (js *Jobs) Run(ctx context.Context, kind JobKind, shard int, fn func(contex
 	key := jobKey{kind, shard}
 	var crashes *crashFile
 	if mayPostpone(ctx, kind) {
-		if err := js.checkPostponed(key); err != nil {
-			return err
+		if js.Postponed(kind, shard) {
+			return fmt.Errorf("%s: %w", kind, ErrPostponed)
 		}
 		crashes = js.crashes.Load()
 	}
