@@ -10,6 +10,7 @@ import (
 	"path"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -289,6 +290,10 @@ func eachPiece(ctx context.Context, fsys vfs.FS, name string, fn func(b []byte, 
 		return 0, 0, err
 	}
 	buf := make([]byte, min(copyPiece, size))
+	if err := budget.Of(ctx).Reserve(int64(len(buf))); err != nil {
+		return 0, 0, err
+	}
+	defer budget.Of(ctx).Release(int64(len(buf)))
 	for off := int64(0); off < size; off += int64(len(buf)) {
 		if err := ctx.Err(); err != nil {
 			return 0, 0, context.Cause(ctx)

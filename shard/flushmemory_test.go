@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -78,28 +79,31 @@ func (p *heapProbe) growth(fn func()) int64 {
 	return p.peak - before
 }
 
-// The engine reserves memory for flushes and compactions by the number of series.
+// The engine reserves memory for a flush by the number of series, and the memory pool relies on the charges of jobs.
 func TestMemoryOfFlushesAndCompactions(t *testing.T) {
 	const series, maxBytesPerSeries = 20_000, 320
 	var probe heapProbe
-	s, err := Open(Options{Dir: t.TempDir(), FS: vfs.NewFault(vfs.OS{}, probe.observe)})
+	jobs := budget.NewJobs(budget.JobOptions{})
+	s, err := Open(Options{Dir: t.TempDir(), Jobs: jobs, FS: vfs.NewFault(vfs.OS{}, probe.observe)})
 	require.NoError(t, err)
 	defer s.Close()
 	flush := func() {
 		_, err := s.Flush(t.Context())
 		require.NoError(t, err)
 	}
-	check := func(work string, fn func()) {
+	check := func(work string, kind budget.JobKind, fn func()) {
 		used := probe.growth(fn) / series
-		t.Logf("%s: %d bytes per series", work, used)
+		charged := jobs.Totals(kind).PeakBytes / series
+		t.Logf("%s: %d bytes per series, %d charged", work, used, charged)
+		require.LessOrEqual(t, used, 2*charged, "the memory pool allows %s twice its charge", work)
 		require.LessOrEqual(t, used, int64(maxBytesPerSeries), "bytes per series of %s", work)
 	}
 
 	scrapeContainers(t, s, series-1, 1)
-	check("the first flush", flush)
+	check("the first flush", budget.JobFlush, flush)
 	scrapeContainers(t, s, series, 2)
-	check("a flush with a new series", flush)
-	check("a compaction", func() { require.NoError(t, s.Maintain(t.Context(), time.UnixMilli(0).AddDate(0, 1, 0))) })
+	check("a flush with a new series", budget.JobFlush, flush)
+	check("a compaction", budget.JobCompaction, func() { require.NoError(t, s.Maintain(t.Context(), time.UnixMilli(0).AddDate(0, 1, 0))) })
 	require.Len(t, s.blocks.manifest.Blocks, 1, "blocks after the compaction")
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/reduce"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -30,7 +31,8 @@ type rollupBuilder struct {
 	histograms histogramRollupBuilder
 }
 
-func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
+func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader, job *budget.Job) error {
+	job.AddTotal(int64(r.Meta().Series))
 	scan := r.Scan()
 	for ord := range uint32(r.Meta().Series) {
 		if err := scan.Seek(ord); err != nil {
@@ -42,6 +44,7 @@ func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
 		if err := w.Add(rb.record); err != nil {
 			return err
 		}
+		job.Advance(1)
 	}
 	return w.Finish(rb.table.Grid)
 }

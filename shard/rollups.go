@@ -130,12 +130,20 @@ func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name 
 }
 
 func (o *Options) writeRollupFile(ctx context.Context, rb *rollupBuilder, r *block.Reader, name string) error {
+	const bufferBytes = 256 << 10
+	const offsetBytes = 12 // per series: the size of its record, and its entry in the table of offsets
+	memory := bufferBytes + offsetBytes*int64(r.Meta().Series)
+	if err := budget.Of(ctx).Reserve(memory); err != nil {
+		return err
+	}
+	defer budget.Of(ctx).Release(memory)
 	f, err := o.storage().Create(ctx, name)
 	if err != nil {
 		return err
 	}
-	r, buffered := r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
-	if err = rb.write(block.NewRollupWriter(buffered, r), r); err == nil {
+	r = r.WithContext(ctx)
+	buffered := bufio.NewWriterSize(f, bufferBytes)
+	if err = rb.write(block.NewRollupWriter(buffered, r), r, budget.JobOf(ctx)); err == nil {
 		err = buffered.Flush()
 	}
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -93,6 +94,10 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 	}
 	at := int64(headerSize)
 	buf := make([]byte, min(sectionBufferBytes, r.meta.Bytes))
+	if err := budget.Of(ctx).Reserve(int64(len(buf))); err != nil {
+		return err
+	}
+	defer budget.Of(ctx).Release(int64(len(buf)))
 	afterRead := func(part []byte) error {
 		if pace == nil {
 			return nil

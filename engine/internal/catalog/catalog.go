@@ -11,12 +11,14 @@ import (
 	"strings"
 	"sync"
 	"unique"
+	"unsafe"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -40,9 +42,11 @@ type Listing []Object
 // List returns the objects whose key starts with prefix, by store ID. It skips foreign keys.
 func List(ctx context.Context, s objstore.Store, prefix string) (map[string]Listing, error) {
 	stores := map[string]Listing{}
+	memory := budget.Meter{Read: budget.Of(ctx)}
 	err := s.List(ctx, prefix, func(info objstore.Info) error {
 		if key, ok := bucket.ParseKey(info.Key); ok && info.Size >= 0 {
 			stores[key.Store] = append(stores[key.Store], Object{key, info.Size, bucket.Millis(info.Modified), info.Archived})
+			return memory.Add(int(unsafe.Sizeof(Object{})) + len(info.Key))
 		}
 		return nil
 	})
