@@ -29,7 +29,7 @@ func (p *chunkPage) appendChunk(dst []byte, m *ChunkMeta) []byte {
 	return append(slices.Grow(dst, int(m.len)+1), p.mu.data[m.off:end]...)
 }
 
-// release frees the data of a page that is not in the cache.
+// release implements releaser.
 func (p *chunkPage) release(c *Cache) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,7 +72,6 @@ func (r *Reader) AppendChunk(dst []byte, m *ChunkMeta) ([]byte, error) {
 		return nil, r.corruptPage(chunkTablePart, int(m.page), errFormat)
 	}
 	if !r.cache.put(&p.entry) {
-		p.release(r.cache)
 		return dst, nil
 	}
 	slot := r.chunks.next.Add(1) % uint32(len(r.chunks.pages))

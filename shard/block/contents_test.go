@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"unsafe"
 
@@ -174,4 +175,30 @@ func TestTieredReadAcrossSegments(t *testing.T) {
 	f.mustRead(t, bucket, ords, 2)
 	_, err := f.read(Sequential(t.Context()), r, ords)
 	require.NoError(t, err)
+}
+
+// The buffer of an evicted chunk page is reused while other goroutines still refer to the page.
+func TestConcurrentReadsDuringEviction(t *testing.T) {
+	fsys := vfs.NewMem()
+	in := benchFleet()[:500]
+	writeBlock(t, fsys, "b", 0, in)
+	cache := NewCache(1 << 20)
+	var wg sync.WaitGroup
+	for block := range uint64(4) {
+		r, err := cache.Open(fsys, "b")
+		require.NoError(t, err)
+		defer r.Close()
+		for worker := range uint64(2) {
+			wg.Go(func() {
+				rng := rand.New(rand.NewPCG(block, worker))
+				for _, ord := range rng.Perm(len(in)) {
+					cache.Resize(rng.Int64N(1 << 20))
+					if err := sameSeries(r, ord, &in[ord]); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+	}
+	wg.Wait()
 }

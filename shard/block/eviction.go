@@ -55,6 +55,18 @@ func (e *cacheEntry) touch() {
 	}
 }
 
+// releaser is a value that its file can still reach after the cache has evicted or rejected it.
+type releaser interface {
+	// release frees the value's memory. It may be called with the cache locked.
+	release(*Cache)
+}
+
+func (e *cacheEntry) release(c *Cache) {
+	if v, ok := e.value.(releaser); ok {
+		v.release(c)
+	}
+}
+
 // queue has the entries of a class in the order of eviction.
 type queue struct {
 	list.List // of *cacheEntry
@@ -67,11 +79,13 @@ func (q *queue) oldest() *cacheEntry { return q.Front().Value.(*cacheEntry) }
 // cache, and an entry that a concurrent read has already added.
 func (c *Cache) put(e *cacheEntry) bool {
 	if c == nil {
+		e.release(c)
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !e.class.hasReserve() && e.bytes > c.mu.limit/4 || c.findLocked(e.key) != nil {
+		e.release(c)
 		return false
 	}
 	c.chargeLocked(e.class, e.bytes)
@@ -149,9 +163,7 @@ func (c *Cache) removeLocked(e *cacheEntry) {
 	c.mu.queues[e.class].Remove(e.element)
 	e.element = nil
 	c.chargeLocked(e.class, -e.bytes)
-	if page, ok := e.value.(*chunkPage); ok {
-		page.release(c)
-	}
+	e.release(c)
 }
 
 func (c *Cache) evictLocked() {

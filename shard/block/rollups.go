@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"weak"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
@@ -108,10 +107,10 @@ type Rollups struct {
 
 // recordGroup locates consecutive records. It is immutable.
 type recordGroup struct {
-	self    *weak.Pointer[recordGroup] // for Rollups.groups
-	first   uint32                     // ordinal
-	data    []byte                     // the records as stored; nil if they are read individually
-	offsets [groupRecords + 1]uint64
+	*handle[recordGroup]        // for Rollups.groups
+	first                uint32 // ordinal
+	data                 []byte // the records as stored; nil if they are read individually
+	offsets              [groupRecords + 1]uint64
 }
 
 // OpenRollups opens the block's rollup file, which shares the block's cache. A file that was written
@@ -176,7 +175,7 @@ func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) (_ []byte
 		}); err != nil {
 			return nil, err
 		}
-		x.groups.put(first, g.self)
+		x.groups.put(first, g.handle)
 	}
 	return x.record(ctx, g, ord, buf, x.cache)
 }
@@ -196,7 +195,7 @@ func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*r
 		return nil, 0, err
 	}
 	g := &recordGroup{first: first}
-	g.self = new(weak.Make(g))
+	g.handle = newHandle(g)
 	for i := range g.offsets {
 		off := binary.LittleEndian.Uint64(offsets[1+8*(min(first+uint32(i), x.series)-pageFirst):])
 		if g.offsets[i] = off; off > uint64(x.offsets) || i > 0 && off-g.offsets[i-1] > maxSection {

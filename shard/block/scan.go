@@ -57,7 +57,7 @@ func (s *Scan) Seek(ord uint32) error {
 		return err
 	}
 	if n := ord / seriesPerPage; s.own == nil && s.r.recentSeries.slot(n) < 0 {
-		s.r.recentSeries.put(n, s.page.self) // Other scans have displaced the page, which Reader.Chunks will need.
+		s.r.recentSeries.put(n, s.page.handle) // Other scans have displaced the page, which Reader.Chunks will need.
 	}
 	s.DecodeChunks()
 	return nil
@@ -65,7 +65,9 @@ func (s *Scan) Seek(ord uint32) error {
 
 // DecodeChunks sets No and Chunks after Locate or Peek.
 func (s *Scan) DecodeChunks() {
-	s.No, s.Chunks, _ = s.page.chunks(s.List.ord, s.Chunks[:0], false) // seriesPage.decode has checked the list
+	no, chunks, _ := s.page.chunks(s.List.ord, s.Chunks[:0], false) // seriesPage.decode has checked the list
+	s.No = no
+	s.Chunks = chunks
 }
 
 // Locate is Seek without No and Chunks.

@@ -15,12 +15,12 @@ import (
 
 // seriesPage is a page of series, with prefix-compressed keys. It is immutable, unless a transient scan owns it.
 type seriesPage struct {
-	first    uint32 // ordinal
-	lists    []byte // the number and the chunk list of each series, as stored
-	series   []pageEntry
-	suffixes []byte
-	keyBytes int                       // of all keys without compression
-	self     *weak.Pointer[seriesPage] // for Reader.recentSeries
+	first               uint32 // ordinal
+	lists               []byte // the number and the chunk list of each series, as stored
+	series              []pageEntry
+	suffixes            []byte
+	keyBytes            int // of all keys without compression
+	*handle[seriesPage]     // for Reader.recentSeries
 	// expanded has all keys without compression for as long as queries use them, so that they share one copy.
 	expanded struct {
 		sync.Mutex
@@ -74,7 +74,8 @@ func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.se
 
 func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
 	c := cursor{varint.Reader{B: p.lists[p.series[ord-p.first].list:]}}
-	no, metas = c.Uvarint(), c.chunks(metas, stats)
+	no = c.Uvarint()
+	metas = c.chunks(metas, stats)
 	return no, metas, !c.Bad
 }
 
@@ -93,11 +94,11 @@ func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error)
 	}
 	page, err = load(r.f.ctx, cache, r.partKey(seriesPagePart, n), func() (*seriesPage, int, error) {
 		p := &seriesPage{}
-		p.self = new(weak.Make(p))
+		p.handle = newHandle(p)
 		return r.readSeriesPage(n, p)
 	})
 	if err == nil {
-		r.recentSeries.put(uint32(n), page.self)
+		r.recentSeries.put(uint32(n), page.handle)
 	}
 	return page, err
 }
@@ -189,7 +190,8 @@ func summarize(metas []ChunkMeta) pageEntry {
 		if gap := max(m.MinT, e.minT) - min(m.MaxT, e.maxT); i > 0 && (m.MinT > e.maxT || m.MaxT < e.minT) {
 			e.gapBits = max(e.gapBits, uint8(bits.Len64(uint64(gap))))
 		}
-		e.minT, e.maxT = min(e.minT, m.MinT), max(e.maxT, m.MaxT)
+		e.minT = min(e.minT, m.MinT)
+		e.maxT = max(e.maxT, m.MaxT)
 		e.downsampled = e.downsampled || m.Kind == chunk.Downsampled
 	}
 	return e
@@ -207,15 +209,23 @@ func (c *cursor) chunks(metas []ChunkMeta, stats bool) []ChunkMeta {
 		}
 		minT := prevT + (int64(u[0]>>1) ^ -int64(u[0]&1))
 		maxT, count, off, size := minT+int64(u[1]), u[2], u[4], u[5]
-		prevT, prevPage = maxT, prevPage+u[3]
+		prevT = maxT
+		prevPage = prevPage + u[3]
 		if at > len(b) || maxT < minT || count == 0 || count > math.MaxInt32 || prevPage > math.MaxUint32 || off > maxSection || size > maxSection {
 			c.Fail()
 			break
 		}
 		metas = append(metas, ChunkMeta{})
 		m := &metas[len(metas)-1]
-		m.Kind, m.MinT, m.MaxT, m.Count, m.page, m.off, m.len = chunk.Kind(b[0]), minT, maxT, int(count), uint32(prevPage), uint32(off), uint32(size)
-		if c.B = b[at:]; m.Kind == chunk.Floats {
+		m.Kind = chunk.Kind(b[0])
+		m.MinT = minT
+		m.MaxT = maxT
+		m.Count = int(count)
+		m.page = uint32(prevPage)
+		m.off = uint32(off)
+		m.len = uint32(size)
+		c.B = b[at:]
+		if m.Kind == chunk.Floats {
 			c.stats(m, stats)
 		}
 	}
