@@ -4,10 +4,15 @@ package shard
 // by the series' number. So a sample of a watched series touches little that is not in the
 // processor's caches, and a sample of any other series nothing.
 type watchers struct {
-	first []uint32  // by number of series: the first link of its chain; 0: it has none
-	links []watcher // but for the first, which ends every chain
-	free  uint32    // the chain of links that are not in use
+	pages map[uint32]*watcherPage // by series number / watcherPageSize; a map, because numbers are never reused
+	links []watcher               // but for the first, which ends every chain
+	free  uint32                  // the chain of links that are not in use
 }
+
+const watcherPageSize = 64
+
+// watcherPage has the first link of the chains of consecutive series, or 0 for a series without a watch.
+type watcherPage [watcherPageSize]uint32
 
 // watcher is one watch of a series.
 type watcher struct {
@@ -18,10 +23,11 @@ type watcher struct {
 
 // of returns the first link of a series' chain; 0 if it has none.
 func (l *watchers) of(no uint32) uint32 {
-	if int(no) >= len(l.first) {
+	page := l.pages[no/watcherPageSize]
+	if page == nil {
 		return 0
 	}
-	return l.first[no]
+	return page[no%watcherPageSize]
 }
 
 // has reports whether a series has a watch.
@@ -35,11 +41,14 @@ func (l *watchers) has(no uint32, w *Watch) bool {
 }
 
 func (l *watchers) add(no uint32, w *Watch) {
-	if more := int(no) + 1 - len(l.first); more > 0 {
-		l.first = append(l.first, make([]uint32, more)...)
-	}
 	if len(l.links) == 0 {
 		l.links = append(l.links, watcher{})
+		l.pages = map[uint32]*watcherPage{}
+	}
+	page := l.pages[no/watcherPageSize]
+	if page == nil {
+		page = &watcherPage{}
+		l.pages[no/watcherPageSize] = page
 	}
 	at := l.free
 	if at != 0 {
@@ -48,8 +57,8 @@ func (l *watchers) add(no uint32, w *Watch) {
 		at = uint32(len(l.links))
 		l.links = append(l.links, watcher{})
 	}
-	l.links[at] = watcher{w: w, next: l.first[no]}
-	l.first[no] = at
+	l.links[at] = watcher{w: w, next: page[no%watcherPageSize]}
+	page[no%watcherPageSize] = at
 }
 
 // interest tells how much a series is watched.
@@ -65,7 +74,8 @@ func (l *watchers) remove(no uint32, w *Watch) {
 	if l.of(no) == 0 {
 		return
 	}
-	for at := &l.first[no]; *at != 0; {
+	page := l.pages[no/watcherPageSize]
+	for at := &page[no%watcherPageSize]; *at != 0; {
 		i := *at
 		x := &l.links[i]
 		if w != nil && x.w != w {
@@ -75,5 +85,8 @@ func (l *watchers) remove(no uint32, w *Watch) {
 		*at = x.next
 		*x = watcher{next: l.free}
 		l.free = i
+	}
+	if *page == (watcherPage{}) {
+		delete(l.pages, no/watcherPageSize)
 	}
 }

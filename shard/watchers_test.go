@@ -88,3 +88,16 @@ func TestWatchOfChurn(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchersForgetEndedSeries(t *testing.T) {
+	const last = 100 * watcherPageSize
+	var l watchers
+	w := &Watch{}
+	for no := uint32(1); no <= last; no++ {
+		l.add(no, w)
+		l.remove(no-1, nil)
+	}
+	if len(l.pages) != 1 || !l.has(last, w) {
+		t.Errorf("got %d pages, want 1; the last series is watched: %t", len(l.pages), l.has(last, w))
+	}
+}

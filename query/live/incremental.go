@@ -109,8 +109,8 @@ func (s *incremental) refresh(ctx context.Context, since int64) (span, error) {
 func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 	oldest := since - s.chain.window // the first that no step needs
 	s.needsEngine = false
-	if len(s.byKey) > 2*s.living+1000 {
-		s.close() // most of what it knows is of series that are no more
+	if mostlyEnded(len(s.byKey), s.living) || mostlyEnded(len(s.byID), len(s.byKey)) { // A series that returns gets a new ID.
+		s.close()
 	}
 	changed := none
 	if s.feed == nil {

@@ -60,7 +60,10 @@ func (r *registry) between(from, to uint32) []SeriesDef {
 }
 
 // crowded tells that a forget may be worth while.
-func (r *registry) crowded() bool { return len(r.all) > 2*r.swept+256 }
+func (r *registry) crowded() bool { return mostlyEnded(len(r.all), r.swept) }
+
+// mostlyEnded reports whether enough of the known series have become inactive to justify rebuilding their state.
+func mostlyEnded(known, active int) bool { return known > 2*active+256 }
 
 // forget drops the series that no event from tail on speaks of and that are not in
 // used. What between has handed out stays as it was.

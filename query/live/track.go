@@ -14,6 +14,8 @@ const (
 	maxFeeds = 16
 	// feedRetry is how long a tracker works without feeds before it tries to open them again.
 	feedRetry = time.Minute
+	// feedWarmup is the time in which a new feed announces all active series.
+	feedWarmup = 5 * time.Minute
 )
 
 // tracker reports which closed steps of a stepped evaluation late samples may have changed.
@@ -26,6 +28,8 @@ type tracker struct {
 	feeds        []sampleFeed // one per reach of the plan; nil: not open
 	pollingSince time.Time    // zero: not in polling mode
 	announced    int          // series that the feeds have announced
+	initial      int          // those announced within feedWarmup, which estimates the active ones
+	opened       time.Time
 	batch        model.FeedBatch
 	bytes        int64 // of the feeds
 }
@@ -37,6 +41,7 @@ func (k *tracker) open(ctx context.Context) error {
 	if len(k.e.plan.reaches) > maxFeeds {
 		return k.fail(model.ErrLimit)
 	}
+	k.opened = k.e.hub.opts.Clock.Now()
 	k.feeds = []sampleFeed{} // there may be no selector
 	e := k.e                 // A feed may call Wake while close resets k.
 	for _, r := range e.plan.reaches {
@@ -79,7 +84,7 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 	}
 	changed := none
 	// The feeds remember inactive series too, so they are reopened when there are many.
-	if k.feeds == nil || k.announced > 2*len(k.feeds)*k.maxSeries() {
+	if k.feeds == nil || mostlyEnded(k.announced, k.initial) {
 		k.close()
 		if err := k.open(ctx); err != nil || k.polling() {
 			return always, err
@@ -105,6 +110,9 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 				changed.add(s.from, s.to)
 			}
 		}
+	}
+	if k.initial == 0 || k.e.hub.opts.Clock.Now().Sub(k.opened) < feedWarmup {
+		k.initial = min(k.announced, len(k.feeds)*k.maxSeries())
 	}
 	return changed, nil
 }
