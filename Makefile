@@ -343,6 +343,7 @@ $(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
 	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
 
 soak: setup $(TESTTIER) ## run the fault tests at full size; takes several hours
+	go test -count=1 -tags invariants -timeout 1h -v ./cmd/strandline/internal/soaktest -args -days 365
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300
 	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/index
 	go test -count=1 -tags invariants -timeout 12h -run 'TestSimulation|TestFleetSimulation' ./cluster -args -seeds $(SEEDS) \
