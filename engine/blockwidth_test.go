@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -98,7 +100,7 @@ func TestRetentionBytesDeletesLittleMoreThanNeeded(t *testing.T) {
 	}
 }
 
-func TestRetentionBytesWaitsForSpaceToHalve(t *testing.T) {
+func TestRetentionBytesHalvesIfSpaceIsFreedInTime(t *testing.T) {
 	f := newWidthFixture(t)
 	f.mem.SetFree(50_000)
 	f.setRetention(RetentionSettings{Bytes: f.retention.RetainedBytes() * 100 / 102})
@@ -108,6 +110,40 @@ func TestRetentionBytesWaitsForSpaceToHalve(t *testing.T) {
 	f.mem.SetFree(1 << 30)
 	require.NoError(t, f.Maintain(t.Context()))
 	require.Equal(t, 66.5, f.visibleDays())
+}
+
+func TestRetentionBytesDeletesWholeBlocksOnFullDisk(t *testing.T) {
+	f := newWidthFixture(t)
+	f.mem.SetFree(50_000)
+	limit := f.retention.RetainedBytes() * 100 / 102
+	f.setRetention(RetentionSettings{Bytes: limit})
+	require.NoError(t, f.Maintain(t.Context()))
+	require.Equal(t, 42.0, f.visibleDays())
+	require.Less(t, f.retention.RetainedBytes(), limit)
+}
+
+func TestRetentionBytesDoesNotWaitForQuarantinedBlock(t *testing.T) {
+	f := newWidthFixture(t)
+	s := f.shards()[0]
+	oldest := slices.MinFunc(s.Blocks(), func(a, b shard.BlockRef) int { return cmp.Compare(a.MinT, b.MinT) })
+	file, err := f.mem.OpenReadWrite("data/shards/000/cold/" + oldest.Name)
+	require.NoError(t, err)
+	_, err = file.WriteAt([]byte("corrupt"), 100)
+	require.NoError(t, err)
+	require.NoError(t, file.Close())
+	require.NoError(t, s.Scrub(t.Context(), nil))
+	require.False(t, s.Sound())
+
+	f.setRetention(RetentionSettings{Bytes: f.retention.RetainedBytes() * 100 / 102})
+	for range 5 {
+		require.NoError(t, f.Maintain(t.Context()))
+	}
+	require.Equal(t, oldest.MinT+84*hour, s.Stats().Cut)
+
+	f.mem.SetFree(50_000)
+	f.passDay()
+	require.NoError(t, f.Maintain(t.Context()))
+	require.Equal(t, 43.0, f.visibleDays())
 }
 
 func TestShortRetentionKeepsFewExpiredSamples(t *testing.T) {

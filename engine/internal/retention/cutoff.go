@@ -82,12 +82,13 @@ func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Ti
 func (m *Manager) retainedBlocks() (blocks []sizedBlock) {
 	for i, s := range m.env.Shards.All() {
 		manifest := s.Manifest()
+		obstacles := s.HalvingObstacles()
 		for _, b := range s.BlocksOnDisk() {
 			if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
 				b.Bytes += b.Object.Size
 			}
 			b.Bytes >>= manifest.PendingSplits(b.Name) // a shared block must count only once in total
-			blocks = append(blocks, sizedBlock{b, i})
+			blocks = append(blocks, sizedBlock{BlockRef: b, shard: i, obstacle: obstacles[b.Name]})
 		}
 	}
 	return blocks

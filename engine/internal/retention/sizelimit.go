@@ -25,7 +25,8 @@ const (
 // sizedBlock is a block whose Bytes are those that count against retention-bytes.
 type sizedBlock struct {
 	shard.BlockRef
-	shard int
+	shard    int
+	obstacle shard.HalvingObstacle
 }
 
 func totalBytes(blocks []sizedBlock) (n int64) {
@@ -60,14 +61,19 @@ func planSize(blocks []sizedBlock, now, limit int64) sizePlan {
 		if len(obstacles) == 0 {
 			return plan
 		}
+		if slices.ContainsFunc(obstacles, func(i int) bool { return blocks[i].obstacle == shard.HalvingNoSpace }) {
+			tolerance *= 2 // New samples have priority over the oldest ones.
+			continue
+		}
 		before := len(blocks)
 		for _, i := range obstacles {
 			first, second, ok := estimateHalves(blocks[i])
 			if !ok {
 				continue
 			}
-			// An object is never halved, so the estimate decides where the cutoff divides it.
-			if !waiting && blocks[i].Object == nil {
+			// If the halving is blocked, the estimate decides where the cutoff divides the block. Its expired part
+			// stays on disk, but the other blocks do not wait for it.
+			if !waiting && blocks[i].obstacle != shard.HalvingBlocked {
 				plan.halve = append(plan.halve, blocks[i])
 			}
 			blocks[i] = first

@@ -71,7 +71,7 @@ func TestSizeLimitTolerance(t *testing.T) {
 		}
 		block := func(s int, minT, maxT int64) sizedBlock {
 			bytes := bytesBefore[s][(maxT+1)/hour] - bytesBefore[s][minT/hour]
-			return sizedBlock{shard.BlockRef{Name: fmt.Sprint(minT, maxT), Tier: shard.Cold, MinT: minT, MaxT: maxT, Bytes: bytes}, s}
+			return sizedBlock{BlockRef: shard.BlockRef{Name: fmt.Sprint(minT, maxT), Tier: shard.Cold, MinT: minT, MaxT: maxT, Bytes: bytes}, shard: s}
 		}
 		var blocks []sizedBlock
 		for s := range shards {
@@ -107,7 +107,7 @@ func TestSizeLimitWithinBlock(t *testing.T) {
 	want := sizePlan{kept: span{math.MinInt64, math.MaxInt64}, halve: []sizedBlock{b}, eventual: lastThreeQuarters, retention: 21 * 24 * time.Hour}
 	require.Equal(t, want, planSize([]sizedBlock{b}, window, 1200))
 
-	b.Object = &shard.ObjectRef{}
+	b.obstacle = shard.HalvingBlocked
 	want.kept = lastThreeQuarters
 	want.halve = nil
 	require.Equal(t, want, planSize([]sizedBlock{b}, window, 1200))
