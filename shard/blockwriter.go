@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -112,8 +113,12 @@ type pendingBlock struct {
 // tierCompression returns block.WriterOptions.Compression for a tier.
 func tierCompression(t Tier) int { return [...]int{Hot: 0, Warm: 1, Cold: 3}[t] }
 
-// newBlock starts a block file.
-func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock, error) {
+// newBlock starts a block file. siblings has the other blocks of the plan, or nil for those that are not started.
+func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan, siblings []*pendingBlock) (*pendingBlock, error) {
+	var sibling *block.Writer
+	if first := cmp.Or(siblings...); first != nil {
+		sibling = first.w
+	}
 	b := p.staged
 	if b == nil {
 		b = &pendingBlock{name: bw.blocks.nextName(), hash: xxhash.New()}
@@ -127,6 +132,8 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 		Compression: tierCompression(p.tier),
 		Symbols:     &bw.opts.Symbols.labels,
 		FromHead:    p.fromHead,
+		Concurrent:  len(p.starts),
+		Sibling:     sibling,
 	})
 	if err != nil {
 		return nil, err
@@ -180,7 +187,7 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 		w := ws[i]
 		if w == nil {
 			var err error
-			if w, err = bw.newBlock(ctx, p); err != nil {
+			if w, err = bw.newBlock(ctx, p, ws); err != nil {
 				return err
 			}
 			ws[i] = w

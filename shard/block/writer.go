@@ -72,6 +72,10 @@ type WriterOptions struct {
 	// FromHead specifies that Symbols has all labels. The head then bounds the label index, so it stays in memory. That
 	// saves time and disk space, which a flush may lack.
 	FromHead bool
+	// Concurrent is the number of blocks that the caller writes at a time. They divide the memory for label indexes.
+	Concurrent int
+	// Sibling, if set, is a writer with the same Compression whose encoders this one shares.
+	Sibling *Writer
 }
 
 // Writer writes one block. It sorts a large label index in temporary files, so that its memory does not grow with the
@@ -82,9 +86,10 @@ type Writer struct {
 	off  int64
 	meta Meta
 
-	indexEnc *zstd.Encoder
-	chunkEnc *zstd.Encoder // nil: chunks as they are
-	buf      []byte
+	indexEnc     *zstd.Encoder
+	chunkEnc     *zstd.Encoder // nil: chunks as they are
+	encoderBytes int           // 0 if the encoders are those of a sibling
+	buf          []byte
 
 	page       []byte // chunk page being filled
 	chunkPages []place
@@ -106,7 +111,10 @@ type Writer struct {
 	memory        budget.Meter
 }
 
-// encoderBytes returns the approximate memory of a Writer's encoders and buffers.
+// pageBufferBytes is the approximate memory of the pages that a Writer fills and compresses.
+const pageBufferBytes = 4 * chunkPageSize
+
+// encoderBytes returns the approximate memory of a Writer's encoders.
 func encoderBytes(compression int) int {
 	return [...]int{1 << 20, 3 << 20, 4 << 20, 8 << 20, 40 << 20}[max(0, min(compression, 4))]
 }
@@ -121,7 +129,7 @@ func NewWriter(fsys vfs.FS, path string, o WriterOptions) (*Writer, error) {
 func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions) (_ *Writer, err error) {
 	w := &Writer{path: path, meta: o.Meta, labels: labelIndex{symbols: o.Symbols, columns: map[string]*labelColumn{}}}
 	scratch := func() (storage.Scratch, error) { return s.CreateScratch(path) }
-	w.maxLabelBytes = labelIndexBytes
+	w.maxLabelBytes = 2 * labelIndexBytes / max(2, o.Concurrent)
 	if o.FromHead {
 		w.maxLabelBytes = math.MaxInt
 		w.labels.allShared = true
@@ -131,19 +139,11 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 	w.memory.Read = budget.Of(ctx)
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
-	level := zstd.SpeedDefault
-	if o.Compression == 0 { // the block will be rewritten
-		level = zstd.SpeedFastest
-	}
-	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(level),
-		zstd.WithWindowSize(128<<10), zstd.WithEncoderCRC(false)); err != nil {
+	if o.Sibling != nil {
+		w.indexEnc = o.Sibling.indexEnc
+		w.chunkEnc = o.Sibling.chunkEnc
+	} else if err := w.createEncoders(); err != nil {
 		return nil, err
-	}
-	if o.Compression > 0 {
-		if w.chunkEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(128<<10),
-			zstd.WithEncoderLevel(zstd.EncoderLevel(min(o.Compression, 4))), zstd.WithEncoderCRC(false)); err != nil {
-			return nil, err
-		}
 	}
 	if w.f, err = s.Create(ctx, path); err != nil {
 		return nil, err
@@ -152,6 +152,23 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 		return nil, errors.Join(err, w.f.Abort())
 	}
 	return w, nil
+}
+
+func (w *Writer) createEncoders() (err error) {
+	create := func(level zstd.EncoderLevel) (*zstd.Encoder, error) {
+		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(level),
+			zstd.WithWindowSize(128<<10), zstd.WithEncoderCRC(false))
+	}
+	w.encoderBytes = encoderBytes(w.meta.Compression)
+	if w.meta.Compression <= 0 { // the block will be rewritten
+		w.indexEnc, err = create(zstd.SpeedFastest)
+		return err
+	}
+	if w.indexEnc, err = create(zstd.SpeedDefault); err != nil {
+		return err
+	}
+	w.chunkEnc, err = create(zstd.EncoderLevel(min(w.meta.Compression, 4)))
+	return err
 }
 
 func (w *Writer) write(b []byte) error {
@@ -186,7 +203,7 @@ func (w *Writer) sectionSince(start, inflated int64) (place, error) {
 
 // limitMemory charges for the memory of the writer, and moves a full label index to a sorted run.
 func (w *Writer) limitMemory() error {
-	size := encoderBytes(w.meta.Compression) + w.labels.bytes + int(unsafe.Sizeof(place{}))*(cap(w.chunkPages)+cap(w.seriesPages))
+	size := w.encoderBytes + pageBufferBytes + w.labels.bytes + int(unsafe.Sizeof(place{}))*(cap(w.chunkPages)+cap(w.seriesPages))
 	if len(w.sorter.runs) > 0 {
 		size += 2 * spill.MemoryBytes
 	}
