@@ -129,11 +129,12 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan, siblings []*pe
 			ID: strings.TrimSuffix(b.name, path.Ext(b.name)), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
 			FromIndex: p.from, ToIndex: p.to, Origin: p.origin,
 		},
-		Compression: tierCompression(p.tier),
-		Symbols:     &bw.opts.Symbols.labels,
-		FromHead:    p.fromHead,
-		Concurrent:  len(p.starts),
-		Sibling:     sibling,
+		Compression:     tierCompression(p.tier),
+		Symbols:         &bw.opts.Symbols.labels,
+		FromHead:        p.fromHead,
+		Concurrent:      len(p.starts),
+		Sibling:         sibling,
+		MaxSectionBytes: bw.opts.maxSectionBytes,
 	})
 	if err != nil {
 		return nil, err

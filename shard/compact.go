@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -121,9 +122,12 @@ func (c *compactor) dropExpired(ctx context.Context) error {
 // planner returns a planner for the snapshot.
 func (c *compactor) planner() *compactionPlanner {
 	p := &compactionPlanner{opts: c.opts, manifest: c.manifest, lastDedup: latestOf(c.head.state().dedups),
-		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}, cutoff: c.head.state().cut}
+		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}, tooLarge: map[string]bool{}, cutoff: c.head.state().cut}
 	p.retention, p.halve = c.widths.at(p.cutoff)
 	for _, b := range c.view.blocks {
+		if b.tooLarge {
+			p.tooLarge[b.ref.Name] = true
+		}
 		if b.outdated.Load() {
 			p.outdated[b.ref.Name] = true
 		}
@@ -141,8 +145,28 @@ func (c *compactor) nextCompaction(into Tier, now time.Time) (compaction, bool) 
 	return compaction{}, false
 }
 
-// compact runs a compaction.
+// compact runs a compaction. A result that is too large for one block is written in parts. If even those are too
+// large, the input stays as it is, and is not merged again until the shard is reopened.
 func (c *compactor) compact(ctx context.Context, job compaction) error {
+	err := c.merge(ctx, job)
+	if errors.Is(err, block.ErrTooLarge) {
+		job.narrowest = true
+		err = c.merge(ctx, job)
+	}
+	if !errors.Is(err, block.ErrTooLarge) {
+		return err
+	}
+	c.opts.Logger.Error("cannot compact blocks because their labels are too large; the samples remain readable", "shard", c.opts.ID, "err", err)
+	for _, b := range c.view.blocks {
+		if slices.ContainsFunc(job.blocks, func(ref BlockRef) bool { return ref.Name == b.ref.Name }) {
+			b.tooLarge = true
+		}
+	}
+	return nil
+}
+
+// merge makes one attempt at a compaction.
+func (c *compactor) merge(ctx context.Context, job compaction) error {
 	c.opts.fail("merge-start")
 	src := c.blocks.groupSource(c.manifest, c.view, job.blocks)
 	plan := blockPlan{tier: job.into, cut: c.manifest.Cut, from: job.blocks[0].FromIndex}

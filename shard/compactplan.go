@@ -15,6 +15,7 @@ type compactionPlanner struct {
 	lastDedup   Dedup           // the last one applied, which the manifest may not include yet
 	quarantined map[string]bool // by block name
 	outdated    map[string]bool // by block name; see liveBlock.outdated
+	tooLarge    map[string]bool // by block name; see liveBlock.tooLarge
 
 	cutoff    int64         // the last retention cutoff applied
 	retention time.Duration // see SizeLimit.effectiveRetention
@@ -26,6 +27,8 @@ type compaction struct {
 	blocks []BlockRef // oldest in the log first
 	into   Tier
 	start  int64 // of the window, in milliseconds
+	// narrowest requests as many parts as possible, whatever the retention is.
+	narrowest bool
 }
 
 // tierWindow returns the width of a tier's windows.
@@ -45,11 +48,11 @@ func (p *compactionPlanner) compactions(into Tier, now time.Time) iter.Seq[compa
 		}
 		for _, start := range slices.Sorted(maps.Keys(windows)) {
 			group := p.unsealed(windows[start], into)
-			if len(group) == 0 || p.anyQuarantined(group) || p.waitsForDedup(group, into) {
+			if len(group) == 0 || p.anyUnmergeable(group) || p.waitsForDedup(group, into) {
 				continue
 			}
 			_, end := p.opts.windowOf(start, p.opts.tierWindow(into))
-			if group = p.choose(group, into, end, now); len(group) > 0 && !yield(compaction{group, into, start}) {
+			if group = p.choose(group, into, end, now); len(group) > 0 && !yield(compaction{blocks: group, into: into, start: start}) {
 				return
 			}
 		}
@@ -146,8 +149,8 @@ func (p *compactionPlanner) pending(b BlockRef) bool {
 	return b.pending(p.manifest.Dedups, p.manifest.Deletes)
 }
 
-func (p *compactionPlanner) anyQuarantined(group []BlockRef) bool {
-	return slices.ContainsFunc(group, func(b BlockRef) bool { return p.quarantined[b.Name] })
+func (p *compactionPlanner) anyUnmergeable(group []BlockRef) bool {
+	return slices.ContainsFunc(group, func(b BlockRef) bool { return p.quarantined[b.Name] || p.tooLarge[b.Name] })
 }
 
 // waitsForDedup reports whether a deduplication prevents the compaction of a group into a tier, because:
@@ -170,7 +173,7 @@ func (p *compactionPlanner) dedups(yield func(compaction) bool) {
 		if !p.pending(b) || p.awaitsSeal(&b) {
 			continue
 		}
-		if job := p.dedupOf(&b); !p.anyQuarantined(job.blocks) && !yield(job) {
+		if job := p.dedupOf(&b); !p.anyUnmergeable(job.blocks) && !yield(job) {
 			return
 		}
 	}

@@ -73,6 +73,8 @@ type Options struct {
 
 	// pieceBytes is the memory of the series that a job loads at a time. Default: 2 MiB.
 	pieceBytes int
+	// maxSectionBytes is block.WriterOptions.MaxSectionBytes.
+	maxSectionBytes int64
 }
 
 // Symbols stores the text of each label once for all shards of a node, because the series of a target are

@@ -38,11 +38,14 @@ func (o *Options) canHalve(t int64, width time.Duration) bool {
 }
 
 // partsOf returns the width and the start times of the blocks that a compaction writes. Each part has its own
-// index, so there are never more parts than input blocks.
+// index, so there are no more parts than input blocks, unless the job requests them.
 func (o *Options) partsOf(job compaction, retention time.Duration) (width time.Duration, starts []int64) {
 	width = o.tierWindow(job.into)
 	parts := 1
-	for width > o.MaxBlockWidth(retention) && o.canHalve(job.start, width) && 2*parts <= min(len(job.blocks), maxParts, o.FlushFiles) {
+	for o.canHalve(job.start, width) && 2*parts <= min(maxParts, o.FlushFiles) {
+		if !job.narrowest && (width <= o.MaxBlockWidth(retention) || 2*parts > len(job.blocks)) {
+			break
+		}
 		width /= 2
 		parts *= 2
 	}

@@ -49,3 +49,21 @@ func TestPartsShareEncoders(t *testing.T) {
 	}
 	require.Less(t, allocated(time.Minute, 4), allocated(0, 1)*3/2)
 }
+
+func TestOversizedPostingsDoNotStopTheShard(t *testing.T) {
+	for limit, tier := range map[int64]Tier{2000: Cold, 500: Hot} {
+		w, r := newChurnedWindow(t)
+		_, want, err := r.Hash(t.Context())
+		w.must(err)
+		r.Shard.opts.maxSectionBytes = limit
+		w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+		require.Len(t, r.Blocks(), 4)
+		require.Equal(t, tier, r.Blocks()[0].Tier)
+		_, got, err := r.Hash(t.Context())
+		w.must(err)
+		require.Equal(t, want, got)
+
+		r.Shard.opts.Failpoint = func(name string) { t.Errorf("the compaction was repeated: %s", name) }
+		w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	}
+}

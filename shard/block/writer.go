@@ -2,6 +2,7 @@ package block
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -76,7 +77,12 @@ type WriterOptions struct {
 	Concurrent int
 	// Sibling, if set, is a writer with the same Compression whose encoders this one shares.
 	Sibling *Writer
+	// MaxSectionBytes, if not 0, lowers the format's limit on the stored size of a section.
+	MaxSectionBytes int64
 }
+
+// ErrTooLarge means that the series do not fit into one block, usually because of the values of one label.
+var ErrTooLarge = errors.New("section is too large to be read back")
 
 // Writer writes one block. It sorts a large label index in temporary files, so that its memory does not grow with the
 // number of labels.
@@ -85,6 +91,8 @@ type Writer struct {
 	path string
 	off  int64
 	meta Meta
+
+	maxSection int64
 
 	indexEnc     *zstd.Encoder
 	chunkEnc     *zstd.Encoder // nil: chunks as they are
@@ -135,6 +143,7 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 		w.labels.allShared = true
 	}
 	w.sorter = labelSorter{ctx: ctx, buffer: spill.New(scratch)}
+	w.maxSection = min(cmp.Or(o.MaxSectionBytes, maxSection), maxSection)
 	w.frames = spill.New(scratch)
 	w.memory.Read = budget.Of(ctx)
 	w.meta.Compression = o.Compression
@@ -195,8 +204,8 @@ func (w *Writer) section(b []byte, enc *zstd.Encoder) (place, error) {
 // sectionSince returns the location of the section that has been written since an offset.
 func (w *Writer) sectionSince(start, inflated int64) (place, error) {
 	stored := w.off - start
-	if stored > maxSection || inflated > maxInflated {
-		return place{}, fmt.Errorf("%s: section is too large to be read back (%d bytes uncompressed, %d stored)", w.path, inflated, stored)
+	if stored > w.maxSection || inflated > maxInflated {
+		return place{}, fmt.Errorf("%s: %w (%d bytes uncompressed, %d stored)", w.path, ErrTooLarge, inflated, stored)
 	}
 	return place{off: start, len: uint32(stored)}, nil
 }
