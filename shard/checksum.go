@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"hash/crc32"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
@@ -97,6 +98,28 @@ func verifyFile(ctx context.Context, o Options, name string, ref BlockRef) (Chec
 		return sum, &model.CorruptionError{Path: name, Err: fmt.Errorf("%w: the block does not match the checksum in its manifest entry", ErrManifest)}
 	}
 	return sum, nil
+}
+
+// verifyAndRecord verifies the sections of a block, and records its checksum if an earlier version has written it.
+// Without that, a backup on another node would fetch the block every time.
+func (bs *blockSet) verifyAndRecord(ctx context.Context, b *liveBlock, pace func(bytes int) error) error {
+	missing := func(ref BlockRef) bool { return ref.Name == b.ref.Name && ref.Object == nil && !ref.Checksum.known() }
+	if !slices.ContainsFunc(bs.durable.Load().Blocks, missing) {
+		return bs.suspect(b, b.r.VerifySums(ctx, pace))
+	}
+	c := newChecksummer()
+	if err := b.r.VerifySumsTo(ctx, c, pace); err != nil {
+		return bs.suspect(b, err)
+	}
+	// The header and the footer are verified only when a file is opened.
+	r, err := openDescribed(*bs.opts, b.path, b.ref)
+	if err != nil {
+		return bs.suspect(b, err)
+	}
+	if err := r.Close(); err != nil {
+		return err
+	}
+	return bs.recordChecksums(ctx, map[*liveBlock]Checksum{b: c.sum()})
 }
 
 // recordChecksums adds the checksums of verified blocks to the manifest, unless the disk is full.

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-func TestWrittenAndFetchedBlocksHaveChecksums(t *testing.T) {
+func TestWrittenFetchedAndScrubbedBlocksHaveChecksums(t *testing.T) {
 	w := newPairWorld(t, 1, 2)
 	source := w.replicas[0]
 	target := w.replicas[1]
@@ -33,6 +33,9 @@ func TestWrittenAndFetchedBlocksHaveChecksums(t *testing.T) {
 	w.must(source.blocks.amend(func(b *BlockRef) { b.Checksum = Checksum{} })) // as on an earlier version
 	w.borrow(target, source)
 	check(target)
+
+	w.must(source.Scrub(t.Context(), nil))
+	check(source)
 }
 
 func TestCopyRemoteReusesEarlierCopy(t *testing.T) {

@@ -68,7 +68,7 @@ type BlockRef struct {
 	// Inherited is set if the block was written by a shard that this one was split from.
 	Inherited bool `json:"inherited,omitempty"`
 	// Checksum is that of the file. It is zero for a tiered block, and after an earlier version has written the
-	// manifest, until the next backup.
+	// manifest, until the next backup or scrub.
 	Checksum Checksum `json:"checksum,omitzero"`
 }
 

@@ -51,7 +51,7 @@ func (s *Shard) ScrubBlock(ctx context.Context, name string, pace func(bytes int
 		}
 		return pace(bytes)
 	}
-	if err = bs.suspect(b, b.r.VerifySums(ctx, step)); err == nil {
+	if err = bs.verifyAndRecord(ctx, b, step); err == nil {
 		err = bs.scrubRollups(ctx, b, step)
 	}
 	if b.bad.Load() != nil || errors.Is(err, errRemoved) {

@@ -84,10 +84,30 @@ func (r *Reader) verifyChunk(m *ChunkMeta, decode func(kind chunk.Kind, data []b
 // a gap, so that no byte goes unchecked. pace, if not nil, receives the size of each read, and may
 // wait. For a tiered block, it reads only the index file.
 func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) error {
+	_, err := r.verifySections(ctx, io.Discard, pace)
+	return err
+}
+
+// VerifySumsTo is VerifySums for a local block, and also writes the whole file to w.
+func (r *Reader) VerifySumsTo(ctx context.Context, w io.Writer, pace func(bytes int) error) error {
+	r = r.WithContext(ctx)
+	if _, err := io.Copy(w, io.NewSectionReader(r.f, 0, headerSize)); err != nil {
+		return err
+	}
+	end, err := r.verifySections(ctx, w, pace)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, io.NewSectionReader(r.f, end, r.meta.Bytes-end))
+	return err
+}
+
+// verifySections verifies the sections, writes them to w, and returns the offset of their end.
+func (r *Reader) verifySections(ctx context.Context, w io.Writer, pace func(bytes int) error) (end int64, _ error) {
 	r = r.WithContext(ctx)
 	c, err := r.readContents() // verifies it again, and keeps nothing in memory
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if r.Tiered() {
 		c.chunkPages = nil
@@ -95,25 +115,25 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 	at := int64(headerSize)
 	buf := make([]byte, min(sectionBufferBytes, r.meta.Bytes))
 	if err := budget.Of(ctx).Reserve(int64(len(buf))); err != nil {
-		return err
+		return 0, err
 	}
 	defer budget.Of(ctx).Release(int64(len(buf)))
 	afterRead := func(part []byte) error {
-		if pace == nil {
-			return nil
+		if _, err := w.Write(part); err != nil || pace == nil {
+			return err
 		}
 		return pace(len(part))
 	}
 	for p := range c.sections {
 		if p.off != at {
-			return r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
+			return 0, r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
 		}
 		if _, err := r.streamSection(io.NewSectionReader(r.f, p.off, int64(p.len)), p, buf, afterRead); err != nil {
-			return err
+			return 0, err
 		}
 		at += int64(p.len)
 	}
-	return nil
+	return at, nil
 }
 
 // verifyPostings compares the labels of each series with those that the postings assign to it. It
