@@ -42,11 +42,6 @@ func newBlockSet(o *Options, h *head) *blockSet {
 	return &blockSet{opts: o, head: h, maintain: newTurn(), cancelCompactor: func(error) {}}
 }
 
-// asOf returns a blockSet that can only be used to read blocks with the state of a manifest.
-func (bs *blockSet) asOf(m *Manifest) *blockSet {
-	return &blockSet{opts: bs.opts, head: bs.head, manifest: m}
-}
-
 // begin makes the manifest of a new shard, which is there before any block is. So blocks
 // without one are those of a manifest that is lost, and not to be taken for strays.
 func (bs *blockSet) begin() (*Manifest, error) {

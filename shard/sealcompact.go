@@ -30,7 +30,7 @@ func (c *compactor) leaveToSeal(group ...BlockRef) {
 // downsampledAlready reports whether the pending downsamplings cannot change the current series of a
 // tiered block, because an earlier one has skipped the same raw samples. It reads only the index.
 func (f *blockSource) downsampledAlready(ref *BlockRef) bool {
-	m := f.blocks.manifest
+	m := f.manifest
 	k := stage(m.Dedups, ref.ToIndex, ref.DedupedBy)
 	previous, seal := lastDownsampling(m.Dedups[:k]), m.Seals.find(ref.Seal)
 	if seal == nil || seal.Block == nil || max(ref.ToIndex, seal.Block.DeletedBy) > previous.Index || len(m.toDelete(ref)) > 0 {

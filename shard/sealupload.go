@@ -50,7 +50,8 @@ func (t *tierer) discard(names ...string) (err error) {
 // sealedWindow holds the blocks of an open seal, and the state of the shard at its log index.
 type sealedWindow struct {
 	seal       Seal
-	asOf       *blockSet // only the manifest is set, and it lists only the window's blocks
+	blocks     *blockSet
+	asOf       *Manifest // lists only the window's blocks
 	v          *view
 	lastDelete uint64 // no delete between this index and the seal affects the window
 }
@@ -80,7 +81,7 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 		}
 		blocks, asOf.Blocks = append(blocks, b), append(asOf.Blocks, m.Blocks[i])
 	}
-	return &sealedWindow{seal: *s, asOf: t.blocks.asOf(asOf), v: newView(blocks),
+	return &sealedWindow{seal: *s, blocks: t.blocks, asOf: asOf, v: newView(blocks),
 		lastDelete: min(index, max(m.LastDelete, lastDownsampling(asOf.Dedups).Index))}, nil
 }
 
@@ -89,23 +90,23 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 func (w *sealedWindow) source(ctx context.Context) (*blockSource, error) {
 	var group []BlockRef
 	for _, b := range w.v.blocks {
-		visible, err := b.visible(ctx, w.asOf.manifest)
+		visible, err := b.visible(ctx, w.asOf)
 		if err != nil {
-			return nil, w.asOf.suspect(b, err)
+			return nil, w.blocks.suspect(b, err)
 		}
 		if visible {
-			group = w.asOf.manifest.Blocks
+			group = w.asOf.Blocks
 			break
 		}
 	}
-	src := w.asOf.groupSource(w.asOf.manifest, w.v, group)
+	src := w.blocks.groupSource(w.asOf, w.v, group)
 	return src, src.start(ctx)
 }
 
 // plan describes the block that replaces the window's blocks.
 func (w *sealedWindow) plan() blockPlan {
-	m := w.asOf.manifest
-	p := blockPlan{tier: Cold, window: w.asOf.opts.ColdWindow, starts: []int64{w.seal.MinT}, cut: m.Cut, from: w.seal.Index,
+	m := w.asOf
+	p := blockPlan{tier: Cold, window: w.blocks.opts.ColdWindow, starts: []int64{w.seal.MinT}, cut: m.Cut, from: w.seal.Index,
 		deduped: Dedup{Index: w.seal.Index, T: math.MinInt64}, deletedBy: w.lastDelete, verify: true}
 	for _, b := range m.Blocks {
 		p.from, p.to = min(p.from, b.FromIndex), max(p.to, b.ToIndex)
@@ -236,7 +237,7 @@ func (t *tierer) build(ctx context.Context, seal uint64, file string, origin blo
 	}
 	plan := w.plan()
 	plan.staged, plan.origin = &pendingBlock{name: path.Base(file), hash: xxhash.New()}, origin
-	refs, _, err := (&blockWriter{opts: t.opts, blocks: w.asOf}).writeBlocks(ctx, src, plan)
+	refs, _, err := (&blockWriter{opts: t.opts, blocks: w.blocks}).writeBlocks(ctx, src, plan)
 	if err = errors.Join(err, src.err); err != nil || len(refs) == 0 {
 		return nil, plan.staged.hash.Sum64(), err
 	}
