@@ -265,6 +265,8 @@ func (c *compactor) changesGroup(ctx context.Context, group []BlockRef) (bool, e
 	if err := src.start(ctx); err != nil {
 		return false, err
 	}
+	tiered := slices.ContainsFunc(group, func(b BlockRef) bool { return b.Object != nil })
+	disjoint := len(group) == 1 || !tiered && len(runsOf(group)) == 1
 	var m merger
 	for _, _, ok := src.next(); ok; _, _, ok = src.next() {
 		if ctx.Err() != nil {
@@ -274,11 +276,11 @@ func (c *compactor) changesGroup(ctx context.Context, group []BlockRef) (bool, e
 			continue
 		}
 		// Open blocks keep their old BlockRef, so reads repeat an entry that was skipped. That is
-		// harmless only for a single block, because one of several might be rewritten later.
-		if len(group) > 1 {
+		// harmless only for blocks that do not overlap, because one of them might be rewritten later.
+		if !disjoint {
 			return true, nil
 		}
-		if group[0].Object != nil {
+		if tiered {
 			if !src.downsampledAlready(&group[0]) {
 				return true, nil
 			}

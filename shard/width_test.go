@@ -14,7 +14,7 @@ import (
 )
 
 // newChurnedWindow returns a replica with four hot blocks that are due for one cold window. Each block has 100 series
-// of its own, whose postings use about 1 KiB.
+// of its own, whose postings use about 2 KiB.
 func newChurnedWindow(t *testing.T) (*pairWorld, *pairReplica) {
 	const from = 120 * pair.Bucket
 	w := newPairWorld(t, 1, 1)
@@ -51,7 +51,7 @@ func TestPartsShareEncoders(t *testing.T) {
 }
 
 func TestOversizedPostingsDoNotStopTheShard(t *testing.T) {
-	for limit, tier := range map[int64]Tier{2000: Cold, 500: Hot} {
+	for limit, tier := range map[int64]Tier{3000: Cold, 500: Hot} {
 		w, r := newChurnedWindow(t)
 		_, want, err := r.Hash(t.Context())
 		w.must(err)
@@ -66,4 +66,17 @@ func TestOversizedPostingsDoNotStopTheShard(t *testing.T) {
 		r.Shard.opts.Failpoint = func(name string) { t.Errorf("the compaction was repeated: %s", name) }
 		w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
 	}
+}
+
+func TestDownsamplingDoesNotRewriteUnchangedParts(t *testing.T) {
+	w, r := newChurnedWindow(t) // A single sample is never downsampled.
+	r.SetSizeLimit(SizeLimit{Retention: time.Minute})
+	w.settle(r)
+	require.Len(t, r.Blocks(), 4)
+	before := r.Blocks()[0].Name
+	w.apply(AppendDownsampleOp(nil, Cutoffs{{T: w.now}}, ""))
+	w.settle(r)
+	after := r.Manifest().Blocks[0]
+	require.Equal(t, r.Applied(), after.DedupedBy)
+	require.Equal(t, before, after.Name)
 }
