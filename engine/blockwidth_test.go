@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -125,7 +126,7 @@ func TestRetentionBytesDeletesWholeBlocksOnFullDisk(t *testing.T) {
 func TestRetentionBytesDoesNotWaitForQuarantinedBlock(t *testing.T) {
 	f := newWidthFixture(t)
 	s := f.shards()[0]
-	oldest := slices.MinFunc(s.Blocks(), func(a, b shard.BlockRef) int { return cmp.Compare(a.MinT, b.MinT) })
+	oldest := oldestBlock(s)
 	file, err := f.mem.OpenReadWrite("data/shards/000/cold/" + oldest.Name)
 	require.NoError(t, err)
 	_, err = file.WriteAt([]byte("corrupt"), 100)
@@ -164,4 +165,31 @@ func TestShortRetentionKeepsFewExpiredSamples(t *testing.T) {
 		f.setRetention(RetentionSettings{Retention: retention})
 		require.Equal(t, blocks, f.shards()[0].Blocks(), "a change of the retention must not rewrite blocks")
 	}
+}
+
+// TestRecoverReportsMissingHalf recovers a copy of a data directory that was made during a halving.
+func TestRecoverReportsMissingHalf(t *testing.T) {
+	const dir = "data/shards/000/"
+	f := newWidthFixture(t)
+	s := f.shards()[0]
+	manifest, err := vfs.ReadFile(f.mem, dir+"MANIFEST")
+	require.NoError(t, err)
+	whole := oldestBlock(s)
+	s.SetSizeLimit(shard.SizeLimit{Halve: []string{whole.Name}})
+	require.NoError(t, s.Maintain(t.Context(), f.clock.Now()))
+	require.NoError(t, f.mem.SyncDir(dir+"cold"))
+	for _, lost := range []bool{false, true} {
+		copied := f.mem.CrashClone(f.rng, 100)
+		require.NoError(t, vfs.WriteFile(copied, dir+"MANIFEST", manifest))
+		if lost {
+			require.NoError(t, copied.Remove(dir+"cold/"+oldestBlock(s).Name))
+		}
+		found, err := Recover(t.Context(), "data", &Options{FS: copied, Clock: f.clock}, func([]Finding) bool { return true })
+		require.NoError(t, err)
+		require.Equal(t, lost, strings.Contains(fmt.Sprint(found), whole.Name+": the block is missing"), "%v", found)
+	}
+}
+
+func oldestBlock(s *shard.Shard) shard.BlockRef {
+	return slices.MinFunc(s.Blocks(), func(a, b shard.BlockRef) int { return cmp.Compare(a.MinT, b.MinT) })
 }

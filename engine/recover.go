@@ -383,15 +383,28 @@ func (r *recovery) findUnreplaced(o shard.Options, old *shard.Manifest, missing 
 		return slices.ContainsFunc(old.Blocks, func(listed shard.BlockRef) bool { return listed.Tier == b.Tier && listed.Name == b.Name })
 	})
 	for _, gone := range missing {
-		replaces := func(b shard.BlockRef) bool {
-			return b.FromIndex <= gone.FromIndex && gone.ToIndex <= b.ToIndex && b.MinT <= gone.MaxT && gone.MinT <= b.MaxT
-		}
-		if !slices.ContainsFunc(added, replaces) {
+		if !isReplaced(o, gone, old.Cut, added) {
 			r.find(fmt.Errorf("%s/%s: the block is missing", datadir.ShardPath(o.ID), gone.Name),
 				"up to %d samples, between %s", gone.Samples, model.Span(gone.MinT, gone.MaxT))
 		}
 	}
 	return nil
+}
+
+// isReplaced reports whether new blocks were written from a missing one. A rewrite can divide a block, so each
+// half needs a replacement, unless it is before the retention cutoff.
+func isReplaced(o shard.Options, gone shard.BlockRef, cutoff int64, added []shard.BlockRef) bool {
+	has := func(minT, maxT int64) bool {
+		return slices.ContainsFunc(added, func(b shard.BlockRef) bool {
+			return b.FromIndex <= gone.FromIndex && gone.ToIndex <= b.ToIndex && b.MinT <= maxT && minT <= b.MaxT
+		})
+	}
+	o.EnsureDefaults()
+	midpoint, ok := o.Midpoint(&gone)
+	if !ok {
+		return has(gone.MinT, gone.MaxT)
+	}
+	return (midpoint <= cutoff || has(gone.MinT, midpoint-1)) && has(midpoint, gone.MaxT)
 }
 
 // partitionOf returns the partition for a shard whose manifest is lost. A split that was interrupted before
