@@ -135,16 +135,19 @@ func TestRetentionBytesDoesNotWaitForQuarantinedBlock(t *testing.T) {
 	require.NoError(t, s.Scrub(t.Context(), nil))
 	require.False(t, s.Sound())
 
-	f.setRetention(RetentionSettings{Bytes: f.retention.RetainedBytes() * 100 / 102})
+	limit := f.retention.RetainedBytes() * 100 / 102
+	f.setRetention(RetentionSettings{Bytes: limit})
 	for range 5 {
 		require.NoError(t, f.Maintain(t.Context()))
 	}
 	require.Equal(t, oldest.MinT+84*hour, s.Stats().Cut)
 
+	// On a nearly full disk, the expired part of the quarantined block no longer counts as freed.
 	f.mem.SetFree(50_000)
 	f.passDay()
 	require.NoError(t, f.Maintain(t.Context()))
-	require.Equal(t, 43.0, f.visibleDays())
+	require.Equal(t, oldest.MinT+7*24*hour, s.Stats().Cut)
+	require.LessOrEqual(t, f.retention.RetainedBytes(), limit)
 }
 
 func TestShortRetentionKeepsFewExpiredSamples(t *testing.T) {
