@@ -88,7 +88,7 @@ func cacheLookups(cache *block.Cache, fn func()) int {
 }
 
 func TestValuesOfFewSeriesReadOnlyPostings(t *testing.T) {
-	s, cache := flushedPods(t, 0, 2000)
+	s, cache := flushedPods(t, 0, 3500)
 	req := allTimeRequest(labels.MustNewMatcher(labels.MatchRegexp, "pod", ".*[05]0"))
 	lookups := cacheLookups(cache, func() {
 		values, err := s.LabelValues(t.Context(), "node", req)

@@ -30,8 +30,8 @@ type labelCollector interface {
 	// hasAll reports whether the result has every item that a block can add, so that the block need not be searched. It
 	// may return false if that would take long to find out.
 	hasAll(ctx context.Context, r *block.Reader) (bool, error)
-	// postingsPerSeries returns the number of a block's series for which missing takes as long as reading one series.
-	postingsPerSeries() int
+	// fewMatches returns the number of matches in a block below which reading them is faster than missing.
+	fewMatches(blockSeries int) int
 	// filters reports whether missing applies all matchers of the request itself.
 	filters() bool
 	len() int
@@ -53,7 +53,7 @@ type labelNames struct {
 
 func (c labelNames) filters() bool { return len(c.matchers) == 0 }
 
-func (labelNames) postingsPerSeries() int { return postingsPerSeries }
+func (labelNames) fewMatches(blockSeries int) int { return blockSeries / postingsPerSeries }
 
 func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
 	names, err := r.Names()
@@ -131,8 +131,12 @@ func (c labelValues) filters() bool {
 	return !slices.ContainsFunc(c.matchers, func(m *labels.Matcher) bool { return !c.matchesOwnLabel(m) })
 }
 
-// The postings of one label are small, whereas each matching series can require another page.
-func (labelValues) postingsPerSeries() int { return 8 * postingsPerSeries }
+// fewMatches is lower than for names in a large block, because only the postings of one label are scanned.
+func (labelValues) fewMatches(blockSeries int) int {
+	const cheapReads, scanSpeedup = 64, 8
+	few := blockSeries / postingsPerSeries
+	return max(min(few, cheapReads), few/scanSpeedup)
+}
 
 func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) {
 	if c.len() == 0 || slices.ContainsFunc(c.matchers, c.matchesOwnLabel) {
@@ -222,7 +226,7 @@ const postingsPerSeries = 32
 func (s labelSearch) run(ctx context.Context) error {
 	var few int
 	if s.block != nil {
-		few = s.block.r.Meta().Series / s.c.postingsPerSeries()
+		few = s.c.fewMatches(s.block.r.Meta().Series)
 	} else {
 		few = s.sel.snapshot.byNo.held / postingsPerSeries
 	}
