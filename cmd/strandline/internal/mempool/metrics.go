@@ -42,6 +42,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.used, "series", u.Series)
 	gauge(c.limit, "series", l.series)
 	gauge(c.used, "samples", u.Samples)
+	gauge(c.limit, "samples", l.samples)
 	gauge(c.used, "other", u.other)
 	gauge(c.used, "writes", u.writes)
 	gauge(c.used, "jobs", u.jobs)
