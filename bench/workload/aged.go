@@ -19,7 +19,7 @@ const (
 	AgedReplicaLabel = "__replica__" // the default replica-label
 	AgedNamespaces   = 40
 	AgedSeriesPerPod = 16 // per sender
-	// AgedDeletedNamespace has a tombstone for all but its last day. It affects too few samples to cause a rewrite.
+	// AgedDeletedNamespace has a tombstone for five days of the hot tier. It affects too few samples to cause a rewrite.
 	AgedDeletedNamespace = AgedNamespaces - 1
 )
 
@@ -111,7 +111,8 @@ func NewAged(o AgedOptions) *Aged {
 		return cohort{from: from, period: period - endedPodScrapes*minuteMs, scrapes: endedPodScrapes, interval: minuteMs, labelBytes: labelBytes}
 	}
 	const hour = 60 * minuteMs
-	add(AgedSeriesPerPod, cohort{from: a.start, scrapes: (a.end - a.start) / hour, interval: hour}) // one pod is in every window
+	add(AgedSeriesPerPod, cohort{from: a.start, scrapes: (a.end - a.start) / hour, interval: hour})   // one pod is in every window
+	add(AgedNamespaces*AgedSeriesPerPod, cohort{from: a.start, scrapes: 240, interval: minuteMs / 2}) // dense enough for downsampling
 	a.active = add(o.ActiveSeries/agedSenders, cohort{from: a.end - hotWindow, scrapes: hotWindow/minuteMs + 1, interval: minuteMs})
 	add(o.EndedSeries, ended(a.start, a.end-2*hour-a.start, 0))
 	add(o.DedupSeries, ended(a.dueWeek, warmWindow, 0))
@@ -127,6 +128,9 @@ func (a *Aged) DueWeek() time.Time { return time.UnixMilli(a.dueWeek) }
 
 // DueCold returns the start of the 28 days that are due for the cold tier.
 func (a *Aged) DueCold() time.Time { return time.UnixMilli(a.dueCold) }
+
+// AgedIdleFlags returns server flags that postpone the due work of an aged store by at least a week.
+func AgedIdleFlags() []string { return []string{"--warm-after=21d", "--cold-after=90d"} }
 
 // AgedNamespace returns the name of a namespace, given a number below AgedNamespaces.
 func AgedNamespace(n int) string { return fmt.Sprintf("team-%02d", n) }
@@ -145,17 +149,16 @@ func (s *AgedSeries) Value(t int64) float64 {
 
 // Series yields the series of a namespace as queries return them: without the replica label and deleted samples.
 func (a *Aged) Series(namespace int) iter.Seq[AgedSeries] {
-	minT := a.start
-	if namespace == AgedDeletedNamespace {
-		minT = a.deletedBefore()
-	}
+	minT, maxT := a.deletedRange()
+	deleted := func(t int64) bool { return namespace == AgedDeletedNamespace && minT <= t && t <= maxT }
 	return func(yield func(AgedSeries) bool) {
 		for _, c := range a.cohorts {
 			for pod := c.firstPod; pod < c.firstPod+c.pods; pod++ {
 				if pod%AgedNamespaces != namespace {
 					continue
 				}
-				for _, s := range agedPodSeries(pod, 0, c.labelBytes, c.scrapeTimes(pod, minT, a.end)) {
+				times := slices.DeleteFunc(c.scrapeTimes(pod, a.start, a.end), deleted)
+				for _, s := range agedPodSeries(pod, 0, c.labelBytes, times) {
 					s.Key = model.AppendKeyWithout(nil, s.Key, AgedReplicaLabel)
 					if !yield(s) {
 						return
@@ -166,17 +169,33 @@ func (a *Aged) Series(namespace int) iter.Seq[AgedSeries] {
 	}
 }
 
-func (a *Aged) deletedBefore() int64 { return a.end - hotWindow }
-
-// ActiveBody returns a remote write request that continues the active series at a time.
-func (a *Aged) ActiveBody(t time.Time) []byte {
-	return agedBody(agedScrape(a.active.firstPod, a.active.pods, t.UnixMilli()))
+// deletedRange follows the due week, because a deduplication would apply the tombstone and remove it.
+func (a *Aged) deletedRange() (minT, maxT int64) {
+	minT = a.dueWeek + warmWindow
+	return minT, minT + 5*hotWindow - 1
 }
 
-// NewPodsBody returns a remote write request from both senders for n pods that are not in the history.
-// Such pods are numbered from 0.
-func (a *Aged) NewPodsBody(first, n int, t time.Time) []byte {
-	return agedBody(agedScrape(a.pods+first, n, t.UnixMilli()))
+// ActivePods returns the number of pods that have the active series.
+func (a *Aged) ActivePods() int { return a.active.pods }
+
+// ActiveBodies yields remote write requests that continue the active series at a time.
+func (a *Aged) ActiveBodies(t time.Time) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for series := range a.activeBatches(t.UnixMilli()) {
+			if !yield(agedBody(series)) {
+				return
+			}
+		}
+	}
+}
+
+func (a *Aged) activeBatches(t int64) iter.Seq[[]AgedSeries] {
+	return slices.Chunk(agedScrape(a.active.firstPod, a.active.pods, t), 500)
+}
+
+// NewPodBody returns a remote write request from both senders for the nth pod that is not in the history.
+func (a *Aged) NewPodBody(n int, t time.Time) []byte {
+	return agedBody(agedScrape(a.pods+n, 1, t.UnixMilli()))
 }
 
 // agedScrape returns the series of some pods from both senders, with one sample each.

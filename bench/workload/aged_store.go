@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -223,7 +224,7 @@ func (a *Aged) writeManifest(dir string, shardID int, windows []*agedWindow) err
 
 // writeHead adds the last scrape, which makes its series active, and the tombstone.
 func (a *Aged) writeHead(ctx context.Context, db *engine.DB) error {
-	for series := range slices.Chunk(agedScrape(a.active.firstPod, a.active.pods, a.end), 2000) {
+	for series := range a.activeBatches(a.end) {
 		var batch model.Batch
 		for i, s := range series {
 			batch.Series = append(batch.Series, model.BatchSeries{Key: s.Key, From: i, To: i + 1})
@@ -236,8 +237,30 @@ func (a *Aged) writeHead(ctx context.Context, db *engine.DB) error {
 		}
 	}
 	deleted := labels.MustNewMatcher(labels.MatchEqual, "namespace", AgedNamespace(AgedDeletedNamespace))
-	if err := db.Delete(ctx, [][]*labels.Matcher{{deleted}}, a.start, a.deletedBefore()-1); err != nil {
+	minT, maxT := a.deletedRange()
+	if err := db.Delete(ctx, [][]*labels.Matcher{{deleted}}, minT, maxT); err != nil {
 		return err
 	}
 	return db.Flush(ctx)
+}
+
+// CloneStore copies the data directory of a stopped server. Blocks are immutable, so it hard-links them.
+func CloneStore(from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, entry fs.DirEntry, err error) error {
+		source := filepath.Join(from, name)
+		target := filepath.Join(to, name)
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir():
+			return os.MkdirAll(target, 0o755)
+		case filepath.Ext(name) == ".blk":
+			return os.Link(source, target)
+		}
+		data, err := os.ReadFile(source)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(target, data, 0o644)
+	})
 }

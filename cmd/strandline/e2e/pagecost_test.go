@@ -83,7 +83,7 @@ func manyViewers(t *testing.T) {
 	s := serve(t, t.TempDir())
 	go func() {
 		for n := 0; t.Context().Err() == nil; n++ {
-			sendV1(t, s.base, load(n, 1))
+			sendV1(t, s.base, loadSamples(n, 1))
 			time.Sleep(time.Second)
 		}
 	}()
@@ -160,11 +160,11 @@ func livePanels(t *testing.T) {
 	s := serve(t, t.TempDir(), "--dashboards", folder)
 	go func() { // a sample of each series a second
 		for n := 0; t.Context().Err() == nil; n++ {
-			sendV1(t, s.base, load(n, 1))
+			sendV1(t, s.base, loadSamples(n, 1))
 			time.Sleep(time.Second)
 		}
 	}()
-	if status, body := sendV1(t, s.base, load(0, 900)); status/100 != 2 {
+	if status, body := sendV1(t, s.base, loadSamples(0, 900)); status/100 != 2 {
 		t.Fatal(status, body)
 	}
 	p := newSignedOutTab(t)
@@ -182,8 +182,8 @@ func livePanels(t *testing.T) {
 	}
 }
 
-// load has the newest samples of 20 series, a second apart.
-func load(seed, samples int) *prompb.WriteRequest {
+// loadSamples has the newest samples of 20 series, a second apart.
+func loadSamples(seed, samples int) *prompb.WriteRequest {
 	req := &prompb.WriteRequest{}
 	now := time.Now()
 	for i := range 20 {

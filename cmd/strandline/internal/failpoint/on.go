@@ -35,7 +35,23 @@ func Clock() clock.Clock {
 	if strings.HasPrefix(os.Getenv("STRANDLINE_FAILPOINT"), "gc-") {
 		return &skippingClock{}
 	}
+	if strings.HasPrefix(os.Getenv("STRANDLINE_FAILPOINT"), "short-intervals:") {
+		return shortIntervalClock{}
+	}
 	return nil
+}
+
+// shortIntervalClock reports the real time, but shortens the intervals of the engine's periodic jobs.
+type shortIntervalClock struct{ clock.Real }
+
+func (c shortIntervalClock) After(d time.Duration) (<-chan time.Time, func()) {
+	switch d {
+	case time.Minute:
+		d = 100 * time.Millisecond
+	case 30 * time.Minute:
+		d = 2 * time.Second
+	}
+	return c.Real.After(d)
 }
 
 // skippingClock ends each wait of a minute almost immediately, and advances by an hour.
