@@ -44,7 +44,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests compile-race compile-ahead
 .PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check api-check race fuzz alerts-test soak
-.PHONY: bench bench-series bench-query bench-day bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-otlp peers figures microbench
+.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-otlp peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-17s %s\n", $$1, $$2}'
@@ -384,6 +384,10 @@ bench-day: build setup peers ## compare a steady state of rules and dashboards w
 
 bench-months: build peers ## compare queries over months and years with VictoriaMetrics; DATA=DIR keeps and reuses the data
 	go run ./bench months $(if $(DATA),--data $(DATA)) $(call save,months)
+
+bench-aging: build ## compare stores that have seen 500,000 and 5 million series: jobs, idle costs and disk; DATA=DIR as for bench-months
+	$(BUILD) -tags invariants -ldflags=-w -o $(CACHE)/strandline-invariants ./cmd/strandline
+	go run ./bench aging $(if $(DATA),--data $(DATA)) $(call save,aging)
 
 bench-kubernetes: build peers ## compare ingestion and queries on Kubernetes data with VictoriaMetrics; DATA=DIR as for bench-months
 	go run ./bench kubernetes $(if $(DATA),--data $(DATA)) $(call save,kubernetes)

@@ -10,6 +10,7 @@
 //	go run ./bench query [--quick] [--sets LIST]        query latency and CPU time, on recent and on flushed data
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
+//	go run ./bench aging [--only LIST] [--data DIR]     memory, CPU time and disk usage with 500,000 and 5 million ended series
 //	go run ./bench aged-store --data DIR [--ended N]    only writes a data directory with years of pod churn
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench scrape [--targets N] [--series N]    CPU time and memory of scraping, compared with Prometheus

@@ -36,6 +36,16 @@ func ExitedPeakRSS(state *os.ProcessState) int64 {
 	return state.SysUsage().(*syscall.Rusage).Maxrss << 10
 }
 
+// BytesRead returns the number of bytes that a process has read from files and sockets, including cached ones.
+func BytesRead(pid int) (n int64, _ error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, err = fmt.Sscanf(string(text), "rchar: %d", &n)
+	return n, err
+}
+
 // memory returns a figure of /proc/PID/status, in bytes.
 func memory(pid int, name string) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
