@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"os"
@@ -62,4 +63,23 @@ func TestEngineWorksWhileJobsArePostponed(t *testing.T) {
 	require.NoError(t, db.Maintain(t.Context()))
 	require.Zero(t, db.Stats().Blocks[0], "hot blocks after a clean restart")
 	require.NoError(t, db.Close())
+}
+
+// A cluster copies the head before the hash job has a slot.
+func TestDelayedHashDoesNotUseTheReadBudget(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1, Budget: budget.New(budget.Options{Bytes: 64 << 10})})
+	f.append(pods("m", 0, 2000, start))
+	hash := func(finish func(context.Context) (uint64, uint64, error)) uint64 {
+		sum, err := budget.RunJob(t.Context(), f.Jobs(), budget.JobHash, 0, func(ctx context.Context) (uint64, error) {
+			_, sum, err := finish(ctx)
+			return sum, err
+		})
+		require.NoError(t, err)
+		return sum
+	}
+	s := f.shards()[0]
+	want := hash(s.Hash)
+	take, finish := s.BeginHashOf(math.MinInt64, math.MaxInt64)
+	require.NoError(t, take(t.Context()))
+	require.Equal(t, want, hash(finish))
 }

@@ -12,13 +12,15 @@ import (
 )
 
 // copyHead is Take for eachInOrder. It leaves the keys packed, because they are most of a series' size. It is idempotent.
+// It charges nothing, because it can run before the job that pays for the selection has started.
 func (sel *Selection) copyHead(ctx context.Context) error {
 	if sel.snapshot == nil {
 		return sel.err
 	}
 	defer sel.EndSnapshot()
 	sel.packed = sel.snapshot.keys
-	sel.findInHead(ctx)
+	sel.found.head, sel.err = sel.matchHead(ctx)
+	sel.narrowSnapshot()
 	if sel.err != nil {
 		return sel.err
 	}

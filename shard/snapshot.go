@@ -156,25 +156,37 @@ func (sel *Selection) Take(ctx context.Context) error {
 
 // findInHead searches the head's index. It is idempotent.
 func (sel *Selection) findInHead(ctx context.Context) {
-	h, l := sel.q.head, sel.snapshot
-	if l == nil || l.postings == nil {
+	if sel.snapshot == nil || sel.snapshot.postings == nil {
 		return
 	}
 	sel.found.head, sel.err = sel.searchHead(ctx)
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	l.postings, l.wanted = nil, sel.found.head
+	sel.narrowSnapshot()
 }
 
-// searchHead returns the numbers of the matching series that existed when the selection began.
+// narrowSnapshot limits the snapshot to the series that were found in the head.
+func (sel *Selection) narrowSnapshot() {
+	sel.q.head.mu.RLock()
+	defer sel.q.head.mu.RUnlock()
+	sel.snapshot.postings = nil
+	sel.snapshot.wanted = sel.found.head
+}
+
+// searchHead is like matchHead, but charges the selection for the result.
 func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
+	sel.chargeTo(ctx)
+	ids, err := sel.matchHead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return ids, sel.memory.Add(matchBytes * cap(ids))
+}
+
+// matchHead returns the numbers of the matching series that existed when the selection began.
+func (sel *Selection) matchHead(ctx context.Context) ([]uint32, error) {
 	if span := sel.snapshot.span; span.MaxT < sel.lo || span.MinT > sel.hi {
 		return nil, nil
 	}
 	ids, err := index.Select(index.Cancelable(ctx, snapshotIndex{sel.q.head, sel.snapshot}), sel.matchers)
-	if sel.chargeTo(ctx); err == nil {
-		err = sel.memory.Add(matchBytes * cap(ids))
-	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
 }
