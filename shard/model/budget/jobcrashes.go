@@ -19,6 +19,9 @@ const (
 	crashFileBytes = 4096
 	// maxCrashes limits a count that is read from the file.
 	maxCrashes = 1000
+	// stableUptime is the uptime after which all counts are reset. A job may never run again, for example because its
+	// shard has moved, and must not be reported after each later crash.
+	stableUptime = 2 * maxPostponement
 )
 
 // crashEntry is an element of the JSON array in the file.
@@ -34,8 +37,9 @@ type crashEntry struct {
 // It is overwritten in place and never synced. The page cache outlives the process, and a job cannot cause a
 // power failure. All methods of a nil *crashFile do nothing.
 type crashFile struct {
-	log *slog.Logger
-	mu  struct {
+	log    *slog.Logger
+	opened time.Time
+	mu     struct {
 		sync.Mutex
 		file           vfs.File // nil after it is closed
 		size           int
@@ -58,7 +62,8 @@ func (js *Jobs) TrackCrashes(fsys vfs.FS, path string) (stop func()) {
 		log.Warn("failed to open the record of running jobs; a job that crashes the server will not be postponed", "err", err)
 		return func() {}
 	}
-	postponed := postponements(f.mu.crashes, js.opts.Clock.Now())
+	f.opened = js.opts.Clock.Now()
+	postponed := postponements(f.mu.crashes, f.opened)
 	for key, crashes := range f.mu.crashes {
 		if p, ok := postponed[key]; ok {
 			log.Error("postponed a background job because the server crashed repeatedly while it was running", key.logAttrs("crashes", crashes, "retry_in", p.until.Sub(p.since))...)
@@ -142,6 +147,9 @@ func (f *crashFile) end(key jobKey, result jobResult, now time.Time) {
 	f.mu.running[key]--
 	if f.mu.running[key] == 0 {
 		delete(f.mu.running, key)
+	}
+	if now.Sub(f.opened) >= stableUptime {
+		clear(f.mu.crashes)
 	}
 	switch result {
 	case jobPanicked:

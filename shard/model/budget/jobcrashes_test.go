@@ -88,6 +88,19 @@ func TestRepeatedReadsDoNotHideACrashLoop(t *testing.T) {
 	}
 }
 
+func TestCrashesOfAJobThatNeverRunsAgainExpire(t *testing.T) {
+	for uptime, want := range map[time.Duration]int{maxPostponement: 1, stableUptime: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newJobProcess(t)
+			p.crashUntilPostponed(JobHash, 3)
+			time.Sleep(uptime)
+			require.NoError(t, p.Run(t.Context(), JobCompaction, 0, emptyJob))
+			require.NoError(t, p.crash(t.Context()), "an unrelated crash")
+			require.Len(t, p.Status(), want, "postponed jobs after an uptime of %v", uptime)
+		})
+	}
+}
+
 func TestScopeOfPostponement(t *testing.T) {
 	p := newJobProcess(t)
 	for shard, want := range []int{2, 2, 0} {
