@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -85,4 +87,20 @@ func TestNoNoticeOnFullDisk(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestGracePeriodRecountsAfterLackOfMemory(t *testing.T) {
+	reads := budget.New(budget.Options{Bytes: 64 << 20})
+	w := newRetentionWorld(t, Options{Budget: reads})
+	w.hours(30)
+	w.append(pods("old", 0, 2000, w.clock.Now().Add(-20*time.Hour)))
+	reads.SetCapacity(1, 1)
+	require.NoError(t, w.SetRetention(t.Context(), RetentionSettings{Retention: 6 * time.Minute}))
+	require.True(t, w.Stats().Withheld.Incomplete)
+
+	reads.SetCapacity(64<<20, 64<<20)
+	w.clock.Advance(10 * time.Minute)
+	w.maintain()
+	require.False(t, w.Stats().Withheld.Incomplete)
+	require.EqualValues(t, 2030, w.Stats().Withheld.Samples)
 }

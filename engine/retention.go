@@ -42,6 +42,7 @@ type RetentionReport = retention.Report
 //   - Samples (int64) counts the samples on this node that it will delete or downsample, and Downsampled (int64) the latter.
 //   - OverLimit (bool) reports that Samples includes the oldest ones because a node exceeds retention-bytes.
 //   - NodeDown (bool) reports that the change also waits for a node that is down, even after Until.
+//   - Incomplete (bool) reports that the count has failed, so that Samples and Downsampled may be too low.
 type Withheld = retention.Withheld
 
 // RetentionEffect is the result of a dry run for one retention rule. It has these fields:

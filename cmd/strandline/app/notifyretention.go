@@ -28,6 +28,8 @@ func graceNotification(w *engine.Withheld, rules bool) string {
 		at += ", or as soon as every node is running after that time"
 	}
 	switch {
+	case w.Incomplete:
+		return fmt.Sprintf("The retention settings will delete or downsample an unknown number of samples on this node at %s. To keep them, restore the previous retention settings and reload. The server log shows why they could not be counted.", at)
 	case w.OverLimit:
 		return fmt.Sprintf("The retention settings will delete or downsample %d samples on this node at %s, including the oldest ones because a node exceeds retention-bytes. To keep them, restore the previous retention, retention-rules and retention-bytes and reload.", w.Samples, at)
 	case w.Downsampled > 0 && w.Downsampled == w.Samples:

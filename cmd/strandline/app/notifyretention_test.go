@@ -9,6 +9,7 @@ import (
 )
 
 func TestGraceNotificationNamesTheSetting(t *testing.T) {
+	require.Contains(t, graceNotification(&engine.Withheld{Incomplete: true}, false), "an unknown number of samples")
 	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, Downsampled: 5}, true), "remove or increase downsample-after")
 	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5, Downsampled: 2}, true), "restore the previous retention and retention-rules")
 	require.Contains(t, graceNotification(&engine.Withheld{Samples: 5}, false), "set a longer retention")

@@ -3,6 +3,7 @@ package retention
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Retention deletes samples permanently, and a retention that is much shorter than the age of the
@@ -35,6 +37,8 @@ type Withheld struct {
 	OverLimit bool
 	// NodeDown reports that the change also waits for a node that is down, even after Until.
 	NodeDown bool
+	// Incomplete reports that the count has failed, so that Samples and Downsampled may be too low.
+	Incomplete bool
 }
 
 // mayNeedGrace reports whether going from one policy to another may delete much more than normal aging
@@ -74,6 +78,7 @@ func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Tim
 
 // reportGrace publishes and logs the state of the grace period. catchUp waits until the replicas are up to date.
 // If it fails or the held shards change, the samples are counted again in the next run in which it succeeds.
+// The same applies if the count lacks memory or is postponed.
 func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time, held []bool, catchUp func() error) {
 	was, end := m.withheld.Load(), d.grace.end()
 	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
@@ -96,6 +101,10 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 		kept, _ := m.predictSizeLimit(ctx, next.bytes, now)
 		w, err := m.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
 		w.Until, w.OverLimit, w.NodeDown = end, !cs.Covers(cs.AtLeast(kept.minT)), down
+		w.Incomplete = err != nil
+		if budget.Exhausted(err) || errors.Is(err, budget.ErrPostponed) {
+			m.counted = nil
+		}
 		m.withheld.Store(&w)
 		log := m.env.Logger.With("policy", next.String(), "samples", w.Samples, "at", end.UTC())
 		if err := cmp.Or(err, behind); err != nil {

@@ -71,7 +71,7 @@ type Manager struct {
 	cache    atomic.Pointer[policyRecord]
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
-	counted  []bool // heldShards when withheld was counted; nil if they were not up to date
+	counted  []bool // heldShards when withheld was counted; nil if the count must be repeated
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 }
 
