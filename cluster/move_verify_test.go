@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -146,5 +147,50 @@ func TestVerificationWaitsForAPostponedHash(t *testing.T) {
 		stop()
 		t.Cleanup(jobs.TrackCrashes(fsys, "jobs"))
 		c.await("equal hashes after the postponement", verify)
+	})
+}
+
+func TestElectionsDoNotMultiplySlowHashes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		leader, target := c.leaderOf(1)
+		n := c.nodes[target].node
+		view, err := n.membership.View(t.Context(), 1)
+		require.NoError(t, err)
+		jobs := c.nodes[target].db.Jobs()
+		ctx, freeSlot := context.WithCancel(t.Context())
+		defer freeSlot()
+		go func() {
+			_ = jobs.Run(ctx, budget.JobReplicaComparison, 0, func(ctx context.Context) error {
+				<-ctx.Done()
+				return nil
+			})
+		}()
+		var verifier *mover.Verifier
+		verify := func() error {
+			time.Sleep(100 * time.Millisecond)
+			return verifier.Verify(t.Context(), &placement.Map{Plan: &placement.Plan{ID: "test"}}, &placement.Move{Shard: 1, To: target}, view)
+		}
+		for range 3 { // coordinators
+			verifier = &mover.Verifier{Peers: n.peers}
+			for range 3 {
+				view.Term++
+				require.ErrorContains(t, verify(), "waiting for the hash")
+			}
+		}
+		freeSlot()
+		c.await("equal hashes", verify)
+		require.EqualValues(t, 1, jobs.Totals(budget.JobHash).Completed)
+		require.EqualValues(t, 2, jobs.Totals(budget.JobHash).Canceled, "the hashes of earlier coordinators")
+
+		c.stop(leader)
+		c.await("equal hashes with another leader", func() error {
+			view, err = n.membership.View(t.Context(), 1)
+			if err != nil {
+				return err
+			}
+			return verify()
+		})
 	})
 }

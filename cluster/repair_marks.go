@@ -61,6 +61,19 @@ func (ms *marks) add(m *markHash) {
 	}
 }
 
+// cancelVerifications cancels and removes the unfinished hashes of moves.
+func (ms *marks) cancelVerifications() {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.mu.kept = slices.DeleteFunc(ms.mu.kept, func(m *markHash) bool {
+		obsolete := m.kind == budget.JobHash && !m.done
+		if obsolete {
+			m.cancel()
+		}
+		return obsolete
+	})
+}
+
 // hashing reports whether a hash is running or waiting.
 func (ms *marks) hashing() bool {
 	ms.mu.Lock()
@@ -68,15 +81,19 @@ func (ms *marks) hashing() bool {
 	return slices.ContainsFunc(ms.mu.kept, func(m *markHash) bool { return !m.done })
 }
 
-// hashAtMark begins to hash the replica as it is now; it comes from apply.
+// hashAtMark applies a mark: it starts to hash the current state of the replica.
 func (g *group) hashAtMark(index uint64, data []byte) error {
 	token, names, err := wire.ParseMark(data)
-	r, ranged := parseRange(names)
-	if err != nil || !ranged && !slices.Contains(names, g.node.name) {
+	if err != nil {
 		return err
 	}
+	r, ranged := parseRange(names)
 	kind := budget.JobReplicaComparison
 	if !ranged {
+		g.marks.cancelVerifications() // A shard has one move at a time, which uses only its latest mark.
+		if !slices.Contains(names, g.node.name) {
+			return nil
+		}
 		kind = budget.JobHash
 		r = allTime
 	} else if now := g.started.Load(); now == nil || index+nearEntries < now.CommitIndex() {

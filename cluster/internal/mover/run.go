@@ -65,6 +65,9 @@ func (mv *Mover) dispatchMoves(ctx context.Context, wg *sync.WaitGroup, workers 
 	}
 	for _, i := range start {
 		c := &worker{Mover: mv, plan: m.Plan.ID, index: i, began: time.Now(), verifier: Verifier{Peers: mv.Peers}, trace: moveTrace{tracer: mv.Tracer}}
+		if previous := workers[m.Moves[i].Shard]; previous != nil && previous.ended.Load() {
+			c.verifier = previous.verifier // After a pause or a re-election, its hashes may still be in progress.
+		}
 		workers[m.Moves[i].Shard] = c
 		wg.Go(func() { c.run(ctx) })
 	}

@@ -14,10 +14,15 @@ import (
 
 // checkpoint is the log entry, called a mark, at which a move's destination and the leader are compared.
 type checkpoint struct {
-	of    string // identifies the move, the leader and its term; a new leader requires a new mark
-	token string
-	index uint64
+	move   string // the plan, the shard and the destination
+	leader string // when the mark was committed
+	term   uint64
+	token  string
+	index  uint64 // or unknownIndex
 }
+
+// unknownIndex is the index of a mark whose leader runs a version that does not return it.
+const unknownIndex = math.MaxUint64
 
 // Verifier checks the new replica of one move. It is not safe for concurrent use.
 type Verifier struct {
@@ -26,15 +31,16 @@ type Verifier struct {
 }
 
 // Verify compares the hashes of the destination and the leader at the same entry, and advances x if they are equal.
+// Hashing can take hours, so a mark stays in use after an election, unless the former leader fails.
 func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
-	nodes := []string{v.Leader, x.To}
-	if of := fmt.Sprintf("%s-%d-%s-%d", m.Plan.ID, x.Shard, v.Leader, v.Term); c.mark.of != of {
-		next := checkpoint{of: of, token: fmt.Sprintf("%s-%016x", of, rand.Uint64()), index: math.MaxUint64}
-		b, err := c.Peers.Call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), wire.PutMark(next.token, nodes...))
+	move := fmt.Sprintf("%s-%d-%s", m.Plan.ID, x.Shard, x.To)
+	if c.mark.move != move || c.mark.index == unknownIndex && c.mark.term != v.Term {
+		next := checkpoint{move: move, leader: v.Leader, term: v.Term, token: fmt.Sprintf("%s-%016x", move, rand.Uint64()), index: unknownIndex}
+		b, err := c.Peers.Call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), wire.PutMark(next.token, v.Leader, x.To))
 		if err != nil {
 			return err
 		}
-		if d := wire.Decode(b); len(b) > 0 { // an older version does not return the index
+		if d := wire.Decode(b); len(b) > 0 {
 			next.index = d.Uvarint()
 			if err := d.End(); err != nil {
 				return err
@@ -42,16 +48,24 @@ func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Mo
 		}
 		c.mark = next
 	}
+	leader := c.mark.leader
 	var sums [2]hashAt
-	for i, name := range nodes {
+	for i, name := range []string{leader, x.To} {
 		var err error
-		if sums[i], err = c.hashOf(ctx, name, uint64(x.Shard)); err != nil {
+		sums[i], err = c.hashOf(ctx, name, uint64(x.Shard))
+		if errors.Is(err, wire.ErrBehind) {
+			return fmt.Errorf("waiting for the hash from %s: %w", name, err)
+		}
+		if err != nil {
+			if name == leader && leader != v.Leader {
+				c.mark = checkpoint{}
+			}
 			return fmt.Errorf("failed to get the hash from %s: %w", name, err)
 		}
 	}
 	if sums[0] != sums[1] {
 		c.mark = checkpoint{}
-		return fmt.Errorf("shard %d at entry %d: %s has hash %016x, but %s at entry %d has %016x: the new replica differs from the leader", x.Shard, sums[0].index, v.Leader, sums[0].sum, x.To, sums[1].index, sums[1].sum)
+		return fmt.Errorf("shard %d at entry %d: %s has hash %016x, but %s at entry %d has %016x: the new replica differs from the leader", x.Shard, sums[0].index, leader, sums[0].sum, x.To, sums[1].index, sums[1].sum)
 	}
 	x.Phase, x.Index, x.Hash = placement.PhasePromoting, sums[0].index, fmt.Sprintf("%016x", sums[0].sum)
 	return nil
