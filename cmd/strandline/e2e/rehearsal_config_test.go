@@ -90,6 +90,8 @@ remote_write:
 	for _, setting := range [][2]string{
 		{"external-url", d.ingress.externalURL},
 		{"min-free-bytes", "64MiB"},
+		{"retention", "3y"},
+		{"cluster-heal-after", "10s"},
 		{"self-scrape-interval", "5s"},
 		{"self-alerts", "true"},
 		{"config.file", filepath.Join(d.dir, "scrape.yml")},
@@ -114,7 +116,7 @@ func (d *deployment) nodeFlags(n *rehearsalNode) []string {
 	}
 	return []string{
 		"--config", filepath.Join(d.dir, "strandline.yml"),
-		"--data", filepath.Join(n.disk.dir, "data"),
+		"--data", n.dataDir(),
 		"--max-series", fmt.Sprint(d.maxSeries),
 		"--listen", fmt.Sprint("0.0.0.0:", rehearsalHTTPPort),
 		"--tls-cert", filepath.Join(d.dir, "http", n.name+".crt"),

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/bench/workload"
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/shard/objstore/s3test"
 )
@@ -36,6 +37,7 @@ type deployment struct {
 	dir     string // configuration files
 	network *netns
 	nodes   []*rehearsalNode
+	history *workload.Aged
 
 	ingress        *ingress
 	targets        *targetFleet
@@ -77,10 +79,13 @@ func deploy(t *testing.T) *deployment {
 	d.createCertificates()
 	d.ingress = startIngress(d)
 	d.writeConfiguration()
+	d.writeHistory()
 
 	for _, n := range d.nodes {
 		d.launch(n)
 	}
+	d.rebalance()
+	d.clusterCommand("pause-healing") // most faults must not cause it; see loseNode
 	d.awaitRecovery()
 	d.storeRules()
 	d.logf("the cluster is running")

@@ -39,6 +39,7 @@ func rehearsalFaults() []rehearsalFault {
 	return []rehearsalFault{
 		{name: "no-quorum", inject: (*scene).killQuorum},
 		{name: "slow-discovery", inject: (*scene).restartWithSlowDiscovery},
+		{name: "healing", inject: (*scene).loseNode},
 
 		{name: "series-limit", inject: (*scene).reachSeriesLimit},
 		{name: "kill", inject: (*scene).killNode, joins: []string{"series-limit"}},
@@ -62,6 +63,33 @@ func (s *scene) killNode() (heal func()) {
 	n := s.pickReplica()
 	s.kill(n)
 	return func() { s.launch(n) }
+}
+
+// loseNode kills a node until the cluster has rebuilt its replicas on another one.
+func (s *scene) loseNode() (heal func()) {
+	n := s.pickReplica()
+	require.True(s.t, hasReplica(&s.roles.status, n), "%v has nothing to heal", n)
+	s.clusterCommand("resume-healing")
+	s.kill(n)
+	return func() {
+		s.await(fmt.Sprint("the replacement of the replicas of ", n), func() error {
+			var status cluster.Status
+			err := getJSON(s.t.Context(), s.serving[0].base+"/api/v1/cluster/status", &status)
+			if err == nil && (hasReplica(&status, n) || status.Plan.Open() || len(status.UnderReplicated) > 0) {
+				return fmt.Errorf("under-replicated: %v; plan: %+v", status.UnderReplicated, status.Plan)
+			}
+			return err
+		})
+		s.clusterCommand("pause-healing")
+		s.launch(n)
+		s.rebalance()
+	}
+}
+
+func hasReplica(status *cluster.Status, n *rehearsalNode) bool {
+	return slices.ContainsFunc(status.Groups, func(g cluster.GroupStatus) bool {
+		return g.Group != metadataGroup && slices.ContainsFunc(g.Members, func(m cluster.Member) bool { return m.Address == n.name })
+	})
 }
 
 // pauseNode pauses a node for longer than its leases last.

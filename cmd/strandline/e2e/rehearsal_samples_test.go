@@ -105,6 +105,7 @@ func (l *sampleLedger) checkCluster() {
 	for _, n := range l.nodes {
 		l.written.check(l.t, n.base, l.started.UnixMilli(), time.Now().UnixMilli())
 		l.checkCounters(n.base)
+		l.checkHistory(n.base)
 	}
 	l.logf("%d acknowledged samples are stored", l.written.acked())
 }
@@ -156,5 +157,6 @@ func (l *sampleLedger) checkBackup() {
 	require.NoError(l.t, err, "%s", out)
 	server := serve(l.t, restored)
 	l.written.check(l.t, server.base, l.started.UnixMilli(), l.stoppedAt.UnixMilli())
+	l.checkHistory(server.base)
 	server.terminate(l.t)
 }

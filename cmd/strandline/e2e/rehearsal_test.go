@@ -24,7 +24,7 @@ type rehearsal struct {
 	deltas  *deltaLedger
 }
 
-// TestRehearsal is fault 24. It runs Strandline as a company would, and injects faults on a seeded schedule.
+// TestRehearsal is fault 24. It runs Strandline as a company would, on an aged store, and injects faults on a seeded schedule.
 // No acknowledged sample may be lost, no scraped counter may decrease, every alert must be in Alertmanager for
 // as long as its condition holds, and every lasting fault must raise a built-in alert that names the node.
 // increase() must return the exact total of the deltas that an OpenTelemetry SDK sends.
