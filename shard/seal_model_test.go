@@ -305,7 +305,8 @@ func TestTierModel(t *testing.T) {
 			w := newTierWorld(newPairWorld(t, 32000+seed, 3))
 			steps, splits := 0, []int{15 + w.rng.IntN(20), 35 + w.rng.IntN(20)}
 			w.run(60, func() {
-				if steps++; slices.Contains(splits, steps) {
+				steps++
+				if slices.Contains(splits, steps) {
 					w.split()
 				}
 				w.mixedStep()
