@@ -368,6 +368,9 @@ func (f *filling) slot(hash uint64) *int32 {
 	}
 }
 
+// has reports whether a series with a fingerprint has been added.
+func (f *filling) has(hash uint64) bool { return f.slots != nil && *f.slot(hash) != 0 }
+
 // find returns the series with a fingerprint. If it returns nil, the caller must append that series to all.
 func (f *filling) find(hash uint64) *selected {
 	if f.slots == nil {
@@ -428,7 +431,15 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 		if err := scan.Peek(ord); err != nil {
 			return err
 		}
-		if !scan.Overlaps(lo, hi) || shared && !sel.partition.has(scan.BorrowKey()) {
+		if !scan.Overlaps(lo, hi) {
+			continue
+		}
+		if shared || sel.hidesSeries() || !f.has(scan.Hash) {
+			if err := scan.LoadKey(); err != nil {
+				return err
+			}
+		}
+		if shared && !sel.partition.has(scan.BorrowKey()) {
 			continue
 		}
 		hides := sel.hidesSeries() && sel.mayHide(scan.BorrowKey())
@@ -450,6 +461,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 			f.want(x)
 		}
 	}
+	scan.TrimPage()
 	return nil
 }
 

@@ -159,6 +159,7 @@ func TestSeriesPagesStayPrefixCompressed(t *testing.T) {
 		scan := r.CachedScan()
 		for ord := range in {
 			require.NoError(t, scan.Peek(uint32(ord)))
+			require.NoError(t, scan.LoadKey())
 			require.Equal(t, in[ord].key, scan.BorrowKey())
 			last[i] = scan.KeepKey()
 			require.Equal(t, string(in[ord].key), last[i])

@@ -125,6 +125,15 @@ func (c *Cache) remove(e *cacheEntry) {
 	}
 }
 
+// removeKey evicts the entry of a key, if there is one.
+func (c *Cache) removeKey(key cacheKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.findLocked(key); e != nil {
+		c.removeLocked(e)
+	}
+}
+
 // removeOwner evicts all entries of an owner.
 func (c *Cache) removeOwner(owner uint64) {
 	c.mu.Lock()

@@ -1,6 +1,8 @@
 package block
 
 import (
+	"math"
+	"math/bits"
 	"slices"
 	"unsafe"
 
@@ -26,6 +28,9 @@ type Scan struct {
 	own      *seriesPage // if set, every page is decoded into it
 	keys     []byte      // the buffer to which expanded keys are appended
 	borrowed []byte      // see BorrowKey
+
+	fresh     bool   // this scan has read page from the file
+	requested keySet // the keys of page that scans have requested
 
 	keptPage        *seriesPage // of the last call of KeepKey
 	shared          []byte      // its expanded keys; nil if KeepKey copies them
@@ -75,14 +80,47 @@ func (s *Scan) Locate(ord uint32) error {
 	if err := s.Peek(ord); err != nil {
 		return err
 	}
+	s.requested = math.MaxUint64 // The caller probably needs the other keys too.
+	if err := s.LoadKey(); err != nil {
+		return err
+	}
 	s.expandKey()
 	return nil
 }
 
+// LoadKey must be called between Peek and BorrowKey or KeepKey. It reads the page again if the cache lacks the key.
+func (s *Scan) LoadKey() error {
+	s.requested |= keyOf(s.List.ord)
+	if s.page.absent&keyOf(s.List.ord) == 0 {
+		return nil
+	}
+	page, _, err := s.r.readSeriesPage(int(s.List.ord/seriesPerPage), newSeriesPage())
+	if err != nil {
+		return err
+	}
+	s.requested |= ^s.page.absent
+	s.page = page
+	s.fresh = true
+	if s.keep {
+		s.r.replaceSeriesPage(page)
+	}
+	return nil
+}
+
+// TrimPage removes the keys that no scan has requested from the cached copy of the current page. They are most of its
+// size, and a query needs a key only from the first of the head and the blocks that has the series. Moving to another
+// page calls it automatically.
+func (s *Scan) TrimPage() {
+	if s.keep && s.fresh && bits.OnesCount64(uint64(s.requested)) <= len(s.page.series)/2 {
+		s.r.replaceSeriesPage(s.page.withKeys(s.requested))
+	}
+	s.fresh = false
+}
+
 // Peek is Locate without Key. It decodes and copies nothing if the page is cached.
-func (s *Scan) Peek(ord uint32) (err error) {
+func (s *Scan) Peek(ord uint32) error {
 	if s.page == nil || !s.page.has(ord) {
-		if s.page, err = s.loadPage(ord); err != nil {
+		if err := s.loadPage(ord); err != nil {
 			return err
 		}
 	}
@@ -115,17 +153,26 @@ func (s *Scan) expandKey() {
 	s.page.copyKey(s.Key, e)
 }
 
-// loadPage returns the page of series ord.
-func (s *Scan) loadPage(ord uint32) (*seriesPage, error) {
+// loadPage moves to the page of series ord.
+func (s *Scan) loadPage(ord uint32) (err error) {
+	s.TrimPage()
+	s.page = nil
+	s.requested = 0
 	if s.own == nil {
-		return s.r.seriesPage(ord, s.keep)
+		page, fresh, err := s.r.seriesPage(ord, s.keep)
+		if err != nil {
+			return err
+		}
+		s.page = page
+		s.fresh = fresh
+		return nil
 	}
 	n, err := s.r.pageOf(ord)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	page, _, err := s.r.readSeriesPage(n, s.own)
-	return page, err
+	s.page, _, err = s.r.readSeriesPage(n, s.own)
+	return err
 }
 
 // Overlaps reports whether a chunk of the current series overlaps a time range. It may set Chunks.
@@ -137,7 +184,7 @@ func (s *Scan) Overlaps(minT, maxT int64) bool {
 	return slices.ContainsFunc(s.Chunks, func(m ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
 }
 
-// BorrowKey returns the key, even after Peek. It is valid until the next call.
+// BorrowKey returns the key, even after Peek and LoadKey. It is valid until the next call.
 func (s *Scan) BorrowKey() []byte {
 	e := &s.page.series[s.List.ord%seriesPerPage]
 	s.borrowed = slices.Grow(s.borrowed[:0], e.keyLen())[:e.keyLen()]
@@ -145,8 +192,8 @@ func (s *Scan) BorrowKey() []byte {
 	return s.borrowed
 }
 
-// KeepKey returns the key as a string, even after Peek. If the scan keeps many keys, it shares them with other scans.
-// They then retain up to about four times their size.
+// KeepKey returns the key as a string, even after Peek and LoadKey. If the scan keeps many keys, it shares them with
+// other scans. They then retain up to about four times their size.
 func (s *Scan) KeepKey() string {
 	if s.keptPage != s.page {
 		s.keptPage = s.page
@@ -168,7 +215,7 @@ func (s *Scan) KeepKey() string {
 
 // Chunks appends the chunks of a list that a Scan found to metas; stats: with their statistics.
 func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta, error) {
-	page, err := r.seriesPage(l.ord, true)
+	page, _, err := r.seriesPage(l.ord, true)
 	if err != nil {
 		return metas, err
 	}

@@ -3,9 +3,11 @@ package block
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -96,5 +98,61 @@ func TestRollupRecordsOfAllSizes(t *testing.T) {
 	}
 	if err := x.Verify(t.Context(), func(int) error { return nil }); err != nil {
 		t.Error(err)
+	}
+}
+
+// peekAll passes all series as a selection does, and checks the keys of those that the caller selects.
+func peekAll(t *testing.T, r *Reader, in []sample, selects func(ord int) bool) {
+	t.Helper()
+	scan := r.CachedScan()
+	for ord := range in {
+		require.NoError(t, scan.Peek(uint32(ord)))
+		require.Equal(t, HashKey(in[ord].key), scan.Hash)
+		if selects(ord) {
+			require.NoError(t, scan.LoadKey())
+			require.Equal(t, in[ord].key, scan.BorrowKey())
+			require.Equal(t, string(in[ord].key), scan.KeepKey())
+		}
+	}
+	scan.TrimPage()
+}
+
+func TestCacheKeepsOnlyRequestedKeys(t *testing.T) {
+	const keyBytes = 1000
+	in := make([]sample, 10*seriesPerPage)
+	for i := range in {
+		in[i].key = model.AppendKeyLabel(nil, "id", fmt.Sprintf("%04d%s", i, strings.Repeat("x", keyBytes)))
+	}
+	fsys := vfs.NewFault(vfs.NewMem(), func(vfs.Op) error { return nil })
+	writeBlock(t, fsys, "b", 0, in)
+	r, err := NewCache(32<<20).Open(fsys, "b")
+	require.NoError(t, err)
+	defer r.Close()
+	first := func(ord int) bool { return ord%16 == 3 }
+	second := func(ord int) bool { return ord%16 == 9 }
+	peekAll(t, r, in, first)
+	peekAll(t, r, in, second)
+	require.Less(t, int(r.cache.Stats().Bytes)/len(in), keyBytes/4, "cached bytes per series")
+
+	before := fsys.Ops()
+	peekAll(t, r, in, first)
+	peekAll(t, r, in, second)
+	require.Equal(t, before, fsys.Ops(), "file operations for keys that were requested before")
+}
+
+func TestTrimmedPagesReturnEveryKey(t *testing.T) {
+	for seed := range uint64(20) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		in := randomSeries(rng, 3*seriesPerPage+7)
+		fsys := vfs.NewMem()
+		writeBlock(t, fsys, "b", 0, in)
+		r, err := NewCache(32<<20).Open(fsys, "b")
+		require.NoError(t, err)
+		for range 8 {
+			peekAll(t, r, in, func(int) bool { return rng.IntN(12) == 0 })
+			ord := rng.IntN(len(in))
+			readSeries(t, r, r.Scan(), ord, &in[ord])
+		}
+		require.NoError(t, r.Close())
 	}
 }

@@ -19,12 +19,73 @@ type seriesPage struct {
 	lists               []byte // the number and the chunk list of each series, as stored
 	series              []pageEntry
 	suffixes            []byte
-	keyBytes            int // of all keys without compression
-	*handle[seriesPage]     // for Reader.recentSeries
+	absent              keySet // see withKeys
+	keyBytes            int    // of all keys without compression
+	*handle[seriesPage]        // for Reader.recentSeries
 	// expanded has all keys without compression for as long as queries use them, so that they share one copy.
 	expanded struct {
 		sync.Mutex
 		start weak.Pointer[byte]
+	}
+}
+
+func newSeriesPage() *seriesPage {
+	p := &seriesPage{}
+	p.handle = newHandle(p)
+	return p
+}
+
+// size returns the memory of the page in bytes.
+func (p *seriesPage) size() int {
+	return int(unsafe.Sizeof(*p)) + cap(p.suffixes) + cap(p.lists) + len(p.series)*int(unsafe.Sizeof(pageEntry{}))
+}
+
+// keySet has one bit per series of a page.
+type keySet uint64
+
+func keyOf(ord uint32) keySet { return 1 << (ord % seriesPerPage) }
+
+// withKeys returns a copy of a complete page that has only some of its keys.
+func (p *seriesPage) withKeys(keys keySet) *seriesPage {
+	out := newSeriesPage()
+	out.first = p.first
+	out.lists = p.lists
+	out.series = slices.Clone(p.series)
+	out.absent = ^keys
+	var key, previous, suffixes []byte
+	var last uint8
+	for i := range out.series {
+		if keys&keyOf(uint32(i)) == 0 {
+			out.placeKey(&out.series[i], 0, 0, 0, 0)
+			continue
+		}
+		e := &p.series[i]
+		key = slices.Grow(key[:0], e.keyLen())[:e.keyLen()]
+		p.copyKey(key, e)
+		shared := 0
+		for shared < min(len(key), len(previous)) && key[shared] == previous[shared] {
+			shared++
+		}
+		out.placeKey(&out.series[i], last, shared, len(suffixes), len(key))
+		suffixes = append(suffixes, key[shared:]...)
+		key, previous = previous, key
+		last = uint8(i)
+	}
+	out.suffixes = slices.Clone(suffixes)
+	return out
+}
+
+// placeKey records where the next key of the page is. It shares a prefix with the key of the entry previous, and the
+// rest starts at an offset in suffixes.
+func (p *seriesPage) placeKey(e *pageEntry, previous uint8, shared, offset, length int) {
+	e.shared = uint32(shared)
+	e.suffix = uint32(offset)
+	e.key = uint32(p.keyBytes)
+	p.keyBytes += length
+	e.keyEnd = uint32(p.keyBytes)
+	e.parent = previous
+	for shared > 0 && p.series[e.parent].shared >= e.shared {
+		e.parent = p.series[e.parent].parent
 	}
 }
 
@@ -79,28 +140,37 @@ func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint6
 	return no, metas, !c.Bad
 }
 
-// seriesPage returns the page of series ord, through the shared cache if keep is set.
-func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error) {
+// seriesPage returns the page of series ord, through the shared cache if keep is set. The page can lack keys, unless
+// fresh reports that it was read from the file.
+func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, fresh bool, err error) {
 	if page = r.recentSeries.get(ord / seriesPerPage); page != nil && page.has(ord) {
-		return page, nil
+		return page, false, nil
 	}
 	n, err := r.pageOf(ord)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	var cache *Cache
 	if keep {
 		cache = r.cache
 	}
 	page, err = load(r.f.ctx, cache, r.partKey(seriesPagePart, n), func() (*seriesPage, int, error) {
-		p := &seriesPage{}
-		p.handle = newHandle(p)
-		return r.readSeriesPage(n, p)
+		fresh = true
+		return r.readSeriesPage(n, newSeriesPage())
 	})
 	if err == nil {
 		r.recentSeries.put(uint32(n), page.handle)
 	}
-	return page, err
+	return page, fresh, err
+}
+
+// replaceSeriesPage caches another version of a page.
+func (r *Reader) replaceSeriesPage(p *seriesPage) {
+	n := p.first / seriesPerPage
+	key := r.partKey(seriesPagePart, int(n))
+	r.cache.removeKey(key)
+	r.cache.put(newEntry(indexClassOf(r.f.ctx), key, p, p.size()))
+	r.recentSeries.put(n, p.handle)
 }
 
 // pageOf returns the number of the page that has series ord.
@@ -129,7 +199,7 @@ func (r *Reader) readSeriesPage(n int, p *seriesPage) (*seriesPage, int, error) 
 		return nil, 0, r.corrupt(s.at(n).off, errFormat)
 	}
 	p.first = uint32(n * seriesPerPage)
-	return p, int(unsafe.Sizeof(*p)) + cap(p.suffixes) + cap(p.lists) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
+	return p, p.size(), nil
 }
 
 // decode replaces p with a page of n series, and reports whether that is well-formed. p does not alias b.
@@ -157,20 +227,10 @@ func (p *seriesPage) decode(b []byte, n int) bool {
 		lists[i] = rest[:len(rest)-len(c.B)]
 		e := summarize(metas)
 		e.hash = HashKey(key)
-		e.shared = uint32(shared)
-		e.suffix = uint32(suffixBytes)
+		p.placeKey(&e, uint8(max(i-1, 0)), int(shared), suffixBytes, len(key))
 		suffixBytes += len(suffixes[i])
 		e.list = uint32(listBytes)
 		listBytes += len(lists[i])
-		e.key = uint32(p.keyBytes)
-		p.keyBytes += len(key)
-		e.keyEnd = uint32(p.keyBytes)
-		if shared > 0 {
-			e.parent = uint8(i - 1)
-			for p.series[e.parent].shared >= e.shared {
-				e.parent = p.series[e.parent].parent
-			}
-		}
 		p.series[i] = e
 	}
 	p.suffixes = slices.Grow(p.suffixes[:0], suffixBytes)
