@@ -1,15 +1,19 @@
 package shard
 
 import (
+	"context"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -58,4 +62,47 @@ func hashOfWholeSelection(t *testing.T, s *Shard, minT, maxT int64) uint64 {
 		}
 	}
 	return digest.Sum64()
+}
+
+// A series can be active for years, and must not be decoded as a whole.
+func TestHashMemoryIsIndependentOfSeriesAge(t *testing.T) {
+	peakBytes := func(windows int64) int64 {
+		jobs := budget.NewJobs(budget.JobOptions{})
+		s, err := Open(Options{Dir: "s", FS: vfs.NewMem(), Jobs: jobs, pieceBytes: 24 << 10})
+		require.NoError(t, err)
+		defer s.Close()
+		for window := range windows {
+			start := window * s.opts.ColdWindow.Milliseconds()
+			writeMixedSamples(t, s, start, 20_000)
+			if window < windows-1 {
+				flushChurn(t, s)
+			}
+		}
+		sum, err := budget.RunJob(t.Context(), jobs, budget.JobHash, 0, func(ctx context.Context) (uint64, error) {
+			_, sum, err := s.Hash(ctx)
+			return sum, err
+		})
+		require.NoError(t, err)
+		require.Equal(t, hashOfWholeSelection(t, s, math.MinInt64, math.MaxInt64), sum)
+		return jobs.Totals(budget.JobHash).PeakBytes
+	}
+	require.LessOrEqual(t, peakBytes(30), peakBytes(3)*3/2)
+}
+
+// writeMixedSamples adds floats, a histogram and an exemplar to one series.
+func writeMixedSamples(t *testing.T, s *Shard, start int64, floats int) {
+	key := model.AppendKey(nil, labels.FromStrings("__name__", "m"))
+	b := &model.Batch{
+		Series:    []model.BatchSeries{{Key: key, To: floats, HTo: 1, ETo: 1}},
+		Hist:      []model.HistogramSample{{T: start, FH: &histogram.FloatHistogram{}}},
+		Exemplars: []model.Exemplar{{T: start, Value: 1}},
+	}
+	for i := range int64(floats) {
+		b.T = append(b.T, start+1+i)
+		b.V = append(b.V, float64(i))
+	}
+	limits := &Limits{MaxT: math.MaxInt64}
+	var o Op
+	s.Encode(&o, b, []Item{{Hash: model.HashKey(key), Key: key}}, limits)
+	applyChurnOp(t, s, o.Bytes(limits))
 }
