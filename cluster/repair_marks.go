@@ -81,6 +81,13 @@ func (ms *marks) hashing() bool {
 	return slices.ContainsFunc(ms.mu.kept, func(m *markHash) bool { return !m.done })
 }
 
+// hashingWholeShard reports whether this node is hashing a whole shard, which can occupy the slot for hours.
+func hashingWholeShard(jobs *budget.Jobs) bool {
+	return slices.ContainsFunc(jobs.Status(), func(j budget.JobStatus) bool {
+		return j.Kind == budget.JobHash && j.State != budget.JobPostponed
+	})
+}
+
 // hashAtMark applies a mark: it starts to hash the current state of the replica.
 func (g *group) hashAtMark(index uint64, data []byte) error {
 	token, names, err := wire.ParseMark(data)
@@ -98,7 +105,7 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 		r = allTime
 	} else if now := g.started.Load(); now == nil || index+nearEntries < now.CommitIndex() {
 		return nil // of long ago: after a start there are many
-	} else if g.marks.hashing() {
+	} else if g.marks.hashing() || hashingWholeShard(g.node.replicas.Jobs()) {
 		return nil // Each waiting hash holds a copy of the head, and pins blocks.
 	}
 	take, finish := g.node.replicas.Shard(int(g.id)).BeginHashOf(r.from, r.to)

@@ -36,6 +36,8 @@ func TestSlowHash(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(100 * time.Millisecond)
 		}
+		mark("first", allTime.String())
+		require.Len(t, jobs.Status(), 1, "a comparison must not wait for the hash of another shard's move")
 		mark("move", leader, follower)
 		for i := range 2 * marksKept {
 			mark(fmt.Sprint(i), allTime.String())
