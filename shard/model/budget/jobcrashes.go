@@ -161,14 +161,13 @@ func (f *crashFile) end(key jobKey, result jobResult, now time.Time) {
 	f.saveLocked()
 }
 
-// noteCompletedLocked resets the count of a job. A job that only reads makes no durable progress: after every
-// start, it can complete for the same small inputs and then crash on a large one. It must therefore keep
-// completing for a while.
+// noteCompletedLocked resets the count of a job. After every start, a stateless job can complete for the same small
+// inputs and then crash on a large one. It must therefore keep completing for a while.
 func (f *crashFile) noteCompletedLocked(key jobKey, now time.Time) {
 	if _, ok := f.mu.firstCompleted[key]; !ok {
 		f.mu.firstCompleted[key] = now
 	}
-	if !key.kind.traits().reads || now.Sub(f.mu.firstCompleted[key]) >= minPostponement {
+	if !key.kind.traits().stateless || now.Sub(f.mu.firstCompleted[key]) >= minPostponement {
 		delete(f.mu.crashes, key)
 	}
 }

@@ -75,16 +75,18 @@ func TestPostponementBacksOff(t *testing.T) {
 	})
 }
 
-func TestRepeatedReadsDoNotHideACrashLoop(t *testing.T) {
-	for uptime, want := range map[time.Duration]int{time.Second: 1, time.Hour: 2} {
-		synctest.Test(t, func(t *testing.T) {
-			p := newJobProcess(t)
-			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, p.crash))
-			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, emptyJob))
-			time.Sleep(uptime)
-			require.NoError(t, p.Run(t.Context(), JobUsage, NoShard, emptyJob))
-			require.Equal(t, want, p.crashUntilPostponed(JobUsage, NoShard), "further crashes after %v", uptime)
-		})
+func TestRepeatedRunsDoNotHideACrashLoop(t *testing.T) {
+	for _, kind := range []JobKind{JobUsage, JobReplicaComparison} {
+		for uptime, want := range map[time.Duration]int{time.Second: 1, time.Hour: 2} {
+			synctest.Test(t, func(t *testing.T) {
+				p := newJobProcess(t)
+				require.NoError(t, p.Run(t.Context(), kind, NoShard, p.crash))
+				require.NoError(t, p.Run(t.Context(), kind, NoShard, emptyJob))
+				time.Sleep(uptime)
+				require.NoError(t, p.Run(t.Context(), kind, NoShard, emptyJob))
+				require.Equal(t, want, p.crashUntilPostponed(kind, NoShard), "further crashes of %v after %v", kind, uptime)
+			})
+		}
 	}
 }
 

@@ -55,7 +55,9 @@ type jobTraits struct {
 	lane lane
 	// reads marks a job that selects series like a query. It is charged to JobOptions.Reads, so a
 	// reservation can wait or fail. Other jobs have a bounded working set, and their reservations always succeed.
-	reads      bool
+	reads bool
+	// stateless marks a job that makes no durable progress, and therefore repeats its runs after every start.
+	stateless  bool
 	crashLimit int           // default: usualCrashLimit
 	logAfter   time.Duration // default: longJob
 }
@@ -78,15 +80,15 @@ func (k JobKind) traits() jobTraits {
 		JobRepair:            {name: "repair", crashLimit: highCrashLimit},
 		JobSnapshotInstall:   {name: "snapshot_install", crashLimit: highCrashLimit},
 		JobHash:              {name: "hash", lane: hashLane},
-		JobReplicaComparison: {name: "replica_comparison", lane: hashLane},
+		JobReplicaComparison: {name: "replica_comparison", lane: hashLane, stateless: true},
 		JobBackup:            {name: "backup"},
 		JobContinuousBackup:  {name: "continuous_backup", crashLimit: highCrashLimit},
 		JobBackupAudit:       {name: "backup_audit"},
 		JobBucketGC:          {name: "bucket_gc"},
-		JobDelete:            {name: "delete", reads: true},
-		JobUsage:             {name: "usage", reads: true},
-		JobMetadataExpiry:    {name: "metadata_expiry", reads: true},
-		JobRetentionPreview:  {name: "retention_preview", reads: true},
+		JobDelete:            {name: "delete", reads: true, stateless: true},
+		JobUsage:             {name: "usage", reads: true, stateless: true},
+		JobMetadataExpiry:    {name: "metadata_expiry", reads: true, stateless: true},
+		JobRetentionPreview:  {name: "retention_preview", reads: true, stateless: true},
 	}[k]
 }
 
