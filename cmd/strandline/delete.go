@@ -96,6 +96,10 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 }
 
 func writeDeleted(w io.Writer, d *api.Deleted) error {
-	_, err := fmt.Fprintf(w, "%d series have %d samples that match, about %d bytes on disk.\n", d.Series, d.Samples, d.Bytes)
+	size := ""
+	if d.Bytes > 0 { // A node without blocks has no estimate.
+		size = fmt.Sprintf(", about %d bytes on disk", d.Bytes)
+	}
+	_, err := fmt.Fprintf(w, "%d series have %d samples that match%s.\n", d.Series, d.Samples, size)
 	return err
 }
