@@ -146,10 +146,10 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 			if listed(d.Selectors[:i], s.Labels()) {
 				return nil
 			}
-			err := readSeries(s, &cols, &memory)
-			if n := len(cols.T) + len(cols.Hist); n > 0 {
+			n, err := countSamples(s, &cols, &memory)
+			if n > 0 {
 				out.Series++
-				out.Samples += int64(n)
+				out.Samples += n
 			}
 			return err
 		})
@@ -158,4 +158,26 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 		}
 	}
 	return out, nil
+}
+
+// maxCountedTime is the end of a window that covers all time, in milliseconds. Storage cannot reduce larger windows.
+const maxCountedTime = 1 << 59
+
+// countSamples returns the number of stored samples of a selected series, including stale markers. It uses chunk
+// statistics where it can, because years of one series may not fit in memory.
+func countSamples(s model.Series, cols *model.Columns, memory *budget.Meter) (int64, error) {
+	if windowed, ok := s.(model.WindowedSeries); ok {
+		// Only NeedLast counts stale markers. It ignores the start of a window, so the selection limits the range.
+		allTime := &model.Windows{First: maxCountedTime, Width: 2 * maxCountedTime, Count: 1, Need: model.NeedLast, Counted: true}
+		cols.Reset()
+		if err := windowed.ReadWindows(cols, allTime); err != nil {
+			return 0, err
+		}
+		// The counts of downsampled data include the samples that are no longer stored.
+		if len(cols.Estimates) == 0 {
+			return cols.Floats(0) + int64(len(cols.Hist)), nil
+		}
+	}
+	err := readSeries(s, cols, memory)
+	return int64(len(cols.T) + len(cols.Hist)), err
 }

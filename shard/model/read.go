@@ -168,6 +168,17 @@ func (c *Columns) Reset() {
 		Fill: c.Fill, Estimates: c.Estimates[:0], Histograms: c.Histograms}
 }
 
+// Floats returns the number of float samples that the entries of T represent, from an index on.
+func (c *Columns) Floats(from int) (n int64) {
+	if len(c.N) == 0 {
+		return int64(len(c.T) - from)
+	}
+	for _, represented := range c.N[from:] {
+		n += int64(represented)
+	}
+	return n
+}
+
 // SeriesExemplars are the exemplars of one series, in order of time.
 type SeriesExemplars struct {
 	Labels    labels.Labels

@@ -116,7 +116,7 @@ func countRaw(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, minT
 		}
 		c.DropRanges(0, c.Estimates)
 		expired, _ := slices.BinarySearch(c.T, minT)
-		samples += countFloats(&c, expired)
+		samples += c.Floats(expired)
 		return nil
 	})
 	return samples, err

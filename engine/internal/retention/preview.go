@@ -60,6 +60,8 @@ func (m *Manager) Preview(ctx context.Context, r model.Reader, s Settings, sampl
 func effectsOf(ctx context.Context, r model.Reader, p *Policy, cs shard.Cutoffs, now time.Time, sampleBytes float64) ([]Effect, error) {
 	downsampling := p.DownsamplingAt(now)
 	effects := make([]Effect, len(cs))
+	job := budget.JobOf(ctx)
+	job.AddTotal(int64(len(effects)))
 	for i := range effects {
 		e := &effects[i]
 		if i < len(p.rules) {
@@ -77,6 +79,7 @@ func effectsOf(ctx context.Context, r model.Reader, p *Policy, cs shard.Cutoffs,
 			return nil, err
 		}
 		e.Bytes = int64(float64(e.Samples) * sampleBytes)
+		job.Advance(1)
 	}
 	return effects, nil
 }
@@ -94,8 +97,9 @@ func countWithin(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, w
 	var c model.Columns
 	err = eachSeriesOfRule(ctx, r, cs, i, within, func(s model.Series) error {
 		err := readCounts(ctx, &c, s, within.minT, within.maxT)
-		n := int64(len(c.Hist)) + countFloats(&c, 0)
-		if samples += n; n > 0 {
+		n := int64(len(c.Hist)) + c.Floats(0)
+		samples += n
+		if n > 0 {
 			series++
 		}
 		return err
@@ -111,17 +115,6 @@ func readCounts(ctx context.Context, c *model.Columns, s model.Series, minT, max
 		return w.ReadWindows(c, &model.Windows{First: maxT, Width: maxT - minT + 1, Count: 1, Need: model.NeedEnds})
 	}
 	return s.Read(c)
-}
-
-// countFloats returns the number of samples that the entries from an index on represent.
-func countFloats(c *model.Columns, from int) (n int64) {
-	if len(c.N) == 0 {
-		return int64(len(c.T) - from)
-	}
-	for _, represented := range c.N[from:] {
-		n += int64(represented)
-	}
-	return n
 }
 
 // eachSeriesOfRule calls fn with the series that rule i applies to and that have samples in a time range.
