@@ -13,23 +13,48 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
 )
 
-// enoughGarbage is the amount of garbage, in bytes, that justifies a collection.
-const enoughGarbage = 96 << 20
+const (
+	// enoughGarbage is the amount of garbage, in bytes, that justifies a collection.
+	enoughGarbage = 96 << 20
+	// cheapGCInterval is an interval between collections at which their CPU time is negligible.
+	cheapGCInterval = 5 * time.Second
+	// allocationWindow is the time over which the allocation rate is averaged, which is a typical rule interval.
+	allocationWindow = 30 * time.Second
+	minGCPercent     = 20
+)
 
-// gcPercent returns GOGC for a live heap size: 50, falling to 25 for a large heap. A large heap is
-// mostly series, which have few pointers to follow and create little garbage.
-func gcPercent(live uint64) int {
-	return int(min(max(100*enoughGarbage/(live+1), 25), 50))
+// gcPercent returns GOGC for a live heap size and an allocation rate in bytes per second. A busy server gets 50, falling
+// to 25 for a large heap, which is mostly series with few pointers to follow. A server that allocates slowly gets less,
+// because it can afford more collections.
+func gcPercent(live int64, rate float64) int {
+	percentOfLive := func(bytes float64) float64 { return 100 * bytes / float64(live+1) }
+	busy := min(max(percentOfLive(enoughGarbage), 25), 50)
+	return int(min(max(percentOfLive(rate*cheapGCInterval.Seconds()), minGCPercent), busy))
+}
+
+// allocationRate is an exponential moving average.
+type allocationRate struct {
+	perSecond float64
+	allocated uint64 // bytes, at the last observation
+}
+
+// observe records the total of all allocated bytes, some time after the previous call.
+func (r *allocationRate) observe(allocated uint64, elapsed time.Duration) {
+	weight := min(1, elapsed.Seconds()/allocationWindow.Seconds())
+	r.perSecond += weight * (float64(allocated-r.allocated)/elapsed.Seconds() - r.perSecond)
+	r.allocated = allocated
 }
 
 // tuneGC applies gcPercent until ctx is canceled, unless GOGC is set in the environment. Until opened
 // is closed, a large heap may double, because most startup allocations stay live.
 func tuneGC(ctx context.Context, opened <-chan struct{}) {
 	pause := 50 * time.Millisecond
+	var rate allocationRate
 	for set := 0; os.Getenv("GOGC") == ""; {
-		live := uint64(mempool.ReadHeap().Live)
-		percent := gcPercent(live)
-		if opened != nil && live > enoughGarbage {
+		heap := mempool.ReadHeap()
+		rate.observe(heap.Allocated, pause)
+		percent := gcPercent(heap.Live, rate.perSecond)
+		if opened != nil && heap.Live > enoughGarbage {
 			percent = 100
 		}
 		if percent != set { // SetGCPercent stops the world
@@ -40,7 +65,8 @@ func tuneGC(ctx context.Context, opened <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-opened:
-			opened, pause = nil, 2*time.Second
+			opened = nil
+			pause = 2 * time.Second
 		case <-time.After(pause):
 		}
 	}

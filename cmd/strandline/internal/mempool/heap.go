@@ -8,9 +8,10 @@ import (
 
 // Heap is a measurement of the Go heap and the goroutine stacks.
 type Heap struct {
-	Live   int64  // bytes, as of the last garbage collection
-	InUse  int64  // bytes now, including garbage, fragmentation and metadata
-	Cycles uint64 // completed collections
+	Live      int64  // bytes, as of the last garbage collection
+	InUse     int64  // bytes now, including garbage, fragmentation and metadata
+	Cycles    uint64 // completed collections
+	Allocated uint64 // bytes since the process started
 }
 
 // ReadHeap measures the heap of this process.
@@ -22,10 +23,11 @@ func ReadHeap() Heap {
 		{Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return Heap{Cycles: uint64(value(0)), Live: value(1) + value(2), InUse: value(3) - value(4) - value(5)}
+	return Heap{Cycles: uint64(value(0)), Live: value(1) + value(2), InUse: value(3) - value(4) - value(5), Allocated: uint64(value(6))}
 }
 
 // Memory counts as unreported only after it has been live for this long, and in this many collections.
