@@ -16,6 +16,12 @@ import (
 
 // flushedPods returns a shard with one block, which has a series for each pod from first to end, and its index cache.
 func flushedPods(t *testing.T, first, end int) (*Shard, *block.Cache) {
+	w, cache := flushedPodsWorld(t, first, end)
+	return w.replicas[0].Shard, cache
+}
+
+// flushedPodsWorld is flushedPods for a test that applies further operations.
+func flushedPodsWorld(t *testing.T, first, end int) (*pairWorld, *block.Cache) {
 	w := newPairWorld(t, 0, 1)
 	r, cache := w.replicas[0], block.NewCache(32<<20)
 	w.must(r.Close())
@@ -25,7 +31,7 @@ func flushedPods(t *testing.T, first, end int) (*Shard, *block.Cache) {
 		return labels.FromStrings("__name__", "m", "node", fmt.Sprint(i%3), "pod", fmt.Sprintf("%04d", first+i)), w.now
 	})
 	w.must2(r.Flush(t.Context()))
-	return r.Shard, cache
+	return w, cache
 }
 
 func allTimeRequest(matchers ...*labels.Matcher) *model.SelectRequest {
@@ -96,4 +102,35 @@ func TestValuesOfFewSeriesReadOnlyPostings(t *testing.T) {
 		require.Equal(t, []string{"0", "1", "2"}, values)
 	})
 	require.Equal(t, 5, lookups, "the regular expression, and the directories and postings of two labels")
+}
+
+func TestValuesOfScatteredSeriesReadOnlyPostings(t *testing.T) {
+	s, cache := flushedPods(t, 0, 2000)
+	req := allTimeRequest(labels.MustNewMatcher(labels.MatchRegexp, "pod", ".*[05]0"))
+	lookups := cacheLookups(cache, func() {
+		values, err := s.LabelValues(t.Context(), "node", req)
+		require.NoError(t, err)
+		require.Equal(t, []string{"0", "1", "2"}, values)
+	})
+	require.Equal(t, 5, lookups, "the regular expression, and the directories and postings of two labels")
+}
+
+func TestDeleteDoesNotSlowDownLookupInOtherBlocks(t *testing.T) {
+	w, cache := flushedPodsWorld(t, 0, 2000)
+	s := w.replicas[0].Shard
+	lookUp := func(want int) int {
+		return cacheLookups(cache, func() {
+			values, err := s.LabelValues(t.Context(), "pod", allTimeRequest())
+			require.NoError(t, err)
+			require.Len(t, values, want)
+		})
+	}
+	lookUp(2000)
+	withoutDelete := lookUp(2000)
+	firstPod := []Matchers{{labels.MustNewMatcher(labels.MatchEqual, "pod", "0000")}}
+	w.apply(AppendDeleteOp(nil, firstPod, w.now+1, math.MaxInt64))
+	require.Equal(t, withoutDelete, lookUp(2000))
+
+	w.apply(AppendDeleteOp(nil, firstPod, w.now, w.now))
+	lookUp(1999)
 }

@@ -30,8 +30,8 @@ type labelCollector interface {
 	// hasAll reports whether the result has every item that a block can add, so that the block need not be searched. It
 	// may return false if that would take long to find out.
 	hasAll(ctx context.Context, r *block.Reader) (bool, error)
-	// fewMatches returns the number of matches in a block below which reading them is faster than missing.
-	fewMatches(blockSeries int) int
+	// fewMatches reports whether reading the matching series of a block is faster than missing.
+	fewMatches(ords []uint32, blockSeries int) bool
 	// filters reports whether missing applies all matchers of the request itself.
 	filters() bool
 	len() int
@@ -53,7 +53,9 @@ type labelNames struct {
 
 func (c labelNames) filters() bool { return len(c.matchers) == 0 }
 
-func (labelNames) fewMatches(blockSeries int) int { return blockSeries / postingsPerSeries }
+func (labelNames) fewMatches(ords []uint32, blockSeries int) bool {
+	return len(ords) < blockSeries/postingsPerSeries
+}
 
 func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
 	names, err := r.Names()
@@ -131,11 +133,12 @@ func (c labelValues) filters() bool {
 	return !slices.ContainsFunc(c.matchers, func(m *labels.Matcher) bool { return !c.matchesOwnLabel(m) })
 }
 
-// fewMatches is lower than for names in a large block, because only the postings of one label are scanned.
-func (labelValues) fewMatches(blockSeries int) int {
+// fewMatches is stricter than for names, because only the postings of one label are scanned. Even a few series are
+// expensive if they are spread over the pages of a block, since a history of such blocks does not fit in the cache.
+func (labelValues) fewMatches(ords []uint32, blockSeries int) bool {
 	const cheapReads, scanSpeedup = 64, 8
 	few := blockSeries / postingsPerSeries
-	return max(min(few, cheapReads), few/scanSpeedup)
+	return len(ords) < min(few, cheapReads) && block.CountPages(ords) <= few/scanSpeedup || len(ords) < few/scanSpeedup
 }
 
 func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) {
@@ -195,7 +198,7 @@ type labelSearch struct {
 
 // searchBlock evaluates the matchers only if the collector cannot apply them and the block may add to the result.
 func (s labelSearch) searchBlock(ctx context.Context) error {
-	if s.c.filters() && !s.sel.hidesSeries() {
+	if s.c.filters() && !s.hidesSeries() {
 		s.all = true
 		return s.addInRange(ctx)
 	}
@@ -223,17 +226,31 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 // series. If fewer than one in so many series match, reading them is faster.
 const postingsPerSeries = 32
 
-func (s labelSearch) run(ctx context.Context) error {
-	var few int
-	if s.block != nil {
-		few = s.c.fewMatches(s.block.r.Meta().Series)
-	} else {
-		few = s.sel.snapshot.byNo.held / postingsPerSeries
+// fewMatches reports whether reading the matching series is faster than scanning postings.
+func (s labelSearch) fewMatches() bool {
+	if s.block == nil {
+		return len(s.matches) < s.sel.snapshot.byNo.held/postingsPerSeries
 	}
-	if len(s.matches) == 0 || len(s.matches) < few {
+	return s.c.fewMatches(s.matches, s.block.r.Meta().Series)
+}
+
+// hidesSeries is Selection.hidesSeries for the searched block or head. A delete of recent samples must not slow down the
+// search of all older blocks.
+func (s labelSearch) hidesSeries() bool {
+	sel := s.sel
+	if s.block == nil || !sel.hidesSeries() {
+		return sel.hidesSeries()
+	}
+	ref := &s.block.ref
+	reaches := func(d *Delete) bool { return d.Outside != nil || d.reaches(ref) }
+	return slices.ContainsFunc(sel.deletes, reaches) || sel.retention.from(ref.MinT) != nil
+}
+
+func (s labelSearch) run(ctx context.Context) error {
+	if len(s.matches) == 0 || s.fewMatches() {
 		return s.check(ctx, s.matches)
 	}
-	if !s.sel.hidesSeries() {
+	if !s.hidesSeries() {
 		return s.addInRange(ctx)
 	}
 	// Try the first series of each missing item. If that leaves any missing, try the others.

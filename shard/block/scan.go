@@ -46,6 +46,16 @@ type ChunkList struct{ ord uint32 }
 // ListOf returns the ChunkList of series ord.
 func ListOf(ord uint32) ChunkList { return ChunkList{ord} }
 
+// CountPages returns the number of series pages that contain the given ordinals, which must be sorted.
+func CountPages(ords []uint32) (pages int) {
+	for i, ord := range ords {
+		if i == 0 || ord/seriesPerPage != ords[i-1]/seriesPerPage {
+			pages++
+		}
+	}
+	return pages
+}
+
 // Scan begins a scan that passes the series once, and so leaves nothing in the cache.
 func (r *Reader) Scan() *Scan { return &Scan{r: r} }
 
