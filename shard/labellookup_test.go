@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
 // flushedPods returns a shard with one block, which has a series for each pod from first to end, and its index cache.
@@ -115,22 +116,35 @@ func TestValuesOfScatteredSeriesReadOnlyPostings(t *testing.T) {
 	require.Equal(t, 5, lookups, "the regular expression, and the directories and postings of two labels")
 }
 
-func TestDeleteDoesNotSlowDownLookupInOtherBlocks(t *testing.T) {
+func TestLookupReadsSeriesOnlyIfSomeAreHidden(t *testing.T) {
+	pod := func(name string) Matchers { return Matchers{labels.MustNewMatcher(labels.MatchEqual, "pod", name)} }
 	w, cache := flushedPodsWorld(t, 0, 2000)
-	s := w.replicas[0].Shard
 	lookUp := func(want int) int {
 		return cacheLookups(cache, func() {
-			values, err := s.LabelValues(t.Context(), "pod", allTimeRequest())
+			values, err := w.replicas[0].LabelValues(t.Context(), "pod", allTimeRequest())
 			require.NoError(t, err)
 			require.Len(t, values, want)
 		})
 	}
-	lookUp(2000)
-	withoutDelete := lookUp(2000)
-	firstPod := []Matchers{{labels.MustNewMatcher(labels.MatchEqual, "pod", "0000")}}
-	w.apply(AppendDeleteOp(nil, firstPod, w.now+1, math.MaxInt64))
-	require.Equal(t, withoutDelete, lookUp(2000))
+	const postingsLookups = 2 // the directory and the postings of a label
+	require.Equal(t, postingsLookups, lookUp(2000))
 
-	w.apply(AppendDeleteOp(nil, firstPod, w.now, w.now))
+	w.apply(AppendDeleteOp(nil, []Matchers{pod("0000")}, w.now+1, math.MaxInt64))
+	require.Equal(t, postingsLookups, lookUp(2000), "a delete of later samples")
+	cutoff := pair.Floor(w.now) + 2*pair.Bucket
+	w.apply(AppendRetentionOp(nil, math.MinInt64, Cutoffs{{Match: pod("none"), T: cutoff}}))
+	require.Equal(t, 2*postingsLookups, lookUp(2000), "a rule for other series")
+
+	w.apply(AppendRetentionOp(nil, math.MinInt64, Cutoffs{{Match: pod("0001"), T: cutoff}}))
 	lookUp(1999)
+	w.apply(AppendRetentionOp(nil, math.MinInt64, nil))
+	lookUp(1999)
+}
+
+func TestLookupOmitsSeriesDeletedFromBlock(t *testing.T) {
+	w, _ := flushedPodsWorld(t, 0, 2000)
+	w.apply(AppendDeleteOp(nil, []Matchers{{labels.MustNewMatcher(labels.MatchEqual, "pod", "0000")}}, w.now, w.now))
+	values, err := w.replicas[0].LabelValues(t.Context(), "pod", allTimeRequest())
+	require.NoError(t, err)
+	require.Len(t, values, 1999)
 }

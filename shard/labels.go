@@ -180,7 +180,7 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 	if err != nil {
 		return err
 	}
-	if err := (labelSearch{sel: sel, c: c, matches: matches}).run(ctx); err != nil {
+	if err := (labelSearch{sel: sel, c: c, matches: matches, hides: sel.hidesSeries()}).run(ctx); err != nil {
 		return err
 	}
 	sel.EndSnapshot()
@@ -194,15 +194,17 @@ type labelSearch struct {
 	block   *liveBlock // nil: the head
 	matches []uint32   // series numbers or ordinals, sorted; unused if all is set
 	all     bool       // every series that the collector offers matches
+	hides   bool       // deletes or retention rules may hide some of the series
 }
 
 // searchBlock evaluates the matchers only if the collector cannot apply them and the block may add to the result.
 func (s labelSearch) searchBlock(ctx context.Context) error {
-	if s.c.filters() && !s.hidesSeries() {
-		s.all = true
-		return s.addInRange(ctx)
-	}
-	err := s.sel.readIndex(ctx, s.block, func() error {
+	err := s.sel.readIndex(ctx, s.block, func() (err error) {
+		s.hides, err = s.sel.hidesSeriesOf(ctx, s.block)
+		s.all = err == nil && !s.hides && s.c.filters()
+		if err != nil || s.all {
+			return err
+		}
 		r := s.block.r.WithContext(ctx)
 		complete, err := s.c.hasAll(ctx, r)
 		if err != nil || complete {
@@ -211,6 +213,9 @@ func (s labelSearch) searchBlock(ctx context.Context) error {
 		s.matches, err = index.Select(index.Cancelable(ctx, r), s.sel.matchers)
 		return err
 	})
+	if err == nil && s.all {
+		return s.addInRange(ctx)
+	}
 	if err != nil || len(s.matches) == 0 {
 		return err
 	}
@@ -234,23 +239,11 @@ func (s labelSearch) fewMatches() bool {
 	return s.c.fewMatches(s.matches, s.block.r.Meta().Series)
 }
 
-// hidesSeries is Selection.hidesSeries for the searched block or head. A delete of recent samples must not slow down the
-// search of all older blocks.
-func (s labelSearch) hidesSeries() bool {
-	sel := s.sel
-	if s.block == nil || !sel.hidesSeries() {
-		return sel.hidesSeries()
-	}
-	ref := &s.block.ref
-	reaches := func(d *Delete) bool { return d.Outside != nil || d.reaches(ref) }
-	return slices.ContainsFunc(sel.deletes, reaches) || sel.retention.from(ref.MinT) != nil
-}
-
 func (s labelSearch) run(ctx context.Context) error {
 	if len(s.matches) == 0 || s.fewMatches() {
 		return s.check(ctx, s.matches)
 	}
-	if !s.hidesSeries() {
+	if !s.hides {
 		return s.addInRange(ctx)
 	}
 	// Try the first series of each missing item. If that leaves any missing, try the others.

@@ -2,10 +2,13 @@ package shard
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/index"
 )
 
 // Retention is the state of the retention rules. It is immutable, and nil in a shard that has never
@@ -176,6 +179,26 @@ func (sel *Selection) keepsOf(key []byte) keeps { return sel.retention.narrow(se
 
 // hidesSeries reports whether the visibility of samples depends on the labels of their series.
 func (sel *Selection) hidesSeries() bool { return sel.deletes != nil || sel.retention != nil }
+
+// hidesSeriesOf is hidesSeries for one block, so that a delete or a rule does not slow down the search of all history.
+func (sel *Selection) hidesSeriesOf(ctx context.Context, b *liveBlock) (bool, error) {
+	if slices.ContainsFunc(sel.deletes, func(d *Delete) bool { return d.Outside != nil || d.reaches(&b.ref) }) {
+		return true, nil
+	}
+	if sel.retention.separates(b.ref.ToIndex, b.ref.MinT) {
+		return true, nil
+	}
+	for _, rule := range sel.retention.Current() {
+		if rule.T <= b.ref.MinT {
+			continue
+		}
+		ords, err := index.Select(index.Cancelable(ctx, b.r.WithContext(ctx)), rule.Match)
+		if err != nil || len(ords) > 0 {
+			return true, err
+		}
+	}
+	return false, nil
+}
 
 // withFormer returns r with other former rules, which it sorts and deduplicates.
 func (r *Retention) withFormer(former ...[]FormerRules) *Retention {
