@@ -71,8 +71,7 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 	if err := requireStore(f.data); err != nil {
 		return err
 	}
-	f.engine.Passive = true
-	db, err := engine.Open(f.data, &f.engine)
+	db, err := openForExport(f.data, f.engine)
 	if err != nil {
 		return err
 	}
@@ -102,6 +101,17 @@ func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err er
 		}
 	}
 	return out.Flush()
+}
+
+// exportPieceSeries is small because an export has no memory budget that would divide its selection. The engine's
+// default would let it select a million ended series at once.
+const exportPieceSeries = 256
+
+// openForExport opens a data directory without changing its samples.
+func openForExport(dir string, o engine.Options) (*engine.DB, error) {
+	o.Passive = true
+	o.PieceSeries = exportPieceSeries
+	return engine.Open(dir, &o)
 }
 
 // checkAllShards fails if dir belongs to a cluster node that lacks some of the count shards.

@@ -3,15 +3,21 @@ package main
 import (
 	"encoding/base64"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // TestExportRoundTrip imports every kind of row, and expects the same lines from both kinds of export.
@@ -39,6 +45,29 @@ func TestExportRoundTrip(t *testing.T) {
 	require.Equal(t, strings.ReplaceAll(want, `\u009b`, "\u009b"), body)
 	p.stop()
 	require.Equal(t, want, tool(t, "export", "--data", data, "--max-rows-per-line", "2"))
+}
+
+func TestExportSelectsInPieces(t *testing.T) {
+	dir := t.TempDir()
+	db, err := engine.Open(dir, &engine.Options{Shards: 1})
+	require.NoError(t, err)
+	batch := &model.Batch{}
+	for i := range 5000 {
+		batch.Add(labels.FromStrings("__name__", "m", "pod", fmt.Sprint(i)), time.Now(), 1)
+	}
+	_, err = db.Append(t.Context(), batch)
+	require.NoError(t, err)
+	require.NoError(t, db.Flush(t.Context()))
+	require.NoError(t, db.Close())
+
+	db, err = openForExport(dir, engine.Options{})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	all := []*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}}
+	streams, err := model.SelectStreams(t.Context(), exportReader{db.Reader()}, all, "")
+	require.NoError(t, err)
+	defer model.CloseStreams(streams)
+	require.Greater(t, streams[0].Pieces, 1)
 }
 
 // TestNothingDoneIsAnError covers commands that could print nothing useful and still exit with status 0.
