@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
@@ -58,4 +59,34 @@ func TestHalvingCrash(t *testing.T) {
 	}
 	finish(r)
 	require.Equal(t, 2, steps["merge-before-manifest"])
+}
+
+// TestRepairOfHalvesFetchesWholeBlockOnce repairs a replica from one that has not halved the block.
+func TestRepairOfHalvesFetchesWholeBlockOnce(t *testing.T) {
+	const from = 120 * pair.Bucket
+	w := newPairWorld(t, 1, 2)
+	r, peer := w.replicas[0], w.replicas[1]
+	w.now = from + 40*pair.Bucket
+	w.apply(w.encode(scrapes(from, 480)))
+	for _, x := range w.replicas {
+		w.must2(x.Flush(t.Context()))
+		w.must(x.Maintain(t.Context(), time.UnixMilli(w.now)))
+	}
+	r.SetSizeLimit(SizeLimit{Halve: []string{r.Blocks()[0].Name}})
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	halves := r.Blocks()
+	require.Len(t, halves, 2)
+	for _, b := range r.blocks.live.current().blocks {
+		require.Error(t, r.blocks.suspect(b, &model.CorruptionError{Path: b.path, Err: ErrManifest}))
+	}
+
+	offer, err := peer.Offer(t.Context())
+	w.must(err)
+	defer func() { w.must(offer.Release()) }()
+	for _, half := range halves {
+		w.must(r.Repair(t.Context(), half.Name, offer.Data, offer.fetch))
+	}
+	require.Len(t, r.Blocks(), 1)
+	require.True(t, r.Sound())
+	w.sameHash()
 }

@@ -173,7 +173,28 @@ func (bs *blockSet) exchange(broken *BlockRef, from *Manifest) (want []BlockRef,
 			want = append(want, *b)
 		}
 	}
+	// Replicas can divide a window differently. Each corrupt part would otherwise fetch the same wide block again.
+	quarantined := bs.quarantined()
+	for _, b := range bs.manifest.Blocks {
+		if quarantined[b.Name] && b.ToIndex <= from.Applied && includesRepairOf(&b, from, inside) {
+			removed[b.Name] = true
+		}
+	}
 	return want, removed, nil
+}
+
+// includesRepairOf reports whether blocks of an offer overlap b, and all of those are fetched.
+func includesRepairOf(b *BlockRef, from *Manifest, fetched func(*BlockRef) bool) (included bool) {
+	for _, other := range from.Blocks {
+		if other.MaxT < b.MinT || other.MinT > b.MaxT {
+			continue
+		}
+		if !fetched(&other) {
+			return false
+		}
+		included = true
+	}
+	return included
 }
 
 // damagedSuffix marks the files of a shard whose manifest or table was damaged. They
