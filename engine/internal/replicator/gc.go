@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -69,10 +70,11 @@ func NewCollector(o *Owner) *Collector { return &Collector{env: o.env, owner: o}
 func (c *Collector) run(ctx context.Context) {
 	uptime := time.Duration(0) // counted in ticks, so that it does not depend on the wall clock
 	for clock.Sleep(ctx, c.env.Clock, time.Minute) {
-		if uptime += time.Minute; uptime < gcStartDelay {
+		uptime += time.Minute
+		if uptime < gcStartDelay {
 			continue
 		}
-		if err := c.Collect(ctx); err != nil && ctx.Err() == nil {
+		if err := c.Collect(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, budget.ErrPostponed) {
 			c.env.Logger.Warn("garbage collection in the object store failed; the next attempt is in a day", "object_store", c.env.Name, "err", err)
 		}
 	}

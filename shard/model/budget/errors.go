@@ -22,7 +22,18 @@ var (
 )
 
 // ErrPostponed means that a job was not started, because the process has repeatedly died while it was running.
-var ErrPostponed = fmt.Errorf("%w: the job is postponed because the server crashed repeatedly while it was running", model.ErrUnavailable)
+// It matches model.ErrUnavailable.
+var ErrPostponed error = postponedError{}
+
+// postponedError omits the text of model.ErrUnavailable, which blames the replicas.
+type postponedError struct{}
+
+func (postponedError) Error() string {
+	return "the job is postponed because the server crashed repeatedly while it was running"
+}
+
+// Unwrap returns the kind of the error.
+func (postponedError) Unwrap() error { return model.ErrUnavailable }
 
 // memoryError is the type of all errors for lack of memory.
 type memoryError struct{ error }
