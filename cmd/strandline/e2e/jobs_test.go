@@ -7,26 +7,49 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCrashingJobIsPostponed starts a server in which every upload to the tier kills the process.
-func TestCrashingJobIsPostponed(t *testing.T) {
-	t.Parallel()
-	x := &tiered{t: t, ledger: newLedger()}
-	dir := t.TempDir()
-	addr := freeAddr(t)
-	flags := []string{"--shards=1", "--object-store-url=file://" + t.TempDir(), "--object-store-tier-after=60d"}
+// crashTwice starts a server in which every upload to the tier kills the process, until it stays up. flags must enable the tier.
+func (x *tiered) crashTwice(addr, dir string, flags []string) *strandline {
+	t := x.t
 	startArmed := func() *strandline {
 		args := slices.Concat(withFailpoint("tier-before-build", 1), []string{program, "serve", "--data", dir, "--listen", addr, "--retention=0"}, flags)
 		return &strandline{child: start(t, args[0], args[1:]...), base: "http://" + addr}
 	}
-	s := serve(t, dir, "--shards=1")
-	x.addWindow(s)
-	s.terminate(t)
 	for range 2 {
 		awaitFailpoint(t, startArmed())
 	}
-
-	s = startArmed()
+	s := startArmed()
 	awaitReady(t, s.child, s.base+"/-/ready")
+	return s
+}
+
+func fileTierFlags(t *testing.T) []string {
+	return []string{"--shards=1", "--object-store-url=file://" + t.TempDir(), "--object-store-tier-after=60d"}
+}
+
+// crashTierUploads is the fault of StrandlineJobPostponed.
+func crashTierUploads(t *testing.T, d *drill) {
+	x := &tiered{t: t, ledger: newLedger()}
+	dir := t.TempDir()
+	flags := d.flags(fileTierFlags(t)...)
+	s := d.single(t, dir, "--shards=1")
+	x.addWindow(s)
+	s.terminate(t)
+	s = x.crashTwice(s.addr(), dir, flags)
+	d.fires(t, "ObjectTierFails") // The window is not uploaded.
+	s.terminate(t)
+	serveAt(t, s.addr(), dir, flags...)
+}
+
+func TestCrashingJobIsPostponed(t *testing.T) {
+	t.Parallel()
+	x := &tiered{t: t, ledger: newLedger()}
+	dir := t.TempDir()
+	flags := fileTierFlags(t)
+	s := serve(t, dir, "--shards=1")
+	x.addWindow(s)
+	s.terminate(t)
+
+	s = x.crashTwice(freeAddr(t), dir, flags)
 	awaitOutput(t, s.child, "tier_upload: ")
 	x.addWindow(s)
 	x.check(s)

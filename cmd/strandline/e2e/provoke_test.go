@@ -41,7 +41,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
-		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite,
+		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore/s3test"
 )
@@ -336,6 +338,8 @@ func TestKillDuringGarbageCollection(t *testing.T) {
 		if out, err := b.cli(step, append(b.serveArgs(), "--object-store-backup-keep=1s")...); err == nil || !strings.Contains(err.Error(), "killed") {
 			t.Fatalf("%s: %v: %s", step, err, out)
 		}
+		// Otherwise, the server would postpone the garbage collection after the second kill.
+		require.NoError(t, os.Remove(filepath.Join(b.dir, "n1", "jobs.active")))
 		dir := filepath.Join(b.dir, fmt.Sprint("restored", i))
 		for _, args := range [][]string{{"backup", "verify", from}, {"restore", "--from", from, "--data", dir}} {
 			if out, err := b.cli("", args...); err != nil {
