@@ -142,12 +142,20 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 	cols := model.Columns{Context: ctx}
 	memory := budget.Meter{Read: budget.Of(ctx)}
 	for i, req := range selectRequests(d.MinT, d.MaxT, d.Selectors) {
-		err := model.Scan(ctx, r, req, func(s model.Series) error {
+		extreme, err := selectsExtremeTimes(ctx, r, req)
+		if err != nil {
+			return nil, err
+		}
+		err = model.Scan(ctx, r, req, func(s model.Series) (err error) {
 			if listed(d.Selectors[:i], s.Labels()) {
 				return nil
 			}
-			n, err := countSamples(s, &cols, &memory)
-			if n > 0 {
+			if windowed, ok := s.(model.WindowedSeries); ok && !extreme {
+				err = readCounts(windowed, &cols)
+			} else {
+				err = readSeries(s, &cols, &memory)
+			}
+			if n := cols.Floats(0) + int64(len(cols.Hist)); n > 0 {
 				out.Series++
 				out.Samples += n
 			}
@@ -160,24 +168,35 @@ func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, 
 	return out, nil
 }
 
-// maxCountedTime is the end of a window that covers all time, in milliseconds. Storage cannot reduce larger windows.
+// maxCountedTime limits the window of readCounts in both directions, in milliseconds. Storage cannot reduce larger windows.
 const maxCountedTime = 1 << 59
 
-// countSamples returns the number of stored samples of a selected series, including stale markers. It uses chunk
-// statistics where it can, because years of one series may not fit in memory.
-func countSamples(s model.Series, cols *model.Columns, memory *budget.Meter) (int64, error) {
-	if windowed, ok := s.(model.WindowedSeries); ok {
-		// Only NeedLast counts stale markers. It ignores the start of a window, so the selection limits the range.
-		allTime := &model.Windows{First: maxCountedTime, Width: 2 * maxCountedTime, Count: 1, Need: model.NeedLast, Counted: true}
-		cols.Reset()
-		if err := windowed.ReadWindows(cols, allTime); err != nil {
-			return 0, err
+// readCounts reads enough of a series to count its stored samples, including stale markers. Years of one series may not
+// fit in memory, so it uses chunk statistics. Storage still decodes native histograms and downsampled series.
+func readCounts(s model.WindowedSeries, cols *model.Columns) error {
+	cols.Reset()
+	// Only NeedLast counts stale markers. It ignores the start of a window, so the selection limits the range.
+	return s.ReadWindows(cols, &model.Windows{First: maxCountedTime, Width: 2 * maxCountedTime, Count: 1, Need: model.NeedLast, Counted: true})
+}
+
+// selectsExtremeTimes reports whether a request may select samples that readCounts omits, such as those with timestamps
+// in nanoseconds.
+func selectsExtremeTimes(ctx context.Context, r model.Reader, req *model.SelectRequest) (found bool, _ error) {
+	for _, outside := range []model.TimeRange{
+		{MinT: req.MinT, MaxT: min(req.MaxT, -maxCountedTime)},
+		{MinT: max(req.MinT, maxCountedTime), MaxT: req.MaxT},
+	} {
+		if outside.MinT > outside.MaxT {
+			continue
 		}
-		// The counts of downsampled data include the samples that are no longer stored.
-		if len(cols.Estimates) == 0 {
-			return cols.Floats(0) + int64(len(cols.Hist)), nil
+		part := &model.SelectRequest{MinT: outside.MinT, MaxT: outside.MaxT, Matchers: req.Matchers}
+		err := model.Scan(ctx, r, part, func(model.Series) error {
+			found = true
+			return nil
+		})
+		if err != nil {
+			return false, err
 		}
 	}
-	err := readSeries(s, cols, memory)
-	return int64(len(cols.T) + len(cols.Hist)), err
+	return found, nil
 }

@@ -93,3 +93,10 @@ func TestPreviewDeleteOfASeriesThatExceedsMemory(t *testing.T) {
 	require.NoError(t, s.DB.Flush(t.Context()))
 	require.EqualValues(t, samples, previewDelete(t, s, math.MinInt64, math.MaxInt64))
 }
+
+func TestPreviewDeleteCountsNanosecondTimestamps(t *testing.T) {
+	s := newPreviewService(t, 64<<20)
+	appendAt(t, s.DB, []int64{1, 2, 1.8e15})
+	require.EqualValues(t, 3, previewDelete(t, s, math.MinInt64, math.MaxInt64))
+	require.EqualValues(t, 1, previewDelete(t, s, 2*previewStart, math.MaxInt64))
+}
