@@ -29,7 +29,7 @@ type Scan struct {
 	keys     []byte      // the buffer to which expanded keys are appended
 	borrowed []byte      // see BorrowKey
 
-	fresh     bool   // this scan has read page from the file
+	fresh     bool   // this scan has read page from the file, and may trim it
 	requested keySet // the keys of page that scans have requested
 
 	keptPage        *seriesPage // of the last call of KeepKey
@@ -110,9 +110,12 @@ func (s *Scan) LoadKey() error {
 	}
 	s.requested |= ^s.page.absent
 	s.page = page
-	s.fresh = true
-	if s.keep {
+	// A job that passes all series must not replace the pages of queries.
+	s.fresh = s.keep && indexClassOf(s.r.f.ctx) == indexClass
+	if s.fresh {
 		s.r.replaceSeriesPage(page)
+	} else {
+		page.release(nil)
 	}
 	return nil
 }
@@ -194,7 +197,7 @@ func (s *Scan) Overlaps(minT, maxT int64) bool {
 	return slices.ContainsFunc(s.Chunks, func(m ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
 }
 
-// BorrowKey returns the key, even after Peek and LoadKey. It is valid until the next call.
+// BorrowKey returns the key, which is valid until the next call. After Peek, LoadKey must be called first.
 func (s *Scan) BorrowKey() []byte {
 	e := &s.page.series[s.List.ord%seriesPerPage]
 	s.borrowed = slices.Grow(s.borrowed[:0], e.keyLen())[:e.keyLen()]
@@ -202,8 +205,8 @@ func (s *Scan) BorrowKey() []byte {
 	return s.borrowed
 }
 
-// KeepKey returns the key as a string, even after Peek and LoadKey. If the scan keeps many keys, it shares them with
-// other scans. They then retain up to about four times their size.
+// KeepKey returns the key as a string. After Peek, LoadKey must be called first. If the scan keeps many keys, it shares
+// them with other scans. They then retain up to about four times their size.
 func (s *Scan) KeepKey() string {
 	if s.keptPage != s.page {
 		s.keptPage = s.page

@@ -156,3 +156,16 @@ func TestTrimmedPagesReturnEveryKey(t *testing.T) {
 		require.NoError(t, r.Close())
 	}
 }
+
+func TestSequentialScanLeavesTrimmedPages(t *testing.T) {
+	in := randomSeries(rand.New(rand.NewPCG(1, 1)), 3*seriesPerPage)
+	fsys := vfs.NewMem()
+	writeBlock(t, fsys, "b", 0, in)
+	r, err := NewCache(32<<20).Open(fsys, "b")
+	require.NoError(t, err)
+	defer r.Close()
+	peekAll(t, r, in, func(ord int) bool { return ord%16 == 0 })
+	before := r.cache.Stats().Bytes
+	peekAll(t, r.WithContext(Sequential(t.Context())), in, func(int) bool { return true })
+	require.Equal(t, before, r.cache.Stats().Bytes)
+}
