@@ -72,7 +72,7 @@ type seriesHasher struct {
 	buf    []byte
 }
 
-// add adds a series, unless it has no data. The hash has all floats first, so the windows that also have other kinds of
+// add adds a series, unless it has no data. All floats are hashed first, so the windows that also have other kinds of
 // data are read again for each of them.
 func (h *seriesHasher) add(x *selected) error {
 	r := &h.reader

@@ -25,7 +25,7 @@ var (
 // It matches model.ErrUnavailable.
 var ErrPostponed error = postponedError{}
 
-// postponedError omits the text of model.ErrUnavailable, which blames the replicas.
+// postponedError omits the text of model.ErrUnavailable, which describes a lost quorum.
 type postponedError struct{}
 
 func (postponedError) Error() string {
