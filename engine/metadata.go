@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/metastore"
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -81,7 +82,7 @@ func (s *metadataSearch) expired(ctx context.Context, candidates []model.Metadat
 	if err != nil || !slices.ContainsFunc(inactive, func(md model.Metadata) bool { return !s.inactive[md.Metric] }) {
 		return nil, err
 	}
-	tombstones, err := s.absentSince(ctx, inactive, -maxTime)
+	tombstones, err := s.absentSince(block.Sequential(ctx), inactive, -maxTime)
 	if err != nil {
 		return nil, err
 	}
