@@ -80,8 +80,8 @@ func tourSteps() []tourStep {
 	tier := fmt.Sprintf("--object-store-tier-after=%dd", oldAge/day)
 	return []tourStep{
 		{name: "rollup", kinds: kinds{budget.JobRollup}},
-		{name: "flush", kinds: kinds{budget.JobFlush}, flags: []string{flushSoon}, request: (*stepRun).describeAbsentMetric},
-		{name: "metadata-expiry", kinds: kinds{budget.JobMetadataExpiry}},
+		{name: "flush", kinds: kinds{budget.JobFlush}, flags: []string{flushSoon}},
+		{name: "metadata-expiry", kinds: kinds{budget.JobMetadataExpiry}, request: (*stepRun).describeAbsentMetric},
 		{name: "retention-rule", flags: []string{flushSoon}, rules: []string{keepAll}, done: (*stepRun).rulesRecorded},
 		{name: "cold-compaction", kinds: kinds{budget.JobCompaction}, flags: []string{"--cold-after=30d"}, done: (*stepRun).movedToCold},
 		{name: "deduplication", kinds: kinds{budget.JobDeduplication}, flags: []string{"--warm-after=7d", flushSoon}, done: (*stepRun).deduplicated},
