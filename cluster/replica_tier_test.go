@@ -320,7 +320,9 @@ func TestConfirmObjectComparesSamples(t *testing.T) {
 			}
 			var seal uint64
 			_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
-			err := c.nodes["n1"].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
+			// Another node would query the leader, whose verification waits for this upload.
+			leader, _ := c.leaderOf(0)
+			err := c.nodes[leader].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
 			if err == nil {
 				t.Error("an object with other samples was confirmed")
 			} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {
