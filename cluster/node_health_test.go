@@ -151,6 +151,7 @@ func TestSlowNodeDoesNotLead(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		s.delay.Store(int64(55 * time.Millisecond))
 		c.awaitCauses(health.CauseSlow)
+		time.Sleep(time.Second) // A node that noticed the delay later than n1 may be transferring a group back to it.
 		c.leads("n1", false)
 		c.holdsFor(20*time.Second, "n1 does not lead", func() bool { return c.leading("n1") == 0 })
 		s.delay.Store(0)
