@@ -22,7 +22,7 @@ type span struct{ minT, maxT int64 }
 
 // retained returns the time range that a policy keeps of at least one series, and passes the size limit to the
 // shards. The cutoff by age moves in steps of an hour, because each step is a log entry.
-func (m *Manager) retained(p *Policy, now time.Time) span {
+func (m *Manager) retained(ctx context.Context, p *Policy, now time.Time) span {
 	plan := m.planSizeLimit(p.bytes, now)
 	m.halving.Store(&plan.halve)
 	for i, s := range m.env.Shards.All() {
@@ -35,6 +35,7 @@ func (m *Manager) retained(p *Policy, now time.Time) span {
 		s.SetSizeLimit(limit)
 	}
 	kept := plan.kept
+	kept.minT = m.agreeOnSizeCutoff(ctx, p.bytes, kept.minT)
 	if longest := p.Longest(); longest > 0 {
 		kept.minT = max(kept.minT, now.Add(-longest).Truncate(time.Hour).UnixMilli())
 	}
@@ -155,8 +156,8 @@ func (m *Manager) lowerCutoffOp(ctx context.Context, p *Policy, i int, kept span
 // and what they delete.
 func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample map[int][]byte, _ *Deletions) {
 	p, withheld, err := m.updatePolicy(ctx, now)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) { // after a conflict, the next run uses the new record
-		m.env.Logger.Warn("failed to confirm the retention policy; no samples expire until this succeeds", "err", err)
+	if err != nil {
+		m.warnUnlessConflict(ctx, "failed to confirm the retention policy; no samples expire until this succeeds", err)
 	}
 	if p == nil {
 		p, withheld = newPolicy(noLimit, nil, noLimit), true
@@ -164,7 +165,7 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 	if withheld {
 		p = newPolicy(noLimit, nil, p.bytes)
 	}
-	kept := m.retained(p.with(Settings{Bytes: m.enforcedLimit(p.bytes)}), now)
+	kept := m.retained(ctx, p.with(Settings{Bytes: m.enforcedLimit(p.bytes)}), now)
 	deleted := &Deletions{m: m}
 	var rules map[int][]byte
 	if !withheld {
@@ -194,6 +195,13 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 		}
 	}
 	return expire, downsample, deleted
+}
+
+// warnUnlessConflict logs the failure to change a record. After a conflict, the next run uses the new record.
+func (m *Manager) warnUnlessConflict(ctx context.Context, message string, err error) {
+	if ctx.Err() == nil && !errors.Is(err, model.ErrConflict) {
+		m.env.Logger.Warn(message, "err", err)
+	}
 }
 
 // utc converts a time in milliseconds for the server log.
