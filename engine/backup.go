@@ -56,8 +56,8 @@ type BackupOptions struct {
 	SkipHead bool
 	// Skip reports whether to omit the record with the given key. If nil, all records are included.
 	Skip func(key string) bool
-	// Verify makes the backup fail unless it passes the checks of VerifyBackup. A block that the previous
-	// backup contains is checked again only every 128 days.
+	// Verify makes the backup fail unless it passes the checks of VerifyBackup. A block that an earlier
+	// backup has verified is checked again only every 128 days.
 	Verify bool
 }
 
@@ -108,7 +108,8 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 	if err := errors.Join(db.opts.FS.Rename(b.dir, final), db.opts.FS.SyncDir(o.Dir)); err != nil {
 		return nil, err
 	}
-	db.opts.Logger.Info("backup completed", "name", name, "files", len(b.info.Files), "bytes", b.info.Bytes(), "copied_bytes", b.copied)
+	db.opts.Logger.Info("backup completed", "name", name, "files", len(b.info.Files), "bytes", b.info.Bytes(), "copied_bytes", b.copied,
+		"unread_bytes", b.info.UnreadBytes)
 	return &b.info, nil
 }
 
@@ -152,6 +153,7 @@ func (b *backup) make(ctx context.Context) error {
 	if err := fsys.SyncDir(shards); err != nil {
 		return err
 	}
+	b.recordVerification()
 	manifest, err := encodeBackup(&b.info)
 	if err != nil {
 		return err
@@ -161,6 +163,20 @@ func (b *backup) make(ctx context.Context) error {
 		return err
 	}
 	return b.verify(ctx)
+}
+
+// recordVerification notes which blocks will have been read if the backup succeeds.
+func (b *backup) recordVerification() {
+	for i := range b.info.Files {
+		f := &b.info.Files[i]
+		if f.SHA256 == "" {
+			continue
+		}
+		f.Verified = f.Verified || b.o.Verify
+		if f.Trusted || !f.Verified {
+			b.info.UnreadBytes += f.Size
+		}
+	}
 }
 
 // addFormat must follow the shards, so that the feature level covers all they contain.

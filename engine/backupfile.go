@@ -39,6 +39,9 @@ type Backup struct {
 	// Revision is the revision of the records in the backup.
 	Revision uint64             `json:"revision"`
 	Files    []shard.CopiedFile `json:"files"` // all files except this description
+	// UnreadBytes is the size of the blocks that were linked without being read. Only VerifyBackup proves that they
+	// are still intact.
+	UnreadBytes int64 `json:"unreadBytes,omitempty"`
 }
 
 // Bytes returns the size of all files.

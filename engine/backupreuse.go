@@ -49,7 +49,7 @@ func (b *backup) loadPrevious() {
 		f.Path = path.Join(b.previous, f.Path)
 		if info, err := fsys.Stat(f.Path); err == nil && f.SHA256 != "" {
 			modified := info.ModTime().After(finished.ModTime())
-			f.Trusted = !modified && !reverifyDue(f.SHA256, newest.Made, b.info.Made)
+			f.Trusted = f.Verified && !modified && !reverifyDue(f.SHA256, newest.Made, b.info.Made)
 			b.earlier[f.SHA256] = f
 		}
 	}

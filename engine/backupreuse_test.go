@@ -83,8 +83,9 @@ func TestSecondBackupReadsNoBlocks(t *testing.T) {
 				db = openWithBlocks(t, o, 0)
 			}
 			options := &BackupOptions{Dir: "backups", Verify: tc.verify}
-			_, err := db.Backup(t.Context(), "first", options)
+			first, err := db.Backup(t.Context(), "first", options)
 			require.NoError(t, err)
+			require.Equal(t, tc.otherDisk || tc.released || tc.verify, first.UnreadBytes == 0)
 			require.NoError(t, db.Close())
 
 			db = openWithBlocks(t, o, 0)
@@ -93,6 +94,7 @@ func TestSecondBackupReadsNoBlocks(t *testing.T) {
 			require.NoError(t, err)
 			t.Logf("read %d of %d bytes", read.Load(), b.Bytes())
 			require.Less(t, read.Load(), b.Bytes()/100)
+			require.Greater(t, b.UnreadBytes, b.Bytes()/100*99)
 			sound(t, o.FS, "backups/second")
 		})
 	}
@@ -156,6 +158,16 @@ func TestBackupRejectsCorruptBlock(t *testing.T) {
 			require.ErrorIs(t, err, shard.ErrDamaged)
 		})
 	}
+}
+
+func TestVerificationDoesNotTrustUnverifiedBackup(t *testing.T) {
+	o := memOptions(vfs.NewMem())
+	db := openWithBlocks(t, o, 1)
+	flip(t, o.FS, path.Join("data/shards/000", db.shards()[0].Blocks()[0].Name), rand.New(rand.NewPCG(1, 1)))
+	_, err := db.Backup(t.Context(), "manual", backupOptions("backups"))
+	require.NoError(t, err)
+	_, err = db.Backup(t.Context(), "scheduled", &BackupOptions{Dir: "backups", Verify: true})
+	require.True(t, model.IsDamage(err), "%v", err)
 }
 
 func TestBackupReplacesModifiedCopy(t *testing.T) {

@@ -23,7 +23,9 @@ type CopiedFile struct {
 	SHA256 string `json:"sha256,omitempty"`
 	// Linked reports that the file is a hard link, which uses no disk space.
 	Linked bool `json:"-"`
-	// Trusted reports that an earlier copy has the same block, which need not be verified again.
+	// Verified reports that the block was read and checked, for this copy or for the earlier one that makes it Trusted.
+	Verified bool `json:"verified,omitempty"`
+	// Trusted reports that an earlier copy has verified the same block, which need not be read again.
 	Trusted bool `json:"-"`
 }
 
@@ -70,7 +72,8 @@ func (c Copier) CopyLocal(ctx context.Context, o *Offer, dir string) ([]CopiedFi
 		if err != nil {
 			return nil, err
 		}
-		if !ref.Checksum.known() || !hasSize(c.FS, b.path, ref.Bytes) {
+		mustRead := !ref.Checksum.known() || !hasSize(c.FS, b.path, ref.Bytes)
+		if mustRead {
 			ref.Checksum, err = c.verify(ctx, bs.opts.ID, b.path, ref)
 			if err != nil {
 				return nil, bs.suspect(b, err)
@@ -84,7 +87,11 @@ func (c Copier) CopyLocal(ctx context.Context, o *Offer, dir string) ([]CopiedFi
 			_, cause := c.verify(ctx, bs.opts.ID, b.path, ref)
 			err = cmp.Or(bs.suspect(b, cause), err)
 		}
-		return f, err
+		if err != nil {
+			return nil, err
+		}
+		f.Verified = f.Verified || mustRead
+		return f, nil
 	})
 	if err != nil {
 		return nil, err
@@ -187,6 +194,7 @@ func (c Copier) linkOrCopy(ctx context.Context, id int, ref BlockRef, from, to s
 		f := copiedBlock(to, ref.Bytes, ref.Checksum)
 		f.Linked = true
 		f.Trusted = c.earlier(to, f.SHA256).Trusted
+		f.Verified = f.Trusted
 		return f, nil
 	}
 	return c.reuseOrWrite(ctx, id, ref, to, func() error {
@@ -207,7 +215,12 @@ func (c Copier) reuseOrWrite(ctx context.Context, id int, ref BlockRef, name str
 		return nil, err
 	}
 	sum, err := c.verify(ctx, id, name, ref)
-	return copiedBlock(name, ref.Bytes, sum), err
+	if err != nil {
+		return nil, err
+	}
+	f := copiedBlock(name, ref.Bytes, sum)
+	f.Verified = true
+	return f, nil
 }
 
 // linkEarlier links a file of an earlier copy that has the given contents. It returns nil if there is none.
@@ -226,6 +239,7 @@ func (c Copier) linkEarlier(ctx context.Context, name string, size int64, sha256
 	}
 	f := copiedBlock(name, size, sum)
 	f.Linked = true
+	f.Verified = true
 	f.Trusted = earlier.Trusted
 	return f, nil
 }

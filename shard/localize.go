@@ -63,5 +63,10 @@ func (c Copier) copyObject(ctx context.Context, bucket *block.Bucket, o *ObjectR
 		return nil, err
 	}
 	size, crc, err := SumFile(ctx, c.FS, name)
-	return copiedBlock(name, size, Checksum{CRC: crc, SHA256: o.SHA256}), err
+	if err != nil {
+		return nil, err
+	}
+	f := copiedBlock(name, size, Checksum{CRC: crc, SHA256: o.SHA256})
+	f.Verified = true
+	return f, nil
 }

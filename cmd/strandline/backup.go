@@ -38,6 +38,10 @@ cluster: it fetches remote shards from the nodes that store them.`,
 			if err := json.Unmarshal(a.Data, b); err != nil {
 				return err
 			}
+			if b.UnreadBytes > 0 {
+				cmd.PrintErrf("warning: %d of %d bytes were linked without being read, so recent corruption would not have been noticed; "+
+					"to check them, run `strandline backup verify` on the backup's directory\n", b.UnreadBytes, b.Bytes())
+			}
 			return writeBackup(cmd.OutOrStdout(), "made", b)
 		},
 	}
