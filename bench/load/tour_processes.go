@@ -47,6 +47,9 @@ func (r *stepRun) startServers(ctx context.Context) error {
 		if node != splitCopy {
 			flags = append(flags, "--shards=1", "--backup-dir", filepath.Join(r.Dir, node, "backups"))
 		}
+		if r.step.storeFlag != nil {
+			flags = append(flags, r.step.storeFlag(r.Tour))
+		}
 		if r.step.bucket {
 			flags = append(flags, "--object-store-url=file://"+bucket)
 		}

@@ -49,7 +49,8 @@ type tourStep struct {
 	kinds       []budget.JobKind // that must complete
 	nodes       []string         // several form a cluster; default: firstNode
 	flags       []string
-	bucket      bool // configure the object store
+	storeFlag   func(*Tour) string // a flag that depends on the store
+	bucket      bool               // configure the object store
 	clockOffset time.Duration
 	rules       []string // default: the recorded retention rules
 	request     func(*stepRun, context.Context) error
@@ -84,7 +85,7 @@ func tourSteps() []tourStep {
 		{name: "metadata-expiry", kinds: kinds{budget.JobMetadataExpiry}, request: (*stepRun).describeAbsentMetric},
 		{name: "retention-rule", flags: []string{flushSoon}, rules: []string{keepAll}, done: (*stepRun).rulesRecorded},
 		{name: "cold-compaction", kinds: kinds{budget.JobCompaction}, flags: []string{"--cold-after=30d"}, done: (*stepRun).movedToCold},
-		{name: "deduplication", kinds: kinds{budget.JobDeduplication}, flags: []string{"--warm-after=7d", flushSoon}, done: (*stepRun).deduplicated},
+		{name: "deduplication", kinds: kinds{budget.JobDeduplication}, flags: []string{flushSoon}, storeFlag: (*Tour).warmAfterDueWeek, done: (*stepRun).deduplicated},
 		{name: "scrub", kinds: kinds{budget.JobScrub}, flags: []string{scrubFast}},
 		{name: "usage", kinds: kinds{budget.JobUsage}, request: (*stepRun).requestUsage},
 		{name: "retention-preview", kinds: kinds{budget.JobRetentionPreview}, request: (*stepRun).previewRetention},
@@ -114,6 +115,13 @@ func tourSteps() []tourStep {
 		{name: "healing", bucket: true, kinds: kinds{budget.JobHash, budget.JobReplicaComparison}, nodes: []string{"n1", "n2", "n4"},
 			flags: []string{"--cluster-heal-after=5s", "--cluster-heal-rate=0", "--scrub-rate=1MiB"}, done: replicatedOn("n1", "n2", "n4"), verify: true},
 	}
+}
+
+// warmAfterDueWeek makes only the store's due week old enough for deduplication. With a fixed age, the following week
+// could become due during the tour, and its rewrite would remove the tombstone that the purge step needs.
+func (t *Tour) warmAfterDueWeek() string {
+	middleOfNextWeek := t.Aged.DueWeek().Add(7*day + 7*day/2)
+	return fmt.Sprintf("--warm-after=%dh", time.Since(middleOfNextWeek)/time.Hour)
 }
 
 func postTo(path string) func(*stepRun, context.Context) error {
