@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,11 +27,27 @@ type handoverSource struct {
 	flags   []string
 	hanging atomic.Bool // discovery does not respond
 	scrapes atomic.Int64
+	resumed atomic.Int64 // the end of the last suspension of the machine, in Unix milliseconds
+}
+
+// watchSuspensions records when the whole machine, including the test, has not run for several seconds.
+func (source *handoverSource) watchSuspensions(t *testing.T) {
+	for t.Context().Err() == nil {
+		before := time.Now().UnixMilli()
+		time.Sleep(100 * time.Millisecond)
+		if now := time.Now().UnixMilli(); now-before > 5000 {
+			t.Logf("the machine was suspended for %d ms", now-before)
+			source.resumed.Store(now)
+		}
+	}
 }
 
 // startHandoverSource returns flags that scrape the targets and moreJobs, with an alert for each target that stays pending.
 func startHandoverSource(t *testing.T, moreJobs string) *handoverSource {
 	s := &handoverSource{}
+	var watcher sync.WaitGroup
+	watcher.Go(func() { s.watchSuspensions(t) })
+	t.Cleanup(watcher.Wait)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/discovery" {
 			w.Header().Set("Content-Type", "text/plain")
@@ -72,13 +89,17 @@ func awaitProgress(t *testing.T, base string, d time.Duration, step string) {
 }
 
 // requireContinuity checks that no series has a stale marker or a wrong timestamp, that no counter decreases, and that
-// no alert has restarted.
-func requireContinuity(t *testing.T, base string, since time.Time) {
+// no alert has restarted. Nothing is scraped while the machine is suspended, so alerts are checked only afterwards.
+func (source *handoverSource) requireContinuity(t *testing.T, base string, since time.Time) {
 	t.Helper()
 	checked := 0
 	all := rawSamples(t, base)
 	now := time.Now().Add(2 * time.Second) // a clock that is ahead by this much is not wrong
 	for series, samples := range all {
+		if strings.Contains(series, "ALERTS") {
+			const recoveryMs = 10_000
+			samples = slices.DeleteFunc(samples, func(s rawSample) bool { return s.time < source.resumed.Load()+recoveryMs })
+		}
 		previous := 0
 		_, target, _ := strings.Cut(series, "instance=")
 		up := all[`{__name__="up", instance=`+target]
@@ -150,7 +171,7 @@ func restartWithSlowDiscovery(t *testing.T, source *handoverSource) {
 		c.awaitScraping(t, i, true, "synchronized")
 	}
 	awaitProgress(t, c.nodes[2].base, 2*time.Second, "end")
-	requireContinuity(t, c.nodes[2].base, begin)
+	source.requireContinuity(t, c.nodes[2].base, begin)
 }
 
 func TestHandoversWithWrongClocks(t *testing.T) {
@@ -189,5 +210,5 @@ func TestHandoversWithWrongClocks(t *testing.T) {
 	awaitProgress(t, healthy, 3*time.Second, "slightly ahead")
 	c.nodes[0].terminate(t)
 	awaitProgress(t, healthy, 3*time.Second, "handover")
-	requireContinuity(t, healthy, begin)
+	source.requireContinuity(t, healthy, begin)
 }
