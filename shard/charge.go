@@ -33,7 +33,7 @@ func keySizeBytes(size int) int { return 40 + size*4/3 }
 // MatchBytes returns the most memory that a selection usually needs for a match with the given key. That
 // is the case if no other block has the series.
 func MatchBytes(key []byte) int {
-	return max(headSeriesBytes, int(unsafe.Sizeof(blockSeries{}))) + 2*blockPartBytes + keyBytes(string(key))
+	return max(headSeriesBytes, int(unsafe.Sizeof(blockSeries{}))) + 2*blockPartBytes + keySizeBytes(len(key))
 }
 
 // chargeTo charges the selection to the read of ctx, unless it is already charged. Every search of an index

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/internal/keyrange"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -15,7 +16,7 @@ const maxBlockSpans = 1024
 
 // Scan calls fn for each series of an unfilled selection, in no particular order. A series is valid until fn returns.
 func (sel *Selection) Scan(ctx context.Context, fn func(model.Series) error) error {
-	return sel.eachSeries(ctx, func(x *selected) error { return fn(x) })
+	return sel.eachSeries(block.OnePass(ctx), func(x *selected) error { return fn(x) })
 }
 
 // eachSeries implements Scan. It holds the matches of only one block or one piece at a time, unless it must count the

@@ -14,18 +14,24 @@ const (
 	sequentialRanges = 4
 )
 
-// Sequential returns a context for reading most of a block once and in order, as a rewrite does. Such reads use only
-// a small part of the index cache. From tiered blocks, they request large ranges one at a time, bypass the cache of
-// the bucket, ignore plans, and fail only if they make no progress.
+// Sequential returns a context for reading most of a block once and in order, as a rewrite does. It includes OnePass.
+// From tiered blocks, such reads request large ranges one at a time, bypass the cache of the bucket,
+// ignore plans, and fail only if they make no progress.
 func Sequential(ctx context.Context) context.Context {
-	return context.WithValue(ctx, sequentialKey{}, &sequential{ranges: map[*state][]*pageRange{}})
+	return context.WithValue(OnePass(ctx), sequentialKey{}, &sequential{ranges: map[*state][]*pageRange{}})
 }
 
-type sequentialKey struct{}
+// OnePass returns a context for reads that visit each index page about once. They use only a small part of the index cache.
+func OnePass(ctx context.Context) context.Context { return context.WithValue(ctx, onePassKey{}, true) }
+
+type (
+	sequentialKey struct{}
+	onePassKey    struct{}
+)
 
 // indexClassOf returns the class of the index pages that are read with a context.
 func indexClassOf(ctx context.Context) class {
-	if ctx.Value(sequentialKey{}) != nil {
+	if ctx.Value(onePassKey{}) != nil {
 		return sequentialClass
 	}
 	return indexClass
