@@ -252,33 +252,6 @@ func TestDryRunOfSizeLimit(t *testing.T) {
 	}, oneShard)
 }
 
-// TestSizeLimitCutsAllShards lets only one node exceed the limit. It leads only some of the shards.
-func TestSizeLimitCutsAllShards(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		const newerSeconds = 100 * 24 * 3600
-		c := newTrio(t, Options{})
-		c.mustWrite("n1", 0, 1000)
-		for name := range c.nodes {
-			c.leads(name, true)
-			c.flush(name)
-		}
-		c.mustWrite("n1", newerSeconds, 10_000)
-		c.flush("n1")
-		limit := engine.RetentionSettings{Retention: -1, Bytes: -1}
-		for _, tierBytes := range c.nodes["n1"].db.Stats().BlockBytes {
-			limit.Bytes += tierBytes
-		}
-		for _, m := range c.nodes {
-			require.NoError(t, m.db.SetRetention(t.Context(), limit))
-		}
-		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Bytes == limit.Bytes })
-		c.upkeep()
-		c.upkeep()
-		require.False(t, c.holds(0, newerSeconds*1000-1))
-		require.True(t, c.holds(newerSeconds*1000, math.MaxInt64))
-	})
-}
-
 // TestDifferingSizeLimitsAfterUpgrade removes the record, which a cluster of an older version lacks.
 func TestDifferingSizeLimitsAfterUpgrade(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

@@ -141,7 +141,7 @@ func (m *Manager) lowerCutoffOp(ctx context.Context, p *Policy, i int, kept span
 	if p.fallback < 0 && m.Settings().Retention >= 0 { // it may only be inferred, which must not raise the feature level
 		return nil
 	}
-	if p.bytes > 0 && m.RetainedBytes() > p.bytes-p.bytes/10 { // older samples would be the first to be deleted
+	if m.nearLimit(p.bytes) { // older samples would be the first to be deleted
 		return nil
 	}
 	if err := m.env.RequireLowerCutLevel(ctx); err != nil {

@@ -122,6 +122,8 @@ type Report struct {
 	Unmatched []int `json:"unmatched,omitempty"`
 	// FitsIn is the suspended size limit if the node's blocks are within it, and otherwise 0. See SuspendedKey.
 	FitsIn int64 `json:"fitsIn,omitempty"`
+	// Bytes is the size of the node's blocks that counted against the size limit at its last maintenance run.
+	Bytes int64 `json:"bytes,omitempty"`
 }
 
 // gracePeriod delays a policy that deletes much stored data. The zero value is none.

@@ -73,6 +73,14 @@ type Manager struct {
 	warnings atomic.Pointer[[]string]
 	counted  []bool // heldShards when withheld was counted; nil if the count must be repeated
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
+
+	confirmed confirmation
+}
+
+// confirmation is what the last successful updatePolicy has established.
+type confirmation struct {
+	policyRev        uint64 // of PolicyKey
+	largestPeerBytes int64  // see Report.Bytes
 }
 
 // New returns the Manager of a node with these settings. empty reports that the node has never stored a write.
@@ -104,7 +112,7 @@ func (m *Manager) SetSettings(s Settings) (changed bool) {
 		return false
 	}
 	m.settings.Store(&s)
-	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New} })
+	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes} })
 	return true
 }
 

@@ -171,10 +171,29 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 	if err := m.updateSuspension(ctx, record.policy.bytes, d.policy.bytes, peers); err != nil {
 		return nil, false, err
 	}
-	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
+	m.confirm(d.policy, peers)
+	m.updateReport(func(r *Report) {
+		r.Harmless = d.harmless
+		r.New = false
+		r.Bytes = m.RetainedBytes()
+	})
 	m.reportGrace(ctx, &d, now, held, catchUp)
 	m.reportWarnings(&d)
 	return d.policy, d.pending != nil, nil
+}
+
+// confirm notes the revision of a policy that has been recorded, and the sizes that the other members have reported.
+func (m *Manager) confirm(p *Policy, peers map[string]*Report) {
+	m.confirmed = confirmation{}
+	// If another node has changed the policy meanwhile, revision 0 makes every change of the shared cutoff fail.
+	if record := m.recordedPolicy(); record.policy.id == p.id {
+		m.confirmed.policyRev = record.first.Rev
+	}
+	for _, r := range peers {
+		if r != nil {
+			m.confirmed.largestPeerBytes = max(m.confirmed.largestPeerBytes, r.Bytes)
+		}
+	}
 }
 
 // recordDecision changes the records if they differ from a decision, in read-only mode too.

@@ -13,57 +13,69 @@ import (
 
 // SizeCutoffKey is the record of the latest cutoff that the size limit required on any node. It is a sharedCutoff in JSON.
 //
-// The limit applies per node, but a node deletes only from the shards that it leads. The other leaders follow the
-// record, because an aggregation over a period that only some shards still have would be wrong.
+// The limit applies per node, but only the leader of a shard can delete from it. All leaders follow the record, because
+// an aggregation over a period that only some shards still have would be wrong.
 const SizeCutoffKey = GracePrefix + "size-cutoff"
 
-// sharedCutoffLifetime gives every leader time to apply the record. Afterwards, cutoffs can be lowered again.
-const sharedCutoffLifetime = time.Hour
+// minSharedCutoffAge gives every leader time to apply the record before it is removed.
+const minSharedCutoffAge = time.Hour
 
 type sharedCutoff struct {
-	Limit  int64 `json:"limit"`  // the value of retention-bytes that required the cutoff
-	Cutoff int64 `json:"cutoff"` // Unix milliseconds, like Since
-	Since  int64 `json:"since"`
-}
-
-// appliesTo reports whether the cutoff is in effect for a limit at the cluster's time now.
-func (c sharedCutoff) appliesTo(limit int64, now time.Time) bool {
-	age := now.Sub(time.UnixMilli(c.Since))
-	return limit > 0 && c.Limit == limit && age.Abs() < sharedCutoffLifetime && c.Cutoff <= now.UnixMilli()
+	// PolicyRev is the revision of the policy that required the cutoff. Under any later policy, older samples may have
+	// been accepted again, so the cutoff no longer applies.
+	PolicyRev uint64 `json:"policyRev"`
+	Cutoff    int64  `json:"cutoff"` // Unix milliseconds, like Since
+	Since     int64  `json:"since"`
 }
 
 // agreeOnSizeCutoff returns the cutoff that all leaders apply for a size limit, given the one that this node requires.
-// It first records that one if it would delete more from a shard that this node leads.
+// It records that one if it is later, and removes the record when no node is near the limit any more.
 func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) int64 {
-	if m.env.Peers() == nil {
+	if limit <= 0 || m.env.Peers() == nil {
 		return required
 	}
 	now := m.env.Ages.Latest()
 	record := m.env.Records.Record(SizeCutoffKey)
-	agreed := int64(math.MinInt64)
 	var shared sharedCutoff
-	if json.Unmarshal(record.Value, &shared) == nil && shared.appliesTo(limit, now) {
+	inEffect := json.Unmarshal(record.Value, &shared) == nil && shared.PolicyRev == m.confirmed.policyRev
+	agreed := int64(math.MinInt64)
+	if inEffect && shared.Cutoff <= now.UnixMilli() { // A later cutoff would reject current writes.
 		agreed = shared.Cutoff
 	}
-	keepsOlder := func(s *shard.Shard) bool { return m.env.Leads(s.ID()) && s.Stats().Cut < required }
-	if required <= agreed || !slices.ContainsFunc(m.env.Shards.All(), keepsOlder) {
-		return agreed
+
+	keepsOlder := func(s *shard.Shard) bool { return m.env.Holds(s.ID()) && s.Stats().Cut < required }
+	switch {
+	case required > agreed && slices.ContainsFunc(m.env.Shards.All(), keepsOlder):
+		next := &sharedCutoff{PolicyRev: m.confirmed.policyRev, Cutoff: required, Since: now.UnixMilli()}
+		if m.replaceSizeCutoff(ctx, record.Rev, next) {
+			return required
+		}
+	case inEffect && !m.nearLimit(limit) && now.Sub(time.UnixMilli(shared.Since)).Abs() >= minSharedCutoffAge:
+		if m.replaceSizeCutoff(ctx, record.Rev, nil) {
+			return math.MinInt64
+		}
 	}
-	err := m.recordSizeCutoff(ctx, sharedCutoff{Limit: limit, Cutoff: required, Since: now.UnixMilli()}, record.Rev)
-	if err != nil {
-		m.warnUnlessConflict(ctx, "failed to record the cutoff for retention-bytes; it deletes no more samples until this succeeds", err)
-		return agreed
-	}
-	return required
+	return agreed
 }
 
-func (m *Manager) recordSizeCutoff(ctx context.Context, c sharedCutoff, rev uint64) error {
-	data, err := json.Marshal(c)
-	if err != nil {
-		return err
+// replaceSizeCutoff changes a revision of the record, or removes it if next is nil. It reports whether that succeeded.
+func (m *Manager) replaceSizeCutoff(ctx context.Context, rev uint64, next *sharedCutoff) bool {
+	change := model.Change{Key: SizeCutoffKey, Delete: next == nil}
+	var err error
+	if next != nil {
+		change.Value, err = json.Marshal(next)
 	}
-	return m.env.ChangeUrgently(ctx, &model.RecordChange{
-		Guards:  []model.Guard{{Key: SizeCutoffKey, Rev: rev}},
-		Changes: []model.Change{{Key: SizeCutoffKey, Value: data}},
-	})
+	if err == nil {
+		guards := []model.Guard{{Key: SizeCutoffKey, Rev: rev}, {Key: PolicyKey, Rev: m.confirmed.policyRev}}
+		err = m.env.ChangeUrgently(ctx, &model.RecordChange{Guards: guards, Changes: []model.Change{change}})
+	}
+	if err != nil {
+		m.warnUnlessConflict(ctx, "failed to record the cutoff for retention-bytes; it does not move until this succeeds", err)
+	}
+	return err == nil
+}
+
+// nearLimit reports whether this node or another reachable member uses more than 90% of a size limit.
+func (m *Manager) nearLimit(limit int64) bool {
+	return limit > 0 && max(m.RetainedBytes(), m.confirmed.largestPeerBytes) > limit-limit/10
 }
