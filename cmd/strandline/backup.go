@@ -40,7 +40,7 @@ cluster: it fetches remote shards from the nodes that store them.`,
 			}
 			if b.UnreadBytes > 0 {
 				cmd.PrintErrf("warning: %d of %d bytes were linked without being read, so recent corruption would not have been noticed; "+
-					"to check them, run `strandline backup verify` on the backup's directory\n", b.UnreadBytes, b.Bytes())
+					"to check them, run `strandline backup verify BACKUP-DIR/%s` on the server\n", b.UnreadBytes, b.Bytes(), b.Name)
 			}
 			return writeBackup(cmd.OutOrStdout(), "made", b)
 		},
