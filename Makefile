@@ -420,7 +420,8 @@ bench-files: build ## measure memory while importing line protocol and CSV files
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover, re-replication and, as root, one sick node
 	go run ./bench cluster $(call save,cluster)
 
-bench-scaling: build ## measure five nodes in three zones: idle CPU, query cache, zone loss, healing and joining
+bench-scaling: build ## measure the cost of rules, writes and idling on 1 to 12 nodes, and the cache, zone loss and healing on five
+	go run ./bench scale-out $(call save,scale-out)
 	go run ./bench scaling $(call save,scaling)
 
 bench-split: build ## measure the write pause while shards are split, standalone and on five nodes

@@ -30,7 +30,7 @@ const (
 
 // scalingBench measures five nodes in three zones.
 type scalingBench struct {
-	*zonedCluster
+	*processCluster
 	out    *report
 	fleet  *workload.File // the history, followed by one scrape per dashboard refresh
 	info   workload.Info
@@ -65,7 +65,7 @@ func runScalingBench(ctx context.Context, out *report, args []string) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if b.zonedCluster, err = newZonedCluster(path, dir, *shards, strings.Fields(*serveArgs)); err != nil {
+	if b.processCluster, err = newZonedCluster(path, dir, *shards, strings.Fields(*serveArgs)); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.kill(0, 1, 2, 3, 4, 5)) }()

@@ -17,46 +17,61 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-// zonedCluster is a cluster of processes in three zones. The first five bootstrap it, and the sixth can join.
-type zonedCluster struct {
-	dir   string
-	specs []peers.Spec
-	nodes []*peers.Process // nil if it is not running
+// processCluster is a cluster of processes on this machine.
+type processCluster struct {
+	dir      string
+	founders int // the first nodes bootstrap the cluster, and the others can join
+	specs    []peers.Spec
+	nodes    []*peers.Process // nil if it is not running
 }
 
-// nodeZones has the zone of each node.
-const nodeZones = "aabbca"
-
-func newZonedCluster(binary, dir string, shards int, args []string) (*zonedCluster, error) {
-	c := &zonedCluster{dir: dir, nodes: make([]*peers.Process, len(nodeZones))}
-	var founders, addrs []string
-	for len(addrs) < 2*len(nodeZones) {
+// newProcessCluster prepares the nodes of a cluster, but does not start them. A single node is a standalone server.
+func newProcessCluster(binary, dir string, founders, joiners int, args []string) (*processCluster, error) {
+	size := founders + joiners
+	c := &processCluster{dir: dir, founders: founders, nodes: make([]*peers.Process, size)}
+	var addrs, peerList []string
+	for i := range size {
 		addr, err := peers.FreeAddr()
 		if err != nil {
 			return nil, err
 		}
-		if !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
+		addrs = append(addrs, addr)
+		if i < founders {
+			peerList = append(peerList, nodeName(i)+"="+addr)
 		}
 	}
-	for i := range 5 {
-		founders = append(founders, nodeName(i)+"="+addrs[2*i])
-	}
-	for i, zone := range nodeZones {
-		membership := []string{"--cluster-peers", strings.Join(founders, ",")}
-		if i >= len(founders) {
-			membership = []string{"--cluster-listen", addrs[2*i], "--cluster-join", addrs[2*(len(founders)-1)]}
+	for i := range size {
+		spec := peers.Strandline(binary, args...)
+		switch {
+		case i >= founders:
+			spec = spec.WithArgs("--cluster-node", nodeName(i), "--cluster-listen", addrs[i], "--cluster-join", addrs[founders-1])
+		case size > 1:
+			spec = spec.WithArgs("--cluster-node", nodeName(i), "--cluster-peers", strings.Join(peerList, ","))
 		}
-		spec := peers.Strandline(binary, slices.Concat(membership, []string{"--shards", strconv.Itoa(shards), "--self-scrape-interval=0",
-			"--cluster-node", nodeName(i), "--cluster-zone", string(zone), "--cluster-heal-after=5s", "--cluster-auto-add=true"}, args)...)
-		spec.Addr = addrs[2*i+1]
+		var err error
+		if spec.Addr, err = peers.FreeAddr(); err != nil {
+			return nil, err
+		}
 		c.specs = append(c.specs, spec)
 	}
 	return c, nil
 }
 
+// newZonedCluster prepares six nodes in three zones. The first five bootstrap the cluster, and the sixth can join.
+func newZonedCluster(binary, dir string, shards int, args []string) (*processCluster, error) {
+	common := []string{"--shards", strconv.Itoa(shards), "--self-scrape-interval=0", "--cluster-heal-after=5s", "--cluster-auto-add=true"}
+	c, err := newProcessCluster(binary, dir, 5, 1, append(common, args...))
+	if err != nil {
+		return nil, err
+	}
+	for i, zone := range "aabbca" {
+		c.specs[i] = c.specs[i].WithArgs("--cluster-zone", string(zone))
+	}
+	return c, nil
+}
+
 // start starts nodes concurrently, and waits until they are ready.
-func (c *zonedCluster) start(ctx context.Context, nodes ...int) error {
+func (c *processCluster) start(ctx context.Context, nodes ...int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, i := range nodes {
 		g.Go(func() (err error) {
@@ -68,7 +83,7 @@ func (c *zonedCluster) start(ctx context.Context, nodes ...int) error {
 }
 
 // end ends nodes concurrently. It skips those that are not running.
-func (c *zonedCluster) end(how func(*peers.Process) error, nodes ...int) error {
+func (c *processCluster) end(how func(*peers.Process) error, nodes ...int) error {
 	var g errgroup.Group
 	for _, i := range nodes {
 		if p := c.nodes[i]; p != nil {
@@ -79,14 +94,14 @@ func (c *zonedCluster) end(how func(*peers.Process) error, nodes ...int) error {
 	return g.Wait()
 }
 
-func (c *zonedCluster) kill(nodes ...int) error { return c.end((*peers.Process).Kill, nodes...) }
+func (c *processCluster) kill(nodes ...int) error { return c.end((*peers.Process).Kill, nodes...) }
 
-func (c *zonedCluster) stop(nodes ...int) error {
+func (c *processCluster) stop(nodes ...int) error {
 	return c.end(func(p *peers.Process) error { _, err := p.Stop(); return err }, nodes...)
 }
 
 // cpu returns the CPU time that each running node has used.
-func (c *zonedCluster) cpu() (times []time.Duration, _ error) {
+func (c *processCluster) cpu() (times []time.Duration, _ error) {
 	for _, p := range c.nodes {
 		if p == nil {
 			continue
@@ -101,7 +116,7 @@ func (c *zonedCluster) cpu() (times []time.Duration, _ error) {
 }
 
 // cpuDuring returns the CPU time that each running node uses while fn runs.
-func (c *zonedCluster) cpuDuring(fn func() error) ([]time.Duration, error) {
+func (c *processCluster) cpuDuring(fn func() error) ([]time.Duration, error) {
 	before, err := c.cpu()
 	if err = errors.Join(err, fn()); err != nil {
 		return nil, err
@@ -113,11 +128,11 @@ func (c *zonedCluster) cpuDuring(fn func() error) ([]time.Duration, error) {
 	return after, err
 }
 
-// base returns the URL of the last node of the bootstrap, which is the only one in its zone.
-func (c *zonedCluster) base() string { return "http://" + c.specs[4].Addr }
+// base returns the URL of the last node of the bootstrap. In a zoned cluster, it is the only one in its zone.
+func (c *processCluster) base() string { return "http://" + c.specs[c.founders-1].Addr }
 
 // await polls the status until done returns true. Polling is infrequent, because a status involves all nodes.
-func (c *zonedCluster) await(ctx context.Context, what string, done func(*cluster.Status) bool) (*cluster.Status, error) {
+func (c *processCluster) await(ctx context.Context, what string, done func(*cluster.Status) bool) (*cluster.Status, error) {
 	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); {
 		var s cluster.Status
 		if err := getData(ctx, http.DefaultClient, c.base()+"/api/v1/cluster/status", &s); err != nil || done(&s) {
@@ -129,7 +144,7 @@ func (c *zonedCluster) await(ctx context.Context, what string, done func(*cluste
 }
 
 // settled waits until no replica is missing or moving, and no leadership has moved for two seconds.
-func (c *zonedCluster) settled(ctx context.Context) (*cluster.Status, error) {
+func (c *processCluster) settled(ctx context.Context) (*cluster.Status, error) {
 	last, since := "", time.Now()
 	return c.await(ctx, "the cluster to settle", func(s *cluster.Status) bool {
 		var leaders []string
@@ -144,7 +159,7 @@ func (c *zonedCluster) settled(ctx context.Context) (*cluster.Status, error) {
 }
 
 // administer posts an action, with its parameters, to the cluster administration API.
-func (c *zonedCluster) administer(ctx context.Context, action string) error {
+func (c *processCluster) administer(ctx context.Context, action string) error {
 	_, err := fetch(ctx, http.MethodPost, c.base()+"/api/v1/admin/cluster/"+action)
 	return err
 }

@@ -67,7 +67,7 @@ func measureSplit(ctx context.Context, out *report, deployment, binary, work str
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	b := &splitBench{members: []int{0, 1, 2, 3, 4}}
-	if b.zonedCluster, err = newZonedCluster(binary, dir, shards, []string{"--cluster-heal-after=0"}); err != nil {
+	if b.processCluster, err = newZonedCluster(binary, dir, shards, []string{"--cluster-heal-after=0"}); err != nil {
 		return err
 	}
 	if deployment == "standalone" { // it replaces the node that receives the requests
