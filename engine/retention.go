@@ -31,6 +31,7 @@ type RetentionSettings = retention.Settings
 //   - New (bool) reports that the node started empty, and knows of no member that did not.
 //   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
+//   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
 //
 // Cluster only.
 type RetentionReport = retention.Report
