@@ -53,10 +53,11 @@ func TestZoneFailure(t *testing.T) {
 func TestHealing(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{HealAfter: time.Second, HealRate: 1 << 20}, func(t *testing.T, c *fleet) {
+		initial := c.first().clusterMap.Current()
 		unchanged := func(when string) {
 			t.Helper()
 			time.Sleep(mover.SurveyEvery + mover.CoordinateEvery)
-			if plan := c.first().clusterMap.Current().Plan; plan != nil {
+			if plan := c.first().clusterMap.Current().Plan; plan.ID != initial.Plan.ID {
 				t.Fatalf("%s: plan %+v", when, plan)
 			}
 		}
@@ -66,13 +67,9 @@ func TestHealing(t *testing.T) {
 		if got := c.gauge("strandline_cluster_shards_under_replicated"); got != float64(5*held) {
 			t.Errorf("five nodes report %v under-replicated shards in total, want %d each", got, held)
 		}
-		c.stop("n6")
-		unchanged("two nodes are down")
-		c.awaitHealing("several nodes are down")
 		if err := c.first().PauseHealing(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		c.start("n6")
 		unchanged("healing is paused")
 		c.awaitHealing("on n5 are not being rebuilt because healing is paused")
 
@@ -110,13 +107,42 @@ func TestHealing(t *testing.T) {
 	})
 }
 
+// TestHealingWithoutQuorum stops two nodes of one copyset and has the other shards healed.
+func TestHealingWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "------", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+		m := c.first().clusterMap.Current()
+		lost := m.Shards[0].Replicas[:2]
+		blocked := withoutQuorum(m, lost...)
+		require.Len(t, blocked, fleetShards/2, "a new cluster has two copysets")
+		moved := 0
+		for shard := range m.Shards { // each of the two nodes gets a replica of a shard of the other set
+			if !slices.Contains(blocked, shard) && moved < len(lost) {
+				require.NoError(t, c.first().MoveShard(t.Context(), shard, m.Shards[shard].Replicas[0], lost[moved]))
+				c.planEnds(placement.PlanDone)
+				moved++
+			}
+		}
+		c.stop(lost[0])
+		c.stop(lost[1])
+		c.awaitMap("healing", func(m *placement.Map) bool {
+			return m.Replicas(lost[0]) == len(blocked) && m.Replicas(lost[1]) == len(blocked) && !m.Plan.Open()
+		})
+		c.awaitStatus("the other shards", func(s *Status) bool { return slices.Equal(s.UnderReplicated, blocked) })
+		c.awaitHealing("their shards have no quorum")
+		c.start(lost[0])
+		c.awaitMap("healing of the remaining shards", func(m *placement.Map) bool { return m.Replicas(lost[1]) == 0 && !m.Plan.Open() })
+		c.checkReplicated()
+	})
+}
+
 // checkVacantMember checks that a healed node does not block garbage collection, and that the operations that it
 // does block name the remedy.
 func (c *fleet) checkVacantMember(name string) {
 	c.t.Helper()
 	n, ctx, remedy := c.first(), c.t.Context(), "run `strandline cluster remove "+name+"`"
 	c.awaitHealing(remedy)
-	if uses, err := n.ObjectUses(ctx); err != nil || len(uses) != 3*fleetShards {
+	if uses, err := n.ObjectUses(ctx); err != nil || len(uses) < 3*fleetShards {
 		c.t.Errorf("%d replicas reported their objects; error: %v", len(uses), err)
 	}
 	if _, err := n.Rebalance(ctx, "", "test"); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), remedy) {

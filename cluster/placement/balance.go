@@ -15,12 +15,14 @@ type layout struct {
 	limit   int              // replicas of a shard per zone
 	shards  [][]string       // the nodes of each shard
 	held    map[string][]int // the shards of each node
+	shared  map[nodePair]int // the number of shards that two nodes have in common, if there are any
 }
 
 func newLayout(m *Map, r *Request) *layout {
-	l := &layout{m: m, down: r.Down, members: m.Members(StateMember), shards: make([][]string, len(m.Shards)), held: map[string][]int{}}
+	l := &layout{m: m, down: r.Down, members: m.Members(StateMember)}
 	l.targets = slices.DeleteFunc(slices.Clone(l.members), func(name string) bool { return l.isDown(name) || slices.Contains(r.Full, name) })
 	l.limit = m.ZoneLimit(min(Replication, len(l.members)))
+	l.reset()
 	for s := range m.Shards {
 		for _, name := range m.Shards[s].Replicas {
 			l.add(s, name)
@@ -29,42 +31,80 @@ func newLayout(m *Map, r *Request) *layout {
 	return l
 }
 
+// reset removes all replicas, without affecting copies of the layout.
+func (l *layout) reset() {
+	l.shards = make([][]string, len(l.m.Shards))
+	l.held = map[string][]int{}
+	l.shared = map[nodePair]int{}
+}
+
 func (l *layout) add(s int, name string) {
-	l.shards[s], l.held[name] = append(l.shards[s], name), append(l.held[name], s)
+	for _, other := range l.shards[s] {
+		l.shared[pairOf(name, other)]++
+	}
+	l.shards[s] = append(l.shards[s], name)
+	l.held[name] = append(l.held[name], s)
 }
 
 func (l *layout) remove(s int, name string) {
 	l.shards[s] = slices.DeleteFunc(l.shards[s], func(x string) bool { return x == name })
 	l.held[name] = slices.DeleteFunc(l.held[name], func(x int) bool { return x == s })
+	for _, other := range l.shards[s] {
+		pair := pairOf(name, other)
+		l.shared[pair]--
+		if l.shared[pair] == 0 {
+			delete(l.shared, pair)
+		}
+	}
 }
 
 // The imbalance of a layout is the sum of replicas² / weight over all nodes, which is smallest when the
 // replicas are proportional to the weights. cost is what one more replica on a node adds to it, and
 // gain is what one less subtracts.
 func (l *layout) cost(name string) float64 {
-	return float64(2*len(l.held[name])+1) / float64(l.m.Weight(name))
+	return replicaCost(len(l.held[name]), l.m.Weight(name))
 }
+
+func replicaCost(replicas, weight int) float64 { return float64(2*replicas+1) / float64(weight) }
 
 func (l *layout) gain(name string) float64 {
 	return float64(2*len(l.held[name])-1) / float64(l.m.Weight(name))
 }
 
-// place adds a replica of a shard on the eligible member that has the fewest of its replicas in its zone,
-// and then the lowest cost. It returns that member, or "" if there is none.
-func (l *layout) place(s int, eligible func(name string) bool) (best string) {
-	for _, name := range l.members {
-		if slices.Contains(l.shards[s], name) || !eligible(name) {
-			continue
-		}
-		if best == "" || cmp.Or(cmp.Compare(l.m.InZoneOf(name, l.shards[s]), l.m.InZoneOf(best, l.shards[s])),
-			cmp.Compare(l.cost(name), l.cost(best)), cmp.Compare(weight(best, s), weight(name, s))) < 0 {
-			best = name
-		}
+// maxSkew is the factor by which the cost of a replica may exceed the lowest one if that avoids another copyset. The
+// replicas of a drained or failed node therefore go to about five nodes, instead of a different node each.
+const maxSkew = 1.2
+
+// place adds a replica of a shard on an eligible member, and returns that member, or "" if there is none. The
+// criteria are, in this order: the fewest replicas of the shard in its zone, a cost within maxSkew, the fewest new
+// pairs of nodes with a shard in common, and the lowest cost.
+func (l *layout) place(s int, eligible func(name string) bool) string {
+	candidates := slices.DeleteFunc(without(l.members, l.shards[s]...), func(name string) bool { return !eligible(name) })
+	if len(candidates) == 0 {
+		return ""
 	}
-	if best != "" {
-		l.add(s, best)
-	}
+	inZone := func(name string) int { return l.m.InZoneOf(name, l.shards[s]) }
+	cheapest := slices.MinFunc(candidates, func(a, b string) int {
+		return cmp.Or(cmp.Compare(inZone(a), inZone(b)), cmp.Compare(l.cost(a), l.cost(b)))
+	})
+	candidates = slices.DeleteFunc(candidates, func(name string) bool {
+		return inZone(name) > inZone(cheapest) || l.cost(name) > maxSkew*l.cost(cheapest)
+	})
+	best := slices.MinFunc(candidates, func(a, b string) int {
+		return cmp.Or(cmp.Compare(l.newPairs(s, a), l.newPairs(s, b)), cmp.Compare(l.cost(a), l.cost(b)), cmp.Compare(weight(b, s), weight(a, s)))
+	})
+	l.add(s, best)
 	return best
+}
+
+// newPairs returns the number of a shard's nodes that have no shard in common with the named node.
+func (l *layout) newPairs(s int, name string) (n int) {
+	for _, other := range l.shards[s] {
+		if l.shared[pairOf(name, other)] == 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // trim removes the replicas of a shard that are not on members, or exceed the zone limit or the
@@ -127,8 +167,7 @@ func (l *layout) pull(to string) bool {
 }
 
 // movable returns a shard whose replica may move between two nodes. It prefers the shard that adds the
-// least copying to the plan, and otherwise chooses by hash, so that nodes share their shards with many
-// others.
+// least copying to the plan, and otherwise chooses by hash.
 func (l *layout) movable(from, to string) (shard int, ok bool) {
 	copies := func(s int) (n int) {
 		if !l.m.Shards[s].On(to) {

@@ -6,7 +6,7 @@
 //   - Rendezvous computes the placement at bootstrap, from the node names only.
 //   - Request.Propose returns the moves that restore redundancy, spread the replicas across zones and
 //     balance them by weight, or that drain or replace a node. It starts from the current placement, so
-//     that as few replicas as possible move.
+//     that few replicas move. A rebalance also gathers the shards on a few sets of nodes (copysets.go).
 //   - Replace returns the moves that rebuild the replicas of a node that is down.
 //
 // The package performs no I/O: package cluster replicates the records and executes the moves. A Map

@@ -97,6 +97,10 @@ type Proposal struct {
 	UnderReplicated []int `json:"underReplicated,omitempty"`
 	// Warnings describes the nodes that the plan cannot use, and the shards that remain under-replicated.
 	Warnings []string `json:"warnings,omitempty"`
+	// CriticalPairsBefore and CriticalPairsAfter count the pairs of nodes that have a shard in common, so that the failure
+	// of both costs that shard its quorum. They are 0 in older versions.
+	CriticalPairsBefore int `json:"criticalPairsBefore,omitempty"`
+	CriticalPairsAfter  int `json:"criticalPairsAfter,omitempty"`
 }
 
 // Members returns how many nodes are members once the plan has been carried out.
@@ -127,8 +131,9 @@ func (r *Request) Propose(m *Map) (*Proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proposal{Moves: moves}
-	p.UnderReplicated, p.Warnings = r.assess(m, moves)
+	after := m.after(moves)
+	p := &Proposal{Moves: moves, CriticalPairsBefore: m.criticalPairs(), CriticalPairsAfter: after.criticalPairs()}
+	p.UnderReplicated, p.Warnings = r.assess(m, after)
 	b, err := json.Marshal(p.Moves)
 	if err != nil {
 		return nil, err

@@ -19,6 +19,9 @@ const (
 // No node gets more than a quarter above its even part (bounded loads: Mirrokni et al.,
 // 2016). It depends on its arguments alone, and a node that comes or goes moves little
 // beyond its own part.
+//
+// Every node computes the placement at bootstrap for itself, so the result must be the same in all releases. The
+// first rebalance then forms the copysets.
 func Rendezvous(nodes []string, shards int) [][]string {
 	nodes = slices.Sorted(slices.Values(nodes))
 	k := min(Replication, len(nodes))

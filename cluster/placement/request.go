@@ -16,6 +16,9 @@ type Request struct {
 	Down []string
 	// Full are the nodes that have no disk space for more replicas.
 	Full []string
+	// FewestMoves makes a rebalance move only the replicas that the zones and the balance require, instead of also
+	// forming copysets. It needs less temporary disk space.
+	FewestMoves bool
 }
 
 func (r *Request) plan(m *Map) ([]Move, error) {
@@ -26,12 +29,13 @@ func (r *Request) plan(m *Map) ([]Move, error) {
 	case r.Away != "":
 		return l.drain(r.Away), nil
 	}
-	return l.rebalance(), nil
+	return l.rebalance(r.FewestMoves), nil
 }
 
 // rebalance returns the moves that give every shard its replicas on reachable members, spread them across zones and
 // balance them by weight. If a shard would remain under-replicated, it returns only the moves that restore others.
-func (l *layout) rebalance() []Move {
+// It forms copysets only if all members are available.
+func (l *layout) rebalance(fewestMoves bool) []Move {
 	var restoring []Move
 	if len(l.targets) < len(l.members) || len(l.down) > 0 {
 		for s := range l.shards {
@@ -51,8 +55,11 @@ func (l *layout) rebalance() []Move {
 	if !l.redundant() { // an unavailable node would have to receive a trimmed replica
 		return restoring
 	}
-	l.balance()
-	return l.moves()
+	if fewestMoves || len(l.members) < MinCopysetNodes || len(l.targets) < len(l.members) {
+		l.balance()
+		return l.moves()
+	}
+	return l.balanceInCopysets().moves()
 }
 
 // restore replaces the replicas of a shard that are missing or down, as far as the zone limit allows.
@@ -141,14 +148,19 @@ func (l *layout) replace(old, successor string) ([]Move, error) {
 
 const quorumAdvice = "start the unreachable nodes, or run `strandline cluster recover --server URL` if they are permanently lost"
 
-// assess returns the values of Proposal.UnderReplicated and Proposal.Warnings for the moves.
-func (r *Request) assess(m *Map, moves []Move) (underReplicated []int, warnings []string) {
+// after returns a copy of the map in which the moves have been completed.
+func (m *Map) after(moves []Move) *Map {
 	after := *m
 	after.Shards = slices.Clone(m.Shards)
 	for _, x := range moves {
 		s := &after.Shards[x.Shard]
 		s.Replicas = without(append(slices.Clone(s.Replicas), x.To), x.From, "")
 	}
+	return &after
+}
+
+// assess returns the values of Proposal.UnderReplicated and Proposal.Warnings for a plan that changes m to after.
+func (r *Request) assess(m, after *Map) (underReplicated []int, warnings []string) {
 	for _, name := range r.Down {
 		warning := fmt.Sprintf("node %s is unreachable", name)
 		if moved := m.Replicas(name) - after.Replicas(name); moved > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/placement"
 )
 
 var errNotConfirmed = errors.New("not confirmed; use --yes to skip the prompt")
@@ -125,6 +126,9 @@ func writeMoves(w io.Writer, p *cluster.Proposal) {
 			purpose = " (restores redundancy)"
 		}
 		fmt.Fprintf(w, "  %s%s\n", &p.Moves[i], purpose)
+	}
+	if members := p.Members(); members >= placement.MinCopysetNodes && p.CriticalPairsAfter > 0 {
+		fmt.Fprintf(w, "\nPairs of nodes whose failure would stop a shard: %d now, %d of %d after the plan.\n", p.CriticalPairsBefore, p.CriticalPairsAfter, members*(members-1)/2)
 	}
 	fewer := slices.ContainsFunc(p.Moves, func(m cluster.Move) bool { return m.To == "" })
 	switch members := p.Members(); {

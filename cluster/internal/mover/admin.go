@@ -154,7 +154,7 @@ func (mv *Mover) availability(ctx context.Context, m *placement.Map) (a availabi
 			a.down = append(a.down, name)
 		}
 	}
-	a.full = s.fullNodes()
+	a.survey = s
 	return a
 }
 

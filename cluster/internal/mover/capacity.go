@@ -104,6 +104,20 @@ func (s *Survey) spare() map[string]int64 {
 	return spare
 }
 
+// hasSpaceFor reports whether each destination has space for its replica if the moves run in order.
+func (s *Survey) hasSpaceFor(m *placement.Map, moves []placement.Move) bool {
+	sizes, spare := s.Sizes(m), s.spare()
+	for _, x := range moves {
+		size := sizes[x.Shard]
+		if x.To != "" && size > spare[x.To] {
+			return false
+		}
+		spare[x.To] -= size
+		spare[x.From] += size
+	}
+	return true
+}
+
 // checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.
 func (mv *Mover) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
 	if mv.Prober.RetentionBytes() <= 0 {

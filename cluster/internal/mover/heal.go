@@ -15,10 +15,11 @@ import (
 
 // The coordinator starts three kinds of plans automatically:
 //
-//  1. Healing moves the replicas of a node that has been down for Options.HealAfter to other nodes.
+//  1. Healing moves the replicas of a node that has been down for Options.HealAfter to other nodes, for each
+//     shard that has a quorum.
 //  2. With Options.AutoAdd, a rebalance gives a share to a member that has no replicas. While a node is down,
 //     such a member makes healing start sooner instead.
-//  3. A rebalance after the bootstrap applies the zones and weights.
+//  3. A rebalance after the bootstrap applies the zones and weights, and forms the copysets.
 //
 // They are ordinary plans, identified by Plan.Why, and start only if every reachable node supports them.
 

@@ -24,12 +24,27 @@ func copies(x *placement.Move) bool {
 	return x.To != "" && (x.Phase == placement.PhasePlanned || x.Phase == placement.PhaseAdding || x.Phase == placement.PhaseCatchingUp)
 }
 
-// availability lists the nodes that cannot receive replicas, sorted.
-type availability struct{ down, full []string }
+// availability describes which nodes can receive replicas.
+type availability struct {
+	down   []string // sorted
+	survey *Survey
+}
+
+// proposeWithinSpace returns the plan for a request. Forming copysets makes nodes exchange replicas, so a rebalance
+// omits that if a node lacks the temporary space.
+func proposeWithinSpace(m *placement.Map, r placement.Request, s *Survey) (*placement.Proposal, error) {
+	r.Full = s.fullNodes()
+	p, err := r.Propose(m)
+	if err != nil || s.hasSpaceFor(m, p.Moves) {
+		return p, err
+	}
+	r.FewestMoves = true
+	return r.Propose(m)
+}
 
 // planChange returns the plan for an operator's change, which must have passed its check.
 func planChange(m *placement.Map, c change, nodes availability) (*placement.Proposal, error) {
-	r := &placement.Request{Successor: c.successor, Down: nodes.down, Full: nodes.full}
+	r := placement.Request{Successor: c.successor, Down: nodes.down}
 	receiver := c.successor
 	switch c.state {
 	case placement.StateDraining:
@@ -43,7 +58,7 @@ func planChange(m *placement.Map, c change, nodes availability) (*placement.Prop
 			wire.ErrRefused, c.successor, c.node)
 	case slices.Contains(nodes.down, receiver):
 		return nil, unreachableDestination(m, receiver)
-	case slices.Contains(nodes.full, c.successor):
+	case slices.Contains(nodes.survey.fullNodes(), c.successor):
 		return nil, fmt.Errorf("%w: node %s has less than min-free-bytes of disk space; free some, or choose another node", wire.ErrRefused, c.successor)
 	}
 	if c == (change{}) && !lacksReplicas(m, nodes.down) {
@@ -52,7 +67,7 @@ func planChange(m *placement.Map, c change, nodes availability) (*placement.Prop
 	if c.node != "" && c.successor == "" {
 		m = withState(m, c.node, c.state)
 	}
-	p, err := r.Propose(m)
+	p, err := proposeWithinSpace(m, r, nodes.survey)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrRefused, err)
 	}
@@ -199,25 +214,85 @@ func planHealing(s *snapshot) healDecision {
 		return d
 	}
 	if why := s.obstacle(down); why != "" {
-		d.status = fmt.Sprintf("the replicas on %s are not being rebuilt because %s", strings.Join(down, ", "), why)
-		return d
-	}
-	name := down[0]
-	moves := placement.Replace(m, name, s.survey.Sizes(m), s.survey.spare())
-	if len(moves) == 0 {
-		d.status = fmt.Sprintf("the replicas on %s are not being rebuilt because no other node can receive them: "+
-			"it needs enough space, on disk and within retention-bytes, and a suitable zone, and the shard needs a leader", name)
+		d.status = describeReplicas(down, notRebuilt+why)
 		return d
 	}
 	// A healing plan is not repeated immediately, unless it was cancelled because it waited for another node.
 	if m.Plan != nil && m.Plan.WaitedFor != "" {
 		d.healed = time.Time{}
 	}
-	if wait := max(s.downLimit(moves)-s.now.Sub(s.down[name]), s.healAfter-s.now.Sub(d.healed)); wait > 0 {
-		d.status = fmt.Sprintf("the replicas on %s will be rebuilt on other nodes in %v unless it returns", name, wait.Round(time.Second))
-		return d
+	// Each plan heals one node, because older versions read its name from Plan.Why.
+	var statuses []string
+	nodesWith := map[string][]string{} // by status
+	for _, name := range down {
+		moves, status := s.healNode(name, d.healed)
+		if moves != nil {
+			return healDecision{action: startHealing, node: name, moves: moves, healed: s.now}
+		}
+		if nodesWith[status] == nil {
+			statuses = append(statuses, status)
+		}
+		nodesWith[status] = append(nodesWith[status], name)
 	}
-	return healDecision{action: startHealing, node: name, moves: moves, healed: s.now}
+	for i, status := range statuses {
+		statuses[i] = describeReplicas(nodesWith[status], status)
+	}
+	d.status = strings.Join(statuses, "; ")
+	return d
+}
+
+// notRebuilt starts the status of replicas that cannot be healed. The reason follows.
+const notRebuilt = "are not being rebuilt because "
+
+func describeReplicas(nodes []string, status string) string {
+	return fmt.Sprintf("the replicas on %s %s", strings.Join(nodes, ", "), status)
+}
+
+// healNode returns the moves that rebuild the replicas of a node that is down, for the shards that have a quorum. If
+// none are due, it returns the status of those replicas. healed is when the last healing plan was in progress.
+func (s *snapshot) healNode(name string, healed time.Time) (_ []placement.Move, status string) {
+	m := s.m
+	if m.Zone(name) != "" && m.InZoneOf(name, s.membersUp()) == 0 {
+		return nil, notRebuilt + "all of zone " + m.Zone(name) + " is down"
+	}
+	sizes, movable := s.survey.Sizes(m), false
+	for i := range m.Shards {
+		if !s.hasQuorum(i) {
+			delete(sizes, i)
+		} else if m.Shards[i].On(name) {
+			movable = true
+		}
+	}
+	if !movable {
+		return nil, notRebuilt + "their shards have no quorum"
+	}
+	moves := placement.Replace(m, name, sizes, s.survey.spare())
+	if len(moves) == 0 {
+		return nil, notRebuilt + "no other node can receive them: " +
+			"it needs enough space, on disk and within retention-bytes, and a suitable zone, and the shard needs a leader"
+	}
+	wait := s.downLimit(moves) - s.now.Sub(s.down[name])
+	followsOtherNode := m.Plan != nil && m.Plan.State == placement.PlanDone && strings.HasPrefix(m.Plan.Why, WhyHeal) && m.Plan.Why != WhyHeal+name
+	if !followsOtherNode {
+		wait = max(wait, s.healAfter-s.now.Sub(healed))
+	}
+	if wait > 0 {
+		return nil, fmt.Sprintf("will be rebuilt on other nodes in %v unless it returns", wait.Round(time.Second))
+	}
+	return moves, ""
+}
+
+func (s *snapshot) isDown(name string) bool { return !s.down[name].IsZero() }
+
+// membersUp returns the members that are not down.
+func (s *snapshot) membersUp() []string {
+	return slices.DeleteFunc(s.m.Members(placement.StateMember), s.isDown)
+}
+
+// hasQuorum reports whether most replicas of a shard are on nodes that are not down.
+func (s *snapshot) hasQuorum(shard int) bool {
+	replicas := s.m.Shards[shard].Replicas
+	return len(slices.DeleteFunc(slices.Clone(replicas), s.isDown)) > len(replicas)/2
 }
 
 // downLimit returns how long a node must be down before the moves rebuild its replicas. It is short if they go to a
@@ -257,17 +332,14 @@ func (s *snapshot) blockingNode() (name string) {
 	return name
 }
 
-// obstacle returns why the nodes that are down must not be healed, or "".
+// obstacle returns why none of the nodes that are down and have replicas may be healed, or "".
 func (s *snapshot) obstacle(down []string) string {
-	m := s.m
-	up := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool { return !s.down[name].IsZero() })
-	switch name := down[0]; {
+	m, up := s.m, s.membersUp()
+	switch {
 	case m.Automation.Paused:
 		return "healing is paused; run `strandline cluster resume-healing` after the maintenance"
-	case m.Zone(name) != "" && m.InZoneOf(name, up) == 0:
-		return fmt.Sprintf("all of zone %s is down", m.Zone(name))
-	case len(down) > 1:
-		return "several nodes are down"
+	case len(down) > 1 && len(down) >= len(up): // the load of the other nodes would at least double
+		return "at least half of the nodes are down"
 	case m.Plan.Open():
 		return "another plan is in progress; cancel it if it is waiting for that node"
 	}
@@ -308,13 +380,14 @@ func planRebalance(m *placement.Map, s *Survey, why string) (_ *placement.Propos
 		}
 		supported = supported && node.Placement != nil
 	}
-	p, err := (&placement.Request{Full: s.fullNodes()}).Propose(m)
+	p, err := proposeWithinSpace(m, placement.Request{}, s)
 	if err != nil {
 		return nil, false, err
 	}
 	needed := slices.ContainsFunc(p.Nodes, func(x placement.NodeShare) bool { return x.Before == 0 && x.After > 0 })
 	if why == WhyInitial {
-		needed = len(m.Topology) > 0 && (m.Plan == nil || m.Plan.WaitedFor != "")
+		improves := len(m.Topology) > 0 || len(p.Nodes) >= placement.MinCopysetNodes
+		needed = improves && (m.Plan == nil || m.Plan.WaitedFor != "")
 	}
 	if !supported || !needed || len(p.Moves) == 0 {
 		return nil, true, nil

@@ -223,7 +223,7 @@ func (s *scenario) run(command string, args []string) string {
 	if err := c.check(s.m); err != nil {
 		return err.Error()
 	}
-	nodes := availability{down: slices.Sorted(maps.Keys(s.down)), full: s.survey.fullNodes()}
+	nodes := availability{down: slices.Sorted(maps.Keys(s.down)), survey: s.survey}
 	p, err := planChange(s.m, c, nodes)
 	if err == nil {
 		err = checkDestinations(s.m, p, nodes.down)
