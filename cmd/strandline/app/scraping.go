@@ -42,6 +42,7 @@ func (f *scrapeFeature) start(s *services) error {
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now
+		o.Unavailable = store.cluster.UnavailableSeries
 	}
 	f.Scraper = scraper.New(o)
 	return nil

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -73,6 +74,8 @@ type Options struct {
 	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
 	// returns its argument.
 	StoredKey func(key []byte) []byte
+	// Unavailable identifies the series of shards without a quorum, which scrapes then omit. By default there are none.
+	Unavailable degraded.Unavailable
 	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
 	// Kubernetes client, without credentials. It is called concurrently.
 	DiscoveryFailures func() []string
@@ -127,6 +130,9 @@ func New(o Options) *Scraper {
 	}
 	if o.StoredKey == nil {
 		o.StoredKey = func(key []byte) []byte { return key }
+	}
+	if o.Unavailable == nil {
+		o.Unavailable = func() func([]byte) bool { return nil }
 	}
 	if o.DiscoveryFailures == nil {
 		o.DiscoveryFailures = func() []string { return nil }

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -164,6 +165,9 @@ func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *s
 	if up && o.Cluster == nil || o.Storage == nil {
 		return state
 	}
+	if o.Unavailable() != nil {
+		return state // The query would time out, and delay the scrapes of other targets meanwhile.
+	}
 	if index := t.scraper.units.Load(); index != nil && index.targets[state.unit] > 1 {
 		return state // The last stored scrape may be that of another target with the same labels.
 	}
@@ -179,7 +183,7 @@ func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *s
 	return state
 }
 
-// write stores a batch, and retries temporary failures until the deadline.
+// write stores a batch, except for the series of unavailable shards, and retries temporary failures until the deadline.
 //
 // A batch that reports the absence of a target or series needs a confirmation that no other node has
 // taken over. The failed scrape may be the result of a network partition or a pause of this process,
@@ -194,7 +198,7 @@ func (t *term) write(b *model.Batch, state *targetState, reportsAbsence bool, de
 			}
 		}
 		if err == nil {
-			res, err = o.Appender.Append(t.ctx, b)
+			res, err = degraded.Appender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}.Append(t.ctx, b)
 		}
 		if !t.awaitRetry(err, deadline) {
 			return res, err
@@ -213,6 +217,11 @@ func (t *term) awaitRetry(err error, deadline time.Time) bool {
 func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res model.AppendResult, err error) (problem error) {
 	s := t.scraper
 	s.metrics.duplicates.Add(float64(duplicates))
+	for _, r := range res.Rejected {
+		if errors.Is(r.Err, degraded.ErrNoQuorum) { // it has not reached the write path
+			s.metrics.unwritten.Inc()
+		}
+	}
 	switch {
 	case err != nil:
 		s.metrics.unwritten.Add(float64(len(b.samples) - duplicates))

@@ -207,6 +207,17 @@ func TestRepeatedSamplesAndExemplars(t *testing.T) {
 	require.ErrorIs(t, f.term.storeError(target), model.ErrSeriesLimit)
 }
 
+func TestUnavailableShardsAreOmitted(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	f.scraper.o.Unavailable = func() func([]byte) bool {
+		return func(key []byte) bool { return string(model.KeyValue(key, "__name__")) == "lost" }
+	}
+	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m", "lost", "up"))
+	require.ErrorContains(t, f.term.storeError(target), "has no quorum")
+	require.EqualValues(t, 1, testutil.ToFloat64(f.scraper.metrics.unwritten))
+	require.Equal(t, []string{"up", "m stale"}, f.scrape(target, "lost", "up"))
+}
+
 func TestTemporaryFailureIsRetried(t *testing.T) {
 	f := newTermFixture(t, nil)
 	f.failures = []error{model.ErrOverloaded}
