@@ -60,6 +60,8 @@ type Alert struct {
 	KeepFiringSince time.Time // since when keep_firing_for alone keeps it firing; zero: it does not
 	LastSentAt      time.Time
 	ValidUntil      time.Time // when a receiver that hears nothing may take it as resolved
+
+	interrupted bool // see notePartialResult
 }
 
 // due reports whether the alert must be sent at ts.
@@ -119,13 +121,21 @@ func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 // Evaluate queries the expression at ts minus offset, and updates the alerts. It returns the samples of ALERTS and
 // ALERTS_FOR_STATE. More than limit alerts are an error that discards all of them; 0 means no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
-	return r.evaluate(ctx, ts, offset, limit, r.env.Outages.affects(ts))
+	data := completeData
+	if r.env.Outages.affects(ts) {
+		data = missingSamples
+	}
+	return r.evaluate(ctx, ts, offset, limit, data)
 }
 
-// evaluate implements Evaluate. If the samples may be incomplete, alerts that the query does not return keep their state.
-func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, incomplete bool) (promql.Vector, error) {
+// evaluate implements Evaluate. If the data is not complete, alerts that the query does not return keep their state.
+func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, data completeness) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
-	res, err := r.env.Query(ctx, r.spec.expression(ctx), ts.Add(-offset))
+	env, incomplete := *r.env, data != completeData
+	if data == missingSeries {
+		env.Query = env.partialQuery
+	}
+	res, err := env.Query(ctx, r.spec.expression(ctx), ts.Add(-offset))
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +143,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 		r.Replace(nil)
 		return nil, fmt.Errorf("%w of %d with %d alerts", ErrLimit, limit, len(res))
 	}
-	now, err := r.instances(ctx, res, ts)
+	now, err := r.instances(ctx, &env, res, ts)
 	if err != nil {
 		return nil, err
 	}
@@ -143,6 +153,9 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	r.omitted = 0
 	for _, key := range slices.Sorted(maps.Keys(now)) { // so that the same alerts fit after a restart
 		a, old := now[key], r.mu.active[key]
+		if data == missingSeries {
+			a.Annotations = labels.NewBuilder(a.Annotations).Set(partialAnnotation, partialNote).Labels()
+		}
 		if !r.charge.grow(r.bytes(a) - r.bytes(old)) {
 			r.omitted++
 			if old != nil {
@@ -166,6 +179,11 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	alive := 0
 	for key, a := range r.mu.active {
 		a.rewind(ts, r.spec.For)
+		if data == missingSeries && a.State == Pending {
+			a.notePartialResult(ts, now[key] != nil)
+		} else {
+			a.interrupted = false
+		}
 		kept := incomplete && now[key] == nil && a.State != Inactive
 		if !kept && !r.step(key, a, ts, now[key] != nil && a.State != Inactive) {
 			continue
@@ -185,14 +203,14 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 
 // instances turns a result into new, pending alerts by label bytes. The annotations are expanded last, so
 // that an expensive one cannot prevent an alert.
-func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time) (map[string]*Alert, error) {
+func (r *Alerts) instances(ctx context.Context, env *Environment, res promql.Vector, ts time.Time) (map[string]*Alert, error) {
 	limited := ctx
-	if r.env.untrusted {
+	if env.untrusted {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, templateTimeout)
 		defer cancel()
 	}
-	templates := r.env.newExpansion(limited, r.spec.Name, len(res), ts)
+	templates := env.newExpansion(limited, r.spec.Name, len(res), ts)
 	now, list, memory := map[string]*Alert{}, make([]*Alert, len(res)), budget.Meter{Read: budget.Of(ctx)}
 	lb := labels.NewBuilder(labels.EmptyLabels())
 	set := func(name, value string) { lb.Set(name, value) }
@@ -227,7 +245,7 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 		}
 	}
 	if templates.failure != nil {
-		r.env.Logger.Warn("failed to expand alert template", "alert", r.spec.Name, "err", templates.failure)
+		env.Logger.Warn("failed to expand alert template", "alert", r.spec.Name, "err", templates.failure)
 	}
 	return now, nil
 }

@@ -28,8 +28,9 @@ type Environment struct {
 	// ExternalLabels are known to templates; nil: none.
 	ExternalLabels func() labels.Labels
 	Logger         *slog.Logger
-	Outages        *Outages // nil: alerts end as soon as their expression does not return them
-	untrusted      bool     // see GroupSpec
+	Outages        *Outages  // nil: alerts end as soon as their expression does not return them
+	untrusted      bool      // see GroupSpec
+	partialQuery   QueryFunc // see Partial
 }
 
 // nameKey is the context key for the name of the rule that is being evaluated.

@@ -56,6 +56,9 @@ type group struct {
 func newGroup(s *GroupSpec, o *Options, m *metrics) *group {
 	g := &group{spec: s, o: o, m: m, log: o.Logger.With("file", s.File, "group", s.Name)}
 	env := &Environment{Query: o.Query, ExternalURL: o.ExternalURL, ExternalLabels: o.ExternalLabels, Logger: g.log, untrusted: s.untrusted}
+	if o.Partial != nil {
+		env.partialQuery = o.Partial.Query
+	}
 	for i := range s.Rules {
 		r := newRule(&s.Rules[i], env)
 		r.reserve = s.seriesReserve(r.spec)
@@ -92,8 +95,12 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if err == nil {
 			ruleCtx = g.o.contextOf(ctx, access.For(r.spec.Query))
 		}
-		if err == nil && !r.spec.constant {
-			err = unsynced
+		partial := false
+		if err == nil && unsynced != nil && !r.spec.constant {
+			partial = g.evaluatesPartially(r)
+			if !partial {
+				err = unsynced
+			}
 		}
 		if denied == nil && unsynced == nil {
 			g.skipEmptyRestore(ruleCtx, r)
@@ -106,8 +113,8 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		o := outcome{health: HealthGood, at: at, invalid: denied != nil}
 		if err == nil {
 			var applied model.Applied
-			n, applied, err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, ts, &written)
-			o.invalid = err != nil && !isOutage(err)
+			n, applied, err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, ts, partial, &written)
+			o.invalid = err != nil && !isOutage(err) && !partial
 			if unsynced == nil && len(applied) > 0 {
 				unsynced = g.o.Sync(ctx, applied)
 			}
@@ -115,7 +122,9 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
 			return
 		}
-		if err == nil && n == 0 {
+		if partial {
+			o.warnings = append(o.warnings, partialNote)
+		} else if err == nil && n == 0 {
 			o.warnings = append(o.warnings, g.hiddenInput(ctx, r, access.For(r.spec.Query), ts)...)
 		}
 		if err == nil {
@@ -140,8 +149,9 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	g.mu.cost = 0.8*cmp.Or(g.mu.cost, cost) + 0.2*cost
 }
 
-// evaluateRule returns the number of samples in the rule's result, and the log entries that store them.
-func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written *writtenSeries) (n int, applied model.Applied, err error) {
+// evaluateRule returns the number of samples in the rule's result, and the log entries that store them. With
+// partial, an alerting rule uses Options.Partial.
+func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial bool, written *writtenSeries) (n int, applied model.Applied, err error) {
 	t := ts.Add(-g.spec.Offset)
 	releaseSlot, err := g.slots.acquire(ctx, g.spec.party(), r)
 	if err != nil {
@@ -150,14 +160,19 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	g.chargeLinks(r)
 	var v *results
 	var alerts promql.Vector
-	incomplete := !r.spec.constant && (g.o.Outages.affects(ts) || r.outage.affects(ts, g.o.OutageTolerance))
+	data := completeData
+	if partial {
+		data = missingSeries
+	} else if !r.spec.constant && (g.o.Outages.affects(ts) || r.outage.affects(ts, g.o.OutageTolerance)) {
+		data = missingSamples
+	}
 	start := g.o.Clock.Now()
 	evaluation := fair.Evaluation{Rule: "rules: " + r.spec.Name, Expr: r.spec.Query, Interval: g.spec.Interval}
 	read, err := g.spec.party().Evaluate(ctx, g.o.Budget, evaluation, func(ctx context.Context) (err error) {
 		if r.alerts == nil {
 			v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
 		} else {
-			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, incomplete)
+			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, data)
 		}
 		return err
 	})
@@ -167,10 +182,12 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	if r.alerts != nil && err == nil {
 		r.wrote.add(r.adopted) // so that store marks those that have ended
 		v = r.wrote.matchLabeled(alerts)
-		r.skipped = false
-		r.evaluated = true
+		if !partial { // restoring the state of alerts requires all shards
+			r.skipped = false
+			r.evaluated = true
+		}
 		r.adopted = nil
-		r.incomplete = incomplete
+		r.incomplete = data != completeData
 		g.notify(r, ts)
 	}
 	took := g.o.Clock.Now().Sub(start)
@@ -183,13 +200,18 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	to := g.o.Appender
 	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
 		to = limitedAppender{to}
+	} else if partial {
+		to = g.o.Partial.Appender
 	}
 	applied, err = r.store(ctx, to, v, t.UnixMilli(), written)
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
 		return len(v.samples), nil, nil
 	}
 	if ctx.Err() == nil {
-		r.outage.observe(ts, !isOutage(err), g.o.ForGracePeriod)
+		r.outage.observe(ts, !isOutage(err) && !partial, g.o.ForGracePeriod)
+	}
+	if partial && isOutage(err) { // the alerts were evaluated and sent, although some of their series cannot be stored
+		err = nil
 	}
 	if r.alerts != nil && r.alerts.omitted > 0 {
 		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)

@@ -231,6 +231,7 @@ func specOf(rg *rulefmt.RuleGroup, r *rulefmt.Rule, p parser.Parser) (Spec, erro
 		s.Name, s.Alerting = r.Alert, true
 		s.For, s.KeepFiringFor = time.Duration(r.For), time.Duration(r.KeepFiringFor)
 		s.Annotations = labels.FromMap(r.Annotations)
+		s.toleratesMissing = toleratesMissingSeries(expr, s.Labels)
 	}
 	return s, nil
 }

@@ -45,6 +45,7 @@ type process struct {
 	failing atomic.Bool  // all queries fail
 	// These make Sync, the writes of rules and the lookups of ALERTS_FOR_STATE fail.
 	unsynced, readOnly, unrestorable atomic.Bool
+	partial                          atomic.Bool // Options.Partial is active
 	mu                               struct {
 		sync.Mutex
 		sent []string
@@ -135,6 +136,7 @@ func (p *process) open() {
 	var err error
 	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
 		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg,
+		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			time.Sleep(time.Duration(p.slow.Load()))

@@ -75,6 +75,8 @@ type Options struct {
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
+	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
+	Partial *Partial
 	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every
 	// node evaluate the built-in alerts about availability without storage. Without a Gatherer, these are
 	// evaluated like other rules.

@@ -184,7 +184,10 @@ func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, 
 		if l, ok := last[key]; ok && now.Sub(time.UnixMilli(l.t)) < takeover {
 			a.ActiveAt = l.activeAt()
 		} else if ok {
-			a.ActiveAt = r.resumed(a, l, now, o.ForGracePeriod)
+			since := r.resumed(a, l, now, o.ForGracePeriod)
+			if a.State != Firing || since.Before(a.ActiveAt) { // it can have started to fire in a partial evaluation
+				a.ActiveAt = since
+			}
 		}
 	}
 	return newest

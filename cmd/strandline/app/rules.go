@@ -122,6 +122,9 @@ func (r *ruleFeature) start(s *services) (err error) {
 			_, _, err := store.cluster.Sync(ctx, cluster.Wanted{Level: cluster.Leader, Applied: w})
 			return err
 		}
+		if o.Partial, err = partialRules(env, store.cluster, o.Appender); err != nil {
+			return err
+		}
 	}
 	if r.manager, err = rules.New(o); err != nil {
 		return err

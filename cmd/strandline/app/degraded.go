@@ -1,0 +1,42 @@
+package app
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// partialRules returns the access of alerts to the available shards of a cluster. It has its own query engine without a
+// cache, so that no other query can reuse a partial result.
+func partialRules(env *environment, node *cluster.Node, appender rules.Appender) (*rules.Partial, error) {
+	var reader model.Reader = degraded.Reader{Reader: node.Reader(), Unavailable: node.UnavailableSeries}
+	if label := env.cfg.ReplicaLabel; label != "" {
+		reader = query.NewPairReader(reader, label)
+	}
+	o := queryOptions(env.cfg, env.log)
+	o.Budget = env.budget
+	o.CacheBytes = 0
+	engine, err := query.New(reader, o)
+	if err != nil {
+		return nil, err
+	}
+	run := ruleQuery(engine, "rules")
+	return &rules.Partial{
+		Active:   func() bool { return node.UnavailableSeries() != nil },
+		Appender: degraded.Appender{Next: appender, Unavailable: node.UnavailableSeries},
+		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
+			ctx, _, err := node.Sync(ctx, cluster.Wanted{Level: cluster.Stale, Partial: true})
+			if err != nil {
+				return nil, err
+			}
+			return run(ctx, expr, t)
+		},
+	}, nil
+}

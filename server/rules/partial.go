@@ -1,0 +1,68 @@
+package rules
+
+import (
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/rules/internal/monotone"
+)
+
+// Partial gives access to the available shards while others have no quorum. Alerts that missing series cannot make
+// wrong are then evaluated with it. They can start to fire, but do not resolve. Recording rules are not evaluated.
+type Partial struct {
+	// Active reports whether some shards are unavailable. It must not block.
+	Active func() bool
+	// Query omits every series whose samples may be incomplete.
+	Query QueryFunc
+	// Appender rejects the series of the unavailable shards without waiting.
+	Appender Appender
+}
+
+// partialAnnotation is added to the alerts of a partial evaluation. Its value, partialNote, is also a warning of the rule.
+const (
+	partialAnnotation = "partial_data"
+	partialNote       = "Some shards are unavailable. Until they return, alerts do not resolve, and their values may be inexact."
+)
+
+// toleratesMissingSeries reports whether missing series can only remove alerts of a rule. They can change the value of
+// an alert, so its labels must not depend on that, or on another query.
+func toleratesMissingSeries(expr parser.Expr, templates labels.Labels) bool {
+	tolerates := monotone.Holds(expr)
+	templates.Range(func(l labels.Label) {
+		_, actions, _ := strings.Cut(strings.ToLower(l.Value), "{{")
+		if strings.Contains(actions, "value") || strings.Contains(actions, "query") {
+			tolerates = false
+		}
+	})
+	return tolerates
+}
+
+// evaluatesPartially reports whether a rule is evaluated on the available shards after a failed Options.Sync. A rule that
+// reads the results of its team is not, because another expression replaces the one that was analyzed.
+func (g *group) evaluatesPartially(r *rule) bool {
+	return r.spec.toleratesMissing && r.spec.withOwnResults == "" && g.o.Partial != nil && g.o.Partial.Active()
+}
+
+// completeness describes the data of an evaluation.
+type completeness int
+
+const (
+	completeData completeness = iota
+	// missingSamples means that samples may not have been stored because of an outage.
+	missingSamples
+	// missingSeries means that the evaluation uses Partial.
+	missingSeries
+)
+
+// notePartialResult updates a pending alert after a partial evaluation at ts, which has returned it or not. An alert that
+// was not returned may be in an unavailable shard, so it keeps its start time. If a later partial evaluation returns
+// it, its condition was probably false in between, so it starts again.
+func (a *Alert) notePartialResult(ts time.Time, returned bool) {
+	if returned && a.interrupted {
+		a.ActiveAt = ts
+	}
+	a.interrupted = !returned
+}
