@@ -49,16 +49,8 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 		return nil, fmt.Errorf("%w: %s contains a WAL, but the cluster of the node at %s does not recognise this data directory; restore the node's original directory, or empty this one",
 			ErrIdentity, b.opts.Dir, at)
 	}
-	label := b.storage.replicas.PairLabel()
-	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity, Topology: new(b.opts.topology())})
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*b.opts.CommitTimeout)
-	defer cancel()
-	resp, err := b.peers.Link(at).Call(ctx, rpc.KindEnter, 0, req)
-	if errors.Is(err, ErrIdentity) {
+	resp, err := b.requestAdmission(ctx, me, at)
+	if errors.Is(err, ErrIdentity) || errors.Is(err, errAddShards) {
 		return nil, err
 	}
 	if errors.Is(err, rpc.ErrDown) {
@@ -88,6 +80,22 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 		s.Cluster, s.Members, s.Grown, s.Addresses, s.Started = a.Cluster, a.Members, a.Grown, a.Addresses, true
 		s.Groups = map[uint64]replicaState{wire.MetaGroup: learner}
 	})
+}
+
+// requestAdmission sends the join request to a member, and returns its response.
+func (b *bootstrap) requestAdmission(ctx context.Context, me *self, member string) ([]byte, error) {
+	if err := b.adoptClusterShards(ctx, member); err != nil {
+		return nil, err
+	}
+	label := b.storage.replicas.PairLabel()
+	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
+		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity, Topology: new(b.opts.topology())})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*b.opts.CommitTimeout)
+	defer cancel()
+	return b.peers.Link(member).Call(ctx, rpc.KindEnter, 0, req)
 }
 
 // answerEnter adds a node to the map: a new one, or one that has lost its data directory.

@@ -105,6 +105,9 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 	if waits := restoreConflicts(me, unformed); waits != nil {
 		return waits, nil
 	}
+	if err := b.adoptFoundersShards(unformed, without); err != nil {
+		return nil, err
+	}
 	if err := b.checkFoundersSharding(unformed); err != nil {
 		return nil, err
 	}
@@ -117,6 +120,9 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 			waits = append(waits, b.peers.Link(name).Awaited())
 		case len(peer.Without) > 0 && !slices.Equal(peer.Without, without):
 			waits = append(waits, fmt.Sprintf("%s (which excludes %s, while this node excludes %s; set the same cluster-without on all nodes)", name, listed(peer.Without), listed(without)))
+		case b.mayStillAgree(&peer) && peer.BaseShards != b.storage.baseShards():
+			waits = append(waits, fmt.Sprintf("%s (which has %d shards, while this node has %d; if that persists, set the same shards on all nodes and empty their data directories)",
+				name, peer.BaseShards, b.storage.baseShards()))
 		case b.storage.shardingOf(&peer) != b.storage.sharding():
 			waits = append(waits, fmt.Sprintf("%s (whose data directory was created with %v, but that of this node with %v; empty the directory of the misconfigured node and restart it with the same settings)",
 				name, b.storage.shardingOf(&peer), b.storage.sharding()))

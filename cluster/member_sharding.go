@@ -47,6 +47,9 @@ func (b *bootstrap) checkFoundersSharding(unformed map[string]helloAnswer) error
 	names := map[sharding][]string{}
 	for _, name := range slices.Sorted(maps.Keys(unformed)) {
 		peer := unformed[name]
+		if b.mayStillAgree(&peer) {
+			continue
+		}
 		s := b.storage.shardingOf(&peer)
 		if names[s] = append(names[s], name); s != b.storage.sharding() && 2*len(names[s]) > len(b.opts.Peers) {
 			return fmt.Errorf("%w: this data directory was created with %v, but most nodes of the cluster (%s) use %v; empty %s and restart this node with their settings",

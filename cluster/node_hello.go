@@ -27,6 +27,8 @@ type helloAnswer struct {
 	Placement *mover.PlacementReport `json:"placement,omitempty"`
 	// BaseShards is the number of shards before any split. It is 0 in older versions.
 	BaseShards int `json:"baseShards,omitempty"`
+	// PreferredShards is set by a new node with Options.AutoShards; see member_shardcount.go.
+	PreferredShards int `json:"preferredShards,omitempty"`
 	// Advertised has the addresses of the node and of the peers that have connected to it. It is nil in older versions.
 	Advertised map[string]string `json:"advertised,omitempty"`
 	// Split is nil until a split has been requested.
@@ -87,6 +89,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.newestLevel(),
 		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
 	a.BaseShards, a.Advertised = n.storage.baseShards(), n.addresses.Advertised(n.name, n.addr)
+	a.PreferredShards = n.storage.preferredShards()
 	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()

@@ -35,6 +35,10 @@ func (r *Replicas) AdoptLayout(l model.Layout) error {
 	return r.db.set.Grow(l.Shards)
 }
 
+// RaiseBaseShards changes an empty data directory as if it had been created with count shards. It has no effect if the
+// directory has that many already. Only a Committer that has not started yet may call it.
+func (r *Replicas) RaiseBaseShards(count int) error { return r.db.set.RaiseBase(count) }
+
 // Behind reports whether the replica lacks a split that a layout includes.
 func (r *Replica) Behind(l model.Layout) bool {
 	return l.Shards > l.Base && r.s.Partition().LastSplit() < l.LastSplit(r.s.ID())

@@ -115,6 +115,7 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 	writeRedundancy(w, &s)
 	writeSettingDifferences(w, s.SettingDifferences)
 	writeSplitStatus(w, s.Split)
+	writeSplitAdvice(w, &s)
 	if s.Plan == nil {
 		return nil
 	}

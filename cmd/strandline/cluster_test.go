@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 )
 
 // TestStatusAge: the age of data whose age nobody knows is not told as a number.
@@ -193,4 +194,14 @@ the replica of shard 1 on node n2 is outdated: no space
 
 the replica of shard 2 on node n1 is lost
 `, out.String())
+}
+
+func TestStatusReportsDueSplit(t *testing.T) {
+	for split, due := range map[engine.SplitStatus]bool{{Shards: 8, Target: 8}: true, {Shards: 8, Target: 16}: false, {Shards: 16, Target: 16}: false} {
+		b, err := json.Marshal(cluster.Status{Split: &split, Nodes: slices.Repeat([]cluster.NodeStatus{{State: "member"}}, 6)})
+		require.NoError(t, err)
+		var out strings.Builder
+		require.NoError(t, writeStatus(&out, b))
+		require.Equal(t, due, strings.Contains(out.String(), "a split is due: 8 shards are too few to balance 6 nodes, for which 32 are recommended"))
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/engine"
@@ -244,5 +245,19 @@ func writeSplitStatus(w io.Writer, s *engine.SplitStatus) {
 		fmt.Fprintf(w, "\n%s\n", splitProgress(*s))
 	case s.SharedBytes > 0:
 		fmt.Fprintf(w, "\ncompaction is separating % .1f of blocks that shards share after a split; no action is required\n", decor.SizeB1024(s.SharedBytes))
+	}
+}
+
+// writeSplitAdvice reports that the cluster has too few shards for its members, unless a split is in progress.
+func writeSplitAdvice(w io.Writer, s *cluster.Status) {
+	members := 0
+	for i := range s.Nodes {
+		if s.Nodes[i].State == placement.StateMember {
+			members++
+		}
+	}
+	if s.Split != nil && s.Split.Target == s.Split.Shards && placement.SplitIsDue(s.Split.Shards, members) {
+		fmt.Fprintf(w, "\na split is due: %d shards are too few to balance %d nodes, for which %d are recommended; run `strandline cluster split`, and then `strandline cluster rebalance`\n",
+			s.Split.Shards, members, placement.DefaultShards(members))
 	}
 }

@@ -89,9 +89,12 @@ func (f *settingFlag) Set(s string) error {
 // Type implements pflag.Value.
 func (f *settingFlag) Type() string { return f.typ }
 
-// autoReloadVariable sets the default of config.auto-reload. The Helm chart uses it because older servers, which
-// reject the flag, ignore it.
-const autoReloadVariable = "STRANDLINE_AUTO_RELOAD"
+// These environment variables set the defaults of config.auto-reload and cluster-expected-nodes. The Helm chart uses
+// them because older servers, which reject the flags, ignore them.
+const (
+	autoReloadVariable    = "STRANDLINE_AUTO_RELOAD"
+	expectedNodesVariable = "STRANDLINE_CLUSTER_EXPECTED_NODES"
+)
 
 // settingsOf returns a function that reads the settings, at startup and at each reload.
 func settingsOf(cmd *cobra.Command, file *string) func() (*config.Config, error) {
@@ -106,10 +109,12 @@ func settingsOf(cmd *cobra.Command, file *string) func() (*config.Config, error)
 			}
 		}
 		c, err := config.Load(data, flags)
-		if value := os.Getenv(autoReloadVariable); err == nil && value != "" && !c.IsSet("config.auto-reload") {
-			flags["config.auto-reload"] = value
-			if c, err = config.Load(data, flags); err != nil {
-				return nil, fmt.Errorf("%s: %w", autoReloadVariable, err)
+		for variable, setting := range map[string]string{autoReloadVariable: "config.auto-reload", expectedNodesVariable: "cluster-expected-nodes"} {
+			if value := os.Getenv(variable); err == nil && value != "" && !c.IsSet(setting) {
+				flags[setting] = value
+				if c, err = config.Load(data, flags); err != nil {
+					return nil, fmt.Errorf("%s: %w", variable, err)
+				}
 			}
 		}
 		if err != nil && *file != "" {

@@ -45,7 +45,7 @@ func TestFlagHelp(t *testing.T) {
 	}
 	want := map[string]string{
 		"config": "Flags:string", "data": "Server flags:path", "insecure": "Security flags:",
-		"retention": "Storage flags:duration", "head-bytes": "Storage flags:size", "shards": "Storage flags:int",
+		"retention": "Storage flags:duration", "head-bytes": "Storage flags:size", "shards": "Storage flags:int|auto",
 		"rule-files": "Rule and alert flags:list", "cluster-join": "Cluster flags:host:port",
 	}
 	for name, w := range want {
@@ -82,5 +82,16 @@ func TestEnvironmentSetsDefaultOfAutoReload(t *testing.T) {
 		if c.AutoReload != want {
 			t.Errorf("config.auto-reload with the file %q is %t, want %t", text, c.AutoReload, want)
 		}
+	}
+}
+
+func TestEnvironmentSetsExpectedNodes(t *testing.T) {
+	t.Setenv(expectedNodesVariable, "12")
+	c, err := settingsOf(&cobra.Command{}, new(""))()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.ClusterExpectedNodes != 12 || !c.ShardsAuto {
+		t.Errorf("cluster-expected-nodes is %d, and shards is auto: %t", c.ClusterExpectedNodes, c.ShardsAuto)
 	}
 }

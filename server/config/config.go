@@ -67,6 +67,7 @@ type Config struct {
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
 	MaxSeriesAuto                                             bool // MaxSeries is an upper bound, to be lowered to fit the memory limit
+	ShardsAuto                                                bool // Shards is a lower bound, to be raised for a large cluster
 
 	OTLP *promconfig.OTLPConfig // nil if it is not set; see OTLPTranslation
 
@@ -107,6 +108,7 @@ type Config struct {
 	ClusterWeight                                                                        int
 	ClusterHealAfter                                                                     time.Duration
 	ClusterHealRate                                                                      int64
+	ClusterExpectedNodes                                                                 int
 	ClusterAutoAdd, ClusterIdleWhenRemoved                                               bool
 	ClusterFetchRate                                                                     int64
 

@@ -38,3 +38,12 @@ func maxSeries(c *Config, s string) error {
 	}
 	return count(func(c *Config) *int { return &c.MaxSeries }, 0, math.MaxInt32)(c, s)
 }
+
+// shards sets the setting of that name, which is a number or "auto".
+func shards(c *Config, s string) error {
+	c.ShardsAuto = s == "auto"
+	if c.ShardsAuto {
+		s = "8"
+	}
+	return count(func(c *Config) *int { return &c.Shards }, 1, 1024)(c, s)
+}

@@ -77,7 +77,7 @@ func seriesLimits(c *config.Config, tenantLabel string) engine.SeriesLimits {
 // clusterOptions returns the cluster options, or all errors in the cluster settings.
 func clusterOptions(c *config.Config) (*cluster.Options, error) {
 	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin,
-		Without: c.ClusterWithout, Founding: c.ClusterFounding, Isolated: c.Isolated,
+		Without: c.ClusterWithout, Founding: c.ClusterFounding, Isolated: c.Isolated, AutoShards: c.ShardsAuto, ExpectedNodes: c.ClusterExpectedNodes,
 		Zone: c.ClusterZone, Weight: c.ClusterWeight, HealAfter: c.ClusterHealAfter, HealRate: c.ClusterHealRate, AutoAdd: c.ClusterAutoAdd,
 		Dir: c.Data, Heartbeat: c.ClusterHeartbeat, CommitTimeout: c.ClusterCommitTimeout, FetchRate: c.ClusterFetchRate}
 	var err error

@@ -32,7 +32,7 @@ const nodeZones = "aabbc"
 
 // newZonedCluster bootstraps a cluster with the given binary, and starts the clients.
 func newZonedCluster(t *testing.T, binary string) *zonedCluster {
-	c := formZonedCluster(t, binary)
+	c := formZonedCluster(t, binary, "--shards=8")
 	c.ledger, c.gaps, c.first = newLedger(), &gaps{}, time.Now().Add(-time.Hour).Truncate(time.Second).UnixMilli()
 	c.stopWrites = startWriters(t, c.addrs, c.ledger, c.first, c.gaps)
 	return c
@@ -210,7 +210,7 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 func TestReleasedRollbackWithThreeVoters(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *beforeZones)
-	c := formClusterIn(t, "aaabc", program, "--max-feature-level=0", "--cluster-heal-after=0")
+	c := formClusterIn(t, "aaabc", program, "--shards=8", "--max-feature-level=0", "--cluster-heal-after=0")
 	threeVoters := func(s *cluster.Status) bool {
 		voters := slices.DeleteFunc(s.Groups[len(s.Groups)-1].Members, func(m cluster.Member) bool { return !m.Voter })
 		return len(voters) == 3 && !s.Plan.Open() && len(s.ZoneWarnings) == 0

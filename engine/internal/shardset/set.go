@@ -121,7 +121,12 @@ func (s *Set) LacksSplit() bool {
 
 // Grow durably adds empty shards until there are count of them. The split that results in that count
 // must be committed.
-func (s *Set) Grow(count int) error {
+func (s *Set) Grow(count int) error { return s.grow(count, false) }
+
+// RaiseBase is like Grow, but records that the directory was created with count shards. It must have no data.
+func (s *Set) RaiseBase(count int) error { return s.grow(count, true) }
+
+func (s *Set) grow(count int, asBase bool) error {
 	if count <= len(s.All()) {
 		return nil
 	}
@@ -137,7 +142,12 @@ func (s *Set) Grow(count int) error {
 		return nil
 	}
 	_ = s.opts.ClaimSpace(0) // the writes below report their own errors
-	level := max(s.Level(), datadir.LevelSplits)
+	level := s.Level()
+	if asBase {
+		s.Base = count
+	} else {
+		level = max(level, datadir.LevelSplits)
+	}
 	if err := s.WriteFormat(s.LayoutOf(count), level); err != nil {
 		return s.opts.Stop(err)
 	}

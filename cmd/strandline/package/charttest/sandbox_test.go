@@ -13,6 +13,7 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -79,8 +80,17 @@ func newSandbox(ctx context.Context, c *controlPlane, pod *corev1.Pod) (*sandbox
 	}
 	var variables []string
 	for _, e := range container.Env {
-		if e.ValueFrom != nil {
-			e.Value = s.field(pod, e.ValueFrom.FieldRef.FieldPath)
+		switch from := e.ValueFrom; {
+		case from == nil:
+		case from.ConfigMapKeyRef != nil: // the chart's references are optional
+			configMap, err := c.client.CoreV1().ConfigMaps(pod.Namespace).Get(ctx, from.ConfigMapKeyRef.Name, metav1.GetOptions{})
+			if err == nil {
+				e.Value = configMap.Data[from.ConfigMapKeyRef.Key]
+			} else if !apierrors.IsNotFound(err) {
+				return nil, err
+			}
+		default:
+			e.Value = s.field(pod, from.FieldRef.FieldPath)
 		}
 		s.env = append(s.env, e.Name+"="+e.Value)
 		variables = append(variables, "$("+e.Name+")", e.Value)

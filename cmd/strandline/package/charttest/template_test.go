@@ -59,6 +59,20 @@ func TestValues(t *testing.T) {
 	}
 }
 
+func TestScalingKeepsPodTemplate(t *testing.T) {
+	needTools(t)
+	var statefulSets []string
+	for _, replicas := range []string{"3", "12"} {
+		out, err := render("replicas=" + replicas)
+		require.NoError(t, err, out)
+		require.Contains(t, out, "data:\n  replicas: \""+replicas+"\"")
+		out, err = output("helm", "template", "x", chart, "--kube-version", "1.34.0", "--set", "replicas="+replicas, "--show-only", "templates/nodes.yaml")
+		require.NoError(t, err, out)
+		statefulSets = append(statefulSets, strings.Replace(out, "replicas: "+replicas, "", 1))
+	}
+	require.Equal(t, statefulSets[0], statefulSets[1])
+}
+
 // TestMetadataOfAllObjects checks the common labels, and that a numeric namespace remains a string.
 func TestMetadataOfAllObjects(t *testing.T) {
 	needTools(t)

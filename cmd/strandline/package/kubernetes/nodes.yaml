@@ -83,6 +83,9 @@ spec:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
         # The default of config.auto-reload. The server of an older image.tag would reject the flag.
         - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
+        - name: STRANDLINE_CLUSTER_EXPECTED_NODES # the default of cluster-expected-nodes
+          valueFrom:
+            configMapKeyRef: {name: strandline-size, key: replicas, optional: true}
         ports:
         - {name: http, containerPort: 9595}
         - {name: cluster, containerPort: 9701}

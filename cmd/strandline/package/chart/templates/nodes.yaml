@@ -77,6 +77,11 @@ spec:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
         # The default of config.auto-reload. The server of an older image.tag would reject the flag.
         - {name: STRANDLINE_AUTO_RELOAD, value: "true"}
+        {{- if $cluster }}
+        - name: STRANDLINE_CLUSTER_EXPECTED_NODES # the default of cluster-expected-nodes
+          valueFrom:
+            configMapKeyRef: {name: {{ $name }}-size, key: replicas, optional: true}
+        {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
