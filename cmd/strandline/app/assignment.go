@@ -15,7 +15,7 @@ func newAssignment(env *environment, node *cluster.Node) *assign.Member {
 	if node == nil {
 		return nil
 	}
-	return assign.New(assign.Options{Cluster: assignCluster{node}, Node: node.NodeName(), Heartbeat: env.cfg.ClusterHeartbeat, Logger: env.log})
+	return assign.New(assign.Options{Cluster: assignCluster{node}, Node: node.NodeName(), Heartbeat: env.cfg.ClusterHeartbeat})
 }
 
 // runAssignment takes part in distributing targets and rule groups until ctx ends.

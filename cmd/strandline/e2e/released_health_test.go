@@ -13,14 +13,14 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-// TestReleasedHealth upgrades a cluster from a release that has no health records, and rolls it back, while
-// it receives writes, scrapes and alerts. At each step, all nodes must be healthy and share the work.
+// TestReleasedHealth upgrades a cluster from the latest release, and rolls it back, while it receives writes,
+// scrapes and alerts. At each step, all nodes must be healthy and share the work.
 //
 //tier:released
 func TestReleasedHealth(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHealth)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}, more: spreadFlags(t)}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: spreadFlags(t)}
 	c.place(t)
 	c.form(t)
 	l := newLedger()
@@ -37,13 +37,13 @@ func TestReleasedHealth(t *testing.T) {
 		}
 	})
 
-	for _, binary := range []string{program, *beforeHealth} {
+	for _, binary := range []string{program, *latest} {
 		for i := range c.nodes {
 			c.programs[i] = binary
 			c.restart(t, i)
 			c.awaitWorkers(t, fmt.Sprintf("n%d runs %s", i+1, binary), len(c.nodes))
 			if upgraded := slices.Index(c.programs[:], program); upgraded >= 0 {
-				awaitClusterStatus(t, c.nodes[upgraded], "healthy nodes", c.allHealthy)
+				awaitClusterStatus(t, c.nodes[upgraded], "healthy nodes", allHealthy)
 			}
 		}
 	}
@@ -57,10 +57,10 @@ func TestReleasedHealth(t *testing.T) {
 	}
 }
 
-// allHealthy reports whether no node has a problem, and exactly those of the release are marked as such.
-func (c *trio) allHealthy(s *cluster.Status) bool {
+// allHealthy reports whether no node has a problem.
+func allHealthy(s *cluster.Status) bool {
 	for i := range s.Nodes {
-		if h := s.Nodes[i].Health; len(h.Problems) > 0 || h.Legacy != (c.programs[i] != program) {
+		if len(s.Nodes[i].Health.Problems) > 0 {
 			return false
 		}
 	}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -147,41 +146,4 @@ func (c *trio) awaitWorkers(t *testing.T, step string, workers int) {
 		}
 		require.Equal(ct, []int{workers, workers}, []int{scraping, evaluating})
 	}, patience, 200*time.Millisecond, step)
-}
-
-// TestReleasedSpread checks that only the metadata leader scrapes and evaluates rules while one node runs the
-// previous release, before an upgrade and after a rollback. The cluster receives writes throughout.
-//
-//tier:released
-func TestReleasedSpread(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *beforeRules)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeRules, program, program}, more: spreadFlags(t)}
-	c.place(t)
-	c.form(t)
-	l, first := newLedger(), time.Now().Add(-time.Hour).UnixMilli()
-	next, base := first, c.nodes[1].base
-	stop := repeat(t, func(ctx context.Context) {
-		body, acknowledged := l.request(0, faultSeries, next)
-		if status, _, _ := post(ctx, http.DefaultClient, base, v1, body); status == http.StatusNoContent {
-			acknowledged()
-			next++
-		}
-	})
-
-	c.awaitWorkers(t, "one old node", 1)
-	c.programs[0] = program
-	c.restart(t, 0)
-	c.awaitWorkers(t, "upgrade", 3)
-	c.programs[2] = *beforeRules // the preferred metadata leader
-	c.restart(t, 2)
-	c.awaitWorkers(t, "rollback", 1)
-	stop()
-	require.Greater(t, next, first)
-	l.check(t, c.nodes[2].base, first, next+1)
-	stored := rawSamples(t, c.nodes[0].base)
-	for i := range spreadUnits {
-		job := fmt.Sprint("j", i)
-		requireNoFalseMarkers(t, stored[scrapedSeries("steady", job)], stored[scrapedSeries("up", job)])
-	}
 }

@@ -29,7 +29,6 @@ type coordinator struct {
 // decision is an immutable plan for all kinds of work.
 type decision struct {
 	term         uint64
-	leaderOnly   bool     // a member runs an older release
 	nodes        []string // that responded recently
 	synchronized bool     // at least one of them knows all units
 	units        [kinds]map[uint64]unit
@@ -168,22 +167,17 @@ func (c *coordinator) decide() {
 		p := c.peers[name]
 		p.changed = false
 		p.pending = grant{}
-		d.leaderOnly = d.leaderOnly || p.status.old
 		if p.status.live {
 			d.nodes = append(d.nodes, name)
 			d.synchronized = d.synchronized || !p.status.unsynchronized
 		}
 	}
-	if d.leaderOnly && !previous.leaderOnly {
-		c.o.Logger.Info("a node runs an older release, so only this node scrapes and evaluates rules")
-	}
 	for kind := range kinds {
 		var nodes []*node
 		for _, name := range d.nodes {
-			if p := c.peers[name]; !d.leaderOnly || name == c.o.Node {
-				nodes = append(nodes, &node{share: p.shares[kind], name: name, fitness: p.status.fitness[kind],
-					unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed})
-			}
+			p := c.peers[name]
+			nodes = append(nodes, &node{share: p.shares[kind], name: name, fitness: p.status.fitness[kind],
+				unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed})
 		}
 		d.units[kind] = plan(nodes, c.o.Node, previous.units[kind])
 		for _, name := range d.nodes {
@@ -217,9 +211,6 @@ func (c *coordinator) sendGrants(ctx context.Context) {
 		g := &grant{Token: p.token, Nodes: c.decision.nodes, Time: fastest, Stop: p.pending.Stop, Start: c.startable(p)}
 		if !p.ungranted && !g.starts() {
 			continue
-		}
-		if c.decision.leaderOnly && p.name == c.o.Node {
-			g.LeaderTerm = c.term
 		}
 		p.sending(g)
 		c.request(ctx, p, func() response {

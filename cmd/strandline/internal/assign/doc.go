@@ -12,8 +12,7 @@
 // not, this applies to the units that other nodes have from that source. A node whose clock becomes wrong gives up
 // its units immediately, and gets only those that no other node can run.
 //
-// Nothing is stored: a new leader continues with the units that the nodes report as running. If a member
-// runs a release without this protocol, the leader grants all units to itself, as that release expects.
+// Nothing is stored: a new leader continues with the units that the nodes report as running.
 //
 // Grants expire with a node's lease. The lease outlasts an election, and is longer than the time after
 // which the leader replaces a node, because a short overlap does less harm than a gap. An owner must

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/server/httpjson"
 )
 
 // ruleGroups returns the number of rule groups that each node runs.
@@ -268,19 +266,11 @@ func TestReplacedOwnerIsSupersededUnderTheNextLeader(t *testing.T) {
 	})
 }
 
-// Earlier releases ignore unknown fields, and send none of the newer ones.
-func TestReportsOfEarlierReleases(t *testing.T) {
-	n := &network{penalties: map[string][kinds]int{"n1": {RuleGroups: 1}}}
-	m := New(Options{Cluster: endpoint{n, "n1"}, Node: "n1"})
-	_, body := httpjson.NewCallMux(m.Calls()).Serve(t.Context(), "/assign/report", "0")
-	var earlier struct{ Leaving bool }
-	require.NoError(t, json.Unmarshal(body, &earlier))
-	require.True(t, earlier.Leaving, "an earlier leader must spare an unhealthy node")
-
+// The previous release reports an unhealthy node as leaving.
+func TestUnhealthyNodeIsNotLeaving(t *testing.T) {
 	var r response
-	require.NoError(t, json.Unmarshal([]byte(`{"Token": 1, "Revision": 2, "Leaving": true, "Shares": [{"Offers": {"7": 1}, "Running": null}, {}]}`), &r.report))
+	require.NoError(t, json.Unmarshal([]byte(`{"Token": 1, "Revision": 2, "Leaving": true, "Unhealthy": true}`), &r.report))
 	p := &peer{}
 	p.receive(r)
-	require.Equal(t, status{live: true, fitness: [kinds]fitness{{leaving: true}, {leaving: true}}}, p.status)
-	require.Zero(t, p.clock.now())
+	require.Equal(t, status{live: true}, p.status)
 }

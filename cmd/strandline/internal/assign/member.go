@@ -3,7 +3,6 @@ package assign
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"sync"
@@ -44,7 +43,7 @@ type Cluster interface {
 	Now() time.Time
 	// Members returns whether each member should be spared work, for example because it is being drained.
 	Members() map[string]bool
-	// AskNode sends a request to a member. The error is errors.ErrUnsupported if it runs an older release.
+	// AskNode sends a request to a member.
 	AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error)
 	AskMetadataLeader(ctx context.Context, path, query string) (status int, body []byte, err error)
 }
@@ -64,7 +63,6 @@ type Options struct {
 	Cluster   Cluster
 	Node      string        // name of this node
 	Heartbeat time.Duration // Raft's heartbeat timeout, which determines the duration of an election
-	Logger    *slog.Logger
 }
 
 // Member holds the offers and grants of this node, and coordinates all nodes while this one leads.
@@ -87,7 +85,6 @@ type Member struct {
 		epoch        uint64       // 0 without a lease
 		renewed      time.Time    // when the report of the last grant was made
 		fastest      clockReading // see grant.Time
-		leaderTerm   uint64       // see grant.LeaderTerm
 		nodes        []string
 	}
 }
@@ -161,7 +158,7 @@ func (m *Member) Leave() {
 	m.lock()
 	m.mu.leaving = true
 	until := m.mu.reports + 2
-	done := m.mu.leaderTerm != 0 || len(m.work[Targets].grants)+len(m.work[RuleGroups].grants) == 0
+	done := len(m.work[Targets].grants)+len(m.work[RuleGroups].grants) == 0
 	m.mu.Unlock()
 	for start := time.Now(); !done && time.Since(start) < leaveTimeout; {
 		time.Sleep(checkInterval)
@@ -180,10 +177,8 @@ func (m *Member) lock() {
 		m.mu.reported = time.Time{}
 		m.mu.renewed = time.Time{}
 	}
-	deposed := m.mu.leaderTerm != 0 && m.mu.leaderTerm != m.o.Cluster.MetadataTerm()
-	if m.mu.epoch != 0 && (deposed || time.Since(m.mu.renewed) >= m.leaseDuration()) {
+	if m.mu.epoch != 0 && time.Since(m.mu.renewed) >= m.leaseDuration() {
 		m.mu.epoch = 0
-		m.mu.leaderTerm = 0
 		m.revokeAllLocked()
 	}
 }
@@ -225,8 +220,7 @@ func (m *Member) report(known uint64) report {
 	m.mu.reports++
 	r := report{Token: m.mu.token, Revision: m.mu.revision, WrongClock: m.mu.wrongClock, Starting: m.mu.starting, Time: m.o.Cluster.Now().UnixMilli()}
 	r.Unsynchronized = m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay
-	r.Unhealthy = !m.mu.leaving && (m.mu.wrongClock || m.o.Cluster.Penalty(m.o.Node, Targets) > 0 || m.o.Cluster.Penalty(m.o.Node, RuleGroups) > 0)
-	r.Leaving = m.mu.leaving || r.Unhealthy
+	r.Leaving = m.mu.leaving
 	r.LeaseAge = time.Since(m.mu.renewed)
 	if known == r.Revision {
 		return r
@@ -252,7 +246,6 @@ func (m *Member) apply(g grant) {
 		return
 	}
 	m.mu.renewed = m.mu.reported
-	m.mu.leaderTerm = g.LeaderTerm
 	m.mu.nodes = g.Nodes
 	// The limit keeps a node that has not detected its wrong clock yet from suspending the work of this one.
 	m.mu.fastest = clockReading{min(g.Time, m.o.Cluster.Now().Add(maxClockSkew).UnixMilli()), time.Now()}

@@ -2,9 +2,7 @@ package assign
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -28,7 +26,7 @@ type network struct {
 	mu      sync.Mutex
 	leader  string
 	term    uint64
-	// faults has "partitioned", "down", "inbound", "slow", "delayed", "old", "draining", "unsynchronized" or "starting".
+	// faults has "partitioned", "down", "inbound", "slow", "delayed", "draining", "unsynchronized" or "starting".
 	faults    map[string]string
 	penalties map[string][kinds]int
 	offsets   map[string]time.Duration // of the clocks
@@ -56,7 +54,7 @@ func startNetwork(t *testing.T) *network {
 	n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{},
 		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}}
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name, Logger: slog.New(slog.DiscardHandler)})
+		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name})
 		n.work(name).Offer(offers(1))
 	}
 	var wg sync.WaitGroup
@@ -131,7 +129,7 @@ type endpoint struct {
 }
 
 func (e endpoint) MetadataTerm() uint64 {
-	if fault, leader, term := e.state(e.name); leader == e.name && fault != "old" {
+	if _, leader, term := e.state(e.name); leader == e.name {
 		return term
 	}
 	return 0
@@ -213,8 +211,6 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 	case to == "delayed":
 		time.Sleep(700 * time.Millisecond)
 		defer time.Sleep(700 * time.Millisecond)
-	case to == "old":
-		return 0, nil, errors.ErrUnsupported
 	}
 	status, body := httpjson.NewCallMux(e.members[name].Calls()).Serve(ctx, path, query)
 	return status, body, nil
@@ -328,28 +324,6 @@ func TestOneNodeHasAnotherConfiguration(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestOlderRelease(t *testing.T) {
-	simulate(t, func(t *testing.T, n *network) {
-		n.work("n3").Offer(nil)
-		n.set("n3", "old")
-		n.after(time.Second, "30 0 0")
-		n.set("n3", "partitioned")
-		n.after(time.Minute, "30 0 0")
-		n.set("n3", "old")
-		n.elect("n2")
-		require.Empty(t, n.grants("n1"), "the grants end with the term")
-		n.after(time.Second, "0 30 0")
-		n.elect("n3")
-		time.Sleep(time.Minute)
-		require.Empty(t, n.grants("n1"))
-		require.Empty(t, n.grants("n2"))
-
-		n.work("n3").Offer(offers(1))
-		n.set("n3", "")
-		n.after(time.Second, "10 10 10")
-	})
 }
 
 func TestLeave(t *testing.T) {

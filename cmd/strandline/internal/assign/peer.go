@@ -1,9 +1,6 @@
 package assign
 
-import (
-	"errors"
-	"time"
-)
+import "time"
 
 const (
 	// replaceAfter is how long a node can fail to respond before its units are granted to others.
@@ -40,9 +37,9 @@ type peer struct {
 
 // status is the part of a peer's state that affects a decision, apart from its shares.
 type status struct {
-	live, old, settled bool
-	unsynchronized     bool // see report
-	fitness            [kinds]fitness
+	live, settled  bool
+	unsynchronized bool // see report
+	fitness        [kinds]fitness
 }
 
 // response is the result of a request to a peer.
@@ -99,7 +96,6 @@ func (p *peer) failed(r response) {
 	}
 	s := p.status
 	s.live = s.live && p.refusals < downRounds && r.received.Sub(p.responded) < replaceAfter
-	s.old = s.old || errors.Is(r.err, errors.ErrUnsupported)
 	s.settled = false
 	p.setStatus(s)
 }

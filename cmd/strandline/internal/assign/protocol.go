@@ -32,14 +32,14 @@ type report struct {
 	Token    uint64        // identifies the report
 	Revision uint64        // changes with Shares, except for the costs
 	Shares   *[kinds]share // nil if the leader has this revision
-	// Leaving is set if the node is shutting down or unhealthy. Earlier releases read only this field, so
-	// Unhealthy distinguishes the second case, in which the leader uses Cluster.Penalty instead.
+	// Leaving is set if the node is shutting down. The previous release also sets it, together with Unhealthy,
+	// if the node is unhealthy. The leader then uses Cluster.Penalty instead.
 	Leaving, Unhealthy bool
 	WrongClock         bool  // see Cluster.ClockIsWrong
 	Unsynchronized     bool  // its offers may be incomplete; see Discovery.Synchronized
 	Starting           bool  // see Discovery.Starting
-	Time               int64 // Cluster.Now in Unix milliseconds; 0 from earlier releases
-	// LeaseAge is the time since its lease was renewed. It is 0 from earlier releases.
+	Time               int64 // Cluster.Now in Unix milliseconds
+	// LeaseAge is the time since its lease was renewed.
 	LeaseAge time.Duration
 }
 
@@ -47,7 +47,7 @@ type report struct {
 type share struct {
 	Offers  map[uint64]uint64  // versions
 	Running map[uint64]float64 // costs; 0 if not measured yet
-	// Sources are keyed by their own IDs. Earlier releases neither send nor read them.
+	// Sources are keyed by their own IDs.
 	Sources map[uint64]Source `json:",omitempty"`
 }
 
@@ -77,8 +77,6 @@ func (s share) runs(id uint64) bool {
 type grant struct {
 	Token uint64   // of that report
 	Nodes []string // that may have units or their state
-	// LeaderTerm is set if only the leader may run units. Its lease then ends with this term.
-	LeaderTerm uint64
 	// Time is the time of the fastest clock of all nodes in Unix milliseconds, or 0. No previous owner of the
 	// units in Start has used a later timestamp.
 	Time  int64
