@@ -2,16 +2,20 @@ package assign
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/server/httpjson"
 )
 
 const (
 	roundInterval  = 500 * time.Millisecond
 	requestTimeout = 2 * time.Second
-	// stepTimeout is how long a step of a round waits for responses. Later rounds process those that are late.
+	// stepTimeout is how long a step of a round waits for responses or a plan. Later rounds process those that are late.
 	stepTimeout = 200 * time.Millisecond
 )
 
@@ -19,73 +23,77 @@ const (
 type coordinator struct {
 	o         Options
 	term      uint64
+	ownShares func() [kinds]share
+	publish   func(*decision)
+	planner   planner
 	peers     map[string]*peer // all members, including this node
-	decision  *decision
-	inherited clockReading // the fastest clock that the previous leader knew
+	removed   bool             // a peer was removed since the last snapshot
+	decision  *decision        // nil until the first plan is complete
+	inherited clockReading     // the fastest clock that the previous leader knew
 	responses chan response
 	requests  sync.WaitGroup
 }
 
-// decision is an immutable plan for all kinds of work.
-type decision struct {
-	term         uint64
-	nodes        []string // that responded recently
-	synchronized bool     // at least one of them knows all units
-	units        [kinds]map[uint64]unit
-}
-
 // run coordinates until the term or ctx ends.
-func (c *coordinator) run(ctx context.Context, publish func(*decision)) {
+func (c *coordinator) run(ctx context.Context) {
 	defer c.requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for c.term == c.o.Cluster.MetadataTerm() && ctx.Err() == nil {
-		c.round(ctx, publish)
+		c.round(ctx)
 		c.receive(ctx, roundInterval, func() bool { return false })
 	}
 }
 
-// round collects the reports, decides if anything has changed, and sends the grants. Each peer has at most
-// one request in flight, so a slow one takes several rounds for this sequence, and delays no other.
-func (c *coordinator) round(ctx context.Context, publish func(*decision)) {
-	changed := c.updateMembers() || c.decision == nil
+// round collects the reports, starts a plan if anything has changed, and sends the grants, which renew the leases.
+// Each peer has at most one request in flight, so a slow one takes several rounds for this sequence, and delays no
+// other. During a slow plan, the grants follow the previous decision.
+func (c *coordinator) round(ctx context.Context) {
+	c.updateMembers()
 	for _, p := range c.peers {
 		if !p.busy && !p.ungranted {
 			c.requestReport(ctx, p)
 		}
 	}
-	if c.decision == nil { // A node that has not responded yet would lose its units.
+	first := c.decision == nil && !c.planner.busy()
+	if first { // A node that has not responded yet would lose its units.
 		c.receive(ctx, requestTimeout+stepTimeout, func() bool { return !c.anyPeer(func(p *peer) bool { return p.busy }) })
 	}
 	c.awaitStep(ctx)
 
-	changed = changed || c.anyPeer(func(p *peer) bool { return p.changed })
-	if changed {
-		c.decide()
-		publish(c.decision)
+	c.adopt(c.planner.poll())
+	changed := first || c.removed || c.anyPeer(func(p *peer) bool { return p.changed })
+	if changed && !c.planner.busy() {
+		c.startPlan()
+		c.adopt(c.planner.await(ctx, stepTimeout))
 	}
-	moves := c.anyPeer(func(p *peer) bool { return p.pending.stops() || p.pending.starts() })
-	if moves && confirmLeadership(ctx, c.o.Cluster, c.term) != nil {
+	d := c.decision
+	if d == nil {
+		d = keepRunning(c.snapshot())
+	}
+
+	moves := c.moves(d)
+	if len(moves) > 0 && confirmLeadership(ctx, c.o.Cluster, c.term) != nil {
 		for _, p := range c.peers {
 			p.ungranted = false // its report is outdated now
 		}
 		return
 	}
-	c.sendGrants(ctx)
+	c.sendGrants(ctx, d, moves)
 	c.awaitStep(ctx)
-	if moves { // start the units that have just stopped
-		c.sendGrants(ctx)
+	if len(moves) > 0 { // start the units that have just stopped
+		c.sendGrants(ctx, d, c.moves(d))
 		c.awaitStep(ctx)
 	}
 }
 
-// updateMembers updates the set of peers and their health, and reports whether one was removed.
-func (c *coordinator) updateMembers() (removed bool) {
+// updateMembers updates the set of peers and their health.
+func (c *coordinator) updateMembers() {
 	members := c.o.Cluster.Members()
 	for name := range c.peers {
 		if _, ok := members[name]; !ok {
 			delete(c.peers, name)
-			removed = true
+			c.removed = true
 		}
 	}
 	for name, spared := range members {
@@ -94,7 +102,6 @@ func (c *coordinator) updateMembers() (removed bool) {
 		}
 		c.peers[name].setHealth(c.o.Cluster, spared)
 	}
-	return removed
 }
 
 func (c *coordinator) anyPeer(f func(*peer) bool) bool {
@@ -106,15 +113,43 @@ func (c *coordinator) anyPeer(f func(*peer) bool) bool {
 	return false
 }
 
+// requestReport requests the changes since a peer's last report. The base of its first report is this node's own
+// state, because nodes normally offer the same units.
 func (c *coordinator) requestReport(ctx context.Context, p *peer) {
-	known := p.revision
-	if time.Since(p.fetched) >= costInterval {
+	r := response{costs: time.Since(p.costsFetched) >= costInterval}
+	switch {
+	case p.resync:
+	case p.responded.IsZero():
+		r.base = c.ownShares()
+	default:
+		r.base = p.shares
+	}
+	previousRelease := p.fullRevision != 0
+	known := p.fullRevision
+	if r.costs {
 		known = 0
 	}
 	c.request(ctx, p, func() response {
-		state, err := callReport.OnNode(ctx, c.o.Cluster, p.name, known)
-		return response{report: state, err: err}
+		if !previousRelease {
+			r.report, r.err = callReport.OnNode(ctx, c.o.Cluster, p.name, reportQuery{Bases: digestsOf(r.base), Costs: r.costs})
+			rejected, ok := errors.AsType[*httpjson.StatusError](r.err)
+			previousRelease = ok && rejected.Status == http.StatusNotFound
+		}
+		if previousRelease {
+			r.report, r.err = requestFullReport(ctx, c.o.Cluster, p.name, known)
+		}
+		return r
 	})
+}
+
+// knownList returns a list that any peer has reported, and whether there is one with the digest.
+func (c *coordinator) knownList(kind, index int, digest uint64) (list, bool) {
+	for _, p := range c.peers {
+		if l := p.shares[kind][index]; l.digest == digest {
+			return l, true
+		}
+	}
+	return list{}, false
 }
 
 // request runs call in the background, and passes its result to receive.
@@ -140,7 +175,7 @@ func (c *coordinator) receive(ctx context.Context, timeout time.Duration, done f
 	for !done() {
 		select {
 		case r := <-c.responses:
-			r.peer.receive(r)
+			r.peer.receive(r, c.knownList)
 		case <-timer.C:
 			return
 		case <-ctx.Done():
@@ -157,77 +192,85 @@ func (c *coordinator) awaitStep(ctx context.Context) {
 	}
 }
 
-// decide replaces the decision, and derives the pending grants from it.
-func (c *coordinator) decide() {
-	d, previous := &decision{term: c.term}, c.decision
-	if previous == nil {
-		previous = &decision{}
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
-		p := c.peers[name]
+// startPlan passes the current state to the planner.
+func (c *coordinator) startPlan() {
+	c.removed = false
+	for _, p := range c.peers {
 		p.changed = false
-		p.pending = grant{}
-		if p.status.live {
-			d.nodes = append(d.nodes, name)
-			d.synchronized = d.synchronized || !p.status.unsynchronized
-		}
 	}
-	for kind := range kinds {
-		var nodes []*node
-		for _, name := range d.nodes {
-			p := c.peers[name]
-			nodes = append(nodes, &node{share: p.shares[kind], name: name, fitness: p.status.fitness[kind],
-				unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed})
-		}
-		d.units[kind] = plan(nodes, c.o.Node, previous.units[kind])
-		for _, name := range d.nodes {
-			p := c.peers[name]
-			p.pending.Start[kind] = map[uint64]uint64{}
-			for id := range p.shares[kind].Running {
-				if d.units[kind][id].owner != name {
-					p.pending.Stop[kind] = append(p.pending.Stop[kind], id)
-				}
-			}
-		}
-		for id, u := range d.units[kind] {
-			if p := c.peers[u.owner]; !p.shares[kind].runs(id) {
-				p.pending.Start[kind][id] = u.version
-			}
-		}
-	}
-	c.decision = d
+	c.planner.start(c.snapshot())
 }
 
-// sendGrants sends a grant to each peer that has reported since its last one, or that can now start units.
-func (c *coordinator) sendGrants(ctx context.Context) {
+func (c *coordinator) snapshot() snapshot {
+	s := snapshot{term: c.term, leader: c.o.Node}
+	if c.decision != nil {
+		s.previous = c.decision.units
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.peers)) {
+		if p := c.peers[name]; p.status.live {
+			for kind := range kinds {
+				s.nodes[kind] = append(s.nodes[kind], p.node(kind))
+			}
+		}
+	}
+	return s
+}
+
+// adopt replaces the decision, unless d is nil.
+func (c *coordinator) adopt(d *decision) {
+	if d != nil {
+		c.decision = d
+		c.publish(d)
+	}
+}
+
+// moves returns what each responding peer must change to follow a decision. It omits the peers that already do.
+func (c *coordinator) moves(d *decision) map[*peer]move {
+	moves := map[*peer]move{}
+	for _, p := range c.peers {
+		if !p.status.live {
+			continue
+		}
+		if m := d.moveOf(p); !m.empty() {
+			moves[p] = m
+		}
+	}
+	return moves
+}
+
+// sendGrants sends a grant to each peer that has reported since its last one, or that can now start units. A unit
+// starts only when no responding node runs it, so that the new owner can fetch its final state.
+func (c *coordinator) sendGrants(ctx context.Context, d *decision, moves map[*peer]move) {
 	var fastest int64
+	stopping := [kinds]map[uint64]bool{{}, {}}
 	for _, p := range c.peers {
 		fastest = max(fastest, p.clock.now())
+		for kind, units := range moves[p].stop {
+			for _, e := range units {
+				stopping[kind][e.key] = true
+			}
+		}
 	}
 	for _, p := range c.peers {
 		if p.busy || p.token == 0 {
 			continue
 		}
-		g := &grant{Token: p.token, Nodes: c.decision.nodes, Time: fastest, Stop: p.pending.Stop, Start: c.startable(p)}
-		if !p.ungranted && !g.starts() {
+		m := moves[p]
+		for kind, units := range m.start {
+			m.start[kind] = slices.DeleteFunc(slices.Clone(units), func(e entry) bool { return stopping[kind][e.key] })
+		}
+		if !p.ungranted && !m.starts() {
 			continue
 		}
-		p.sending(g)
+		g := grant{Token: p.token, Time: fastest, Planning: c.planner.busy()}
+		g.setMove(m)
+		if p.nodes != d.nodesDigest {
+			g.Nodes = d.nodes
+		}
+		p.sending(m)
 		c.request(ctx, p, func() response {
-			_, err := callGrant.OnNode(ctx, c.o.Cluster, p.name, *g)
-			return response{grant: g, err: err}
+			_, err := callGrant.OnNode(ctx, c.o.Cluster, p.name, g)
+			return response{grant: &m, err: err}
 		})
 	}
-}
-
-// startable returns the pending units of a peer that no responding node still runs. Units are stopped before they
-// are started elsewhere, so that the new owner can fetch their final state.
-func (c *coordinator) startable(p *peer) (start [kinds]map[uint64]uint64) {
-	for kind, pending := range p.pending.Start {
-		start[kind] = maps.Clone(pending)
-		maps.DeleteFunc(start[kind], func(id, _ uint64) bool {
-			return c.anyPeer(func(other *peer) bool { return other.status.live && other.shares[kind].runs(id) })
-		})
-	}
-	return start
 }

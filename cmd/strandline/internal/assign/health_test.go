@@ -1,7 +1,6 @@
 package assign
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -194,7 +193,7 @@ func TestGrantFromBeforeClockStepIsIgnored(t *testing.T) {
 	n := &network{offsets: map[string]time.Duration{}}
 	m := New(Options{Cluster: endpoint{n, "n1"}})
 	m.Work(Targets).Offer(offers(1))
-	r := m.report(0)
+	r := m.report(reportQuery{})
 	n.setClock("n1", time.Hour)
 	m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: 1}}})
 	require.Zero(t, m.Work(Targets).Grant(0))
@@ -264,13 +263,4 @@ func TestReplacedOwnerIsSupersededUnderTheNextLeader(t *testing.T) {
 		}
 		n.after(time.Second, "0 15 15")
 	})
-}
-
-// The previous release reports an unhealthy node as leaving.
-func TestUnhealthyNodeIsNotLeaving(t *testing.T) {
-	var r response
-	require.NoError(t, json.Unmarshal([]byte(`{"Token": 1, "Revision": 2, "Leaving": true, "Unhealthy": true}`), &r.report))
-	p := &peer{}
-	p.receive(r)
-	require.Equal(t, status{live: true}, p.status)
 }

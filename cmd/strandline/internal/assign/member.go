@@ -25,6 +25,9 @@ const (
 	exclusiveTime = downRounds * roundInterval
 	// offerDelay is how long after Discovery.Synchronized the rule groups of the last objects may not be offered yet.
 	offerDelay = time.Second
+	// handoverReports is the number of reports that a handover takes. The leader moves the units after the first
+	// one, and their new owners have fetched their state when it requests the second.
+	handoverReports = 2
 	// maxClockSkew is the maximum difference between the results of Cluster.Now on two nodes.
 	maxClockSkew = 4 * time.Second
 )
@@ -70,6 +73,7 @@ type Member struct {
 	o             Options
 	work          [kinds]*Work
 	subscriptions *LeaderWork
+	decide        func(snapshot) *decision // tests replace it
 	decision      atomic.Pointer[decision] // the last one of this node as the leader
 	mu            struct {
 		sync.Mutex
@@ -77,8 +81,8 @@ type Member struct {
 		settings     uint64
 		token        uint64 // of the latest report
 		reported     time.Time
-		reports      int
 		leaving      bool
+		handover     int // while leaving, the number of reports until the units have moved
 		wrongClock   bool
 		synchronized time.Time    // since when Discovery.Synchronized is true; zero if it is not
 		starting     bool         // see Discovery.Starting
@@ -86,12 +90,13 @@ type Member struct {
 		renewed      time.Time    // when the report of the last grant was made
 		fastest      clockReading // see grant.Time
 		nodes        []string
+		nodesDigest  uint64
 	}
 }
 
 // New returns a Member that offers nothing.
 func New(o Options) *Member {
-	m := &Member{o: o, subscriptions: &LeaderWork{changed: make(chan struct{}, 1)}}
+	m := &Member{o: o, decide: decide, subscriptions: &LeaderWork{changed: make(chan struct{}, 1)}}
 	m.mu.revision = rand.Uint64()>>1 + 1 // so that the leader notices a restart
 	m.mu.starting = true
 	for kind := range kinds {
@@ -120,24 +125,37 @@ func (m *Member) SetSettings(digest uint64) {
 func (m *Member) Run(ctx context.Context, discovery Discovery) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	leading := make(chan uint64)
+	defer close(leading)
 	wg.Go(func() {
-		defer m.subscriptions.setTerm(0)
-		for clock.Sleep(ctx, clock.Real{}, checkInterval) {
-			m.subscriptions.setTerm(m.o.Cluster.MetadataTerm())
-			m.check(discovery.Synchronized(), discovery.Starting())
+		for term := range leading {
+			m.coordinate(ctx, term, &wg)
 		}
 	})
+	defer m.subscriptions.setTerm(0)
 	for clock.Sleep(ctx, clock.Real{}, checkInterval) {
 		term := m.o.Cluster.MetadataTerm()
+		m.subscriptions.setTerm(term)
+		m.check(discovery.Synchronized(), discovery.Starting())
 		if term == 0 {
 			continue
 		}
-		m.lock()
-		c := &coordinator{o: m.o, term: term, peers: map[string]*peer{}, inherited: m.mu.fastest, responses: make(chan response)}
-		m.mu.Unlock()
-		c.run(ctx, m.decision.Store)
-		m.decision.Store(nil)
+		select {
+		case leading <- term:
+		default: // a coordinator is running
+		}
 	}
+}
+
+// coordinate runs a coordinator until the term or ctx ends. plans tracks the goroutines of its planner.
+func (m *Member) coordinate(ctx context.Context, term uint64, plans *sync.WaitGroup) {
+	m.lock()
+	inherited := m.mu.fastest
+	m.mu.Unlock()
+	c := &coordinator{o: m.o, term: term, ownShares: m.shares, publish: m.decision.Store, planner: planner{decide: m.decide, running: plans},
+		peers: map[string]*peer{}, inherited: inherited, responses: make(chan response)}
+	c.run(ctx)
+	m.decision.Store(nil)
 }
 
 // check ends an expired lease, and records the state of discovery.
@@ -152,18 +170,17 @@ func (m *Member) check(synchronized, starting bool) {
 	}
 }
 
-// Leave hands the units of this node over to others before a shutdown. The leader moves them after the
-// next report, and their new owners have fetched their state when it requests another.
+// Leave hands the units of this node over to others before a shutdown.
 func (m *Member) Leave() {
 	m.lock()
 	m.mu.leaving = true
-	until := m.mu.reports + 2
+	m.mu.handover = handoverReports
 	done := len(m.work[Targets].grants)+len(m.work[RuleGroups].grants) == 0
 	m.mu.Unlock()
 	for start := time.Now(); !done && time.Since(start) < leaveTimeout; {
 		time.Sleep(checkInterval)
 		m.lock()
-		done = m.mu.reports >= until
+		done = m.mu.handover == 0
 		m.mu.Unlock()
 	}
 }
@@ -195,8 +212,11 @@ func (m *Member) revokeAllLocked() {
 // Calls returns the handlers for the calls of other nodes.
 func (m *Member) Calls() []httpjson.CallHandler {
 	return []httpjson.CallHandler{
-		callReport.Handle(func(_ context.Context, known uint64) (report, error) {
-			return m.report(known), nil
+		callReport.Handle(func(_ context.Context, q reportQuery) (report, error) {
+			return m.report(q), nil
+		}),
+		callFullReport.Handle(func(_ context.Context, known uint64) (fullReport, error) {
+			return m.fullReport(known), nil
 		}),
 		callGrant.Handle(func(_ context.Context, g grant) (*struct{}, error) {
 			m.apply(g)
@@ -212,33 +232,50 @@ func (m *Member) Calls() []httpjson.CallHandler {
 	}
 }
 
-func (m *Member) report(known uint64) report {
+// report serves callReport.
+func (m *Member) report(q reportQuery) report {
 	m.lock()
 	defer m.mu.Unlock()
-	m.mu.token = rand.Uint64() | 1
-	m.mu.reported = time.Now()
-	m.mu.reports++
-	r := report{Token: m.mu.token, Revision: m.mu.revision, WrongClock: m.mu.wrongClock, Starting: m.mu.starting, Time: m.o.Cluster.Now().UnixMilli()}
-	r.Unsynchronized = m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay
-	r.Leaving = m.mu.leaving
-	r.LeaseAge = time.Since(m.mu.renewed)
-	if known == r.Revision {
-		return r
-	}
-	r.Shares = new([kinds]share)
+	r := report{nodeState: m.reportStateLocked(), Nodes: m.mu.nodesDigest}
 	for kind, w := range m.work {
-		s := share{Offers: make(map[uint64]uint64, len(w.offers)), Running: make(map[uint64]float64, len(w.grants)), Sources: w.sources}
-		for id, version := range w.offers {
-			s.Offers[id] = version ^ m.mu.settings
+		w.updateListsLocked(q.Costs)
+		for i, base := range q.Bases[kind] {
+			r.Deltas[kind][i] = w.lists[i].since(base)
 		}
-		for id := range w.grants {
-			s.Running[id] = w.costs[id]
-		}
-		r.Shares[kind] = s
 	}
 	return r
 }
 
+// reportStateLocked begins a new report. Grants for earlier ones are ignored from now on.
+func (m *Member) reportStateLocked() nodeState {
+	m.mu.token = rand.Uint64() | 1
+	m.mu.reported = time.Now()
+	m.mu.handover = max(0, m.mu.handover-1)
+	return nodeState{
+		Token:          m.mu.token,
+		Leaving:        m.mu.leaving,
+		WrongClock:     m.mu.wrongClock,
+		Unsynchronized: m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay,
+		Starting:       m.mu.starting,
+		Time:           m.o.Cluster.Now().UnixMilli(),
+		LeaseAge:       time.Since(m.mu.renewed),
+	}
+}
+
+// shares returns the current lists of this node.
+func (m *Member) shares() (shares [kinds]share) {
+	m.lock()
+	defer m.mu.Unlock()
+	for kind, w := range m.work {
+		w.updateListsLocked(false)
+		for i := range w.lists {
+			shares[kind][i] = w.lists[i][0]
+		}
+	}
+	return shares
+}
+
+// apply serves callGrant.
 func (m *Member) apply(g grant) {
 	m.lock()
 	defer m.mu.Unlock()
@@ -246,7 +283,13 @@ func (m *Member) apply(g grant) {
 		return
 	}
 	m.mu.renewed = m.mu.reported
-	m.mu.nodes = g.Nodes
+	if g.Nodes != nil {
+		m.mu.nodes = g.Nodes
+		m.mu.nodesDigest = digestOfNames(g.Nodes)
+	}
+	if g.Planning && m.mu.handover > 0 {
+		m.mu.handover = handoverReports
+	}
 	// The limit keeps a node that has not detected its wrong clock yet from suspending the work of this one.
 	m.mu.fastest = clockReading{min(g.Time, m.o.Cluster.Now().Add(maxClockSkew).UnixMilli()), time.Now()}
 	if m.mu.epoch == 0 {

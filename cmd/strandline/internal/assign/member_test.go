@@ -1,9 +1,11 @@
 package assign
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -31,6 +33,9 @@ type network struct {
 	penalties map[string][kinds]int
 	offsets   map[string]time.Duration // of the clocks
 	reports   map[string]int           // number of requests for one
+	released  map[string]bool          // the nodes that respond like the previous release
+	planTime  time.Duration
+	largest   int // the size of the largest request or response
 }
 
 func offers(version uint64) map[uint64]uint64 {
@@ -52,9 +57,10 @@ func simulate(t *testing.T, f func(*testing.T, *network)) {
 
 func startNetwork(t *testing.T) *network {
 	n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{},
-		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}}
+		penalties: map[string][kinds]int{}, offsets: map[string]time.Duration{}, reports: map[string]int{}, released: map[string]bool{}}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name})
+		n.members[name].decide = n.decide
 		n.work(name).Offer(offers(1))
 	}
 	var wg sync.WaitGroup
@@ -63,6 +69,16 @@ func startNetwork(t *testing.T) *network {
 	}
 	t.Cleanup(wg.Wait)
 	return n
+}
+
+// decide makes a decision in n.planTime.
+func (n *network) decide(s snapshot) *decision {
+	var planTime time.Duration
+	n.locked(func() { planTime = n.planTime })
+	if planTime > 0 {
+		clock.Sleep(n.t.Context(), clock.Real{}, planTime)
+	}
+	return decide(s)
 }
 
 func (n *network) locked(f func()) {
@@ -212,7 +228,16 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 		time.Sleep(700 * time.Millisecond)
 		defer time.Sleep(700 * time.Millisecond)
 	}
+	var released bool
+	e.locked(func() { released = e.released[name] })
+	if released && path == callReport.Path {
+		return http.StatusNotFound, nil, nil
+	}
 	status, body := httpjson.NewCallMux(e.members[name].Calls()).Serve(ctx, path, query)
+	if released {
+		body = bytes.Replace(body, []byte(`,"HasDeltas":true`), nil, 1)
+	}
+	e.locked(func() { e.largest = max(e.largest, len(query), len(body)) })
 	return status, body, nil
 }
 
@@ -349,23 +374,24 @@ func TestDelayedGrantIsIgnored(t *testing.T) {
 			m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: version}}})
 			return m.Work(Targets).Grant(0)
 		}
-		first, second := m.report(0), m.report(0)
+		first, second := m.report(reportQuery{}), m.report(reportQuery{})
 		require.Zero(t, start(first, 1))
 		time.Sleep(minLease)
 		require.Zero(t, start(second, 1))
-		require.Zero(t, start(m.report(0), 2), "another version")
-		require.NotZero(t, start(m.report(0), 1))
+		require.Zero(t, start(m.report(reportQuery{}), 2), "another version")
+		require.NotZero(t, start(m.report(reportQuery{}), 1))
 	})
 }
 
 func FuzzServe(f *testing.F) {
 	f.Add(`7`)
+	f.Add(`{"Bases": [[1, 2, 3, 4, 5]], "Costs": true}`)
 	f.Add(`{"Kind": 9, "ID": 1}`)
 	f.Add(`{"Stop": [[1], null, [2]], "Start": [{"1": 1}]}`)
 	m := New(Options{Cluster: endpoint{&network{}, "n1"}})
 	m.decision.Store(&decision{})
 	f.Fuzz(func(t *testing.T, query string) {
-		for _, path := range []string{callReport.Path, callGrant.Path, callOwner.Path} {
+		for _, path := range []string{callReport.Path, callFullReport.Path, callGrant.Path, callOwner.Path} {
 			httpjson.NewCallMux(m.Calls()).Serve(t.Context(), path, query)
 		}
 	})

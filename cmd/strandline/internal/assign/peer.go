@@ -16,14 +16,17 @@ const (
 
 // peer is the coordinator's view of a member.
 type peer struct {
-	name     string
-	status   status
-	revision uint64       // of shares; 0 if they must be requested
-	shares   [kinds]share // includes the effect of the grants since the report
-	fetched  time.Time    // when shares was received
-	clock    clockReading
-	changed  bool  // since the last decision
-	pending  grant // Stop and Start lead from shares to the decision
+	name    string
+	status  status
+	clock   clockReading
+	changed bool // since the last snapshot
+
+	shares       [kinds]share   // according to its latest report
+	running      [kinds]entries // the running lists of shares, with the effect of the grants since that report
+	resync       bool           // the next report must not depend on shares
+	fullRevision uint64         // see report
+	nodes        uint64         // see report
+	costsFetched time.Time
 
 	token     uint64 // of its latest report; 0 if the request failed
 	ungranted bool   // no grant has followed that report yet
@@ -44,9 +47,14 @@ type status struct {
 
 // response is the result of a request to a peer.
 type response struct {
-	peer           *peer
-	grant          *grant // nil if the request was for a report
-	report         report
+	peer *peer
+	// The response to a request for a report.
+	report report
+	base   [kinds]share // to which report.Deltas apply
+	costs  bool         // see reportQuery
+	// The response to a grant.
+	grant *move // nil if the request was for a report
+
 	err            error
 	sent, received time.Time
 }
@@ -66,23 +74,64 @@ func (r clockReading) now() int64 {
 	return r.unixMilli + age.Milliseconds()
 }
 
-// receive updates a peer from the result of its request.
-func (p *peer) receive(r response) {
+// receive updates a peer from the result of its request. known finds a list by its digest.
+func (p *peer) receive(r response, known func(kind, index int, digest uint64) (list, bool)) {
 	p.busy = false
 	p.lagging = r.received.Sub(r.sent) > stepTimeout
+	if r.err == nil && r.grant == nil {
+		r.err = p.updateShares(&r, known)
+	}
 	switch {
 	case r.err != nil:
 		p.failed(r)
 	case r.grant != nil:
 		p.responded = r.received
-		for kind, stopped := range r.grant.Stop {
-			for _, id := range stopped {
-				delete(p.shares[kind].Running, id)
+		for kind, stopped := range r.grant.stop {
+			if len(stopped) > 0 {
+				p.running[kind] = p.running[kind].without(stopped, compareKeys)
 			}
 		}
 	default:
-		p.reported(&r.report, r.received)
+		p.reported(&r)
 	}
+}
+
+// updateShares applies the deltas of a report. It reuses known lists, so that nodes with the same offers share one copy.
+func (p *peer) updateShares(r *response, known func(kind, index int, digest uint64) (list, bool)) error {
+	shares := r.base
+	for kind, deltas := range r.report.Deltas {
+		for i, d := range deltas {
+			if d == nil {
+				continue
+			}
+			l, ok := known(kind, i, d.Digest)
+			if !ok {
+				var err error
+				if l, err = d.apply(shares[kind][i]); err != nil {
+					p.resync = true
+					p.fullRevision = 0
+					return err
+				}
+			}
+			shares[kind][i] = l
+		}
+	}
+	p.changed = p.changed || digestsOf(shares) != digestsOf(p.shares)
+	p.shares = shares
+	p.resync = false
+	for kind, s := range shares {
+		p.running[kind] = s[runningList].entries
+	}
+	return nil
+}
+
+func digestsOf(shares [kinds]share) (digests [kinds][listsPerShare]uint64) {
+	for kind, s := range shares {
+		for i, l := range s {
+			digests[kind][i] = l.digest
+		}
+	}
+	return digests
 }
 
 func (p *peer) failed(r response) {
@@ -100,7 +149,10 @@ func (p *peer) failed(r response) {
 	p.setStatus(s)
 }
 
-func (p *peer) reported(r *report, now time.Time) {
+// reported applies the rest of a report.
+func (p *peer) reported(response *response) {
+	r := &response.report
+	now := response.received
 	p.token = r.Token
 	p.ungranted = true
 	p.responded = now
@@ -110,15 +162,14 @@ func (p *peer) reported(r *report, now time.Time) {
 	if p.since.IsZero() {
 		p.since = now
 	}
-	if r.Shares != nil {
-		p.revision = r.Revision
-		p.shares = *r.Shares
-		p.fetched = now
-		p.changed = true
+	p.fullRevision = r.fullRevision
+	p.nodes = r.Nodes
+	if response.costs {
+		p.costsFetched = now
 	}
 	s := status{live: true, settled: now.Sub(p.since) >= settleTime && !r.Starting, unsynchronized: r.Unsynchronized, fitness: p.status.fitness}
 	for kind := range kinds {
-		s.fitness[kind].leaving = r.Leaving && !r.Unhealthy
+		s.fitness[kind].leaving = r.Leaving
 		s.fitness[kind].wrongClock = r.WrongClock
 	}
 	p.setStatus(s)
@@ -141,19 +192,21 @@ func (p *peer) setStatus(s status) {
 
 // sending records a grant before it is sent. Its units count as running from now on, because a request that
 // fails may still have been applied. The next report corrects that.
-func (p *peer) sending(g *grant) {
+func (p *peer) sending(m move) {
 	p.ungranted = false
-	p.pending.Stop = [kinds][]uint64{}
-	for kind, started := range g.Start {
-		if p.shares[kind].Running == nil {
-			p.shares[kind].Running = map[uint64]float64{}
+	for kind, started := range m.start {
+		unmeasured := make(entries, len(started))
+		for i, e := range started {
+			unmeasured[i].key = e.key
 		}
-		for id := range started {
-			p.shares[kind].Running[id] = 0
-			delete(p.pending.Start[kind], id)
-		}
+		p.running[kind] = p.running[kind].merge(unmeasured)
 	}
-	if g.stops() || g.starts() {
-		p.revision = 0
-	}
+}
+
+// node returns the peer's input to the plan for one kind of work.
+func (p *peer) node(kind Kind) *node {
+	n := &node{share: p.shares[kind], name: p.name, fitness: p.status.fitness[kind],
+		unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed}
+	n.share[runningList] = list{entries: p.running[kind]} // a plan needs no digests
+	return n
 }

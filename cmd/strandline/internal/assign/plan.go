@@ -2,7 +2,7 @@ package assign
 
 import (
 	"cmp"
-	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -16,7 +16,7 @@ const (
 
 // node is a node's part in the plan for one kind of work.
 type node struct {
-	share
+	share          share
 	name           string
 	fitness        fitness
 	unsynchronized bool      // may lack units that exist
@@ -25,26 +25,6 @@ type node struct {
 
 	load    float64 // cost of its units
 	visited float64 // cost of those that rebalance has visited
-
-	undiscovered map[uint64]bool // units that any node has from a source that is incomplete on this one
-}
-
-// mayLack reports whether the node's discovery may have missed a unit, or a part of it.
-func (n *node) mayLack(id uint64) bool { return n.unsynchronized || n.undiscovered[id] }
-
-// findUndiscovered sets n.undiscovered.
-func (n *node) findUndiscovered(nodes []*node) {
-	n.undiscovered = map[uint64]bool{}
-	for sourceID, source := range n.Sources {
-		if !source.Incomplete {
-			continue
-		}
-		for _, other := range nodes {
-			for _, id := range other.Sources[sourceID].Units {
-				n.undiscovered[id] = true
-			}
-		}
-	}
 }
 
 // fitness ranks a node for one kind of work. A unit runs on the fittest nodes that offer it. The fields are in
@@ -84,115 +64,98 @@ type unit struct {
 type placement struct {
 	id, version  uint64
 	cost, weight float64 // weight is an estimate if cost is 0
-	candidates   []*node
+	outcome      *outcome
+	runners      []runner
 	owner        *node
 }
 
+// runner is a node that runs a unit.
+type runner struct {
+	*node
+	cost float64
+}
+
+// runnersByUnit returns the nodes that run each unit.
+func runnersByUnit(nodes []*node) map[uint64][]runner {
+	runners := map[uint64][]runner{}
+	for _, n := range nodes {
+		for _, e := range n.share[runningList].entries {
+			runners[e.key] = append(runners[e.key], runner{n, math.Float64frombits(e.value)})
+		}
+	}
+	return runners
+}
+
 // plan returns the units that must run, with their owners. It is deterministic, and moves a unit only if
-// its owner can no longer run it or has too much load.
+// its owner can no longer run it or has too much load. Apart from one sort of the units, it takes a constant
+// time per offer.
 func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]unit {
-	for _, n := range nodes {
-		n.findUndiscovered(nodes)
-	}
-	byID := map[uint64]*placement{}
-	for _, n := range nodes {
-		for id := range n.Offers {
-			if _, ok := byID[id]; !ok {
-				byID[id] = elect(nodes, leader, id)
-			}
-		}
-	}
-	list := slices.DeleteFunc(slices.Collect(maps.Values(byID)), func(p *placement) bool { return p == nil })
-	slices.SortFunc(list, func(a, b *placement) int { return cmp.Compare(a.id, b.id) })
-	var sum, measured, total float64
-	for _, p := range list {
+	placements := newElection(nodes, leader).run()
+	runners := runnersByUnit(nodes)
+	for _, p := range placements {
+		p.runners = runners[p.id]
 		p.retain(previous[p.id])
-		if p.cost > 0 {
-			sum, measured = sum+p.cost, measured+1
-		}
 	}
-	for _, p := range list {
-		p.weight = cmp.Or(p.cost, cmp.Or(sum, 1)/max(measured, 1))
-		if total += p.weight; p.owner != nil {
-			p.owner.load += p.weight
-		}
-	}
-	slices.SortStableFunc(list, func(a, b *placement) int { return cmp.Compare(b.weight, a.weight) })
-	for _, p := range list {
+	total := weigh(placements)
+	slices.SortFunc(placements, func(a, b *placement) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
+	for _, p := range placements {
 		if p.owner == nil {
-			p.owner = slices.MinFunc(p.candidates, byLoad)
+			p.owner = leastLoaded(p.outcome.candidates)
 			p.owner.load += p.weight
 		}
 	}
-	units := make(map[uint64]unit, len(list))
-	for _, p := range list {
-		p.rebalance(total / float64(len(p.candidates)))
+	units := make(map[uint64]unit, len(placements))
+	for _, p := range placements {
+		p.rebalance(total / float64(len(p.outcome.candidates)))
 		units[p.id] = unit{p.owner.name, p.version, p.cost}
 	}
 	return units
 }
 
-func byLoad(a, b *node) int { return cmp.Compare(a.load, b.load) }
-
-// elect returns a unit with the fittest nodes that can run it, or nil if it must not run. At least one node must
-// offer it. A unit runs if the leader or at least half of the nodes offer it, not counting the nodes whose
-// discovery may have missed it. The leader does not decide alone, because its configuration may be the wrong one.
-func elect(nodes []*node, leader string, id uint64) *placement {
-	var offering []*node
-	lacking := 0
-	for _, n := range nodes {
-		if _, ok := n.Offers[id]; ok {
-			offering = append(offering, n)
-		} else if !n.mayLack(id) {
-			lacking++
+// weigh sets the weights, adds them to the loads of the owners, and returns their sum. A unit that has not been
+// measured gets the mean cost of the others.
+func weigh(placements []*placement) (total float64) {
+	var sum, measured float64
+	for _, p := range placements {
+		if p.cost > 0 {
+			sum += p.cost
+			measured++
 		}
 	}
-	if len(offering) < lacking && !slices.ContainsFunc(offering, func(n *node) bool { return n.name == leader }) {
-		return nil
+	estimate := cmp.Or(sum, 1) / max(measured, 1)
+	for _, p := range placements {
+		p.weight = cmp.Or(p.cost, estimate)
+		total += p.weight
+		if p.owner != nil {
+			p.owner.load += p.weight
+		}
 	}
-	version := electVersion(offering, leader, id)
-	candidates := slices.DeleteFunc(offering, func(n *node) bool { return !n.offers(id, version) })
-	fittest := slices.MinFunc(candidates, byFitness)
-	candidates = slices.DeleteFunc(candidates, func(n *node) bool { return byFitness(n, fittest) > 0 })
-	return &placement{id: id, version: version, candidates: candidates}
+	return total
 }
 
-// electVersion returns the most common version of a unit, or the leader's in a tie. The version of an unsynchronized
-// node may lack a part of the unit, such as one of two groups with the same name, so it wins only if a
-// synchronized node has it too, or if there is none.
-func electVersion(offering []*node, leader string, id uint64) (version uint64) {
-	anySynchronized := slices.ContainsFunc(offering, func(n *node) bool { return !n.mayLack(id) })
-	best := 0
-	for _, n := range offering {
-		if n.mayLack(id) && anySynchronized {
-			continue
-		}
-		votes := 0
-		for _, other := range offering {
-			if other.offers(id, n.Offers[id]) {
-				votes++
-			}
-		}
-		if votes > best || votes == best && n.name == leader {
-			version = n.Offers[id]
-			best = votes
+// leastLoaded returns the first node with the lowest load.
+func leastLoaded(nodes []*node) *node {
+	best := nodes[0]
+	for _, n := range nodes {
+		if n.load < best.load {
+			best = n
 		}
 	}
-	return version
+	return best
 }
 
 // retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit. If several
 // do, an earlier leader has replaced those whose leases it could not renew, and they must not store anything more.
 func (p *placement) retain(previous unit) {
+	previousOwner := p.outcome.byName[previous.owner]
+	p.owner = previousOwner
 	p.cost = previous.cost
-	for _, n := range p.candidates {
-		latest := n.runs(p.id) && (p.owner == nil || n.renewed.After(p.owner.renewed))
-		if n.name == previous.owner || latest {
-			p.owner = n
-			p.cost = cmp.Or(n.Running[p.id], previous.cost)
-		}
-		if n.name == previous.owner {
-			return
+	for _, r := range p.runners {
+		isCandidate := p.outcome.byName[r.name] != nil
+		latest := p.owner == nil || r.renewed.After(p.owner.renewed)
+		if r.node == previousOwner || previousOwner == nil && isCandidate && latest {
+			p.owner = r.node
+			p.cost = cmp.Or(r.cost, previous.cost)
 		}
 	}
 }
@@ -200,11 +163,7 @@ func (p *placement) retain(previous unit) {
 // rebalance moves a unit if that evens out the load. It must be called in the order of descending weight.
 func (p *placement) rebalance(meanLoad float64) {
 	from := p.owner
-	// A node that runs the unit without owning it has outdated state, and must stop it first.
-	others := slices.DeleteFunc(slices.Clone(p.candidates), func(n *node) bool { return n == from || !n.settled || n.runs(p.id) })
-	if from.settled && len(others) > 0 {
-		idlest := slices.MinFunc(others, byLoad)
-		emptiest := slices.MinFunc(others, func(a, b *node) int { return cmp.Compare(a.visited, b.visited) })
+	if idlest, emptiest := p.destinations(); from.settled && idlest != nil {
 		switch needed := from.visited + p.weight; {
 		case from.load > tolerance*idlest.load && idlest.load+moveMargin*p.weight < from.load:
 			p.owner = idlest
@@ -217,4 +176,31 @@ func (p *placement) rebalance(meanLoad float64) {
 		p.owner.load += p.weight
 	}
 	p.owner.visited += p.weight
+}
+
+// destinations returns the nodes with the lowest load and the lowest visited load among those to which the unit can
+// move for balance, or nil if there are none.
+func (p *placement) destinations() (idlest, emptiest *node) {
+	for _, n := range p.outcome.candidates {
+		// A node that runs the unit without owning it has outdated state, and must stop it first.
+		if n == p.owner || !n.settled || p.runsOn(n) {
+			continue
+		}
+		if idlest == nil || n.load < idlest.load {
+			idlest = n
+		}
+		if emptiest == nil || n.visited < emptiest.visited {
+			emptiest = n
+		}
+	}
+	return idlest, emptiest
+}
+
+func (p *placement) runsOn(n *node) bool {
+	for _, r := range p.runners {
+		if r.node == n {
+			return true
+		}
+	}
+	return false
 }

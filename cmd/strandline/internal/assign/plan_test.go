@@ -13,21 +13,30 @@ import (
 
 // replan returns the plan for n equal nodes that run the previous plan and report the given costs.
 func replan(n int, costs []float64, previous map[uint64]unit) map[uint64]unit {
+	return plan(equalNodes(n, costs, previous), "n1", previous)
+}
+
+// equalNodes returns n nodes that offer one unit per cost, and run the previous plan.
+func equalNodes(n int, costs []float64, previous map[uint64]unit) (nodes []*node) {
 	offers := map[uint64]uint64{}
 	for id := range costs {
 		offers[uint64(id)] = 1
 	}
-	var nodes []*node
-	for i := range n {
-		x := &node{name: fmt.Sprint("n", i+1), share: share{Offers: offers, Running: map[uint64]float64{}}, settled: true}
-		for id, u := range previous {
-			if u.owner == x.name {
-				x.Running[id] = costs[id]
-			}
+	offered := newShare(offers, 0, nil, nil)[offerList]
+	running := map[string]map[uint64]float64{}
+	for id, u := range previous {
+		if running[u.owner] == nil {
+			running[u.owner] = map[uint64]float64{}
 		}
+		running[u.owner][id] = costs[id]
+	}
+	for i := range n {
+		x := &node{name: fmt.Sprint("n", i+1), settled: true}
+		x.share = newShare(nil, 0, running[x.name], nil)
+		x.share[offerList] = offered
 		nodes = append(nodes, x)
 	}
-	return plan(nodes, "n1", previous)
+	return nodes
 }
 
 func converge(t *testing.T, n int, costs []float64, units map[uint64]unit) map[uint64]unit {
@@ -125,12 +134,12 @@ func TestElection(t *testing.T) {
 				version = '1'
 			}
 			if version != '-' && version != '?' {
-				nodes[i].Offers = map[uint64]uint64{7: uint64(version)}
+				nodes[i].share = newShare(map[uint64]uint64{7: uint64(version)}, 0, nil, nil)
 			}
 		}
 		got := ""
-		if p := elect(nodes, "0", 7); p != nil {
-			for _, n := range p.candidates {
+		for _, p := range newElection(nodes, "0").run() {
+			for _, n := range p.outcome.candidates {
 				got += n.name
 			}
 		}
@@ -140,8 +149,72 @@ func TestElection(t *testing.T) {
 
 // A unit can have targets of several jobs, so the version of a node with an incomplete source may lack some.
 func TestVersionOfCompleteSourceWins(t *testing.T) {
-	partial := share{Offers: map[uint64]uint64{7: 1}, Sources: map[uint64]Source{9: {Incomplete: true}}}
-	complete := share{Offers: map[uint64]uint64{7: 2}, Sources: map[uint64]Source{9: {Units: []uint64{7}}}}
+	partial := newShare(map[uint64]uint64{7: 1}, 0, nil, map[uint64]Source{9: {Incomplete: true}})
+	complete := newShare(map[uint64]uint64{7: 2}, 0, nil, map[uint64]Source{9: {Units: []uint64{7}}})
 	nodes := []*node{{name: "n1", share: partial}, {name: "n2", share: partial}, {name: "n3", share: complete}}
 	require.Equal(t, map[uint64]unit{7: {owner: "n3", version: 2}}, plan(nodes, "n1", nil))
+}
+
+// randomCosts returns the costs of targets whose sizes differ by a factor of up to 100.
+func randomCosts(targets int) []float64 {
+	rng := rand.New(rand.NewPCG(1, 1))
+	costs := make([]float64, targets)
+	for i := range costs {
+		costs[i] = 100 * math.Pow(100, rng.Float64())
+	}
+	return costs
+}
+
+func TestLargePlan(t *testing.T) {
+	const nodes = 100
+	costs := randomCosts(10_000)
+	before := converge(t, nodes, costs, nil)
+	require.Len(t, before, len(costs))
+	require.LessOrEqual(t, imbalance(nodes, costs, before), tolerance)
+
+	after := converge(t, nodes+1, costs, before)
+	require.LessOrEqual(t, imbalance(nodes+1, costs, after), tolerance)
+	require.LessOrEqual(t, len(moved(before, after)), 2*len(costs)/nodes, "units that move when a node joins")
+
+	disagreeing := equalNodes(nodes, costs, nil)
+	disagreeing[1].share[offerList] = newList(slices.Clone(disagreeing[1].share[offerList].entries[:5000]))
+	e := newElection(disagreeing, "n1")
+	require.Len(t, e.run(), len(costs))
+	require.Len(t, e.outcomes, 2, "the votes are counted once per distinct combination")
+}
+
+// BenchmarkPlan measures one decision about 100,000 targets for 100 nodes.
+func BenchmarkPlan(b *testing.B) {
+	const nodes = 100
+	costs := randomCosts(100_000)
+	balanced := replan(nodes, costs, replan(nodes, costs, nil))
+	run := func(name string, previous map[uint64]unit, input []*node) {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				s := snapshot{leader: "n1", previous: [kinds]map[uint64]unit{Targets: previous}}
+				for _, n := range input {
+					s.nodes[Targets] = append(s.nodes[Targets], new(*n))
+				}
+				require.Len(b, decide(s).units[Targets], len(costs))
+			}
+		})
+	}
+	run("first plan", nil, equalNodes(nodes, costs, nil))
+	run("no change", balanced, equalNodes(nodes, costs, balanced))
+	run("a node fails", balanced, equalNodes(nodes-1, costs, balanced))
+
+	// Each node lacks other targets, and has one of ten sources incomplete.
+	rng := rand.New(rand.NewPCG(2, 2))
+	disagreeing := equalNodes(nodes, costs, balanced)
+	var discovered entries
+	for id := range uint64(len(costs)) {
+		discovered = append(discovered, entry{id, id % 10})
+	}
+	sources := newList(discovered)
+	for i, n := range disagreeing {
+		n.share[offerList] = newList(slices.DeleteFunc(slices.Clone(n.share[offerList].entries), func(entry) bool { return rng.IntN(1000) == 0 }))
+		n.share[sourceList] = sources
+		n.share[incompleteList] = newList(entries{{key: uint64(i % 10)}})
+	}
+	run("all nodes disagree", balanced, disagreeing)
 }

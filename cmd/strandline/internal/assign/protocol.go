@@ -2,15 +2,18 @@ package assign
 
 import (
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
-// The calls between nodes.
+// The calls between nodes; see FORMAT.md.
 var (
-	// callReport is sent by the leader. Its query is the last known report.Revision.
-	callReport = httpjson.Call[uint64, report]{Path: "/assign/report", Timeout: requestTimeout}
+	// callReport is sent by the leader.
+	callReport = httpjson.Call[reportQuery, report]{Path: "/assign/changes", Timeout: requestTimeout}
 	// callGrant is sent by the leader. Its response is always nil.
 	callGrant = httpjson.Call[grant, *struct{}]{Path: "/assign/grant", Timeout: requestTimeout}
 	// callOwner is sent to the leader. It returns the owner of a unit, or "" if there is no such unit.
@@ -27,28 +30,30 @@ const (
 	kinds
 )
 
-// report is the state of a node.
-type report struct {
-	Token    uint64        // identifies the report
-	Revision uint64        // changes with Shares, except for the costs
-	Shares   *[kinds]share // nil if the leader has this revision
-	// Leaving is set if the node is shutting down. The previous release also sets it, together with Unhealthy,
-	// if the node is unhealthy. The leader then uses Cluster.Penalty instead.
-	Leaving, Unhealthy bool
-	WrongClock         bool  // see Cluster.ClockIsWrong
-	Unsynchronized     bool  // its offers may be incomplete; see Discovery.Synchronized
-	Starting           bool  // see Discovery.Starting
-	Time               int64 // Cluster.Now in Unix milliseconds
-	// LeaseAge is the time since its lease was renewed.
-	LeaseAge time.Duration
+// reportQuery requests a report.
+type reportQuery struct {
+	Bases [kinds][listsPerShare]uint64 `json:",omitzero"`  // the digests of the lists that the leader has
+	Costs bool                         `json:",omitempty"` // the report must have the current costs
 }
 
-// share is a node's state for one kind of work. The keys are the IDs of units.
-type share struct {
-	Offers  map[uint64]uint64  // versions
-	Running map[uint64]float64 // costs; 0 if not measured yet
-	// Sources are keyed by their own IDs.
-	Sources map[uint64]Source `json:",omitempty"`
+// report is the state of a node, and the changes of its lists.
+type report struct {
+	nodeState
+	Deltas [kinds][listsPerShare]*delta `json:",omitzero"`  // nil if a list equals its base
+	Nodes  uint64                       `json:",omitempty"` // the digest of the last grant.Nodes that it received
+
+	fullRevision uint64 // fullReport.Revision if the node runs the previous release, and otherwise 0
+}
+
+// nodeState is the part of a report that does not describe units.
+type nodeState struct {
+	Token          uint64        // identifies the report
+	Leaving        bool          `json:",omitempty"` // it is shutting down
+	WrongClock     bool          `json:",omitempty"` // see Cluster.ClockIsWrong
+	Unsynchronized bool          `json:",omitempty"` // its offers may be incomplete; see Discovery.Synchronized
+	Starting       bool          `json:",omitempty"` // see Discovery.Starting
+	Time           int64         // Cluster.Now in Unix milliseconds
+	LeaseAge       time.Duration // the time since its lease was renewed
 }
 
 // Source is a part of discovery that can fail without making the node unsynchronized, such as the job of one team.
@@ -62,30 +67,38 @@ func (s Source) equal(other Source) bool {
 	return s.Incomplete == other.Incomplete && slices.Equal(s.Units, other.Units)
 }
 
-func (s share) offers(id, version uint64) bool {
-	v, ok := s.Offers[id]
-	return ok && v == version
-}
-
-func (s share) runs(id uint64) bool {
-	_, ok := s.Running[id]
-	return ok
-}
-
 // grant changes the units of a node, and renews its lease from the time of its latest report. A grant
 // that was delayed therefore cannot extend the lease.
 type grant struct {
-	Token uint64   // of that report
-	Nodes []string // that may have units or their state
+	Token uint64 // of that report
+	// Nodes may have units or their state. It is nil if the receiver has the same names.
+	Nodes []string `json:",omitempty"`
 	// Time is the time of the fastest clock of all nodes in Unix milliseconds, or 0. No previous owner of the
 	// units in Start has used a later timestamp.
 	Time  int64
-	Stop  [kinds][]uint64
-	Start [kinds]map[uint64]uint64 // versions by ID
+	Stop  [kinds][]uint64          `json:",omitzero"`
+	Start [kinds]map[uint64]uint64 `json:",omitzero"` // versions by ID
+	// Planning is set while a plan is in progress, so the grant may not reflect the report.
+	Planning bool `json:",omitempty"`
 }
 
-func (g *grant) stops() bool  { return len(g.Stop[Targets])+len(g.Stop[RuleGroups]) > 0 }
-func (g *grant) starts() bool { return len(g.Start[Targets])+len(g.Start[RuleGroups]) > 0 }
+// setMove sets Stop and Start.
+func (g *grant) setMove(m move) {
+	for kind := range kinds {
+		for _, e := range m.stop[kind] {
+			g.Stop[kind] = append(g.Stop[kind], e.key)
+		}
+		if len(m.start[kind]) > 0 {
+			g.Start[kind] = make(map[uint64]uint64, len(m.start[kind]))
+		}
+		for _, e := range m.start[kind] {
+			g.Start[kind][e.key] = e.value
+		}
+	}
+}
+
+// digestOfNames returns the value of report.Nodes for a list of nodes. It is never 0.
+func digestOfNames(names []string) uint64 { return xxhash.Sum64String(strings.Join(names, "\x00")) | 1 }
 
 type ownerQuery struct {
 	Kind    Kind

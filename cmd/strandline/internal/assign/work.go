@@ -24,6 +24,11 @@ type Work struct {
 	sources map[uint64]Source // by their own IDs
 	grants  map[uint64]holding
 	costs   map[uint64]float64
+
+	// These are guarded by m.mu too.
+	reportedCosts map[uint64]float64 // costs when the leader last requested them
+	lists         [listsPerShare]history
+	listsOutdated bool
 }
 
 // holding is the grant of one unit.
@@ -41,7 +46,10 @@ func (w *Work) OfferWithSources(versions map[uint64]uint64, sources map[uint64]S
 	w.m.lock()
 	defer w.m.mu.Unlock()
 	if !maps.Equal(w.offers, versions) || !maps.EqualFunc(w.sources, sources, Source.equal) {
-		maps.DeleteFunc(w.grants, func(id uint64, _ holding) bool { return !share{Offers: versions}.offers(id, w.offers[id]) })
+		maps.DeleteFunc(w.grants, func(id uint64, _ holding) bool {
+			version, ok := versions[id]
+			return !ok || version != w.offers[id]
+		})
 		w.offers = versions
 		w.sources = sources
 		w.changedLocked()
@@ -50,9 +58,33 @@ func (w *Work) OfferWithSources(versions map[uint64]uint64, sources map[uint64]S
 
 func (w *Work) changedLocked() {
 	w.m.mu.revision++
+	w.listsOutdated = true
 	select {
 	case w.changed <- struct{}{}:
 	default:
+	}
+}
+
+// runningLocked returns the costs of the granted units.
+func (w *Work) runningLocked(costs map[uint64]float64) map[uint64]float64 {
+	running := make(map[uint64]float64, len(w.grants))
+	for id := range w.grants {
+		running[id] = costs[id]
+	}
+	return running
+}
+
+// updateListsLocked adds the current state to w.lists. Costs change constantly, so it updates them only on request.
+func (w *Work) updateListsLocked(costs bool) {
+	if costs {
+		w.reportedCosts = w.costs
+	}
+	if !costs && !w.listsOutdated {
+		return
+	}
+	w.listsOutdated = false
+	for i, l := range newShare(w.offers, w.m.mu.settings, w.runningLocked(w.reportedCosts), w.sources) {
+		w.lists[i].add(l)
 	}
 }
 

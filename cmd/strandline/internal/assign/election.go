@@ -1,0 +1,181 @@
+package assign
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+)
+
+// vote is what one node knows about a unit.
+type vote struct {
+	version int  // 1 + the index of the offered version in election.versions; 0 if the node lacks the unit
+	mayLack bool // the node's discovery may have missed the unit, or a part of it
+}
+
+// outcome is the result of a combination of votes. All units with the same votes share it.
+type outcome struct {
+	version    int     // see vote
+	candidates []*node // the fittest nodes that offer that version; none if the unit must not run
+	byName     map[string]*node
+}
+
+// election decides which units run, in which version, and which nodes can run them. It merges the sorted offers of
+// the nodes. Nodes rarely disagree, so it counts each distinct combination of votes only once.
+type election struct {
+	nodes      []*node
+	leader     string
+	offers     []entries        // of each node, without the units that have been visited
+	discovered entries          // likewise, the source lists of all nodes; empty if all sources are complete
+	incomplete map[uint64][]int // the indexes of the nodes on which a source is incomplete
+	outcomes   map[string]*outcome
+
+	// The current unit.
+	versions []uint64
+	votes    []vote // of each node
+	key      []byte // of the votes in outcomes
+}
+
+func newElection(nodes []*node, leader string) *election {
+	e := &election{nodes: nodes, leader: leader, incomplete: map[uint64][]int{}, outcomes: map[string]*outcome{}, votes: make([]vote, len(nodes))}
+	for i, n := range nodes {
+		e.offers = append(e.offers, n.share[offerList].entries)
+		for _, source := range n.share[incompleteList].entries {
+			e.incomplete[source.key] = append(e.incomplete[source.key], i)
+		}
+	}
+	if len(e.incomplete) > 0 {
+		for _, n := range nodes {
+			e.discovered = e.discovered.merge(n.share[sourceList].entries.without(e.discovered, compareEntries))
+		}
+	}
+	return e
+}
+
+// run returns the units that must run, sorted by ID.
+func (e *election) run() (units []*placement) {
+	for {
+		id, ok := e.nextUnit()
+		if !ok {
+			return units
+		}
+		e.collectVotes(id)
+		if o := e.outcome(); len(o.candidates) > 0 {
+			units = append(units, &placement{id: id, version: e.versions[o.version-1], outcome: o})
+		}
+	}
+}
+
+// nextUnit returns the lowest ID that has not been visited, and whether there is one.
+func (e *election) nextUnit() (id uint64, ok bool) {
+	id = math.MaxUint64
+	for _, offers := range e.offers {
+		if len(offers) > 0 {
+			id = min(id, offers[0].key)
+			ok = true
+		}
+	}
+	return id, ok
+}
+
+// collectVotes makes the result of nextUnit the current unit.
+func (e *election) collectVotes(id uint64) {
+	e.versions = e.versions[:0]
+	for i, offers := range e.offers {
+		e.votes[i] = vote{mayLack: e.nodes[i].unsynchronized}
+		if len(offers) == 0 || offers[0].key != id {
+			continue
+		}
+		index := slices.Index(e.versions, offers[0].value)
+		if index < 0 {
+			index = len(e.versions)
+			e.versions = append(e.versions, offers[0].value)
+		}
+		e.votes[i].version = index + 1
+		e.offers[i] = offers[1:]
+	}
+	for len(e.discovered) > 0 && e.discovered[0].key <= id {
+		if found := e.discovered[0]; found.key == id {
+			for _, i := range e.incomplete[found.value] {
+				e.votes[i].mayLack = true
+			}
+		}
+		e.discovered = e.discovered[1:]
+	}
+}
+
+// outcome returns the outcome for the current unit.
+func (e *election) outcome() *outcome {
+	key := e.key[:0]
+	for _, v := range e.votes {
+		code := 2 * uint64(v.version)
+		if v.mayLack {
+			code++
+		}
+		key = binary.AppendUvarint(key, code)
+	}
+	e.key = key
+	o, ok := e.outcomes[string(key)]
+	if !ok {
+		o = e.countVotes()
+		e.outcomes[string(key)] = o
+	}
+	return o
+}
+
+func (e *election) countVotes() *outcome {
+	if !e.mustRun() {
+		return &outcome{}
+	}
+	o := &outcome{version: e.electVersion(), byName: map[string]*node{}}
+	for i, v := range e.votes {
+		if v.version == o.version {
+			o.candidates = append(o.candidates, e.nodes[i])
+		}
+	}
+	fittest := slices.MinFunc(o.candidates, byFitness)
+	o.candidates = slices.DeleteFunc(o.candidates, func(n *node) bool { return byFitness(n, fittest) > 0 })
+	for _, n := range o.candidates {
+		o.byName[n.name] = n
+	}
+	return o
+}
+
+// mustRun reports whether the leader or at least half of the nodes offer the current unit, not counting the nodes whose
+// discovery may have missed it. The leader does not decide alone, because its configuration may be the wrong one.
+func (e *election) mustRun() bool {
+	var offering, lacking int
+	for i, v := range e.votes {
+		switch {
+		case v.version != 0 && e.nodes[i].name == e.leader:
+			return true
+		case v.version != 0:
+			offering++
+		case !v.mayLack:
+			lacking++
+		}
+	}
+	return offering >= lacking
+}
+
+// electVersion returns the most common version of the current unit, or the leader's in a tie. The version of an
+// unsynchronized node may lack a part of the unit, such as one of two groups with the same name, so it wins only if a
+// synchronized node has it too, or if there is none.
+func (e *election) electVersion() (version int) {
+	counts := make([]int, len(e.versions)+1)
+	anySynchronized := false
+	for _, v := range e.votes {
+		if v.version != 0 {
+			counts[v.version]++
+			anySynchronized = anySynchronized || !v.mayLack
+		}
+	}
+	for i, v := range e.votes {
+		if v.version == 0 || v.mayLack && anySynchronized {
+			continue
+		}
+		if counts[v.version] > counts[version] || counts[v.version] == counts[version] && e.nodes[i].name == e.leader {
+			version = v.version
+		}
+	}
+	return version
+}
