@@ -169,7 +169,8 @@ func (m *Monitor) Report() Report {
 
 func (m *Monitor) snapshot(own Report) snapshot {
 	s := snapshot{self: m.o.Self, members: []string{m.o.Self}, reports: map[string]Report{m.o.Self: own}}
-	s.clocks = m.clockOffsets(m.o.Now())
+	s.clocks = map[string]time.Duration{}
+	m.clockOffsets(m.o.Now(), func(node string, offset time.Duration) { s.clocks[node] = offset })
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for node, p := range m.mu.peers {
@@ -182,29 +183,29 @@ func (m *Monitor) snapshot(own Report) snapshot {
 	return s
 }
 
-// clockOffsets returns snapshot.clocks. The other clocks are extrapolated from their last measurement without using
-// the local time of day, so the result is correct immediately after the local clock is set. Nodes that are down
+// clockOffsets yields snapshot.clocks, with m.mu held. The other clocks are extrapolated from their last measurement without
+// using the local time of day, so the result is correct immediately after the local clock is set. Nodes that are down
 // still count, because a wrong clock would otherwise become the median during an outage.
-func (m *Monitor) clockOffsets(now time.Time) map[string]time.Duration {
+func (m *Monitor) clockOffsets(now time.Time, yield func(node string, offset time.Duration)) {
 	const maxOffset = 100 * 365 * 24 * time.Hour // so that differences between offsets cannot overflow
 	elapsed := m.o.Elapsed()
-	offsets := map[string]time.Duration{m.o.Self: 0}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	yield(m.o.Self, 0)
 	for node, p := range m.mu.peers {
 		if !p.clock.IsZero() {
 			offset := p.clock.Add(elapsed - p.measured).Sub(now)
-			offsets[node] = min(max(offset, -maxOffset), maxOffset)
+			yield(node, min(max(offset, -maxOffset), maxOffset))
 		}
 	}
-	return offsets
 }
 
 // Time returns the local time of day and true, unless the local clock is wrong. It then returns the median
 // of the clocks of all nodes, and false. Unlike the record, it changes without a delay.
 func (m *Monitor) Time() (now time.Time, local bool) {
 	now = m.o.Now()
-	offsets := slices.Collect(maps.Values(m.clockOffsets(now)))
+	offsets := make([]time.Duration, 0, 16) // on the stack, because every write and every check of a grant calls Time
+	m.clockOffsets(now, func(_ string, offset time.Duration) { offsets = append(offsets, offset) })
 	deviation := medianOf(offsets).deviation(0)
 	limit := ClockTolerance
 	if m.wrongClock.Load() {

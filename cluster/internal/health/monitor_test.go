@@ -59,6 +59,12 @@ func TestTimeFollowsClockStepsImmediately(t *testing.T) {
 	})
 }
 
+func TestTimeDoesNotAllocate(t *testing.T) {
+	withMonitor(t, func(m *Monitor, _ *atomic.Int64, _ *atomic.Bool) {
+		require.Zero(t, testing.AllocsPerRun(100, func() { m.Time() }))
+	})
+}
+
 func TestClockNearTheToleranceStaysWrong(t *testing.T) {
 	withMonitor(t, func(m *Monitor, offset *atomic.Int64, _ *atomic.Bool) {
 		for i := range 20 {
