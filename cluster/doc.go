@@ -31,6 +31,7 @@
 //   - rpc carries messages between nodes.
 //   - internal/wire encodes their bodies.
 //   - internal/peers holds the addresses, links and liveness of the other nodes.
+//   - internal/probe encodes the exchange of state between members (node_probe.go).
 //   - internal/health maintains the health record of each node.
 //   - internal/transport carries Raft's messages, and derives staleness from its heartbeats.
 //   - internal/reads serves reads and feeds from local and remote replicas.

@@ -64,6 +64,7 @@ type Node struct {
 	liveness      *peers.Liveness
 	settings      *settings.Watcher
 	health        *health.Monitor
+	probed        sync.Map // the probedProcess of each member that supports compact probes
 	conditions    atomic.Pointer[conditionSource]
 	discovered    atomic.Bool // service discovery has synchronized since the start
 	buffers       rpc.Buffers
@@ -252,7 +253,7 @@ func (n *Node) runAll() {
 		func() { n.health.Run(n.ctx) },        // maintains the health records
 		n.reads.RouteFeeds,                    // routes feeds around unreachable leaders
 		n.registrar.run,                       // maintains this node's record in the map
-		func() { n.settings.Run(n.ctx) },      // compares this node's settings with those of the others
+		n.watchSettings,                       // compares this node's settings with those of the others
 		n.watchAlone,                          // stops a new cluster if its peers belong to another
 		n.reconciler.run,                      // starts and stops replicas to match the map
 		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata

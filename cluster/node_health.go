@@ -2,11 +2,11 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"math"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/health"
+	"github.com/strandline-db/strandline/cluster/internal/probe"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
@@ -91,37 +91,11 @@ func (n *Node) localHealth() health.Report {
 	return r
 }
 
-// probeHealth implements health.Options.Probe. A probe is a hello that carries a report, which older releases ignore.
+// probeHealth implements health.Options.Probe.
 func (n *Node) probeHealth(ctx context.Context, node string, own health.Report) (health.Report, time.Time, error) {
-	request, err := json.Marshal(own)
-	if err != nil {
-		return health.Report{}, time.Time{}, err
+	response, err := n.probe(ctx, node, probe.Request{Health: own})
+	if err != nil || response.Now == 0 {
+		return response.Health, time.Time{}, err
 	}
-	hello, err := helloWith(ctx, n.peers.Link(node), request)
-	if err != nil {
-		return health.Report{}, time.Time{}, err
-	}
-	if hello.Name != node || hello.Cluster != n.identity.get().Cluster {
-		return health.Report{}, time.Time{}, ErrIdentity
-	}
-	var clock time.Time
-	if hello.Now != 0 {
-		clock = time.UnixMilli(hello.Now)
-	}
-	if hello.Health != nil {
-		return *hello.Health, clock, nil
-	}
-	diskFull := hello.Placement != nil && hello.Placement.Spare < 0
-	return health.Report{Legacy: true, Starting: hello.Waits != "", DiskFull: diskFull}, clock, nil
-}
-
-// answerHello responds to a hello. Only a member that sends its health report receives that of this node.
-func (n *Node) answerHello(from *greeting, request []byte) ([]byte, error) {
-	hello := n.sayHello(from.Name)
-	var report health.Report
-	if len(request) > 0 && !n.opts.old && n.identity.admits(from) == nil && json.Unmarshal(request, &report) == nil {
-		n.health.Receive(from.Name, report)
-		hello.Health = new(n.health.Report())
-	}
-	return json.Marshal(hello)
+	return response.Health, time.UnixMilli(response.Now), nil
 }

@@ -48,6 +48,8 @@ type helloAnswer struct {
 	HistoryFull bool `json:"historyFull,omitempty"`
 	// Health is set only in the response to a member's probe. It is nil in older versions.
 	Health *health.Report `json:"health,omitempty"`
+	// ProbeVersion is the newest probe.Version that the node accepts. It is set with Health, and is 0 in the previous release.
+	ProbeVersion int `json:"probeVersion,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -58,16 +60,12 @@ func (a *helloAnswer) shards() int {
 	return a.Split.Shards
 }
 
-// hello asks a node, which may be this one, who it is.
+// hello requests the identity and the capabilities of a node, which may be this one.
 func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	if to == n.name {
 		return n.sayHello(to), nil
 	}
-	a, err := helloOn(ctx, n.peers.Link(to))
-	if err == nil {
-		n.seriesMemory.record(to, a.FreeSeriesBytes, a.HistoryFull)
-	}
-	return a, err
+	return helloOn(ctx, n.peers.Link(to))
 }
 
 // helloOn sends a hello to the node at the other end of a link.
@@ -97,7 +95,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 	}
 	a.ExtendedFragments, a.AskNode = !n.opts.old, !n.opts.old
 	a.Retention, a.FreeSeriesBytes = *n.replicas.RetentionReport(), n.seriesMemory.localFree()
-	a.HistoryFull = n.replicas.HistoryFull() && n.replicas.SpareBytes() >= 0
+	a.HistoryFull = n.seriesMemory.localHistoryFull()
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

@@ -25,21 +25,11 @@ func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*e
 	if err != nil {
 		return nil, err
 	}
-	names := m.Members(placement.StateMember, placement.StateDraining)
-	responses := make([]*engine.RetentionReport, len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() {
-			if a, err := n.hello(ctx, name); err == nil {
-				responses[i] = &a.Retention
-			}
-		})
-	}
-	wg.Wait()
 	reports := map[string]*engine.RetentionReport{}
-	for i, name := range names {
-		if name != n.name {
-			reports[name] = responses[i]
+	for name, response := range n.probeMembers(ctx, m, true) {
+		reports[name] = nil
+		if response != nil {
+			reports[name] = response.Retention
 		}
 	}
 	return reports, nil

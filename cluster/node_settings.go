@@ -52,13 +52,14 @@ func (n *Node) currentSettingDifferences(ctx context.Context, hellos map[string]
 // Names implements settings.Members.
 func (p prober) Names() []string { return p.n.clusterMap.Holders(wire.MetaGroup) }
 
-// Revision implements settings.Members. It also records which query fragments the node supports.
+// Revision implements settings.Members.
 func (p prober) Revision(ctx context.Context, name string) (uint64, error) {
-	hello, err := p.n.hello(ctx, name)
-	if err != nil {
-		p.n.reads.ForgetNode(name)
-		return 0, err
-	}
-	p.n.reads.SetExtended(name, hello.ExtendedFragments)
-	return hello.Settings, nil
+	response, err := p.n.probeNow(ctx, name)
+	return response.Settings, err
+}
+
+// watchSettings compares the settings of the nodes, from the first probes until the node closes.
+func (n *Node) watchSettings() {
+	<-n.health.Probed()
+	n.settings.Run(n.ctx)
 }

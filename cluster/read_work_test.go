@@ -308,7 +308,7 @@ func TestWorkFails(t *testing.T) {
 		if err != nil || len(out) == 0 || string(out[0]) != "n2" {
 			t.Errorf("%q, %v", out, err)
 		}
-		if _, err := r.Scatter(stale(t.Context()), make([]byte, model.MaxFragmentRequest+1)); !errors.Is(err, model.ErrLimit) {
+		if _, err := r.Scatter(stale(t.Context()), make([]byte, model.MaxExtendedFragmentRequest+1)); !errors.Is(err, model.ErrLimit) {
 			t.Errorf("a large request: %v", err)
 		}
 		c.nodes["n2"].node.Work(func(context.Context, model.Reader, []byte) ([]byte, error) {

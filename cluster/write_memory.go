@@ -13,13 +13,13 @@ import (
 // seriesMemory tracks the memory that the nodes have left for new series. A follower must apply every committed
 // entry, so only its leaders can keep it within its limit.
 //
-// Every hello response reports that memory. The comparison of settings requests one every few seconds, and
-// writes request more. A write never waits for a report.
+// Every response to a probe reports that memory. Writes cause additional probes while a node fills up, and if the
+// periodic ones are too rare, as in a large cluster. A write never waits for a report.
 type seriesMemory struct {
 	peers      *peers.Pool
 	replicas   *engine.Replicas
 	currentMap func() *placement.Map
-	request    func(name string) // sends a hello, and passes the response to record
+	request    func(name string) // sends a probe, which passes the response to record
 	mu         struct {
 		sync.Mutex
 		reports map[string]memoryReport
@@ -28,17 +28,17 @@ type seriesMemory struct {
 
 // memoryReport is another node's last report.
 type memoryReport struct {
-	free      *int64 // helloAnswer.FreeSeriesBytes; nil if the node has not responded
+	free      *int64 // probe.Response.FreeSeriesBytes; nil if the node has not responded
 	received  time.Time
 	requested time.Time // when a newer report was last requested, or zero
 	localUsed int64     // bytes of this node's series at the last request
 
-	historyFull bool // helloAnswer.HistoryFull
+	historyFull bool // probe.Response.HistoryFull
 }
 
 func newSeriesMemory(n *Node) *seriesMemory {
 	m := &seriesMemory{peers: n.peers, replicas: n.replicas, currentMap: n.clusterMap.Current,
-		request: func(name string) { _, _ = n.hello(n.ctx, name) }} // a later write repeats a failed request
+		request: func(name string) { _, _ = n.probeNow(n.ctx, name) }} // a later write repeats a failed request
 	m.mu.reports = map[string]memoryReport{}
 	return m
 }
@@ -52,20 +52,25 @@ func (r *memoryReport) due(localUsed int64) bool {
 	return time.Since(r.received) >= memoryReportEvery || r.free != nil && *r.free > 0 && localUsed-r.localUsed > *r.free/4
 }
 
-// record stores another node's helloAnswer.FreeSeriesBytes and helloAnswer.HistoryFull.
+// record stores another node's probe.Response.FreeSeriesBytes and probe.Response.HistoryFull.
 func (m *seriesMemory) record(name string, free *int64, historyFull bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reports[name] = memoryReport{free: free, historyFull: historyFull, received: time.Now(), localUsed: m.mu.reports[name].localUsed}
 }
 
-// localFree returns this node's helloAnswer.FreeSeriesBytes. A node with a full disk reports nothing. It may be unable
+// localFree returns this node's probe.Response.FreeSeriesBytes. A node with a full disk reports nothing. It may be unable
 // to flush, and thus to evict series, and one failed node must not block the new series of the cluster.
 func (m *seriesMemory) localFree() *int64 {
 	if used, limit := m.replicas.SeriesMemory(); limit > 0 && m.replicas.SpareBytes() >= 0 {
 		return new(limit - used)
 	}
 	return nil
+}
+
+// localHistoryFull returns this node's probe.Response.HistoryFull. It is false if the disk is full; see localFree.
+func (m *seriesMemory) localHistoryFull() bool {
+	return m.replicas.HistoryFull() && m.replicas.SpareBytes() >= 0
 }
 
 // fullReplica returns a node that has a replica of a shard and no memory left for new series, or "". A learner

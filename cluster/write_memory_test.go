@@ -135,10 +135,6 @@ func TestFullFollowerStopsLimiting(t *testing.T) {
 			c.disk("n3").(*vfs.MemFS).SetFree(900 << 10)
 			time.Sleep(memoryReportTTL)
 		},
-		"its report is outdated": func(c *trio) {
-			c.nodes["n1"].node.SetSettings(nil) // ends the periodic hellos
-			time.Sleep(memoryReportTTL + settings.PollInterval)
-		},
 		"it has more memory": func(c *trio) {
 			c.stop("n3")
 			c.engine = func(_ string, o *engine.Options) { o.Shards, o.SeriesBytes = 1, 2*smallNodeBytes }
@@ -155,6 +151,17 @@ func TestFullFollowerStopsLimiting(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOutdatedMemoryReportIsIgnored(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrioWithSmallNode(t, "n3")
+		m := newSeriesMemory(c.nodes["n1"].node) // which receives no responses to probes
+		m.record("n3", new(int64(0)), false)
+		require.Equal(t, "n3", m.fullReplica(0))
+		time.Sleep(memoryReportTTL)
+		require.Empty(t, m.fullReplica(0))
+	})
 }
 
 // A node limits a shard from the time it is a learner until its replica has moved away.

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// Every node compares its settings with those of the other reachable members. A hello response contains
+// Every node compares its settings with those of the other reachable members. The response to a probe contains
 // only a revision, and the settings are fetched when that changes. Differences never block an operation,
 // because they are normal during a rolling change.
 
@@ -46,7 +46,7 @@ func (r Report) hasTasksOf(other Report) bool {
 	return true
 }
 
-// PollInterval is the time between checks whether another node's settings have changed.
+// PollInterval is the time between checks whether the observed revisions have changed. A check sends no request otherwise.
 const PollInterval = 5 * time.Second
 
 // Peers sends requests to other nodes, as peers.Pool does.
@@ -59,7 +59,7 @@ type Peers interface {
 // Members describes the members of the cluster.
 type Members interface {
 	Names() []string
-	// Revision requests the Report.Revision of another node.
+	// Revision requests the current Report.Revision of another node.
 	Revision(ctx context.Context, name string) (uint64, error)
 }
 
@@ -71,7 +71,8 @@ type Watcher struct {
 	mu      struct {
 		sync.Mutex
 		reports     map[string]Report
-		differences []Difference // of reports
+		differences []Difference      // of reports
+		observed    map[string]uint64 // see Observe
 	}
 }
 
@@ -79,6 +80,7 @@ type Watcher struct {
 func NewWatcher(p Peers, m Members, logger *slog.Logger) *Watcher {
 	w := &Watcher{peers: p, members: m, logger: logger}
 	w.mu.reports = map[string]Report{}
+	w.mu.observed = map[string]uint64{}
 	return w
 }
 
@@ -171,23 +173,32 @@ func (w *Watcher) Support(setting, item string) (same, other int) {
 	return same, other
 }
 
+// Observe records the Report.Revision that another node has just reported. It does not block.
+func (w *Watcher) Observe(name string, revision uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.observed[name] = revision
+}
+
 // Update fetches the reports of the other nodes that are not at the given revisions.
 func (w *Watcher) Update(ctx context.Context, revisions map[string]uint64) {
 	var wg sync.WaitGroup
 	for name, revision := range revisions {
+		w.Observe(name, revision)
 		wg.Go(func() { w.fetch(ctx, name, revision) })
 	}
 	wg.Wait()
 }
 
-// Run keeps the reports up to date and logs new differences, until ctx ends.
+// Run keeps the reports at the observed revisions and logs new differences, until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	var logged []string
 	for {
-		w.RefreshAll(ctx)
+		w.updateMembers(func(name string) { w.fetchObserved(ctx, name) })
 		var current []string
 		for _, d := range w.Differences() {
-			if current = append(current, d.String()); !slices.Contains(logged, d.String()) {
+			current = append(current, d.String())
+			if !slices.Contains(logged, d.String()) {
 				w.logger.Warn("cluster: a setting differs between nodes", "difference", d.String())
 			}
 		}
@@ -200,8 +211,13 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// RefreshAll updates the reports of the other members, and discards those of former members.
+// RefreshAll requests the current revisions of the other members, and updates their reports.
 func (w *Watcher) RefreshAll(ctx context.Context) {
+	w.updateMembers(func(name string) { w.refresh(ctx, name) })
+}
+
+// updateMembers calls update concurrently for the other members, and discards the reports of former members.
+func (w *Watcher) updateMembers(update func(name string)) {
 	var members []string
 	if w.Report(w.peers.Self()).Revision != 0 { // otherwise there is nothing to compare with
 		members = w.members.Names()
@@ -213,9 +229,20 @@ func (w *Watcher) RefreshAll(ctx context.Context) {
 	}
 	var wg sync.WaitGroup
 	for _, name := range peers.Without(members, w.peers.Self()) {
-		wg.Go(func() { w.refresh(ctx, name) })
+		wg.Go(func() { update(name) })
 	}
 	wg.Wait()
+}
+
+// fetchObserved updates the report of another node to its last observed revision.
+func (w *Watcher) fetchObserved(ctx context.Context, name string) {
+	w.mu.Lock()
+	revision := w.mu.observed[name]
+	w.mu.Unlock()
+	if !w.peers.Reachable(name) {
+		revision = 0
+	}
+	w.fetch(ctx, name, revision)
 }
 
 // refresh updates the report of another node, and returns whether it is now current.

@@ -1,0 +1,113 @@
+package probe
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster/internal/health"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+)
+
+// The encodings of sampleRequest and sampleResponse in version 1.
+const (
+	healthV1   = "\x07\x15\x01\x09\x02am\x02sd\x01\x02n2\x02\xd0\x0f"
+	requestV1  = "\x01" + healthV1 + "\x01"
+	responseV1 = "\x01" + healthV1 + "\x06\x09\x01\x01\x01\x0c" + `{"new":true}`
+)
+
+func sampleRequest() Request {
+	return Request{Retention: true, Health: health.Report{Life: 7, Starting: true, WrongClock: true, SpareBytes: new(int64(-5)),
+		Conditions: health.Conditions{Alertmanager: "am", Discovery: "sd", Discovering: true},
+		Links:      map[string]health.Link{"n2": {Flapping: true, RoundTrip: time.Microsecond}}}}
+}
+
+func sampleResponse() Response {
+	return Response{Health: sampleRequest().Health, Now: 3, Settings: 9, FreeSeriesBytes: new(int64(-1)), HistoryFull: true,
+		Retention: &engine.RetentionReport{New: true}}
+}
+
+func TestVersion1(t *testing.T) {
+	request, err := DecodeRequest([]byte(requestV1))
+	require.NoError(t, err)
+	require.Equal(t, sampleRequest(), request)
+	require.Equal(t, requestV1, string(request.Encode()))
+
+	response, err := DecodeResponse([]byte(responseV1))
+	require.NoError(t, err)
+	require.Equal(t, sampleResponse(), response)
+	b, err := response.Encode()
+	require.NoError(t, err)
+	require.Equal(t, responseV1, string(b))
+}
+
+func TestMalformedMessages(t *testing.T) {
+	malformed := func(valid string) []string {
+		texts := []string{valid + "\x00", "\x02" + valid[1:], `{"life":1}`}
+		for i := range len(valid) {
+			texts = append(texts, valid[:i])
+		}
+		return texts
+	}
+	for _, text := range malformed(requestV1) {
+		_, err := DecodeRequest([]byte(text))
+		require.ErrorIs(t, err, rpc.ErrMessage, "%q", text)
+	}
+	for _, text := range malformed(responseV1) {
+		_, err := DecodeResponse([]byte(text))
+		require.ErrorIs(t, err, rpc.ErrMessage, "%q", text)
+	}
+}
+
+// TestAllHealthFieldsAreEncoded fails if a field is added to a report, but not to its encoding.
+func TestAllHealthFieldsAreEncoded(t *testing.T) {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[health.Report]()) {
+		if field.Anonymous || field.Tag.Get("json") == "-" {
+			continue
+		}
+		want := Request{Health: health.Report{Links: map[string]health.Link{}}}
+		v := reflect.ValueOf(&want.Health).Elem().FieldByIndex(field.Index)
+		for _, value := range []any{true, "a", uint64(1), new(int64(1)), map[string]health.Link{"n2": {Failing: true}, "n3": {}}} {
+			if reflect.TypeOf(value) == field.Type {
+				v.Set(reflect.ValueOf(value))
+			}
+		}
+		require.False(t, v.IsZero(), "the test has no value for %s", field.Name)
+		got, err := DecodeRequest(want.Encode())
+		require.NoError(t, err)
+		require.Equal(t, want, got, field.Name)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add([]byte(requestV1))
+	f.Add([]byte(responseV1))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if request, err := DecodeRequest(b); err == nil {
+			again, err := DecodeRequest(request.Encode())
+			require.NoError(t, err)
+			require.Equal(t, request, again)
+		}
+		if response, err := DecodeResponse(b); err == nil {
+			b, err := response.Encode()
+			require.NoError(t, err)
+			again, err := DecodeResponse(b)
+			require.NoError(t, err)
+			require.Equal(t, response.Health, again.Health)
+		}
+	})
+}
+
+func BenchmarkResponse(b *testing.B) {
+	r := sampleResponse()
+	r.Retention = nil
+	for b.Loop() {
+		message, _ := r.Encode() // only the retention report can fail
+		if _, err := DecodeResponse(message); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
