@@ -185,13 +185,15 @@ func (p *Read) Fail(name string, of []int) {
 // Assign chooses a node for each shard. orphans are the shards without one. The first matching rule applies:
 //
 //  1. The node that Sync chose.
-//  2. A reachable node: preferably one in this node's zone, and then the one that has the most shards, so that few
-//     nodes are queried.
-//  3. A node that is disconnected or silent.
+//  2. The result of preferredReplicas, if that node is reachable.
+//  3. Another reachable node: preferably one in this node's zone, and then the one that has the most shards, so that
+//     few nodes are queried.
+//  4. A node that is disconnected or silent.
 //
 // After Relax, unresponsive nodes are skipped.
 func (p *Read) Assign(shards []int) (byNode map[string][]int, orphans []int) {
 	m := p.svc.opts.Map.Current()
+	preferred := p.svc.preferred(m)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	score := map[string]int{}
@@ -213,6 +215,9 @@ func (p *Read) Assign(shards []int) (byNode map[string][]int, orphans []int) {
 	byNode = map[string][]int{}
 	for _, s := range shards {
 		best := p.mu.at[s].Node
+		if reachable := score[preferred[s]] > len(m.Shards); best == "" && reachable {
+			best = preferred[s]
+		}
 		if best == "" {
 			for _, name := range m.Shards[s].Replicas {
 				if score[name] > 0 && (best == "" || score[name] > score[best]) {

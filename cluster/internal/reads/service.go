@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -101,6 +102,7 @@ type Service struct {
 	feeds      openFeeds
 	feedRoutes *feedRoutes
 	feedServer *feedServer
+	preference atomic.Pointer[preference]
 
 	extendedFragments sync.Map // by node name: the argument of SetExtended
 }
