@@ -62,6 +62,9 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 		return nil, err
 	}
 	out, pieceBytes := make([]*model.Stream, len(reqs)), pieceBytesOf(budget.Of(ctx), matches)
+	if len(reqs) > 0 && reqs[0].Merged {
+		pieceBytes = max(minPieceBytes, pieceBytes/int64(len(p.db.shards()))*int64(len(p.shards)))
+	}
 	for k, req := range reqs {
 		without, m := together, matches[k]
 		if req.Names(together) {

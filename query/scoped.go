@@ -72,7 +72,7 @@ func (s scopedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest
 	}
 	out, rest := make([]*model.Selection, len(reqs)), sels
 	for k, n := range counts {
-		out[k], rest = mergeSelections(rest[:n]), rest[n:]
+		out[k], rest = model.MergeSelections(rest[:n]), rest[n:]
 		if err := reqs[k].Allows(len(out[k].Series)); err != nil {
 			model.CloseAll(sels)
 			return nil, err
@@ -97,7 +97,7 @@ func (s scopedReader) SelectStreams(ctx context.Context, reqs []*model.SelectReq
 	}
 	out := make([]*model.Stream, len(reqs))
 	for k, n := range counts {
-		out[k], streams = mergeStreams(streams[:n], reqs[k], together), streams[n:]
+		out[k], streams = model.MergeStreams(streams[:n], reqs[k], together), streams[n:]
 	}
 	return out, nil
 }

@@ -67,6 +67,9 @@ type SelectRequest struct {
 	// instead of their keys. StreamReader.SelectStreams may then decode a key only when it is requested, and
 	// reuse the memory of the series once the stream is closed.
 	Repeated bool
+	// Merged reports that the caller holds a piece of this stream together with pieces of all other shards. A
+	// StreamReader of only some shards then makes its pieces proportionally smaller.
+	Merged bool
 }
 
 // Allows fails with TooManySeries if an answer may not have so many series.

@@ -2,8 +2,9 @@
 //
 // [Service.Sync] chooses a local or remote replica of each shard, and waits until it has the requested
 // consistency (sync.go). The reader then uses the same replicas (reader.go): remote.go is the client of a
-// remote read, and serve.go its server. If a result can be computed per shard, the nodes return partial results
-// instead of samples (work.go).
+// remote read, and serve.go its server. Each node divides a large selection into pieces, and the reader merges them,
+// so it holds one piece per node. preferred.go spreads the remote reads over the replicas. If a result can be computed
+// per shard, the nodes return partial results instead of samples (work.go).
 //
 // A shard is read from another node if:
 //

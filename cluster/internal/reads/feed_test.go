@@ -32,7 +32,7 @@ func TestFeedMergesLocalAndRemoteShards(t *testing.T) {
 		}
 		require.Len(t, b.Samples, 10)
 		require.Len(t, ids, 10)
-		require.Equal(t, map[int][]Source{0: {{"n1", 1}}, 1: {{"n2", 2}}}, c.nodes["n1"].svc.FeedSources())
+		require.Equal(t, map[int][]Source{0: {{"n1", 1}}, 1: {{"n3", 3}}}, c.nodes["n1"].svc.FeedSources())
 	})
 }
 
@@ -69,11 +69,13 @@ func TestFeedsFromTwoNodes(t *testing.T) {
 		c := newFakeCluster(t, "n1 n2 n3", "n1 n2 n3")
 		svc := c.nodes["n4"].svc
 		current, lagging := subscribe(t, svc), subscribe(t, svc)
-		require.Equal(t, "n1", current.mu.parts[0].node)
-		c.nodes["n2"].isolated.Store(true)
+		for _, x := range current.mu.parts {
+			require.NotEqual(t, "n3", x.node)
+		}
+		c.nodes["n3"].isolated.Store(true)
 		lagging.mu.Lock()
 		for _, x := range lagging.mu.parts {
-			x.node, x.life = "n2", c.nodes["n2"].svc.opts.Life
+			x.node, x.life = "n3", c.nodes["n3"].svc.opts.Life
 		}
 		lagging.mu.Unlock()
 		c.write("n1", 100)

@@ -11,8 +11,8 @@ import (
 )
 
 // readMode returns the start of a request for samples.
-func (r *remoteSelection) readMode(ctx context.Context) []byte {
-	req := wire.PutUvarints(nil, r.id)
+func (r *remoteSelection) readMode(ctx context.Context, piece int) []byte {
+	req := wire.PutReadTarget(r.id, piece)
 	if !r.objects {
 		return append(req, wire.ReadSamples)
 	}
@@ -30,14 +30,14 @@ func timeLeft(ctx context.Context) time.Duration {
 
 // call requests samples and returns the pages of the response. ctx is the context of the read. The caller
 // must hold r.inFlight.
-func (r *remoteSelection) call(ctx context.Context, request []byte) (*wire.Decoder, error) {
-	b, err := r.link.Call(r.ctx, rpc.KindRead, 0, append(r.readMode(ctx), request...))
+func (r *remoteSelection) call(ctx context.Context, piece int, request []byte) (*wire.Decoder, error) {
+	b, err := r.link.Call(r.ctx, rpc.KindRead, 0, append(r.readMode(ctx, piece), request...))
 	if errors.Is(err, wire.ErrNeedsObjects) && !r.objects {
 		if err := model.ObjectReadsOf(ctx).Wait(ctx); err != nil {
 			return nil, err
 		}
 		r.objects = true
-		return r.call(ctx, request)
+		return r.call(ctx, piece, request)
 	}
 	d := wire.Decode(b)
 	if err == nil && r.objects {

@@ -16,12 +16,12 @@ import (
 // that have the fewest.
 func randomPlacement(rng *rand.Rand, nodes, shards int, zoned bool) *placement.Map {
 	m := &placement.Map{Nodes: map[string]placement.NodeRecord{}, Shards: make([]placement.ShardRecord, shards)}
+	m.Topology = map[string]placement.Topology{}
 	for i := range nodes {
-		record := placement.NodeRecord{State: placement.StateMember}
+		m.Nodes[fmt.Sprint("n", i)] = placement.NodeRecord{State: placement.StateMember}
 		if zoned {
-			record.Zone = fmt.Sprint("z", i%3)
+			m.Topology[fmt.Sprint("n", i)] = placement.Topology{Zone: fmt.Sprint("z", i%3)}
 		}
-		m.Nodes[fmt.Sprint("n", i)] = record
 	}
 	names := m.Members(placement.StateMember)
 	for s := range m.Shards {

@@ -1,8 +1,8 @@
 package reads
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -52,17 +52,18 @@ func Age(ctx context.Context) time.Duration {
 
 // SelectAll implements model.Reader.
 func (r *reader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	parts, err := selectEverywhere(ctx, (*Service)(r), reqs, reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
-	return joinAll(parts, reqs, err)
-}
-
-// joinAll merges the nodes' selections into one per request. If err is set, it closes them instead.
-func joinAll(parts [][]*model.Selection, reqs []*model.SelectRequest, err error) ([]*model.Selection, error) {
+	svc := (*Service)(r)
+	parts, err := selectEverywhere(ctx, svc, reqs, selectAll, svc.selectAt)
+	if err != nil {
+		return nil, err
+	}
 	out := make([]*model.Selection, len(reqs))
 	for k, req := range reqs {
-		if out[k] = joinSelections(parts, k); err == nil {
-			err = req.Allows(len(out[k].Series))
+		out[k] = parts[0][k]
+		if len(parts) > 1 {
+			out[k] = model.MergeSelections(forRequest(parts, k))
 		}
+		err = cmp.Or(err, req.Allows(len(out[k].Series)))
 	}
 	if err != nil {
 		model.CloseAll(out)
@@ -71,39 +72,52 @@ func joinAll(parts [][]*model.Selection, reqs []*model.SelectRequest, err error)
 	return out, nil
 }
 
-// SelectStreams implements model.StreamReader. It streams the series only if one node has all shards. Otherwise,
-// aggregations are pushed down to the nodes instead.
+// SelectStreams implements model.StreamReader. It merges the streams of all nodes.
 func (r *reader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
 	svc := (*Service)(r)
-	here := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-		return model.SelectStreams(ctx, r, reqs, together)
+	merged := make([]*model.SelectRequest, len(reqs))
+	for k, req := range reqs {
+		merged[k] = new(*req)
+		merged[k].Merged = true
 	}
-	parts, err := selectEverywhere(ctx, svc, reqs, wire.WithLimits(reqs, together), here, (*model.Selection).Stream)
-	if err == nil && len(parts) == 1 {
-		return parts[0], nil
+	parts, err := selectEverywhere(ctx, svc, merged,
+		func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
+			return model.SelectStreams(ctx, r, reqs, together)
+		},
+		func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Stream, error) {
+			return svc.streamsAt(ctx, at, shards, reqs, together)
+		})
+	if err != nil {
+		return nil, err
 	}
-	whole := make([][]*model.Selection, len(parts))
-	for i, streams := range parts {
-		whole[i], err = collect(ctx, streams, reqs, err)
-	}
-	return model.Streams(joinAll(whole, reqs, err))
-}
-
-// collect converts streams to selections, which the caller must close even after an error. It reads no
-// pieces if err is already set.
-func collect(ctx context.Context, streams []*model.Stream, reqs []*model.SelectRequest, err error) (sels []*model.Selection, _ error) {
-	for k, s := range streams {
-		sel := &model.Selection{Release: s.Close}
-		if sels = append(sels, sel); err == nil {
-			err = s.Each(model.KeepPieces(ctx), reqs[k], func(list []model.Series) { sel.Series = append(sel.Series, list...) })
+	out := make([]*model.Stream, len(reqs))
+	for k, req := range reqs {
+		out[k] = model.MergeStreams(forRequest(parts, k), req, together)
+		if err == nil && len(parts) > 1 && out[k].Pieces == 1 { // the caller enforces MaxSeries only for several pieces
+			err = out[k].Each(ctx, req, func([]model.Series) {})
 		}
 	}
-	return sels, err
+	if err != nil {
+		model.CloseStreams(out)
+		return nil, err
+	}
+	return out, nil
 }
 
 // SelectSharded implements model.ShardedReader. The shards of remote series are unknown.
 func (r *reader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	parts, err := selectEverywhere(ctx, (*Service)(r), reqs, reqs, model.SelectSharded, (*model.Selection).Sharded)
+	svc := (*Service)(r)
+	parts, err := selectEverywhere(ctx, svc, reqs, model.SelectSharded,
+		func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) (out []*model.ShardedSelection, _ error) {
+			sels, err := svc.selectAt(ctx, at, shards, reqs)
+			for _, s := range sels {
+				out = append(out, s.Sharded())
+			}
+			return out, err
+		})
+	if err != nil {
+		return nil, err
+	}
 	out := make([]*model.ShardedSelection, len(reqs))
 	for k, req := range reqs {
 		out[k] = &model.ShardedSelection{Release: func() {
@@ -125,50 +139,51 @@ func (r *reader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest)
 	return out, nil
 }
 
-// selectEverywhere returns the selections for each request, by node. The caller must close them even after an
-// error. far converts the selections of other nodes, which receive remote: reqs, or the result of wire.WithLimits.
-func selectEverywhere[S interface{ Close() }](ctx context.Context, svc *Service, reqs, remote []*model.SelectRequest,
-	here selectFunc[S], far func(*model.Selection) S,
-) (parts [][]S, err error) {
-	err = svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
-		for _, part := range parts { // of a read that a split has interrupted
+// remoteSelectFunc is a selectFunc for shards on another node.
+type remoteSelectFunc[S any] func(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]S, error)
+
+// selectEverywhere returns the selections for each request, by node. There is at least one node.
+func selectEverywhere[S interface{ Close() }](ctx context.Context, svc *Service, reqs []*model.SelectRequest,
+	here selectFunc[S], far remoteSelectFunc[S],
+) (parts [][]S, _ error) {
+	discard := func() {
+		for _, part := range parts {
 			closeAll(part)
 		}
-		parts, err = selectWith(ctx, p, reqs, remote, here, far)
+		parts = nil
+	}
+	err := svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
+		discard() // those of a read that a split has interrupted
+		parts, err = selectWith(ctx, p, reqs, here, far)
 		return err
 	})
+	if err != nil {
+		discard()
+	}
 	return parts, err
 }
 
-func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs, remote []*model.SelectRequest,
-	here selectFunc[S], far func(*model.Selection) S,
+// selectWith is one attempt of selectEverywhere. The caller must close the selections even after an error.
+func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs []*model.SelectRequest,
+	here selectFunc[S], far remoteSelectFunc[S],
 ) (parts [][]S, err error) {
 	var mu sync.Mutex
 	var near []S
-	svc := p.svc
-	// The selections outlive the parallel calls, so they use the caller's context.
 	err = p.run(ctx,
 		func(ctx context.Context, shards []int) error {
 			closeAll(near) // one of their shards has moved away
 			var err error
-			near, err = selectHere(ctx, svc.local, shards, here, reqs)
+			near, err = selectHere(ctx, p.svc.local, shards, here, reqs)
 			return err
 		},
 		func(_ context.Context, at Source, shards []int) error {
-			sels, err := svc.selectAt(ctx, at, shards, remote)
-			if errors.Is(err, rpc.ErrMessage) && !slices.Equal(remote, reqs) { // the node runs an older version
-				sels, err = svc.selectAt(ctx, at, shards, reqs)
-			}
+			sels, err := far(ctx, at, shards, reqs) // They outlive this call, so they use the caller's context.
 			if err != nil {
 				return err
 			}
-			list := make([]S, len(sels))
-			for i, s := range sels {
-				list[i] = far(s)
-			}
 			mu.Lock()
 			defer mu.Unlock()
-			parts = append(parts, list)
+			parts = append(parts, sels)
 			return nil
 		})
 	if near != nil {
@@ -177,20 +192,12 @@ func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs, remo
 	return parts, err
 }
 
-// joinSelections merges the nodes' selections for request k.
-func joinSelections(parts [][]*model.Selection, k int) *model.Selection {
-	if len(parts) == 1 {
-		return parts[0][k]
+// forRequest returns the selection of each node for request k.
+func forRequest[S any](parts [][]S, k int) []S {
+	out := make([]S, len(parts))
+	for i, part := range parts {
+		out[i] = part[k]
 	}
-	out := &model.Selection{Release: func() {
-		for _, p := range parts {
-			p[k].Close()
-		}
-	}}
-	for _, p := range parts {
-		out.Series = append(out.Series, p[k].Series...)
-	}
-	slices.SortFunc(out.Series, func(a, b model.Series) int { return labels.Compare(a.Labels(), b.Labels()) })
 	return out
 }
 

@@ -1,11 +1,11 @@
 package reads
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -15,8 +15,13 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// pageCacheBytes limits a remote selection's cache of series that arrived together with a requested one.
-const pageCacheBytes = 16 << 20
+// A remote selection caches the series that arrive together with a requested one. These are the bounds for the size of
+// that cache, and the inverse of the share of a read's memory that the caches for all shards use together.
+const (
+	minPageCacheBytes = 2 * PageBytes
+	maxPageCacheBytes = 16 << 20
+	pageCacheShare    = 16
+)
 
 // The queries of rpc.KindNames.
 const (
@@ -25,71 +30,83 @@ const (
 	queryExemplars
 )
 
-// remoteSelection is the client side of a selection on another node. Samples are fetched on demand, in pages.
+// remoteSelection is the client side of a selection on another node. Pieces and samples are fetched on demand, in pages.
 type remoteSelection struct {
-	link     *rpc.Link
-	ctx      context.Context
-	cancel   context.CancelFunc
-	id       uint64
-	total    int           // series
-	inFlight chan struct{} // holds a token while a request is in flight
-	// rawOnly is set once the node has rejected a read with windows, because it runs an older version.
-	rawOnly atomic.Bool
-	// spreadOnly is set once the node has rejected a fill after model.FillHold, for the same reason.
-	spreadOnly atomic.Bool
-	objects    bool // reads use mode ReadObjects; guarded by inFlight
-	mu         struct {
+	link   *rpc.Link
+	ctx    context.Context
+	id     uint64
+	stream model.Stream
+	// memory is the part of the read that pays for the series and for the largest size of mu.pages.
+	memory *budget.Read
+
+	// These belong to the goroutine that uses the stream.
+	piece       int // the latest one, or -1 if loading it has failed
+	total       int // series in that piece
+	series      []model.Series
+	seriesMeter budget.Meter
+	keptBytes   int64 // the part of seriesMeter for the earlier pieces that the caller has kept
+
+	inFlight  chan struct{} // holds a token while a request for samples is in flight
+	objects   bool          // reads use mode ReadObjects; guarded by inFlight
+	maxCached int           // guarded by inFlight
+	cacheSize int           // the limit of mu.bytes
+	mu        struct {
 		sync.Mutex
 		pages map[seriesRead][]byte // complete series that have not been read yet
 		order []seriesRead
 		bytes int
 	}
-	// memory is the part of the read that pays for the series and for the largest size of mu.pages.
-	memory    *budget.Read
-	maxCached int // guarded by inFlight
 }
 
 // seriesRead identifies the result of reading one series of a selection.
 type seriesRead struct {
-	series  int
-	windows model.Windows // zero: all samples
-	fill    model.Fill
+	piece, series int
+	windows       model.Windows // zero: all samples
+	fill          model.Fill
 }
 
-// selectAt opens selections on another node, from one snapshot. An older version does not support that, and
-// receives one request per selection.
-func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	b := svc.opts.Peers.Bulk(at.Node)
-	out, err := openSelections(ctx, b, at.Life, shards, reqs)
-	if len(reqs) == 1 || !errors.Is(err, rpc.ErrMessage) {
-		return out, err
+// streamsAt is model.SelectStreams for shards on another node. The previous release returns each selection in one piece.
+func (svc *Service) streamsAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	streams, err := svc.openAt(ctx, at, shards, wire.AsStreams(reqs, together), true)
+	if errors.Is(err, rpc.ErrMessage) {
+		return svc.openAt(ctx, at, shards, wire.WithLimits(reqs, together), false)
 	}
-	for i := range reqs {
-		one, err := openSelections(ctx, b, at.Life, shards, reqs[i:i+1])
+	return streams, err
+}
+
+// selectAt is SelectAll for shards on another node.
+func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+	streams, err := svc.openAt(ctx, at, shards, reqs, false)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]*model.Selection, len(streams))
+	for i, s := range streams {
+		series, err := s.Piece(ctx, 0)
 		if err != nil {
-			model.CloseAll(out)
+			model.CloseStreams(streams)
 			return nil, err
 		}
-		out = append(out, one...)
+		out[i] = &model.Selection{Series: series, Release: s.Close}
 	}
 	return out, nil
 }
 
-// openSelections opens selections of shards at the link's node.
-func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	all, d, err := callSelect(ctx, l, life, shards, reqs)
+// openAt opens selections on another node, from one snapshot, and loads their first pieces. asStreams specifies that
+// reqs are from wire.AsStreams.
+func (svc *Service) openAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, asStreams bool) ([]*model.Stream, error) {
+	all, d, err := callSelect(ctx, svc.opts.Peers.Bulk(at.Node), at.Life, shards, reqs, asStreams)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]*model.Selection, len(all))
+	perShard := budget.Of(ctx).Remaining() / pageCacheShare / int64(max(1, layoutOf(ctx).Shards*len(reqs)))
+	out := make([]*model.Stream, len(all))
 	for i, r := range all {
-		r.ctx, r.cancel = context.WithCancel(ctx)
-		_, r.memory = budget.Part(ctx)
-		context.AfterFunc(r.ctx, r.close) // after Release, or when ctx ends
-		out[i] = &model.Selection{Release: func() { r.cancel(); r.memory.Close() }}
+		r.cacheSize = int(min(max(perShard*int64(len(shards)), minPageCacheBytes), maxPageCacheBytes))
+		out[i] = r.start(ctx)
 	}
-	for i, r := range all {
-		if err = r.keys(out[i], d); err != nil {
+	for _, r := range all {
+		if err = r.loadKeys(0, d); err != nil {
 			break
 		}
 	}
@@ -97,17 +114,17 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 		err = d.End()
 	}
 	if err != nil {
-		model.CloseAll(out)
+		model.CloseStreams(out)
 		return nil, err
 	}
 	return out, nil
 }
 
 // callSelect sends rpc.KindSelect. The caller must close the selections. The decoder has the first page of their keys.
-func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*remoteSelection, *wire.Decoder, error) {
+func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest, asStreams bool) ([]*remoteSelection, *wire.Decoder, error) {
 	late := func(b []byte, err error) { // the caller has stopped waiting
 		if err == nil {
-			for _, r := range openedSelections(l, wire.Decode(b), len(reqs)) {
+			for _, r := range openedSelections(l, wire.Decode(b), len(reqs), asStreams) {
 				r.close()
 			}
 		}
@@ -117,7 +134,7 @@ func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, req
 		return nil, nil, err
 	}
 	d := wire.Decode(b)
-	all := openedSelections(l, d, len(reqs))
+	all := openedSelections(l, d, len(reqs), asStreams)
 	if d.Bad {
 		return nil, nil, rpc.ErrMessage
 	}
@@ -129,12 +146,16 @@ func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, req
 
 // openedSelections decodes the selections in a response to rpc.KindSelect. It returns nil if they have too many
 // series.
-func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelection) {
+func openedSelections(l *rpc.Link, d *wire.Decoder, n int, asStreams bool) (all []*remoteSelection) {
 	if d.Bool() {
 		return nil
 	}
 	for range n {
-		r := newRemoteSelection(l, d.Uvarint(), d.Count())
+		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), stream: model.Stream{Pieces: 1}, inFlight: make(chan struct{}, 1)}
+		r.mu.pages = map[seriesRead][]byte{}
+		if asStreams {
+			r.stream = d.Stream()
+		}
 		if !d.Bad {
 			all = append(all, r)
 		}
@@ -142,10 +163,19 @@ func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelecti
 	return all
 }
 
-func newRemoteSelection(l *rpc.Link, id uint64, series int) *remoteSelection {
-	r := &remoteSelection{link: l, id: id, total: series, inFlight: make(chan struct{}, 1)}
-	r.mu.pages = map[seriesRead][]byte{}
-	return r
+// start returns the stream of the selection, which is closed with that stream or when ctx ends.
+func (r *remoteSelection) start(ctx context.Context) *model.Stream {
+	var cancel context.CancelFunc
+	r.ctx, cancel = context.WithCancel(ctx)
+	_, r.memory = budget.Part(ctx)
+	r.seriesMeter.Read = r.memory
+	context.AfterFunc(r.ctx, r.close)
+	r.stream.Piece = r.loadPiece
+	r.stream.Release = func() {
+		cancel()
+		r.memory.Close()
+	}
+	return &r.stream
 }
 
 // close closes the selection on the other node.
@@ -154,51 +184,78 @@ func (r *remoteSelection) close() {
 	r.link.Start(rpc.KindClose, 0, wire.PutUvarints(nil, r.id), func([]byte, error) {})
 }
 
-// keys creates the series of the selection. d has the first page of their keys.
-func (r *remoteSelection) keys(sel *model.Selection, d *wire.Decoder) error {
-	if err := r.memory.Reserve(int64(r.total) * remoteSeriesBytes); err != nil {
-		return withoutFailover(err)
+// loadPiece implements model.Stream.Piece.
+func (r *remoteSelection) loadPiece(ctx context.Context, piece int) ([]model.Series, error) {
+	if piece == r.piece {
+		return r.series, nil
 	}
-	memory := budget.Meter{Read: r.memory}
-	for !d.Bad && len(sel.Series) < r.total {
+	if model.KeepsPieces(ctx) {
+		r.keptBytes = r.seriesMeter.Bytes()
+	}
+	r.seriesMeter.ReleaseTo(r.keptBytes)
+	r.piece = -1
+	r.series = nil
+	r.dropPages()
+	b, err := r.callForKeys(wire.ReadPiece, piece, 0)
+	if err != nil {
+		return nil, err
+	}
+	d := wire.Decode(b)
+	r.total = d.Count()
+	if err := cmp.Or(r.loadKeys(piece, d), d.End()); err != nil {
+		return nil, err
+	}
+	return r.series, nil
+}
+
+func (r *remoteSelection) callForKeys(mode byte, piece, from int) ([]byte, error) {
+	return r.link.Call(r.ctx, rpc.KindRead, 0, wire.PutUvarints(append(wire.PutReadTarget(r.id, piece), mode), uint64(from), 0, 0))
+}
+
+// loadKeys creates the r.total series of a piece. d has the first page of their keys.
+func (r *remoteSelection) loadKeys(piece int, d *wire.Decoder) error {
+	for !d.Bad && len(r.series) < r.total {
 		if len(d.B) == 0 {
-			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, wire.PutUvarints(append(wire.PutUvarints(nil, r.id), wire.ReadKeys), uint64(len(sel.Series)), 0, 0))
+			b, err := r.callForKeys(wire.ReadKeys, piece, len(r.series))
 			if err != nil {
 				return err
 			}
-			if d = wire.Decode(b); len(b) == 0 {
-				return rpc.ErrMessage
-			}
+			d = wire.Decode(b)
 		}
-		s := &remoteSeries{r: r, i: len(sel.Series), labels: d.Labels()}
-		if err := memory.Add(int(s.labels.ByteSize())); err != nil {
+		key := d.Key()
+		if err := r.seriesMeter.Add(remoteSeriesBytes + len(key)); err != nil {
 			return withoutFailover(err)
 		}
-		sel.Series = append(sel.Series, s)
+		// The key is copied, because a query that retains it would otherwise retain the whole response.
+		r.series = append(r.series, &remoteSeries{r: r, piece: piece, i: len(r.series), key: bytes.Clone(key)})
 	}
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	return withoutFailover(memory.Flush())
+	r.piece = piece
+	return withoutFailover(r.seriesMeter.Flush())
 }
 
 // remoteSeriesBytes is the size of a remoteSeries and of its entries in the lists of series.
-const remoteSeriesBytes = 80
+const remoteSeriesBytes = 96
 
 // remoteSeries is a model.Series at another node.
 type remoteSeries struct {
-	r      *remoteSelection
-	i      int
-	labels labels.Labels
+	r        *remoteSelection
+	piece, i int
+	key      []byte
 }
 
 // Labels implements model.Series.
-func (s *remoteSeries) Labels() labels.Labels { return s.labels }
+func (s *remoteSeries) Labels() labels.Labels { return model.KeyLabels(s.key) }
+
+// Key implements model.KeyedSeries.
+func (s *remoteSeries) Key() []byte { return s.key }
 
 // Read implements model.Series.
 func (s *remoteSeries) Read(dst *model.Columns) error {
 	floats, estimates := len(dst.T), len(dst.Estimates)
-	err := s.readFilled(dst, model.Windows{}, dst.Fill.Source())
+	err := s.read(dst, model.Windows{}, dst.Fill.Source())
 	if err == nil {
 		dst.ApplyFill(floats, dst.Estimates[estimates:])
 	}
@@ -208,28 +265,7 @@ func (s *remoteSeries) Read(dst *model.Columns) error {
 // ReadWindows implements model.WindowedSeries. The other node reduces the samples, so it can use its
 // rollups and sends only a few entries per step.
 func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
-	if !s.r.rawOnly.Load() {
-		if err := s.readFilled(dst, *w, dst.Fill); !errors.Is(err, rpc.ErrMessage) {
-			return err
-		}
-		s.r.rawOnly.Store(true)
-		dst.Reset()
-	}
-	return s.Read(dst)
-}
-
-// readFilled reads with a fill, or with model.FillSpread if the other node does not support that one.
-func (s *remoteSeries) readFilled(dst *model.Columns, w model.Windows, fill model.Fill) error {
-	if fill <= model.FillHold {
-		return s.read(dst, w, fill)
-	}
-	if had := len(dst.T) + len(dst.Hist); !s.r.spreadOnly.Load() {
-		if err := s.read(dst, w, fill); !errors.Is(err, rpc.ErrMessage) || len(dst.T)+len(dst.Hist) > had {
-			return err
-		}
-		s.r.spreadOnly.Store(true)
-	}
-	return s.read(dst, w, model.FillSpread)
+	return s.read(dst, *w, dst.Fill)
 }
 
 func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill) error {
@@ -240,7 +276,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 	case <-r.ctx.Done():
 		return context.Cause(r.ctx)
 	}
-	if b := r.take(seriesRead{s.i, w, fill}); b != nil {
+	if b := r.take(seriesRead{s.piece, s.i, w, fill}); b != nil {
 		d := wire.Decode(b)
 		d.Page(dst, w)
 		return d.End()
@@ -248,7 +284,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 	floats, hists := len(dst.T), len(dst.Hist)
 	for {
 		req := wire.PutUvarints(nil, uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
-		answer, err := r.call(cmp.Or(dst.Context, r.ctx), wire.PutWindows(req, w, fill))
+		answer, err := r.call(cmp.Or(dst.Context, r.ctx), s.piece, wire.PutWindows(req, w, fill))
 		if err != nil {
 			return err
 		}
@@ -261,7 +297,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 			return rpc.ErrMessage
 		}
 		if !more {
-			return r.cache(answer, seriesRead{s.i + 1, w, fill})
+			return r.cache(answer, seriesRead{s.piece, s.i + 1, w, fill})
 		}
 	}
 }
@@ -288,6 +324,15 @@ func (r *remoteSelection) take(i seriesRead) []byte {
 	return b
 }
 
+// dropPages empties the cache.
+func (r *remoteSelection) dropPages() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.mu.pages)
+	r.mu.order = nil
+	r.mu.bytes = 0
+}
+
 // cache stores the complete series in the rest of a response, starting with series i.
 func (r *remoteSelection) cache(d *wire.Decoder, i seriesRead) error {
 	r.mu.Lock()
@@ -303,7 +348,7 @@ func (r *remoteSelection) cache(d *wire.Decoder, i seriesRead) error {
 			r.mu.bytes += len(page)
 		}
 	}
-	for r.mu.bytes > pageCacheBytes && len(r.mu.order) > 0 {
+	for r.mu.bytes > r.cacheSize && len(r.mu.order) > 0 {
 		old := r.mu.order[0]
 		r.mu.order = r.mu.order[1:]
 		r.mu.bytes -= len(r.mu.pages[old])

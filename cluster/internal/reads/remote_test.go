@@ -115,26 +115,28 @@ func (x *asked) closed(t *testing.T, ids ...uint64) {
 	}
 }
 
-// TestSelectAtEarlierVersion: a node that knows only one selection at a time is asked for one
-// after another.
-func TestSelectAtEarlierVersion(t *testing.T) {
-	x := newAsked(t)
-	ended := x.selectTwo(t.Context())
+// TestStreamsAtPreviousRelease checks the request that follows the rejection of a stream.
+func TestStreamsAtPreviousRelease(t *testing.T) {
+	x, req := newAsked(t), everything()
+	req.Limit = 3
+	reqs := []*model.SelectRequest{req}
+	ended := make(chan error, 1)
+	go func() {
+		streams, err := x.svc.streamsAt(t.Context(), Source{Node: "n1"}, []int{0}, reqs, "replica")
+		model.CloseStreams(streams)
+		ended <- err
+	}()
 	m := <-x.got
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
-	for id := range uint64(2) {
-		m := <-x.got
-		d := wire.Decode(m.Data)
-		d.Uvarint()
-		if _, _ = d.SelectRequest(); m.Kind != rpc.KindSelect || d.End() != nil {
-			t.Fatalf("kind %d with %v", m.Kind, m.Data)
-		}
-		x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7+id, 0)})
+	m = <-x.got
+	if want := wire.PutSelect([]byte{0}, []int{0}, wire.WithLimits(reqs, "replica")...); !slices.Equal(m.Data, want) {
+		t.Fatalf("the second request is %v, want %v", m.Data, want)
 	}
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7, 0)})
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
-	x.closed(t, 7, 8)
+	x.closed(t, 7)
 }
 
 // TestNoSuchPlace: no message makes a node look before the first series of a selection.
@@ -161,30 +163,5 @@ func TestRemoteLimit(t *testing.T) {
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: fmt.Appendf(nil, "%v: the answer is too long", model.ErrLimit)})
 	if err := <-ended; !errors.Is(err, model.ErrLimit) {
 		t.Error(err)
-	}
-}
-
-// readWindowsFrom starts a windowed read of the only series of a selection at the other end of x.
-func readWindowsFrom(t *testing.T, x *asked, dst *model.Columns, w model.Windows) <-chan error {
-	r := &remoteSelection{link: x.svc.opts.Peers.Bulk("n1"), ctx: t.Context(), id: 7, total: 1, inFlight: make(chan struct{}, 1)}
-	done := make(chan error, 1)
-	go func() { done <- (&remoteSeries{r: r}).ReadWindows(dst, &w) }()
-	return done
-}
-
-func TestReadWindowsFromOlderNode(t *testing.T) {
-	x, want := newAsked(t), model.Columns{T: []int64{1, 2}, V: []float64{3, 4}}
-	var got model.Columns
-	done := readWindowsFrom(t, x, &got, model.Windows{First: 2, Width: 5, Count: 1, Need: model.NeedLast})
-	m := <-x.got
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
-	m = <-x.got
-	if released := wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
-		t.Fatalf("the second request is %v, want %v", m.Data, released)
-	}
-	piece, _, _ := wire.PutColumns(nil, &want, wire.Offset{}, PageBytes)
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutBytes(nil, piece)})
-	if err := <-done; err != nil || !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) {
-		t.Errorf("got %+v, %v", got, err)
 	}
 }

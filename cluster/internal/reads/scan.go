@@ -1,16 +1,13 @@
 package reads
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 var _ model.Scanner = (*reader)(nil)
@@ -105,81 +102,11 @@ func (s *scan) readLocal(ctx context.Context, shard int) error {
 }
 
 func (s *scan) readRemote(ctx context.Context, at Source, shard int) error {
-	opened, _, err := callSelect(ctx, s.svc.opts.Peers.Bulk(at.Node), at.Life, []int{shard}, []*model.SelectRequest{wire.WithPieces(s.req)})
-	if errors.Is(err, rpc.ErrMessage) {
-		return s.readUndivided(ctx, at, shard)
-	}
+	// HA pairs must stay together, as in model.SelectStored.
+	streams, err := s.svc.streamsAt(ctx, at, []int{shard}, []*model.SelectRequest{s.req}, s.svc.opts.Replicas.PairLabel())
 	if err != nil {
 		return err
 	}
-	defer opened[0].close()
-	for more := true; more && err == nil; {
-		more, err = s.readPiece(ctx, opened[0])
-	}
-	return err
-}
-
-// readUndivided reads a shard on a node that runs an older version.
-func (s *scan) readUndivided(ctx context.Context, at Source, shard int) error {
-	sels, err := s.svc.selectAt(ctx, at, []int{shard}, []*model.SelectRequest{s.req})
-	if err != nil {
-		return err
-	}
-	defer model.CloseAll(sels)
-	return s.visitAll(sels[0].Series)
-}
-
-// readPiece visits the next piece of a selection, and reports whether there was one.
-func (s *scan) readPiece(ctx context.Context, of *remoteSelection) (found bool, _ error) {
-	b, err := of.link.Call(ctx, rpc.KindRead, 0, wire.PutUvarints(append(wire.PutUvarints(nil, of.id), wire.ReadNextPiece), 0, 0, 0))
-	if err != nil {
-		return false, err
-	}
-	d := wire.Decode(b)
-	piece := newRemoteSelection(of.link, of.id, d.Count())
-	piece.ctx, piece.memory = budget.Part(ctx)
-	defer piece.memory.Close()
-	var sel model.Selection
-	if err := cmp.Or(piece.keys(&sel, d), d.End()); err != nil {
-		return false, err
-	}
-	piece.objects = of.objects
-	err = s.visitAll(sel.Series)
-	of.objects = piece.objects
-	return piece.total > 0, err
-}
-
-// pieceReader is the server side of a scan.
-type pieceReader struct {
-	ctx    context.Context
-	stream *model.Stream
-	next   int
-}
-
-// open is the selectFunc for one request. It returns an empty selection that owns the stream.
-func (p *pieceReader) open(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	streams, err := model.SelectStored(ctx, r, reqs)
-	if err != nil {
-		return nil, err
-	}
-	p.ctx = ctx
-	p.stream = streams[0]
-	return []*model.Selection{{Release: p.stream.Close}}, nil
-}
-
-// nextPiece serves wire.ReadNextPiece.
-func (x *selection) nextPiece() (_ []byte, err error) {
-	p := x.pieces
-	if p == nil {
-		return nil, rpc.ErrMessage
-	}
-	x.last.series = -1
-	x.sel.Series = nil
-	for ; len(x.sel.Series) == 0 && p.next < p.stream.Pieces; p.next++ {
-		x.sel.Series, err = p.stream.Piece(p.ctx, p.next)
-		if err != nil {
-			return nil, err
-		}
-	}
-	return appendKeys(wire.PutUvarints(nil, uint64(len(x.sel.Series))), x.sel.Series), nil
+	defer model.CloseStreams(streams)
+	return streams[0].EachPiece(ctx, s.req, s.visitAll)
 }

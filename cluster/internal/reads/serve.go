@@ -60,10 +60,12 @@ func peerRequest(ctx context.Context, what string) budget.Request {
 
 // selection is a selection that another node has opened.
 type selection struct {
-	busy   sync.Mutex // one request at a time
-	sel    *model.Selection
-	pieces *pieceReader // nil unless the request has the limit wire.InPieces
-	last   seriesRead   // the read whose result is in cols
+	busy   sync.Mutex      // one request at a time
+	ctx    context.Context // of the read, which is charged for the pieces
+	stream *model.Stream
+	piece  int            // the one that the latest request was for, or -1 if loading it has failed
+	series []model.Series // of that piece
+	last   seriesRead     // the read whose result is in cols
 	cols   model.Columns
 	page   []byte // scratch
 
@@ -89,18 +91,34 @@ func (x *selection) fail(err error) {
 	if x.stopTimer != nil {
 		x.stopTimer()
 	}
-	x.sel.Close()
+	x.stream.Close()
+	x.series = nil
 	x.memory.ReleaseTo(0)
 	x.err, x.cols, x.page = err, model.Columns{}, nil
 	x.release()
 }
 
-// handleSelect opens selections of local shards. The response has the ID and the number of series of each, followed
-// by the first page of their keys.
+// turnTo loads a piece in place of the current one.
+func (x *selection) turnTo(piece int) (err error) {
+	if piece >= x.stream.Pieces {
+		return rpc.ErrMessage
+	}
+	if piece == x.piece {
+		return nil
+	}
+	x.piece = -1
+	x.series = nil // they can be collected while the next piece is made
+	if x.series, err = x.stream.Piece(x.ctx, piece); err == nil {
+		x.piece = piece
+	}
+	return err
+}
+
+// handleSelect opens selections of local shards. wire/stream.go describes the response.
 func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	life := d.Uvarint()
-	shards, reqs, together := d.SelectRequests()
+	shards, reqs, o := d.SelectRequests()
 	if err := d.End(); err != nil {
 		return nil, err
 	}
@@ -115,21 +133,8 @@ func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) 
 		read.Close()
 		return nil, err
 	}
-	sel := selectAll
-	var pieces *pieceReader
-	if len(reqs) == 1 && reqs[0].Limit == wire.InPieces {
-		pieces = &pieceReader{}
-		sel = pieces.open
-	}
-	if reqs[0].Limited() {
-		sel = func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-			streams, err := model.SelectStreams(ctx, r, reqs, together)
-			return collect(ctx, streams, reqs, err)
-		}
-	}
-	sels, err := selectHere(ctx, l, shards, sel, reqs)
+	sels, err := l.openSelections(ctx, shards, reqs, o)
 	if err != nil {
-		model.CloseAll(sels)
 		read.Close()
 		if tooManySeries(err) {
 			return wire.PutBool(nil, true), nil
@@ -138,24 +143,50 @@ func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) 
 	}
 	read.Yield()
 	out, ids := wire.PutBool(nil, false), make([]uint64, len(sels))
-	for i, s := range sels {
+	for i, x := range sels {
 		ids[i] = rand.Uint64() | 1
-		out = wire.PutUvarints(out, ids[i], uint64(len(s.Series)))
+		out = wire.PutUvarints(out, ids[i], uint64(len(x.series)))
+		if o.Streams {
+			out = wire.PutStream(out, x.stream)
+		}
 	}
 	for i := 0; i < len(sels) && len(out) <= PageBytes; i++ {
-		out = appendKeys(out, sels[i].Series)
+		out = appendKeys(out, sels[i].series)
 	}
-	return out, l.registerSelections(ctx, from, sels, ids, pieces)
+	return out, l.registerSelections(ctx, from, sels, ids)
+}
+
+// openSelections returns a selection for each request, with its first piece.
+func (l *server) openSelections(ctx context.Context, shards []int, reqs []*model.SelectRequest, o wire.SelectOptions) ([]*selection, error) {
+	unlimited := slices.ContainsFunc(reqs, func(req *model.SelectRequest) bool { return !req.Limited() })
+	open := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
+		if unlimited && !o.Streams { // a limited stream has only one piece
+			return model.Streams(r.SelectAll(ctx, reqs))
+		}
+		return model.SelectStreams(ctx, r, reqs, o.Together)
+	}
+	streams, err := selectHere(ctx, l, shards, open, reqs)
+	if err != nil {
+		return nil, err
+	}
+	sels := make([]*selection, len(streams))
+	for i, s := range streams {
+		sels[i] = &selection{ctx: ctx, stream: s, piece: -1, last: seriesRead{series: -1}, memory: budget.Meter{Read: budget.Of(ctx)}}
+		if err := sels[i].turnTo(0); err != nil {
+			model.CloseStreams(streams)
+			return nil, err
+		}
+	}
+	return sels, nil
 }
 
 // registerSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
 // which it closes with the last of them.
-func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64, pieces *pieceReader) (err error) {
+func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*selection, ids []uint64) (err error) {
 	var open atomic.Int64
 	open.Store(int64(len(sels)))
 	read := budget.Of(ctx)
-	for i, sel := range sels {
-		x := &selection{sel: sel, pieces: pieces, last: seriesRead{series: -1}, memory: budget.Meter{Read: read}}
+	for i, x := range sels {
 		x.cols.Context, x.cancel = context.WithCancel(rejectObjects(context.Background()))
 		x.busy.Lock()
 		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errSelection)) })
@@ -209,7 +240,7 @@ func appendKeys(dst []byte, series []model.Series) []byte {
 // handleRead returns a page of a selection's samples or keys.
 func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
-	id := d.Uvarint()
+	id, piece := d.ReadTarget()
 	mode, terms := d.ReadMode()
 	i, at := d.Count(), wire.Offset{Floats: d.Count(), Histograms: d.Count()}
 	w, fill := d.Windows()
@@ -223,18 +254,22 @@ func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	x.busy.Lock()
 	defer x.busy.Unlock()
 	x.memory.Read.Yield() // The selection has not stalled.
-	switch {
-	case x.err != nil:
+	if x.err != nil {
 		return nil, x.err
-	case mode == wire.ReadNextPiece:
-		return x.nextPiece()
-	case mode == wire.ReadKeys:
-		return appendKeys(nil, x.sel.Series[min(i, len(x.sel.Series)):]), nil
-	case mode == wire.ReadSamples:
-		return x.samples(seriesRead{i, w, fill}, at)
+	}
+	if err := x.turnTo(piece); err != nil {
+		return nil, evictionOr(x.ctx, err)
+	}
+	switch mode {
+	case wire.ReadPiece:
+		return appendKeys(wire.PutUvarints(nil, uint64(len(x.series))), x.series), nil
+	case wire.ReadKeys:
+		return appendKeys(nil, x.series[min(i, len(x.series)):]), nil
+	case wire.ReadSamples:
+		return x.samples(seriesRead{piece, i, w, fill}, at)
 	}
 	x.allowObjects(terms)
-	out, err := x.samples(seriesRead{i, w, fill}, at)
+	out, err := x.samples(seriesRead{piece, i, w, fill}, at)
 	if err != nil {
 		return nil, err
 	}
@@ -245,8 +280,8 @@ func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
 func (x *selection) samples(first seriesRead, at wire.Offset) (out []byte, _ error) {
 	i, w, fill := first.series, first.windows, first.fill
 	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
-	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < PageBytes; i, at = i+1, (wire.Offset{}) {
-		if err := x.load(seriesRead{i, w, fill}); err != nil {
+	for decoded := 0; i < len(x.series) && len(out)+decoded < PageBytes; i, at = i+1, (wire.Offset{}) {
+		if err := x.load(seriesRead{first.piece, i, w, fill}); err != nil {
 			return nil, err
 		}
 		if decoded += int(x.cols.Bytes); at.Floats > len(x.cols.T) || at.Histograms > len(x.cols.Hist) {
@@ -271,7 +306,7 @@ func (x *selection) load(read seriesRead) (err error) {
 	}
 	x.cols.Reset()
 	x.last.series, x.cols.Fill = -1, read.fill
-	s := x.sel.Series[read.series]
+	s := x.series[read.series]
 	if windowed, ok := s.(model.WindowedSeries); ok && read.windows != (model.Windows{}) {
 		w := read.windows
 		w.Counted = true // the query may have a sample limit
@@ -355,7 +390,7 @@ func selectHere[S interface{ Close() }](ctx context.Context, l *server, shards [
 	return sels, err
 }
 
-// selectFunc is model.SelectSharded, or SelectAll of a reader.
+// selectFunc selects from a reader in one of its forms.
 type selectFunc[S any] func(context.Context, model.Reader, []*model.SelectRequest) ([]S, error)
 
 func selectAll(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {

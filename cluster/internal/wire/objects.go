@@ -13,7 +13,7 @@ import (
 // then repeats this read, and sends all later ones, with mode ReadObjects. Only versions that support
 // tiered blocks can be in a cluster that has any.
 //
-// A read request starts with the selection's ID and one of the following modes. ReadObjects is followed by
+// A read request starts with its target (see PutReadTarget) and one of the following modes. ReadObjects is followed by
 // a byte that allows omissions, and by the query's remaining time in nanoseconds (uvarint; 0: unlimited).
 // Its response starts with:
 //
@@ -23,9 +23,10 @@ const (
 	ReadSamples byte = iota
 	ReadKeys
 	ReadObjects
-	// ReadNextPiece replaces the series of a selection with the limit InPieces. The response has their number as a
-	// uvarint, which is 0 after the last piece, and the first page of their keys.
-	ReadNextPiece
+	// ReadPiece requests the number of series in a piece, as a uvarint, and the first page of their keys.
+	ReadPiece
+	// laterPiece is not a mode, but can precede one. See PutReadTarget.
+	laterPiece
 )
 
 // ObjectTerms are the conditions under which a read may wait for the object store.
@@ -39,7 +40,7 @@ func (d *Decoder) ReadMode() (mode byte, terms ObjectTerms) {
 	if mode = d.Byte(); mode == ReadObjects {
 		terms = ObjectTerms{d.Bool(), time.Duration(d.Uvarint())}
 	}
-	d.Bad = d.Bad || mode > ReadNextPiece || terms.Timeout < 0
+	d.Bad = d.Bad || mode > ReadPiece || terms.Timeout < 0
 	return mode, terms
 }
 

@@ -140,13 +140,12 @@ func (d *Decoder) Columns(c *model.Columns) (more bool) {
 }
 
 // A read request can end with windows: first, step and width as varints, then count, need and fill as
-// uvarints. Older nodes reject it. Each page of the response then starts with:
+// uvarints. Each page of the response then starts with:
 //
 //	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first page
 //	uvarint number of counts (0, or one per float), each: uvarint samples that the float represents
 
-// startsShift is the position of model.Windows.Starts in the need. A node that does not know it rejects
-// the need, so the caller reads all samples, with their start timestamps.
+// startsShift is the position of model.Windows.Starts in the need.
 const startsShift = 8
 
 // PutWindows appends w and fill. A zero w requests all samples, and is omitted for model.FillSpread.
@@ -224,14 +223,14 @@ func (d *Decoder) SelectRequest() (shards []int, req *model.SelectRequest) {
 }
 
 // SelectRequests decodes the shards and all requests, which end the message.
-func (d *Decoder) SelectRequests() (shards []int, reqs []*model.SelectRequest, together string) {
+func (d *Decoder) SelectRequests() (shards []int, reqs []*model.SelectRequest, o SelectOptions) {
 	for shards = d.Shards(); len(reqs) == 0 || len(d.B) > 0 && !d.Bad; {
-		reqs = append(reqs, d.request(&together))
+		reqs = append(reqs, d.request(&o))
 	}
-	return shards, reqs, together
+	return shards, reqs, o
 }
 
-// matchLimit is the type of a pseudo matcher in KindSelect, which older nodes reject with rpc.ErrMessage.
+// matchLimit is the type of a pseudo matcher in KindSelect, for the previous release, which has no matchStream.
 // Its value is model.SelectRequest.Limit in decimal, and its name is the label called together.
 const matchLimit = labels.MatchNotRegexp + 1
 
@@ -242,34 +241,26 @@ func WithLimits(reqs []*model.SelectRequest, together string) []*model.SelectReq
 		if !req.Limited() {
 			return reqs
 		}
-		out[i] = withLimit(req, req.Limit, together)
+		out[i] = withMatcher(req, &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(req.Limit)})
 	}
 	return out
 }
 
-// InPieces is the limit of a request whose series are read with ReadNextPiece. Its selection is empty until then.
-// Older nodes reject it with rpc.ErrMessage.
-const InPieces = -1
-
-// WithPieces returns the request for PutSelect that has the limit InPieces.
-func WithPieces(req *model.SelectRequest) *model.SelectRequest { return withLimit(req, InPieces, "") }
-
-func withLimit(req *model.SelectRequest, limit int, together string) *model.SelectRequest {
-	out := *req
-	out.Matchers = append(slices.Clip(req.Matchers), &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(limit)})
-	return &out
-}
-
-// request decodes a request, whose matchers require CompileMatchers. It accepts a limit only if together is not nil.
-func (d *Decoder) request(together *string) *model.SelectRequest {
+// request decodes a request, whose matchers require CompileMatchers. It accepts pseudo matchers only if o is not nil.
+func (d *Decoder) request(o *SelectOptions) *model.SelectRequest {
 	req := &model.SelectRequest{MinT: d.Varint(), MaxT: d.Varint(), MaxSeries: int(d.Uvarint())}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		kind, name, value := d.Uvarint(), string(d.Bytes()), string(d.Bytes())
-		if kind == uint64(matchLimit) && together != nil {
+		if kind == uint64(matchStream) && o != nil {
+			*o = SelectOptions{Together: name, Streams: true}
+			d.Bad = d.Bad || decodeStreamFields(req, value) != nil
+			continue
+		}
+		if kind == uint64(matchLimit) && o != nil {
 			limit, err := strconv.Atoi(value)
 			req.Limit = limit
-			*together = name
-			d.Bad = d.Bad || err != nil || limit <= 0 && limit != InPieces
+			o.Together = name
+			d.Bad = d.Bad || err != nil || limit <= 0
 			continue
 		}
 		if kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic
@@ -326,12 +317,15 @@ func (d *Decoder) Exemplars() (list []model.SeriesExemplars) {
 	return list
 }
 
-// Labels decodes a series key.
-func (d *Decoder) Labels() labels.Labels {
+// Key decodes a series key.
+func (d *Decoder) Key() []byte {
 	key := d.Bytes()
 	if d.Bad || model.CheckKey(key) != nil {
 		d.Bad = true
-		return labels.EmptyLabels()
+		return nil
 	}
-	return model.KeyLabels(key)
+	return key
 }
+
+// Labels decodes the labels of a series key.
+func (d *Decoder) Labels() labels.Labels { return model.KeyLabels(d.Key()) }

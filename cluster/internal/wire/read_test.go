@@ -68,11 +68,12 @@ func FuzzSelectRequest(f *testing.F) {
 	f.Add(PutSelect(nil, []int{5, 1}, one, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}))
 	f.Add(PutSelect(nil, []int{5, 5}, one))
 	f.Add(PutSelect(nil, []int{5}, WithLimits([]*model.SelectRequest{{Limit: 7, Matchers: one.Matchers}}, "replica")...))
+	f.Add(PutSelect(nil, []int{5}, AsStreams([]*model.SelectRequest{{Limit: 7, Merged: true, Narrowed: []string{"a"}, Matchers: one.Matchers}}, "replica")...))
 	f.Add(PutSelect(nil, []int{-5}, one))
 	f.Add([]byte("\x0201000\x010\x010\x00")) // a matcher of no kind, which panics when it is asked
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
-		shards, reqs, together := d.SelectRequests()
+		shards, reqs, o := d.SelectRequests()
 		if d.End() != nil {
 			return
 		}
@@ -82,7 +83,7 @@ func FuzzSelectRequest(f *testing.F) {
 		if slices.ContainsFunc(shards, func(s int) bool { return s < 0 }) {
 			t.Fatalf("shards %v", shards)
 		}
-		again := Decode(PutSelect(nil, shards, WithLimits(reqs, together)...))
+		again := Decode(PutSelect(nil, shards, AsStreams(reqs, o.Together)...))
 		if s, r, _ := again.SelectRequests(); again.End() != nil || !slices.Equal(s, shards) || !slices.EqualFunc(r, reqs, sameRequest) {
 			t.Fatalf("%v %+v, want %v %+v", s, r, shards, reqs)
 		}
@@ -90,8 +91,25 @@ func FuzzSelectRequest(f *testing.F) {
 }
 
 func sameRequest(a, b *model.SelectRequest) bool {
-	return a.MinT == b.MinT && a.MaxT == b.MaxT && a.MaxSeries == b.MaxSeries && slices.EqualFunc(a.Matchers, b.Matchers,
-		func(a, b *labels.Matcher) bool { return a.String() == b.String() })
+	return a.Equal(b) && a.Merged == b.Merged
+}
+
+func FuzzStream(f *testing.F) {
+	f.Add(PutStream(nil, &model.Stream{Pieces: 3, Untyped: true}))
+	f.Add(append(PutReadTarget(7, 0), ReadKeys))
+	f.Add(append(PutReadTarget(7, 2), ReadPiece))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		d := Decode(b)
+		if s := d.Stream(); !d.Bad {
+			if again := Decode(PutStream(nil, &s)).Stream(); s.Pieces < 1 || !reflect.DeepEqual(again, s) {
+				t.Errorf("got %+v, want %+v", again, s)
+			}
+		}
+		id, piece := Decode(b).ReadTarget()
+		if gotID, got := Decode(PutReadTarget(id, piece)).ReadTarget(); gotID != id || got != piece || piece < 0 {
+			t.Errorf("got piece %d of %d, want %d of %d", got, gotID, piece, id)
+		}
+	})
 }
 
 func FuzzExemplars(f *testing.F) {

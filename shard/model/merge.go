@@ -1,27 +1,25 @@
-package query
+package model
 
 import (
 	"bytes"
 	"context"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
-// mergeSelections returns each series of the selections once, and takes ownership of them.
-func mergeSelections(sels []*model.Selection) *model.Selection {
-	var all []model.Series
+// MergeSelections returns each series of the selections once, sorted by labels. It takes ownership of them.
+func MergeSelections(sels []*Selection) *Selection {
+	var all []Series
 	sources := 0
 	for _, sel := range sels {
 		all, sources = append(all, sel.Series...), sources+min(len(sel.Series), 1)
 	}
-	out := &model.Selection{Series: all, Release: func() { model.CloseAll(sels) }}
+	out := &Selection{Series: all, Release: func() { CloseAll(sels) }}
 	if sources < 2 {
 		return out
 	}
 	keyed := out.Sharded().Shards[0].Series
-	out.Series = make([]model.Series, 0, len(all))
+	out.Series = make([]Series, 0, len(all))
 	var previous []byte
-	for i, at := range model.Order(keyed) {
+	for i, at := range Order(keyed) {
 		if key := keyed[at].Key(); i == 0 || !bytes.Equal(key, previous) {
 			out.Series, previous = append(out.Series, all[at]), key
 		}
@@ -29,8 +27,9 @@ func mergeSelections(sels []*model.Selection) *model.Selection {
 	return out
 }
 
-// mergeStreams is like mergeSelections for streams that together have the result of req.
-func mergeStreams(streams []*model.Stream, req *model.SelectRequest, together string) *model.Stream {
+// MergeStreams is like MergeSelections for streams that together have the result of req. It holds one piece of
+// each at a time.
+func MergeStreams(streams []*Stream, req *SelectRequest, together string) *Stream {
 	if len(streams) == 1 {
 		return streams[0]
 	}
@@ -38,7 +37,7 @@ func mergeStreams(streams []*model.Stream, req *model.SelectRequest, together st
 	if !req.Names(together) {
 		u.together = together
 	}
-	out := &model.Stream{Pieces: 1, Piece: u.piece, Unlabelled: true, Untyped: true, Release: func() { model.CloseStreams(streams) }}
+	out := &Stream{Pieces: 1, Piece: u.piece, Unlabelled: true, Untyped: true, Release: func() { CloseStreams(streams) }}
 	for _, s := range streams {
 		out.Pieces += s.Pieces - 1
 	}
@@ -52,22 +51,22 @@ func mergeStreams(streams []*model.Stream, req *model.SelectRequest, together st
 
 // streamUnion holds one piece of each stream. A piece of the union ends with the piece that ends first.
 type streamUnion struct {
-	streams  []*model.Stream
+	streams  []*Stream
 	together string
 	cursors  []streamCursor
-	pieces   int            // that have been merged
-	last     []model.Series // the latest of them
+	pieces   int      // that have been merged
+	last     []Series // the latest of them
 	key      []byte
 }
 
 type streamCursor struct {
-	next   int            // piece to load
-	loaded bool           // rest and end belong to the piece before next
-	rest   []model.Series // not yet merged
-	end    []byte         // greatest position in the piece
+	next   int      // piece to load
+	loaded bool     // rest and end belong to the piece before next
+	rest   []Series // not yet merged
+	end    []byte   // greatest position in the piece
 }
 
-func (u *streamUnion) piece(ctx context.Context, i int) ([]model.Series, error) {
+func (u *streamUnion) piece(ctx context.Context, i int) ([]Series, error) {
 	if u.cursors == nil || i < u.pieces-1 {
 		u.cursors, u.pieces = make([]streamCursor, len(u.streams)), 0
 	}
@@ -76,12 +75,12 @@ func (u *streamUnion) piece(ctx context.Context, i int) ([]model.Series, error) 
 		if err != nil {
 			return nil, err
 		}
-		parts := make([]*model.Selection, len(u.cursors))
+		parts := make([]*Selection, len(u.cursors))
 		for k := range u.cursors {
-			c, part := &u.cursors[k], &model.Selection{}
-			var later []model.Series
+			c, part := &u.cursors[k], &Selection{}
+			var later []Series
 			for _, s := range c.rest {
-				if first == nil || c == first || model.CompareKeys(u.position(s), first.end) <= 0 {
+				if first == nil || c == first || CompareKeys(u.position(s), first.end) <= 0 {
 					part.Series = append(part.Series, s)
 				} else {
 					later = append(later, s)
@@ -89,7 +88,7 @@ func (u *streamUnion) piece(ctx context.Context, i int) ([]model.Series, error) 
 			}
 			parts[k], c.rest, c.loaded = part, later, c != first
 		}
-		u.last = mergeSelections(parts).Series
+		u.last = MergeSelections(parts).Series
 	}
 	return u.last, nil
 }
@@ -104,12 +103,12 @@ func (u *streamUnion) load(ctx context.Context) (first *streamCursor, err error)
 			}
 			c.next, c.loaded = c.next+1, true
 			for i := 0; i < len(c.rest) && c.next < stream.Pieces; i++ {
-				if at := u.position(c.rest[i]); model.CompareKeys(at, c.end) > 0 {
+				if at := u.position(c.rest[i]); CompareKeys(at, c.end) > 0 {
 					c.end = append(c.end[:0], at...)
 				}
 			}
 		}
-		if c.next < stream.Pieces && (first == nil || model.CompareKeys(c.end, first.end) < 0) {
+		if c.next < stream.Pieces && (first == nil || CompareKeys(c.end, first.end) < 0) {
 			first = c
 		}
 	}
@@ -117,16 +116,16 @@ func (u *streamUnion) load(ctx context.Context) (first *streamCursor, err error)
 }
 
 // position returns the key by which a series is assigned to a piece. It is valid until the next call.
-func (u *streamUnion) position(s model.Series) []byte {
+func (u *streamUnion) position(s Series) []byte {
 	var key []byte
-	if keyed, ok := s.(model.KeyedSeries); ok {
+	if keyed, ok := s.(KeyedSeries); ok {
 		key = keyed.Key()
 	} else {
-		key = model.AppendKey(nil, s.Labels())
+		key = AppendKey(nil, s.Labels())
 	}
 	if u.together == "" {
 		return key
 	}
-	u.key = model.AppendKeyWithout(u.key[:0], key, u.together)
+	u.key = AppendKeyWithout(u.key[:0], key, u.together)
 	return u.key
 }
