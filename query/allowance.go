@@ -125,12 +125,7 @@ type meteredSeries struct {
 }
 
 // Key implements model.KeyedSeries.
-func (s *meteredSeries) Key() []byte {
-	if k, ok := s.Series.(model.KeyedSeries); ok {
-		return k.Key()
-	}
-	return model.AppendKey(nil, s.Labels())
-}
+func (s *meteredSeries) Key() []byte { return keyOf(s.Series) }
 
 // Fingerprint implements model.FingerprintedSeries.
 func (s *meteredSeries) Fingerprint() uint64 { return model.FingerprintOf(s.Series) }

@@ -197,7 +197,8 @@ func TestShortSeriesAreNotRejectedEarly(t *testing.T) {
 	}
 }
 
-func TestPushDownDoesNotFallBackWithoutMemory(t *testing.T) {
+// TestPushDownWithoutMemory checks that a query reads the raw samples instead only if the other nodes can stream them.
+func TestPushDownWithoutMemory(t *testing.T) {
 	s := querytest.New()
 	load(t, s, budgetSeries, 20)
 	nodes := &spread{Reader: s, nodes: 2}
@@ -213,6 +214,15 @@ func TestPushDownDoesNotFallBackWithoutMemory(t *testing.T) {
 		}
 		return b, err
 	}
+	wantFallback := func(e *query.Engine) {
+		res, err := budgetRange(t.Context(), e, "count(sum by (i) (m))")
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Close()
+	}
+	wantFallback(e)
+	nodes.old = true
 	_, err := budgetRange(t.Context(), e, "count(sum by (i) (m))")
 	wantTooLarge(t, err)
 
@@ -222,12 +232,12 @@ func TestPushDownDoesNotFallBackWithoutMemory(t *testing.T) {
 		return e.Fragment(t.Context(), r, request)
 	}
 	_, err = budgetRange(t.Context(), small, "count(sum by (i) (m))")
-	if wantTooLarge(t, err); nodes.asked.Load() != 4 {
-		t.Errorf("got %d fragments", nodes.asked.Load())
-	}
+	wantTooLarge(t, err)
 	if columns, prometheus := small.Evaluated(); columns+prometheus > 0 {
 		t.Error("the query read the raw samples")
 	}
+	nodes.old = false
+	wantFallback(small)
 }
 
 func TestRulesRunWhileClientsUseAllSlots(t *testing.T) {

@@ -109,6 +109,12 @@ type groupSeries struct {
 // Labels implements model.Series.
 func (s *groupSeries) Labels() labels.Labels { return s.points.Labels }
 
+// Key implements model.KeyedSeries.
+func (s *groupSeries) Key() []byte { return s.points.Key() }
+
+// Fingerprint implements model.FingerprintedSeries.
+func (s *groupSeries) Fingerprint() uint64 { return s.points.Fingerprint() }
+
 // each calls fn for each step that has a value or a stale marker. i is the index of the value, or else -1.
 func (s *groupSeries) each(fn func(step, i int)) {
 	p, samples := s.points, 0
@@ -156,7 +162,7 @@ func (s *groupSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error {
 	return nil
 }
 
-// runSeries is a candidate of topk or a series of an operand, with stale markers as in groupSeries.
+// runSeries is a series of a response or of an operand, with stale markers as in groupSeries.
 type runSeries struct {
 	*computedVector
 	encoded *partial.Series
@@ -164,6 +170,12 @@ type runSeries struct {
 
 // Labels implements model.Series.
 func (s *runSeries) Labels() labels.Labels { return s.encoded.Labels }
+
+// Key implements model.KeyedSeries.
+func (s *runSeries) Key() []byte { return s.encoded.Key() }
+
+// Fingerprint implements model.FingerprintedSeries.
+func (s *runSeries) Fingerprint() uint64 { return s.encoded.Fingerprint() }
 
 // Read implements model.Series.
 func (s *runSeries) Read(dst *model.Columns) error {

@@ -52,7 +52,8 @@
 // it, and only partial results cross the network:
 //
 //  1. plan.go finds each sum, avg, min, max, count, group, topk or bottomk whose argument can be
-//     computed for each series independently.
+//     computed for each series independently, and each such absent or absent_over_time. In a query with one
+//     selector, any other per-series expression, such as a filter, is pushed down as well.
 //  2. scatter.go sends a request for it, called a fragment, to the nodes. Identical fragments are
 //     sent once.
 //  3. Each node runs [Engine.Fragment], which accumulates its series in a partial.Fold. A group
@@ -73,7 +74,10 @@
 // histograms with different zero thresholds or custom bounds, for sums that may overflow, for series
 // that a join could make identical, and for HA pairs whose series may be stored on different nodes.
 //
-// topk, bottomk, joins and sparse groups require a [model.ExtendedScatterer] whose nodes all support them.
+// The nodes prepare a repeated fragment, and omit the labels that they have sent before (prepared_fragments.go).
+//
+// topk, bottomk, joins, sparse groups and everything that is not an aggregation require
+// a [model.ExtendedScatterer] whose nodes all support them.
 //
 // The reader decides which node serves a shard, and handles slow or unreachable nodes. See package
 // cluster.

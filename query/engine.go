@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,9 @@ type Engine struct {
 	usage       *usage
 	batchPoints int // see evaluate
 	failures    [NotFound + 1]atomic.Int64
+
+	session          uint64                    // see partial.Request.Session
+	numberedRejected atomic.Pointer[time.Time] // see sendsNumbered
 }
 
 // QueryOptions configure one query. Zero values select the engine's settings.
@@ -121,6 +125,7 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 		batchPoints: batchPoints,
 		cache:       ng.cache,
 		ng:          ng,
+		session:     rand.Uint64() | 1,
 	}, nil
 }
 

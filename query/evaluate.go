@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -63,7 +65,13 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	if !req.Objects {
 		ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return errNeedsObjects }})
 	}
-	a, err := e.evaluateAllowed(ctx, r, req)
+	work := fragmentWork{sent: &partial.SentLabels{}}
+	if entry := e.preparedFragment(req); entry != nil {
+		defer e.cache.releasePrepared(entry)
+		work = fragmentWork{&entry.Prepared, &entry.sent}
+	}
+	work.sent.Begin(req)
+	a, err := e.evaluateAllowed(ctx, r, req, work)
 	took := cost{objects: model.ObjectReadsOf(ctx).Take()}
 	if a != nil {
 		a.Cost.Objects, a.Extended = took.objects, req.Extended
@@ -82,16 +90,27 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	default: // the samples, or the same error, will come when they are asked for
 		a = &partial.Answer{Unfit: err.Error()}
 	}
-	b := a.Append(nil, req.Op)
+	var b []byte
+	if req.Numbered {
+		b = work.sent.Append(nil, a, req.Op)
+	} else {
+		b = a.Append(nil, req.Op)
+	}
 	if len(b) > model.MaxFragmentAnswer {
 		return (&partial.Answer{Unfit: "the partial result is too large"}).Append(nil, req.Op), nil
 	}
 	return b, nil
 }
 
+// fragmentWork is the label work that the evaluation of a fragment uses and updates.
+type fragmentWork struct {
+	prepared *exec.Prepared // nil unless the fragment is repeated
+	sent     *partial.SentLabels
+}
+
 // evaluateAllowed is evaluate within the request's allowance. Beyond that the answer has no groups:
 // who asked sees from its cost that the query fails.
-func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *partial.Request) (*partial.Answer, error) {
+func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *partial.Request, work fragmentWork) (*partial.Answer, error) {
 	if scope.Of(ctx).String() != req.Scope { // the request is from another node
 		s, err := scope.FromString(req.Scope)
 		if err != nil {
@@ -100,7 +119,7 @@ func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *parti
 		ctx = scope.With(ctx, s)
 	}
 	var read lastRead
-	a, err := e.evaluate(Allowance{Samples: req.Allowance, Meter: &read}.Context(ctx), r, req)
+	a, err := e.evaluate(Allowance{Samples: req.Allowance, Meter: &read}.Context(ctx), r, req, work)
 	if read.Load() > req.Allowance {
 		a, err = &partial.Answer{}, nil
 	}
@@ -112,13 +131,14 @@ func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *parti
 
 // evaluate works out a request in batches of series. An error that wraps errUnfit, or any
 // other, says why it can't.
-func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Request) (*partial.Answer, error) {
+func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Request, work fragmentWork) (*partial.Answer, error) {
 	alone := req.ReplicaLabel
 	if p, ok := model.As[model.Placed](r); ok && alone != "" && p.PairLabel() == alone {
 		r, alone = e.joined(r, alone), "" // all senders of a series are in r
 	}
 	from := NewQueryable(Scoped(r), &Limits{MaxSeries: req.MaxSeries, MaxSamples: int64(e.opts.MaxSamples)})
-	if a, err := e.fold(ctx, from, req, alone); !errors.Is(err, exec.ErrUnsupported) || req.Op.Ranks() || len(req.Operands) > 0 {
+	columnarOnly := req.Op.Ranks() || !req.Op.Aggregates() || len(req.Operands) > 0
+	if a, err := e.fold(ctx, from, req, alone, work); !errors.Is(err, exec.ErrUnsupported) || columnarOnly {
 		return a, err
 	}
 	ctx, recorder := downsampled.Record(ctx)
@@ -153,7 +173,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 }
 
 // fold evaluates a request with the columnar engine, which streams the series into the partial result.
-func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request, alone string) (*partial.Answer, error) {
+func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request, alone string, work fragmentWork) (*partial.Answer, error) {
 	qry, err := e.build(ctx, from, req)
 	if err != nil {
 		return nil, err
@@ -169,17 +189,27 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	}
 	fold, memory := partial.NewFold(req, e.opts.MaxSamples), budget.Meter{Read: budget.Of(ctx)}
 	q := qry.(*dispatchedQuery).columnarQuery(&stmt, from)
-	q.Reader = model.Wrap(checkedReader(q.Reader, func(list []model.Series) error {
-		return cmp.Or((&batches{req: req, alone: alone, fold: fold}).check(list), joins.register(list))
-	}), model.Middleware{Select: joins.operands.selectStreams})
+	q.Prepared = work.prepared
+	q.Reader = model.Wrap(checkedReader(q.Reader, req, alone, joins), model.Middleware{Select: joins.operands.selectStreams})
 	ctx, recorder := downsampled.Record(ctx)
-	res, err := exec.EachSpan(ctx, q, func(s *exec.Span) error {
-		fold.AddSpan(s.Labels, joins.storedLabels(s.Labels), s.From, s.Values, s.Histograms)
+	checkFold := func() error {
 		if why := fold.Unfit(); why != "" {
 			return fmt.Errorf("%w: %s", errUnfit, why)
 		}
 		return memory.GrowTo(fold.Bytes() + joinKeyBytes*len(joins.selected))
-	})
+	}
+	var res *exec.Result
+	if req.Numbered && !req.Op.Ranks() && len(req.Operands) == 0 {
+		res, err = exec.EachIdentifiedSpan(ctx, q, func(s *exec.Span, id exec.Identity) error {
+			fold.AddSelected(work.sent, id, s.From, s.Values, s.Histograms)
+			return checkFold()
+		})
+	} else {
+		res, err = exec.EachSpan(ctx, q, func(s *exec.Span) error {
+			fold.AddSpan(s.Labels, joins.storedLabels(s.Labels), s.From, s.Values, s.Histograms)
+			return checkFold()
+		})
+	}
 	if err != nil {
 		memory.ReleaseTo(0)
 		return nil, err
@@ -196,17 +226,51 @@ func costOf(s *stats.QuerySamples) partial.Cost {
 	return partial.Cost{Series: s.TotalSeries, Samples: s.TotalSamples, SamplesRead: s.SamplesRead, Peak: int64(s.PeakSamples)}
 }
 
-// checkedReader returns a reader that fails if check rejects any of the selected series.
-func checkedReader(r model.Reader, check func([]model.Series) error) model.Reader {
+// checkedReader returns the reader for a fragment. It applies checkSeries to the selected series, and registers them
+// with the joins.
+func checkedReader(r model.Reader, req *partial.Request, alone string, joins *fragmentJoins) model.Reader {
 	return model.Wrap(r, model.Middleware{
 		Select: func(ctx context.Context, reqs []*model.SelectRequest, next model.SelectFunc) ([]*model.Stream, error) {
+			reqs = slices.Clone(reqs)
+			for i := 0; req.Metric != "" && i < len(reqs); i++ { // only a narrowed request reports Stream.Untyped
+				reqs[i] = new(*reqs[i])
+				reqs[i].Narrowed = append(slices.Clip(reqs[i].Narrowed), commonmodel.MetricTypeLabel)
+			}
 			streams, err := next(ctx, reqs)
 			for _, s := range streams {
-				s.Map(func(list []model.Series) ([]model.Series, error) { return list, check(list) })
+				s.Map(func(list []model.Series) ([]model.Series, error) {
+					return list, cmp.Or(checkSeries(list, alone, req.Metric != "" && !s.Untyped), joins.register(list))
+				})
 			}
 			return streams, err
 		},
 	})
+}
+
+// checkSeries rejects series whose results can depend on those of other nodes: series with the label alone, unless it is
+// "", and if checkTypes is set, series with a type or a unit. It does not use their keys if there is nothing to check.
+func checkSeries(list []model.Series, alone string, checkTypes bool) error {
+	if alone == "" && !checkTypes {
+		return nil
+	}
+	for _, s := range list {
+		key := keyOf(s)
+		if alone != "" && model.KeyHas(key, alone) {
+			return fmt.Errorf("%w: the series of an HA pair may be stored on different nodes", errUnfit)
+		}
+		if checkTypes && (model.KeyHas(key, commonmodel.MetricTypeLabel) || model.KeyHas(key, commonmodel.MetricUnitLabel)) {
+			return fmt.Errorf("%w: series have __type__ or __unit__ labels, which the expression drops", errUnfit)
+		}
+	}
+	return nil
+}
+
+// keyOf returns the labels of a series as a canonical key.
+func keyOf(s model.Series) []byte {
+	if keyed, ok := s.(model.KeyedSeries); ok {
+		return keyed.Key()
+	}
+	return model.AppendKey(nil, s.Labels())
 }
 
 // stepsOf is how many points a series may have.
@@ -345,19 +409,14 @@ func (b *batch) Close() error {
 	return nil
 }
 
-// check refuses series that are not what they seem without those of other nodes, and too
-// many groups of them.
+// check applies checkSeries, and rejects series that have too many groups.
 func (b *batches) check(list []model.Series) error {
+	if err := checkSeries(list, b.alone, b.req.Metric != ""); err != nil {
+		return err
+	}
 	all := make([]labels.Labels, len(list))
 	for i, s := range list {
-		ls := s.Labels()
-		all[i] = ls
-		if b.alone != "" && ls.Has(b.alone) {
-			return fmt.Errorf("%w: the series of an HA pair may be stored on different nodes", errUnfit)
-		}
-		if b.req.Metric != "" && (ls.Has("__type__") || ls.Has("__unit__")) {
-			return fmt.Errorf("%w: series have __type__ or __unit__ labels, which the expression drops", errUnfit)
-		}
+		all[i] = s.Labels()
 	}
 	if !b.fold.Fits(all) {
 		return fmt.Errorf("%w: too many groups", errUnfit)

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/live"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -85,20 +84,6 @@ func TestRollupsAreUsed(t *testing.T) {
 			if i < 0 || trace.Parts[i].Parts[0].RolledUp == 0 {
 				t.Errorf("%s was not computed from the rollups of the nodes", expr)
 			}
-		}
-		// Older nodes reject traced requests. The aggregation must still be pushed down.
-		var served atomic.Int64
-		nodes.old = true
-		nodes.work = func(ctx context.Context, r model.Reader, request []byte) ([]byte, error) {
-			if request[0] != 1 {
-				return nil, partial.ErrMalformed
-			}
-			served.Add(1)
-			return e.Fragment(ctx, r, request)
-		}
-		q := h.alignedQuery("min(steady_gauge)", 2*hourMs, 0)
-		if checkExact(t, "older nodes", e, q, ref.want(t, q)); served.Load() != 3 {
-			t.Errorf("%d of 3 older nodes served the fragment", served.Load())
 		}
 	})
 	t.Run("live backfill", func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // keep its position in the query, so it can be as long as the query.
 const maxFragmentText = 16 << 20
 
-// plan finds the aggregations of a query that can be pushed down.
+// plan finds the subexpressions of a query that can be pushed down.
 type plan struct {
 	e        *Engine
 	stmt     *parser.EvalStmt
@@ -26,21 +26,31 @@ type plan struct {
 	extended bool // all nodes support partial.Request.Extended
 	noJoins  bool // the query is the small side of a join
 	parts    []*part
+
+	// single is set if the query has one selector. Only then are per-series expressions pushed down on their own.
+	// Several selectors are read from one snapshot instead, and narrow each other.
+	single bool
+	// blocker, if set, is the descendant of the current expression that is not separable.
+	blocker parser.Expr
 }
 
-// walk finds the outermost aggregations in an expression that can be pushed down. once is set if the
-// expression is evaluated only at the first step. It skips subqueries, which have other steps, and
-// info(), which inspects its arguments.
+// walk finds the outermost subexpressions that can be pushed down. once is set if the expression is evaluated only at
+// the first step. It skips subqueries, which have other steps, and info(), which inspects its arguments.
 func (p *plan) walk(expr *parser.Expr, once bool) {
+	if x := p.partOf(*expr, once); x != nil {
+		x.at = *expr
+		x.slot = expr
+		if x.req.Op.Ranks() {
+			x.slot = &x.at.(*parser.AggregateExpr).Expr // the nodes only reduce its input
+		}
+		p.parts = append(p.parts, x)
+		return
+	}
+	if *expr == p.blocker {
+		p.blocker = nil
+	}
 	switch n := (*expr).(type) {
 	case *parser.AggregateExpr:
-		if x := p.part(n, once); x != nil {
-			if x.slot = expr; x.req.Op.Ranks() {
-				x.slot = &n.Expr // the nodes only reduce its input
-			}
-			p.parts = append(p.parts, x)
-			return
-		}
 		p.walk(&n.Expr, once)
 		p.walk(&n.Param, once)
 	case *parser.BinaryExpr:
@@ -74,61 +84,106 @@ var partialOps = map[parser.ItemType]partial.Op{
 	parser.COUNT: partial.Count, parser.GROUP: partial.Group, parser.TOPK: partial.TopK, parser.BOTTOMK: partial.BottomK,
 }
 
-// part returns the part for an aggregation, or nil if it cannot be pushed down.
-func (p *plan) part(n *parser.AggregateExpr, once bool) *part {
-	op, ok := partialOps[n.Op]
-	if !ok || p.stmt.Interval > 0 && p.stmt.Interval < time.Millisecond || !partial.Plain(p.stmt.Start) || !partial.Plain(p.stmt.End) {
+// partOf returns the part for an expression, or nil if it cannot be pushed down as a whole.
+func (p *plan) partOf(expr parser.Expr, once bool) *part {
+	if expr == nil || p.stmt.Interval > 0 && p.stmt.Interval < time.Millisecond || !partial.Plain(p.stmt.Start) || !partial.Plain(p.stmt.End) {
 		return nil
 	}
 	if len(p.parts)*len(p.text) > maxFragmentText {
 		return nil
 	}
-	// Nodes evaluate joins and topk only with the columnar engine.
-	columnar := p.extended && !p.e.opts.DelayedNameRemoval
-	s := &separable{noJoins: !columnar || once || p.noJoins}
-	if !s.expr(n.Expr) {
+	if n, ok := expr.(*parser.AggregateExpr); ok {
+		return p.aggregationPart(n, once)
+	}
+	if !p.columnar() || !p.e.sendsNumbered() {
 		return nil
 	}
-	text, ok := p.excerpt(n.Expr)
+	if n, ok := expr.(*parser.Call); ok && (n.Func.Name == "absent" || n.Func.Name == "absent_over_time") {
+		s := &separable{noJoins: true}
+		if !s.expr(n.Args[0]) {
+			return nil
+		}
+		return p.newPart(&partial.Request{Op: partial.Absent, Grouping: slices.Clone(reserved), Without: true, Once: once}, n, s)
+	}
+	return p.seriesPart(expr, once)
+}
+
+// columnar reports whether the nodes can evaluate the fragments that require the columnar engine.
+func (p *plan) columnar() bool { return p.extended && !p.e.opts.DelayedNameRemoval }
+
+// seriesPart returns the part for an expression that filters or transforms each series of a selector.
+func (p *plan) seriesPart(expr parser.Expr, once bool) *part {
+	if !p.single || p.blocker != nil {
+		return nil
+	}
+	s := &separable{noJoins: true}
+	if !s.expr(expr) || !s.computes || expr.Type() != parser.ValueTypeVector {
+		p.blocker = s.last
+		return nil
+	}
+	x := p.newPart(&partial.Request{Op: partial.Collect, Once: once}, expr, s)
+	if x == nil {
+		p.blocker = s.last
+	}
+	return x
+}
+
+// aggregationPart returns the part for an aggregation.
+func (p *plan) aggregationPart(n *parser.AggregateExpr, once bool) *part {
+	op, ok := partialOps[n.Op]
+	s := &separable{noJoins: !p.columnar() || once || p.noJoins}
+	if !ok || !s.expr(n.Expr) {
+		return nil
+	}
+	req := &partial.Request{Op: op, Grouping: slices.Clone(n.Grouping), Without: n.Without, Once: once}
+	if op.Ranks() {
+		k, ok := n.Param.(*parser.NumberLiteral)
+		if !ok || !p.columnar() || !(k.Val >= 1 && k.Val <= partial.MaxK) {
+			return nil
+		}
+		req.K = int(k.Val)
+	}
+	if n.Without {
+		req.Grouping = append(req.Grouping, reserved...)
+	}
+	slices.Sort(req.Grouping)
+	if s.drops && p.e.opts.DelayedNameRemoval && !n.Without && slices.ContainsFunc(n.Grouping, isReserved) {
+		return nil // the name is dropped only after it has distinguished the groups
+	}
+	return p.newPart(req, n.Expr, s)
+}
+
+// newPart completes the request for an expression that s has accepted. It returns nil if that is impossible.
+func (p *plan) newPart(req *partial.Request, expr parser.Expr, s *separable) *part {
+	if s.drops {
+		req.Metric = exactMetric(s.selector)
+		if req.Metric == "" { // Series of two metrics on different nodes could get the same labels.
+			return nil
+		}
+	}
+	var ok bool
+	req.Text, ok = p.excerpt(expr)
 	for i := 0; ok && i < len(s.joins); i++ {
 		s.joins[i].text, ok = p.excerpt(*s.joins[i].operand)
 	}
 	if !ok {
 		return nil
 	}
-	req := &partial.Request{
-		Op: op, Grouping: slices.Clone(n.Grouping), Without: n.Without, Text: text, Once: once,
-		Start: p.stmt.Start, End: p.stmt.End, Step: p.stmt.Interval, Lookback: p.stmt.LookbackDelta,
-		StartTimestamps: p.starts, MaxSeries: p.e.opts.MaxSeries, Extended: p.extended, Histograms: p.extended,
-	}
-	if op.Ranks() {
-		k, ok := n.Param.(*parser.NumberLiteral)
-		if !ok || !columnar || !(k.Val >= 1 && k.Val <= partial.MaxK) {
-			return nil
-		}
-		req.K = int(k.Val)
-	}
-	req.Deltas = !p.starts && mayReadDeltas(p.e.q.r, n.Expr)
+	req.Start = p.stmt.Start
+	req.End = p.stmt.End
+	req.Step = p.stmt.Interval
+	req.Lookback = p.stmt.LookbackDelta
+	req.StartTimestamps = p.starts
+	req.MaxSeries = p.e.opts.MaxSeries
+	req.Extended = p.extended
+	req.Histograms = p.extended
+	req.Deltas = !p.starts && mayReadDeltas(p.e.q.r, expr)
 	req.SkipBuckets = s.selector.SkipHistogramBuckets
-	if n.Without {
-		req.Grouping = append(req.Grouping, reserved...)
-	}
-	slices.Sort(req.Grouping)
-	if s.drops && p.e.opts.DelayedNameRemoval && !n.Without && slices.ContainsFunc(n.Grouping, isReserved) {
-		return nil // the name is to be dropped after it has told groups apart
-	}
-	if s.drops {
-		// Series of two metrics may become one, from different nodes.
-		req.Metric = exactMetric(s.selector)
-		if req.Metric == "" {
-			return nil
-		}
-	}
 	label := p.e.replicaLabel()
 	if !slices.ContainsFunc(s.selector.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == label }) {
 		req.ReplicaLabel = label // otherwise the series are seen as they are stored
 	}
-	return &part{req: req, at: n, joins: s.joins}
+	return &part{req: req, joins: s.joins}
 }
 
 // exactMetric returns the metric that a selector is limited to, or "" if it can match several.
@@ -170,9 +225,12 @@ type separable struct {
 	selector *parser.VectorSelector
 	drops    bool         // the expression may drop the metric name
 	joins    []vectorJoin // outermost first
+	computes bool         // the expression has a function or an operator
+	last     parser.Expr  // the subexpression at which the check has ended
 }
 
 func (s *separable) expr(x parser.Expr) bool {
+	s.last = x
 	switch n := x.(type) {
 	case *parser.VectorSelector:
 		s.selector = n
@@ -189,9 +247,11 @@ func (s *separable) expr(x parser.Expr) bool {
 		s.noJoins = true
 		return s.expr(n.Expr)
 	case *parser.UnaryExpr:
+		s.computes = true
 		s.drops = true
 		return s.expr(n.Expr)
 	case *parser.BinaryExpr:
+		s.computes = true
 		s.drops = s.drops || !n.Op.IsSetOperator()
 		return n.Op != parser.TRIM_UPPER && n.Op != parser.TRIM_LOWER &&
 			(constant(n.LHS) && s.expr(n.RHS) || constant(n.RHS) && s.expr(n.LHS) || s.join(n))
@@ -199,6 +259,7 @@ func (s *separable) expr(x parser.Expr) bool {
 		if !strings.Contains(separableFunctions, " "+n.Func.Name+" ") || len(n.Args) == 0 {
 			return false
 		}
+		s.computes = true
 		s.drops = s.drops || n.Func.Name != "last_over_time" && n.Func.Name != "first_over_time"
 		of := slices.IndexFunc(n.Args, func(a parser.Expr) bool { return !constant(a) })
 		return of >= 0 && s.expr(n.Args[of]) &&

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/partial"
 )
 
 const (
@@ -14,7 +15,7 @@ const (
 	allPreparedShare = 2
 	preparedShare    = 4
 	// preparedEntryBytes is the memory of an entry without its key and its label work.
-	preparedEntryBytes = 256
+	preparedEntryBytes = 384
 	// preparedIdleTime is the time after which a prepared query that is not evaluated is dropped.
 	preparedIdleTime = 15 * time.Minute
 	// recentQueries is the minimum number of other queries after which a repetition is still recognized.
@@ -31,9 +32,20 @@ type preparedQueries struct {
 }
 
 type preparedKey struct {
-	text  string
-	scope string // see scope.Scope.String
+	text    string
+	scope   string // see scope.Scope.String
+	role    preparedRole
+	session uint64 // see partial.Request.Session; only for evaluatesFragment
 }
+
+// preparedRole is what a node does with the expression of an entry.
+type preparedRole uint8
+
+const (
+	evaluatesQuery preparedRole = iota
+	evaluatesFragment
+	mergesFragment
+)
 
 type preparedEntry struct {
 	exec.Prepared
@@ -41,7 +53,13 @@ type preparedEntry struct {
 	bytes int64 // that it counts for
 	used  time.Time
 	inUse bool
+
+	sent     partial.SentLabels     // for evaluatesFragment
+	received partial.ReceivedLabels // for mergesFragment
 }
+
+// workBytes returns the memory of the label work.
+func (e *preparedEntry) workBytes() int64 { return e.Bytes() + e.sent.Bytes() + e.received.Bytes() }
 
 // acquirePrepared returns the entry of a query for one evaluation, after which the caller must call
 // releasePrepared. It returns nil for a query that has not been seen recently, so that one which runs only once
@@ -55,7 +73,8 @@ func (c *cache) acquirePrepared(key preparedKey, now time.Time) *preparedEntry {
 	entry := p.entries[key]
 	if entry == nil {
 		size := preparedEntryBytes + int64(len(key.text)+len(key.scope))
-		if !p.recent.add(key) || room < 2*size {
+		repeated := key.role == evaluatesFragment || p.recent.add(key) // the querying node has checked that
+		if !repeated || room < 2*size {
 			return nil
 		}
 		key.text = strings.Clone(key.text) // it may be part of a larger string
@@ -69,7 +88,7 @@ func (c *cache) acquirePrepared(key preparedKey, now time.Time) *preparedEntry {
 	}
 	entry.inUse = true
 	entry.used = now
-	entry.MaxBytes = min(c.mu.limit/preparedShare, entry.Bytes()+room)
+	entry.MaxBytes = min(c.mu.limit/preparedShare, entry.workBytes()+room)
 	return entry
 }
 
@@ -83,7 +102,7 @@ func (c *cache) releasePrepared(entry *preparedEntry) {
 	}
 	p.drop(entry)
 	entry.inUse = false
-	entry.bytes = preparedEntryBytes + int64(len(entry.key.text)+len(entry.key.scope)) + entry.Bytes()
+	entry.bytes = preparedEntryBytes + int64(len(entry.key.text)+len(entry.key.scope)) + entry.workBytes()
 	if p.bytes+entry.bytes <= c.mu.limit/allPreparedShare {
 		p.add(entry)
 		c.growLocked(0)

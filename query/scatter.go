@@ -29,25 +29,37 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
+// A result that is pushed down stays in memory until the query ends, and is several times as large as in a local
+// evaluation. It may therefore use only 1/partialShare of the read's memory, or minPartialBytes. The samples of a larger
+// one are streamed instead.
+const (
+	partialShare    = 4
+	minPartialBytes = 64 << 10
+)
+
+// errLargeResult is the reason for streaming the samples of such a result.
+var errLargeResult = fmt.Errorf("%w: the partial result is too large", errUnfit)
+
 // maxScatters is how many fragments of one query are asked for at a time.
 const maxScatters = 8
 
-// scattered is the Queryable of a query over data on several nodes. It pushes down aggregations, and
+// scattered is the Queryable of a query over data on several nodes. It pushes down subexpressions, and
 // replaces them with selectors for their results.
 type scattered struct {
 	*Queryable
 	e         *Engine
-	isOperand bool    // the query is the small side of a join
+	isOperand bool // the query is the small side of a join
+	noCache   bool
 	parts     []*part // that were pushed down
 	results   computed
 	spent     atomic.Int64 // samples of the allowance that the parts have read
 	tracer    *exec.Tracer // nil unless a trace was requested
 }
 
-// part is one aggregation and its result.
+// part is one subexpression and its result.
 type part struct {
 	req   *partial.Request
-	at    *parser.AggregateExpr
+	at    parser.Expr
 	slot  *parser.Expr // the expression that the result replaces
 	joins []vectorJoin
 
@@ -74,9 +86,11 @@ func (e *Engine) source(stats bool) storage.Queryable {
 func (s *scattered) evaluate(ctx context.Context, q *dispatchedQuery, run func(context.Context) *promql.Result) *promql.Result {
 	if stmt, ok := q.Statement().(*parser.EvalStmt); ok {
 		s.tracer = q.tracer
+		s.noCache = s.noCache || q.noCache
 		stage, end := s.tracer.Stage("push down aggregations")
 		cluster, ok := s.e.scatterer.(model.ExtendedScatterer)
 		p := &plan{e: s.e, stmt: stmt, text: q.String(), starts: q.startTimestamps, extended: ok && cluster.Extended(), noJoins: s.isOperand}
+		p.single = len(parser.ExtractSelectors(stmt.Expr)) == 1
 		err := s.scatter(ctx, p)
 		end()
 		if s.tracer != nil {
@@ -102,6 +116,9 @@ func (s *scattered) evaluate(ctx context.Context, q *dispatchedQuery, run func(c
 // order is the equivalent of exec.Result.Order for the aggregations that were pushed down.
 func (s *scattered) order() (sum uint64) {
 	for _, x := range s.parts {
+		if x.req.Op == partial.Absent { // its only group exists if the series of any node are absent
+			continue
+		}
 		var order uint64
 		for _, g := range x.result.Groups {
 			order = bits.RotateLeft64(order, 7)*0x9e3779b97f4a7c15 + g.First.Hash()
@@ -111,8 +128,8 @@ func (s *scattered) order() (sum uint64) {
 	return sum
 }
 
-// scatter pushes down aggregations and replaces them in the query. One that fails stays in the query, so
-// that reading the raw samples gives the result or the error. Only a lack of memory is returned.
+// scatter pushes down subexpressions and replaces them in the query. One that fails stays in the query, so
+// that reading the raw samples gives the result or the error. Only a lack of memory that this cannot avoid is returned.
 func (s *scattered) scatter(ctx context.Context, p *plan) error {
 	if !p.extended && scope.Of(ctx) != nil { // Older nodes would reject the fragments.
 		return nil
@@ -144,7 +161,7 @@ func (s *scattered) scatter(ctx context.Context, p *plan) error {
 		}
 	}
 	// Of two equal annotations, the result shows the later one.
-	slices.SortFunc(s.parts, func(a, b *part) int { return cmp.Compare(a.at.PosRange.Start, b.at.PosRange.Start) })
+	slices.SortFunc(s.parts, func(a, b *part) int { return cmp.Compare(a.at.PositionRange().Start, b.at.PositionRange().Start) })
 	return nil
 }
 
@@ -158,7 +175,7 @@ func (s *scattered) push(ctx context.Context, same []*part) error {
 			a, err = s.result(ctx, x)
 		}
 		x.took = s.e.opts.Clock.Now().Sub(start)
-		if budget.Exhausted(err) {
+		if budget.Exhausted(err) && (errors.Is(err, model.ErrOverloaded) || !x.req.Extended || !s.e.sendsNumbered()) {
 			return err
 		}
 		if err != nil {
@@ -254,12 +271,22 @@ func (s *scattered) gather(ctx context.Context, req partial.Request) (*partial.A
 }
 
 // request sends a request to all nodes and merges their responses.
-func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
+func (s *scattered) request(ctx context.Context, req *partial.Request) (_ *partial.Answer, err error) {
 	none, memory := &partial.Answer{}, &budget.Meter{Read: budget.Of(ctx)}
+	defer func() {
+		if err != nil {
+			memory.ReleaseTo(0)
+		}
+	}()
+	req.Numbered = req.Extended && s.e.sendsNumbered() || !req.Op.Aggregates()
+	req.MaxBytes = max(budget.Of(ctx).Remaining()/partialShare, minPartialBytes)
 	answers, err := s.send(ctx, req, memory)
-	if err != nil && !budget.Exhausted(err) && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
-		req.Trace = false
-		answers, err = s.send(ctx, req, memory)
+	if req.Numbered && rejectsRequest(err) { // a node runs the previous release
+		s.e.numberedRejected.Store(new(s.e.opts.Clock.Now()))
+		if req.Op.Aggregates() {
+			req.Numbered = false
+			answers, err = s.send(ctx, req, memory)
+		}
 	}
 	if err == nil && !req.Histograms && partial.NeedHistograms(answers) {
 		req.Histograms = true
@@ -272,12 +299,18 @@ func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial
 	if req.MaxSeries > 0 && a.Cost.Series > int64(req.MaxSeries) {
 		return none, model.TooManySeries(req.MaxSeries)
 	}
-	return a, footprint.Resize(memory, a.Bytes())
+	size := a.Bytes()
+	if req.Numbered && int64(size) > req.MaxBytes {
+		return none, errLargeResult
+	}
+	return a, footprint.Resize(memory, size)
 }
 
 // send sends a request to the nodes and decodes their responses.
 func (s *scattered) send(ctx context.Context, req *partial.Request, memory *budget.Meter) ([]*partial.Answer, error) {
 	req.Scope = scope.Of(ctx).String()
+	received, release := s.receivedLabels(req)
+	defer release()
 	b := req.Append(nil)
 	if len(b) > model.MaxFragmentRequest && !req.Extended {
 		return nil, errUnfit
@@ -286,13 +319,7 @@ func (s *scattered) send(ctx context.Context, req *partial.Request, memory *budg
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]*partial.Answer, len(all))
-	for i, b := range all {
-		if answers[i], err = partial.ParseAnswerWithin(memory, b, req.Op, req.Steps(), s.e.opts.MaxSamples); err != nil {
-			return nil, err
-		}
-	}
-	return answers, nil
+	return received.Parse(memory, all, req, s.e.opts.MaxSamples)
 }
 
 // adjust makes the statistics those of a query that was not done in parts.

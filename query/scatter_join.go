@@ -93,7 +93,7 @@ func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, e
 // evaluateOperand evaluates the small side of a join as a query of its own, and returns its series as
 // Candidates. It subtracts their size from room, and stops as soon as that is negative.
 func (s *scattered) evaluateOperand(ctx context.Context, x *part, j *vectorJoin, room *int) (*partial.Answer, error) {
-	req, source := *x.req, &scattered{Queryable: s.Queryable, e: s.e, isOperand: true}
+	req, source := *x.req, &scattered{Queryable: s.Queryable, e: s.e, isOperand: true, noCache: s.noCache}
 	req.Text, req.SkipBuckets = j.text, false
 	qry, err := s.e.build(ctx, source, &req)
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 
 	storageengine "github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -37,20 +36,15 @@ func TestScopedFragments(t *testing.T) {
 	store := querytest.New()
 	load(t, store, 50, 2)
 	ctx := withScope(t, `{i=~"1."}`, `{i=~".1"}`)
-	for name, older := range map[string]bool{"current nodes": false, "older nodes": true} {
-		e, s := spreadEngine(t, store, 3, nil)
-		s.work = func(_ context.Context, r model.Reader, request []byte) ([]byte, error) {
-			if older && request[0] > 5 {
-				return nil, partial.ErrMalformed
-			}
-			return e.Fragment(t.Context(), r, request) // Another node has only the request.
-		}
-		require.Equal(t, 13.0, scalarOf(ctx, t, e, "count(m)"), name)
-		require.EqualValues(t, 3, s.asked.Swap(0), name)
-		s.old = true
-		require.Equal(t, 13.0, scalarOf(ctx, t, e, "count(m)"), name)
-		require.Zero(t, s.asked.Load(), "fragments were sent although a node is known to be old")
+	e, s := spreadEngine(t, store, 3, nil)
+	s.work = func(_ context.Context, r model.Reader, request []byte) ([]byte, error) {
+		return e.Fragment(t.Context(), r, request) // Another node has only the request.
 	}
+	require.Equal(t, 13.0, scalarOf(ctx, t, e, "count(m)"))
+	require.EqualValues(t, 3, s.asked.Swap(0))
+	s.old = true
+	require.Equal(t, 13.0, scalarOf(ctx, t, e, "count(m)"))
+	require.Zero(t, s.asked.Load(), "fragments were sent although a node is known to be old")
 }
 
 func TestSeriesLimitCountsTheScopeOnce(t *testing.T) {

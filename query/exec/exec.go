@@ -170,13 +170,13 @@ func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []
 		return nil, err
 	}
 	vals := make([]float64, g.n)
-	return eachSpan(ctx, q, true, func(s *Span) error {
+	return eachSpan(ctx, q, true, withLabels(func(s *Span) error {
 		copy(fill(vals, absent)[s.From:], s.Values)
 		if s.Histograms == nil {
 			return fn(s.Labels, vals, nil)
 		}
 		return fn(s.Labels, vals, resized(s.Histograms, s.From, g.n))
-	})
+	}))
 }
 
 // Span is the part of a result series from its first value to its last.
@@ -195,10 +195,35 @@ type Span struct {
 // A series can arrive as several spans with the same labels, no two of which have a value at the same
 // step. A span is valid until fn returns.
 func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, error) {
-	return eachSpan(ctx, q, false, fn)
+	return eachSpan(ctx, q, false, withLabels(fn))
 }
 
-func eachSpan(ctx context.Context, q *Query, merge bool, fn func(*Span) error) (*Result, error) {
+// EachIdentifiedSpan is like EachSpan, but leaves Span.Labels empty, so that fn can avoid decoding them.
+func EachIdentifiedSpan(ctx context.Context, q *Query, fn func(*Span, Identity) error) (*Result, error) {
+	return eachSpan(ctx, q, false, func(_ *evaluation, span *Span, s *series) error { return fn(span, Identity{s}) })
+}
+
+// Identity gives access to the labels of a span, and is valid for as long as the span.
+type Identity struct{ s *series }
+
+// Fingerprint identifies the labels in this process. Equal labels can have different fingerprints, and calling Labels can
+// change the result.
+func (id Identity) Fingerprint() uint64 { return id.s.fingerprint() }
+
+// Labels returns the labels, which stay valid.
+func (id Identity) Labels() labels.Labels { return id.s.labels() }
+
+// spanFunc receives a span without labels, and its series.
+type spanFunc func(*evaluation, *Span, *series) error
+
+func withLabels(fn func(*Span) error) spanFunc {
+	return func(ev *evaluation, span *Span, s *series) error {
+		span.Labels = ev.prepared.labelsOf(s)
+		return fn(span)
+	}
+}
+
+func eachSpan(ctx context.Context, q *Query, merge bool, fn spanFunc) (*Result, error) {
 	var span Span
 	called := false
 	return run(ctx, q, func(ctx context.Context, ev *evaluation, root node, g grid) error {
@@ -209,11 +234,12 @@ func eachSpan(ctx context.Context, q *Query, merge bool, fn func(*Span) error) (
 			return unsupported("a restart after the first result")
 		}
 		return each(ctx, root, func(s *series) error {
-			called, span = true, Span{Labels: ev.prepared.labelsOf(s), From: s.from, Values: s.vals}
+			called = true
+			span = Span{From: s.from, Values: s.vals}
 			if s.hists != nil {
 				span.Histograms = s.hists.at[s.from-s.hists.from:][:len(s.vals)]
 			}
-			return fn(&span)
+			return fn(ev, &span, s)
 		})
 	})
 }

@@ -41,7 +41,7 @@ type Answer struct {
 
 	// Extended is set in the response to such a request. The fields below require it.
 	Extended bool
-	// Candidates replace Groups for TopK and BottomK. They are the input that can affect the result.
+	// Candidates replace Groups for TopK, BottomK and Collect. They are the input that can affect the result.
 	Candidates []*Series
 	// JoinKeys has a hash of each selected series, without the labels that joins replace. Equal
 	// keys on two nodes could cause an error that neither node detects.
@@ -121,6 +121,7 @@ type Points struct {
 	// compensation, except for that of the sum of observations, which is in C.
 	H []histogram.FloatHistogram
 
+	ref  reference
 	sums []nativehist.Sum // H while it is accumulated
 	best [][]float64      // for TopK and BottomK: the K highest ranks so far, in ascending order
 }
@@ -154,7 +155,9 @@ func (op Op) sums() bool   { return op == Sum || op == Avg }
 func (op Op) values() bool { return op <= Max }
 
 // Append encodes the answer to a request for op.
-func (a *Answer) Append(dst []byte, op Op) []byte {
+func (a *Answer) Append(dst []byte, op Op) []byte { return a.append(dst, op, putBothLabels) }
+
+func (a *Answer) append(dst []byte, op Op, put labelsEncoder) []byte {
 	histograms := a.Unfit == "" && slices.ContainsFunc(a.Groups, func(p *Points) bool { return p.H != nil })
 	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{}, histograms, a.Extended)
 	dst = putString(append(dst, version), a.Unfit)
@@ -169,7 +172,7 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 		dst = putString(putString(putBools(dst, n.Info, false, false), n.Raw), n.Full)
 	}
 	if a.Extended {
-		return putLast(a.appendSparse(dst, op), a.Cost.Metered)
+		return putLast(a.appendSparse(dst, op, put), a.Cost.Metered)
 	}
 	dst = putUvarint(dst, uint64(len(a.Groups)))
 	for _, p := range a.Groups {
@@ -204,7 +207,10 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 
 // ParseAnswerWithin is ParseAnswer that charges memory for the groups and candidates.
 func ParseAnswerWithin(memory *budget.Meter, b []byte, op Op, steps, maxPoints int) (*Answer, error) {
-	d := &decoder{varint.Reader{B: b}}
+	return (&decoder{Reader: varint.Reader{B: b}}).answer(memory, op, steps, maxPoints)
+}
+
+func (d *decoder) answer(memory *budget.Meter, op Op, steps, maxPoints int) (*Answer, error) {
 	version, err := d.version()
 	if err != nil {
 		return nil, err

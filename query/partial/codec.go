@@ -25,6 +25,9 @@ const (
 	scopedVersion = 6
 	// deltasVersion sets Request.Deltas, and is followed by a request of an earlier version.
 	deltasVersion = 7
+	// numberedVersion is followed by the fields of Request.Numbered, or the new entries of a dictionary, and then by a
+	// message of an earlier version.
+	numberedVersion = 8
 )
 
 func versionOf(traced, objects, histograms, extended bool) byte {
@@ -86,7 +89,12 @@ func putLabels(dst []byte, ls labels.Labels) []byte {
 }
 
 // decoder reads what the put functions write. After the first fault every call returns zero.
-type decoder struct{ varint.Reader }
+type decoder struct {
+	varint.Reader
+	dictionary *dictionary // nil unless the message is a numbered response
+}
+
+func (d *decoder) uint64() uint64 { return math.Float64bits(d.Float()) }
 
 func (d *decoder) bools() (a, b, c bool) {
 	v := d.Byte()
@@ -125,13 +133,19 @@ func (d *decoder) time() time.Time {
 	return time.Unix(sec, int64(nsec))
 }
 
-func (d *decoder) labels() labels.Labels {
+// key reads a canonical key, which may be empty.
+func (d *decoder) key() []byte {
 	key := d.Bytes()
-	if len(key) == 0 {
-		return labels.EmptyLabels()
-	}
-	if model.CheckKey(key) != nil {
+	if len(key) > 0 && model.CheckKey(key) != nil {
 		d.Fail()
+		return nil
+	}
+	return key
+}
+
+func (d *decoder) labels() labels.Labels {
+	key := d.key()
+	if len(key) == 0 {
 		return labels.EmptyLabels()
 	}
 	return model.KeyLabels(key)

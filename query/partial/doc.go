@@ -3,7 +3,9 @@
 //
 // Each node receives a [Request], adds the values of its series to a [Fold], and returns an [Answer].
 // [Merge] combines the results. FORMAT.md describes the wire format. For topk and bottomk, the
-// results are the candidates from which the caller makes the final choice.
+// results are the candidates from which the caller makes the final choice. [Collect] returns the series of a
+// filter or another per-series expression. For a repeated request, [SentLabels] and [ReceivedLabels] keep the labels
+// of the earlier responses, which are then neither decoded nor sent again.
 //
 // The arithmetic is that of Prometheus. A partial sum includes its Kahan compensation, so a merged
 // sum is as accurate as a single sum over all series. The counts of native histograms are rounded
@@ -31,8 +33,8 @@
 //
 // # Memory and concurrency
 //
-// Decoded values own their memory. A Fold is not safe for concurrent use; all other types are plain
-// data. The package does not read storage or evaluate expressions.
+// Decoded values own their memory. Fold, SentLabels and ReceivedLabels are not safe for concurrent use; all
+// other types are plain data. The package does not read storage or evaluate expressions.
 //
 // This package is not meant for embedders.
 package partial

@@ -32,6 +32,8 @@ type Fold struct {
 	buf        []byte
 	unfit      string
 
+	byFingerprint map[uint64]*Points // replaces groups in AddSelected
+
 	candidates []*Series
 	previous   labels.Labels // Stored of the last series of TopK or BottomK
 	stored     func(labels.Labels) labels.Labels
@@ -45,7 +47,7 @@ const pointsMost = 4 << 20
 func NewFold(r *Request, maxPoints int) *Fold {
 	limit := min(maxPoints, pointsMost)
 	f := &Fold{req: r, steps: r.Steps(), most: limit, points: limit, room: limit, limit: limit, stored: r.StoredLabels(),
-		groups: map[string]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
+		groups: map[string]*Points{}, byFingerprint: map[uint64]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
 	if !r.Extended {
 		f.most /= f.steps
 	}
@@ -72,8 +74,7 @@ func (f *Fold) Series(ls, first labels.Labels) *Points {
 	f.buf = f.req.groupKey(f.buf[:0], ls)
 	p := f.groups[string(f.buf)]
 	if p == nil {
-		if len(f.order) >= f.most || f.points < 0 {
-			f.unfit = unfitLarge
+		if !f.hasRoom() {
 			return nil
 		}
 		p = &Points{Labels: f.req.group(f.b, ls), First: first}
@@ -88,6 +89,20 @@ func (f *Fold) Series(ls, first labels.Labels) *Points {
 	return p
 }
 
+// hasRoom reports whether another group fits. If not, the result is unfit.
+func (f *Fold) hasRoom() bool {
+	if len(f.order) >= f.most || f.points < 0 {
+		f.unfit = unfitLarge
+		return false
+	}
+	return true
+}
+
+// clip removes the values after the last step of the request.
+func (f *Fold) clip(from int, vals []float64) []float64 {
+	return vals[:max(0, min(len(vals), f.steps-from))]
+}
+
 // AddSpan adds the values that a series has from step from on. A stale marker represents a missing value.
 // hists is nil for floats, and otherwise parallel to vals. See Series for the labels.
 func (f *Fold) AddSpan(ls, first labels.Labels, from int, vals []float64, hists []histogram.FloatHistogram) {
@@ -95,12 +110,16 @@ func (f *Fold) AddSpan(ls, first labels.Labels, from int, vals []float64, hists 
 	if p == nil {
 		return
 	}
-	vals = vals[:max(0, min(len(vals), f.steps-from))]
+	vals = f.clip(from, vals)
 	f.cover(p, from, from+len(vals))
 	if f.req.Op.Ranks() && hists == nil {
 		f.addCandidate(p, &Series{Labels: ls, Stored: first}, from, vals)
 		return
 	}
+	f.addValues(p, from, vals, hists)
+}
+
+func (f *Fold) addValues(p *Points, from int, vals []float64, hists []histogram.FloatHistogram) {
 	for i, v := range vals {
 		switch {
 		case value.IsStaleNaN(v):
@@ -175,13 +194,13 @@ func (f *Fold) Bytes() int {
 
 // Unfit returns why the partial result cannot be used, or "" if it can so far.
 func (f *Fold) Unfit() string {
-	if f.unfit == "" && f.points < 0 {
+	if f.unfit == "" && (f.points < 0 || f.req.MaxBytes > 0 && int64(f.Bytes()) > f.req.MaxBytes) {
 		return unfitLarge
 	}
 	return f.unfit
 }
 
-// Candidates returns the partial result of TopK and BottomK.
+// Candidates returns the partial result of TopK, BottomK and Collect.
 func (f *Fold) Candidates() []*Series { return f.candidates }
 
 // Groups returns the partial results. No values may be added afterwards.
@@ -196,7 +215,7 @@ func (f *Fold) Groups() []*Points {
 }
 
 func (p *Points) count(op Op, step int, n uint64) {
-	if op == Avg || op == Count {
+	if op == Avg || op == Count || op == Absent {
 		p.N[step] += n
 	} else {
 		p.N[step] = 1

@@ -1,7 +1,6 @@
 package partial
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -17,10 +16,8 @@ import (
 // the answers' memory. What comes out may be unfit where no answer is.
 func Merge(r *Request, answers []*Answer) *Answer {
 	out := &Answer{Nodes: len(answers)}
-	room := pointsMost * len(answers) // for the steps that joining spans adds
 	var keys []uint64
-	groups := map[string]*Points{}
-	var buf []byte
+	var groups []*Points
 	notes := map[Note]string{} // the full text, by the rest
 	for _, a := range answers {
 		if a.Unfit != "" {
@@ -37,32 +34,63 @@ func Merge(r *Request, answers []*Answer) *Answer {
 				out.Notes = append(out.Notes, n)
 			}
 		}
-		for _, p := range a.Groups {
-			buf = p.Labels.Bytes(buf)
-			to := groups[string(buf)]
-			if to == nil {
-				groups[string(buf)] = p
-				out.Groups = append(out.Groups, p)
-			} else if room -= to.align(r.Op, p); room < 0 {
-				return &Answer{Unfit: unfitLarge}
-			} else if why := to.join(r.Op, p); why != "" {
-				return &Answer{Unfit: why}
-			}
-		}
+		groups = append(groups, a.Groups...)
+	}
+	if why := out.joinGroups(r.Op, groups); why != "" {
+		return &Answer{Unfit: why}
 	}
 	if slices.Sort(keys); len(slices.Compact(keys)) < len(keys) {
 		return &Answer{Unfit: unfitJoin}
 	}
 	for _, p := range out.Groups {
+		if r.Op == Absent {
+			p.keepUnanimous(len(answers))
+		}
 		if why := p.finish(r.Op); why != "" {
 			return &Answer{Unfit: why}
 		}
 	}
-	slices.SortFunc(out.Groups, func(a, b *Points) int { // a join can put a series into several groups
-		return cmp.Or(labels.Compare(a.First, b.First), labels.Compare(a.Labels, b.Labels))
-	})
 	out.Candidates = mergeCandidates(r, answers)
 	return out
+}
+
+// joinGroups sets a.Groups from the groups of all nodes, or returns why it cannot. It joins them in the order of their
+// first series, so the result does not depend on which node has responded first.
+func (a *Answer) joinGroups(op Op, all []*Points) (unfit string) {
+	all = sortRuns(all, func(a, b *Points) int {
+		if order := labels.Compare(a.First, b.First); order != 0 {
+			return order
+		}
+		return labels.Compare(a.Labels, b.Labels) // a join can put a series into several groups
+	})
+	room := pointsMost * a.Nodes // for the steps that joining spans adds
+	groups := make(map[uint64]*Points, len(all))
+	for _, p := range all {
+		fingerprint := p.Fingerprint()
+		to := groups[fingerprint]
+		if to == nil {
+			groups[fingerprint] = p
+			a.Groups = append(a.Groups, p)
+			continue
+		}
+		room -= to.align(op, p)
+		if room < 0 {
+			return unfitLarge
+		}
+		if why := to.join(op, p); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// keepUnanimous removes the steps at which some of the nodes have no value.
+func (p *Points) keepUnanimous(nodes int) {
+	for i, n := range p.N {
+		if n < uint64(nodes) {
+			p.N[i] = 0
+		}
+	}
 }
 
 // align extends both spans to the same steps. It returns the growth of p in samples.
@@ -76,9 +104,6 @@ func (p *Points) align(op Op, o *Points) int {
 
 // join adds what another node has of the group, and returns why it can't.
 func (p *Points) join(op Op, o *Points) (unfit string) {
-	if labels.Compare(o.First, p.First) < 0 {
-		p.First = o.First
-	}
 	if p.H != nil || o.H != nil {
 		return p.joinHistograms(op, o)
 	}
@@ -129,7 +154,7 @@ func (p *Points) finish(op Op) (unfit string) {
 			p.V[i] = p.sum(i).Mean(float64(n))
 		case op == Count:
 			p.V[i] = float64(n)
-		case op == Group:
+		case op == Group || op == Absent:
 			p.V[i] = 1
 		}
 		if value.IsStaleNaN(p.V[i]) { // stands for no value in what becomes of it

@@ -2,7 +2,9 @@ package partial
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +28,11 @@ const (
 	Group
 	TopK    // requires Request.Extended
 	BottomK // requires Request.Extended
+	// Collect returns the series of the expression unchanged, as Answer.Candidates. It requires Request.Numbered.
+	Collect
+	// Absent is for a call of absent or absent_over_time, which has a value where it has one on every node. It requires
+	// Request.Numbered.
+	Absent
 )
 
 // Limits of a request.
@@ -35,10 +42,17 @@ const (
 )
 
 // Ranks reports whether the operation selects series by value, instead of combining them.
-func (o Op) Ranks() bool { return o >= TopK }
+func (o Op) Ranks() bool { return o == TopK || o == BottomK }
+
+// Aggregates reports whether the operation is an aggregation operator of PromQL.
+func (o Op) Aggregates() bool { return o <= BottomK }
+
+// hasCandidates reports whether the result consists of series instead of groups.
+func (o Op) hasCandidates() bool { return o.Ranks() || o == Collect }
 
 func (o Op) String() string {
-	return [...]string{Sum: "sum", Avg: "avg", Min: "min", Max: "max", Count: "count", Group: "group", TopK: "topk", BottomK: "bottomk"}[o]
+	return [...]string{Sum: "sum", Avg: "avg", Min: "min", Max: "max", Count: "count", Group: "group", TopK: "topk", BottomK: "bottomk",
+		Collect: "collect", Absent: "absent"}[o]
 }
 
 // maxSteps is the most steps of a request; the HTTP API allows 11,000.
@@ -97,6 +111,16 @@ type Request struct {
 	Operands [][]*Series
 	// Measure requests only Cost.Series and Cost.OperandSeries, without reading samples.
 	Measure bool
+
+	// Numbered selects version 8, which the previous release rejects. It requires Extended, and the fields below require
+	// it. The response must be encoded with SentLabels and decoded with ReceivedLabels.
+	Numbered bool
+	// Session identifies the querying engine if it repeats the request, and is otherwise 0.
+	Session uint64
+	// Known lists the dictionaries that it has from the previous responses of all nodes.
+	Known []DictionaryID
+	// MaxBytes is the memory above which a partial result is unfit. 0: no limit.
+	MaxBytes int64
 }
 
 // StoredLabels returns a function that restores the metric name to the labels of a result series. The
@@ -114,6 +138,9 @@ func (r *Request) StoredLabels() func(labels.Labels) labels.Labels {
 
 // String returns the aggregation as PromQL.
 func (r *Request) String() string {
+	if !r.Op.Aggregates() {
+		return strings.TrimSpace(r.Text)
+	}
 	op := r.Op.String()
 	if r.Without {
 		op += " without (" + strings.Join(r.Grouping, ", ") + ") "
@@ -140,6 +167,13 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
+	if r.Numbered {
+		dst = binary.LittleEndian.AppendUint64(append(dst, numberedVersion), r.Session)
+		dst = putUvarint(putUvarint(dst, uint64(r.MaxBytes)), uint64(len(r.Known)))
+		for _, id := range r.Known {
+			dst = putUvarint(binary.LittleEndian.AppendUint64(dst, id.Epoch), uint64(id.Len))
+		}
+	}
 	if r.Deltas {
 		dst = append(dst, deltasVersion)
 	}
@@ -161,7 +195,7 @@ func (r *Request) Append(dst []byte) []byte {
 	if r.Extended {
 		dst = putUvarint(putUvarint(putBools(dst, r.Measure, false, false), uint64(r.K)), uint64(len(r.Operands)))
 		for _, operand := range r.Operands {
-			dst = putSeries(dst, operand)
+			dst = putSeries(dst, operand, putBothLabels)
 		}
 	}
 	return putLast(dst, r.Allowance)
@@ -169,8 +203,34 @@ func (r *Request) Append(dst []byte) []byte {
 
 // ParseRequest decodes a request. The error is ErrMalformed.
 func ParseRequest(b []byte) (*Request, error) {
+	b, numbered := bytes.CutPrefix(b, []byte{numberedVersion})
+	if !numbered {
+		return parseRequest(b, BottomK)
+	}
+	d := &decoder{Reader: varint.Reader{B: b}}
+	session, maxBytes := d.uint64(), int64(d.Uvarint())
+	var known []DictionaryID
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		known = append(known, DictionaryID{d.uint64(), d.between(0, math.MaxInt32)})
+	}
+	r, err := parseRequest(d.B, Absent)
+	if err != nil {
+		return nil, err
+	}
+	if d.Bad || maxBytes < 0 || !r.Extended || !r.Op.Aggregates() && len(r.Operands) > 0 {
+		return nil, ErrMalformed
+	}
+	r.Numbered = true
+	r.Session = session
+	r.Known = known
+	r.MaxBytes = maxBytes
+	return r, nil
+}
+
+// parseRequest decodes a request up to version 7, and accepts the operations up to lastOp.
+func parseRequest(b []byte, lastOp Op) (*Request, error) {
 	b, deltas := bytes.CutPrefix(b, []byte{deltasVersion})
-	d, scope := &decoder{varint.Reader{B: b}}, ""
+	d, scope := &decoder{Reader: varint.Reader{B: b}}, ""
 	if len(b) > 0 && b[0] == scopedVersion {
 		d.Byte()
 		if scope = d.string(); scope == "" {
@@ -203,7 +263,7 @@ func ParseRequest(b []byte) (*Request, error) {
 		return nil, err
 	}
 	switch {
-	case r.Op < Sum || r.Op > BottomK, r.Op.Ranks() != (r.K > 0), !slices.IsSorted(r.Grouping), r.Lookback <= 0, r.MaxSeries < 0,
+	case r.Op < Sum || r.Op > lastOp, r.Op.Ranks() != (r.K > 0), !slices.IsSorted(r.Grouping), r.Lookback <= 0, r.MaxSeries < 0,
 		r.Step < 0, r.Step > 0 && r.Step < time.Millisecond, r.End.Before(r.Start),
 		r.Step == 0 && !r.End.Equal(r.Start), !Plain(r.Start), !Plain(r.End):
 		return nil, ErrMalformed

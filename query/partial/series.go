@@ -16,6 +16,8 @@ type Series struct {
 	// empty in an operand, and in a response if Request.StoredLabels derives them.
 	Stored labels.Labels
 	Runs   []Run // in ascending order
+
+	ref reference
 }
 
 // Run is a value that a series has at the steps from From to before To.
@@ -39,10 +41,10 @@ func (s *Series) Size() int { return int(s.Labels.ByteSize()) + 4 + 14*len(s.Run
 
 func sameBits(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
 
-func putSeries(dst []byte, list []*Series) []byte {
+func putSeries(dst []byte, list []*Series, put labelsEncoder) []byte {
 	dst = putUvarint(dst, uint64(len(list)))
 	for _, s := range list {
-		dst = putUvarint(putLabels(putLabels(dst, s.Labels), s.Stored), uint64(len(s.Runs)))
+		dst = putUvarint(put(dst, s.ref, s.Labels, s.Stored), uint64(len(s.Runs)))
 		end := 0
 		for _, r := range s.Runs {
 			dst = putShortFloat(putUvarint(putUvarint(dst, uint64(r.From-end)), uint64(r.To-r.From)), r.Value)
@@ -54,7 +56,8 @@ func putSeries(dst []byte, list []*Series) []byte {
 
 func (d *decoder) series(steps int) (list []*Series) {
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		s, end := &Series{Labels: d.labels(), Stored: d.labels()}, 0
+		s, end := &Series{}, 0
+		s.ref, s.Labels, s.Stored = d.bothLabels()
 		for runs := d.Uvarint(); runs > 0 && !d.Bad; runs-- {
 			from := end + d.between(0, steps-end)
 			end = from + d.between(1, steps-from)
@@ -119,8 +122,11 @@ func mergeCandidates(r *Request, answers []*Answer) (out []*Series) {
 			all = append(all, s)
 		}
 	}
-	slices.SortFunc(all, func(a, b *Series) int {
-		return cmp.Or(labels.Compare(a.Stored, b.Stored), labels.Compare(a.Labels, b.Labels))
+	all = sortRuns(all, func(a, b *Series) int {
+		if order := labels.Compare(a.Stored, b.Stored); order != 0 {
+			return order
+		}
+		return labels.Compare(a.Labels, b.Labels)
 	})
 	for _, s := range all {
 		if n := len(out) - 1; n >= 0 && labels.Equal(out[n].Labels, s.Labels) {

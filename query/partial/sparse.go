@@ -2,7 +2,6 @@ package partial
 
 import (
 	"encoding/binary"
-	"math"
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -39,10 +38,10 @@ func pad[T any](used bool, column []T, before, after int) []T {
 }
 
 // appendSparse encodes the fields of a version 5 response that follow the annotations.
-func (a *Answer) appendSparse(dst []byte, op Op) []byte {
+func (a *Answer) appendSparse(dst []byte, op Op, put labelsEncoder) []byte {
 	dst = putUvarint(dst, uint64(len(a.Groups)))
 	for _, p := range a.Groups {
-		dst = putUvarint(putUvarint(putLabels(putLabels(dst, p.Labels), p.First), uint64(p.From)), uint64(len(p.N)))
+		dst = putUvarint(putUvarint(put(dst, p.ref, p.Labels, p.First), uint64(p.From)), uint64(len(p.N)))
 		dst = putBools(dst, p.H != nil, false, false)
 		for i, end := 0, 0; i < len(p.N); i = end {
 			for end++; end < len(p.N) && p.equalAt(i, end); {
@@ -58,7 +57,7 @@ func (a *Answer) appendSparse(dst []byte, op Op) []byte {
 			dst = p.appendHistograms(dst)
 		}
 	}
-	dst = putUvarint(putSeries(dst, a.Candidates), uint64(len(a.JoinKeys)))
+	dst = putUvarint(putSeries(dst, a.Candidates, put), uint64(len(a.JoinKeys)))
 	for _, key := range a.JoinKeys {
 		dst = binary.LittleEndian.AppendUint64(dst, key)
 	}
@@ -73,7 +72,9 @@ func (p *Points) equalAt(i, k int) bool {
 func (d *decoder) sparse(memory *budget.Meter, a *Answer, op Op, steps, maxPoints int) error {
 	room := maxPoints // for native histograms
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		p, from := &Points{Labels: d.labels(), First: d.labels()}, d.between(0, steps)
+		p := &Points{}
+		p.ref, p.Labels, p.First = d.bothLabels()
+		from := d.between(0, steps)
 		maxPoints -= p.cover(op, from, from+d.between(0, min(steps-from, maxPoints)))
 		isHistogram := d.bool()
 		for i := 0; i < len(p.N) && !d.Bad; {
@@ -99,7 +100,7 @@ func (d *decoder) sparse(memory *budget.Meter, a *Answer, op Op, steps, maxPoint
 	}
 	a.Candidates = d.series(steps)
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		a.JoinKeys = append(a.JoinKeys, math.Float64bits(d.Float()))
+		a.JoinKeys = append(a.JoinKeys, d.uint64())
 	}
 	return memory.Add((&Answer{Candidates: a.Candidates}).Bytes())
 }
