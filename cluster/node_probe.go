@@ -31,9 +31,6 @@ func (n *Node) probe(ctx context.Context, name string, request probe.Request) (p
 		response, err = n.probeWithHello(ctx, name, request)
 	}
 	if err != nil {
-		// The node may return with another release. This order is the reverse of that in probeWithHello, so that a
-		// concurrent probe cannot leave a known process without its capabilities.
-		n.reads.ForgetNode(name)
 		n.probed.Delete(name)
 		return probe.Response{}, err
 	}
@@ -78,7 +75,6 @@ func (n *Node) probeWithHello(ctx context.Context, name string, request probe.Re
 	} else if hello.ProbeVersion >= probe.Version {
 		n.probed.Store(name, probedProcess{hello.Health.Life, hello.Cluster})
 	}
-	n.reads.SetExtended(name, hello.ExtendedFragments)
 	return probe.Response{Health: *hello.Health, Now: hello.Now, Settings: hello.Settings, FreeSeriesBytes: hello.FreeSeriesBytes,
 		HistoryFull: hello.HistoryFull, Retention: &hello.Retention}, nil
 }

@@ -137,18 +137,23 @@ func (c *repeatFleet) evaluate(ctx context.Context, q querytest.Query) (*query.R
 }
 
 // FuzzRepeatedQueries compares repeated rules and panels with Prometheus' engine while series change and shards move and
-// split. Odd seeds use days of samples.
+// split. Odd seeds use days of samples. The second bit of the seed selects six nodes instead of four.
 func FuzzRepeatedQueries(f *testing.F) {
 	f.Add(uint64(0))
 	f.Add(uint64(1))
+	f.Add(uint64(2))
 	f.Fuzz(func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		clock := querytest.NewDataClock(rng)
+		nodes, shards := 4, 3
+		if seed&2 != 0 {
+			nodes, shards = 6, 6
+		}
 		configure := func(o *engine.Options) {
 			o.Clock = clock
-			o.Shards = 3
+			o.Shards = shards
 		}
-		withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
+		withFleet(t, strings.Repeat("-", nodes), Options{}, func(t *testing.T, c *fleet) {
 			querytest.Repeat(t, rng, newRepeatFleet(c, rng), querytest.RepeatOptions{Clock: clock, Days: seed%2 == 1, Pods: 9, Cycles: 1})
 		}, configure)
 	})

@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster/internal/reads"
-	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -96,40 +95,6 @@ func TestWorkElsewhere(t *testing.T) {
 			t.Errorf("%v\nn4: %s\nn1: %s", err, got, want)
 		}
 		c.noWork()
-	})
-}
-
-// TestExtendedFragments checks that large and extended requests are allowed only while every reachable
-// node supports them.
-func TestExtendedFragments(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := emptyTrio(t, Options{CommitTimeout: 20 * time.Second}, nil)
-		c.old = "n3"
-		c.startAll()
-		c.mustWrite("n1", 0, 10)
-		n := c.nodes["n1"].node
-		n.SetSettings(map[string]Setting{"a": {}})
-		r := n.Reader().(model.ExtendedScatterer)
-		check := func(when string, want bool) {
-			time.Sleep(2 * settings.PollInterval)
-			n.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return nil, nil })
-			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Stale})
-			if err == nil {
-				_, err = r.Scatter(ctx, make([]byte, model.MaxExtendedFragmentRequest))
-			}
-			if r.Extended() != want || (err == nil) != want {
-				t.Errorf("%s: Extended is %t; a large request: %v", when, r.Extended(), err)
-			}
-		}
-		check("with an older node", false)
-		c.stop("n3")
-		check("while it is down", true)
-		c.start("n3")
-		check("after its restart", false)
-		c.stop("n3")
-		c.old = ""
-		c.start("n3")
-		check("after its upgrade", true)
 	})
 }
 

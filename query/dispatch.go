@@ -158,9 +158,6 @@ func (q *dispatchedQuery) evaluate(ctx context.Context) *promql.Result {
 	var res *promql.Result
 	if s, ok := q.source.(*scattered); ok {
 		res = s.evaluate(ctx, q, q.runEngine)
-		if cluster, ok := s.e.scatterer.(interface{ HasOlderNodes() bool }); ok && recorder.Summary() != nil && cluster.HasOlderNodes() {
-			recorder.WarnOlderNodes() // the same release added extended requests and unbiased estimates
-		}
 	} else {
 		res = q.runEngine(ctx)
 	}

@@ -231,20 +231,6 @@ func TestPushedDownJoinWarnsAboutEstimates(t *testing.T) {
 	}
 }
 
-func (s *spread) HasOlderNodes() bool { return s.old }
-
-func TestEstimatesOfOlderNodesCauseAWarning(t *testing.T) {
-	h, _ := newSkewedHistory(t)
-	for old, want := range map[bool]int{false: 0, true: 1} {
-		s := &spread{Reader: h.dbs[0], nodes: 2, old: old}
-		e := newEngine(t, s, nil)
-		s.work = e.Fragment
-		if _, got, _ := h.run(e, rangeQuery{"sum(latency)", h.start + hourMs + 777, h.start + dayMs, 7 * minuteMs}); len(got) != want {
-			t.Errorf("with older nodes %v, the warnings are %q, want %d", old, got, want)
-		}
-	}
-}
-
 func TestNewSamplesInDownsampledDataCauseAWarning(t *testing.T) {
 	h := newEmptyHistory(t, 20)
 	s := &rawSeries{labels: labels.FromStrings("__name__", "events")}

@@ -3,7 +3,6 @@ package reads
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -103,8 +102,6 @@ type Service struct {
 	feedRoutes *feedRoutes
 	feedServer *feedServer
 	preference atomic.Pointer[preference]
-
-	extendedFragments sync.Map // by node name: the argument of SetExtended
 }
 
 // New returns a Service that works until ctx ends. The caller must run RouteFeeds.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -36,38 +33,13 @@ func (r *reader) Elsewhere() bool {
 	return false
 }
 
-// SetExtended records whether a node supports extended fragments.
-func (svc *Service) SetExtended(name string, supported bool) {
-	svc.extendedFragments.Store(name, supported)
-}
-
-// ForgetNode undoes SetExtended, because the node may return with another version.
-func (svc *Service) ForgetNode(name string) { svc.extendedFragments.Delete(name) }
-
-// Extended implements model.ExtendedScatterer.
-func (r *reader) Extended() bool {
-	svc := (*Service)(r)
-	for _, name := range peers.Without(svc.opts.Map.Current().Members(placement.StateMember, placement.StateDraining), svc.name) {
-		if ok, _ := svc.extendedFragments.Load(name); ok != true && svc.opts.Peers.Reachable(name) {
-			return false
-		}
-	}
-	return true
-}
-
-// HasOlderNodes reports whether a node is known to run a release without extended requests.
-func (r *reader) HasOlderNodes() bool {
-	svc := (*Service)(r)
-	return slices.ContainsFunc(svc.opts.Map.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
-		extended, _ := svc.extendedFragments.Load(name)
-		return extended == false
-	})
-}
+// Extended implements model.ExtendedScatterer. Every release that can share a cluster with this one supports it.
+func (*reader) Extended() bool { return true }
 
 // Scatter implements model.Scatterer.
 func (r *reader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
 	svc := (*Service)(r)
-	if len(request) > model.MaxExtendedFragmentRequest || len(request) > model.MaxFragmentRequest && !r.Extended() {
+	if len(request) > model.MaxExtendedFragmentRequest {
 		return nil, fmt.Errorf("%w: the request is too large to send between nodes (%d bytes)", model.ErrLimit, len(request))
 	}
 	var answers [][]byte

@@ -1,7 +1,6 @@
 package downsampled
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -145,11 +144,4 @@ func (s *Summary) Checked(checks []Check) *Summary {
 		}
 	}
 	return s
-}
-
-// WarnOlderNodes records a warning about nodes of earlier releases. They repeat the last kept sample
-// in pushed-down aggregations, and do not keep the buckets of a classic histogram in order.
-func (r *Recorder) WarnOlderNodes() {
-	r.add(&Summary{Before: math.MinInt64, warnings: []string{"a node runs an earlier release whose estimates are biased, " +
-		"so the result can be far from the original one unless all steps are on :00 and :30 UTC; upgrade all nodes"}})
 }
