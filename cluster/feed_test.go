@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/shard/model"
@@ -495,7 +496,12 @@ func TestFeedEnds(t *testing.T) {
 // waits there until that node has all that the feed has brought.
 func TestFeedGoesToWhoLags(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
+		c := emptyTrio(t, Options{CommitTimeout: 10 * time.Second}, nil)
+		c.engine = func(_ string, o *engine.Options) { o.Shards = 1 }
+		c.startAll()
+		c.settle()
+		c.mustWrite("n1", 0, 1)
+		c.join("n4", "n1")
 		n := c.nodes["n4"].node
 		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
 		f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
@@ -523,7 +529,7 @@ func TestFeedGoesToWhoLags(t *testing.T) {
 		first := n.servers()[0]
 		p := n.reads.NewRead(Wanted{Level: Leader})
 		p.Fail(first, nil)
-		byNode, _ := p.Assign([]int{0, 1, 2, 3})
+		byNode, _ := p.Assign([]int{0})
 		next := slices.Collect(maps.Keys(byNode))
 		if len(next) != 1 || next[0] == first {
 			t.Fatalf("the shards are at %s, then at %v", first, next)

@@ -160,17 +160,12 @@ func TestRestartBeforeSelect(t *testing.T) {
 		}
 		_, other := sync()
 		ctx, p := sync()
-		at := p.Sources()[0].Node
-		c.await("two reads that go to the same node", func() error {
-			if other.Sources()[0].Node == at && p.Sources()[1].Node == at {
-				return nil
+		const at = "n2"
+		for _, read := range []*reads.Read{p, other} {
+			if _, err := read.SyncOn(t.Context(), at, []int{0, 1, 2, 3}); err != nil {
+				t.Fatal(err)
 			}
-			err := fmt.Errorf("chosen were %v and %v", other.Sources(), p.Sources())
-			other = p
-			ctx, p = sync()
-			at = p.Sources()[0].Node
-			return err
-		})
+		}
 		for _, name := range []string{"n1", "n2", "n3"} {
 			c.stop(name)
 		}

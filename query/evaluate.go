@@ -65,10 +65,11 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	if !req.Objects {
 		ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return errNeedsObjects }})
 	}
-	work := fragmentWork{sent: &partial.SentLabels{}}
+	work := fragmentWork{sent: &partial.SentLabels{}, joinKeys: &joinKeyCache{}}
 	if entry := e.preparedFragment(req); entry != nil {
 		defer e.cache.releasePrepared(entry)
-		work = fragmentWork{&entry.Prepared, &entry.sent}
+		work = fragmentWork{&entry.Prepared, &entry.sent, &entry.joinKeys}
+		defer work.joinKeys.prune()
 	}
 	work.sent.Begin(req)
 	a, err := e.evaluateAllowed(ctx, r, req, work)
@@ -106,6 +107,7 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 type fragmentWork struct {
 	prepared *exec.Prepared // nil unless the fragment is repeated
 	sent     *partial.SentLabels
+	joinKeys *joinKeyCache
 }
 
 // evaluateAllowed is evaluate within the request's allowance. Beyond that the answer has no groups:
@@ -183,7 +185,7 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	if req.Measure {
 		return measureJoins(ctx, from, &stmt)
 	}
-	joins, err := newFragmentJoins(&stmt, req)
+	joins, err := newFragmentJoins(&stmt, req, work.joinKeys)
 	if err != nil {
 		return nil, err
 	}
@@ -199,9 +201,11 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 		return memory.GrowTo(fold.Bytes() + joinKeyBytes*len(joins.selected))
 	}
 	var res *exec.Result
-	if req.Numbered && !req.Op.Ranks() && len(req.Operands) == 0 {
+	if req.Numbered && !req.Op.Ranks() {
+		series := &fragmentSeries{joins: joins}
 		res, err = exec.EachIdentifiedSpan(ctx, q, func(s *exec.Span, id exec.Identity) error {
-			fold.AddSelected(work.sent, id, s.From, s.Values, s.Histograms)
+			series.Identity = id
+			fold.AddSelected(work.sent, series, s.From, s.Values, s.Histograms)
 			return checkFold()
 		})
 	} else {

@@ -25,35 +25,66 @@ type plan struct {
 	starts   bool // rate() and similar functions use start timestamps
 	extended bool // all nodes support partial.Request.Extended
 	noJoins  bool // the query is the small side of a join
+	repeated bool // the query is prepared
 	parts    []*part
 
-	// single is set if the query has one selector. Only then are per-series expressions pushed down on their own.
-	// Several selectors are read from one snapshot instead, and narrow each other.
-	single bool
-	// blocker, if set, is the descendant of the current expression that is not separable.
-	blocker parser.Expr
+	taken     map[parser.Expr]bool // the expressions of the parts
+	perSeries bool                 // walk also looks for per-series expressions
+	joined    map[parser.Expr]bool // the operands of vector matching, for which a plain selector is such an expression
+	blocker   parser.Expr          // if set, the descendant of the current expression that is not separable
+}
+
+// findParts sets p.parts. A per-series expression is pushed down only if it has the last selector. Several selectors are
+// read from one snapshot instead, and narrow each other.
+//
+// If that selector is joined with aggregations, narrowing can skip its series, which saves more than push-down does.
+// The exception is a repeated instant query, whose cost is mostly that of the labels.
+func (p *plan) findParts() {
+	p.taken = map[parser.Expr]bool{}
+	p.joined = map[parser.Expr]bool{}
+	p.walk(&p.stmt.Expr, false)
+	selectors := len(parser.ExtractSelectors(p.stmt.Expr))
+	for _, x := range p.parts {
+		selectors -= len(parser.ExtractSelectors(x.at))
+	}
+	if selectors == 1 && (len(p.parts) == 0 || p.repeated && p.stmt.Interval == 0) {
+		p.perSeries = true
+		p.walk(&p.stmt.Expr, false)
+		p.perSeries = false
+	}
 }
 
 // walk finds the outermost subexpressions that can be pushed down. once is set if the expression is evaluated only at
 // the first step. It skips subqueries, which have other steps, and info(), which inspects its arguments.
 func (p *plan) walk(expr *parser.Expr, once bool) {
-	if x := p.partOf(*expr, once); x != nil {
+	var x *part
+	if !p.taken[*expr] {
+		x = p.partOf(*expr, once)
+	}
+	if x != nil {
 		x.at = *expr
 		x.slot = expr
 		if x.req.Op.Ranks() {
 			x.slot = &x.at.(*parser.AggregateExpr).Expr // the nodes only reduce its input
 		}
 		p.parts = append(p.parts, x)
-		return
+		p.taken[*expr] = true
 	}
 	if *expr == p.blocker {
 		p.blocker = nil
+	}
+	if p.taken[*expr] {
+		return
 	}
 	switch n := (*expr).(type) {
 	case *parser.AggregateExpr:
 		p.walk(&n.Expr, once)
 		p.walk(&n.Param, once)
 	case *parser.BinaryExpr:
+		if p.perSeries && p.repeated && p.stmt.Interval == 0 && n.VectorMatching != nil {
+			p.joined[n.LHS] = true
+			p.joined[n.RHS] = true
+		}
 		p.walk(&n.LHS, once)
 		p.walk(&n.RHS, once)
 	case *parser.Call:
@@ -113,11 +144,11 @@ func (p *plan) columnar() bool { return p.extended && !p.e.opts.DelayedNameRemov
 
 // seriesPart returns the part for an expression that filters or transforms each series of a selector.
 func (p *plan) seriesPart(expr parser.Expr, once bool) *part {
-	if !p.single || p.blocker != nil {
+	if !p.perSeries || p.blocker != nil {
 		return nil
 	}
 	s := &separable{noJoins: true}
-	if !s.expr(expr) || !s.computes || expr.Type() != parser.ValueTypeVector {
+	if !s.expr(expr) || !s.computes && !p.joined[expr] || expr.Type() != parser.ValueTypeVector {
 		p.blocker = s.last
 		return nil
 	}

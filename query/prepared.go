@@ -45,6 +45,7 @@ const (
 	evaluatesQuery preparedRole = iota
 	evaluatesFragment
 	mergesFragment
+	plansFragment
 )
 
 type preparedEntry struct {
@@ -55,11 +56,15 @@ type preparedEntry struct {
 	inUse bool
 
 	sent     partial.SentLabels     // for evaluatesFragment
+	joinKeys joinKeyCache           // for evaluatesFragment
 	received partial.ReceivedLabels // for mergesFragment
+	history  fragmentHistory        // for plansFragment
 }
 
 // workBytes returns the memory of the label work.
-func (e *preparedEntry) workBytes() int64 { return e.Bytes() + e.sent.Bytes() + e.received.Bytes() }
+func (e *preparedEntry) workBytes() int64 {
+	return e.Bytes() + e.sent.Bytes() + e.joinKeys.bytes() + e.received.Bytes()
+}
 
 // acquirePrepared returns the entry of a query for one evaluation, after which the caller must call
 // releasePrepared. It returns nil for a query that has not been seen recently, so that one which runs only once
@@ -90,6 +95,13 @@ func (c *cache) acquirePrepared(key preparedKey, now time.Time) *preparedEntry {
 	entry.used = now
 	entry.MaxBytes = min(c.mu.limit/preparedShare, entry.workBytes()+room)
 	return entry
+}
+
+// isPrepared reports whether a query has an entry.
+func (c *cache) isPrepared(key preparedKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.prepared.entries[key] != nil
 }
 
 // releasePrepared updates the size of an entry. It drops the entry if concurrent evaluations have taken its room.

@@ -1,11 +1,13 @@
 package query
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // olderNodeMemory is how long an engine avoids numbered requests after a node has rejected one.
@@ -39,8 +41,9 @@ func (e *Engine) preparedFragment(req *partial.Request) *preparedEntry {
 	key.session = req.Session
 	entry := e.cache.acquirePrepared(key, e.opts.Clock.Now())
 	if entry != nil {
-		entry.MaxBytes /= 2
+		entry.MaxBytes /= 3
 		entry.sent.MaxBytes = entry.MaxBytes
+		entry.joinKeys.maxBytes = entry.MaxBytes
 	}
 	return entry
 }
@@ -65,4 +68,68 @@ func (s *scattered) receivedLabels(req *partial.Request) (_ *partial.ReceivedLab
 		}
 		s.e.cache.releasePrepared(entry)
 	}
+}
+
+// historyLifetime is how long a fragmentHistory is used.
+const historyLifetime = 10 * time.Minute
+
+// fragmentHistory is what the querying node has learned about a repeated fragment. It affects only the cost of a query.
+type fragmentHistory struct {
+	since time.Time
+	sizes joinSizes // zero if they have not been measured
+	unfit bool      // partial.Collect has failed
+}
+
+// history returns the history of a fragment over time ranges of one length. The caller may update it, and must then
+// call release.
+func (s *scattered) history(ctx context.Context, req *partial.Request) (_ *fragmentHistory, release func()) {
+	if s.e.cache == nil || s.noCache {
+		return &fragmentHistory{}, func() {}
+	}
+	key := preparedKey{text: fmt.Sprint(req.End.Sub(req.Start), req.Step, req), scope: scope.Of(ctx).String(), role: plansFragment}
+	now := s.e.opts.Clock.Now()
+	entry := s.e.cache.acquirePrepared(key, now)
+	if entry == nil {
+		return &fragmentHistory{}, func() {}
+	}
+	if now.Sub(entry.history.since).Abs() > historyLifetime {
+		entry.history = fragmentHistory{since: now}
+	}
+	return &entry.history, func() { s.e.cache.releasePrepared(entry) }
+}
+
+// joinKeyCache has the results of fragmentJoins.key, by the fingerprint of the labels. The zero value keeps none.
+type joinKeyCache struct {
+	maxBytes int64
+	keys     map[uint64]uint64
+	uses     int // in the current evaluation
+}
+
+func (c *joinKeyCache) bytes() int64 {
+	const entryBytes = 36
+	return entryBytes * int64(len(c.keys))
+}
+
+func (c *joinKeyCache) get(fingerprint uint64) (key uint64, found bool) {
+	c.uses++
+	key, found = c.keys[fingerprint]
+	return key, found
+}
+
+func (c *joinKeyCache) put(fingerprint, key uint64) {
+	if c.bytes() >= c.maxBytes {
+		return
+	}
+	if c.keys == nil {
+		c.keys = map[uint64]uint64{}
+	}
+	c.keys[fingerprint] = key
+}
+
+// prune is called after an evaluation. It empties the cache if less than about 80% of it was used.
+func (c *joinKeyCache) prune() {
+	if len(c.keys) > c.uses+c.uses/4 {
+		c.keys = nil
+	}
+	c.uses = 0
 }

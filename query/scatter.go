@@ -37,8 +37,11 @@ const (
 	minPartialBytes = 64 << 10
 )
 
-// errLargeResult is the reason for streaming the samples of such a result.
-var errLargeResult = fmt.Errorf("%w: the partial result is too large", errUnfit)
+// Reasons for reading the raw samples, as traces show them.
+var (
+	errLargeResult   = errors.New("the partial result is too large")
+	errRecentlyUnfit = errors.New("a recent attempt to push down this expression has failed")
+)
 
 // maxScatters is how many fragments of one query are asked for at a time.
 const maxScatters = 8
@@ -90,7 +93,7 @@ func (s *scattered) evaluate(ctx context.Context, q *dispatchedQuery, run func(c
 		stage, end := s.tracer.Stage("push down aggregations")
 		cluster, ok := s.e.scatterer.(model.ExtendedScatterer)
 		p := &plan{e: s.e, stmt: stmt, text: q.String(), starts: q.startTimestamps, extended: ok && cluster.Extended(), noJoins: s.isOperand}
-		p.single = len(parser.ExtractSelectors(stmt.Expr)) == 1
+		p.repeated = s.e.cache != nil && !s.noCache && s.e.cache.isPrepared(preparedKey{text: p.text, scope: scope.Of(ctx).String()})
 		err := s.scatter(ctx, p)
 		end()
 		if s.tracer != nil {
@@ -121,12 +124,15 @@ func (s *scattered) order() (sum uint64) {
 		}
 		var order uint64
 		for _, g := range x.result.Groups {
-			order = bits.RotateLeft64(order, 7)*0x9e3779b97f4a7c15 + g.First.Hash()
+			order = combineHashes(order, g.First.Hash())
 		}
 		sum += order + x.operandOrder
 	}
 	return sum
 }
+
+// combineHashes returns a hash of an ordered pair.
+func combineHashes(a, b uint64) uint64 { return bits.RotateLeft64(a, 7)*0x9e3779b97f4a7c15 + b }
 
 // scatter pushes down subexpressions and replaces them in the query. One that fails stays in the query, so
 // that reading the raw samples gives the result or the error. Only a lack of memory that this cannot avoid is returned.
@@ -134,7 +140,7 @@ func (s *scattered) scatter(ctx context.Context, p *plan) error {
 	if !p.extended && scope.Of(ctx) != nil { // Older nodes would reject the fragments.
 		return nil
 	}
-	p.walk(&p.stmt.Expr, false)
+	p.findParts()
 	for done := 0; done < len(p.parts); {
 		round := p.parts[done:]
 		done = len(p.parts)
@@ -202,7 +208,23 @@ func (s *scattered) result(ctx context.Context, x *part) (_ *partial.Answer, err
 	if len(x.joins) > 0 {
 		return s.gatherJoin(ctx, x)
 	}
+	if x.req.Op == partial.Collect {
+		return s.collect(ctx, x.req)
+	}
 	return s.gather(ctx, *x.req)
+}
+
+// collect is gather for partial.Collect. It does not repeat a request that has recently been unfit, because the nodes
+// would do much of the work twice, and streaming the samples instead costs little more.
+func (s *scattered) collect(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
+	history, release := s.history(ctx, req)
+	defer release()
+	if history.unfit {
+		return nil, errRecentlyUnfit
+	}
+	a, err := s.gather(ctx, *req)
+	history.unfit = a != nil && a.Unfit != "" || errors.Is(err, errLargeResult)
+	return a, err
 }
 
 // trace describes how each aggregation was evaluated.

@@ -60,17 +60,16 @@ const (
 // is unlikely to cost less than reading the large side.
 func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, error) {
 	req := *x.req
-	req.Measure = true
-	sizes, err := s.gather(ctx, req)
+	sizes, err := s.measure(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	large, small := sizes.Cost.Series, sizes.Cost.OperandSeries
+	large, small := sizes.large, sizes.small
 	if 2*large < 3*small {
 		return nil, fmt.Errorf("the join has no small side: it matches %d series with %d", large, small)
 	}
 	raw := large * int64(rawBytesPerSeries+rawBytesPerStep*req.Steps())
-	room := int(min(max(raw/int64(max(sizes.Nodes, 1)), minOperandLimit), maxOperandLimit))
+	room := int(min(max(raw/int64(max(sizes.nodes, 1)), minOperandLimit), maxOperandLimit))
 	results := make([]*partial.Answer, len(x.joins))
 	for i := range x.joins {
 		if results[i], err = s.evaluateOperand(ctx, x, &x.joins[i], &room); err != nil {
@@ -78,7 +77,6 @@ func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, e
 		}
 		req.Operands, results[i].Candidates = append(req.Operands, results[i].Candidates), nil
 	}
-	req.Measure = false
 	a, err := s.gather(ctx, req)
 	if err != nil {
 		return nil, err
@@ -88,6 +86,28 @@ func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, e
 		return nil, errors.New(common.Unfit)
 	}
 	return a, nil
+}
+
+// joinSizes are the numbers of series on the two sides of a fragment's joins, and the number of nodes that have them.
+type joinSizes struct {
+	large, small int64
+	nodes        int
+}
+
+// measure returns the sizes for a fragment. They only decide how it is evaluated, so a repeated one reuses them.
+func (s *scattered) measure(ctx context.Context, req partial.Request) (joinSizes, error) {
+	history, release := s.history(ctx, &req)
+	defer release()
+	if history.sizes.nodes > 0 {
+		return history.sizes, nil
+	}
+	req.Measure = true
+	a, err := s.gather(ctx, req)
+	if err != nil {
+		return joinSizes{}, err
+	}
+	history.sizes = joinSizes{a.Cost.Series, a.Cost.OperandSeries, a.Nodes}
+	return history.sizes, nil
 }
 
 // evaluateOperand evaluates the small side of a join as a query of its own, and returns its series as
@@ -196,18 +216,25 @@ func measureJoins(ctx context.Context, from *Queryable, stmt *parser.EvalStmt) (
 // if they are on different nodes. That is impossible if the remaining labels, the key, are unique.
 type fragmentJoins struct {
 	operands computed
-	replaced []string                 // the labels that the joins copy from their operands
-	selected map[uint64]labels.Labels // by the hash of the key
+	replaced []string                // the labels that the joins copy from their operands
+	selected map[uint64]joinedSeries // by the hash of the key
+	keys     *joinKeyCache
 	withName func(labels.Labels) labels.Labels
 	buf      []byte
+}
+
+// joinedSeries is a selected series of the large side.
+type joinedSeries struct {
+	model.Series // valid until the evaluation ends or restarts
+	fingerprint  uint64
 }
 
 // joinKeyBytes is the approximate memory of an entry of fragmentJoins.selected.
 const joinKeyBytes = 192
 
 // newFragmentJoins replaces the small sides of the joins in stmt with the operands of the request.
-func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request) (*fragmentJoins, error) {
-	f := &fragmentJoins{selected: map[uint64]labels.Labels{}, withName: req.StoredLabels()}
+func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request, keys *joinKeyCache) (*fragmentJoins, error) {
+	f := &fragmentJoins{selected: map[uint64]joinedSeries{}, keys: keys, withName: req.StoredLabels()}
 	var s separable
 	if len(req.Operands) > 0 && (!s.expr(stmt.Expr) || len(s.joins) != len(req.Operands)) {
 		return nil, partial.ErrMalformed
@@ -229,15 +256,25 @@ func (f *fragmentJoins) key(ls labels.Labels) uint64 {
 	return model.HashKey(f.buf)
 }
 
+// cachedKey is like key, but decodes the labels of s only if their fingerprint is new.
+func (f *fragmentJoins) cachedKey(fingerprint uint64, s interface{ Labels() labels.Labels }) uint64 {
+	key, found := f.keys.get(fingerprint)
+	if !found {
+		key = f.key(s.Labels())
+		f.keys.put(fingerprint, key)
+	}
+	return key
+}
+
 // register records the keys of selected series, and fails unless they are unique.
 func (f *fragmentJoins) register(list []model.Series) error {
 	for i := 0; len(f.replaced) > 0 && i < len(list); i++ {
-		ls := list[i].Labels()
-		key := f.key(ls)
-		if other, ok := f.selected[key]; ok && !labels.Equal(other, ls) {
+		s := joinedSeries{list[i], model.FingerprintOf(list[i])}
+		key := f.cachedKey(s.fingerprint, s.Series)
+		if other, ok := f.selected[key]; ok && other.fingerprint != s.fingerprint {
 			return fmt.Errorf("%w: series differ only in labels that the join replaces", errUnfit)
 		}
-		f.selected[key] = ls
+		f.selected[key] = s
 	}
 	return nil
 }
@@ -247,8 +284,30 @@ func (f *fragmentJoins) storedLabels(ls labels.Labels) labels.Labels {
 	if len(f.replaced) == 0 {
 		return f.withName(ls)
 	}
-	return f.selected[f.key(ls)]
+	if s, ok := f.selected[f.key(ls)]; ok {
+		return s.Labels()
+	}
+	return labels.EmptyLabels()
 }
+
+// fragmentSeries is the partial.Identified for a result series of a fragment.
+type fragmentSeries struct {
+	exec.Identity
+	joins *fragmentJoins
+}
+
+// Fingerprint implements partial.Identified. If a join replaces labels, those of the result do not identify the stored
+// series.
+func (s *fragmentSeries) Fingerprint() uint64 {
+	result := s.Identity.Fingerprint()
+	if len(s.joins.replaced) == 0 {
+		return result
+	}
+	return combineHashes(result, s.joins.selected[s.joins.cachedKey(result, s.Identity)].fingerprint)
+}
+
+// Stored implements partial.Identified.
+func (s *fragmentSeries) Stored() labels.Labels { return s.joins.storedLabels(s.Labels()) }
 
 // finish adds the keys to a response, and subtracts the operands, which the querying node has counted.
 func (f *fragmentJoins) finish(a *partial.Answer) {

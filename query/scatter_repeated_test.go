@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -77,15 +78,18 @@ func (c *separateNodes) check(expr string, at time.Time) int64 {
 	return c.responseBytes.Load()
 }
 
-var repeatedFragments = []string{`max by (pod) (x)`, `count without (container) (-x)`, `x > 20`, `abs(x)`, `topk by (pod) (1, x)`}
+var repeatedFragments = []string{`max by (pod) (x)`, `count without (container) (-x)`, `x > 20`, `abs(x)`, `topk by (pod) (1, x)`,
+	`x / on (pod) group_left max by (pod) (x)`, `max by (pod, c) (x * on (pod) group_left (c) label_replace(x{container="1"}, "c", "$1", "pod", ".*(.)"))`}
 
 func TestRepeatedFragmentsOmitLabels(t *testing.T) {
 	c, at := newSeparateNodes(t, 3, 16<<20), time.Unix(10, 0)
 	c.writePods(0, 300, at)
 	for _, expr := range repeatedFragments {
-		first := c.check(expr, at)
-		c.check(expr, at)
-		require.Less(t, c.check(expr, at), first/5, expr)
+		var sizes []int64
+		for range 6 {
+			sizes = append(sizes, c.check(expr, at))
+		}
+		require.Less(t, sizes[5], slices.Max(sizes)/5, "%s: %v", expr, sizes)
 	}
 }
 

@@ -121,16 +121,23 @@ type Points struct {
 	// compensation, except for that of the sum of observations, which is in C.
 	H []histogram.FloatHistogram
 
-	ref  reference
-	sums []nativehist.Sum // H while it is accumulated
-	best [][]float64      // for TopK and BottomK: the K highest ranks so far, in ascending order
+	ref    reference
+	single singleStep
+	sums   []nativehist.Sum // H while it is accumulated
+	best   [][]float64      // for TopK and BottomK: the K highest ranks so far, in ascending order
+}
+
+// singleStep is the memory of Points.N, V and C for a span of one step, which saves allocations in an instant query.
+type singleStep struct {
+	n    [1]uint64
+	v, c [1]float64
 }
 
 // pointBytes is the maximum memory of a float in Points, and that of a Run.
 const pointBytes = 24
 
 // seriesBytes returns the memory of a group or a candidate without its values.
-func seriesBytes(ls, stored labels.Labels) int { return 224 + int(ls.ByteSize()+stored.ByteSize()) }
+func seriesBytes(ls, stored labels.Labels) int { return 256 + int(ls.ByteSize()+stored.ByteSize()) }
 
 func (p *Points) bytes() int {
 	n := seriesBytes(p.Labels, p.First) + 8*(len(p.N)+len(p.V)+len(p.C))

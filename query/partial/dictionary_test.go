@@ -17,6 +17,9 @@ type identifiedLabels struct{ ls labels.Labels }
 
 func (s identifiedLabels) Fingerprint() uint64   { return s.ls.Hash() }
 func (s identifiedLabels) Labels() labels.Labels { return s.ls }
+func (s identifiedLabels) Stored() labels.Labels {
+	return labels.NewBuilder(s.ls).Set("__name__", "m").Labels()
+}
 
 func numberedRequest(op Op) *Request {
 	return &Request{Op: op, Grouping: []string{"a"}, Text: "-m", Metric: "m", Start: time.Unix(0, 0), End: time.Unix(1, 0), Step: time.Second,

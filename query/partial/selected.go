@@ -13,10 +13,12 @@ type Identified interface {
 	// Fingerprint identifies the stored series and the labels, in this process.
 	Fingerprint() uint64
 	Labels() labels.Labels
+	// Stored returns the labels of the stored series.
+	Stored() labels.Labels
 }
 
 // AddSelected is like AddSpan, but decodes the labels only of series that sent does not know. The series must arrive
-// in the order of the selection, and Request.StoredLabels must apply to them. The result must be encoded with sent.
+// in the order of the selection. The result must be encoded with sent.
 // It does not support TopK and BottomK, and must not be combined with the other ways to add series.
 func (f *Fold) AddSelected(sent *SentLabels, s Identified, from int, vals []float64, hists []histogram.FloatHistogram) {
 	id := s.Fingerprint()
@@ -33,7 +35,7 @@ func (f *Fold) AddSelected(sent *SentLabels, s Identified, from int, vals []floa
 		p = &Points{ref: reference{id: id}}
 		if _, known := sent.numbers[id]; !known {
 			p.Labels = f.req.group(f.b, s.Labels())
-			p.First = f.stored(s.Labels())
+			p.First = s.Stored()
 		}
 		f.byFingerprint[group] = p
 		f.order = append(f.order, p)
@@ -62,7 +64,7 @@ func (f *Fold) groupOf(sent *SentLabels, id uint64, s Identified) uint64 {
 	return group
 }
 
-// collect adds a series to the result of Collect.
+// collect adds a series to the result of Collect, which has no joins. The querying node derives its stored labels.
 func (f *Fold) collect(sent *SentLabels, id uint64, s Identified, from int, vals []float64, hists []histogram.FloatHistogram) {
 	if hists != nil {
 		f.unfit = unfitHistograms

@@ -15,6 +15,9 @@ func (p *Points) cover(op Op, from, to int) int {
 	if len(p.N) == 0 {
 		p.From = from
 	}
+	if p.N == nil && to == from+1 {
+		p.useSingle(op)
+	}
 	before, after := max(0, p.From-from), max(0, to-p.From-len(p.N))
 	p.From -= before
 	p.N = pad(true, p.N, before, after)
@@ -23,7 +26,21 @@ func (p *Points) cover(op Op, from, to int) int {
 	p.H = pad(p.H != nil, p.H, before, after)
 	p.sums = pad(p.sums != nil, p.sums, before, after)
 	p.best = pad(op.Ranks(), p.best, before, after)
+	if len(p.N) > 1 {
+		p.single = singleStep{}
+	}
 	return before + after
+}
+
+// useSingle makes the columns that op uses grow into p.single.
+func (p *Points) useSingle(op Op) {
+	p.N = p.single.n[:0]
+	if op.values() {
+		p.V = p.single.v[:0]
+	}
+	if op.sums() {
+		p.C = p.single.c[:0]
+	}
 }
 
 // pad adds zero elements to both ends of a column, if it is used.

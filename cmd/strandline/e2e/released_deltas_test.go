@@ -17,8 +17,8 @@ import (
 //tier:released
 func TestReleasedClusterWithDeltas(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHealth)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}, more: func(string) []string { return []string{"--shards", "4"} }}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}, more: func(string) []string { return []string{"--shards", "4"} }}
 	c.place(t)
 	c.form(t)
 	end, total := sendDeltas(t, time.Now().Add(-time.Hour).Truncate(time.Second), c.nodes[0].base)
