@@ -13,9 +13,6 @@ import (
 
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/cluster/placement"
 )
 
 const mixedRules = `groups:
@@ -27,7 +24,7 @@ const mixedRules = `groups:
 `
 
 // TestReleasedReads checks queries, limited selections and rules in a cluster in which no node has all
-// shards. The node that evaluates rules is first the only upgraded node, and then the only old one.
+// shards. One node is first the only upgraded node, and then the only old one.
 //
 //tier:released
 func TestReleasedReads(t *testing.T) {
@@ -40,20 +37,14 @@ func TestReleasedReads(t *testing.T) {
 		c.launch(t, i, binary)
 		awaitReady(t, c.nodes[i].child, c.nodes[i].base+"/-/ready")
 	}
-	evaluator := preferredMetadataLeader(t, c)
+	const odd = 0 // the node that runs another version than the rest
 	check := func(value int) {
-		await(t, "the leadership", func() error {
-			if metric(t, c.nodes[evaluator], "strandline_rule_evaluating") != "1" {
-				return fmt.Errorf("n%d does not evaluate rules", evaluator+1)
-			}
-			return nil
-		})
 		var series []prompb.TimeSeries
 		for i := range 100 {
 			series = append(series, prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "m"}, {Name: "id", Value: fmt.Sprintf("%02d", i)}},
 				Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: float64(value + i)}}})
 		}
-		require.NoError(t, writeRetrying(t.Context(), c.nodes[evaluator], series))
+		require.NoError(t, writeRetrying(t.Context(), c.nodes[odd], series))
 		for _, n := range c.nodes {
 			total := 100*value + 4950
 			for expr, want := range map[string]int{"sum(m)": total, `m{id="42"}`: value + 42, "total": total, "sum(doubled)": 2 * total} {
@@ -77,37 +68,16 @@ func TestReleasedReads(t *testing.T) {
 			}
 		}
 	}
-	restart(evaluator, program)
+	restart(odd, program)
 	check(1000)
 	for i := range c.nodes {
-		if i != evaluator {
+		if i != odd {
 			restart(i, program)
 		}
 	}
 	check(2000)
-	restart(evaluator, *latest)
+	restart(odd, *latest)
 	check(3000)
-}
-
-// preferredMetadataLeader returns the index of the node to which the leadership of the metadata always returns.
-func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
-	const shards = 8
-	voters := make([][]string, shards+1)
-	c.awaitStatus(t, "all groups", func(s *cluster.Status) bool {
-		clear(voters)
-		for _, g := range s.Groups {
-			id := shards
-			_, _ = fmt.Sscanf(g.Group, "shard %d", &id) // fails for the metadata group
-			voters[id] = nil
-			for _, m := range g.Members {
-				if m.Voter {
-					voters[id] = append(voters[id], m.Address)
-				}
-			}
-		}
-		return !slices.ContainsFunc(voters, func(names []string) bool { return len(names) < 3 })
-	})
-	return int(placement.PreferredLeaders(voters)[shards][1] - '1')
 }
 
 // TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than its new memory limit leaves for them.

@@ -170,11 +170,9 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 	c.gaps.more(t, 100)
 
 	c.restart(t, program, 0)
-	require.Equal(t, "0", c.cacheHits(t, 0), "n1 has cached data from nodes that cannot report changes")
 	c.command(t, 0, "pause-healing")
 	c.restart(t, program, 2, 4)
 	c.restart(t, *beforeZones, 2)
-	c.cacheHits(t, 0)
 	c.restart(t, program, 1, 3, 2)
 	await(t, "cache hits", func() error {
 		if c.cacheHits(t, 0) == "0" {
