@@ -20,9 +20,9 @@ func (e *Engine) sendsNumbered() bool {
 	return rejected == nil || e.opts.Clock.Now().Sub(*rejected).Abs() > olderNodeMemory
 }
 
-// rejectsRequest reports whether err means that a node cannot decode a request. Only its text crosses the network.
+// rejectsRequest reports whether err means that a node does not know the version of a request. Only its text crosses the network.
 func rejectsRequest(err error) bool {
-	return err != nil && strings.Contains(err.Error(), partial.ErrMalformed.Error())
+	return err != nil && strings.Contains(err.Error(), partial.ErrMalformed.Error()+": unsupported version")
 }
 
 // fragmentKey returns the key for the label work of a fragment. It includes everything that determines the labels that a

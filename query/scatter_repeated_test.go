@@ -176,3 +176,13 @@ func TestFragmentsWithPreviousRelease(t *testing.T) {
 		require.NotZero(t, c.check(`absent(x)`, at))
 	})
 }
+
+// TestMalformedResponseIsNoRejection checks that one failed query does not turn off push-down for others.
+func TestMalformedResponseIsNoRejection(t *testing.T) {
+	c, at := newSeparateNodes(t, 3, 0), time.Unix(10, 0)
+	c.writePods(0, 20, at)
+	c.intercept = func(int, []byte) error { return partial.ErrMalformed }
+	c.check(`max(x)`, at)
+	c.intercept = nil
+	require.NotZero(t, c.check(`absent(x)`, at))
+}
