@@ -196,7 +196,7 @@ func TestDeltasWithOlderNodes(t *testing.T) {
 	e, nodes := spreadEngine(t, s.db, 2, nil)
 	nodes.work = func(ctx context.Context, r model.Reader, request []byte) ([]byte, error) {
 		if request[0] > 6 {
-			return nil, partial.ErrMalformed
+			return nil, fmt.Errorf("%w: unsupported version %d", partial.ErrMalformed, request[0])
 		}
 		req, err := partial.ParseRequest(request)
 		if err != nil || !strings.Contains(req.Text, "cumulative_total") {
