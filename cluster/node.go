@@ -68,6 +68,7 @@ type Node struct {
 	conditions    atomic.Pointer[conditionSource]
 	discovered    atomic.Bool // service discovery has synchronized since the start
 	buffers       rpc.Buffers
+	traffic       traffic
 	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
 	refusedUs     *rate.Limiter // limits warnings about nodes that reject this one
 	answerer      atomic.Pointer[Answerer]
@@ -281,6 +282,8 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 		Gone:   n.onPeerGone,
 		Warn:   func() bool { return n.refusedUs.Allow() },
 		Errors: answeredErrors,
+
+		Traffic: n.traffic.with,
 	}
 }
 

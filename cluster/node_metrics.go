@@ -21,6 +21,8 @@ type metrics struct {
 	connected, leaderless, incomplete, behind, moves, underReplicated, zoneWarnings, settingDiffers *prometheus.Desc
 
 	unhealthy, roundTrip, clockOffset *prometheus.Desc
+
+	sent, received, crossZone *prometheus.Desc
 }
 
 func newMetrics(n *Node) *metrics {
@@ -51,6 +53,10 @@ func newMetrics(n *Node) *metrics {
 		unhealthy:   desc("strandline_cluster_node_unhealthy", "1 for each current problem in the health record of the member, as this node sees it. Absent otherwise.", "member", "cause"),
 		roundTrip:   desc("strandline_cluster_round_trip_seconds", "Median round-trip time from the other nodes to this one; 0 if it is unknown."),
 		clockOffset: desc("strandline_cluster_clock_offset_seconds", "Time by which this node's clock is ahead of the median of all nodes; negative if it is behind."),
+
+		sent:      desc("strandline_cluster_sent_bytes_total", "Total bytes sent to the peer, excluding TLS and TCP overhead.", "peer", "peer_zone"),
+		received:  desc("strandline_cluster_received_bytes_total", "Total bytes received from the peer, excluding TLS and TCP overhead.", "peer", "peer_zone"),
+		crossZone: desc("strandline_cluster_cross_zone_sent_bytes_total", "Total bytes sent to peers in other zones, excluding TLS and TCP overhead."),
 	}
 }
 
@@ -64,7 +70,7 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 		ch <- c.Desc()
 	}
 	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings, m.settingDiffers,
-		m.unhealthy, m.roundTrip, m.clockOffset} {
+		m.unhealthy, m.roundTrip, m.clockOffset, m.sent, m.received, m.crossZone} {
 		ch <- d
 	}
 }
@@ -85,6 +91,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	m.collectHealth(gauge)
+	m.collectTraffic(ch, cluster)
 	gauge(m.leaderless, float64(n.withoutLeader()))
 	incomplete := 0
 	for i := range cluster.Shards {
@@ -117,6 +124,21 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(m.moves, float64(moves[false]), "going on")
 	gauge(m.moves, float64(moves[true]), "failing")
+}
+
+func (m *metrics) collectTraffic(ch chan<- prometheus.Metric, cluster *placement.Map) {
+	counter := func(d *prometheus.Desc, v uint64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
+	}
+	n := m.node
+	for _, name := range cluster.Members(placement.StateMember, placement.StateDraining) {
+		if name != n.name {
+			t := n.traffic.with(name)
+			counter(m.sent, t.Sent.Load(), name, cluster.Zone(name))
+			counter(m.received, t.Received.Load(), name, cluster.Zone(name))
+		}
+	}
+	counter(m.crossZone, n.traffic.crossZoneBytes(cluster, n.name))
 }
 
 // collectHealth omits the other nodes while this one is isolated, because it cannot know whether they are down.

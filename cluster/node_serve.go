@@ -67,6 +67,9 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		defer removeSource()
 		old = n.logRecovery.checkStarts(&from)
 	}
+	if from.Cluster != "" {
+		w.Traffic = n.traffic.with(from.Name)
+	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }
 	w.Errors = answeredErrors
 	w.TellLife()

@@ -48,6 +48,8 @@ type LinkOptions struct {
 	// Errors are the errors that errors.Is recognizes in a peer's response. The position of an error is
 	// its code in the protocol, so the list must match the peer's Wire.Errors and may only grow at the end.
 	Errors []error
+	// Traffic returns the counters for the connections to a node. It may be nil.
+	Traffic func(name string) *Traffic
 }
 
 // Link is the connection to one peer on which our requests go. It connects again by
@@ -142,6 +144,9 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	}
 	w := NewWire(conn, l.o.Buffers)
 	w.lends, w.sent, w.came = l.bulk, l.noteAlive, l.noteAlive
+	if name != "" && l.o.Traffic != nil {
+		w.Traffic = l.o.Traffic(name)
+	}
 	defer w.Close()
 	if err := l.o.Greet(conn, name); err != nil {
 		return errors.Join(ErrHungUp, err)

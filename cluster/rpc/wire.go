@@ -65,6 +65,8 @@ type Wire struct {
 	Stranger func() bool
 	// Errors are the errors that are sent with a code; see LinkOptions.Errors.
 	Errors []error
+	// Traffic counts the bytes of the connection. It may be replaced before Write and Read run.
+	Traffic *Traffic
 	// sent and came are called when a part of a large frame has gone out, or come; nil: nobody
 	// asks.
 	sent, came func()
@@ -84,7 +86,7 @@ type Wire struct {
 
 // NewWire returns the wire of a connection, which needs Write and Read to run.
 func NewWire(conn net.Conn, pool *Buffers) *Wire {
-	return &Wire{conn: conn, wake: make(chan struct{}, 1), pool: pool}
+	return &Wire{conn: conn, wake: make(chan struct{}, 1), pool: pool, Traffic: &Traffic{}}
 }
 
 // expect has the next frame wait, expectWait at most, for so many messages that go by
@@ -317,9 +319,10 @@ func (w *Wire) writeFirst(last bool) error {
 	return w.push(frame)
 }
 
-// push writes a frame, and tells of the parts of a large one as they are gone: the system takes
-// more only as the other side's does.
+// push writes a frame. It reports the progress of a large one, because the kernel accepts more only as the peer
+// receives it.
 func (w *Wire) push(frame []byte) error {
+	w.Traffic.Sent.Add(uint64(len(frame)))
 	for len(frame) > fullFrame {
 		if _, err := w.conn.Write(frame[:lifeBytes]); err != nil {
 			return err
@@ -388,6 +391,7 @@ func (w *Wire) Read(fn func(*Message)) error {
 		if err := w.fill(r, body); err != nil {
 			return err
 		}
+		w.Traffic.Received.Add(FrameHeader + uint64(n))
 		if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(head[4:]) {
 			return fmt.Errorf("%w: checksum mismatch", ErrMessage)
 		}
