@@ -44,8 +44,6 @@ var (
 	errAgain = fmt.Errorf("%w: the retry delay has elapsed", model.ErrUnavailable)
 	// errSuperseded means that a later attempt or a leader change has superseded a proposal.
 	errSuperseded = fmt.Errorf("%w: the write was superseded by a retry or addressed to a previous leader", model.ErrUnavailable)
-	// errEarlier: the next attempt goes out as nodes of that version know it.
-	errEarlier = fmt.Errorf("%w: the node runs an older version", model.ErrUnavailable)
 )
 
 // Rejected snapshots.

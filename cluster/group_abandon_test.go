@@ -33,7 +33,7 @@ func TestAbandon(t *testing.T) {
 			propose := func() {
 				answers.Add(1)
 				var once atomic.Bool
-				g.submit(&proposal{op: op, done: func(uint64, engine.Result, error) {
+				g.submit(&proposal{stamp: stamp{term: g.raft.CurrentTerm()}, op: op, done: func(uint64, engine.Result, error) {
 					if !once.CompareAndSwap(false, true) {
 						twice.Add(1)
 						return

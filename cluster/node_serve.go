@@ -128,8 +128,6 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	switch m.Kind {
 	case rpc.KindTerms:
 		respond(n.answerTerms(m.Data))
-	case rpc.KindRelay:
-		n.forwarder.relay(ctx, m.Group, stamp{}, m.Data, respond)
 	case rpc.KindRelayed:
 		s, op, err := stamped(m.Data)
 		if err != nil {
@@ -169,8 +167,6 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	switch m.Kind {
 	case rpc.KindAppend, rpc.KindAnnounce, rpc.KindHeartbeat, rpc.KindVote, rpc.KindPreVote, rpc.KindInstall, rpc.KindTimeoutNow:
 		g.trans.Receive(m, respond)
-	case rpc.KindPropose:
-		g.submit(forwardedProposal(stamp{}, m.Data, respond))
 	case rpc.KindWrite:
 		s, op, err := stamped(m.Data)
 		if err != nil {

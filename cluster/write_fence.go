@@ -19,10 +19,9 @@ import (
 // A Commit goes by the answer to its last attempt alone. When it returns, no earlier one can be
 // taken any more. What an earlier leader has taken and not committed, Raft drops.
 
-// stamp says by whom, when and for which term a proposal was sent. Zero: by a node of an
-// earlier version.
+// stamp identifies the sender of a proposal, its attempt, and the term for which it was sent.
 type stamp struct {
-	term   uint64 // of the group's leader; 0: the sender does not know
+	term   uint64 // of the group's leader
 	life   uint64 // of the sender's process
 	number uint64 // higher than those of all attempts that it supersedes
 }
@@ -34,12 +33,9 @@ type fence struct {
 	newest map[uint64]uint64 // life -> number
 }
 
-// admitLocked tells whether a proposal may be taken in a term in which this node leads.
+// admitLocked reports whether the leader of a term may accept a proposal.
 func (f *fence) admitLocked(s stamp, term uint64) bool {
-	if s.life == 0 {
-		return true
-	}
-	if s.term != 0 && s.term != term {
+	if s.term != term {
 		return false
 	}
 	if f.term != term {

@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -179,9 +178,7 @@ func TestFence(t *testing.T) {
 		{stamp{3, 1, again}, 3, true},
 		{stamp{3, 1, first}, 3, false},
 		{stamp{3, 2, first}, 3, true}, // another sender
-		{stamp{0, 1, first}, 3, false},
-		{stamp{0, 1, again}, 3, true},
-		{stamp{}, 3, true},
+		{stamp{0, 1, again}, 3, false},
 		{stamp{3, 1, again}, 4, false},
 		{stamp{4, 1, first}, 4, true}, // all that it overtook was for earlier terms
 		{stamp{3, 1, again + 1}, 4, false},
@@ -206,76 +203,4 @@ func TestLeadAnswer(t *testing.T) {
 	if l, err := parseLead([]byte("n1@x")); err == nil {
 		t.Errorf("n1@x: %+v", l)
 	}
-}
-
-// TestEarlierVersion: a node of an earlier version gets proposals that it understands.
-func TestEarlierVersion(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTrio(t, Options{})
-		n := c.nodes["n1"].node
-		ln, err := memHost{c.net, "old:1"}.Listen("old:1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := make(chan rpc.Message, 2)
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			conn, err := ln.Accept()
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			if _, err := c.nodes["n2"].node.identity.readGreeting(conn); err != nil {
-				t.Error(err)
-			}
-			w := rpc.NewWire(conn, &rpc.Buffers{})
-			wrote := make(chan error, 1)
-			go func() { wrote <- w.Write() }()
-			_ = w.Read(func(m *rpc.Message) { // until it is closed
-				a := &rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())}
-				if m.Kind == rpc.KindPropose || m.Kind == rpc.KindRelay {
-					got <- *m
-					a = &rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutOutcome(nil, 7, &engine.Result{TooOld: []engine.Loss{{Series: 2}}}, false)}
-				}
-				w.Answer(a)
-			})
-			w.Close()
-			<-wrote
-		}()
-		l := n.peers.Link("old:1")
-		c.await("the connection", func() error {
-			if !l.Up() {
-				return errors.New("there is none")
-			}
-			return nil
-		})
-		for k, want := range map[rpc.Kind]rpc.Kind{rpc.KindWrite: rpc.KindPropose, rpc.KindRelayed: rpc.KindRelay} {
-			answered := make(chan error, 1)
-			send := func() error {
-				n.forwarder.forwardTo("old:1", k, 3, &proposal{op: []byte("op"), done: func(index uint64, r engine.Result, err error) {
-					if err == nil && (index != 7 || len(r.TooOld) != 1 || r.TooOld[0].Series != 2) {
-						err = fmt.Errorf("stored at %d: %+v", index, r)
-					}
-					answered <- err
-				}})
-				return <-answered
-			}
-			err := send()
-			if errors.Is(err, errEarlier) { // known from the first answer on
-				err = send()
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			if m := <-got; m.Kind != want || m.Group != 3 || string(m.Data) != "op" {
-				t.Errorf("kind %d of group %d: %q", m.Kind, m.Group, m.Data)
-			}
-		}
-		if err := ln.Close(); err != nil {
-			t.Error(err)
-		}
-		l.Drop()
-		<-ended
-	})
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -119,22 +118,14 @@ func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, re
 func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
 	l := f.leaders.peers.Link(to)
 	m := &rpc.Message{Kind: k, Group: id, Put: p.put}
-	plain := l.Plain.Load()
-	if plain {
-		m = &rpc.Message{Kind: k.Unstamped(), Group: id, Data: p.op}
-	}
 	end := l.Trace(p.origin, m)
 	l.Send(m, nil, func(b []byte, err error) {
 		end(err)
-		if errors.Is(err, rpc.ErrMessage) && !plain {
-			l.Plain.Store(true)
-			err = errEarlier // the caller retries, unless the attempt is superseded
-		}
 		var index uint64
 		var r engine.Result
 		if err == nil {
 			d := wire.Decode(b)
-			index, r = d.Outcome(!plain)
+			index, r = d.Outcome()
 			err = d.End()
 		} else {
 			f.leaders.forget(id)

@@ -38,7 +38,7 @@ func forwardedProposal(s stamp, op []byte, respond func([]byte, error)) *proposa
 			respond(nil, err)
 			return
 		}
-		respond(wire.PutOutcome(nil, index, &r, s.life != 0), nil)
+		respond(wire.PutOutcome(nil, index, &r), nil)
 	}}
 }
 

@@ -15,7 +15,7 @@ const (
 	KindPreVote         // Raft's RequestPreVote
 	KindInstall         // Raft's InstallSnapshot
 	KindTimeoutNow      // Raft's TimeoutNow
-	KindPropose         // a write, by a node of an earlier version: without a stamp
+	KindPropose         // Deprecated: no supported release sends it. Use KindWrite.
 	KindFetch           // a piece of a block; repair_fetch.go
 	KindTerms           // how far a node is in some groups; read_index.go
 	KindReadIndex       // up to where a read must wait; read_index.go
@@ -45,7 +45,7 @@ const (
 	KindWorkPoll        // waits a little for the work's result
 	KindWorkEnd         // ends the work
 	KindCut             // begins to flush a shard and offer it; the rest is as of KindWork
-	KindRelay           // as KindPropose, for a node that can't reach the leader
+	KindRelay           // Deprecated: no supported release sends it. Use KindRelayed.
 	KindAnnounce        // a KindAppend without entries: what is committed; internal/transport/transport.go
 	KindNode            // what the map says of a node; member_replaced.go
 	KindTails           // a node's last log positions; logrecovery.go
@@ -72,12 +72,12 @@ func (k Kind) soon() bool {
 	return k == KindHello || k == KindHeartbeat || k == KindTerms || k == KindVote || k == KindPreVote
 }
 
-// written tells whether a kind of request is somebody's write.
-func (k Kind) written() bool {
-	return k == KindWrite || k == KindRelayed || k == KindPropose || k == KindRelay
-}
+// written reports whether a kind of request is a forwarded write.
+func (k Kind) written() bool { return k == KindWrite || k == KindRelayed }
 
-// Unstamped is the kind under which a node of an earlier version knows it.
+// Unstamped returns the kind that early releases used in place of KindWrite or KindRelayed.
+//
+// Deprecated: no supported release accepts the result.
 func (k Kind) Unstamped() Kind {
 	if k == KindRelayed {
 		return KindRelay
@@ -85,7 +85,5 @@ func (k Kind) Unstamped() Kind {
 	return KindPropose
 }
 
-// logged tells whether a request is answered when a log has made something durable.
-func (m *Message) logged() bool {
-	return m.Kind == KindAppend || m.Kind == KindWrite || m.Kind == KindPropose
-}
+// logged reports whether the response to a request waits for a WAL sync.
+func (m *Message) logged() bool { return m.Kind == KindAppend || m.Kind == KindWrite }

@@ -55,13 +55,15 @@ type LinkOptions struct {
 // Link is the connection to one peer on which our requests go. It connects again by
 // itself; what waits when a connection ends fails with ErrDown.
 type Link struct {
+	// Deprecated: Plain has no effect, because all supported releases stamp their writes.
+	Plain atomic.Bool
+
 	o     *LinkOptions
 	to    string        // a node's name, or an address
 	gone  bool          // nobody listens there; run's own
 	shut  int           // attempts in a row that found the door shut; run's own
 	skip  int           // addresses that the next dial tries last; used only by Run
 	bulk  bool          // for what is large, in frames of lent buffers
-	Plain atomic.Bool   // the peer is of an earlier version, which knows no stamps
 	tried chan struct{} // closed when the first attempt to connect has ended
 	mu    struct {
 		sync.Mutex
@@ -153,7 +155,6 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	}
 	stop := context.AfterFunc(ctx, w.Close)
 	defer stop()
-	l.Plain.Store(false)
 	l.mu.Lock()
 	l.mu.w, l.mu.since = w, time.Now()
 	l.mu.Unlock()

@@ -2,19 +2,15 @@ package wire
 
 import "github.com/strandline-db/strandline/engine"
 
-// PutOutcome encodes the result of a forwarded operation. counted adds the numbers of dropped samples, which
-// versions without stamps do not expect.
-func PutOutcome(dst []byte, index uint64, r *engine.Result, counted bool) []byte {
+// PutOutcome encodes the result of a forwarded operation.
+func PutOutcome(dst []byte, index uint64, r *engine.Result) []byte {
 	dst = PutUvarints(dst, index, uint64(len(r.Refused)))
 	for _, x := range r.Refused {
 		dst = PutBool(PutUvarints(dst, uint64(x.Series)), x.Gone)
 	}
 	dst = PutUvarints(dst, uint64(len(r.TooOld)))
 	for _, x := range r.TooOld {
-		dst = PutUvarints(dst, uint64(x.Series))
-		if counted {
-			dst = PutUvarints(dst, uint64(x.Samples), uint64(x.Histograms), uint64(x.Exemplars))
-		}
+		dst = PutUvarints(dst, uint64(x.Series), uint64(x.Samples), uint64(x.Histograms), uint64(x.Exemplars))
 	}
 	if r.Shards > 0 { // only after a split, which every node supports by then
 		dst = PutUvarints(dst, uint64(r.Shards))
@@ -22,16 +18,14 @@ func PutOutcome(dst []byte, index uint64, r *engine.Result, counted bool) []byte
 	return dst
 }
 
-func (d *Decoder) Outcome(counted bool) (index uint64, r engine.Result) {
+func (d *Decoder) Outcome() (index uint64, r engine.Result) {
 	index = d.Uvarint()
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		r.Refused = append(r.Refused, engine.Refusal{Series: d.Count(), Gone: d.Bool()})
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		x := engine.Loss{Series: d.Count()}
-		if counted {
-			x.Samples, x.Histograms, x.Exemplars = d.Count(), d.Count(), d.Count()
-		}
+		x.Samples, x.Histograms, x.Exemplars = d.Count(), d.Count(), d.Count()
 		r.TooOld = append(r.TooOld, x)
 	}
 	if len(d.B) > 0 {
