@@ -30,6 +30,7 @@
 //   - raftlog stores the Raft logs in the node's WAL.
 //   - rpc carries messages between nodes.
 //   - internal/wire encodes their bodies.
+//   - internal/fingerprint replaces the labels in forwarded writes.
 //   - internal/peers holds the addresses, links and liveness of the other nodes.
 //   - internal/probe encodes the exchange of state between members (node_probe.go).
 //   - internal/health maintains the health record of each node.
@@ -41,9 +42,11 @@
 // # Write path
 //
 //  1. Node.Commit accepts operations for any shards on any node (write_commit.go).
-//  2. The forwarder sends each operation to its group's leader (write_forward.go).
+//  2. The forwarder sends the operations to their groups' leaders, in one message per node
+//     (write_forward.go, write_batch.go).
 //  3. The leader's proposalQueue combines pending operations into one log entry per group
-//     (write_rounds.go). In those of other nodes, it replaces labels with series numbers (write_translate.go).
+//     (write_rounds.go, write_pace.go). In those of other nodes, it replaces labels with series numbers
+//     (write_translate.go).
 //  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
 //     (raftlog.Store, internal/transport). The leader counts towards the quorum only after its own
 //     log is synced (Transport.awaitLocalSync).

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -42,7 +43,11 @@ type group struct {
 	check        func(op []byte) (admitted []byte, refused []int)
 	fence        fence
 	spaceWait    spaceWait
-	pendingBytes atomic.Int64                     // of the proposals that are queued or in flight; see reserve
+	pendingBytes atomic.Int64 // of the proposals that are queued or in flight; see reserve
+	pendingOps   atomic.Int64 // the number of those proposals
+	commitTime   atomic.Int64 // nanoseconds from the proposal of the last entry until it was applied
+	writers      recentWriters
+	fingerprints fingerprint.Table                // see translate
 	evictions    atomic.Int64                     // proposed and not yet answered; see translate
 	recoverTo    atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering
 	quarantined  atomic.Bool                      // the replica has diverged, and another begins in its place
@@ -273,6 +278,7 @@ func (g *group) proposeTermStarts() {
 		case lead := <-g.raft.LeaderCh():
 			if !lead {
 				g.noteLedUntilNow(term)
+				g.fingerprints.Clear()
 			} else {
 				term = g.raft.CurrentTerm()
 				g.raft.Apply(g.join(nil, nil), g.node.opts.CommitTimeout)

@@ -60,6 +60,9 @@ func (a *announcements) run(ctx context.Context) {
 			return
 		}
 		for g, at := range a.take() {
+			if g.pendingOps.Load() > 0 { // the next entry announces it, or else a heartbeat
+				continue
+			}
 			for _, s := range g.others() {
 				if !g.trans.Announced(s.Address, at.Index) {
 					g.trans.Announce(at, s)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
 	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
@@ -69,6 +70,7 @@ type Node struct {
 	discovered    atomic.Bool // service discovery has synchronized since the start
 	buffers       rpc.Buffers
 	traffic       traffic
+	protocol      wire.Protocol
 	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
 	refusedUs     *rate.Limiter // limits warnings about nodes that reject this one
 	answerer      atomic.Pointer[Answerer]
@@ -93,7 +95,8 @@ type Node struct {
 
 	// Writes.
 	forwarder    *forwarder
-	queue        proposalQueue
+	hasher       *fingerprint.Hasher // for protocol.Secret; nil without one
+	queue        *proposalQueue
 	pendingBytes atomic.Int64 // the sum of group.pendingBytes
 	numbers      numbers
 	seriesMemory *seriesMemory
@@ -221,9 +224,10 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.reconciler = &reconciler{ctx: n.ctx, wg: &n.wg, opts: &n.opts, raftID: n.raftID, storage: n.storage, groups: &n.groups, shards: n.shards,
 		runner: n.runner, registrar: n.registrar, clusterMap: n.clusterMap, membership: n.membership, peers: n.peers}
 
-	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}
+	n.protocol, n.hasher = newProtocol()
+	n.queue = newProposalQueue()
+	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders, queue: n.queue}
 	n.buffers.MaxQueued = int(n.opts.MemoryBytes / 9 * 4)
-	n.queue = make(proposalQueue, maxProposals)
 	n.seriesMemory = newSeriesMemory(n)
 
 	n.readIndex = &readIndex{n.leaders}

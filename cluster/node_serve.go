@@ -69,6 +69,9 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	}
 	if from.Cluster != "" {
 		w.Traffic = n.traffic.with(from.Name)
+		if !n.opts.old {
+			w.Answer(&rpc.Message{Kind: rpc.KindProtocol, Data: wire.PutProtocol(nil, n.protocol)})
+		}
 	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }
 	w.Errors = answeredErrors
@@ -128,6 +131,8 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	switch m.Kind {
 	case rpc.KindTerms:
 		respond(n.answerTerms(m.Data))
+	case rpc.KindWrites:
+		n.handleWrites(ctx, m.Data, respond)
 	case rpc.KindRelayed:
 		s, op, err := stamped(m.Data)
 		if err != nil {

@@ -28,9 +28,13 @@ const announceWait = 10 * time.Millisecond
 
 // Writes.
 const (
-	roundWait = 5 * time.Millisecond  // that a group which does not get on holds up the next round
-	roundPace = 4 * time.Millisecond  // between the starts of rounds, for each proposal too many
-	roundMost = 20 * time.Millisecond // between them, however many there are
+	roundWait      = 5 * time.Millisecond   // by which a stuck group can delay the next round
+	submitWait     = time.Millisecond       // that a round waits for the rest of a request
+	writerWait     = 6 * time.Millisecond   // that a round waits for each additional concurrent writer; see round.pace
+	maxWritersWait = 30 * time.Millisecond  // that it waits for all of them, in addition to twice the commit time
+	maxRoundPace   = 250 * time.Millisecond // that it waits in total
+
+	recentWritersTTL = time.Second // for which a group expects its highest number of concurrent writers
 
 	leaderWait = 100 * time.Millisecond // between looks whether another leads meanwhile
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +24,10 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
 	defer cancel()
 	c := newCommit(ctx, n, ops)
-	c.tryAll()
+	for i := range ops {
+		c.try(i)
+	}
+	c.sendDue()
 	defer c.end()
 	for pending := len(ops); pending > 0; {
 		select {
@@ -42,6 +46,9 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 			if done {
 				pending--
 			}
+			if len(c.due) > 0 && len(c.outcomes) == 0 {
+				c.sendDue()
+			}
 		}
 	}
 	return nil
@@ -55,6 +62,7 @@ type commit struct {
 	ops      []engine.Op
 	states   []attempt
 	outcomes chan outcome
+	due      []*proposal // attempts that have not been sent yet
 }
 
 // attempt is the state of an operation's latest attempt.
@@ -66,6 +74,8 @@ type attempt struct {
 	done   bool
 	wait   time.Duration // the last delay after a rejection
 	timer  *time.Timer
+
+	requiredKeys []int // see proposal
 }
 
 // outcome is the result of an attempt, or the expiry of its timer (errSlow, errAgain).
@@ -81,23 +91,10 @@ func newCommit(ctx context.Context, n *Node, ops []engine.Op) *commit {
 	return &commit{n: n, origin: rpc.OriginOf(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
 }
 
-// tryAll starts the first attempt of every operation. Those for remote leaders are sent first, because they take
-// longer. Operations for the same node share a frame.
-func (c *commit) tryAll() {
-	links := map[*rpc.Link]int{}
-	var own, others []int
-	for i := range c.ops {
-		if l := c.n.forwarder.linkTo(uint64(c.ops[i].Shard)); l != nil {
-			links[l]++
-			others = append(others, i)
-		} else {
-			own = append(own, i)
-		}
-	}
-	rpc.Expect(links)
-	for _, i := range append(others, own...) {
-		c.try(i)
-	}
+// sendDue passes the new attempts to the forwarder together, so that those for the same node share a message.
+func (c *commit) sendDue() {
+	c.n.forwarder.propose(c.due...)
+	c.due = c.due[:0]
 }
 
 // report passes an outcome to Commit, or drops it if the channel is full. It must not block, because it can run on
@@ -109,19 +106,37 @@ func (c *commit) report(o outcome) {
 	}
 }
 
-// try starts a new attempt of operation i, which supersedes the earlier ones.
-func (c *commit) try(i int) {
+// try prepares a new attempt of operation i, which supersedes the earlier ones.
+func (c *commit) try(i int) { c.tryAbove(i, c.states[i].stamp) }
+
+// tryAbove is like try. The attempt gets a stamp that is higher than floor.
+func (c *commit) tryAbove(i int, floor uint64) {
 	s := &c.states[i]
 	number, id := s.number.Add(1), uint64(c.ops[i].Shard)
-	s.stamp, s.lead, s.sent = c.n.numbers.above(s.stamp), c.n.leaders.local(id), time.Now()
+	s.stamp = c.n.numbers.above(floor)
+	s.lead = c.n.leaders.local(id)
+	s.sent = time.Now()
 	c.checkSoon(i)
-	c.n.forwarder.propose(id, &proposal{
-		stamp:      stamp{life: c.n.life, number: s.stamp},
-		op:         c.ops[i].Bytes,
-		origin:     c.origin,
-		superseded: func() bool { return s.number.Load() != number },
-		done:       func(index uint64, r engine.Result, err error) { c.report(outcome{i, number, index, r, err}) },
+	c.due = append(c.due, &proposal{
+		group:        id,
+		stamp:        stamp{life: c.n.life, number: s.stamp},
+		op:           c.ops[i].Bytes,
+		requiredKeys: s.requiredKeys,
+		origin:       c.origin,
+		superseded:   func() bool { return s.number.Load() != number },
+		done:         func(index uint64, r engine.Result, err error) { c.report(outcome{i, number, index, r, err}) },
 	})
+}
+
+// resend repeats an attempt that the leader has not proposed, with the series keys that it requires. There is nothing
+// to supersede, so the stamp need not rise, which could make leaders reject this node's concurrent writes.
+func (c *commit) resend(i int, keys []int) {
+	s := &c.states[i]
+	s.timer.Stop()
+	keys = slices.Concat(s.requiredKeys, keys)
+	slices.Sort(keys)
+	s.requiredKeys = slices.Compact(keys)
+	c.tryAbove(i, s.stamp-1)
 }
 
 // checkSoon reports errSlow for the current attempt after leaderWait.
@@ -148,6 +163,7 @@ func (c *commit) overdue(i int) bool {
 // It ignores earlier attempts, even successful ones: the latest could still arrive and overwrite the caller's next write.
 func (c *commit) handleOutcome(o *outcome) (done bool, _ error) {
 	s := &c.states[o.op]
+	resend, mustResend := errors.AsType[*resendError](o.err)
 	switch {
 	case s.done, o.number != s.number.Load():
 		return false, nil
@@ -159,6 +175,8 @@ func (c *commit) handleOutcome(o *outcome) (done bool, _ error) {
 			c.ops[o.op].FullNode = c.n.seriesMemory.fullReplica(uint64(c.ops[o.op].Shard))
 		}
 		return true, nil
+	case mustResend:
+		c.resend(o.op, resend.keys)
 	case !errors.Is(o.err, model.ErrUnavailable) && !errors.Is(o.err, model.ErrOverloaded):
 		return false, o.err
 	case errors.Is(o.err, errSlow) && !c.overdue(o.op):

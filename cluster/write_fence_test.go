@@ -124,7 +124,9 @@ func TestLateTerm(t *testing.T) {
 			t.Errorf("it was taken: %v", got)
 		}
 		p.g, got = g, nil
-		if answered, _ := g.node.queue.propose(p); !errors.Is(got, errSuperseded) {
+		r := &round{entries: map[*group]*entry{}}
+		r.add(p)
+		if answered := r.propose(); !errors.Is(got, errSuperseded) {
 			t.Errorf("it was made an entry: %v", got)
 		} else {
 			<-answered

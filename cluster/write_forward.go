@@ -3,13 +3,13 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // forwarder delivers proposals to their group's leader, which is the local replica or another node.
@@ -18,34 +18,42 @@ type forwarder struct {
 	ctx     context.Context // ends with the node
 	silence time.Duration   // time without a response after which writes to a node are relayed
 	leaders *leaders
+	queue   *proposalQueue
 }
 
-// linkTo returns the link to a group's leader, or nil if the leader is local or unknown.
-func (f *forwarder) linkTo(id uint64) *rpc.Link {
-	if l := f.leaders.known(id); l.name != "" && l.name != f.leaders.peers.Self() {
-		return f.leaders.peers.Link(l.name)
+// propose delivers the proposals of one request to the leaders of their groups without blocking. Those for the
+// same node are sent together, and before the local ones, because they take longer.
+func (f *forwarder) propose(proposals ...*proposal) {
+	var local []*proposal
+	remote := map[string][]*proposal{}
+	for _, p := range proposals {
+		l := f.leaders.known(p.group)
+		p.stamp.term = l.term
+		if g := f.leaders.groups.get(p.group); g != nil && g.leads() {
+			p.g = g
+			local = append(local, p)
+		} else if l.name != "" && l.name != f.leaders.peers.Self() {
+			remote[l.name] = append(remote[l.name], p)
+		} else {
+			p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
+			go f.findAndForward(p)
+		}
 	}
-	return nil
-}
-
-// propose delivers a proposal to its group's leader without blocking. It gets the leader from the local replica,
-// from the cache or from other nodes, in that order.
-func (f *forwarder) propose(id uint64, p *proposal) {
-	if g := f.leaders.groups.get(id); g != nil && (g.leads() || f.leaders.localName(id) != "") {
-		f.proposeViaReplica(g, p)
-		return
+	for _, leader := range slices.Sorted(maps.Keys(remote)) {
+		f.forward(leader, remote[leader])
 	}
-	if l := f.leaders.remembered(id); l.name != "" && l.name != f.leaders.peers.Self() {
-		f.forward(l, id, p)
-		return
+	for _, p := range local {
+		p.op = bytes.Clone(p.op)
+		p.stamp.term = p.g.raft.CurrentTerm()
 	}
-	p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
-	go f.findAndForward(id, p)
+	if len(local) > 0 {
+		f.queue.submit(local...)
+	}
 }
 
 // findAndForward queries other nodes for a group's leader, and forwards a proposal to it.
-func (f *forwarder) findAndForward(id uint64, p *proposal) {
-	l, err := f.leaders.find(f.ctx, id)
+func (f *forwarder) findAndForward(p *proposal) {
+	l, err := f.leaders.find(f.ctx, p.group)
 	if p.superseded() { // a new leader may not have seen the later attempt
 		p.done(0, engine.Result{}, errSuperseded)
 		return
@@ -54,45 +62,40 @@ func (f *forwarder) findAndForward(id uint64, p *proposal) {
 		err = wire.ErrNotLeader
 	}
 	if err != nil {
-		f.leaders.forget(id)
-		p.done(0, engine.Result{}, err)
+		f.fail(p, err)
 		return
 	}
-	f.forward(l, id, p)
-}
-
-// proposeViaReplica submits a proposal if the local replica is the leader, and otherwise forwards it to that replica's leader.
-func (f *forwarder) proposeViaReplica(g *group, p *proposal) {
-	l := g.lead()
-	if g.leads() {
-		p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
-		p.stamp.term = l.term
-		g.submit(p)
-		return
-	}
-	if l.name == "" || l.name == f.leaders.peers.Self() {
-		p.done(0, engine.Result{}, fmt.Errorf("%w: group %d has no leader", model.ErrUnavailable, g.id))
-		return
-	}
-	f.forward(l, g.id, p)
-}
-
-// forward sends a proposal to a remote leader, through a relay if the leader is not responding. If no node is
-// responding, the attempt fails immediately, so that its retry can find a new leader.
-func (f *forwarder) forward(l lead, id uint64, p *proposal) {
 	p.stamp.term = l.term
-	if !f.silent(l.name) {
-		f.forwardTo(l.name, rpc.KindWrite, id, p)
+	f.forward(l.name, []*proposal{p})
+}
+
+// fail ends an attempt, and makes the next one look up the leader again.
+func (f *forwarder) fail(p *proposal, err error) {
+	f.leaders.forget(p.group)
+	p.done(0, engine.Result{}, err)
+}
+
+// forward sends proposals to a remote leader, through a relay if the leader is not responding. If no node is
+// responding, the attempts fail immediately, so that their retries can find a new leader.
+func (f *forwarder) forward(leader string, proposals []*proposal) {
+	if !f.silent(leader) {
+		l := f.leaders.peers.Link(leader)
+		if protocol := wire.ProtocolOf(l); protocol.Version >= wire.ProtocolBatches {
+			f.sendBatches(l, protocol.Secret, proposals)
+		} else {
+			f.sendEach(leader, rpc.KindWrite, proposals...)
+		}
 		return
 	}
 	for _, via := range f.leaders.Nodes() {
-		if via != f.leaders.peers.Self() && via != l.name && !f.silent(via) {
-			f.forwardTo(via, rpc.KindRelayed, id, p)
+		if via != f.leaders.peers.Self() && via != leader && !f.silent(via) {
+			f.sendEach(via, rpc.KindRelayed, proposals...)
 			return
 		}
 	}
-	f.leaders.forget(id)
-	p.done(0, engine.Result{}, rpc.ErrSilent)
+	for _, p := range proposals {
+		f.fail(p, rpc.ErrSilent)
+	}
 }
 
 // silent reports whether a node has stopped responding to this one.
@@ -101,6 +104,7 @@ func (f *forwarder) silent(name string) bool { return f.leaders.peers.Link(name)
 // relay delivers a proposal for a node that cannot reach the leader.
 func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, respond func([]byte, error)) {
 	p := forwardedProposal(s, op, respond)
+	p.group = id
 	p.origin = rpc.OriginOf(ctx)
 	if g := f.leaders.groups.get(id); g != nil && g.leads() {
 		g.submit(p)
@@ -111,25 +115,28 @@ func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, re
 		respond(nil, wire.ErrNotLeader)
 		return
 	}
-	f.forwardTo(leader, rpc.KindWrite, id, p)
+	f.sendEach(leader, rpc.KindWrite, p)
 }
 
-// forwardTo sends a proposal to a node. It encodes the operation before it returns.
-func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
+// sendEach sends one message per proposal, with all labels. That is the format for relays and for the previous
+// release. It encodes the operations before it returns.
+func (f *forwarder) sendEach(to string, k rpc.Kind, proposals ...*proposal) {
 	l := f.leaders.peers.Link(to)
-	m := &rpc.Message{Kind: k, Group: id, Put: p.put}
-	end := l.Trace(p.origin, m)
-	l.Send(m, nil, func(b []byte, err error) {
-		end(err)
-		var index uint64
-		var r engine.Result
-		if err == nil {
+	if k == rpc.KindWrite {
+		rpc.Expect(map[*rpc.Link]int{l: len(proposals)})
+	}
+	for _, p := range proposals {
+		m := &rpc.Message{Kind: k, Group: p.group, Put: p.put}
+		end := l.Trace(p.origin, m)
+		l.Send(m, nil, func(b []byte, err error) {
+			end(err)
+			if err != nil {
+				f.fail(p, err)
+				return
+			}
 			d := wire.Decode(b)
-			index, r = d.Outcome()
-			err = d.End()
-		} else {
-			f.leaders.forget(id)
-		}
-		p.done(index, r, err)
-	})
+			index, r := d.Outcome()
+			p.done(index, r, d.End())
+		})
+	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,7 +22,8 @@ const maxEntriesInFlight = 64
 
 // proposal is one attempt to commit an operation. done is called exactly once.
 type proposal struct {
-	g     *group
+	group uint64 // set by the sender
+	g     *group // set by the leader
 	stamp stamp
 	op    []byte // the caller may reuse it once the proposal is superseded
 	done  func(index uint64, r engine.Result, err error)
@@ -29,6 +31,10 @@ type proposal struct {
 	superseded func() bool // true after a later attempt, or if the caller has stopped waiting; nil if forwarded
 	origin     rpc.Origin  // the request that the operation belongs to, for tracing
 	forwarded  bool        // by another node
+
+	requiredKeys []int // sender: the series keys that must not be replaced with fingerprints; see resendError
+	abbreviated  bool  // leader: the sender uses fingerprints
+	writers      int   // leader: the group's pending proposals when this one was queued, including itself
 }
 
 // forwardedProposal returns a proposal for an operation that another node has forwarded.
@@ -42,11 +48,10 @@ func forwardedProposal(s stamp, op []byte, respond func([]byte, error)) *proposa
 	}}
 }
 
-// submit queues a proposal, or passes the reason for its rejection to p.done.
+// submit queues a single proposal; see proposalQueue.submit.
 func (g *group) submit(p *proposal) {
-	if err := g.enqueue(p); err != nil {
-		p.done(0, engine.Result{}, err)
-	}
+	p.g = g
+	g.node.queue.submit(p)
 }
 
 // enqueue queues a proposal if this node is the leader, the operation is within the limits, and no later
@@ -60,16 +65,14 @@ func (g *group) enqueue(p *proposal) error {
 	}
 	g.fence.Lock()
 	defer g.fence.Unlock()
-	term := g.raft.CurrentTerm()
-	if !g.fence.admitLocked(p.stamp, term) {
+	if !g.fence.admitLocked(p.stamp, g.raft.CurrentTerm()) {
 		return errSuperseded
 	}
 	if err := g.reserve(p); err != nil {
 		return err
 	}
-	p.g, p.stamp.term = g, term
 	select {
-	case g.node.queue <- p:
+	case g.node.queue.proposals <- p:
 		return nil
 	default:
 		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
@@ -86,9 +89,11 @@ func (g *group) reserve(p *proposal) error {
 	}
 	n.pendingBytes.Add(size)
 	g.pendingBytes.Add(size)
+	p.writers = int(g.pendingOps.Add(1))
 	p.done = func(index uint64, r engine.Result, err error) {
 		n.pendingBytes.Add(-size)
 		g.pendingBytes.Add(-size)
+		g.pendingOps.Add(-1)
 		done(index, r, err)
 	}
 	return nil
@@ -98,6 +103,8 @@ func (g *group) reserve(p *proposal) error {
 type entry struct {
 	proposals []*proposal
 	size      int // upper bound of the encoded size, in bytes
+	writers   int // the maximum of proposal.writers
+	proposed  time.Time
 	future    raft.ApplyFuture
 	completed func() // called after every proposal has received its result
 }
@@ -139,6 +146,7 @@ func (g *group) completeEntry(e *entry) {
 		e.fail(errors.Join(model.ErrFailed, a.err))
 		return
 	}
+	g.commitTime.Store(int64(time.Since(e.proposed)))
 	results, _ := a.result.([]engine.Result)
 	for i, p := range e.proposals {
 		var r engine.Result

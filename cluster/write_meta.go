@@ -85,7 +85,14 @@ func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 	for retried := false; ; retried = true {
 		done := make(chan response, 1)
 		number = n.numbers.above(number)
-		n.forwarder.propose(wire.MetaGroup, &proposal{stamp: stamp{life: n.life, number: number}, op: op, origin: rpc.OriginOf(ctx), superseded: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- response{metaOutcome{index, r, retried}, err} }})
+		n.forwarder.propose(&proposal{
+			group:      wire.MetaGroup,
+			stamp:      stamp{life: n.life, number: number},
+			op:         op,
+			origin:     rpc.OriginOf(ctx),
+			superseded: func() bool { return ctx.Err() != nil },
+			done:       func(index uint64, r engine.Result, err error) { done <- response{metaOutcome{index, r, retried}, err} },
+		})
 		select {
 		case a := <-done:
 			if !errors.Is(a.err, model.ErrUnavailable) && !errors.Is(a.err, model.ErrOverloaded) {

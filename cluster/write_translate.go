@@ -13,17 +13,24 @@ import (
 // its result does not change. That is the case until an entry of the current term is applied, and while an eviction
 // is in flight. If an eviction is missed because its outcome is unknown, the evicted numbers are rejected and the
 // sender retries, as after a local write.
+//
+// If the sender uses fingerprints, translate records those of the series. An eviction removes them before it is
+// proposed, so the retry of a rejected number reaches the log with its labels.
 func (g *group) translate(p *proposal) {
 	switch {
 	case g.id == wire.MetaGroup:
 	case engine.Evicts(p.op):
 		g.evictions.Add(1)
+		g.fingerprints.Forget(engine.EvictedNumbers(p.op))
 		done := p.done
 		p.done = func(index uint64, r engine.Result, err error) {
 			g.evictions.Add(-1)
 			done(index, r, err)
 		}
-	case p.forwarded && g.evictions.Load() == 0 && g.fsm.term() == p.stamp.term:
+	case !p.forwarded || g.evictions.Load() > 0 || g.fsm.term() != p.stamp.term:
+	case p.abbreviated && g.node.hasher != nil:
+		p.op = g.fingerprints.Learn(p.stamp.term, g.node.hasher, p.op, g.node.replicas.Shard(int(g.id)).Number)
+	default:
 		p.op = g.node.replicas.Shard(int(g.id)).Translate(p.op)
 	}
 }

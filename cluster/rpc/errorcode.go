@@ -13,12 +13,12 @@ import (
 
 func (w *Wire) encodeError(id uint64, err error) *Message {
 	text := err.Error()
-	return &Message{Kind: KindError, ID: id, Group: errorCode(w.Errors, text), Data: []byte(text)}
+	return &Message{Kind: KindError, ID: id, Group: ErrorCode(w.Errors, text), Data: []byte(text)}
 }
 
-// errorCode returns the code of the longest known error that text starts with. An error that is wrapped
+// ErrorCode returns the code of the longest known error that text starts with. An error that is wrapped
 // further inside is only a cause, and must not make the requesting node retry.
-func errorCode(known []error, text string) (code uint64) {
+func ErrorCode(known []error, text string) (code uint64) {
 	longest := 0
 	for i, e := range known {
 		if prefix := e.Error(); len(prefix) > longest && strings.HasPrefix(text, prefix) {
@@ -28,12 +28,11 @@ func errorCode(known []error, text string) (code uint64) {
 	return code
 }
 
-// decodeError returns a peer's error. Its text starts with this node's wording of the known error, so that it
-// keeps its code when it is relayed.
-func decodeError(known []error, m *Message) error {
-	text, code := string(m.Data), m.Group
+// PeerError returns the error with a code and text that a peer has sent. Its text starts with this node's wording of the
+// known error, so that it keeps its code when it is relayed.
+func PeerError(known []error, code uint64, text string) error {
 	if code == 0 || code > uint64(len(known)) { // an older or a newer peer
-		code = errorCode(known, text)
+		code = ErrorCode(known, text)
 	}
 	if code == 0 {
 		return fmt.Errorf("%w: %s", ErrPeer, text)

@@ -47,7 +47,7 @@ func TestErrorCodes(t *testing.T) {
 				_, err := l.Call(ctx, KindRead, 2, nil)
 				require.ErrorIs(t, err, c.want)
 				require.EqualError(t, err, c.text)
-				require.Equal(t, errorCode(known, c.want.Error()), errorCode(known, err.Error()), "the code of the relayed error")
+				require.Equal(t, ErrorCode(known, c.want.Error()), ErrorCode(known, err.Error()), "the code of the relayed error")
 			})
 		})
 	}

@@ -64,16 +64,20 @@ const (
 	KindSettings     // the settings that must be equal on all nodes; node_settings.go
 	KindSizeCutoff   // the cutoff that a size limit would cause; node_retention.go
 	KindAskNode      // as KindAsk, for a node that need not lead; node_ask.go
+
+	KindProtocol   // sent without a request by a node that accepts a connection; internal/wire/protocol.go
+	KindWrites     // the operations of a write for all groups that a node leads; write_batch.go
+	KindHeartbeats // the heartbeats of all groups for one node; internal/transport/heartbeat_batch.go
 )
 
-// soon tells the kinds of requests by which nodes see of each other that they live. They and their
-// answers go before frames that wait: behind many large ones they would be late.
+// soon reports whether a kind of request shows that a node is alive. Such requests and their responses are sent
+// before queued frames, which could delay them.
 func (k Kind) soon() bool {
-	return k == KindHello || k == KindHeartbeat || k == KindTerms || k == KindVote || k == KindPreVote
+	return k == KindHello || k == KindHeartbeat || k == KindHeartbeats || k == KindTerms || k == KindVote || k == KindPreVote
 }
 
 // written reports whether a kind of request is a forwarded write.
-func (k Kind) written() bool { return k == KindWrite || k == KindRelayed }
+func (k Kind) written() bool { return k == KindWrite || k == KindWrites || k == KindRelayed }
 
 // Unstamped returns the kind that early releases used in place of KindWrite or KindRelayed.
 //

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,8 @@ type Link struct {
 		since   time.Time // when the last connection was established
 		why     error     // the last connection ended, or there was none
 		mute    bool      // a connection was closed for silence, and no answer has come since
+
+		protocol []byte // the body of the connection's KindProtocol, or nil
 	}
 }
 
@@ -165,7 +168,15 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	ended := make(chan struct{})
 	go func() { defer close(watched); l.watch(w, ended) }()
 	silent := ErrHungUp
-	err = w.Read(func(m *Message) { silent, l.skip = nil, 0; l.answer(m) })
+	err = w.Read(func(m *Message) {
+		if m.Kind == KindProtocol { // not a response, so it does not show that the peer handles requests
+			l.setProtocol(m.Data)
+			return
+		}
+		silent = nil
+		l.skip = 0
+		l.answer(m)
+	})
 	if silent != nil && l.Silent(SilenceTimeout) { // it did not hang up: watch did
 		silent = ErrSilent
 	}
@@ -179,12 +190,27 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 func (l *Link) failPending(why error) {
 	l.mu.Lock()
 	l.mu.w, l.mu.why = nil, why
+	l.mu.protocol = nil
 	lost := l.mu.pending
 	l.mu.pending = map[uint64]request{}
 	l.mu.Unlock()
 	for _, r := range lost {
 		r.done(nil, ErrDown)
 	}
+}
+
+func (l *Link) setProtocol(body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.protocol = bytes.Clone(body)
+}
+
+// Protocol returns the body of the KindProtocol that the peer has sent on the current connection, or nil. The
+// caller must not modify it.
+func (l *Link) Protocol() []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.protocol
 }
 
 // Awaited names who does not answer, and says why there is no connection.
@@ -268,7 +294,7 @@ func (l *Link) answer(m *Message) {
 	switch {
 	case r.done == nil: // given up meanwhile
 	case m.Kind == KindError:
-		r.done(nil, decodeError(l.o.Errors, m))
+		r.done(nil, PeerError(l.o.Errors, m.Group, string(m.Data)))
 	default:
 		r.done(m.Data, nil)
 	}

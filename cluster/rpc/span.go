@@ -18,7 +18,7 @@ const traceBytes, spanBytes = 16, 8
 // tasks names what is asked of other nodes for a user's request, or for a move.
 var tasks = map[Kind]string{
 	KindSync: "wait for consistency", KindSelect: "select series", KindRead: "read samples", KindNames: "list labels",
-	KindWrite: "write", KindRelayed: "relay write", KindWork: "aggregate", KindWorkPoll: "wait for aggregation", KindAsk: "forward API request",
+	KindWrite: "write", KindWrites: "write", KindRelayed: "relay write", KindWork: "aggregate", KindWorkPoll: "wait for aggregation", KindAsk: "forward API request",
 	KindChange: "change membership", KindVerify: "mark Raft log", KindChanges: "check for changes",
 }
 
@@ -35,7 +35,7 @@ func (l *Link) Trace(o Origin, m *Message) (end func(error)) {
 	}
 	_, s := parent.TracerProvider().Tracer("strandline/cluster").Start(trace.ContextWithSpan(context.Background(), parent),
 		"node "+l.to+": "+tasks[m.Kind], trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("server.address", l.to)))
-	if m.Kind.written() {
+	if m.Kind.written() && m.Kind != KindWrites {
 		s.SetAttributes(attribute.Int64("strandline.group", int64(m.Group)))
 	}
 	traceID, spanID := s.SpanContext().TraceID(), s.SpanContext().SpanID()

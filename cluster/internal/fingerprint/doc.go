@@ -1,0 +1,10 @@
+// Package fingerprint lets a node forward writes without the labels of their series.
+//
+// The sender replaces each series key with a short keyed hash, its fingerprint ([Hasher.Abbreviate]), and stores
+// nothing. The leader of the shard has a [Table] from fingerprints to series numbers. It reports the fingerprints
+// that it does not know, and adds them when the sender repeats the write with those keys. The memory of a node
+// therefore depends on the series that it leads, not on those that it forwards.
+//
+// Fingerprints never reach the Raft log. The package performs no I/O, and does not modify or retain operations.
+// All methods are safe for concurrent use, except that only one goroutine may call Table.Learn and Table.Forget.
+package fingerprint

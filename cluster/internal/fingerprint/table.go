@@ -1,0 +1,94 @@
+package fingerprint
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/strandline-db/strandline/engine"
+)
+
+// Table maps fingerprints to the series numbers of one shard, for one term of its leader. It uses 20 to 40 bytes
+// per series. The zero value is empty and ready for use.
+type Table struct {
+	mu struct {
+		sync.Mutex
+		term    uint64
+		numbers map[fingerprint]uint32
+	}
+}
+
+// Resolve returns a result of Hasher.Abbreviate with series numbers in place of its fingerprints. If some of them are
+// unknown in this term, it returns only their ascending positions among the keys. ok is false if op is not a valid write.
+func (t *Table) Resolve(term uint64, op []byte) (resolved []byte, unknown []int, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	numbers := t.mu.numbers
+	if term != t.mu.term {
+		numbers = nil
+	}
+	position := -1
+	resolved, ok = engine.RewriteKeys(make([]byte, 0, len(op)), op, func(key []byte) (uint32, []byte) {
+		position++
+		if len(key) != 1+size || key[0] != marker {
+			return 0, key
+		}
+		number := numbers[fingerprint(key[1:])]
+		if number == 0 {
+			unknown = append(unknown, position)
+		}
+		return number, nil
+	})
+	if !ok || len(unknown) > 0 {
+		return nil, unknown, ok
+	}
+	return resolved, nil, true
+}
+
+// Learn returns a write operation with numbers in place of the keys of active series, and adds those series to the
+// table. lookup returns the number of a key, or 0. An invalid operation is returned unchanged.
+func (t *Table) Learn(term uint64, h *Hasher, op []byte, lookup func(key []byte) uint32) []byte {
+	buf := newBuffer()
+	translated, ok := engine.RewriteKeys(nil, op, func(key []byte) (uint32, []byte) {
+		number := lookup(key)
+		if number != 0 {
+			t.add(term, fingerprint(h.marked(buf, key)[1:]), number)
+		}
+		return number, key
+	})
+	if !ok {
+		return op
+	}
+	return translated
+}
+
+func (t *Table) add(term uint64, f fingerprint, number uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.numbers == nil || term != t.mu.term {
+		t.mu.term = term
+		t.mu.numbers = map[fingerprint]uint32{}
+	}
+	t.mu.numbers[f] = number
+}
+
+// Forget removes the series with some numbers. It scans the table without the lock, so that Resolve does not wait.
+func (t *Table) Forget(evicted []uint32) {
+	t.mu.Lock()
+	numbers := t.mu.numbers
+	t.mu.Unlock()
+	sorted := slices.Sorted(slices.Values(evicted))
+	for f, number := range numbers {
+		if _, found := slices.BinarySearch(sorted, number); found {
+			t.mu.Lock()
+			delete(numbers, f)
+			t.mu.Unlock()
+		}
+	}
+}
+
+// Clear removes all series and frees their memory.
+func (t *Table) Clear() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.numbers = nil
+}

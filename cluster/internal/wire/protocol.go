@@ -1,0 +1,29 @@
+package wire
+
+import "github.com/strandline-db/strandline/cluster/rpc"
+
+// ProtocolBatches is the first protocol version with rpc.KindWrites and rpc.KindHeartbeats.
+const ProtocolBatches = 1
+
+// Protocol is the body of rpc.KindProtocol. It is zero for a release that does not send that message.
+type Protocol struct {
+	Version uint64
+	Secret  []byte // for the fingerprints in writes to the node; empty if it does not accept any
+}
+
+// PutProtocol encodes a Protocol.
+func PutProtocol(dst []byte, p Protocol) []byte {
+	return PutBytes(PutUvarints(dst, p.Version), p.Secret)
+}
+
+// Protocol decodes a Protocol. A later version may append fields.
+func (d *Decoder) Protocol() Protocol {
+	p := Protocol{Version: d.Uvarint(), Secret: d.Bytes()}
+	if d.Bad {
+		return Protocol{}
+	}
+	return p
+}
+
+// ProtocolOf returns what the peer of a link supports on the current connection.
+func ProtocolOf(l *rpc.Link) Protocol { return Decode(l.Protocol()).Protocol() }

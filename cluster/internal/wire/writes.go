@@ -1,0 +1,117 @@
+package wire
+
+import (
+	"encoding/binary"
+
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+)
+
+// Write is one operation in a request of rpc.KindWrites.
+type Write struct {
+	Group       uint64
+	Term        uint64 // of the leader that it is sent to
+	Number      uint64 // of the attempt
+	Abbreviated bool   // Op may have fingerprints in place of series keys
+	Op          []byte
+}
+
+// PutWrites encodes a request of rpc.KindWrites. life is the random ID of the sender's process.
+func PutWrites(dst []byte, life uint64, writes []Write) []byte {
+	size := 2 * binary.MaxVarintLen64
+	for i := range writes {
+		size += len(writes[i].Op) + 5*binary.MaxVarintLen64
+	}
+	dst = PutUvarints(rpc.Room(dst, size), life, uint64(len(writes)))
+	for i := range writes {
+		w := &writes[i]
+		dst = PutBool(PutUvarints(dst, w.Group, w.Term, w.Number), w.Abbreviated)
+		dst = PutBytes(dst, w.Op)
+	}
+	return dst
+}
+
+// Writes decodes a request of rpc.KindWrites.
+func (d *Decoder) Writes() (life uint64, writes []Write) {
+	life = d.Uvarint()
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		writes = append(writes, Write{Group: d.Uvarint(), Term: d.Uvarint(), Number: d.Uvarint(), Abbreviated: d.Bool(), Op: d.Bytes()})
+	}
+	return life, writes
+}
+
+// WriteStatus is what a leader has done with a Write.
+type WriteStatus byte
+
+// The numbers are part of the protocol.
+const (
+	WriteResend  WriteStatus = iota // it was not proposed, and the sender must repeat it
+	WriteApplied                    // it is committed and applied
+	WriteFailed                     // it may or may not be committed
+)
+
+// WriteResult is the response to one Write. Its status determines which other fields are set.
+type WriteResult struct {
+	Status WriteStatus
+
+	Unknown []int // WriteResend: the ascending positions of the keys that the leader requires
+
+	Index  uint64 // WriteApplied
+	Result engine.Result
+
+	ErrorCode uint64 // WriteFailed; see rpc.ErrorCode
+	ErrorText string
+}
+
+// PutWriteResults encodes the response to rpc.KindWrites.
+func PutWriteResults(dst []byte, results []WriteResult) []byte {
+	dst = PutUvarints(dst, uint64(len(results)))
+	var outcome []byte
+	for i := range results {
+		r := &results[i]
+		dst = append(dst, byte(r.Status))
+		switch r.Status {
+		case WriteResend:
+			dst = PutUvarints(dst, uint64(len(r.Unknown)))
+			for _, position := range r.Unknown {
+				dst = PutUvarints(dst, uint64(position))
+			}
+		case WriteApplied:
+			outcome = PutOutcome(outcome[:0], r.Index, &r.Result)
+			dst = PutBytes(dst, outcome)
+		case WriteFailed:
+			dst = PutBytes(PutUvarints(dst, r.ErrorCode), r.ErrorText)
+		}
+	}
+	return dst
+}
+
+// WriteResults decodes the response to rpc.KindWrites.
+func (d *Decoder) WriteResults() (results []WriteResult) {
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		results = append(results, d.writeResult())
+	}
+	return results
+}
+
+func (d *Decoder) writeResult() WriteResult {
+	r := WriteResult{Status: WriteStatus(d.Byte())}
+	switch r.Status {
+	case WriteResend:
+		for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+			r.Unknown = append(r.Unknown, d.Count())
+		}
+	case WriteApplied:
+		outcome := Decode(d.Bytes())
+		r.Index, r.Result = outcome.Outcome()
+		if outcome.End() != nil {
+			d.Fail()
+		}
+	case WriteFailed:
+		r.ErrorCode = d.Uvarint()
+		r.ErrorText = string(d.Bytes())
+	default:
+		d.Fail()
+	}
+	return r
+}

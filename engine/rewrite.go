@@ -1,0 +1,19 @@
+package engine
+
+import "github.com/strandline-db/strandline/shard"
+
+// RewriteKeys appends a copy of a write operation with other series keys to dst; see package shard.
+//
+// Cluster only.
+func RewriteKeys(dst, op []byte, replace func(key []byte) (number uint32, newKey []byte)) (_ []byte, ok bool) {
+	return shard.RewriteKeys(dst, op, replace)
+}
+
+// Number returns the number of the active series with a key, or 0. Like a result of Translate, it is valid only in
+// this shard's log.
+func (r *Replica) Number(key []byte) uint32 { return r.s.Number(key) }
+
+// EvictedNumbers returns the series numbers that an operation invalidates; see Evicts.
+//
+// Cluster only.
+func EvictedNumbers(op []byte) []uint32 { return shard.EvictedNumbers(op) }
