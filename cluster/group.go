@@ -78,7 +78,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.store = raftlog.New(&raftlog.Options{Log: log, Stream: wal.StreamID(id), Fail: n.fail, Observer: n.opts.tap, Leads: g.storesOwnEntries, SendsEarly: g.sendsEarly, Flushed: m.mark, Applied: g.fsm.consumed})
 	g.cached = raftlog.NewCached(g.store, n.cacheBytes)
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
-	g.trans = transport.New(g.ctx, transport.Host{ID: n.raftID, Life: n.life, Peers: n.peers, Ticker: n.heartbeats, Clock: n.ageClock, WG: &n.wg}, id, g, g.store)
+	g.trans = transport.New(g.ctx, n.transportHost(), id, g, g.store)
 	g.join, g.check = engine.JoinPayload, engine.Admit
 	return g
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/reads"
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -131,6 +132,8 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	switch m.Kind {
 	case rpc.KindTerms:
 		respond(n.answerTerms(m.Data))
+	case rpc.KindHeartbeats:
+		respond(transport.ReceiveHeartbeats(n.transportHost(), m.Data, n.transportOf))
 	case rpc.KindWrites:
 		n.handleWrites(ctx, m.Data, respond)
 	case rpc.KindRelayed:
@@ -160,6 +163,19 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 		return n.reads.Handle(ctx, from, m, respond)
 	}
 	return true
+}
+
+// transportHost returns what the transports of this node's groups share.
+func (n *Node) transportHost() transport.Host {
+	return transport.Host{ID: n.raftID, Life: n.life, Peers: n.peers, Ticker: n.heartbeats, Clock: n.ageClock, WG: &n.wg}
+}
+
+// transportOf returns the transport of a group, or nil if this node has no replica of it.
+func (n *Node) transportOf(id uint64) *transport.Transport {
+	if g := n.groups.get(id); g != nil {
+		return g.trans
+	}
+	return nil
 }
 
 // handleGroup handles what is for the replica of a group.

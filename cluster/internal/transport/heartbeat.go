@@ -2,7 +2,6 @@ package transport
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -14,53 +13,8 @@ import (
 )
 
 // Raft has a goroutine and a timer for each group and follower, and sends ten heartbeats per timeout. Here, the
-// heartbeats wait for the node's Ticker, which all groups share, and go to each peer in one frame with one
+// heartbeats wait for the node's Ticker, which all groups share, and go to each peer in one message with one
 // response. An idle node is therefore woken only by its own ticker and those of its peers.
-
-// Ticker runs functions at the multiples of a period. It is idle while none is scheduled.
-type Ticker struct {
-	Period time.Duration
-	start  time.Time
-	mu     struct {
-		sync.Mutex
-		due []func()
-	}
-}
-
-// NewTicker returns a Ticker with the given period.
-func NewTicker(every time.Duration) *Ticker {
-	return &Ticker{Period: every, start: time.Now()}
-}
-
-// schedule calls fn at the next tick. All functions share one goroutine, so fn must not block.
-func (b *Ticker) schedule(fn func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.mu.due) == 0 {
-		time.AfterFunc(b.Period-time.Since(b.start)%b.Period, b.tick)
-	}
-	b.mu.due = append(b.mu.due, fn)
-}
-
-// Wait returns at the next tick, or when ctx ends.
-func (b *Ticker) Wait(ctx context.Context) {
-	next := make(chan struct{})
-	b.schedule(func() { close(next) })
-	select {
-	case <-next:
-	case <-ctx.Done():
-	}
-}
-
-func (b *Ticker) tick() {
-	b.mu.Lock()
-	due := b.mu.due
-	b.mu.due = make([]func(), 0, len(due))
-	b.mu.Unlock()
-	for _, fn := range due {
-		fn()
-	}
-}
 
 // isHeartbeat reports whether a request is from Raft's heartbeat loop. Such requests have no log position.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
@@ -158,25 +112,29 @@ const HeartbeatsHeld = 2
 // HeartbeatsHeld ticks and sends a heartbeat at each, so Raft learns of the responses within half its lease.
 // The ticker sends and the link's reader receives, which wakes Raft's goroutine only at the end.
 type heartbeat struct {
-	t       *Transport
-	target  raft.ServerAddress
-	term    uint64
-	request []byte // the part that is the same at every tick
-	left    int    // heartbeats to send
-	sent    time.Time
-	echo    wire.Echo // from the last response
-	resp    raft.AppendEntriesResponse
-	done    chan error // capacity 1
+	t         *Transport
+	follower  raft.ServerID
+	target    raft.ServerAddress
+	link      *rpc.Link
+	header    raft.RPCHeader
+	term      uint64
+	left      int // heartbeats to send
+	sent      time.Time
+	committed uint64    // the commit index at that time, or 0
+	echo      wire.Echo // from the last response
+	resp      raft.AppendEntriesResponse
+	done      chan error // capacity 1
 }
 
 func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	h := &heartbeat{t: t, target: target, term: args.Term, request: wire.PutAppendRequest(wire.ForMember(id), args), left: 1, done: make(chan error, 1)}
+	h := &heartbeat{t: t, follower: id, target: target, link: t.host.Peers.Link(string(target)), header: args.RPCHeader, term: args.Term,
+		left: 1, done: make(chan error, 1)}
 	var last followerState
 	t.followers.change(target, func(f *followerState) { last = *f })
 	ticker, wait := t.host.Ticker, controlWait
 	if h.echo = last.echo; last.term == args.Term && t.host.Clock.Now().Sub(last.sent) < ticker.Period {
 		h.left, wait = HeartbeatsHeld, wait+HeartbeatsHeld*ticker.Period
-		ticker.schedule(h.send)
+		ticker.schedule(h)
 	} else {
 		h.send()
 	}
@@ -193,31 +151,42 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 	}
 }
 
-// send sends one heartbeat, and does not block. It also announces a commit index that has not changed since the
-// previous heartbeat, which Raft would do only after its CommitTimeout. A leader that cannot vouch for its commit
-// index omits the echo, so the follower learns nothing about its staleness.
-func (h *heartbeat) send() {
+// prepare sets the contents of the next heartbeat, or ends the call and returns false. It also announces a commit
+// index that has not changed since the previous heartbeat, which Raft would do only after its CommitTimeout. A leader
+// that cannot vouch for its commit index omits the echo, so the follower learns nothing about its staleness.
+func (h *heartbeat) prepare() bool {
 	t := h.t
 	if t.replica.Stalled() || t.ctx.Err() != nil {
 		h.done <- cmp.Or(t.ctx.Err(), ErrStalled)
-		return
+		return false
 	}
-	committed := t.replica.CommitIndexInTerm(h.term)
-	if h.sent = t.host.Clock.Now(); committed == 0 {
+	h.committed = t.replica.CommitIndexInTerm(h.term)
+	h.sent = t.host.Clock.Now()
+	if h.committed == 0 {
 		h.echo = wire.Echo{}
 	}
-	if t.followers.claimIdleCommit(h.target, committed) {
-		go t.replica.AnnounceCommit(committed, h.target) // it may read the WAL
+	if t.followers.claimIdleCommit(h.target, h.committed) {
+		go t.replica.AnnounceCommit(h.committed, h.target) // it may read the WAL
 	}
-	t.host.Peers.Link(string(h.target)).Start(rpc.KindHeartbeat, t.group, wire.PutEcho(wire.PutUvarints(h.request, committed), h.echo), h.receive)
+	return true
 }
 
-// receive handles the response to a heartbeat.
+// send sends a heartbeat in a message of its own, and does not block.
+func (h *heartbeat) send() {
+	if !h.prepare() {
+		return
+	}
+	request := wire.PutAppendRequest(wire.ForMember(h.follower), &raft.AppendEntriesRequest{RPCHeader: h.header, Term: h.term})
+	h.link.Start(rpc.KindHeartbeat, h.t.group, wire.PutEcho(wire.PutUvarints(request, h.committed), h.echo), h.receive)
+}
+
+// receive handles the response to an individual heartbeat.
 func (h *heartbeat) receive(b []byte, err error) {
+	var echo wire.Echo
 	if err == nil {
 		d := wire.Decode(b)
 		d.AppendResponse(&h.resp)
-		h.echo = d.Echo()
+		echo = d.Echo()
 		err = d.End()
 	}
 	if err == nil && h.resp.Term > h.term {
@@ -227,14 +196,21 @@ func (h *heartbeat) receive(b []byte, err error) {
 		h.done <- err
 		return
 	}
+	h.acknowledged(echo)
+}
+
+// acknowledged records a successful heartbeat, and schedules the next one or ends the call.
+func (h *heartbeat) acknowledged(echo wire.Echo) {
+	h.echo = echo
 	h.t.followers.change(h.target, func(f *followerState) {
 		if h.sent.After(f.sent) || h.term > f.term { // a response can arrive after its timeout
 			f.term, f.sent, f.echo = h.term, h.sent, h.echo
 		}
 	})
 	ticker := h.t.host.Ticker
-	if h.left--; h.left > 0 && h.t.host.Clock.Now().Sub(h.sent) < ticker.Period {
-		ticker.schedule(h.send)
+	h.left--
+	if h.left > 0 && h.t.host.Clock.Now().Sub(h.sent) < ticker.Period {
+		ticker.schedule(h)
 		return
 	}
 	h.done <- nil
@@ -255,7 +231,7 @@ func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	toRaft := raft.RPC{Command: req, RespChan: answers}
-	now := wire.Echo{Life: t.host.Life, Clock: uint64(t.host.Clock.Now().Sub(t.host.Clock.start))}
+	now := t.host.now()
 	handle, follows := t.heartbeatHandler.Load(), t.replica.Follows(req.Term)
 	if handle == nil || !isHeartbeat(req) || !follows && !t.queue(toRaft) {
 		respond(nil, errBusy)
@@ -268,8 +244,8 @@ func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 			}
 			respond(b, err)
 		}).(*raft.AppendEntriesResponse)
-		if ok && a.Success && echoed.Life == now.Life {
-			t.NoteCommitted(t.host.Clock.start.Add(time.Duration(echoed.Clock)), committed)
+		if ok && a.Success {
+			t.noteEcho(echoed, committed)
 		}
 	}
 	if follows {
@@ -279,5 +255,17 @@ func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 		finish()
 	} else {
 		t.host.WG.Go(finish)
+	}
+}
+
+// now returns the current time as an echo.
+func (h *Host) now() wire.Echo {
+	return wire.Echo{Life: h.Life, Clock: uint64(h.Clock.Now().Sub(h.Clock.start))}
+}
+
+// noteEcho updates the staleness from an accepted heartbeat, unless the echo is from another process.
+func (t *Transport) noteEcho(echo wire.Echo, committed uint64) {
+	if echo.Life == t.host.Life {
+		t.NoteCommitted(t.host.Clock.start.Add(time.Duration(echo.Clock)), committed)
 	}
 }

@@ -1,0 +1,65 @@
+package transport
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Ticker sends heartbeats and wakes goroutines at the multiples of a period. It is idle while nothing is scheduled.
+type Ticker struct {
+	Period time.Duration
+	start  time.Time
+	mu     struct {
+		sync.Mutex
+		next *tick // nil while nothing is scheduled
+	}
+}
+
+// tick is the work of one tick.
+type tick struct {
+	heartbeats []*heartbeat
+	passed     chan struct{}
+}
+
+// NewTicker returns a Ticker with the given period.
+func NewTicker(every time.Duration) *Ticker {
+	return &Ticker{Period: every, start: time.Now()}
+}
+
+// nextLocked returns the next tick, and starts its timer if necessary.
+func (t *Ticker) nextLocked() *tick {
+	if t.mu.next == nil {
+		t.mu.next = &tick{passed: make(chan struct{})}
+		time.AfterFunc(t.Period-time.Since(t.start)%t.Period, t.tick)
+	}
+	return t.mu.next
+}
+
+// schedule sends a heartbeat at the next tick.
+func (t *Ticker) schedule(h *heartbeat) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := t.nextLocked()
+	next.heartbeats = append(next.heartbeats, h)
+}
+
+// Wait returns at the next tick, or when ctx ends.
+func (t *Ticker) Wait(ctx context.Context) {
+	t.mu.Lock()
+	next := t.nextLocked()
+	t.mu.Unlock()
+	select {
+	case <-next.passed:
+	case <-ctx.Done():
+	}
+}
+
+func (t *Ticker) tick() {
+	t.mu.Lock()
+	due := t.mu.next
+	t.mu.next = nil
+	t.mu.Unlock()
+	sendHeartbeats(due.heartbeats)
+	close(due.passed)
+}
