@@ -80,6 +80,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
 	g.trans = transport.New(g.ctx, n.transportHost(), id, g, g.store)
 	g.join, g.check = engine.JoinPayload, engine.Admit
+	g.fingerprints.Charge = n.replicas.ChargeSeriesMemory
 	return g
 }
 
@@ -272,6 +273,7 @@ func (g *group) snapshot(ctx context.Context) error {
 // Raft's own no-op does not come by the state machine, and only an entry that does
 // tells that everything of earlier terms has.
 func (g *group) proposeTermStarts() {
+	defer g.fingerprints.Close()
 	var term uint64
 	for {
 		select {

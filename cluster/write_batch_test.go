@@ -48,6 +48,26 @@ func TestForwardedWritesOmitKnownLabels(t *testing.T) {
 	}, oneShard)
 }
 
+func TestFingerprintsCountAsSeriesMemory(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		const series, minBytes = 500, 20
+		via, leader := c.outsiders()[0], c.shardLeader()
+		used := func() int64 {
+			bytes, _ := leader.node.replicas.SeriesMemory()
+			return bytes
+		}
+		c.forwardedBytes(via, series)
+		withoutTable := used()
+		c.forwardedBytes(via, series)
+		require.GreaterOrEqual(t, used(), withoutTable+series*minBytes)
+
+		require.NoError(t, leader.node.runner.restartGroup(0, func() error { return nil }))
+		synctest.Wait()
+		require.Less(t, used(), withoutTable+series*minBytes, "a replica that stops releases its table")
+	}, oneShard)
+}
+
 // A leader that restarts with the previous release receives labels again, and fingerprints after the next upgrade.
 func TestForwardedWritesFollowLeaderVersion(t *testing.T) {
 	t.Parallel()

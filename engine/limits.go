@@ -78,6 +78,12 @@ func (r *Replicas) SeriesMemory() (used, limit int64) {
 	return r.db.limiter.Usage().Bytes, r.db.limiter.MaxBytes()
 }
 
+// ChargeSeriesMemory adds memory that the caller uses per series to that of this node's series. A negative delta
+// releases it.
+//
+// Cluster only.
+func (r *Replicas) ChargeSeriesMemory(delta int64) { r.db.limiter.Charge(delta) }
+
 // WithoutNewSeries returns a copy of a write operation that creates no series. A write that a model.Reserve has
 // admitted, a write of history and any other operation are returned unchanged. A leader proposes the result while a replica
 // has no memory left for series. The limit is part of the operation, so all replicas have the same result.

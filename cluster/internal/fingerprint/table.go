@@ -1,19 +1,28 @@
 package fingerprint
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/strandline-db/strandline/engine"
 )
 
-// Table maps fingerprints to the series numbers of one shard, for one term of its leader. It uses 20 to 40 bytes
-// per series. The zero value is empty and ready for use.
+// entryBytes is the average memory of a series in a Table. It varies from 20 to 40 bytes with the load of the map.
+const entryBytes = 30
+
+// Table maps fingerprints to the series numbers of one shard, for one term of its leader. The zero value is empty
+// and ready for use.
 type Table struct {
+	// Charge receives each change of the table's memory, in bytes. It may be nil, and must not block.
+	Charge func(delta int64)
+
 	mu struct {
 		sync.Mutex
 		term    uint64
 		numbers map[fingerprint]uint32
+		peak    int // the maximum length of numbers, because a map does not shrink
+		closed  bool
 	}
 }
 
@@ -64,17 +73,33 @@ func (t *Table) Learn(term uint64, h *Hasher, op []byte, lookup func(key []byte)
 func (t *Table) add(term uint64, f fingerprint, number uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.mu.closed {
+		return
+	}
 	if t.mu.numbers == nil || term != t.mu.term {
 		t.mu.term = term
-		t.mu.numbers = map[fingerprint]uint32{}
+		t.replaceLocked(map[fingerprint]uint32{})
 	}
 	t.mu.numbers[f] = number
+	t.setPeakLocked(max(t.mu.peak, len(t.mu.numbers)))
+}
+
+func (t *Table) replaceLocked(numbers map[fingerprint]uint32) {
+	t.mu.numbers = numbers
+	t.setPeakLocked(len(numbers))
+}
+
+func (t *Table) setPeakLocked(peak int) {
+	if t.Charge != nil {
+		t.Charge(int64(peak-t.mu.peak) * entryBytes)
+	}
+	t.mu.peak = peak
 }
 
 // Forget removes the series with some numbers. It scans the table without the lock, so that Resolve does not wait.
 func (t *Table) Forget(evicted []uint32) {
 	t.mu.Lock()
-	numbers := t.mu.numbers
+	numbers, peak := t.mu.numbers, t.mu.peak
 	t.mu.Unlock()
 	sorted := slices.Sorted(slices.Values(evicted))
 	for f, number := range numbers {
@@ -84,11 +109,33 @@ func (t *Table) Forget(evicted []uint32) {
 			t.mu.Unlock()
 		}
 	}
+	if len(numbers) < peak-peak/4 {
+		t.shrink(numbers)
+	}
+}
+
+// shrink replaces the current map with a copy, which frees the memory of its deleted entries.
+func (t *Table) shrink(numbers map[fingerprint]uint32) {
+	smaller := make(map[fingerprint]uint32, len(numbers))
+	maps.Copy(smaller, numbers)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.numbers != nil { // otherwise the table was cleared during the copy
+		t.replaceLocked(smaller)
+	}
 }
 
 // Clear removes all series and frees their memory.
 func (t *Table) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.numbers = nil
+	t.replaceLocked(nil)
+}
+
+// Close clears the table, and keeps it empty.
+func (t *Table) Close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.closed = true
+	t.replaceLocked(nil)
 }

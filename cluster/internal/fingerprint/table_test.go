@@ -72,6 +72,28 @@ func TestTable(t *testing.T) {
 	require.Equal(t, all, unknown(h, 6))
 }
 
+func TestTableChargesItsMemory(t *testing.T) {
+	var charged int64
+	table := Table{Charge: func(delta int64) { charged += delta }}
+	h := testHasher(t, 1)
+	table.Learn(5, h, write("a", "b", "a", "new"), lookup)
+	require.EqualValues(t, 2*entryBytes, charged)
+	table.Forget([]uint32{300})
+	require.EqualValues(t, entryBytes, charged)
+	abbreviated, _ := h.Abbreviate(write("a"), nil)
+	resolved, _, _ := table.Resolve(5, abbreviated)
+	require.Equal(t, write(1), resolved, "the other series remain")
+
+	table.Learn(6, h, write("b"), lookup)
+	require.EqualValues(t, entryBytes, charged, "a new term")
+	table.Clear()
+	require.Zero(t, charged)
+	table.Learn(6, h, write("b"), lookup)
+	table.Close()
+	table.Learn(6, h, write("a"), lookup)
+	require.Zero(t, charged)
+}
+
 // The fingerprint is part of the protocol. This is test case 1 of the GCM specification.
 func TestFingerprintIsGMAC(t *testing.T) {
 	require.Equal(t, []byte("\x00\x58\xe2\xfc\xce\xfa\x7e\x30\x61\x36\x7f\x1d\x57"), testHasher(t, 0).marked(newBuffer(), nil))

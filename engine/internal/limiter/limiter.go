@@ -65,6 +65,7 @@ type Limiter struct {
 
 	lowered   atomic.Int64 // the memory for series of LimitBytes; 0 until it is called
 	samples   atomic.Int64 // its memory for samples
+	charged   atomic.Int64 // see Charge
 	on        atomic.Bool  // there are SeriesLimits
 	recording atomic.Bool  // see RecordUsage
 	mu        struct {

@@ -65,9 +65,12 @@ func (l *Limiter) Usage() Usage {
 		series, bytes := s.SeriesUsage()
 		u.Fullest, u.Bytes = max(u.Fullest, series), u.Bytes+bytes
 	}
-	u.Bytes = l.withoutHistory(u.Bytes)
+	u.Bytes = l.withoutHistory(u.Bytes) + l.charged.Load()
 	return u
 }
+
+// Charge adds memory outside the shards to Usage.Bytes. A negative delta releases it.
+func (l *Limiter) Charge(delta int64) { l.charged.Add(delta) }
 
 // LimitBytes sets the memory for series to a value between 1 and SeriesBytes, and that for their newest samples.
 func (l *Limiter) LimitBytes(series, samples int64) {
