@@ -26,9 +26,9 @@ func rejectsRequest(err error) bool {
 }
 
 // fragmentKey returns the key for the label work of a fragment. It includes everything that determines the labels that a
-// series contributes to the response.
+// series contributes to the response. The grouping is quoted, because a label name can contain a comma.
 func fragmentKey(req *partial.Request, role preparedRole) preparedKey {
-	return preparedKey{text: fmt.Sprintf("%q %q %s", req.Metric, req.ReplicaLabel, req), scope: req.Scope, role: role}
+	return preparedKey{text: fmt.Sprintf("%q %q %q %s", req.Metric, req.ReplicaLabel, req.Grouping, req), scope: req.Scope, role: role}
 }
 
 // preparedFragment returns the entry with which this node evaluates a fragment, or nil unless the fragment is repeated. The

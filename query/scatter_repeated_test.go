@@ -93,6 +93,15 @@ func TestRepeatedFragmentsOmitLabels(t *testing.T) {
 	}
 }
 
+func TestRepeatedFragmentsWithCommaInLabelName(t *testing.T) {
+	c, at := newSeparateNodes(t, 3, 16<<20), time.Unix(10, 0)
+	c.writePods(0, 20, at)
+	for range 3 {
+		c.check(`count by (container, pod) (x)`, at)
+		c.check(`count by ("container, pod") (x)`, at)
+	}
+}
+
 // TestRepeatedFragmentsWithFaults repeats queries while pods are replaced, responses are lost, nodes restart, caches are
 // emptied, and series move between nodes.
 func TestRepeatedFragmentsWithFaults(t *testing.T) {
