@@ -6,8 +6,8 @@ import (
 	"math"
 )
 
-// Wipe makes the shard empty, as it was when it was made, and deletes its files. What
-// reads from them goes on until it is done. The caller resets the log. Idempotent.
+// Wipe empties the shard, resets its applied index and deletes its files. Reads in progress can finish. The caller
+// must reset the Raft log. It is idempotent.
 func (s *Shard) Wipe(ctx context.Context) error {
 	if err := s.blocks.lock(ctx); err != nil {
 		return err
@@ -22,7 +22,11 @@ func (s *Shard) Wipe(ctx context.Context) error {
 	for _, b := range s.blocks.manifest.Blocks {
 		removed[b.Name] = true
 	}
-	if err := s.blocks.commit(&next, nil, removed, func() { s.head.setLocked(&next, func(func(uint32, []byte)) {}) }); err != nil {
+	emptyHead := func() {
+		s.head.setLocked(&next, func(func(uint32, []byte)) {})
+		s.head.shown.Store(0)
+	}
+	if err := s.blocks.commit(&next, nil, removed, emptyHead); err != nil {
 		s.blocks.failed = fmt.Errorf("shard %d: failed to delete the shard's data: %w", s.opts.ID, err)
 		return s.blocks.failed
 	}
