@@ -30,7 +30,7 @@ const announceWait = 10 * time.Millisecond
 const (
 	roundWait      = 5 * time.Millisecond   // by which a stuck group can delay the next round
 	submitWait     = time.Millisecond       // that a round waits for the rest of a request
-	writerWait     = 6 * time.Millisecond   // that a round waits for each additional concurrent writer; see round.pace
+	writerWait     = 6 * time.Millisecond   // that a round waits for the next concurrent writer; see round.pace
 	maxWritersWait = 30 * time.Millisecond  // that it waits for all of them, in addition to twice the commit time
 	maxRoundPace   = 250 * time.Millisecond // that it waits in total
 

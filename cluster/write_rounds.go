@@ -71,15 +71,20 @@ func (q *proposalQueue) run(ctx context.Context) {
 // gather returns the next round when it is due, or nil when ctx ends.
 func (q *proposalQueue) gather(ctx context.Context, timer *time.Timer) *round {
 	r := &round{entries: map[*group]*entry{}}
-	var began time.Time
+	var began, lastArrival time.Time
 	for {
+		before := r.proposals
 		q.fill(r)
 		if len(r.entries) > 0 {
 			now := time.Now()
 			if began.IsZero() {
 				began = now
 			}
-			wait := r.pace(now) - now.Sub(began)
+			if r.proposals > before {
+				lastArrival = now
+			}
+			// A pause means that the other writers are not coming, as under light or irregular load.
+			wait := min(r.pace(now)-now.Sub(began), writerWait-now.Sub(lastArrival))
 			if wait <= 0 {
 				q.finishRequests(r, timer)
 				return r
