@@ -38,7 +38,8 @@ func scaleOutBench(ctx context.Context, out *report, args []string) error {
 	out.printf("\nAll nodes share one machine, so the figures are CPU time and bytes, net of the idle cost. The clusters have default\n"+
 		"settings and are rebalanced once. They hold an hour of Kubernetes data. In each of %d rounds, %d senders write one scrape,\n"+
 		"each of the %d rules of the day benchmark runs as an instant query on a fixed node, and each of %d viewers refreshes its dashboard.\n"+
-		"The fitted columns are least-squares lines through the clusters with at least three nodes. They are extrapolations.\n",
+		"The fitted columns are least-squares lines through the clusters with at least three nodes. They are extrapolations.\n"+
+		"The idle traffic varies by a few kB, so a smaller figure can be negative.\n",
 		*rounds, scaleOutSenders, len(dayRules()), scaleOutViewers)
 	for text := range strings.SplitSeq(*podList, ",") {
 		run := scaleOutRun{binary: path, args: strings.Fields(*serveArgs), rounds: *rounds}
@@ -80,7 +81,7 @@ func reportScaleOut(out *report, results []*scaleOutResult) {
 		columns = append(columns, fmt.Sprintf("%.0f nodes, fitted", nodes))
 	}
 	out.table(columns...)
-	// Only totals are fitted, because the share of one node does not change linearly.
+	// The share of one node does not change linearly, and the bytes of single queries are too small to be fitted.
 	row := func(name string, fitted bool, value func(*scaleOutResult) float64) {
 		out.printf("| %s |", name)
 		var points []observation
@@ -102,8 +103,8 @@ func reportScaleOut(out *report, results []*scaleOutResult) {
 	row("A round of rules: CPU ms of all nodes", true, func(r *scaleOutResult) float64 { return r.rules.totalCPU() * 1e3 })
 	row("The same, of the busiest node", false, func(r *scaleOutResult) float64 { return slices.Max(r.rules.cpu) * 1e3 })
 	row("The same, kB between nodes", true, func(r *scaleOutResult) float64 { return r.rules.bytes / 1e3 })
-	row("kB for `x > 4e9` with no result", true, func(r *scaleOutResult) float64 { return r.filter.bytes / 1e3 })
-	row("kB for `absent(x)`", true, func(r *scaleOutResult) float64 { return r.absent.bytes / 1e3 })
+	row("kB for `x > 4e9` with no result", false, func(r *scaleOutResult) float64 { return r.filter.bytes / 1e3 })
+	row("kB for `absent(x)`", false, func(r *scaleOutResult) float64 { return r.absent.bytes / 1e3 })
 	row("A written sample: CPU µs of all nodes", true, func(r *scaleOutResult) float64 { return r.sample.totalCPU() * 1e6 })
 	row("The same, of the busiest node", false, func(r *scaleOutResult) float64 { return slices.Max(r.sample.cpu) * 1e6 })
 	row("The same, bytes between nodes", true, func(r *scaleOutResult) float64 { return r.sample.bytes })
