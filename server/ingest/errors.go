@@ -1,6 +1,11 @@
 package ingest
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
 
 var (
 	// ErrBadOptions: an option is out of its range.
@@ -16,3 +21,6 @@ var (
 	// ErrForwardingLoop means that the sender of a request receives this server's samples. The status is 508.
 	ErrForwardingLoop = errors.New("remote write loop: this server is the sender, or forwards its samples to the sender; disable remote write in one direction")
 )
+
+// ErrNoQuorum is the reason for which PartialAppender rejects a series.
+var ErrNoQuorum = fmt.Errorf("%w: the shard of the series has no quorum; start the nodes that are down", model.ErrUnavailable)

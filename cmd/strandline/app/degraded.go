@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -30,7 +31,7 @@ func partialRules(env *environment, node *cluster.Node, appender rules.Appender)
 	run := ruleQuery(engine, "rules")
 	return &rules.Partial{
 		Active:   func() bool { return node.UnavailableSeries() != nil },
-		Appender: degraded.Appender{Next: appender, Unavailable: node.UnavailableSeries},
+		Appender: ingest.PartialAppender{Next: appender, Unavailable: node.UnavailableSeries},
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			ctx, _, err := node.Sync(ctx, cluster.Wanted{Level: cluster.Stale, Partial: true})
 			if err != nil {

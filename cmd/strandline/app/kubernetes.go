@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/server/api"
@@ -37,17 +39,17 @@ type workload struct {
 
 	mu struct {
 		sync.Mutex
-		apply   func(*scraper.Config, []rules.GroupSpec)
+		apply   func(*promconfig.Config, []rules.GroupSpec)
 		files   *settings // nil until the first reload
 		watched []kube.Object
-		pending []scraper.Pending // the sources whose objects may be missing from watched
+		pending []providers.Pending // the sources whose objects may be missing from watched
 	}
 }
 
 // loadedObject is an object with the result of loading its jobs or rules. It is immutable.
 type loadedObject struct {
 	kube.Object
-	jobs   *scraper.Config
+	jobs   *promconfig.Config
 	groups []rules.GroupSpec
 	err    error // of the translation or of loading; the object is not used if it is set
 	since  time.Time
@@ -67,7 +69,7 @@ func (w *workload) start(s *services) (err error) {
 		if w.watcher, err = kube.NewWatcher(c, "Strandline/"+env.version); err != nil {
 			return err
 		}
-		w.mu.pending = []scraper.Pending{{Source: "the list of Kubernetes objects"}}
+		w.mu.pending = []providers.Pending{{Source: "the list of Kubernetes objects"}}
 	}
 	env.reg.MustRegister(w, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_kubernetes_api_failing",
 		Help: "Whether targets or objects may be missing or outdated because requests to the Kubernetes API server fail."},
@@ -76,7 +78,7 @@ func (w *workload) start(s *services) (err error) {
 }
 
 // watch starts to watch objects. After each change, apply receives all jobs and rules, one call at a time.
-func (w *workload) watch(apply func(*scraper.Config, []rules.GroupSpec)) (stop func()) {
+func (w *workload) watch(apply func(*promconfig.Config, []rules.GroupSpec)) (stop func()) {
 	w.mu.apply = apply
 	if w.watcher == nil {
 		return func() {}
@@ -97,7 +99,7 @@ func (w *workload) setObjects(objects []kube.Object, pending []kube.Pending) {
 	w.mu.watched = objects
 	w.mu.pending = nil
 	for _, p := range pending {
-		w.mu.pending = append(w.mu.pending, scraper.Pending{Source: p.Source, Failed: p.Failed})
+		w.mu.pending = append(w.mu.pending, providers.Pending{Source: p.Source, Failed: p.Failed})
 	}
 	if w.mu.files != nil {
 		scrape, groups := w.combineLocked(*w.objects.Load())
@@ -107,13 +109,13 @@ func (w *workload) setObjects(objects []kube.Object, pending []kube.Pending) {
 }
 
 // combineLocked loads the objects, except those that are unchanged in previous, and returns all jobs and rules.
-func (w *workload) combineLocked(previous []*loadedObject) (*scraper.Config, []rules.GroupSpec) {
+func (w *workload) combineLocked(previous []*loadedObject) (*promconfig.Config, []rules.GroupSpec) {
 	known := map[kube.ID]*loadedObject{}
 	for _, o := range previous {
 		known[o.ID] = o
 	}
 	var objects []*loadedObject
-	var jobs []*scraper.Config
+	var jobs []*promconfig.Config
 	groups := slices.Clone(w.mu.files.groups)
 	for _, source := range slices.Concat(w.builtIn, w.mu.watched) {
 		o := known[source.ID]
@@ -161,14 +163,14 @@ func loadObject(source kube.Object, files *settings) *loadedObject {
 
 // precedenceOf makes built-in jobs yield to objects. A confined object does not replace them, because it could then
 // remove the metrics of all other namespaces.
-func precedenceOf(o kube.Object) scraper.Precedence {
+func precedenceOf(o kube.Object) promconfig.Precedence {
 	switch {
 	case o.IsBuiltIn():
-		return scraper.Fallback
+		return promconfig.Fallback
 	case o.EnforcedLabel != "":
-		return scraper.Independent
+		return promconfig.Independent
 	}
-	return scraper.Covering
+	return promconfig.Covering
 }
 
 // targetWarnings describes the jobs of an object that have no targets, or whose targets another job scrapes.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )
@@ -16,7 +16,7 @@ import (
 type settings struct {
 	*config.Config
 	groups []rules.GroupSpec
-	scrape *scraper.Config
+	scrape *promconfig.Config
 }
 
 func loadSettings(load func() (*config.Config, error)) (*settings, error) {

@@ -6,14 +6,18 @@ import (
 	"path/filepath"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/alertmanagersd"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
+	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/config"
 )
 
 // loadScrapeConfig reads config.file or scrape-config, and adds the targets of the scrape setting.
-func loadScrapeConfig(c *config.Config) (*scraper.Config, error) {
-	return scraper.Load(scraper.Sources{File: cmp.Or(c.ConfigFile, c.ScrapeConfig), Whole: c.ConfigFile != "", RemoteWrite: c.RemoteWrite,
+func loadScrapeConfig(c *config.Config) (*promconfig.Config, error) {
+	return promconfig.Load(promconfig.Sources{File: cmp.Or(c.ConfigFile, c.ScrapeConfig), Whole: c.ConfigFile != "", RemoteWrite: c.RemoteWrite,
 		Targets: c.ScrapeTargets, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != ""})
 }
 
@@ -38,13 +42,15 @@ func (f *scrapeFeature) start(s *services) error {
 	o := scraper.Options{Appender: s.front.ingest, Storage: s.query.Queryable(), Node: env.cfg.ClusterNode,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Budget: env.budget, Logger: env.log, Registerer: env.reg,
 		DiscoveryFailures: s.workload.failureTexts, StateFile: filepath.Join(env.cfg.Data, "scrape-targets.json"),
-		StoredKey: s.front.ingest.KeyAfterRelabeling}
+		OtherPending: func() []providers.Pending { return s.alertmanagers.Pending() },
+		StoredKey:    s.front.ingest.KeyAfterRelabeling}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), store.cluster}
 		o.Now = store.cluster.Now
 		o.Unavailable = store.cluster.UnavailableSeries
 	}
 	f.Scraper = scraper.New(o)
+	s.alertmanagers.Discovery = alertmanagersd.New(f.Providers(), env.log, func(groups []alertmanager.Group) { s.rules.sender.Set(groups) })
 	return nil
 }
 
@@ -52,6 +58,15 @@ func (f *scrapeFeature) start(s *services) error {
 type scrapeCluster struct {
 	*assign.Work
 	node *cluster.Node
+}
+
+// OfferUnits implements scraper.Cluster.
+func (c scrapeCluster) OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool) {
+	converted := make(map[uint64]assign.Source, len(sources))
+	for id, units := range sources {
+		converted[id] = assign.Source{Units: units, Incomplete: incomplete[id]}
+	}
+	c.OfferWithSources(versions, converted)
 }
 
 // Leads implements scraper.Cluster.

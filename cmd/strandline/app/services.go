@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
@@ -150,7 +150,7 @@ func (s *services) apply(c *settings) {
 }
 
 // applyWorkload replaces the scrape jobs and the rules.
-func (s *services) applyWorkload(scrape *scraper.Config, groups []rules.GroupSpec) {
+func (s *services) applyWorkload(scrape *promconfig.Config, groups []rules.GroupSpec) {
 	s.rules.catalog.SetConfigured(groups)
 	if err := s.scraper.Apply(scrape); err != nil {
 		s.env.log.Error("failed to apply the scrape configuration", "err", err)

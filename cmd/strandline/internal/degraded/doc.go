@@ -1,9 +1,8 @@
-// Package degraded lets scrapes and alerts use the available shards of a cluster while others have no quorum.
+// Package degraded lets alerts read the available shards of a cluster while others have no quorum.
 //
-//   - Appender stores the series of the available shards, and rejects the others without waiting for them.
-//   - Reader returns only the series that are still being written.
-//
-// Both learn from an Unavailable function which series to omit. They have no state, and are safe for concurrent use.
+// Reader returns only the series that are still being written. It learns from an Unavailable
+// function which series to omit, has no state, and is safe for concurrent use. ingest.PartialAppender is its
+// counterpart for writes.
 package degraded
 
 // Unavailable returns a function that reports whether the series with a key belongs to a shard without a quorum,

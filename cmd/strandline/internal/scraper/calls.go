@@ -67,7 +67,7 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, call httpjson.Call[Q, R
 		switch {
 		case rejected != nil && rejected.Status == http.StatusServiceUnavailable:
 			return out, fmt.Errorf("%w: the leader of the metadata group cannot list the targets: %s", model.ErrOverloaded, rejected.Body)
-		case len(s.config.Load().jobs) == 0: // a cluster that does not scrape has no targets, even without a leader
+		case len(s.config.Load().Jobs) == 0: // a cluster that does not scrape has no targets, even without a leader
 			return local(ctx, q)
 		case rejected == nil:
 			return out, fmt.Errorf("cannot reach the node that assigns the targets, which is the leader of the metadata group; "+

@@ -3,15 +3,17 @@ package scraper
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
 
+	"github.com/prometheus/prometheus/config"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v2"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 )
 
 // load writes prometheus.yml and further files, given as names and contents, and loads them.
-func load(t testing.TB, s Sources, text string, more ...string) (*Config, error) {
+func load(t testing.TB, s promconfig.Sources, text string, more ...string) (*promconfig.Config, error) {
 	dir := t.TempDir()
 	files := append(more, "prometheus.yml", text)
 	for i := 0; i < len(files); i += 2 {
@@ -19,57 +21,38 @@ func load(t testing.TB, s Sources, text string, more ...string) (*Config, error)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.WriteFile(path, []byte(files[i+1]), 0o600))
 	}
-	s.File, s.MaxBodyBytes = filepath.Join(dir, "prometheus.yml"), 1<<20
-	return Load(s)
+	s.File = filepath.Join(dir, "prometheus.yml")
+	s.MaxBodyBytes = 1 << 20
+	return promconfig.Load(s)
 }
 
-const existingConfig = `
-global:
-  scrape_interval: 30s
-  evaluation_interval: 1m
-  external_labels: {cluster: a}
-  scrape_failure_log_file: failures.log
-alerting:
-  alertmanagers: [{kubernetes_sd_configs: [{role: pod}]}]
-rule_files: [rules.yml]
-remote_write: [{url: "http://user:hunter2@example.invalid/write"}]
-scrape_config_files: [jobs/*.yml, missing/*.yml]
-scrape_configs:
-- job_name: dns
-  body_size_limit: 4MB
-  dns_sd_configs: [{names: [example.invalid]}]
-- job_name: http
-  sample_limit: 5
-  http_sd_configs: [{url: "http://example.invalid/targets"}]
-`
+func decodeJobs(t *testing.T, text string) (jobs []*config.ScrapeConfig) {
+	require.NoError(t, yaml.UnmarshalStrict([]byte(text), &jobs))
+	return jobs
+}
 
-func TestLoadExistingConfiguration(t *testing.T) {
-	c, err := load(t, Sources{Targets: []string{"localhost:9100"}, Clustered: true}, "\ufeff"+strings.ReplaceAll(existingConfig, "\n", "\r\n"),
-		"jobs/file.yml", "scrape_configs: [{job_name: file, file_sd_configs: [{files: [a.json, b.json]}]}]", "jobs/a.json", "[]")
+func TestAddedJobsCannotScrapeSockets(t *testing.T) {
+	files, err := load(t, promconfig.Sources{}, "scrape_configs: [{job_name: file}]")
 	require.NoError(t, err)
-	require.Equal(t, []string{"dns", "file", "http", "static"}, c.jobNames())
-	require.EqualValues(t, 30*time.Second, c.jobs["static"].ScrapeInterval)
-	require.EqualValues(t, 1<<20, c.jobs["file"].BodySizeLimit)
-	require.EqualValues(t, 1<<15, c.jobs["file"].SampleLimit)
-	require.EqualValues(t, 1<<17, c.jobs["dns"].SampleLimit)
-	require.EqualValues(t, 5, c.jobs["http"].SampleLimit)
-
-	warnings := strings.Join(c.Warnings, "\n")
-	for _, want := range []string{"alerting is not supported", "rule_files is not supported", "remote_write is not supported", "global.evaluation_interval",
-		"global.external_labels", "scrape_failure_log_file", `no file matches "missing/*.yml"`, "jobs/b.json", "localhost:9100 refers to a different host"} {
-		require.Contains(t, warnings, want)
-	}
-	require.NotContains(t, warnings, "a.json")
+	added, err := files.LoadAdded(decodeJobs(t, "[{job_name: added}]"))
+	require.NoError(t, err)
+	c := files.With(added)
+	socket := filepath.Join(t.TempDir(), "socket")
+	_, err = clientFor(c, "file", socket)
+	require.NoError(t, err)
+	_, err = clientFor(c, "added", socket)
+	require.ErrorContains(t, err, "cannot scrape a Unix socket")
 }
 
-func TestLoadConsulAndDocker(t *testing.T) {
-	c, err := load(t, Sources{}, `scrape_configs:
+const consulAndDocker = `scrape_configs:
 - job_name: a
   consul_sd_configs: [{server: "example.invalid:8500", token: hunter2}]
   docker_sd_configs: [{host: "tcp://example.invalid:2375"}]
-  dockerswarm_sd_configs: [{host: "tcp://example.invalid:2375", role: tasks}]`)
+  dockerswarm_sd_configs: [{host: "tcp://example.invalid:2375", role: tasks}]`
+
+func TestPoolConfigHidesDiscoveryTokens(t *testing.T) {
+	c, err := load(t, promconfig.Sources{}, consulAndDocker)
 	require.NoError(t, err)
-	require.Len(t, c.jobs["a"].ServiceDiscoveryConfigs, 3)
 	s := New(Options{})
 	s.config.Store(c)
 	text, err := s.PoolConfig("a")
@@ -77,52 +60,13 @@ func TestLoadConsulAndDocker(t *testing.T) {
 	require.NotContains(t, text, "hunter2")
 }
 
-func TestLoadTargetsOnly(t *testing.T) {
-	c, err := Load(Sources{Targets: []string{"localhost:9100"}, MaxBodyBytes: 1 << 20})
-	require.NoError(t, err)
-	require.EqualValues(t, 15*time.Second, c.jobs[staticJob].ScrapeInterval)
-	require.Empty(t, c.Warnings)
-}
-
-var invalidConfigs = map[string]string{
-	"scrape_configs:\n- job_name: a\n  azure_sd_configs: [{port: 80}]":                                    "line 3: azure_sd_configs is not supported",
-	"scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: pod, kubeconfig_file: missing}]}]":     "kubernetes_sd_configs: stat ",
-	"scrape_config_files: [included.yml]":                                                                 "line 1: ec2_sd_configs is not supported",
-	"scrape_config: []":                                                                                   `unknown section "scrape_config"`,
-	"global: {scrape_intervall: 1s}":                                                                      "scrape_intervall",
-	"scrape_configs: [{job_name: a, static_config: []}]":                                                  `unknown key "static_config": use "static_configs"`,
-	"scrape_configs: [{job_name: a, static_configs: [{target: [a]}]}]":                                    `line 1: unknown key "target"`,
-	"scrape_configs: [{job_name: a, static_configs: [{targets: a}]}]":                                     "line 1: expected a list",
-	"scrape_configs: [{job_name: a, honor_labels: maybe}]":                                                "expected a single value of type bool",
-	"scrape_configs: [a]":                                                                                 "a value of the YAML type str is not valid here",
-	"scrape_configs: [~]":                                                                                 "empty or null",
-	"scrape_configs: [{job_name: a}, {job_name: a}]":                                                      `"a" is used more than once`,
-	"scrape_configs: [{job_name: static}]":                                                                `"static" is used more than once`,
-	"scrape_configs: [{job_name: a}]\n---\nscrape_configs: [{job_name: b}]":                               "document",
-	"scrape_configs: [{job_name: a, scrape_interval: 1s, scrape_timeout: 2s}]":                            "timeout greater than scrape interval",
-	"scrape_configs: [{job_name: a, body_size_limit: -1MB}]":                                              "body_size_limit",
-	"scrape_configs: [{job_name: a, tls_config: {ca_file: missing.pem}}]":                                 "missing.pem",
-	"scrape_configs: [{job_name: a, http_sd_configs: [{url: 'http://a', tls_config: {ca: none}}]}]":       "http_sd_configs",
-	"scrape_configs: [{job_name: a, static_configs: [{targets: ['u:hunter2@a:1']}]}]":                     "use basic_auth",
-	"scrape_configs: [{job_name: a, static_configs: [{targets: ['http://u:hunter2@a/']}]}]":               "not a valid hostname",
-	"scrape_configs: [{job_name: a, static_configs: [{targets: [a], labels: {__scrape_interval__: x}}]}]": "scrape interval",
-}
-
-func TestLoadErrors(t *testing.T) {
-	for text, want := range invalidConfigs {
-		_, err := load(t, Sources{Targets: []string{"a:1"}}, text, "included.yml", "scrape_configs: [{job_name: a, ec2_sd_configs: [{}]}]")
-		require.ErrorContains(t, err, want, text)
-		require.NotRegexp(t, "hunter2|in type|unmarshal !!", err.Error())
-	}
-}
-
-func FuzzLoad(f *testing.F) {
-	f.Add(existingConfig)
-	for text := range invalidConfigs {
-		f.Add(text)
-	}
+// FuzzPoolConfig checks that the API can show every job that loads.
+func FuzzPoolConfig(f *testing.F) {
+	f.Add(consulAndDocker)
+	f.Add(`scrape_configs: [{job_name: a, sample_limit: 5, http_sd_configs: [{url: "http://example.invalid/targets"}]}]`)
+	f.Add("scrape_configs: [{job_name: a, body_size_limit: 4MB, dns_sd_configs: [{names: [example.invalid]}]}]")
 	f.Fuzz(func(t *testing.T, text string) {
-		c, err := load(t, Sources{}, text)
+		c, err := load(t, promconfig.Sources{}, text)
 		if err != nil {
 			return
 		}

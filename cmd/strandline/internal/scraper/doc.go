@@ -1,10 +1,8 @@
-// Package scraper scrapes the targets of a Prometheus configuration file and stores their samples.
+// Package scraper scrapes the targets of a promconfig.Config and stores their samples.
 //
 // Prometheus' discovery and scrape packages find the targets, send the requests, and parse and relabel
 // the responses. This package adds:
 //
-//   - Loading of the configuration, with an error or a warning for everything unsupported (config.go).
-//   - Jobs that are added to those of the files, for Kubernetes objects (added.go).
 //   - An index of the endpoints of all jobs (endpoints.go). It keeps built-in jobs from scraping an endpoint of a
 //     Kubernetes object, and finds other duplicates (duplicates.go) and jobs without targets (jobstatus.go).
 //   - An in-memory proxy that fetches and checks each response before those parsers see it (proxy.go), and a
@@ -15,16 +13,11 @@
 //     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
 //   - Stale markers for the targets that are removed during a restart (restart.go, savedtargets.go).
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
-//     targets that package assign grants to it. It confirms that no other node has taken over a target before
+//     targets that the Cluster grants to it. It confirms that no other node has taken over a target before
 //     it writes a stale marker or an up sample of 0.
 //   - The timestamps of scrapes, and their order across handovers and changes of the clock (order.go).
 //   - The data of the targets endpoints (targets.go, calls.go), without credentials (redact.go).
-//   - Notifications of failing discovery (discovery.go).
-//   - The state of each discovery provider (providers.go, syncprogress.go, syncstate.go). A provider that has not
-//     synchronized is no evidence that a target is gone, so it keeps the targets of the provider that it replaces.
-//   - The rule and alerting sections of config.file (wholefile.go, alerting.go), and the discovery of its
-//     Alertmanagers (alertmanagers.go).
+//   - Whether discovery has synchronized (syncstate.go), from the state that package providers keeps.
 //
-// A Config is immutable. The methods of Scraper are safe for concurrent use, except Apply and Close,
-// which one goroutine must call.
+// The methods of Scraper are safe for concurrent use, except Apply and Close, which one goroutine must call.
 package scraper

@@ -11,23 +11,10 @@ import (
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 )
-
-// Precedence determines which job scrapes an endpoint that several jobs have discovered.
-type Precedence int
-
-const (
-	// Independent jobs scrape all their targets, and do not affect other jobs.
-	Independent Precedence = iota
-	// Covering jobs scrape all their targets, and take their endpoints over from the Fallback jobs that they can replace.
-	Covering
-	// Fallback jobs scrape only the endpoints that no Covering job has.
-	Fallback
-)
-
-// stateMetricsJob is the name of a built-in job. A job of the scrape configuration with this name is a Fallback job too,
-// so that the Helm chart can define it in a form that older servers also accept.
-const stateMetricsJob = "kubernetes/kube-state-metrics"
 
 // coverWait limits how long Fallback jobs wait, after the start, for the discovery of Covering jobs. Without the wait,
 // each restart would store some scrapes twice.
@@ -78,10 +65,10 @@ type endpointTarget struct {
 
 // selectEndpoints replaces the index, and returns the discovered targets without those that must not be
 // scraped. With withhold, Fallback jobs get no targets. synchronized has the jobs whose targets are complete.
-func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgroup.Group, synchronized map[string]bool, withhold bool) map[string][]*targetgroup.Group {
+func (s *Scraper) selectEndpoints(c *promconfig.Config, discovered map[string][]*targetgroup.Group, synchronized map[string]bool, withhold bool) map[string][]*targetgroup.Group {
 	previous := s.endpoints.Load()
 	index := &endpointIndex{jobs: map[string]*jobEndpoints{}, withheld: withhold}
-	for name, job := range c.jobs {
+	for name, job := range c.Jobs {
 		index.jobs[name] = newJobEndpoints(job, discovered[name], previous.jobs[name])
 		index.jobs[name].synchronized = synchronized[name]
 	}
@@ -89,9 +76,9 @@ func (s *Scraper) selectEndpoints(c *Config, discovered map[string][]*targetgrou
 	scraped := endpointUses{}
 	for name, j := range index.jobs {
 		switch {
-		case c.precedence[name] != Fallback:
+		case c.JobPrecedence[name] != promconfig.Fallback:
 			var skipped map[endpoint]string
-			if c.added[name] { // The jobs of the scrape configuration behave as in Prometheus.
+			if c.Added[name] { // The jobs of the scrape configuration behave as in Prometheus.
 				skipped = j.secondAddresses()
 			}
 			if len(skipped) > 0 {
@@ -149,10 +136,10 @@ func endpointTargets(job *config.ScrapeConfig, group *targetgroup.Group) (kept [
 }
 
 // coveringJobs returns the endpoints of the Covering jobs that can replace fallback, each with the name of one such job.
-func (index *endpointIndex) coveringJobs(c *Config, fallback *config.ScrapeConfig) map[endpoint]string {
+func (index *endpointIndex) coveringJobs(c *promconfig.Config, fallback *config.ScrapeConfig) map[endpoint]string {
 	covering := map[endpoint]string{}
-	for _, name := range c.jobNames() {
-		if c.precedence[name] != Covering || !canReplace(c.jobs[name], fallback) {
+	for _, name := range c.JobNames() {
+		if c.JobPrecedence[name] != promconfig.Covering || !canReplace(c.Jobs[name], fallback) {
 			continue
 		}
 		for _, targets := range index.jobs[name].kept {
@@ -203,11 +190,11 @@ func (j *jobEndpoints) without(covering map[endpoint]string) (groups []*targetgr
 }
 
 // awaitsCovering reports whether Covering jobs or their targets may still arrive.
-func (c *Config) awaitsCovering(synchronized map[string]bool) bool {
-	for name, precedence := range c.precedence {
-		if precedence == Covering && !synchronized[name] {
+func awaitsCovering(c *promconfig.Config, synchronized map[string]bool) bool {
+	for name, precedence := range c.JobPrecedence {
+		if precedence == promconfig.Covering && !synchronized[name] {
 			return true
 		}
 	}
-	return slices.ContainsFunc(c.PendingObjects, func(p Pending) bool { return !p.Failed })
+	return slices.ContainsFunc(c.PendingObjects, func(p providers.Pending) bool { return !p.Failed })
 }

@@ -13,14 +13,16 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/server/api"
 )
 
 // withJobs returns a configuration that has the given YAML lists of jobs.
-func withJobs(t *testing.T, jobs map[Precedence]string) *Config {
-	files, err := Load(Sources{MaxBodyBytes: 1 << 20})
+func withJobs(t *testing.T, jobs map[promconfig.Precedence]string) *promconfig.Config {
+	files, err := promconfig.Load(promconfig.Sources{MaxBodyBytes: 1 << 20})
 	require.NoError(t, err)
-	var added []*Config
+	var added []*promconfig.Config
 	for precedence, text := range jobs {
 		c, err := files.LoadAdded(decodeJobs(t, text))
 		require.NoError(t, err)
@@ -31,10 +33,10 @@ func withJobs(t *testing.T, jobs map[Precedence]string) *Config {
 }
 
 // selectStatic passes the static targets of all jobs to selectEndpoints, and returns the selected ones. It does not scrape them.
-func selectStatic(s *Scraper, c *Config, withhold bool) (selected []string) {
+func selectStatic(s *Scraper, c *promconfig.Config, withhold bool) (selected []string) {
 	discovered := map[string][]*targetgroup.Group{}
 	synchronized := map[string]bool{}
-	for name, job := range c.jobs {
+	for name, job := range c.Jobs {
 		synchronized[name] = true
 		for _, sd := range job.ServiceDiscoveryConfigs {
 			discovered[name] = append(discovered[name], sd.(discovery.StaticConfig)...)
@@ -53,13 +55,13 @@ func selectStatic(s *Scraper, c *Config, withhold bool) (selected []string) {
 
 func TestFallbackJobSkipsCoveredEndpoints(t *testing.T) {
 	s := New(Options{})
-	c := withJobs(t, map[Precedence]string{
-		Fallback: "[{job_name: builtin, static_configs: [{targets: ['a:80', b, c, d, e, f]}]}]",
-		Covering: `
+	c := withJobs(t, map[promconfig.Precedence]string{
+		promconfig.Fallback: "[{job_name: builtin, static_configs: [{targets: ['a:80', b, c, d, e, f]}]}]",
+		promconfig.Covering: `
 - {job_name: object, static_configs: [{targets: [a, c, d]}], relabel_configs: [{action: drop, source_labels: [__address__], regex: d}]}
 - {job_name: path, metrics_path: /other, static_configs: [{targets: [b]}]}
 - {job_name: tls, scheme: https, static_configs: [{targets: [e]}]}`,
-		Independent: "[{job_name: confined, static_configs: [{targets: [f]}]}]",
+		promconfig.Independent: "[{job_name: confined, static_configs: [{targets: [f]}]}]",
 	})
 	others := []string{"confined f", "object a", "object c", "object d", "path b", "tls e"}
 	require.Equal(t, others, selectStatic(s, c, true), "targets while those of the built-in job are withheld")
@@ -73,9 +75,9 @@ func TestFallbackJobSkipsCoveredEndpoints(t *testing.T) {
 
 func TestFallbackJobIsReplacedOnlyByEquivalentJob(t *testing.T) {
 	s := New(Options{})
-	c := withJobs(t, map[Precedence]string{
-		Fallback: "[{job_name: builtin, honor_labels: true, bearer_token: t, static_configs: [{targets: [a, b, c]}]}]",
-		Covering: `
+	c := withJobs(t, map[promconfig.Precedence]string{
+		promconfig.Fallback: "[{job_name: builtin, honor_labels: true, bearer_token: t, static_configs: [{targets: [a, b, c]}]}]",
+		promconfig.Covering: `
 - {job_name: equivalent, honor_labels: true, basic_auth: {username: u}, static_configs: [{targets: [a]}]}
 - {job_name: no-credentials, honor_labels: true, static_configs: [{targets: [b]}]}
 - {job_name: own-labels, bearer_token: t, static_configs: [{targets: [c]}]}`,
@@ -85,13 +87,13 @@ func TestFallbackJobIsReplacedOnlyByEquivalentJob(t *testing.T) {
 }
 
 func TestChartJobForStateMetricsSkipsCoveredEndpoints(t *testing.T) {
-	files, err := load(t, Sources{}, `scrape_configs:
+	files, err := load(t, promconfig.Sources{}, `scrape_configs:
 - {job_name: kubernetes/kube-state-metrics, static_configs: [{targets: [a, b]}]}
 - {job_name: other, static_configs: [{targets: [c]}]}`)
 	require.NoError(t, err)
 	object, err := files.LoadAdded(decodeJobs(t, "[{job_name: object, static_configs: [{targets: [a, c]}]}]"))
 	require.NoError(t, err)
-	object.Precedence = Covering
+	object.Precedence = promconfig.Covering
 	require.Equal(t, []string{"kubernetes/kube-state-metrics b", "object a", "object c", "other c"},
 		selectStatic(New(Options{}), files.With(object), false), "selected targets")
 }
@@ -100,11 +102,11 @@ func TestDualStackPodIsScrapedOnce(t *testing.T) {
 	slice := func(service, pod, podIP, address string) string {
 		return fmt.Sprintf("\n  - {targets: [%q], labels: {service: %s, pod: %s, ip: %q}}", address, service, pod, podIP)
 	}
-	c := withJobs(t, map[Precedence]string{Covering: "- job_name: object\n  static_configs:" +
+	c := withJobs(t, map[promconfig.Precedence]string{promconfig.Covering: "- job_name: object\n  static_configs:" +
 		slice("dual", "a", "192.0.2.1", "192.0.2.1:80") + slice("dual", "a", "192.0.2.1", "[2001:db8::1]:80") +
 		slice("dual", "b", "2001:db8::2", "192.0.2.2:80") + slice("dual", "b", "2001:db8::2", "[2001:db8::2]:80") +
 		slice("single", "c", "192.0.2.3", "[2001:db8::3]:80")})
-	for _, group := range c.jobs["object"].ServiceDiscoveryConfigs[0].(discovery.StaticConfig) {
+	for _, group := range c.Jobs["object"].ServiceDiscoveryConfigs[0].(discovery.StaticConfig) {
 		group.Labels[kubernetesMeta+"endpointslice_address_type"] = "set"
 		group.Labels[kubernetesMeta+"service_name"] = group.Labels["service"]
 		group.Targets[0][kubernetesMeta+"pod_name"] = group.Labels["pod"]
@@ -116,7 +118,7 @@ func TestDualStackPodIsScrapedOnce(t *testing.T) {
 
 func TestDuplicateEndpointsAreReported(t *testing.T) {
 	s := New(Options{})
-	c := withJobs(t, map[Precedence]string{Independent: `
+	c := withJobs(t, map[promconfig.Precedence]string{promconfig.Independent: `
 - {job_name: a, params: {token: [hunter2]}, static_configs: [{targets: [x, y, z]}]}
 - {job_name: b, params: {token: [hunter2]}, static_configs: [{targets: [y, z]}]}
 - {job_name: other-parameter, params: {token: [other]}, static_configs: [{targets: [x]}]}
@@ -142,7 +144,7 @@ func TestDuplicateEndpointsAreReported(t *testing.T) {
 
 func TestJobStatusNamesTheDroppingRule(t *testing.T) {
 	s := New(Options{})
-	jobs := map[Precedence]string{Independent: `
+	jobs := map[promconfig.Precedence]string{promconfig.Independent: `
 - {job_name: nothing}
 - {job_name: scraped, static_configs: [{targets: [a]}]}
 - job_name: port
@@ -164,14 +166,14 @@ func TestJobStatusNamesTheDroppingRule(t *testing.T) {
 }
 
 func TestFallbackJobsAwaitCoveringJobs(t *testing.T) {
-	c := withJobs(t, map[Precedence]string{Covering: "[{job_name: object}]", Independent: "[{job_name: other}]"})
+	c := withJobs(t, map[promconfig.Precedence]string{promconfig.Covering: "[{job_name: object}]", promconfig.Independent: "[{job_name: other}]"})
 	synchronized := map[string]bool{"object": true}
-	require.True(t, c.awaitsCovering(nil), "before the covering job has synchronized")
-	require.False(t, c.awaitsCovering(synchronized), "after it has synchronized")
-	c.PendingObjects = []Pending{{Source: "objects"}}
-	require.True(t, c.awaitsCovering(synchronized), "before the objects have been listed")
+	require.True(t, awaitsCovering(c, nil), "before the covering job has synchronized")
+	require.False(t, awaitsCovering(c, synchronized), "after it has synchronized")
+	c.PendingObjects = []providers.Pending{{Source: "objects"}}
+	require.True(t, awaitsCovering(c, synchronized), "before the objects have been listed")
 	c.PendingObjects[0].Failed = true
-	require.False(t, c.awaitsCovering(synchronized), "after the list has failed")
+	require.False(t, awaitsCovering(c, synchronized), "after the list has failed")
 }
 
 func TestFallbackJobTakesOverFromRemovedJob(t *testing.T) {
@@ -181,7 +183,7 @@ func TestFallbackJobTakesOverFromRemovedJob(t *testing.T) {
 	}
 	s := New(Options{Appender: &recorder{}})
 	t.Cleanup(s.Close)
-	apply := func(jobs map[Precedence]string, wantPool string) {
+	apply := func(jobs map[promconfig.Precedence]string, wantPool string) {
 		require.NoError(t, s.Apply(withJobs(t, jobs)))
 		eventually(t, func(c *assert.CollectT) {
 			targets, err := s.Targets(t.Context(), api.TargetQuery{Active: true})
@@ -190,9 +192,9 @@ func TestFallbackJobTakesOverFromRemovedJob(t *testing.T) {
 			require.Equal(c, wantPool, targets.Active[0].ScrapePool)
 		})
 	}
-	both := map[Precedence]string{Fallback: jobNamed("builtin"), Covering: jobNamed("object")}
+	both := map[promconfig.Precedence]string{promconfig.Fallback: jobNamed("builtin"), promconfig.Covering: jobNamed("object")}
 	apply(both, "object")
-	apply(map[Precedence]string{Fallback: jobNamed("builtin")}, "builtin")
+	apply(map[promconfig.Precedence]string{promconfig.Fallback: jobNamed("builtin")}, "builtin")
 	apply(both, "object")
 }
 
@@ -208,7 +210,7 @@ func TestProviderThatCannotStartIsReported(t *testing.T) {
 
 // BenchmarkEndpointIndex indexes 10,000 pods in 20 namespaces, each of which has ten monitors.
 func BenchmarkEndpointIndex(b *testing.B) {
-	c := &Config{jobs: map[string]*config.ScrapeConfig{}, added: map[string]bool{}}
+	c := &promconfig.Config{Jobs: map[string]*config.ScrapeConfig{}, Added: map[string]bool{}}
 	discovered := map[string][]*targetgroup.Group{}
 	for namespace := range 20 {
 		var groups []*targetgroup.Group
@@ -230,8 +232,8 @@ func BenchmarkEndpointIndex(b *testing.B) {
 			loaded, err := config.Load(fmt.Sprintf("scrape_configs: [{job_name: %s, relabel_configs: [{action: keep, source_labels: [%sservice_name], regex: %[1]s}]}]",
 				name, kubernetesMeta), nil)
 			require.NoError(b, err)
-			c.jobs[name] = loaded.ScrapeConfigs[0]
-			c.added[name] = true
+			c.Jobs[name] = loaded.ScrapeConfigs[0]
+			c.Added[name] = true
 		}
 		for service := range 10 {
 			discovered[fmt.Sprint("s", namespace, "-", service)] = groups

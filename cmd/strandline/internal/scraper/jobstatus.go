@@ -1,7 +1,6 @@
 package scraper
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -10,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/prometheus/prometheus/scrape"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 )
 
 // maxDroppedValues limits Dropped.Values.
@@ -34,9 +35,9 @@ type Dropped struct {
 
 // JobStatus returns the status of a job of c, as discovered by this node. It is empty unless that version of the job
 // is in effect, so that it always refers to the caller's relabeling rules.
-func (s *Scraper) JobStatus(c *Config, name string) JobStatus {
+func (s *Scraper) JobStatus(c *promconfig.Config, name string) JobStatus {
 	j := s.endpoints.Load().jobs[name]
-	if j == nil || j.job != c.jobs[name] {
+	if j == nil || j.job != c.Jobs[name] {
 		return JobStatus{}
 	}
 	status := JobStatus{CoveredBy: j.coveredBy}
@@ -81,29 +82,4 @@ func droppingRule(b *labels.Builder, rules []*relabel.Config) (index int, value 
 		return i, value
 	}
 	return len(rules), ""
-}
-
-// synchronizedJobs returns the jobs whose providers have all delivered their initial targets.
-func (s *providerSet) synchronizedJobs() map[string]bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	jobs := map[string]bool{}
-	for job, subscriptions := range s.mu.jobs {
-		jobs[job] = !slices.ContainsFunc(subscriptions, func(sub *subscription) bool { return !sub.synchronized })
-	}
-	return jobs
-}
-
-// startFailures describes the kinds of discovery whose providers could not be created, such as Kubernetes discovery
-// without a service account. Prometheus only logs that.
-func (s *providerSet) startFailures() (problems []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.mu.providers {
-		if p.invalid {
-			problems = append(problems, fmt.Sprintf("Scraping: %s discovery failed to start, so targets are missing. The server log has the cause.", p.Name()))
-		}
-	}
-	slices.Sort(problems)
-	return slices.Compact(problems)
 }

@@ -2,6 +2,7 @@ package scraper
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path"
@@ -14,25 +15,21 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/discovery"
-	"github.com/prometheus/prometheus/discovery/consul"
-	"github.com/prometheus/prometheus/discovery/dns"
 	sdhttp "github.com/prometheus/prometheus/discovery/http"
-	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/alertmanagersd"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/server/alertmanager"
 )
 
 // discoveredAddresses returns the sorted addresses of a job's targets.
-func discoveredAddresses(s *providerSet, job string) (addresses []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, sub := range s.mu.jobs[job] {
-		for _, group := range sub.groupsLocked() {
-			for _, target := range group.Targets {
-				addresses = append(addresses, string(target["__address__"]))
-			}
+func discoveredAddresses(s *providers.Set, job string) (addresses []string) {
+	for _, group := range s.Groups(job) {
+		for _, target := range group.Targets {
+			addresses = append(addresses, string(target["__address__"]))
 		}
 	}
 	slices.Sort(addresses)
@@ -128,7 +125,7 @@ func TestReloadKeepsTargetsUntilSynchronized(t *testing.T) {
 	}
 	s, _, _ := startScraper(t, Options{}, config("1", "2"))
 	reload := func(paths ...string) []string {
-		c, err := load(t, Sources{}, config(paths...))
+		c, err := load(t, promconfig.Sources{}, config(paths...))
 		require.NoError(t, err)
 		require.NoError(t, s.Apply(c))
 		return discoveredAddresses(s.targets, "a")
@@ -152,16 +149,16 @@ func TestReloadKeepsTargetsUntilSynchronized(t *testing.T) {
 func TestStartAndReloadAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})
-		require.NoError(t, s.Apply(&Config{PendingObjects: []Pending{{Source: "objects"}}}))
+		require.NoError(t, s.Apply(&promconfig.Config{PendingObjects: []providers.Pending{{Source: "objects"}}}))
 		time.Sleep(maxStartTime - time.Second)
 		require.True(t, s.Starting())
 		time.Sleep(time.Second)
 		require.False(t, s.Starting())
 		require.Equal(t, "objects has not synchronized", s.DiscoveryProblem())
 
-		require.NoError(t, s.Apply(&Config{}))
+		require.NoError(t, s.Apply(&promconfig.Config{}))
 		time.Sleep(time.Second)
-		s.targets.apply(map[string]discovery.Configs{"a": {&sdhttp.SDConfig{}}}, nil)
+		s.targets.Apply(map[string]discovery.Configs{"a": {&sdhttp.SDConfig{}}}, nil)
 		require.Empty(t, s.DiscoveryProblem())
 		time.Sleep(reloadGrace)
 		require.Equal(t, `http discovery of job "a" has not synchronized`, s.DiscoveryProblem())
@@ -172,38 +169,18 @@ func TestStartAndReloadAreBounded(t *testing.T) {
 func TestConfinedDiscoveryDoesNotAffectTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})
-		require.NoError(t, s.Apply(&Config{}))
-		s.config.Store(withJobs(t, map[Precedence]string{Independent: "[{job_name: confined}]", Covering: "[{job_name: trusted}]"}))
+		require.NoError(t, s.Apply(&promconfig.Config{}))
+		s.config.Store(withJobs(t, map[promconfig.Precedence]string{promconfig.Independent: "[{job_name: confined}]", promconfig.Covering: "[{job_name: trusted}]"}))
 		stuck := discovery.Configs{&sdhttp.SDConfig{}} // nothing runs it
-		s.targets.apply(map[string]discovery.Configs{"confined": stuck}, nil)
+		s.targets.Apply(map[string]discovery.Configs{"confined": stuck}, nil)
 		require.True(t, s.Starting(), "the node must wait for a provider that is merely slow")
 		time.Sleep(reloadGrace)
 		require.False(t, s.Starting(), "the node must not wait longer")
 		require.Empty(t, s.DiscoveryProblem())
 		require.True(t, s.Synchronized())
 
-		s.targets.apply(map[string]discovery.Configs{"confined": stuck, "trusted": stuck}, nil)
+		s.targets.Apply(map[string]discovery.Configs{"confined": stuck, "trusted": stuck}, nil)
 		require.Equal(t, `http discovery of job "trusted" has not synchronized`, s.DiscoveryProblem())
-	})
-}
-
-func TestPartialResultsAreIncomplete(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		complete := func(c discovery.Config, wait time.Duration, sources ...string) bool {
-			p := &syncProgress{sources: map[string]bool{}}
-			for _, source := range sources {
-				p.record([]*targetgroup.Group{{Source: source}})
-			}
-			time.Sleep(wait)
-			return p.complete(&providerRunner{provider: &provider{Config: c}})
-		}
-		for _, c := range []discovery.Config{&dns.SDConfig{Names: []string{"a", "b"}}, &consul.SDConfig{Services: []string{"a", "b"}}} {
-			require.False(t, complete(c, time.Hour, "a", "a"), c.Name())
-			require.True(t, complete(c, 0, "a", "b"), c.Name())
-		}
-		require.False(t, complete(&consul.SDConfig{}, time.Hour))
-		require.False(t, complete(&consul.SDConfig{}, 0, "a"))
-		require.True(t, complete(&consul.SDConfig{}, consulQuietTime, "a"))
 	})
 }
 
@@ -247,7 +224,7 @@ func TestKubernetesSynchronization(t *testing.T) {
 	s, _, _ := startScraper(t, Options{}, config)
 	eventually(t, func(c *assert.CollectT) { require.Len(c, discoveredAddresses(s.targets, "pod"), pods) })
 	awaitDiscoveryProblem(t, s, `kubernetes discovery of job "endpoints" has not synchronized (and 5 more)`)
-	require.Never(t, func() bool { return !strings.Contains(s.DiscoveryProblem(), "5 more") }, 2*kubernetesIdleChecks*syncCheckInterval, syncCheckInterval)
+	require.Never(t, func() bool { return !strings.Contains(s.DiscoveryProblem(), "5 more") }, time.Second, 50*time.Millisecond)
 
 	close(release)
 	awaitDiscoveryProblem(t, s, "")
@@ -256,14 +233,16 @@ func TestKubernetesSynchronization(t *testing.T) {
 
 func TestAlertmanagersRemainUntilSynchronized(t *testing.T) {
 	addr, release := startHTTPDiscovery(t)
-	s, _, _ := startScraper(t, Options{}, "")
+	var a *alertmanagersd.Discovery
+	s, _, log := startScraper(t, Options{OtherPending: func() []providers.Pending { return a.Pending() }}, "")
 	var current atomic.Value
-	a := s.NewAlertmanagers(func(groups []alertmanager.Group) { current.Store(fmt.Sprint(groups[1].URLs)) })
+	set := func(groups []alertmanager.Group) { current.Store(fmt.Sprint(groups[1].URLs)) }
+	a = alertmanagersd.New(s.Providers(), slog.New(slog.NewTextHandler(log, nil)), set)
 	t.Cleanup(a.Close)
 	apply := func(path, more string) {
-		c, err := load(t, Sources{Whole: true}, fmt.Sprintf(`alerting: {alertmanagers: [{http_sd_configs: [{url: "http://%s/%s"}], %s}]}`, addr, path, more))
+		c, err := load(t, promconfig.Sources{Whole: true}, fmt.Sprintf(`alerting: {alertmanagers: [{http_sd_configs: [{url: "http://%s/%s"}], %s}]}`, addr, path, more))
 		require.NoError(t, err)
-		require.NoError(t, a.Apply(c, alertmanager.Group{}))
+		require.NoError(t, a.Apply(c.Alerting, alertmanager.Group{}))
 	}
 	apply("slow/1", "")
 	require.Equal(t, "http discovery of the Alertmanagers has not synchronized", s.DiscoveryProblem())

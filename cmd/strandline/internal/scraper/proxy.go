@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/prometheus/model/textparse"
 	"github.com/prometheus/prometheus/scrape"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
@@ -123,12 +124,12 @@ func (s *Scraper) serveScrape(w io.Writer, req *http.Request, target targetKey) 
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	c := s.config.Load()
-	res, err := c.send(req.WithContext(ctx), target.job)
+	res, err := send(c, req.WithContext(ctx), target.job)
 	r := s.responses.Get().(*response) // only now, so that a target that hangs holds no buffer
 	r.memory = s.memory.get(target).response
 	r.skipped = 0
 	if err == nil {
-		job := c.jobs[target.job]
+		job := c.Jobs[target.job]
 		nhcb := job.ConvertClassicHistogramsToNHCBEnabled() || req.URL.Query().Has(nhcbLabel)
 		err = s.receive(ctx, res, job, nhcb, target, r)
 	}
@@ -153,8 +154,8 @@ func (s *Scraper) serveScrape(w io.Writer, req *http.Request, target targetKey) 
 }
 
 // send sends a request of the scrape package to its target. It changes req.
-func (c *Config) send(req *http.Request, job string) (*http.Response, error) {
-	client, err := c.client(job, req.URL.Query().Get(scrape.UnixSocketLabel))
+func send(c *promconfig.Config, req *http.Request, job string) (*http.Response, error) {
+	client, err := clientFor(c, job, req.URL.Query().Get(scrape.UnixSocketLabel))
 	if err != nil {
 		return nil, err
 	}
@@ -209,17 +210,17 @@ func (r *response) read(res *http.Response, limit int64, charge func(int64) erro
 	return 2*limit - wire.N, err
 }
 
-// client returns the HTTP client of a job. socket is the path of the target's Unix socket, if it has one.
-func (c *Config) client(job, socket string) (*http.Client, error) {
-	if c.jobs[job] == nil {
+// clientFor returns the HTTP client of a job. socket is the path of the target's Unix socket, if it has one.
+func clientFor(c *promconfig.Config, job, socket string) (*http.Client, error) {
+	if c.Jobs[job] == nil {
 		return nil, errors.New("the job was removed")
 	} else if socket == "" {
-		return c.clients[job], nil
-	} else if c.added[job] {
+		return c.Clients[job], nil
+	} else if c.Added[job] {
 		return nil, errors.New("a Kubernetes object cannot scrape a Unix socket; remove the label " + scrape.UnixSocketLabel)
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	}
-	return commonconfig.NewClientFromConfig(c.jobs[job].HTTPClientConfig, job, commonconfig.WithDialContextFunc(dial), commonconfig.WithKeepAlivesDisabled())
+	return commonconfig.NewClientFromConfig(c.Jobs[job].HTTPClientConfig, job, commonconfig.WithDialContextFunc(dial), commonconfig.WithKeepAlivesDisabled())
 }

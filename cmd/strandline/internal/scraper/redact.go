@@ -18,8 +18,6 @@ import (
 var publicKey = regexp.MustCompile(`^(job_name|metrics_path|targets|files|names|role|type|scopes|server_name|no_proxy|source_labels|separator|` +
 	`target_label|replacement|action|(.*_)?(scheme|url|file|interval|timeout|limit|version|protocols?))$`)
 
-func redactError(err error) error { return errors.New(redact.Text(err.Error())) }
-
 // isSecretLabel reports whether a label is a hidden URL parameter, or rules copy it into one.
 func isSecretLabel(name string, rules []*relabel.Config) bool {
 	if name == model.AddressLabel || name == model.JobLabel {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -88,7 +89,7 @@ func startHeapFixture(t *testing.T) *heapFixture {
 func (f *heapFixture) respond(h http.HandlerFunc) { f.handler.Store(&h) }
 
 func (f *heapFixture) apply(t *testing.T, targets string) {
-	c, err := load(t, Sources{}, fmt.Sprintf(
+	c, err := load(t, promconfig.Sources{}, fmt.Sprintf(
 		"scrape_configs: [{job_name: a, scrape_interval: 1s, body_size_limit: 32MB, static_configs: [{targets: [%s], labels: {node: %s}}]}]",
 		targets, strings.Repeat("n", targetLabelBytes)))
 	require.NoError(t, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -31,7 +32,7 @@ func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrape.
 	next.now = f.now
 	next.scraper.o.StateFile = f.scraper.o.StateFile
 	next.scraper.loadTargets()
-	next.scraper.pendingObjects.Store(new([]Pending))
+	next.scraper.pendingObjects.Store(new([]providers.Pending))
 	index := &endpointIndex{units: map[uint64]bool{}}
 	for _, target := range targets {
 		index.units[unitOf(target)] = true
@@ -154,7 +155,7 @@ func TestFailedSaveLeavesNoTemporaryFile(t *testing.T) {
 
 func TestSavedTargetWaitsForDiscovery(t *testing.T) {
 	f := savedFixture(t).restart(t, nil)
-	f.scraper.pendingObjects.Store(&[]Pending{{Failed: true}})
+	f.scraper.pendingObjects.Store(&[]providers.Pending{{Failed: true}})
 	require.Empty(t, f.awaitSaved(time.Minute), "the objects are unknown")
 
 	f = f.restart(t, nil)

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -39,8 +39,8 @@ const (
 
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
 type Cluster interface {
-	// These methods are those of assign.Work. See units.go for the units of a Scraper.
-	OfferWithSources(versions map[uint64]uint64, sources map[uint64]assign.Source)
+	// collect.Cluster documents these methods. See units.go for the units of a Scraper.
+	OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool)
 	Changed() <-chan struct{}
 	Grant(id uint64) uint64
 	Epoch() uint64
@@ -75,16 +75,19 @@ type Options struct {
 	// returns its argument.
 	StoredKey func(key []byte) []byte
 	// Unavailable identifies the series of shards without a quorum, which scrapes then omit. By default there are none.
-	Unavailable degraded.Unavailable
+	Unavailable func() func(key []byte) bool
 	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
 	// Kubernetes client, without credentials. It is called concurrently.
 	DiscoveryFailures func() []string
+	// OtherPending returns the providers outside of the scraper that have not synchronized, such as those of
+	// Alertmanagers. They count like the providers of jobs. It is called concurrently.
+	OtherPending func() []providers.Pending
 }
 
 // Scraper scrapes the targets of the last Config applied.
 type Scraper struct {
 	o                  Options
-	config             atomic.Pointer[Config]
+	config             atomic.Pointer[promconfig.Config]
 	term               atomic.Pointer[term]          // nil while this node has no lease
 	units              atomic.Pointer[unitIndex]     // nil in standalone mode, and until discovery has reported
 	endpoints          atomic.Pointer[endpointIndex] // never nil
@@ -97,14 +100,14 @@ type Scraper struct {
 	seed               maphash.Seed
 	writeWarnings      rate.Sometimes
 	inheritWarnings    rate.Sometimes
-	listings           singleflight.Group                   // see onLeader
-	sdMetrics          func() (*discovery.SDMetrics, error) // registers them on the first call
+	listings           singleflight.Group // see onLeader
+	providers          *providers.Factory
 
 	// These determine whether discovery has synchronized; see syncstate.go.
-	targets, alertmanagers *providerSet
-	pendingObjects         atomic.Pointer[[]Pending]
-	created                time.Time
-	started                atomic.Pointer[time.Time]
+	targets        *providers.Set
+	pendingObjects atomic.Pointer[[]providers.Pending]
+	created        time.Time
+	started        atomic.Pointer[time.Time]
 
 	// saved has the targets of earlier processes that may need stale markers. While a term exists, only its watcher uses it.
 	saved []savedTarget
@@ -137,18 +140,19 @@ func New(o Options) *Scraper {
 	if o.DiscoveryFailures == nil {
 		o.DiscoveryFailures = func() []string { return nil }
 	}
+	if o.OtherPending == nil {
+		o.OtherPending = func() []providers.Pending { return nil }
+	}
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
-	s.config.Store(&Config{digests: map[string]uint64{}})
+	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
-	responseLimit := newDiscoveryLimit(s.memory.targetLimit / 2) // as for the response of a target
-	s.targets = newProviderSet(false, responseLimit)
-	s.alertmanagers = newProviderSet(true, responseLimit)
-	s.pendingObjects.Store(&[]Pending{{Source: "the scrape configuration"}})
+	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2) // as for the response of a target
+	s.targets = s.providers.NewSet(providers.Scraping)
+	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
 	s.loadTargets()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
-	s.sdMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) { return discovery.CreateAndRegisterSDMetrics(o.Registerer) })
 	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
@@ -156,7 +160,7 @@ func New(o Options) *Scraper {
 	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
 	o.Registerer.MustRegister(dropped, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_active",
 		Help: "Whether this node has scrape jobs and, in a cluster, is assigned some of their targets."}, func() float64 {
-		if s.term.Load() == nil || len(s.config.Load().jobs) == 0 || o.Cluster != nil && s.owned.Load() == 0 {
+		if s.term.Load() == nil || len(s.config.Load().Jobs) == 0 || o.Cluster != nil && s.owned.Load() == 0 {
 			return 0
 		}
 		return 1
@@ -167,41 +171,41 @@ func New(o Options) *Scraper {
 	return s
 }
 
+// Providers returns the factory of the scraper's service discovery, with which other discovery can share its
+// metrics and its memory limit.
+func (s *Scraper) Providers() *providers.Factory { return s.providers }
+
 // Apply replaces the configuration. It waits for the scrapes in flight of the jobs that changed.
-func (s *Scraper) Apply(c *Config) error {
+func (s *Scraper) Apply(c *promconfig.Config) error {
 	defer s.pendingObjects.Store(&c.PendingObjects)
 	for _, warning := range c.Warnings {
 		s.o.Logger.Warn("scrape configuration: " + warning)
 	}
 	if s.stop == nil {
-		if len(c.jobs) == 0 && len(s.saved) == 0 {
+		if len(c.Jobs) == 0 && len(s.saved) == 0 {
 			return nil
 		}
 		if err := s.start(); err != nil {
 			return err
 		}
 	}
-	converted, err := c.forScrapeManager()
+	converted, err := forScrapeManager(c)
 	if err != nil {
 		return err
 	}
 	s.disableEndOfRunMarkers()
 	err = s.manager.ApplyConfig(converted)
-	for job, client := range s.config.Swap(c).clients {
-		if client != c.clients[job] {
+	for job, client := range s.config.Swap(c).Clients {
+		if client != c.Clients[job] {
 			client.CloseIdleConnections()
 		}
 	}
-	return errors.Join(err, s.discovery.ApplyConfig(s.targets.apply(c.discoveryConfigs(), nil)))
+	return errors.Join(err, s.discovery.ApplyConfig(s.targets.Apply(discoveryConfigs(c), nil)))
 }
 
 // start starts the scrape and discovery managers.
-func (s *Scraper) start() error {
+func (s *Scraper) start() (err error) {
 	log, agent := s.o.Logger.With("component", "scrape"), commonconfig.WithUserAgent(s.o.UserAgent)
-	sdMetrics, err := s.sdMetrics()
-	if err != nil {
-		return err
-	}
 	options := &scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
 		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}
 	if s.o.Cluster != nil {
@@ -211,9 +215,9 @@ func (s *Scraper) start() error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	if s.discovery = discovery.NewManager(ctx, log, s.o.Registerer, sdMetrics, discovery.Name("scrape"), discovery.HTTPClientOptions(agent)); s.discovery == nil {
+	if s.discovery, err = s.providers.NewManager(ctx, log, "scrape"); err != nil {
 		cancel()
-		return errors.New("failed to start service discovery; see the server log")
+		return err
 	}
 	s.ctx = ctx
 	latest := make(chan map[string][]*targetgroup.Group, 1)
@@ -282,10 +286,10 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 	withhold := true // the targets of Fallback jobs, until the first time that all Covering jobs are known
 	coverDeadline := time.After(coverWait)
 	update := func() {
-		synchronized := s.targets.synchronizedJobs() // first, so that the targets of these jobs are complete
-		s.targets.publish(func(groups map[string][]*targetgroup.Group) {
+		synchronized := s.targets.SynchronizedJobs() // first, so that the targets of these jobs are complete
+		s.targets.Publish(func(groups map[string][]*targetgroup.Group) {
 			c := s.config.Load()
-			withhold = withhold && c.awaitsCovering(synchronized)
+			withhold = withhold && awaitsCovering(c, synchronized)
 			discovered = s.selectEndpoints(c, groups, synchronized, withhold)
 			if s.o.Cluster != nil {
 				s.offer(discovered, synchronized)
@@ -297,7 +301,7 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 		select {
 		case <-s.discovery.SyncCh():
 			update()
-		case <-s.targets.changed:
+		case <-s.targets.Changed():
 			update()
 		case <-coverDeadline:
 			withhold = false
@@ -320,8 +324,9 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 			selected = s.grantedTargets(index)
 		}
 		groups := map[string][]*targetgroup.Group{}
-		for job := range s.config.Load().jobs {
-			if groups[job] = nil; s.term.Load() != nil {
+		for job := range s.config.Load().Jobs {
+			groups[job] = nil
+			if s.term.Load() != nil {
 				groups[job] = selected[job]
 			}
 		}

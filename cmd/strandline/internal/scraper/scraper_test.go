@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -59,7 +59,7 @@ func startScraper(t *testing.T, o Options, config string) (*Scraper, *recorder, 
 	o.Appender, o.Logger = r, slog.New(redact.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	s := New(o)
 	t.Cleanup(s.Close)
-	c, err := load(t, Sources{}, config)
+	c, err := load(t, promconfig.Sources{}, config)
 	require.NoError(t, err)
 	require.NoError(t, s.Apply(c))
 	return s, r, log
@@ -160,7 +160,7 @@ func (m member) Grant(uint64) uint64         { return m.Epoch() }
 func (m member) Changed() <-chan struct{}    { return nil }
 func (m member) SetCosts(map[uint64]float64) {}
 
-func (m member) OfferWithSources(map[uint64]uint64, map[uint64]assign.Source) {}
+func (m member) OfferUnits(map[uint64]uint64, map[uint64][]uint64, map[uint64]bool) {}
 
 func (m member) Fence(uint64) (int64, bool) { return 0, m.Leads() }
 
@@ -304,7 +304,7 @@ func TestDiscoveryFailuresAreReported(t *testing.T) {
 		require.Regexp(c, `file_sd_configs of job "a" failed.*targets.json: unexpected end of JSON`, list[0].Text)
 		require.Regexp(c, `http_sd_configs of job "b" failed.*: unexpected end of JSON`, list[1].Text)
 	})
-	require.Empty(t, s.targets.failures.list(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
+	require.Empty(t, s.targets.Failures(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
 	eventually(t, func(c *assert.CollectT) {
 		// Prometheus starts to watch the file only after it has logged the error, so it can miss the first change.
 		require.NoError(c, os.WriteFile(path+".new", []byte(`[{"targets": []}]`), 0o600))
@@ -323,7 +323,7 @@ func TestConsulFailuresAreReported(t *testing.T) {
 
 func TestDiscoveryClientsAreChecked(t *testing.T) {
 	for _, sd := range []string{"consul_sd_configs: [{", "docker_sd_configs: [{host: 'https://a', ", "dockerswarm_sd_configs: [{host: 'https://a', role: nodes, "} {
-		_, err := load(t, Sources{}, "scrape_configs: [{job_name: a, "+sd+"tls_config: {ca_file: missing.pem}}]}]")
+		_, err := load(t, promconfig.Sources{}, "scrape_configs: [{job_name: a, "+sd+"tls_config: {ca_file: missing.pem}}]}]")
 		require.ErrorContains(t, err, "missing.pem", sd)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 )
 
 const (
@@ -16,26 +18,18 @@ const (
 	reloadGrace = time.Minute
 )
 
-// Pending is a source of targets, Alertmanagers or Kubernetes objects that has not delivered all of them yet.
-type Pending struct {
-	Source string // such as `http discovery of job "web"`
-	Failed bool   // it has reported an error, so it may never synchronize
-	since  time.Time
-	job    string // of a discovery provider
-}
-
 // DiscoveryProblem returns "" once all discovery providers and the Kubernetes objects have synchronized, and
 // otherwise names one that has not. A provider that fails, for example because of a wrong URL, remains a problem
 // on all nodes until it is fixed. It does not block.
 func (s *Scraper) DiscoveryProblem() string {
 	pending, started := s.syncState()
-	pending = slices.DeleteFunc(pending, func(p Pending) bool {
-		return !started.IsZero() && p.since.After(started) && time.Since(p.since) < reloadGrace
+	pending = slices.DeleteFunc(pending, func(p providers.Pending) bool {
+		return !started.IsZero() && p.Since.After(started) && time.Since(p.Since) < reloadGrace
 	})
 	if len(pending) == 0 {
 		return ""
 	}
-	first := slices.MinFunc(pending, func(a, b Pending) int { return cmp.Compare(a.Source, b.Source) })
+	first := slices.MinFunc(pending, func(a, b providers.Pending) int { return cmp.Compare(a.Source, b.Source) })
 	problem := fmt.Sprintf("%.200s has not synchronized", first.Source)
 	if len(pending) > 1 {
 		problem += fmt.Sprintf(" (and %d more)", len(pending)-1)
@@ -58,10 +52,10 @@ func (s *Scraper) Starting() bool {
 }
 
 // syncState returns the pending sources, and the time at which Starting became false, if it has.
-func (s *Scraper) syncState() (pending []Pending, started time.Time) {
+func (s *Scraper) syncState() (pending []providers.Pending, started time.Time) {
 	// Apply stores the objects last, so the providers of their jobs are included.
-	pending = slices.Concat(*s.pendingObjects.Load(), s.pendingTargets(), s.alertmanagers.pending())
-	inProgress := slices.ContainsFunc(pending, func(p Pending) bool { return !p.Failed })
+	pending = slices.Concat(*s.pendingObjects.Load(), s.pendingTargets(), s.o.OtherPending())
+	inProgress := slices.ContainsFunc(pending, func(p providers.Pending) bool { return !p.Failed })
 	if now := time.Now(); !inProgress || now.Sub(s.created) >= maxStartTime {
 		s.started.CompareAndSwap(nil, &now)
 	}
@@ -74,9 +68,9 @@ func (s *Scraper) syncState() (pending []Pending, started time.Time) {
 // pendingTargets omits the providers of confined objects that have failed or are overdue. Otherwise, a team's mistake
 // would make all nodes unhealthy. Their failures are still reported as notifications, and to the cluster as
 // incomplete sources.
-func (s *Scraper) pendingTargets() []Pending {
+func (s *Scraper) pendingTargets() []providers.Pending {
 	c := s.config.Load()
-	return slices.DeleteFunc(s.targets.pending(), func(p Pending) bool {
-		return c.isConfined(p.job) && (p.Failed || time.Since(p.since) >= reloadGrace)
+	return slices.DeleteFunc(s.targets.Pending(), func(p providers.Pending) bool {
+		return c.IsConfined(p.Job) && (p.Failed || time.Since(p.Since) >= reloadGrace)
 	})
 }

@@ -28,11 +28,11 @@ const targetBytes, entryBytes = 512, 96
 var _ api.Scraper = (*Scraper)(nil)
 
 // Pools implements api.Scraper.
-func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
+func (s *Scraper) Pools() []string { return s.config.Load().JobNames() }
 
 // Notifications returns the scraping problems of this node.
 func (s *Scraper) Notifications() []api.Notification {
-	return append(s.targets.failures.list(time.Now()), s.endpoints.Load().notifications()...)
+	return append(s.targets.Failures(time.Now()), s.endpoints.Load().notifications()...)
 }
 
 // Targets implements api.Scraper.
@@ -56,7 +56,7 @@ type targetReport struct {
 	api.Targets
 	Problems []string
 	Units    int               // number of distinct label sets of the active targets in all pools
-	Jobs     map[string]uint64 // Config.digests; only read by releases that do not compare settings
+	Jobs     map[string]uint64 // the Digests of the configuration; only read by releases that do not compare settings
 }
 
 // TargetMetadata implements api.Scraper.
@@ -116,11 +116,11 @@ func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([
 }
 
 func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetReport, error) {
-	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
-	for _, n := range s.targets.failures.list(time.Now()) {
+	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().Digests}, s.term.Load()
+	for _, n := range s.targets.Failures(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
 	}
-	out.Problems = slices.Concat(out.Problems, s.targets.startFailures(), s.o.DiscoveryFailures())
+	out.Problems = slices.Concat(out.Problems, s.targets.StartFailures(), s.o.DiscoveryFailures())
 	if t == nil {
 		return out, nil
 	}
@@ -221,12 +221,12 @@ func (s *Scraper) localMetadata(ctx context.Context, q api.TargetMetadataQuery) 
 
 // rulesOf returns the relabeling rules of a job, or nil if a reload has removed it.
 func (s *Scraper) rulesOf(pool string) []*relabel.Config {
-	return cmp.Or(s.config.Load().jobs[pool], &config.ScrapeConfig{}).RelabelConfigs
+	return cmp.Or(s.config.Load().Jobs[pool], &config.ScrapeConfig{}).RelabelConfigs
 }
 
 // redactedJob returns a copy of a job with redacted relabeling rules.
 func (s *Scraper) redactedJob(pool string) (*config.ScrapeConfig, error) {
-	original := s.config.Load().jobs[pool]
+	original := s.config.Load().Jobs[pool]
 	if original == nil {
 		return nil, fmt.Errorf("scrape pool %q not found", pool)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/degraded"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -198,7 +198,7 @@ func (t *term) write(b *model.Batch, state *targetState, reportsAbsence bool, de
 			}
 		}
 		if err == nil {
-			res, err = degraded.Appender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}.Append(t.ctx, b)
+			res, err = ingest.PartialAppender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}.Append(t.ctx, b)
 		}
 		if !t.awaitRetry(err, deadline) {
 			return res, err
@@ -218,7 +218,7 @@ func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res
 	s := t.scraper
 	s.metrics.duplicates.Add(float64(duplicates))
 	for _, r := range res.Rejected {
-		if errors.Is(r.Err, degraded.ErrNoQuorum) { // it has not reached the write path
+		if errors.Is(r.Err, ingest.ErrNoQuorum) { // it has not reached the write path
 			s.metrics.unwritten.Inc()
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v2"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 )
 
 // The units that a cluster assigns to its nodes are:
@@ -42,7 +42,7 @@ func alignScrapes(o *scrape.Options) {
 
 // unitIndex maps the discovered targets to units. It is immutable.
 type unitIndex struct {
-	config  *Config
+	config  *promconfig.Config
 	jobs    map[string]*jobUnits
 	offers  map[uint64]uint64
 	targets map[uint64]int // number of targets in each unit, without the units of jobs
@@ -65,18 +65,21 @@ type keptTarget struct {
 func (s *Scraper) offer(discovered map[string][]*targetgroup.Group, synchronized map[string]bool) {
 	index := newUnitIndex(s.config.Load(), discovered, s.units.Load())
 	s.units.Store(index)
-	s.o.Cluster.OfferWithSources(index.offers, index.sources(synchronized))
+	sources, incomplete := index.sources(synchronized)
+	s.o.Cluster.OfferUnits(index.offers, sources, incomplete)
 }
 
 // sources returns a source for each confined job, because Scraper.Synchronized does not wait for those that fail.
-func (index *unitIndex) sources(synchronized map[string]bool) map[uint64]assign.Source {
-	sources := map[uint64]assign.Source{}
+func (index *unitIndex) sources(synchronized map[string]bool) (units map[uint64][]uint64, incomplete map[uint64]bool) {
+	units = map[uint64][]uint64{}
+	incomplete = map[uint64]bool{}
 	for name, j := range index.jobs {
-		if index.config.isConfined(name) {
-			sources[j.id] = assign.Source{Units: index.offeredUnits(j), Incomplete: !synchronized[name]}
+		if index.config.IsConfined(name) {
+			units[j.id] = index.offeredUnits(j)
+			incomplete[j.id] = !synchronized[name]
 		}
 	}
-	return sources
+	return units, incomplete
 }
 
 // offeredUnits returns the sorted IDs of the offered units that have targets of a job.
@@ -96,15 +99,16 @@ func (index *unitIndex) offeredUnits(j *jobUnits) []uint64 {
 }
 
 // newUnitIndex relabels only the groups that have changed since the previous index, which may be nil.
-func newUnitIndex(c *Config, discovered map[string][]*targetgroup.Group, previous *unitIndex) *unitIndex {
+func newUnitIndex(c *promconfig.Config, discovered map[string][]*targetgroup.Group, previous *unitIndex) *unitIndex {
 	index := &unitIndex{config: c, jobs: map[string]*jobUnits{}, offers: map[uint64]uint64{}, targets: map[uint64]int{}}
-	for name, job := range c.jobs {
+	for name, job := range c.Jobs {
 		j := &jobUnits{id: xxhash.Sum64String(name), groups: discovered[name], kept: map[*targetgroup.Group][]keptTarget{}}
 		old := &jobUnits{}
 		if previous != nil && previous.jobs[name] != nil {
 			old = previous.jobs[name]
 		}
-		if j.version = old.version; previous == nil || previous.config.jobs[name] != job {
+		j.version = old.version
+		if previous == nil || previous.config.Jobs[name] != job {
 			j.version = jobVersion(job)
 		}
 		active, dropped := map[keptTarget]bool{}, 0
@@ -113,17 +117,20 @@ func newUnitIndex(c *Config, discovered map[string][]*targetgroup.Group, previou
 			if !ok || old.version != j.version {
 				kept = keptTargets(job, j.version, group)
 			}
-			j.kept[group], dropped = kept, dropped+len(group.Targets)-len(kept)
+			j.kept[group] = kept
+			dropped += len(group.Targets) - len(kept)
 			for _, t := range kept {
 				active[keptTarget{id: t.id, version: t.version}] = true
 			}
 		}
-		if j.overLimit = job.TargetLimit > 0 && uint(len(active)) > job.TargetLimit; j.overLimit || dropped > 0 {
+		j.overLimit = job.TargetLimit > 0 && uint(len(active)) > job.TargetLimit
+		if j.overLimit || dropped > 0 {
 			index.offers[j.id] = j.version
 		}
 		index.jobs[name] = j
 		for t := range active {
-			if index.targets[t.id]++; !j.overLimit {
+			index.targets[t.id]++
+			if !j.overLimit {
 				index.offers[t.id] += t.version
 			}
 		}
@@ -136,7 +143,7 @@ func jobVersion(job *config.ScrapeConfig) uint64 {
 	withoutDiscovery, hash := *job, xxhash.New()
 	withoutDiscovery.ServiceDiscoveryConfigs = nil
 	err := yaml.NewEncoder(hash).Encode(&withoutDiscovery)
-	_, _ = fmt.Fprintf(hash, "%q %v", inlineCredentials(&job.HTTPClientConfig), err) // never fails
+	_, _ = fmt.Fprintf(hash, "%q %v", promconfig.InlineCredentials(&job.HTTPClientConfig), err) // never fails
 	return hash.Sum64()
 }
 

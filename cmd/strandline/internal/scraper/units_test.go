@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
 )
 
 // granting is a cluster in which the test sets the grants of this node.
@@ -47,10 +47,10 @@ func (g *granting) Confirm(_ context.Context, id, grant uint64) (bool, error) {
 
 // indexOf returns the index of one job with static targets.
 func indexOf(t *testing.T, previous *unitIndex, targets, more string) *unitIndex {
-	c, err := load(t, Sources{}, fmt.Sprintf(`scrape_configs: [{job_name: j, static_configs: [{targets: [%s]}],
+	c, err := load(t, promconfig.Sources{}, fmt.Sprintf(`scrape_configs: [{job_name: j, static_configs: [{targets: [%s]}],
   relabel_configs: [{source_labels: [__address__], regex: "dropped.*", action: drop}], %s}]`, targets, more))
 	require.NoError(t, err)
-	return newUnitIndex(c, map[string][]*targetgroup.Group{"j": c.jobs["j"].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)}, previous)
+	return newUnitIndex(c, map[string][]*targetgroup.Group{"j": c.Jobs["j"].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)}, previous)
 }
 
 func TestUnitVersions(t *testing.T) {
@@ -67,19 +67,22 @@ func TestUnitVersions(t *testing.T) {
 }
 
 func TestConfinedJobsAreSources(t *testing.T) {
-	c := withJobs(t, map[Precedence]string{
-		Independent: "[{job_name: working, static_configs: [{targets: [a, a]}]}, {job_name: failing}]",
-		Covering:    "[{job_name: trusted, static_configs: [{targets: [b]}]}]",
+	c := withJobs(t, map[promconfig.Precedence]string{
+		promconfig.Independent: "[{job_name: working, static_configs: [{targets: [a, a]}]}, {job_name: failing}]",
+		promconfig.Covering:    "[{job_name: trusted, static_configs: [{targets: [b]}]}]",
 	})
 	discovered := map[string][]*targetgroup.Group{}
 	for _, name := range []string{"working", "trusted"} {
-		discovered[name] = c.jobs[name].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
+		discovered[name] = c.Jobs[name].ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
 	}
 	index := newUnitIndex(c, discovered, nil)
-	require.Equal(t, map[uint64]assign.Source{
-		index.jobs["working"].id: {Units: []uint64{labels.StableHash(labels.FromStrings("instance", "a", "job", "working"))}},
-		index.jobs["failing"].id: {Units: []uint64{}, Incomplete: true},
-	}, index.sources(map[string]bool{"working": true}))
+	units, incomplete := index.sources(map[string]bool{"working": true})
+	working, failing := index.jobs["working"].id, index.jobs["failing"].id
+	require.Equal(t, map[uint64][]uint64{
+		working: {labels.StableHash(labels.FromStrings("instance", "a", "job", "working"))},
+		failing: {},
+	}, units)
+	require.Equal(t, map[uint64]bool{working: false, failing: true}, incomplete)
 }
 
 func TestEachTargetIsInOneUnit(t *testing.T) {
@@ -160,12 +163,12 @@ load 100s
 
 // Two jobs give their targets the same labels, so the stored series of one must not be attributed to the other.
 func TestTargetsWithTheSameLabels(t *testing.T) {
-	c, err := load(t, Sources{}, `scrape_configs:
+	c, err := load(t, promconfig.Sources{}, `scrape_configs:
 - {job_name: one, metrics_path: /one, static_configs: [{targets: [a]}], relabel_configs: [{regex: job, action: labeldrop}]}
 - {job_name: two, metrics_path: /two, static_configs: [{targets: [a]}], relabel_configs: [{regex: job, action: labeldrop}]}`)
 	require.NoError(t, err)
 	discovered := map[string][]*targetgroup.Group{}
-	for name, job := range c.jobs {
+	for name, job := range c.Jobs {
 		discovered[name] = job.ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
 	}
 	target := newTarget("a")
@@ -198,7 +201,7 @@ func TestScrapeTimesDoNotDependOnHost(t *testing.T) {
 	alignScrapes(o)
 	manager, err := scrape.NewManager(o, nil, nil, nil, New(Options{}), prometheus.NewRegistry())
 	require.NoError(t, err)
-	c, err := (&Config{}).forScrapeManager()
+	c, err := forScrapeManager(&promconfig.Config{})
 	require.NoError(t, err)
 	require.NoError(t, manager.ApplyConfig(c))
 	want := fnv.New64a()

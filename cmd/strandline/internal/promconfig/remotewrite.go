@@ -1,4 +1,4 @@
-package scraper
+package promconfig
 
 import (
 	"crypto/sha256"
@@ -61,7 +61,7 @@ func (c *Config) addRemoteWrite(path string, entry *config.RemoteWriteConfig, ra
 	if entry.URL.URL == nil || entry.URL.Host == "" || entry.URL.Scheme != "http" && entry.URL.Scheme != "https" {
 		return errors.New("url must begin with http:// or https:// and a host")
 	}
-	if err := entry.Validate(c.global.MetricNameValidationScheme); err != nil {
+	if err := entry.Validate(c.Global.MetricNameValidationScheme); err != nil {
 		return err
 	}
 	entry.SetDirectory(filepath.Dir(path))

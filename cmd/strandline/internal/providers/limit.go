@@ -1,4 +1,4 @@
-package scraper
+package providers
 
 import (
 	"context"
@@ -9,32 +9,35 @@ import (
 	commonconfig "github.com/prometheus/common/config"
 )
 
+// smallResponse is the size in bytes up to which a response is accepted regardless of other responses.
+const smallResponse = 1 << 20
+
 // maxLargestResponses is the number of responses to HTTP discovery that can have the maximum size at the same time.
 const maxLargestResponses = 2
 
-// discoveryLimit limits the size of responses to HTTP discovery, which reads them completely before it parses them.
+// responseLimit limits the size of responses to HTTP discovery, which reads them completely before it parses them.
 // Prometheus offers no access to its transport, so each request gets its own connection, and the limit applies to
 // that. The client does not decompress responses. It is safe for concurrent use.
-type discoveryLimit struct {
+type responseLimit struct {
 	maxBytes int64 // of one response
 
 	mu struct {
 		sync.Mutex
-		// excess is what each open connection has received beyond smallTarget, so that small responses never fail
+		// excess is what each open connection has received beyond smallResponse, so that small responses never fail
 		// because of others.
 		excess map[*limitedConn]int64
 		total  int64 // of excess
 	}
 }
 
-func newDiscoveryLimit(maxBytes int64) *discoveryLimit {
-	l := &discoveryLimit{maxBytes: maxBytes}
+func newResponseLimit(maxBytes int64) *responseLimit {
+	l := &responseLimit{maxBytes: maxBytes}
 	l.mu.excess = map[*limitedConn]int64{}
 	return l
 }
 
 // clientOptions returns the options that apply the limit to a client.
-func (l *discoveryLimit) clientOptions() []commonconfig.HTTPClientOption {
+func (l *responseLimit) clientOptions() []commonconfig.HTTPClientOption {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err != nil {
@@ -45,7 +48,7 @@ func (l *discoveryLimit) clientOptions() []commonconfig.HTTPClientOption {
 	return []commonconfig.HTTPClientOption{commonconfig.WithKeepAlivesDisabled(), commonconfig.WithDialContextFunc(dial)}
 }
 
-func (l *discoveryLimit) wrap(conn net.Conn) net.Conn {
+func (l *responseLimit) wrap(conn net.Conn) net.Conn {
 	c := &limitedConn{Conn: conn, limit: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +57,7 @@ func (l *discoveryLimit) wrap(conn net.Conn) net.Conn {
 }
 
 // charge records the number of bytes that a connection has received so far, and fails if that exceeds a limit.
-func (l *discoveryLimit) charge(c *limitedConn, received int64) error {
+func (l *responseLimit) charge(c *limitedConn, received int64) error {
 	const advice = "check the URL, or raise scrape-memory-bytes or the memory limit"
 	if received > l.maxBytes {
 		return fmt.Errorf("scrape memory limit exceeded: the discovery response is larger than %d bytes; %s", l.maxBytes, advice)
@@ -62,7 +65,7 @@ func (l *discoveryLimit) charge(c *limitedConn, received int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	previous, open := l.mu.excess[c]
-	excess := received - smallTarget
+	excess := received - smallResponse
 	if !open || excess <= previous {
 		return nil
 	}
@@ -75,17 +78,17 @@ func (l *discoveryLimit) charge(c *limitedConn, received int64) error {
 	return nil
 }
 
-func (l *discoveryLimit) release(c *limitedConn) {
+func (l *responseLimit) release(c *limitedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.total -= l.mu.excess[c]
 	delete(l.mu.excess, c)
 }
 
-// limitedConn fails when it exceeds a discoveryLimit. It does not support concurrent reads.
+// limitedConn fails when it exceeds a responseLimit. It does not support concurrent reads.
 type limitedConn struct {
 	net.Conn
-	limit    *discoveryLimit
+	limit    *responseLimit
 	received int64
 	err      error // of the limit; permanent, because the bytes of that read are discarded
 }

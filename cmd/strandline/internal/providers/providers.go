@@ -1,4 +1,4 @@
-package scraper
+package providers
 
 import (
 	"context"
@@ -13,14 +13,16 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/http"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
+
+	"github.com/strandline-db/strandline/server/api"
 )
 
-// providerSet holds the discovery providers of all jobs, and their targets. Prometheus' discovery manager runs
+// Set holds the discovery providers of all jobs, and their targets. Prometheus' discovery manager runs
 // the providers, but its results do not distinguish a provider without targets from one that has not responded yet.
 // It is safe for concurrent use.
-type providerSet struct {
+type Set struct {
 	failures      discoveryFailures
-	responseLimit *discoveryLimit
+	responseLimit *responseLimit
 	changed       chan struct{} // receives a value after a reload, and when a provider has synchronized
 
 	mu struct {
@@ -43,7 +45,7 @@ type subscription struct {
 type provider struct {
 	id int // is first, so that the manager's reflect.DeepEqual reads no other field
 	discovery.Config
-	set     *providerSet
+	set     *Set
 	created time.Time
 
 	// These are guarded by set.mu.
@@ -52,15 +54,33 @@ type provider struct {
 	invalid      bool // its discoverer could not be created
 }
 
-func newProviderSet(alerting bool, responseLimit *discoveryLimit) *providerSet {
-	s := &providerSet{responseLimit: responseLimit, changed: make(chan struct{}, 1)}
-	s.failures.alerting = alerting
-	return s
+// Pending is a source of targets, Alertmanagers or Kubernetes objects that has not delivered all of them yet.
+type Pending struct {
+	Source string // such as `http discovery of job "web"`
+	Failed bool   // it has reported an error, so it may never synchronize
+	Since  time.Time
+	Job    string // of a discovery provider
 }
 
-// apply replaces the jobs, and returns the configuration for the discovery manager. A job inherits the targets
+// Changed receives a value after Apply, and when a provider has synchronized.
+func (s *Set) Changed() <-chan struct{} { return s.changed }
+
+// Failures returns a notification for each error of a provider that is current at the given time.
+func (s *Set) Failures(now time.Time) []api.Notification { return s.failures.list(now) }
+
+// Groups returns the current targets of a job. Unlike Publish, it does not affect Pending.
+func (s *Set) Groups(job string) (groups []*targetgroup.Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, sub := range s.mu.jobs[job] {
+		groups = append(groups, sub.groupsLocked()...)
+	}
+	return groups
+}
+
+// Apply replaces the jobs, and returns the configuration for the discovery manager. A job inherits the targets
 // of the previous job with its name, or with the name in previousNames.
-func (s *providerSet) apply(jobs map[string]discovery.Configs, previousNames map[string]string) map[string]discovery.Configs {
+func (s *Set) Apply(jobs map[string]discovery.Configs, previousNames map[string]string) map[string]discovery.Configs {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.mu.jobs
@@ -89,7 +109,7 @@ func (s *providerSet) apply(jobs map[string]discovery.Configs, previousNames map
 }
 
 // providerLocked returns the provider of a configuration, which it adds if necessary.
-func (s *providerSet) providerLocked(c discovery.Config) *provider {
+func (s *Set) providerLocked(c discovery.Config) *provider {
 	for _, p := range s.mu.providers {
 		if reflect.DeepEqual(p.Config, c) {
 			return p
@@ -136,16 +156,16 @@ func (sub *subscription) groupsLocked() []*targetgroup.Group {
 	return slices.AppendSeq(slices.Collect(maps.Values(sub.groups)), maps.Keys(sub.inherited))
 }
 
-func (s *providerSet) notify() {
+func (s *Set) notify() {
 	select {
 	case s.changed <- struct{}{}:
 	default:
 	}
 }
 
-// publish passes the current targets of all jobs to consume. A provider is pending until consume has
+// Publish passes the current targets of all jobs to consume. A provider is pending until consume has
 // returned from a call with its complete targets.
-func (s *providerSet) publish(consume func(map[string][]*targetgroup.Group)) {
+func (s *Set) Publish(consume func(map[string][]*targetgroup.Group)) {
 	targets := map[string][]*targetgroup.Group{}
 	var complete []*subscription
 	s.mu.Lock()
@@ -169,9 +189,9 @@ func (s *providerSet) publish(consume func(map[string][]*targetgroup.Group)) {
 	}
 }
 
-// pending returns the providers that have not synchronized. The errors of Kubernetes discovery cannot be
+// Pending returns the providers that have not synchronized. The errors of Kubernetes discovery cannot be
 // attributed to a provider, so it never counts as failed.
-func (s *providerSet) pending() (list []Pending) {
+func (s *Set) Pending() (list []Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for job, subscriptions := range s.mu.jobs {
@@ -184,7 +204,7 @@ func (s *providerSet) pending() (list []Pending) {
 				owner = "the Alertmanagers"
 			}
 			failed := sub.invalid || s.failures.has(sub.provider, func(string) bool { return true })
-			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, since: sub.created, job: job})
+			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, Since: sub.created, Job: job})
 		}
 	}
 	return list
@@ -263,4 +283,29 @@ func (r *providerRunner) Run(ctx context.Context, up chan<- []*targetgroup.Group
 			r.set.notify()
 		}
 	}
+}
+
+// SynchronizedJobs returns the jobs whose providers have all delivered their initial targets.
+func (s *Set) SynchronizedJobs() map[string]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	jobs := map[string]bool{}
+	for job, subscriptions := range s.mu.jobs {
+		jobs[job] = !slices.ContainsFunc(subscriptions, func(sub *subscription) bool { return !sub.synchronized })
+	}
+	return jobs
+}
+
+// StartFailures describes the kinds of discovery whose providers could not be created, such as Kubernetes discovery
+// without a service account. Prometheus only logs that.
+func (s *Set) StartFailures() (problems []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.mu.providers {
+		if p.invalid {
+			problems = append(problems, fmt.Sprintf("Scraping: %s discovery failed to start, so targets are missing. The server log has the cause.", p.Name()))
+		}
+	}
+	slices.Sort(problems)
+	return slices.Compact(problems)
 }

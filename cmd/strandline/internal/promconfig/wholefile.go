@@ -1,4 +1,4 @@
-package scraper
+package promconfig
 
 import (
 	"fmt"
@@ -33,17 +33,17 @@ func (c *Config) ignoref(format string, args ...any) {
 	c.Settings.Ignored = append(c.Settings.Ignored, redact.Text(fmt.Sprintf(format, args...)))
 }
 
-// loadWholeFile sets c.Settings and c.alerting from the text of the main file.
+// loadWholeFile sets c.Settings and c.Alerting from the text of the main file.
 func (c *Config) loadWholeFile(path string, text []byte) error {
 	var f wholeFileSections
 	if err := yaml.UnmarshalStrict(text, &f); err != nil {
 		return fmt.Errorf("%s: %s", path, explainYAMLError(err.Error()))
 	}
 	if f.Global["evaluation_interval"] != nil {
-		c.Settings.EvaluationInterval = new(time.Duration(c.global.EvaluationInterval))
+		c.Settings.EvaluationInterval = new(time.Duration(c.Global.EvaluationInterval))
 	}
 	if f.Global["rule_query_offset"] != nil {
-		c.Settings.RuleQueryOffset = new(time.Duration(c.global.RuleQueryOffset))
+		c.Settings.RuleQueryOffset = new(time.Duration(c.Global.RuleQueryOffset))
 	}
 	if f.OTLP != nil {
 		if err := serverconfig.CheckOTLP(f.OTLP); err != nil {
@@ -76,7 +76,7 @@ func (c *Config) loadWholeFile(path string, text []byte) error {
 // expandExternalLabels replaces $NAME and ${NAME} with environment variables and $$ with $, as Prometheus does.
 func (c *Config) expandExternalLabels(path string) labels.Labels {
 	b := labels.NewBuilder(labels.EmptyLabels())
-	c.global.ExternalLabels.Range(func(l labels.Label) {
+	c.Global.ExternalLabels.Range(func(l labels.Label) {
 		b.Set(l.Name, os.Expand(l.Value, func(name string) string {
 			if name == "$" {
 				return name

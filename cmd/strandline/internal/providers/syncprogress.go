@@ -1,4 +1,4 @@
-package scraper
+package providers
 
 import (
 	"path/filepath"

@@ -1,7 +1,6 @@
-package scraper
+package promconfig
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -21,18 +20,12 @@ func TestAddedJobs(t *testing.T) {
 	added, err := files.LoadAdded(decodeJobs(t, "[{job_name: added}]"))
 	require.NoError(t, err)
 	c := files.With(added)
-	require.Equal(t, []string{"added", "file"}, c.jobNames())
-	require.Equal(t, []string{"file"}, files.jobNames())
+	require.Equal(t, []string{"added", "file"}, c.JobNames())
+	require.Equal(t, []string{"file"}, files.JobNames())
 	require.NotContains(t, c.FileJobs, "added", "nodes receive objects at different times")
-	require.EqualValues(t, 20*time.Second, c.jobs["added"].ScrapeInterval)
-	require.EqualValues(t, 1<<20, c.jobs["added"].BodySizeLimit)
-	require.EqualValues(t, addedDroppedTargets, c.jobs["added"].KeepDroppedTargets)
-
-	socket := filepath.Join(t.TempDir(), "socket")
-	_, err = c.client("file", socket)
-	require.NoError(t, err)
-	_, err = c.client("added", socket)
-	require.ErrorContains(t, err, "cannot scrape a Unix socket")
+	require.EqualValues(t, 20*time.Second, c.Jobs["added"].ScrapeInterval)
+	require.EqualValues(t, 1<<20, c.Jobs["added"].BodySizeLimit)
+	require.EqualValues(t, addedDroppedTargets, c.Jobs["added"].KeepDroppedTargets)
 
 	for text, want := range map[string]string{
 		"[{job_name: file}]":                      "used more than once",
@@ -49,7 +42,7 @@ func TestAddedJobsWithoutFile(t *testing.T) {
 	require.NoError(t, err)
 	added, err := c.LoadAdded(decodeJobs(t, "[{job_name: a}]"))
 	require.NoError(t, err)
-	require.EqualValues(t, 30*time.Second, added.jobs["a"].ScrapeInterval)
+	require.EqualValues(t, 30*time.Second, added.Jobs["a"].ScrapeInterval)
 }
 
 func TestKubernetesDiscoveryOutsideOfPod(t *testing.T) {

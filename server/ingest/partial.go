@@ -1,4 +1,4 @@
-package degraded
+package ingest
 
 import (
 	"cmp"
@@ -8,20 +8,20 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Appender omits the series of unavailable shards from each batch. It is for writers that cannot buffer samples: a write
-// that includes such a shard would wait for it and then fail, which delays the writes that could succeed.
-type Appender struct {
-	Next interface {
-		Append(context.Context, *model.Batch) (model.AppendResult, error)
-	}
-	Unavailable Unavailable
+// PartialAppender omits the series of unavailable shards from each batch. It is for writers that cannot buffer samples:
+// a write that includes such a shard would wait for it and then fail, which delays the writes that could succeed.
+type PartialAppender struct {
+	Next Appender
+	// Unavailable returns a function that reports whether the series with a key belongs to a shard without a quorum,
+	// or nil if there is no such shard. It must not block. See cluster.Node.UnavailableSeries.
+	Unavailable func() func(key []byte) bool
 	// StoredKey returns the key under which Next stores a series, or nil if Next drops it. If it is nil, Next does not
 	// change keys.
 	StoredKey func(key []byte) []byte
 }
 
 // Append stores a batch, and lists the omitted series as rejected with ErrNoQuorum. It does not modify the batch.
-func (a Appender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+func (a PartialAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	isUnavailable := a.Unavailable()
 	if isUnavailable == nil {
 		return a.Next.Append(ctx, b)

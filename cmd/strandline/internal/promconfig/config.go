@@ -1,11 +1,10 @@
-package scraper
+package promconfig
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"log/slog"
 	"maps"
 	"net"
 	nethttp "net/http"
@@ -32,6 +31,8 @@ import (
 	"go.yaml.in/yaml/v2"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/alertmanagersd"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/providers"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	serverconfig "github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -57,7 +58,7 @@ type Sources struct {
 	Clustered    bool     // the server is a cluster node
 }
 
-// Config is a validated scrape configuration.
+// Config is a validated Prometheus configuration.
 type Config struct {
 	// Warnings describe the parts of the configuration that have no effect or are probably mistakes.
 	Warnings []string
@@ -71,31 +72,40 @@ type Config struct {
 	// Files has the paths and patterns of the main file and of its scrape_config_files and rule_files, even if they match nothing.
 	Files []string
 	// PendingObjects has the sources of Kubernetes objects whose jobs and rules may still be missing. The caller sets it.
-	PendingObjects []Pending
+	PendingObjects []providers.Pending
 	// Precedence applies to the jobs of a result of LoadAdded. The caller sets it before it calls With.
 	Precedence Precedence
 
-	sources  Sources
-	alerting alerting
-	global   config.GlobalConfig
-	jobs     map[string]*config.ScrapeConfig
-	// digests has a hash of each job. It does not depend on secrets or on the directory of the file.
-	digests map[string]uint64
-	clients map[string]*nethttp.Client // by job
-	added   map[string]bool            // the names of the jobs from LoadAdded
-	// precedence has the Precedence of each job that With has added.
-	precedence map[string]Precedence
+	Alerting alertmanagersd.Config // empty unless Sources.Whole is set
+	Global   config.GlobalConfig
+	Jobs     map[string]*config.ScrapeConfig // by name, like the following maps
+	// Digests has a hash of each job. It does not depend on secrets or on the directory of the file.
+	Digests map[string]uint64
+	Clients map[string]*nethttp.Client
+	Added   map[string]bool // the jobs from LoadAdded
+	// JobPrecedence has the Precedence of each job that With has added.
+	JobPrecedence map[string]Precedence
+
+	sources Sources
 }
 
-// Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
+// Load reads and validates a configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
-	c := &Config{sources: s, global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}, clients: map[string]*nethttp.Client{}}
+	c := &Config{
+		FileJobs: map[string]string{},
+		Global:   config.DefaultGlobalConfig,
+		Jobs:     map[string]*config.ScrapeConfig{},
+		Digests:  map[string]uint64{},
+		Clients:  map[string]*nethttp.Client{},
+		sources:  s,
+	}
 	setting := "scrape-config"
 	if s.Whole {
-		setting, c.Settings = "config.file", &serverconfig.PrometheusFile{}
+		setting = "config.file"
+		c.Settings = &serverconfig.PrometheusFile{}
 	}
 	if s.File == "" {
-		c.global.ScrapeInterval = model.Duration(staticInterval)
+		c.Global.ScrapeInterval = model.Duration(staticInterval)
 	} else if err := c.loadMainFile(s.File); err != nil {
 		return nil, fmt.Errorf("%s: %w", setting, redactError(err))
 	}
@@ -104,8 +114,8 @@ func Load(s Sources) (*Config, error) {
 			return nil, fmt.Errorf("scrape: %w", redactError(err))
 		}
 	}
-	for _, name := range c.jobNames() {
-		if err := c.finishJob(c.jobs[name], s); err != nil {
+	for _, name := range c.JobNames() {
+		if err := c.finishJob(c.Jobs[name], s); err != nil {
 			return nil, err
 		}
 	}
@@ -126,7 +136,8 @@ func (c *Config) finishJob(job *config.ScrapeConfig, s Sources) error {
 	return nil
 }
 
-func (c *Config) jobNames() []string { return slices.Sorted(maps.Keys(c.jobs)) }
+// JobNames returns the sorted names of the jobs.
+func (c *Config) JobNames() []string { return slices.Sorted(maps.Keys(c.Jobs)) }
 
 func (c *Config) warnf(format string, args ...any) {
 	c.Warnings = append(c.Warnings, redact.Text(fmt.Sprintf(format, args...)))
@@ -149,7 +160,7 @@ func (c *Config) loadMainFile(path string) error {
 		return err
 	}
 	if f.Global != nil {
-		c.global = *f.Global
+		c.Global = *f.Global
 	}
 	if err := c.reportIgnored(path, text, f.Other); err != nil {
 		return err
@@ -180,7 +191,7 @@ func (c *Config) loadMainFile(path string) error {
 	if c.Settings != nil {
 		return c.loadWholeFile(path, text)
 	}
-	if len(c.jobs) == 0 {
+	if len(c.Jobs) == 0 {
 		c.warnf("%s: the file has no scrape_configs", path)
 	}
 	return nil
@@ -266,14 +277,14 @@ func (c *Config) addJobs(path string, jobs []*config.ScrapeConfig) error {
 		if err := c.addJob(job); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		c.FileJobs[job.JobName] = fmt.Sprintf("%x %q", c.digests[job.JobName], inlineCredentials(&job.HTTPClientConfig))
+		c.FileJobs[job.JobName] = fmt.Sprintf("%x %q", c.Digests[job.JobName], InlineCredentials(&job.HTTPClientConfig))
 		job.SetDirectory(filepath.Dir(path))
 	}
 	return nil
 }
 
-// inlineCredentials returns the password, token or client secret of a job, which its digest omits.
-func inlineCredentials(c *commonconfig.HTTPClientConfig) string {
+// InlineCredentials returns the password, token or client secret of a job, which its digest omits.
+func InlineCredentials(c *commonconfig.HTTPClientConfig) string {
 	switch {
 	case c.BasicAuth != nil:
 		return string(c.BasicAuth.Password)
@@ -286,15 +297,16 @@ func inlineCredentials(c *commonconfig.HTTPClientConfig) string {
 }
 
 func (c *Config) addJob(job *config.ScrapeConfig) error {
-	if err := job.Validate(c.global); err != nil {
+	if err := job.Validate(c.Global); err != nil {
 		return err
 	}
-	if c.jobs[job.JobName] != nil {
+	if c.Jobs[job.JobName] != nil {
 		return fmt.Errorf("the job name %q is used more than once; rename one of the jobs", job.JobName)
 	}
 	hash := fnv.New64a()
 	err := yaml.NewEncoder(hash).Encode(job)
-	c.jobs[job.JobName], c.digests[job.JobName] = job, hash.Sum64()
+	c.Jobs[job.JobName] = job
+	c.Digests[job.JobName] = hash.Sum64()
 	return err
 }
 
@@ -315,7 +327,7 @@ func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) (err error) 
 	if job.BodySizeLimit < 0 {
 		return errors.New("body_size_limit must not be negative")
 	}
-	if c.clients[job.JobName], err = commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
+	if c.Clients[job.JobName], err = commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
 		return err
 	}
 	for _, sd := range job.ServiceDiscoveryConfigs {
@@ -393,30 +405,4 @@ func (c *Config) checkStaticTargets(job *config.ScrapeConfig, groups discovery.S
 	return nil
 }
 
-// forScrapeManager returns the configuration in the form that scrape.Manager requires.
-func (c *Config) forScrapeManager() (*config.Config, error) {
-	out, err := config.Load("", slog.New(slog.DiscardHandler)) // the manager rejects a Config from any other source
-	if err != nil {
-		return nil, err
-	}
-	out.GlobalConfig = c.global
-	for _, job := range c.jobs {
-		job := *job
-		job.ServiceDiscoveryConfigs = nil // so that adding one target does not restart the others
-		useProxy(&job)
-		if job.TrackTimestampsStaleness {
-			job.RelabelConfigs = append(job.RelabelConfigs, replaceRule(trackTimestampsLabel, "true"))
-		}
-		out.ScrapeConfigs = append(out.ScrapeConfigs, &job)
-	}
-	return out, nil
-}
-
-// discoveryConfigs returns the discovery configurations by job.
-func (c *Config) discoveryConfigs() map[string]discovery.Configs {
-	out := map[string]discovery.Configs{}
-	for name, job := range c.jobs {
-		out[name] = job.ServiceDiscoveryConfigs
-	}
-	return out
-}
+func redactError(err error) error { return errors.New(redact.Text(err.Error())) }
