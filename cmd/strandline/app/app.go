@@ -85,9 +85,9 @@ func Run(ctx context.Context, c Config) error {
 		files.recordFirstLoad(initial.digestFiles(c.SettingsFile), started)
 	}
 	env := newEnvironment(initial.Config, c.Log, c.Version, c.registry)
+	env.ownsProcess = c.OwnsProcess
 	opened := make(chan struct{})
 	if c.OwnsProcess {
-		env.kubernetesLog.Install(env.log)
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
 		defer background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}

@@ -19,7 +19,7 @@ func newAssignment(env *environment, node *cluster.Node) *assign.Member {
 }
 
 // runAssignment takes part in distributing targets and rule groups until ctx ends.
-func (s *services) runAssignment(ctx context.Context) { s.assignment.Run(ctx, s.scraper.Scraper) }
+func (s *services) runAssignment(ctx context.Context) { s.assignment.Run(ctx, s.collector) }
 
 type assignCluster struct{ *cluster.Node }
 

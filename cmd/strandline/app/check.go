@@ -8,8 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -18,10 +17,10 @@ import (
 // configuration, certificates, the listen address and the cluster settings. It does not listen or open the storage.
 func Check(c *config.Config) error {
 	var errs []error
-	if scrape, err := loadScrapeConfig(c); err != nil {
+	if loaded, err := collect.Load(c); err != nil {
 		errs = append(errs, err)
 	} else {
-		c = c.WithPrometheusFile(scrape.Settings)
+		c = loaded.Settings
 	}
 	if _, err := loadRules(c); err != nil {
 		errs = append(errs, err)
@@ -50,10 +49,7 @@ func Check(c *config.Config) error {
 	if _, err := objectOptions(&c.ObjectStore, nil, nil); err != nil {
 		errs = append(errs, err)
 	}
-	if err := kafka.Check(&c.Kafka); err != nil {
-		errs = append(errs, err)
-	}
-	if err := kube.Check(&c.Kubernetes); err != nil {
+	if err := collect.CheckCredentials(c); err != nil {
 		errs = append(errs, err)
 	}
 	if c.ClusterNode != "" {
@@ -62,6 +58,16 @@ func Check(c *config.Config) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// Warnings returns the warnings that Run would log about settings that pass Check, such as sections
+// of the scrape configuration that have no effect.
+func Warnings(c *config.Config) []string {
+	loaded, err := collect.Load(c)
+	if err != nil {
+		return nil
+	}
+	return append(loaded.Settings.Warnings(), loaded.Warnings...)
 }
 
 // checkListen returns an error if a server with these options may not listen on the address.

@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/config"
@@ -35,8 +34,7 @@ type environment struct {
 	health  health
 	// accessCompared is set once this node has compared its access settings with those of the other nodes.
 	accessCompared atomic.Bool
-
-	kubernetesLog kube.ClientLog // installed only if the server owns the process
+	ownsProcess    bool // see Config.OwnsProcess
 }
 
 func newEnvironment(c *config.Config, log io.Writer, version string, reg *prometheus.Registry) *environment {

@@ -67,7 +67,7 @@ type fileDigests map[string]string
 // digestFiles returns the current state of the files from which s was loaded, except token files.
 func (s *settings) digestFiles(settingsFile string) fileDigests {
 	digests := fileDigests{}
-	for _, pattern := range slices.Concat([]string{settingsFile}, s.Files(), s.scrape.Files) {
+	for _, pattern := range slices.Concat([]string{settingsFile}, s.Files(), s.collection.Files) {
 		digests[pattern] = digestPattern(pattern)
 	}
 	return digests

@@ -102,17 +102,18 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 	if !m.limited() {
 		return func() {}
 	}
+	scrapes := s.collector.Memory()
 	s.env.pool.Attach(&mempool.Consumers{
 		Series: func() mempool.SeriesUsage {
 			u := db.MemoryUsage()
 			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
-		Writes:         func() int64 { return front.ingest.ReservedBytes() + s.scraper.WriteBytes() },
+		Writes:         func() int64 { return front.ingest.ReservedBytes() + scrapes.WriteBytes() },
 		Jobs:           s.env.jobs,
 		Degraded:       s.store.degraded,
 		State: []mempool.Consumer{
-			{Name: "scrape_targets", Floor: m.limit / 32, Max: s.scraper.MaxTargetBytes(), Used: s.scraper.TargetBytes, SetLimit: s.scraper.LimitTargetBytes},
+			{Name: "scrape_targets", Floor: m.limit / 32, Max: scrapes.MaxTargetBytes(), Used: scrapes.TargetBytes, SetLimit: scrapes.LimitTargetBytes},
 			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.rules.manager.StateBytes, SetLimit: s.rules.manager.LimitStateBytes},
 		},
 		Caches: []mempool.Consumer{

@@ -15,7 +15,7 @@ func (s *services) reportConditions() {
 		return
 	}
 	s.store.cluster.ReportConditions(func() cluster.Conditions {
-		return cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovery: s.scraper.DiscoveryProblem(), Discovering: s.scraper.Starting()}
+		return cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovery: s.collector.DiscoveryProblem(), Discovering: s.collector.Starting()}
 	})
 }
 

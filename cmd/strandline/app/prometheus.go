@@ -21,7 +21,7 @@ func (f *prometheusFeature) start(s *services) error {
 	o := apiOptions(s.env, s.store)
 	o.Routes = s.front.server.Routes()
 	o.Notifications = s.notifications
-	o.Scraper = s.scraper.Scraper
+	o.Scraper = s.collector.Scraper()
 	o.PendingDeletes = func() (int, int) { return s.store.db.Stats().Deletes, engine.MaxPendingDeletes }
 	o.Delete = s.admin.Delete
 	o.TryDelete = s.admin.PreviewDelete

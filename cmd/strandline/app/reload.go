@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )
@@ -15,8 +15,8 @@ import (
 // settings are the loaded settings and the rules and scrape jobs that they refer to.
 type settings struct {
 	*config.Config
-	groups []rules.GroupSpec
-	scrape *promconfig.Config
+	groups     []rules.GroupSpec
+	collection *collect.Config
 }
 
 func loadSettings(load func() (*config.Config, error)) (*settings, error) {
@@ -24,16 +24,16 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	scrape, err := loadScrapeConfig(c)
+	collection, err := collect.Load(c)
 	if err != nil {
 		return nil, err
 	}
-	c = c.WithPrometheusFile(scrape.Settings)
+	c = collection.Settings
 	groups, err := loadRules(c)
 	if err != nil {
 		return nil, err
 	}
-	return &settings{c, groups, scrape}, nil
+	return &settings{c, groups, collection}, nil
 }
 
 // reload loads the settings again and applies those that do not require a restart. If it fails, the

@@ -28,7 +28,7 @@ func (f *remoteWriteFeature) start(s *services) error {
 
 func (f *remoteWriteFeature) reload(_ *services, c *settings) {
 	var endpoints []forward.Endpoint
-	for _, entry := range c.scrape.RemoteWrite {
+	for _, entry := range c.collection.RemoteWrite {
 		endpoints = append(endpoints, forward.Endpoint(entry))
 	}
 	f.forwarder.Apply(endpoints, c.ExternalLabels)

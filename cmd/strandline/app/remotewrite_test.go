@@ -18,13 +18,13 @@ func TestRemoteWriteRequiresItsSetting(t *testing.T) {
 	const file = "config.file: DIR/p.yml\n"
 	const valid = "remote_write: [{url: 'http://ann:hunter2@example.invalid/write?key=hunter2'}]"
 	s := loadWithFiles(t, file, "p.yml", "remote_write: [{unknown: 1}]")
-	require.Empty(t, s.scrape.RemoteWrite)
+	require.Empty(t, s.collection.RemoteWrite)
 	require.Contains(t, s.Ignored()[0], "enable the remote-write setting")
-	require.Empty(t, loadWithFiles(t, file+"remote-write: true\nisolated: true", "p.yml", valid).scrape.RemoteWrite)
+	require.Empty(t, loadWithFiles(t, file+"remote-write: true\nisolated: true", "p.yml", valid).collection.RemoteWrite)
 
 	s = loadWithFiles(t, file+"remote-write: true", "p.yml", valid)
 	require.Empty(t, s.Warnings())
-	require.Regexp(t, `^example\.invalid-[0-9a-f]{6}$`, s.scrape.RemoteWrite[0].Name)
+	require.Regexp(t, `^example\.invalid-[0-9a-f]{6}$`, s.collection.RemoteWrite[0].Name)
 }
 
 func TestInvalidRemoteWrite(t *testing.T) {

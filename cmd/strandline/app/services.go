@@ -5,13 +5,12 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/promconfig"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
-	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -26,23 +25,22 @@ type services struct {
 	query      *query.Engine
 	tracker    *querytracker.Tracker // nil if its file could not be created
 	assignment *assign.Member        // nil in standalone mode
+	collector  *collect.Collector
 
-	node          nodeFeature
-	admin         adminFeature
-	scraper       scrapeFeature
-	tenants       tenantFeature
-	kafka         kafkaFeature
-	remoteWrite   remoteWriteFeature
-	api           prometheusFeature
-	waste         wasteFeature
-	values        valuesFeature
-	changes       changesFeature
-	dashboards    dashboardFeature
-	rules         ruleFeature
-	slo           sloFeature
-	alertmanagers alertmanagerFeature
-	live          liveFeature
-	workload      workload
+	node        nodeFeature
+	admin       adminFeature
+	tenants     tenantFeature
+	remoteWrite remoteWriteFeature
+	api         prometheusFeature
+	waste       wasteFeature
+	values      valuesFeature
+	changes     changesFeature
+	dashboards  dashboardFeature
+	rules       ruleFeature
+	slo         sloFeature
+	silences    silenceFeature
+	live        liveFeature
+	collection  collectFeature
 
 	started []feature
 	tasks   []func() // each stops a background task and waits for it
@@ -53,9 +51,7 @@ func (s *services) features() []feature {
 	return []feature{
 		&s.node,
 		&s.admin,
-		&s.scraper,
 		&s.tenants,
-		&s.kafka,
 		&s.remoteWrite,
 		&s.api,
 		&s.waste,
@@ -64,10 +60,10 @@ func (s *services) features() []feature {
 		&s.dashboards,
 		&s.rules,
 		&s.slo,
-		&s.alertmanagers,
+		&s.silences,
 		&s.live,
 		manualFeature{},
-		&s.workload, // last, because its reload starts the scrapes and the rules
+		&s.collection, // last, because its reload starts the scrapes and the rules
 	}
 }
 
@@ -94,6 +90,9 @@ func (s *services) start(front *frontend, store *storage) (err error) {
 		return err
 	}
 	s.assignment = newAssignment(s.env, store.cluster)
+	if err := s.startCollector(); err != nil {
+		return err
+	}
 	for _, f := range s.features() {
 		if err := f.start(s); err != nil {
 			return err
@@ -113,11 +112,9 @@ func (s *services) startTasks() {
 		s.tasks = append(s.tasks, background(s.runAssignment), background(s.tenants.ShareRates))
 	}
 	s.tasks = append(s.tasks,
-		s.workload.watch(s.applyWorkload), // stops before the scraper, which it configures
+		s.collector.Close,
 		s.rules.backfills.Close,
 		background(s.rules.catalog.Run),
-		s.scraper.Close,
-		s.alertmanagers.Close,
 		background(s.tenants.Measure),
 		background(s.waste.MarkStaleSeries),
 		startBackups(s.env, s.store),
@@ -149,14 +146,6 @@ func (s *services) apply(c *settings) {
 	}
 }
 
-// applyWorkload replaces the scrape jobs and the rules.
-func (s *services) applyWorkload(scrape *promconfig.Config, groups []rules.GroupSpec) {
-	s.rules.catalog.SetConfigured(groups)
-	if err := s.scraper.Apply(scrape); err != nil {
-		s.env.log.Error("failed to apply the scrape configuration", "err", err)
-	}
-}
-
 func (s *services) stopTasks() {
 	for _, stop := range s.tasks {
 		stop()
@@ -180,5 +169,8 @@ func (s *services) closeFeatures() (err error) {
 // close closes the features that have started and the storage, without a flush.
 func (s *services) close() error {
 	s.stopTasks()
+	if s.collector != nil { // also if its feature has not started
+		s.collector.Close()
+	}
 	return errors.Join(s.drainFeatures(), s.closeFeatures(), s.store.db.Close())
 }

@@ -17,7 +17,7 @@ import (
 // require a restart keep their initial values.
 func sharedSettings(loaded *settings, initial *config.Config) map[string]cluster.Setting {
 	shared := map[string]cluster.Setting{}
-	for name, v := range initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.scrape.FileJobs) {
+	for name, v := range initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.collection.Jobs) {
 		s := cluster.Setting{Summary: v.Summary, Digest: digest(v.Contents), Items: map[string]string{}, EnablesLeaderTask: v.EnablesLeaderTask}
 		for item, contents := range v.Items {
 			s.Items[item] = digest(contents)

@@ -1,4 +1,4 @@
-package app
+package collect
 
 import (
 	"crypto/sha256"
@@ -11,32 +11,30 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 )
 
-// kafkaFeature consumes samples from Kafka, if brokers are configured.
-type kafkaFeature struct {
-	featureDefaults
-	consumer *kafka.Consumer // nil without brokers
+// newConsumer returns the Kafka consumer, or nil if no brokers are configured.
+func newConsumer(o *Options) (*kafka.Consumer, error) {
+	settings := o.Settings
+	if len(settings.Kafka.Brokers) == 0 {
+		return nil, nil
+	}
+	return kafka.New(kafka.Options{
+		Settings:     &settings.Kafka,
+		InstanceID:   kafkaInstanceID(settings),
+		MaxBodyBytes: settings.MaxBodyBytes,
+		Clustered:    settings.ClusterNode != "",
+		MemoryBytes:  o.KafkaMemoryBytes,
+		Ingest:       o.Ingest,
+		OTLP:         o.OTLP,
+		Logger:       o.Logger,
+		Registerer:   o.Registerer,
+	})
 }
 
-func (f *kafkaFeature) start(s *services) (err error) {
-	c := s.env.cfg
-	if len(c.Kafka.Brokers) == 0 {
+func (c *Collector) kafkaNotifications() (list []api.Notification) {
+	if c.kafka == nil {
 		return nil
 	}
-	f.consumer, err = kafka.New(kafka.Options{Settings: &c.Kafka, InstanceID: kafkaInstanceID(c), MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
-		MemoryBytes: s.env.memory().kafka, Ingest: s.front.ingest, OTLP: s.front.otlp, Logger: s.env.log, Registerer: s.env.reg})
-	if err != nil {
-		return err
-	}
-	s.tasks = append(s.tasks, background(f.consumer.Run))
-	return nil
-}
-
-// Notifications implements feature.
-func (f *kafkaFeature) Notifications() (list []api.Notification) {
-	if f.consumer == nil {
-		return nil
-	}
-	for _, p := range f.consumer.Problems() {
+	for _, p := range c.kafka.Problems() {
 		list = append(list, api.Notification{Text: p.Text, Date: p.Since.UTC(), Active: true})
 	}
 	return list

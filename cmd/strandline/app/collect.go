@@ -1,0 +1,93 @@
+package app
+
+import (
+	"context"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
+	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/rules"
+)
+
+// startCollector starts the collection of samples. It scrapes nothing, and does not use the rules, until
+// collectFeature reloads it.
+func (s *services) startCollector() (err error) {
+	env := s.env
+	o := collect.Options{
+		Settings:          env.cfg,
+		Ingest:            s.front.ingest,
+		OTLP:              s.front.otlp,
+		Storage:           s.query.Queryable(),
+		SetRules:          func(groups []rules.GroupSpec) { s.rules.catalog.SetConfigured(groups) },
+		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
+		ScrapeMemoryBytes: env.memory().scrape,
+		KafkaMemoryBytes:  env.memory().kafka,
+		Budget:            env.budget,
+		UserAgent:         "Strandline/" + env.version,
+		OwnsProcess:       env.ownsProcess,
+		Logger:            env.log,
+		Registerer:        env.reg,
+	}
+	if node := s.store.cluster; node != nil {
+		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), node}
+	}
+	s.collector, err = collect.Start(o)
+	return err
+}
+
+// collectFeature reloads and stops the collector, and serves its routes.
+type collectFeature struct {
+	featureDefaults
+	*collect.Collector
+}
+
+func (f *collectFeature) start(s *services) error {
+	f.Collector = s.collector
+	return nil
+}
+
+func (f *collectFeature) reload(_ *services, c *settings) {
+	parser, defaults := ruleDefaults(c.Config)
+	f.Reload(c.collection, collect.Rules{Groups: c.groups, Parser: parser, Defaults: defaults})
+}
+
+// scrapeCluster implements collect.Cluster.
+type scrapeCluster struct {
+	*assign.Work
+	node *cluster.Node
+}
+
+// OfferUnits implements collect.Cluster.
+func (c scrapeCluster) OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool) {
+	converted := make(map[uint64]assign.Source, len(sources))
+	for id, units := range sources {
+		converted[id] = assign.Source{Units: units, Incomplete: incomplete[id]}
+	}
+	c.OfferWithSources(versions, converted)
+}
+
+// Now implements collect.Cluster.
+func (c scrapeCluster) Now() time.Time { return c.node.Now() }
+
+// UnavailableSeries implements collect.Cluster.
+func (c scrapeCluster) UnavailableSeries() func(key []byte) bool { return c.node.UnavailableSeries() }
+
+// Leads implements collect.Cluster.
+func (c scrapeCluster) Leads() bool { return c.node.LeadsMetadata() }
+
+// ConfigWarnings implements collect.Cluster.
+func (c scrapeCluster) ConfigWarnings() (warnings []string) {
+	for _, d := range c.node.SettingDifferences() {
+		if d.Setting == "scrape" || d.Setting == "scrape-config" {
+			warnings = append(warnings, differenceText(d))
+		}
+	}
+	return warnings
+}
+
+// AskMetadataLeader implements collect.Cluster.
+func (c scrapeCluster) AskMetadataLeader(ctx context.Context, path, query string) (int, []byte, error) {
+	return c.node.AskMetadataLeader(ctx, path, query)
+}
