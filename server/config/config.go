@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/redact"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -231,6 +232,9 @@ func (c *Config) MapURLs(f func(string) string) *Config {
 	}
 	return &out
 }
+
+// Redacted returns a copy of c whose Values and YAML hide the credentials in URLs.
+func (c *Config) Redacted() *Config { return c.MapURLs(redact.Value) }
 
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {

@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/config"
 )
 

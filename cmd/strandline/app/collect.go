@@ -6,8 +6,8 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/rules"
 )
 

@@ -4,13 +4,12 @@ import (
 	"runtime/debug"
 	"strconv"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/config"
 )
 
 // reportedSettings returns the settings in effect for the API, without secrets. maxSeries is the series limit in effect.
 func (e *environment) reportedSettings(maxSeries int) *config.Config {
-	c := e.reloads.current().MapURLs(redact.Value)
+	c := e.reloads.current().Redacted()
 	return c.WithValues(derivedValues(c, debug.SetMemoryLimit(-1), maxOpenFiles(), maxSeries))
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
+	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -40,7 +40,7 @@ type environment struct {
 func newEnvironment(c *config.Config, log io.Writer, version string, reg *prometheus.Registry) *environment {
 	e := &environment{cfg: c, version: version, reg: reg}
 	setLevel(&e.level, c.LogLevel)
-	e.log = slog.New(tracing.Logs(redact.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &e.level}))))
+	e.log = slog.New(server.LogHandler(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &e.level})))
 	e.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	e.reloads = newReloadStatus(c, e.reg)
 	e.logWarnings(c)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
@@ -17,7 +16,7 @@ type notifyFunc func(text string, since time.Time)
 // notifications returns the conditions that need an operator's attention.
 func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	add := func(text string, at time.Time) {
-		list = append(list, api.Notification{Text: redact.Text(text), Date: at.UTC(), Active: true})
+		list = append(list, api.Notification{Text: api.Redact(text), Date: at.UTC(), Active: true})
 	}
 	if at := env.reloads.failedAt(); !at.IsZero() {
 		add("Configuration reload has failed.", at)

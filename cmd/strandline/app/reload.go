@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
+	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )

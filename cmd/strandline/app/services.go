@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/collect"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model"
 )

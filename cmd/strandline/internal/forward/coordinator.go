@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -138,7 +138,7 @@ func (c *coordinator) save(ctx context.Context, records map[int]record) error {
 			released = append(released, s)
 		}
 		if hasEnded && isFailure(s.worker.err) {
-			r.Error = redact.Text(s.worker.err.Error())
+			r.Error = api.Redact(s.worker.err.Error())
 			r.Unreadable = !errors.As(s.worker.err, new(sendError))
 		}
 		putRecord(&change, c.prefix, i, r)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -221,11 +221,11 @@ func (d *destination) reportProblems(s *status) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.failure != nil {
-		s.Error = redact.Text(d.mu.failure.Error())
+		s.Error = api.Redact(d.mu.failure.Error())
 		s.Unreadable = false
 	}
 	if d.mu.rejection != "" && d.mu.rejected.UnixMilli() > s.Rejected {
-		s.Rejection = redact.Text(d.mu.rejection)
+		s.Rejection = api.Redact(d.mu.rejection)
 		s.Rejected = d.mu.rejected.UnixMilli()
 	}
 	if d.mu.expiry != "" && d.mu.expired.UnixMilli() > s.Expired {

@@ -1,0 +1,105 @@
+package collect
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/internal/alertmanagersd"
+	"github.com/strandline-db/strandline/server/internal/kafka"
+	"github.com/strandline-db/strandline/server/internal/providers"
+	"github.com/strandline-db/strandline/server/internal/scraper"
+)
+
+// Collector runs the scraper, the Kubernetes integration, the Kafka consumer and the discovery of Alertmanagers.
+// Reload and Close must not be called concurrently. All other methods are safe for concurrent use.
+type Collector struct {
+	log           *slog.Logger
+	scraper       *scraper.Scraper
+	alertmanagers *alertmanagersd.Discovery
+	workload      *workload
+	kafka         *kafka.Consumer // nil without brokers
+
+	cancel context.CancelFunc // stops tasks
+	tasks  sync.WaitGroup
+	closed bool
+}
+
+// Start starts a Collector, which scrapes nothing until the first reload. It does not wait for any connection. The
+// caller must call Close unless Start fails.
+func Start(o Options) (_ *Collector, err error) {
+	o.ensureDefaults()
+	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	c := &Collector{log: o.Logger}
+	c.scraper = c.newScraper(&o)
+	c.alertmanagers = alertmanagersd.New(c.scraper.Providers(), o.Logger, o.SetAlertmanagers)
+	if c.workload, err = newWorkload(&o, c.scraper); err != nil {
+		return nil, err
+	}
+	// The consumer is created last, because it is the only part that holds resources before it runs.
+	if c.kafka, err = newConsumer(&o); err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	c.cancel = cancel
+	c.tasks.Go(func() { c.workload.watch(ctx) })
+	if c.kafka != nil {
+		c.tasks.Go(func() { c.kafka.Run(ctx) })
+	}
+	return c, nil
+}
+
+// newScraper returns a scraper that also reports the state of the other parts of c, once they exist.
+func (c *Collector) newScraper(o *Options) *scraper.Scraper {
+	options := scraper.Options{
+		Appender:          o.Ingest,
+		StoredKey:         o.Ingest.KeyAfterRelabeling,
+		Storage:           o.Storage,
+		Node:              o.Settings.ClusterNode,
+		UserAgent:         o.UserAgent,
+		StateFile:         filepath.Join(o.Settings.Data, "scrape-targets.json"),
+		MemoryBytes:       o.ScrapeMemoryBytes,
+		Budget:            o.Budget,
+		Logger:            o.Logger,
+		Registerer:        o.Registerer,
+		DiscoveryFailures: func() []string { return c.workload.failureTexts() },
+		OtherPending:      func() []providers.Pending { return c.alertmanagers.Pending() },
+	}
+	if o.Cluster != nil {
+		options.Cluster = o.Cluster
+		options.Now = o.Cluster.Now
+		options.Unavailable = o.Cluster.UnavailableSeries
+	}
+	return scraper.New(options)
+}
+
+// Reload replaces the Alertmanagers, the rules and the scrape jobs, in this order, so that the first alerts of a rule
+// have a destination. It waits for the scrapes in flight of the jobs that have changed. Load has rejected invalid
+// configurations, so the remaining failures are only logged. Reload has no effect after Close.
+func (c *Collector) Reload(next *Config, r Rules) {
+	if c.closed {
+		return
+	}
+	settings := next.Settings
+	static := alertmanager.StaticGroup(settings.Alertmanagers, settings.AlertmanagerUser, settings.AlertmanagerPasswordFile)
+	if err := c.alertmanagers.Apply(next.file.Alerting, static); err != nil {
+		c.log.Error("failed to start the discovery of Alertmanagers", "err", err)
+	}
+	c.workload.reload(next.file, r)
+}
+
+// Close commits the Kafka offsets of the stored records, cancels the scrapes in flight and stops discovery. It writes
+// no stale markers, because the targets still exist. The last rules and Alertmanagers stay in effect, and the methods
+// that report the state keep working. Close is idempotent.
+func (c *Collector) Close() {
+	c.closed = true
+	c.cancel()
+	c.tasks.Wait() // first, because the watch of Kubernetes objects configures the scraper
+	c.scraper.Close()
+	c.alertmanagers.Close()
+}

@@ -1,0 +1,93 @@
+package collect
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/kube"
+	"github.com/strandline-db/strandline/server/internal/redact"
+)
+
+// targetWarnings describes the jobs of an object that have no targets, or whose targets another job scrapes.
+func (w *workload) targetWarnings(o *loadedObject) (warnings []string) {
+	for i, name := range o.JobNames() {
+		status := w.scraper.JobStatus(o.jobs, name)
+		if d := status.Dropped; d != nil {
+			warnings = append(warnings, o.ExplainNoTargets(i, d.Rule, d.Values))
+		}
+		for _, job := range slices.Sorted(maps.Keys(status.CoveredBy)) {
+			warnings = append(warnings, fmt.Sprintf("%s scraped by %s instead", english.Plural(status.CoveredBy[job], "target is", "targets are"), job))
+		}
+	}
+	return warnings
+}
+
+// status returns the response of /api/v1/kubernetes/objects.
+func (w *workload) status() (list []api.KubernetesObject) {
+	for _, o := range *w.objects.Load() {
+		status := api.KubernetesObject{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Warnings: o.Warnings}
+		if o.jobs != nil {
+			status.Warnings = slices.Concat(o.Warnings, o.jobs.Warnings, w.targetWarnings(o))
+		}
+		if o.err != nil {
+			status.Error = redact.Text(fmt.Sprintf("%.2000v", o.err))
+			status.Reason = kube.Reason(o.err)
+		}
+		list = append(list, status)
+	}
+	return list
+}
+
+// failures returns the current failures to read from the API server.
+func (w *workload) failures() []kube.Problem {
+	problems := w.clientLog.Problems(time.Now())
+	if w.watcher != nil {
+		problems = append(problems, w.watcher.Problems()...)
+	}
+	return problems
+}
+
+// failureTexts returns the failures as warnings for /api/v1/targets.
+func (w *workload) failureTexts() (texts []string) {
+	for _, p := range w.failures() {
+		texts = append(texts, redact.Text(p.Text))
+	}
+	return texts
+}
+
+// notifications returns the failures and notices, and one notification for all invalid objects.
+func (w *workload) notifications() (list []api.Notification) {
+	problems := w.failures()
+	if w.watcher != nil {
+		problems = append(problems, w.watcher.Notices()...)
+	}
+	invalid := slices.DeleteFunc(slices.Clone(*w.objects.Load()), func(o *loadedObject) bool { return o.err == nil })
+	if len(invalid) > 0 {
+		cause, _, _ := strings.Cut(invalid[0].err.Error(), "\n")
+		problems = append(problems, kube.Problem{Since: invalid[0].since, Text: fmt.Sprintf("Kubernetes: %s invalid and not used; see the Targets page. %s: %.500s",
+			english.Plural(len(invalid), "object is", "objects are"), invalid[0].ID, cause)})
+	}
+	for _, p := range problems {
+		list = append(list, api.Notification{Text: redact.Text(p.Text), Date: p.Since.UTC(), Active: true})
+	}
+	return list
+}
+
+// Describe implements prometheus.Collector.
+func (w *workload) Describe(ch chan<- *prometheus.Desc) { ch <- w.invalid }
+
+// Collect implements prometheus.Collector.
+func (w *workload) Collect(ch chan<- prometheus.Metric) {
+	for _, o := range *w.objects.Load() {
+		if o.err != nil {
+			ch <- prometheus.MustNewConstMetric(w.invalid, prometheus.GaugeValue, 1, o.Kind, o.Namespace, o.Name, kube.Reason(o.err))
+		}
+	}
+}

@@ -1,0 +1,289 @@
+package scraper
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/internal/promconfig"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	cachedSeries = 2000
+	// The text of a series and its target labels are this long, so that they dominate the heap.
+	textBytes, targetLabelBytes = 1000, 1000
+	labelsSize                  = cachedSeries * (textBytes + targetLabelBytes)
+	cacheSize                   = labelsSize + cachedSeries*textBytes
+	// heapNoise is the memory of a scraper without series.
+	heapNoise = 1 << 20
+)
+
+// liveHeap returns the size of the heap without garbage and pooled buffers.
+func liveHeap() int64 {
+	runtime.GC()
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+func writeSeries(w http.ResponseWriter, _ *http.Request) {
+	for i := range cachedSeries {
+		fmt.Fprintf(w, "a{b=\"%0*d\"} 1\n", textBytes, i)
+	}
+}
+
+func writeNothing(http.ResponseWriter, *http.Request) {}
+
+// writeMalformed writes a response that is smaller than that of writeSeries, and fails in its last line.
+func writeMalformed(w http.ResponseWriter, _ *http.Request) {
+	for i := range cachedSeries - 1 {
+		fmt.Fprintf(w, "a{b=\"%0*d\"} 1\n", textBytes, i)
+	}
+	fmt.Fprintln(w, "a malformed")
+}
+
+// heapFixture is the cluster, the storage and the target of a scraper. It pauses before each scrape, so that a test
+// can compare the charge with the heap.
+type heapFixture struct {
+	member
+	scraper  *Scraper
+	handler  atomic.Pointer[http.HandlerFunc]
+	writes   atomic.Int64
+	now      time.Time // stands still, so that a removed target awaits its stale markers
+	baseline int64
+
+	paused, resumed, moved chan struct{}
+	move                   func() // stops pausing, and makes the scraper discard further scrapes
+}
+
+func startHeapFixture(t *testing.T) *heapFixture {
+	f := &heapFixture{member: member{"n1", new(atomic.Pointer[Scraper])}, now: time.Now(),
+		paused: make(chan struct{}), resumed: make(chan struct{}), moved: make(chan struct{})}
+	f.move = sync.OnceFunc(func() { close(f.moved) })
+	f.respond(writeSeries)
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { (*f.handler.Load())(w, r) })
+	f.baseline = liveHeap()
+	f.scraper = New(Options{Node: f.name, Cluster: f, Appender: f, Now: func() time.Time { return f.now }})
+	f.leader.Store(f.scraper)
+	t.Cleanup(f.scraper.Close)
+	t.Cleanup(f.move)
+	f.apply(t, addr)
+	<-f.paused
+	return f
+}
+
+func (f *heapFixture) respond(h http.HandlerFunc) { f.handler.Store(&h) }
+
+func (f *heapFixture) apply(t *testing.T, targets string) {
+	c, err := load(t, promconfig.Sources{}, fmt.Sprintf(
+		"scrape_configs: [{job_name: a, scrape_interval: 1s, body_size_limit: 32MB, static_configs: [{targets: [%s], labels: {node: %s}}]}]",
+		targets, strings.Repeat("n", targetLabelBytes)))
+	require.NoError(t, err)
+	require.NoError(t, f.scraper.Apply(c))
+}
+
+// Fence is called before each scrape.
+func (f *heapFixture) Fence(uint64) (after int64, exclusive bool) {
+	select {
+	case f.paused <- struct{}{}:
+	case <-f.moved:
+	}
+	select {
+	case <-f.resumed:
+		return 0, true
+	case <-f.moved:
+		return math.MaxInt64, false
+	}
+}
+
+func (f *heapFixture) Append(context.Context, *model.Batch) (model.AppendResult, error) {
+	f.writes.Add(1)
+	return model.AppendResult{}, nil
+}
+
+func (f *heapFixture) target() *scrape.Target { return f.scraper.manager.TargetsActive()["a"][0] }
+
+// scrape runs one scrape, and returns its error.
+func (f *heapFixture) scrape() error {
+	f.resumed <- struct{}{}
+	<-f.paused
+	return f.target().LastError()
+}
+
+// scrapeUntil repeats a scrape until its error contains cause, or until it succeeds if that is empty. A loaded
+// machine can make it time out.
+func (f *heapFixture) scrapeUntil(t *testing.T, cause string) {
+	t.Helper()
+	eventually(t, func(c *assert.CollectT) {
+		if cause == "" {
+			require.NoError(c, f.scrape())
+		} else {
+			require.ErrorContains(c, f.scrape(), cause)
+		}
+	})
+}
+
+// awaitHeap waits until the heap has about the given size, and the charge covers it without exceeding it by much.
+func (f *heapFixture) awaitHeap(t *testing.T, size int64) {
+	t.Helper()
+	eventually(t, func(c *assert.CollectT) {
+		f.scraper.releaseRemoved()
+		heap, charged := liveHeap()-f.baseline, f.scraper.TargetBytes()
+		require.InDelta(c, size, heap, float64(size/8+heapNoise), "heap")
+		require.GreaterOrEqual(c, charged, max(size, heap-heapNoise), "the charge covers the heap")
+		require.LessOrEqual(c, charged, size+size/5+2*labelStep, "the charge is close to the heap")
+	})
+}
+
+// awaitLoopExit waits until no scrape loop runs. It fails if a loop waits to write end-of-run stale markers.
+func awaitLoopExit(t *testing.T) {
+	t.Helper()
+	buf := make([]byte, 1<<20)
+	var stacks string
+	eventually(t, func(c *assert.CollectT) {
+		stacks = string(buf[:runtime.Stack(buf, true)])
+		require.True(c, !strings.Contains(stacks, "(*scrapeLoop).run") || strings.Contains(stacks, "endOfRunStaleness"), "the loop has stopped")
+	})
+	require.False(t, strings.Contains(stacks, "endOfRunStaleness"), "the loop of a removed target keeps its cache")
+}
+
+func TestRemovedTargetKeepsOnlyItsLabels(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scrapeUntil(t, "")
+	f.awaitHeap(t, cacheSize)
+
+	f.move()
+	f.apply(t, "")
+	awaitLoopExit(t)
+	f.awaitHeap(t, labelsSize)
+
+	f.scraper.term.Load().markRemovedTargets(f.now.Add(time.Hour), f.scraper.manager.TargetsActive)
+	f.awaitHeap(t, 0)
+}
+
+func TestNodeWithoutLeaseReleasesItsMemory(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scrapeUntil(t, "")
+	f.leader.Store(nil)
+	f.move()
+	awaitLoopExit(t)
+	f.awaitHeap(t, 0)
+}
+
+func TestFailingTargetReleasesItsMemory(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scrapeUntil(t, "")
+	f.respond(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	for range maxFailedScrapes - 2 {
+		f.scraper.memory.failed(keyOf(f.target()))
+	}
+	require.Error(t, f.scrape())
+	f.awaitHeap(t, cacheSize)
+	require.Error(t, f.scrape())
+	f.awaitHeap(t, 0)
+
+	f.respond(writeSeries)
+	f.scrapeUntil(t, "")
+	f.awaitHeap(t, cacheSize)
+	require.Zero(t, f.scraper.memory.get(keyOf(f.target())).failures)
+}
+
+func TestResponseWithoutSeriesReleasesTheCache(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scrapeUntil(t, "")
+	for range maxFailedScrapes - 1 {
+		f.scraper.memory.failed(keyOf(f.target()))
+	}
+	f.respond(writeNothing)
+	f.scrapeUntil(t, "")
+	f.awaitHeap(t, 0)
+
+	f.respond(writeMalformed)
+	f.scrapeUntil(t, "malformed")
+	f.awaitHeap(t, 0)
+}
+
+func TestFlappingTargetRecoversWhenMemoryIsFull(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scrapeUntil(t, "")
+	f.scraper.LimitTargetBytes(0)
+	for _, flap := range []struct {
+		handler http.HandlerFunc
+		cause   string
+	}{{writeNothing, ""}, {writeMalformed, "malformed"}} {
+		f.respond(flap.handler)
+		f.scrapeUntil(t, flap.cause)
+		f.respond(writeSeries)
+		f.scrapeUntil(t, "")
+	}
+	f.awaitHeap(t, cacheSize)
+}
+
+func TestResponseSizeCanVaryWhenMemoryIsFull(t *testing.T) {
+	s := New(Options{})
+	respond := func(response int64) error {
+		target := targetKey{"job", "http://a"}
+		err := s.memory.set(target, response)
+		if err == nil {
+			s.memory.succeeded(target, 100)
+		}
+		return err
+	}
+	require.NoError(t, respond(1000))
+	s.LimitTargetBytes(0)
+	require.NoError(t, respond(990))
+	require.NoError(t, respond(1000), "a small decrease is ignored")
+	require.NoError(t, respond(900))
+	require.ErrorIs(t, respond(1000), errNoMemory, "a large decrease releases memory")
+}
+
+func TestOutdatedTargetsAreSkipped(t *testing.T) {
+	f := startHeapFixture(t)
+	latest := make(chan map[string][]*targetgroup.Group, 2)
+	assigned := make(chan map[string][]*targetgroup.Group, 3)
+	latest <- map[string][]*targetgroup.Group{"outdated": nil}
+	latest <- map[string][]*targetgroup.Group{"newer": nil}
+	close(latest)
+	f.scraper.forwardTargets(latest, assigned)
+	require.Contains(t, <-assigned, "newer", "the first targets that the manager receives")
+}
+
+// The response fits, but not with its target labels.
+func TestTargetLabelsCannotExceedTheLimit(t *testing.T) {
+	f := startHeapFixture(t)
+	f.scraper.LimitTargetBytes(cacheSize)
+	f.scrapeUntil(t, "scrape memory limit exceeded")
+	f.awaitHeap(t, 0)
+
+	f.scraper.LimitTargetBytes(0)
+	writes := f.writes.Load()
+	require.Error(t, f.scrape())
+	require.Equal(t, writes+1, f.writes.Load(), "up is written even without memory")
+}
+
+func TestWaitingResponsesCountAsWrites(t *testing.T) {
+	s := New(Options{MemoryBytes: 50 << 20})
+	target := targetKey{"job", "http://a"}
+	require.NoError(t, s.memory.set(target, 8<<20))
+	first := s.memory.startWrite(target)
+	var wg sync.WaitGroup
+	wg.Go(func() { s.memory.endWrite(s.memory.startWrite(target)) })
+	eventually(t, func(c *assert.CollectT) { require.EqualValues(c, (16+4)<<20, s.WriteBytes()) })
+	s.memory.endWrite(first)
+	wg.Wait()
+	require.Zero(t, s.WriteBytes())
+}

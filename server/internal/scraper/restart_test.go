@@ -1,0 +1,249 @@
+package scraper
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/golang/snappy"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/promqltest"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/internal/providers"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// restart returns the fixture of the next process, whose discovery has synchronized and found the given targets.
+func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrape.Target) *termFixture {
+	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+	f.scraper.saveTargets(f.term)
+	next := newTermFixture(t, cluster)
+	next.now = f.now
+	next.scraper.o.StateFile = f.scraper.o.StateFile
+	next.scraper.loadTargets()
+	next.scraper.pendingObjects.Store(new([]providers.Pending))
+	index := &endpointIndex{units: map[uint64]bool{}}
+	for _, target := range targets {
+		index.units[unitOf(target)] = true
+	}
+	next.scraper.endpoints.Store(index)
+	return next
+}
+
+// checkSaved returns what is written for the saved targets after some time.
+func (f *termFixture) checkSaved(after time.Duration) []string {
+	f.term.markSavedTargets(f.now.Add(after))
+	return f.take()
+}
+
+// awaitSaved is checkSaved for targets that discovery has lacked since the start.
+func (f *termFixture) awaitSaved(after time.Duration) []string {
+	return append(f.checkSaved(0), f.checkSaved(after)...)
+}
+
+// savedFixture returns a fixture that has scraped the target a with the series m.
+func savedFixture(t *testing.T) *termFixture {
+	f := newTermFixture(t, nil)
+	f.scrape(scrape.NewTarget(labels.FromStrings("instance", "a", "__scrape_interval__", "10s", jobLabel, "j"), &config.ScrapeConfig{}, nil, nil), "m")
+	return f
+}
+
+func TestTargetThatIsRemovedDuringRestart(t *testing.T) {
+	f := newTermFixture(t, nil)
+	f.scrape(newTarget("kept"), "kept")
+	f.scrape(newTarget("removed"), "ended", "continued")
+	lastScrape := f.now
+
+	f = f.restart(t, nil, newTarget("kept"), newTarget("added"))
+	f.scrape(newTarget("added"), "continued")
+	require.Empty(t, f.awaitSaved(21*time.Second), "the target may still return")
+	f.term.markSavedTargets(f.now.Add(22 * time.Second))
+	require.Equal(t, []int64{lastScrape.Add(10 * time.Second).UnixMilli()}, f.times, "the time of the marker")
+	require.Equal(t, []string{"ended stale"}, f.take())
+	require.Empty(t, f.scraper.saved)
+	require.Len(t, f.term.mu.table.byHash, 1, "the series in memory")
+}
+
+func TestSavedTargetWaitsForSuccessor(t *testing.T) {
+	f := newTermFixture(t, nil)
+	f.scrape(newTarget("removed"), "ended", "continued")
+	f = f.restart(t, nil, newTarget("added"))
+	f.now = f.now.Add(time.Minute)
+	require.Empty(t, f.checkSaved(0), "after a long downtime, the new target has not been scraped yet")
+	f.scrape(newTarget("added"), "continued")
+	require.Equal(t, []string{"ended stale"}, f.checkSaved(12*time.Second))
+}
+
+func TestSavedTargetThatIsDiscoveredLate(t *testing.T) {
+	f := newTermFixture(t, nil)
+	f.scrape(newTarget("a"), "m")
+	f = f.restart(t, nil)
+	require.Empty(t, f.checkSaved(time.Minute), "the first result of discovery is empty")
+	f.scraper.endpoints.Store(&endpointIndex{units: map[uint64]bool{unitOf(newTarget("a")): true}})
+	require.Empty(t, f.checkSaved(2*time.Minute))
+	require.Empty(t, f.scraper.saved)
+}
+
+// The saved target was last scraped at 1010 s, so its markers are due at 1020 s.
+func TestSavedTargetIsComparedWithStorage(t *testing.T) {
+	dropHash := func(key []byte) []byte {
+		return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Del("hash").Labels())
+	}
+	dropUp := func(key []byte) []byte {
+		if string(model.KeyValue(key, "__name__")) == "up" {
+			return nil
+		}
+		return key
+	}
+	const up = `up{instance="a",hash="1"} 1x202` + "\n"
+	for _, test := range []struct {
+		name, stored string
+		storedKey    func([]byte) []byte
+		want         []string
+	}{
+		{"ended", up + `m{instance="a",hash="1"} 1x202`, nil, []string{"m stale"}},
+		{"timestamp after the start of the scrape", up + `m{instance="a",hash="1"} 1x203`, nil, []string{"m stale"}},
+		{"continued with the same instance", up + `m{instance="a",hash="1"} 1x206`, nil, nil},
+		{"file of another server", `other 1x206`, nil, nil},
+		{"up is dropped", `m{instance="a",hash="1"} 1x202`, dropUp, []string{"m stale"}},
+		{"ended after relabeling", `up{instance="a"} 1x202`, dropHash, []string{"m stale"}},
+		{"target continued after relabeling", `up{instance="a"} 1x206`, dropHash, nil},
+		{"series continued after relabeling", `up{instance="a"} 1x202` + "\n" + `m{instance="a"} 1x206`, dropHash, nil},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			series := labels.FromStrings("__name__", "m", "instance", "a", "hash", "1")
+			f := newTermFixture(t, nil).restart(t, nil)
+			f.scraper.saved = []savedTarget{{
+				Labels:     labels.FromStrings("instance", "a", "hash", "1"),
+				LastScrape: 1010_000,
+				Interval:   10 * time.Second,
+				Series:     encodeOne(series),
+			}}
+			f.now = time.Unix(1040, 0)
+			f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 5s\n"+test.stored)
+			if test.storedKey != nil {
+				f.scraper.o.StoredKey = test.storedKey
+			}
+			require.Equal(t, test.want, f.awaitSaved(time.Minute))
+			require.Empty(t, f.scraper.saved)
+		})
+	}
+}
+
+func encodeOne(ls labels.Labels) []byte {
+	return encodeSeries(&seriesList{series: []*series{{labels: ls, tracked: true}}})
+}
+
+func TestFailedSaveLeavesNoTemporaryFile(t *testing.T) {
+	f := savedFixture(t)
+	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+	require.NoError(t, os.Mkdir(f.scraper.o.StateFile, 0o700)) // so that the rename fails
+	f.scraper.saveTargets(f.term)
+	require.NoFileExists(t, f.scraper.o.StateFile+vfs.TempSuffix)
+}
+
+func TestSavedTargetWaitsForDiscovery(t *testing.T) {
+	f := savedFixture(t).restart(t, nil)
+	f.scraper.pendingObjects.Store(&[]providers.Pending{{Failed: true}})
+	require.Empty(t, f.awaitSaved(time.Minute), "the objects are unknown")
+
+	f = f.restart(t, nil)
+	f.scraper.endpoints.Store(&endpointIndex{withheld: true})
+	require.Empty(t, f.awaitSaved(time.Minute), "the targets of built-in jobs are withheld")
+	f.scraper.endpoints.Store(&endpointIndex{jobs: map[string]*jobEndpoints{"j": {}}})
+	require.Empty(t, f.awaitSaved(time.Minute), "its job has not synchronized")
+	f.scraper.endpoints.Store(&endpointIndex{jobs: map[string]*jobEndpoints{"j": {synchronized: true}, "other": {}}})
+	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute))
+
+	f = savedFixture(t).restart(t, nil)
+	require.Empty(t, f.checkSaved(maxSavedAge+time.Second), "it has expired")
+	require.Empty(t, f.scraper.saved)
+}
+
+func TestSavedTargetIsRetried(t *testing.T) {
+	f := savedFixture(t).restart(t, nil)
+	f.failures = []error{model.ErrUnavailable}
+	require.Empty(t, f.awaitSaved(time.Minute))
+	require.Empty(t, f.term.mu.table.byHash, "the series in memory")
+	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute))
+	require.Empty(t, f.awaitSaved(time.Minute))
+}
+
+func TestSavedTargetThatWasContinued(t *testing.T) {
+	f := savedFixture(t).restart(t, &granting{})
+	require.Empty(t, f.awaitSaved(time.Minute), "another node has the target")
+	require.Empty(t, f.scraper.saved)
+
+	f = savedFixture(t).restart(t, &granting{removed: true})
+	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute), "no node has the target")
+
+	f = savedFixture(t).restart(t, nil)
+	f.now = f.now.Add(2 * time.Minute)
+	f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 100s\n  up{instance=\"a\"} 1x11")
+	require.Empty(t, f.awaitSaved(time.Minute), "a process that did not replace the file has scraped it later")
+	require.Empty(t, f.scraper.saved)
+}
+
+func TestRestartWithOtherJobs(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, "%s 1\n", r.URL.Path[1:]) })
+	job := func(name string) string {
+		return fmt.Sprintf("\n- {job_name: %s, metrics_path: /%[1]s, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}", name, addr)
+	}
+	o := Options{StateFile: filepath.Join(t.TempDir(), "targets.json")}
+	run := func(jobs string, want ...string) (written []string) {
+		s, r, _ := startScraper(t, o, "scrape_configs:"+jobs)
+		eventually(t, func(c *assert.CollectT) {
+			written = append(written, r.take()...)
+			require.Subset(c, written, want)
+		})
+		s.Close()
+		return append(written, r.take()...)
+	}
+	run(job("kept")+job("old"), "kept", "old")
+	written := run(job("kept")+job("new"), "kept", "new", "old stale")
+	require.NotContains(t, written, "kept stale")
+	run(" []", "kept stale", "new stale")
+}
+
+func TestCorruptStateFile(t *testing.T) {
+	o := Options{StateFile: filepath.Join(t.TempDir(), "targets.json")}
+	require.NoError(t, os.WriteFile(o.StateFile, []byte(`{"job":`), 0o600))
+	_, _, log := startScraper(t, o, "")
+	require.Contains(t, log.String(), "failed to read the saved scrape targets")
+}
+
+func FuzzSavedTargets(f *testing.F) {
+	list := &seriesList{series: []*series{{labels: labels.FromStrings("__name__", "m"), tracked: true}}}
+	line, err := json.Marshal(&savedTarget{Labels: labels.FromStrings("instance", "a"), Series: encodeSeries(list)})
+	require.NoError(f, err)
+	f.Add(line)
+	f.Add(encodeSeries(list))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		blocks := [][]byte{data, snappy.Encode(nil, data)}
+		targets, _ := decodeSavedTargets(bytes.NewReader(data))
+		for _, saved := range targets {
+			blocks = append(blocks, saved.Series)
+		}
+		for _, block := range blocks {
+			decoded, _ := decodeSeries(block)
+			var list seriesList
+			for _, ls := range decoded {
+				list.series = append(list.series, &series{labels: ls, tracked: true})
+			}
+			again, err := decodeSeries(encodeSeries(&list))
+			require.NoError(t, err)
+			require.True(t, slices.EqualFunc(decoded, again, labels.Equal), "the series after another encoding")
+		}
+	})
+}

@@ -1,0 +1,368 @@
+package scraper
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	commonconfig "github.com/prometheus/common/config"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/storage"
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/promconfig"
+	"github.com/strandline-db/strandline/server/internal/providers"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+const (
+	// reactionTime is how long a change of the configuration or of the discovered targets may go unnoticed.
+	reactionTime = 100 * time.Millisecond
+	// closeWait limits how long Close waits for targets that do not respond.
+	closeWait = time.Second
+	// minSlots is the minimum number of scrapes that can be parsed and written concurrently. It exceeds
+	// the number of processors because most of them wait for the same fsync.
+	minSlots = 16
+)
+
+// Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
+type Cluster interface {
+	// collect.Cluster documents these methods. See units.go for the units of a Scraper.
+	OfferUnits(versions map[uint64]uint64, sources map[uint64][]uint64, incomplete map[uint64]bool)
+	Changed() <-chan struct{}
+	Grant(id uint64) uint64
+	Epoch() uint64
+	SetCosts(costs map[uint64]float64)
+	Fence(id uint64) (after int64, exclusive bool)
+	Superseded(ctx context.Context, id, grant uint64) (bool, error)
+	Confirm(ctx context.Context, id, grant uint64) (bool, error)
+	httpjson.Peers
+
+	// Leads reports whether this node leads the metadata group.
+	Leads() bool
+	// ConfigWarnings describes how the scrape configuration differs between the nodes.
+	ConfigWarnings() []string
+	httpjson.Leader
+}
+
+// Options configure a Scraper. Only Appender is required.
+type Options struct {
+	Appender    ingest.Appender
+	Storage     storage.Queryable // to find the series that a target had before this node took over
+	Cluster     Cluster           // nil in standalone mode
+	Node        string            // name of this node in the cluster
+	UserAgent   string
+	StateFile   string         // keeps the targets across a restart
+	MemoryBytes int64          // for all targets and their writes; 0 means no limit
+	Budget      *budget.Budget // for the listings that other nodes request
+	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
+	Registerer  prometheus.Registerer
+	// Now returns the time for the timestamps of samples. The default is time.Now.
+	Now func() time.Time
+	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
+	// returns its argument.
+	StoredKey func(key []byte) []byte
+	// Unavailable identifies the series of shards without a quorum, which scrapes then omit. By default there are none.
+	Unavailable func() func(key []byte) bool
+	// DiscoveryFailures returns the failures of discovery that the providers do not report, such as those of the
+	// Kubernetes client, without credentials. It is called concurrently.
+	DiscoveryFailures func() []string
+	// OtherPending returns the providers outside of the scraper that have not synchronized, such as those of
+	// Alertmanagers. They count like the providers of jobs. It is called concurrently.
+	OtherPending func() []providers.Pending
+}
+
+// Scraper scrapes the targets of the last Config applied.
+type Scraper struct {
+	o                  Options
+	config             atomic.Pointer[promconfig.Config]
+	term               atomic.Pointer[term]          // nil while this node has no lease
+	units              atomic.Pointer[unitIndex]     // nil in standalone mode, and until discovery has reported
+	endpoints          atomic.Pointer[endpointIndex] // never nil
+	owned              atomic.Int64                  // number of the units that are granted to this node
+	metrics            metrics
+	batches, responses sync.Pool
+	memory             *memoryBudget
+	ctx                context.Context // canceled by Close
+	slots              chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
+	seed               maphash.Seed
+	writeWarnings      rate.Sometimes
+	inheritWarnings    rate.Sometimes
+	listings           singleflight.Group // see onLeader
+	providers          *providers.Factory
+
+	// These determine whether discovery has synchronized; see syncstate.go.
+	targets        *providers.Set
+	pendingObjects atomic.Pointer[[]providers.Pending]
+	created        time.Time
+	started        atomic.Pointer[time.Time]
+
+	// saved has the targets of earlier processes that may need stale markers. While a term exists, only its watcher uses it.
+	saved []savedTarget
+
+	// These are set by the first configuration if there is a job or a saved target, before any term starts.
+	manager   *scrape.Manager
+	discovery *discovery.Manager
+	stop      func()
+}
+
+type metrics struct{ duplicates, unwritten prometheus.Counter }
+
+// New returns a Scraper without jobs.
+func New(o Options) *Scraper {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Registerer == nil {
+		o.Registerer = prometheus.NewRegistry()
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.StoredKey == nil {
+		o.StoredKey = func(key []byte) []byte { return key }
+	}
+	if o.Unavailable == nil {
+		o.Unavailable = func() func([]byte) bool { return nil }
+	}
+	if o.DiscoveryFailures == nil {
+		o.DiscoveryFailures = func() []string { return nil }
+	}
+	if o.OtherPending == nil {
+		o.OtherPending = func() []providers.Pending { return nil }
+	}
+	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
+	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
+	s.endpoints.Store(&endpointIndex{})
+	s.memory = newMemoryBudget(o.MemoryBytes)
+	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2) // as for the response of a target
+	s.targets = s.providers.NewSet(providers.Scraping)
+	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
+	s.created = time.Now()
+	s.loadTargets()
+	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
+	s.responses.New = func() any { return &response{} }
+	s.batches.New = func() any { return &scrapeBatch{} }
+	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
+		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
+	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
+	o.Registerer.MustRegister(dropped, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_active",
+		Help: "Whether this node has scrape jobs and, in a cluster, is assigned some of their targets."}, func() float64 {
+		if s.term.Load() == nil || len(s.config.Load().Jobs) == 0 || o.Cluster != nil && s.owned.Load() == 0 {
+			return 0
+		}
+		return 1
+	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_memory_used_ratio",
+		Help: "Fraction of the memory for scrape targets that is in use on this node. At 1, new or growing targets fail."}, s.memory.usedRatio))
+	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_duplicate_endpoints",
+		Help: "Number of URLs that more than one target scrapes. Every node of a cluster counts all of them."}, s.duplicateEndpoints))
+	return s
+}
+
+// Providers returns the factory of the scraper's service discovery, with which other discovery can share its
+// metrics and its memory limit.
+func (s *Scraper) Providers() *providers.Factory { return s.providers }
+
+// Apply replaces the configuration. It waits for the scrapes in flight of the jobs that changed.
+func (s *Scraper) Apply(c *promconfig.Config) error {
+	defer s.pendingObjects.Store(&c.PendingObjects)
+	for _, warning := range c.Warnings {
+		s.o.Logger.Warn("scrape configuration: " + warning)
+	}
+	if s.stop == nil {
+		if len(c.Jobs) == 0 && len(s.saved) == 0 {
+			return nil
+		}
+		if err := s.start(); err != nil {
+			return err
+		}
+	}
+	converted, err := forScrapeManager(c)
+	if err != nil {
+		return err
+	}
+	s.disableEndOfRunMarkers()
+	err = s.manager.ApplyConfig(converted)
+	for job, client := range s.config.Swap(c).Clients {
+		if client != c.Clients[job] {
+			client.CloseIdleConnections()
+		}
+	}
+	return errors.Join(err, s.discovery.ApplyConfig(s.targets.Apply(discoveryConfigs(c), nil)))
+}
+
+// start starts the scrape and discovery managers.
+func (s *Scraper) start() (err error) {
+	log, agent := s.o.Logger.With("component", "scrape"), commonconfig.WithUserAgent(s.o.UserAgent)
+	options := &scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
+		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}
+	if s.o.Cluster != nil {
+		alignScrapes(options)
+	}
+	if s.manager, err = scrape.NewManager(options, log, nil, nil, s, s.o.Registerer); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	if s.discovery, err = s.providers.NewManager(ctx, log, "scrape"); err != nil {
+		cancel()
+		return err
+	}
+	s.ctx = ctx
+	latest := make(chan map[string][]*targetgroup.Group, 1)
+	assigned := make(chan map[string][]*targetgroup.Group)
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = s.discovery.Run() })       // returns the error of ctx
+	wg.Go(func() { _ = s.manager.Run(assigned) }) // never fails
+	wg.Go(func() { s.assign(ctx, latest) })
+	wg.Go(func() { s.forwardTargets(latest, assigned) })
+	wg.Go(func() { s.watchMemory(ctx) })
+	if s.o.Cluster != nil {
+		wg.Go(func() { s.watchLeader(ctx) })
+	}
+	s.stop = sync.OnceFunc(func() {
+		last := s.term.Load()
+		cancel()
+		wg.Wait()
+		s.saveTargets(last)
+		stopped := make(chan struct{})
+		go func() { s.manager.Stop(); close(stopped) }()
+		select {
+		case <-stopped:
+		case <-time.After(closeWait):
+		}
+	})
+	return nil
+}
+
+// Close stops scraping without writing stale markers, because the targets still exist, and saves them for the
+// next process. Scrapes in flight are canceled and not stored.
+func (s *Scraper) Close() {
+	if s.stop != nil {
+		s.stop()
+	}
+}
+
+// forwardTargets passes targets to the scrape manager until latest is closed. It is separate from assign, which
+// must end a term without waiting for scrapes.
+func (s *Scraper) forwardTargets(latest <-chan map[string][]*targetgroup.Group, assigned chan<- map[string][]*targetgroup.Group) {
+	for groups := range latest {
+		s.disableEndOfRunMarkers()
+		select {
+		case newer, ok := <-latest: // arrived while the manager waited for scrapes
+			if ok {
+				groups = newer
+			}
+		default:
+		}
+		assigned <- groups
+	}
+	assigned <- nil // so that a pending update creates no pool after the manager has stopped
+	close(assigned)
+}
+
+// assign keeps the discovered targets in latest, which has a capacity of one: in a cluster, only those that are granted to
+// this node. Discovery runs on every node, so that a takeover does not wait for it.
+func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgroup.Group) {
+	var poll <-chan time.Time
+	var granted <-chan struct{}
+	if s.o.Cluster != nil {
+		ticker := time.NewTicker(reactionTime)
+		defer ticker.Stop()
+		poll, granted = ticker.C, s.o.Cluster.Changed()
+	}
+	var discovered map[string][]*targetgroup.Group
+	withhold := true // the targets of Fallback jobs, until the first time that all Covering jobs are known
+	coverDeadline := time.After(coverWait)
+	update := func() {
+		synchronized := s.targets.SynchronizedJobs() // first, so that the targets of these jobs are complete
+		s.targets.Publish(func(groups map[string][]*targetgroup.Group) {
+			c := s.config.Load()
+			withhold = withhold && awaitsCovering(c, synchronized)
+			discovered = s.selectEndpoints(c, groups, synchronized, withhold)
+			if s.o.Cluster != nil {
+				s.offer(discovered, synchronized)
+			}
+		})
+	}
+	for {
+		updated := true
+		select {
+		case <-s.discovery.SyncCh():
+			update()
+		case <-s.targets.Changed():
+			update()
+		case <-coverDeadline:
+			withhold = false
+			update()
+		case <-granted:
+		case <-poll:
+			updated = false
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			s.setEpoch(0)
+			close(latest)
+			return
+		}
+		if changed := s.setEpoch(s.epoch()); !changed && !updated {
+			continue
+		}
+		selected := discovered
+		if index := s.units.Load(); index != nil {
+			selected = s.grantedTargets(index)
+		}
+		groups := map[string][]*targetgroup.Group{}
+		for job := range s.config.Load().Jobs {
+			groups[job] = nil
+			if s.term.Load() != nil {
+				groups[job] = selected[job]
+			}
+		}
+		select {
+		case <-latest: // outdated
+		default:
+		}
+		latest <- groups
+	}
+}
+
+// epoch is Cluster.Epoch. A standalone node needs no lease.
+func (s *Scraper) epoch() uint64 {
+	if s.o.Cluster == nil {
+		return 1
+	}
+	return s.o.Cluster.Epoch()
+}
+
+// setEpoch starts or ends a term if necessary. A term also ends if the lease was lost and
+// regained between two calls, because another node may have scraped meanwhile.
+func (s *Scraper) setEpoch(epoch uint64) (changed bool) {
+	current := s.term.Load()
+	switch {
+	case current == nil && epoch == 0, current != nil && epoch == current.epoch:
+		return false
+	case current == nil:
+		t := newTerm(s, epoch)
+		t.watcher.Go(t.watchRemovals)
+		s.term.Store(t)
+		s.o.Logger.Info("this node can now scrape targets")
+	default:
+		s.term.Store(nil)
+		current.cancel()
+		current.watcher.Wait()
+		s.o.Logger.Info("stopped scraping on this node")
+	}
+	return true
+}
