@@ -242,22 +242,10 @@ func (in *instance) stop(reason string) error {
 	in.env.health.stopping.Store(true)
 	in.config.OnStopping()
 	in.env.log.Info("stopping", "signal", reason)
-	s := in.services
-	if s == nil { // still replaying the WAL, so there is nothing to flush
+	if in.services == nil { // still replaying the WAL, so there is nothing to flush
 		return in.abort()
 	}
-	if s.assignment != nil {
-		s.assignment.Leave()
-	}
-	s.stopTasks()
-	s.store.drain()
-	err := errors.Join(s.drainFeatures(), in.front.shutdown())
-	start := time.Now()
-	err = errors.Join(err, s.closeFeatures(), s.store.flush(in.env.log), s.store.db.Close())
-	if err == nil {
-		in.env.log.Info("stopped", "flush_took", time.Since(start))
-	}
-	return err
+	return in.services.shutdown()
 }
 
 // abort stops the server without a flush, because the storage has failed or is not open yet.
@@ -293,14 +281,6 @@ func startInBackground(start func(context.Context) (*services, error)) *startup 
 		s.services, s.err = start(ctx)
 	}()
 	return s
-}
-
-// background runs task in a goroutine. The returned function cancels the task and waits for it.
-func background(task func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() { defer close(done); task(ctx) }()
-	return func() { cancel(); <-done }
 }
 
 // lifecycleRequests carries POST /-/reload and POST /-/quit to the main loop.

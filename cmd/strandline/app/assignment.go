@@ -18,8 +18,15 @@ func newAssignment(env *environment, node *cluster.Node) *assign.Member {
 	return assign.New(assign.Options{Cluster: assignCluster{node}, Node: node.NodeName(), Heartbeat: env.cfg.ClusterHeartbeat})
 }
 
-// runAssignment takes part in distributing targets and rule groups until ctx ends.
-func (s *services) runAssignment(ctx context.Context) { s.assignment.Run(ctx, s.collector) }
+// assignmentFeature takes part in distributing targets and rule groups.
+type assignmentFeature struct{ featureDefaults }
+
+func (assignmentFeature) startTasks(s *services) (stop func()) {
+	if s.assignment == nil {
+		return func() {}
+	}
+	return background(func(ctx context.Context) { s.assignment.Run(ctx, s.collector) })
+}
 
 type assignCluster struct{ *cluster.Node }
 

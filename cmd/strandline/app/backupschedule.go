@@ -33,8 +33,11 @@ type schedule struct {
 	at, bytes prometheus.Gauge
 }
 
-// startBackups creates backups according to backup-schedule.
-func startBackups(env *environment, store *storage) (stop func()) {
+// backupFeature creates backups according to backup-schedule.
+type backupFeature struct{ featureDefaults }
+
+func (backupFeature) startTasks(all *services) (stop func()) {
+	env, store := all.env, all.store
 	if env.cfg.BackupSchedule == "" {
 		return func() {}
 	}

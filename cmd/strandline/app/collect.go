@@ -37,7 +37,8 @@ func (s *services) startCollector() (err error) {
 	return err
 }
 
-// collectFeature reloads and stops the collector, and serves its routes.
+// collectFeature reloads and stops the collector, and serves its routes. The collector starts before all features,
+// because the Prometheus API and the rules need its state.
 type collectFeature struct {
 	featureDefaults
 	*collect.Collector
@@ -47,6 +48,8 @@ func (f *collectFeature) start(s *services) error {
 	f.Collector = s.collector
 	return nil
 }
+
+func (f *collectFeature) startTasks(*services) (stop func()) { return f.Close }
 
 func (f *collectFeature) reload(_ *services, c *settings) {
 	parser, defaults := ruleDefaults(c.Config)

@@ -8,8 +8,8 @@
 //  2. Listen for HTTP requests (frontend.go). Health checks and /metrics work from here on.
 //  3. Open the storage engine and start the cluster node (storage.go). Writes are accepted while the
 //     WAL is being replayed.
-//  4. Start the features that need the open storage, and mount their routes. services.go lists them, and
-//     feature.go has their interface.
+//  4. Start the features that need the open storage, and mount their routes. services.go lists them and
+//     has the steps of the shutdown. feature.go has their interface; each feature starts its own tasks.
 //
 // The package does not handle signals or exit the process, and it leaves the Go runtime's settings
 // alone unless [Config.OwnsProcess] is set. A process can run several servers concurrently if each

@@ -94,18 +94,3 @@ func watchRemoval(node *cluster.Node, clients *live.Server, log *slog.Logger) (s
 		}
 	})
 }
-
-// startSessions enables login to the web UI, and closes the live connections of sessions that end.
-func startSessions(env *environment, front *frontend, store *storage, l *liveFeature) (stop func()) {
-	sessions := auth.NewSessions(store.db, nil)
-	front.server.SetSessions(sessions)
-	stopWatch := background(func(ctx context.Context) {
-		if env.cfg.AuthOptions() != nil {
-			if err := sessions.Prepare(ctx); err != nil {
-				env.log.Warn("failed to prepare the login store; the first login will be slower", "err", err)
-			}
-		}
-		sessions.Watch(ctx, l.Recheck)
-	})
-	return func() { stopWatch(); sessions.Close() }
-}

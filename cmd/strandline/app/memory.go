@@ -96,8 +96,10 @@ func (e *environment) createPool() {
 	e.reg.MustRegister(e.pool.Collector())
 }
 
-// shareMemory attaches the services to the memory pool, and runs it until stop is called.
-func (s *services) shareMemory(front *frontend) (stop func()) {
+// memoryFeature attaches the storage and the other features to the memory pool, and runs it.
+type memoryFeature struct{ featureDefaults }
+
+func (memoryFeature) startTasks(s *services) (stop func()) {
 	m, db := s.env.memory(), s.store.db
 	if !m.limited() {
 		return func() {}
@@ -109,7 +111,7 @@ func (s *services) shareMemory(front *frontend) (stop func()) {
 			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
-		Writes:         func() int64 { return front.ingest.ReservedBytes() + scrapes.WriteBytes() },
+		Writes:         func() int64 { return s.front.ingest.ReservedBytes() + scrapes.WriteBytes() },
 		Jobs:           s.env.jobs,
 		Degraded:       s.store.degraded,
 		State: []mempool.Consumer{

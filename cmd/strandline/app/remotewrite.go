@@ -22,8 +22,11 @@ func (f *remoteWriteFeature) start(s *services) error {
 		o.OwnTarget = newSelfScrape(env, s.front, store, s.query).Target()
 	}
 	f.forwarder = forward.New(o)
-	s.tasks = append(s.tasks, background(f.forwarder.RemoveUnused))
 	return nil
+}
+
+func (f *remoteWriteFeature) startTasks(*services) (stop func()) {
+	return background(f.forwarder.RemoveUnused)
 }
 
 func (f *remoteWriteFeature) reload(_ *services, c *settings) {

@@ -164,6 +164,14 @@ func (r *ruleFeature) start(s *services) (err error) {
 	return nil
 }
 
+func (r *ruleFeature) startTasks(*services) (stop func()) {
+	stopCatalog := background(r.catalog.Run)
+	return func() {
+		r.backfills.Close()
+		stopCatalog()
+	}
+}
+
 // checkStorage returns an error if samples may not be scraped or stored at the moment.
 func checkStorage(ctx context.Context, store *storage, o *rules.Options) error {
 	switch {

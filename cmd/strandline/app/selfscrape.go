@@ -21,12 +21,14 @@ func newSelfScrape(env *environment, front *frontend, store *storage, q *query.E
 	return s
 }
 
-// startSelfScrape periodically stores the server's own metrics.
-func startSelfScrape(env *environment, front *frontend, store *storage, q *query.Engine) (stop func()) {
-	if env.cfg.SelfScrapeInterval == 0 {
+// selfScrapeFeature periodically stores the server's own metrics.
+type selfScrapeFeature struct{ featureDefaults }
+
+func (selfScrapeFeature) startTasks(s *services) (stop func()) {
+	if s.env.cfg.SelfScrapeInterval == 0 {
 		return func() {}
 	}
-	return background(newSelfScrape(env, front, store, q).Run)
+	return background(newSelfScrape(s.env, s.front, s.store, s.query).Run)
 }
 
 // urgentAppender writes even when the disk is nearly full, so that an alert can report the full disk.

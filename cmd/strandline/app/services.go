@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
@@ -43,12 +44,17 @@ type services struct {
 	collection  collectFeature
 
 	started []feature
-	tasks   []func() // each stops a background task and waits for it
+	tasks   []func() // each stops the tasks of a feature and waits for them
 }
 
-// features lists the features in the order in which they start and reload. They stop in reverse order.
+// features lists the features in the order in which they start and reload. They stop in reverse order. A feature must
+// follow those that its start uses. The comments give the other constraints.
 func (s *services) features() []feature {
 	return []feature{
+		memoryFeature{},     // first, because the tasks of all others need the pool until they have stopped
+		sessionFeature{},    // early, so that users can log in while other tasks take time to stop
+		selfScrapeFeature{}, // early, so that it records the shutdown of the others
+		backupFeature{},
 		&s.node,
 		&s.admin,
 		&s.tenants,
@@ -63,7 +69,10 @@ func (s *services) features() []feature {
 		&s.silences,
 		&s.live,
 		manualFeature{},
-		&s.collection, // last, because its reload starts the scrapes and the rules
+		// Its reload starts the scrapes and the rules, so the limits, the remote write destinations and the defaults
+		// of rules must be in effect. It stops before the rules, which it configures.
+		&s.collection,
+		assignmentFeature{}, // last, so that this node reports to the leader only while it can do the work
 	}
 }
 
@@ -102,26 +111,10 @@ func (s *services) start(front *frontend, store *storage) (err error) {
 	if store.cluster != nil {
 		store.cluster.Answer(httpjson.NewCallMux(s.calls()).Serve)
 	}
-	s.startTasks()
-	return nil
-}
-
-// startTasks starts the background work that spans features. Tasks stop in the order of this list.
-func (s *services) startTasks() {
-	if s.store.cluster != nil {
-		s.tasks = append(s.tasks, background(s.runAssignment), background(s.tenants.ShareRates))
+	for _, f := range s.started {
+		s.tasks = append(s.tasks, f.startTasks(s))
 	}
-	s.tasks = append(s.tasks,
-		s.collector.Close,
-		s.rules.backfills.Close,
-		background(s.rules.catalog.Run),
-		background(s.tenants.Measure),
-		background(s.waste.MarkStaleSeries),
-		startBackups(s.env, s.store),
-		startSelfScrape(s.env, s.front, s.store, s.query),
-		startSessions(s.env, s.front, s.store, &s.live),
-		s.shareMemory(s.front),
-	)
+	return nil
 }
 
 func (s *services) calls() []httpjson.CallHandler {
@@ -147,7 +140,7 @@ func (s *services) apply(c *settings) {
 }
 
 func (s *services) stopTasks() {
-	for _, stop := range s.tasks {
+	for _, stop := range slices.Backward(s.tasks) {
 		stop()
 	}
 }
@@ -166,10 +159,30 @@ func (s *services) closeFeatures() (err error) {
 	return errors.Join(err, s.tracker.Close())
 }
 
+// shutdown stops the server gracefully. Each step needs what the later ones end.
+func (s *services) shutdown() error {
+	// 1. Hand the targets and rule groups over, while this node still runs them.
+	if s.assignment != nil {
+		s.assignment.Leave()
+	}
+	// 2. Stop the background work, while its last writes can be committed, and then transfer the leaderships.
+	s.stopTasks()
+	s.store.drain()
+	// 3. End the long-running work, and wait for the remaining requests.
+	err := errors.Join(s.drainFeatures(), s.front.shutdown())
+	// 4. Close the features, which have now seen the last write, and the storage.
+	start := time.Now()
+	err = errors.Join(err, s.closeFeatures(), s.store.flush(s.env.log), s.store.db.Close())
+	if err == nil {
+		s.env.log.Info("stopped", "flush_took", time.Since(start))
+	}
+	return err
+}
+
 // close closes the features that have started and the storage, without a flush.
 func (s *services) close() error {
 	s.stopTasks()
-	if s.collector != nil { // also if its feature has not started
+	if s.collector != nil { // it runs even if a later start has failed
 		s.collector.Close()
 	}
 	return errors.Join(s.drainFeatures(), s.closeFeatures(), s.store.db.Close())

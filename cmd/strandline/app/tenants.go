@@ -25,6 +25,13 @@ func (f *tenantFeature) start(s *services) error {
 	return nil
 }
 
+func (f *tenantFeature) startTasks(s *services) (stop func()) {
+	if s.store.cluster == nil {
+		return background(f.Measure)
+	}
+	return background(f.Measure, f.ShareRates)
+}
+
 func (f *tenantFeature) reload(s *services, _ *settings) {
 	f.SetTeams(teamsOf(s.front.server.Authenticator()))
 }

@@ -70,6 +70,8 @@ func (f *wasteFeature) start(s *services) error {
 	return nil
 }
 
+func (f *wasteFeature) startTasks(*services) (stop func()) { return background(f.MarkStaleSeries) }
+
 // requiredLabels returns the labels on which access control or HA deduplication depends, with the reason.
 func requiredLabels(c, initial *config.Config) map[string]string {
 	required := map[string]string{}
