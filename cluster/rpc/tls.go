@@ -6,8 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
-	"os"
+
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // ErrTLS is wrapped by the errors of loading and verifying the certificates of nodes.
@@ -19,40 +21,40 @@ var ErrTLS = errors.New("cluster certificates")
 //  2. The certificate of the listening node must be issued for the name by which it is dialed.
 //  3. A node that joins a cluster knows only an address, and accepts any certificate of the CA.
 //
-// All three files are read again for each connection, so that they can be replaced without a restart.
+// All three files are read again for each connection, so that they can be replaced without a restart. While they are
+// invalid, their last valid content is used.
 func MutualTLS(inner Network, certFile, keyFile, caFile string) (Network, error) {
-	m := &mutualTLS{inner: inner, certFile: certFile, keyFile: keyFile, caFile: caFile}
-	if _, err := m.loadConfig(); err != nil {
-		return nil, err
+	return MutualTLSWithLogger(inner, certFile, keyFile, caFile, nil)
+}
+
+// MutualTLSWithLogger is like MutualTLS, and logs the replaced and the invalid files. log may be nil.
+func MutualTLSWithLogger(inner Network, certFile, keyFile, caFile string, log *slog.Logger) (Network, error) {
+	m := &mutualTLS{inner: inner, keyPair: vfs.NewKeyPairLoader(certFile, keyFile, log), cas: vfs.NewBundleLoader(caFile, log)}
+	if err := m.cas.Load(); err != nil {
+		return nil, fmt.Errorf("%w: %w; specify the PEM file of the CA that signed the node certificates", ErrTLS, err)
+	}
+	if err := m.keyPair.Load(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrTLS, err)
 	}
 	return m, nil
 }
 
 type mutualTLS struct {
-	inner                     Network
-	certFile, keyFile, caFile string
+	inner   Network
+	keyPair *vfs.CertLoader[tls.Certificate]
+	cas     *vfs.CertLoader[vfs.CertBundle]
 }
 
-// loadConfig returns the configuration for either end of one connection.
-func (m *mutualTLS) loadConfig() (*tls.Config, error) {
-	pem, err := os.ReadFile(m.caFile)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrTLS, err)
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%w: %s contains no certificate; specify the PEM file of the CA that signed the node certificates", ErrTLS, m.caFile)
-	}
-	cert, err := tls.LoadX509KeyPair(m.certFile, m.keyFile)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrTLS, err)
-	}
+// currentConfig returns the configuration for either end of one connection.
+func (m *mutualTLS) currentConfig() *tls.Config {
+	cert := m.keyPair.Current()
+	pool := m.cas.Current().Pool
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert,
 		// The certificate is sent even if the peer will reject it, so that its error names the cause.
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &cert, nil },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil },
-	}, nil
+		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return cert, nil },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil },
+	}
 }
 
 // Listen implements Network.
@@ -61,7 +63,7 @@ func (m *mutualTLS) Listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	conf := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return m.loadConfig() }}
+	conf := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return m.currentConfig(), nil }}
 	return tls.NewListener(ln, conf), nil
 }
 
@@ -71,10 +73,7 @@ func (m *mutualTLS) Dial(ctx context.Context, name, addr string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
-	conf, err := m.loadConfig()
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
+	conf := m.currentConfig()
 	conf.ServerName = name
 	if name == "" {
 		conf.InsecureSkipVerify = true // It would also verify the name.

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,6 +44,24 @@ func (d tlsFiles) network(t *testing.T) Network {
 	return n
 }
 
+// handshake connects to a listener, and returns the errors of both ends.
+func handshake(t *testing.T, dialer Network, ln net.Listener, name string) error {
+	accepted := make(chan error, 1)
+	go func() {
+		conn, err := ln.Accept()
+		if err == nil {
+			defer conn.Close()
+			err = conn.(*tls.Conn).HandshakeContext(t.Context())
+		}
+		accepted <- err
+	}()
+	conn, err := dialer.Dial(t.Context(), name, ln.Addr().String())
+	if err == nil {
+		defer conn.Close()
+	}
+	return errors.Join(err, <-accepted)
+}
+
 func TestCAIsReplacedWithoutRestart(t *testing.T) {
 	oldCert, oldKey := selfSigned(t, "n")
 	newCert, newKey := selfSigned(t, "n")
@@ -53,22 +72,7 @@ func TestCAIsReplacedWithoutRestart(t *testing.T) {
 	require.NoError(t, err)
 	defer ln.Close()
 	dialer := client.network(t)
-	connect := func(name string) error {
-		accepted := make(chan error, 1)
-		go func() {
-			conn, err := ln.Accept()
-			if err == nil {
-				defer conn.Close()
-				err = conn.(*tls.Conn).HandshakeContext(t.Context())
-			}
-			accepted <- err
-		}()
-		conn, err := dialer.Dial(t.Context(), name, ln.Addr().String())
-		if err == nil {
-			defer conn.Close()
-		}
-		return errors.Join(err, <-accepted)
-	}
+	connect := func(name string) error { return handshake(t, dialer, ln, name) }
 	require.NoError(t, connect("n"), "with the old CA")
 
 	server.write(t, newCert, newKey, oldCert, newCert)
@@ -84,4 +88,33 @@ func TestCAIsReplacedWithoutRestart(t *testing.T) {
 
 	client.write(t, newCert, newKey, newCert)
 	require.NoError(t, connect("n"), "with the new CA")
+}
+
+func TestConnectionsSucceedDuringRotation(t *testing.T) {
+	oldCert, oldKey := selfSigned(t, "n")
+	newCert, newKey := selfSigned(t, "n")
+	node := tlsFiles(t.TempDir())
+	node.write(t, oldCert, oldKey, newCert, oldCert)
+	network := node.network(t)
+	ln, err := network.Listen("127.0.0.1:0")
+	require.NoError(t, err)
+	defer ln.Close()
+
+	node.write(t, newCert[:len(newCert)/2], oldKey, newCert, oldCert)
+	require.NoError(t, handshake(t, network, ln, "n"), "with half a certificate")
+	node.write(t, newCert, oldKey, newCert, oldCert)
+	require.NoError(t, handshake(t, network, ln, "n"), "with a new certificate and the old key")
+	node.write(t, newCert, newKey[:len(newKey)/2], newCert, oldCert)
+	require.NoError(t, handshake(t, network, ln, "n"), "with half a key")
+	node.write(t, oldCert, oldKey, newCert, oldCert[:len(oldCert)/2])
+	require.NoError(t, handshake(t, network, ln, "n"), "with a CA file that ends inside the CA in use")
+	require.NoError(t, os.RemoveAll(string(node)))
+	require.NoError(t, handshake(t, network, ln, "n"), "without files")
+
+	require.NoError(t, os.Mkdir(string(node), 0o700))
+	node.write(t, newCert, newKey, newCert)
+	require.NoError(t, handshake(t, network, ln, "n"), "after the rotation")
+	other := tlsFiles(t.TempDir())
+	other.write(t, newCert, newKey, oldCert)
+	require.Error(t, handshake(t, other.network(t), ln, "n"), "the node must no longer present its old certificate")
 }

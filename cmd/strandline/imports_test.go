@@ -28,7 +28,7 @@ var arrows = map[string][]string{
 var alone = map[string][]string{
 	"cluster/placement": {"shard/model"},
 	"cluster/raftlog":   {"engine", "shard/model", "wal"},
-	"cluster/rpc":       {"shard/model", "wal/clock", "wal/varint"},
+	"cluster/rpc":       {"shard/model", "wal/clock", "wal/varint", "wal/vfs"},
 }
 
 func goList(t *testing.T, format string, args ...string) []string {

@@ -13,6 +13,7 @@
 //  3. A sector is written atomically.
 //
 // AddChecksum adds a checksum to small JSON files that are replaced as a whole.
+// CertLoader loads TLS certificates whose files are replaced while the server runs.
 //
 // The package imports no other package of the project, and does not retain buffers passed to it.
 package vfs

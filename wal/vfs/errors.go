@@ -4,3 +4,6 @@ import "errors"
 
 // ErrLocked says that another process or opener holds the lock.
 var ErrLocked = errors.New("vfs: already locked")
+
+// errIncompletePEM is the error for a certificate or key file that is still being written.
+var errIncompletePEM = errors.New("the file ends inside a PEM block")

@@ -2,17 +2,14 @@ package app
 
 import (
 	"context"
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
-	"fmt"
 	"log/slog"
 	"math"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 const (
@@ -20,34 +17,13 @@ const (
 	certCheckInterval = 24 * time.Hour      // how often they are logged
 )
 
-var errNoCertificate = errors.New("the file contains no certificate")
-
 // certificateExpiry returns the earliest expiry of the certificates in a PEM file, including CAs.
-func certificateExpiry(file string) (end time.Time, err error) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return end, err
+func certificateExpiry(file string) (time.Time, error) {
+	loader := vfs.NewBundleLoader(file, nil)
+	if err := loader.Load(); err != nil {
+		return time.Time{}, err
 	}
-	for {
-		var b *pem.Block
-		if b, data = pem.Decode(data); b == nil {
-			break
-		}
-		if b.Type != "CERTIFICATE" {
-			continue
-		}
-		cert, err := x509.ParseCertificate(b.Bytes)
-		if err != nil {
-			return end, fmt.Errorf("%s: %w", file, err)
-		}
-		if end.IsZero() || cert.NotAfter.Before(end) {
-			end = cert.NotAfter
-		}
-	}
-	if end.IsZero() {
-		return end, fmt.Errorf("%s: %w", file, errNoCertificate)
-	}
-	return end, nil
+	return loader.Current().NotAfter, nil
 }
 
 // watchCertificates exports the expiry time of each certificate file, and logs warnings during the

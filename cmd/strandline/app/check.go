@@ -3,7 +3,6 @@ package app
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -36,7 +35,7 @@ func Check(c *config.Config) error {
 			errs = append(errs, fmt.Errorf("tls-cert and tls-key: %w", err))
 		}
 		o.TLS = cert.TLS()
-		errs = append(errs, acceptClientCertificates(o.TLS, c.TLSClientCA, slog.New(slog.DiscardHandler)))
+		errs = append(errs, acceptClientCertificates(o.TLS, c.TLSClientCA, nil))
 	}
 	if err := checkListen(o, c.Listen); err != nil {
 		errs = append(errs, fmt.Errorf("listen: %w", err))
@@ -53,7 +52,7 @@ func Check(c *config.Config) error {
 		errs = append(errs, err)
 	}
 	if c.ClusterNode != "" {
-		if _, err := clusterOptions(c); err != nil {
+		if _, err := clusterOptions(c, nil); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -3,12 +3,14 @@ package app
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
 	"github.com/strandline-db/strandline/engine"
@@ -75,7 +77,7 @@ func seriesLimits(c *config.Config, tenantLabel string) engine.SeriesLimits {
 }
 
 // clusterOptions returns the cluster options, or all errors in the cluster settings.
-func clusterOptions(c *config.Config) (*cluster.Options, error) {
+func clusterOptions(c *config.Config, log *slog.Logger) (*cluster.Options, error) {
 	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin,
 		Without: c.ClusterWithout, Founding: c.ClusterFounding, Isolated: c.Isolated, AutoShards: c.ShardsAuto, ExpectedNodes: c.ClusterExpectedNodes,
 		Zone: c.ClusterZone, Weight: c.ClusterWeight, HealAfter: c.ClusterHealAfter, HealRate: c.ClusterHealRate, AutoAdd: c.ClusterAutoAdd,
@@ -104,7 +106,7 @@ func clusterOptions(c *config.Config) (*cluster.Options, error) {
 	}
 	switch {
 	case c.ClusterTLSCert != "":
-		o.Network, err = cluster.MutualTLS(cluster.TCP{}, c.ClusterTLSCert, c.ClusterTLSKey, c.ClusterTLSCA)
+		o.Network, err = rpc.MutualTLSWithLogger(cluster.TCP{}, c.ClusterTLSCert, c.ClusterTLSKey, c.ClusterTLSCA, log)
 	case !c.Insecure && !loopback(o.Listen):
 		err = fmt.Errorf("cluster-listen %s: %w", o.Listen, errOpenCluster)
 	}

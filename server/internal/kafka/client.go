@@ -2,14 +2,10 @@ package kafka
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -20,25 +16,21 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// dialTimeout is the default of the client library.
-const dialTimeout = 10 * time.Second
-
 // Check returns an error if a file that the settings refer to is unusable. It does not connect.
 func Check(c *config.Kafka) error {
-	_, err := connectionOptions(c)
+	_, err := connectionOptions(c, nil)
 	return err
 }
 
-// connectionOptions returns the options that both clients share.
-func connectionOptions(c *config.Kafka) ([]kgo.Opt, error) {
+// connectionOptions returns the options that both clients share. log may be nil.
+func connectionOptions(c *config.Kafka, log *slog.Logger) ([]kgo.Opt, error) {
 	opts := []kgo.Opt{kgo.SeedBrokers(c.Brokers...), kgo.ClientID("strandline"), kgo.DisableClientMetrics()}
 	if usesTLS(c) {
-		if _, err := tlsConfig(c); err != nil {
+		dialer, err := newTLSDialer(c, log)
+		if err != nil {
 			return nil, err
 		}
-		opts = append(opts, kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-			return dialTLS(ctx, c, network, address)
-		}))
+		opts = append(opts, kgo.Dialer(dialer.dial))
 	}
 	if c.SASLUser != "" {
 		if _, err := password(c); err != nil {
@@ -47,43 +39,6 @@ func connectionOptions(c *config.Kafka) ([]kgo.Opt, error) {
 		opts = append(opts, kgo.SASL(mechanism(c)))
 	}
 	return opts, nil
-}
-
-func usesTLS(c *config.Kafka) bool { return c.TLS || c.TLSCA != "" || c.TLSCert != "" }
-
-// dialTLS reads the files for each connection, so that a renewed CA or certificate requires no restart.
-func dialTLS(ctx context.Context, c *config.Kafka, network, address string) (net.Conn, error) {
-	t, err := tlsConfig(c)
-	if err != nil {
-		return nil, err
-	}
-	dialer := &tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: t}
-	return dialer.DialContext(ctx, network, address)
-}
-
-func tlsConfig(c *config.Kafka) (*tls.Config, error) {
-	t := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.TLSCA != "" {
-		pem, err := textfile.Read(c.TLSCA)
-		if err != nil {
-			return nil, fmt.Errorf("kafka-tls-ca: %w", err)
-		}
-		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("kafka-tls-ca: %s contains no PEM certificate", c.TLSCA)
-		}
-	}
-	if c.TLSCert == "" {
-		return t, nil
-	}
-	t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		cert, err := tls.LoadX509KeyPair(c.TLSCert, c.TLSKey)
-		if err != nil {
-			return nil, fmt.Errorf("kafka-tls-cert and kafka-tls-key: %w", err)
-		}
-		return &cert, nil
-	}
-	_, err := t.GetClientCertificate(nil)
-	return t, err
 }
 
 func mechanism(c *config.Kafka) sasl.Mechanism {

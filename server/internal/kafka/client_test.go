@@ -28,7 +28,8 @@ func writeFile(t *testing.T, text string) string {
 
 // mutualTLS returns a server configuration, and a file with its self-signed certificate and key.
 func mutualTLS(t *testing.T) (*tls.Config, string) {
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	_, key, err := ed25519.GenerateKey(rand.Reader)
+	require.NoError(t, err)
 	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	require.NoError(t, err)
@@ -83,6 +84,33 @@ func TestRenewedCAIsUsed(t *testing.T) {
 	require.NoError(t, os.Symlink(cert, ca+".new"))
 	require.NoError(t, os.Rename(ca+".new", ca))
 	n.awaitMetric(n.metrics.up, 1)
+}
+
+func TestConnectionsSucceedDuringRotation(t *testing.T) {
+	t.Parallel()
+	read := func(file string) string {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		return string(text)
+	}
+	server, trustedFile := mutualTLS(t)
+	_, untrustedFile := mutualTLS(t)
+	trusted, untrusted := read(trustedFile), read(untrustedFile)
+	b := newBroker(t, kfake.SeedTopics(1, "t"), kfake.TLS(server))
+	c := &config.Kafka{Brokers: b.ListenAddrs(), TLSCert: writeFile(t, trusted), TLSKey: writeFile(t, trusted), TLSCA: writeFile(t, trusted)}
+	options, err := connectionOptions(c, nil)
+	require.NoError(t, err)
+	connect := func(cert, key, ca string) error {
+		for file, text := range map[string]string{c.TLSCert: cert, c.TLSKey: key, c.TLSCA: ca} {
+			require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		}
+		return b.client(options...).Ping(t.Context())
+	}
+	require.NoError(t, connect(untrusted[:100], trusted, trusted), "with half a certificate")
+	require.NoError(t, connect(untrusted, trusted, trusted), "with a new certificate and the old key")
+	require.NoError(t, connect(untrusted, untrusted[:len(untrusted)-40], trusted), "with half a key")
+	require.NoError(t, connect(trusted, trusted, trusted[:100]), "with half a CA")
+	require.Error(t, connect(untrusted, untrusted, trusted), "a complete pair must be used, although the broker rejects this one")
 }
 
 func TestCheckNamesUnusableFile(t *testing.T) {

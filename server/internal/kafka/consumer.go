@@ -84,7 +84,7 @@ func New(o Options) (_ *Consumer, err error) {
 	if c.metrics, err = newMetrics(o.Registerer, c.topics); err != nil {
 		return nil, err
 	}
-	if c.connection, err = connectionOptions(o.Settings); err != nil {
+	if c.connection, err = connectionOptions(o.Settings, o.Logger); err != nil {
 		return nil, err
 	}
 	c.decompressor.limit = min(max(o.MaxBodyBytes, minBatchBytes), math.MaxInt32)

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	commonconfig "github.com/prometheus/common/config"
+
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // newTransport returns a transport that trusts the current contents of AWS_CA_BUNDLE, if that is set.
@@ -19,12 +22,12 @@ func newTransport(log *slog.Logger) (http.RoundTripper, error) {
 	if name == "" {
 		return newHTTPTransport(nil), nil
 	}
-	bundle, roots, err := openCABundle(name, log)
-	if err != nil {
-		return nil, err
+	loader := vfs.NewBundleLoader(name, log)
+	if err := loader.Load(); err != nil {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 	}
-	files := commonconfig.TLSRoundTripperSettings{CA: bundle}
-	return commonconfig.NewTLSRoundTripper(&tls.Config{RootCAs: roots}, files, func(c *tls.Config) (http.RoundTripper, error) {
+	files := commonconfig.TLSRoundTripperSettings{CA: caBundle{name, loader}}
+	return commonconfig.NewTLSRoundTripper(&tls.Config{RootCAs: loader.Current().Pool}, files, func(c *tls.Config) (http.RoundTripper, error) {
 		return newHTTPTransport(c), nil
 	})
 }

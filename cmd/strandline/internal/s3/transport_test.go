@@ -55,11 +55,11 @@ func TestCABundleIsReloaded(t *testing.T) {
 	require.NoError(t, os.WriteFile(bundle, newCA, 0o600))
 	require.NoError(t, get(newURL))
 	require.ErrorContains(t, get(oldURL), "unknown authority", "the replaced CA must no longer be trusted")
-	require.Empty(t, log.String())
+	require.NotContains(t, log.String(), "level=WARN")
 
 	require.NoError(t, os.Remove(bundle))
 	require.NoError(t, get(newURL), "the last valid bundle must apply while the file is missing")
-	require.Contains(t, log.String(), "failed to reload AWS_CA_BUNDLE")
+	require.Contains(t, log.String(), "failed to reload the CA certificates")
 	require.NoError(t, os.WriteFile(bundle, oldCA[:len(oldCA)/2], 0o600))
 	require.NoError(t, get(newURL), "the last valid bundle must apply while the file is incomplete")
 	require.NoError(t, os.WriteFile(bundle, oldCA, 0o600))
