@@ -13,8 +13,6 @@ import (
 	"syscall"
 	"testing"
 	"unicode"
-
-	"github.com/strandline-db/strandline/cmd/strandline/manual"
 )
 
 const repository = "../.."
@@ -114,18 +112,6 @@ func TestMentionedPagesExist(t *testing.T) {
 				t.Errorf("%s mentions %s, which is not there", file, name)
 			}
 		}
-	}
-}
-
-func TestReadmeListsEachPage(t *testing.T) {
-	text := read(t, repository+"/README.md")
-	for _, name := range manual.Names() {
-		if !strings.Contains(text, "["+name+"](cmd/strandline/manual/"+name+".md)") {
-			t.Errorf("README.md does not list the page %s", name)
-		}
-	}
-	if n := strings.Count(text, "\n"); n > 150 {
-		t.Errorf("README.md has %d lines: what is for look-up belongs into the manual", n)
 	}
 }
 

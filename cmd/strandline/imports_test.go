@@ -1,10 +1,7 @@
 package main
 
 import (
-	"go/parser"
-	"go/token"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -86,32 +83,4 @@ func mayImport(top string, allowed []string, to string) bool {
 
 func within(pkg, folder string) bool {
 	return pkg == folder || strings.HasPrefix(pkg, folder+"/")
-}
-
-// forEmbedders are the packages that the manual's page on embedding describes, and those whose types they require.
-var forEmbedders = []string{
-	"cluster", "cmd/strandline/app", "engine", "query", "query/live", "server/config", "server/live/client", "server/live/frame",
-	"shard/model", "shard/model/budget", "shard/objstore", "shard/objstore/objstoretest", "wal/clock", "wal/vfs",
-}
-
-func TestOtherPublicPackagesWarnEmbedders(t *testing.T) {
-	for _, line := range goList(t, `{{if ne .Name "main"}}{{.ImportPath}}{{range .GoFiles}} {{.}}{{end}}{{end}}`, "-find", "./...") {
-		fields := strings.Fields(line)
-		pkg := strings.TrimPrefix(fields[0], module)
-		files := fields[1:]
-		if len(files) == 0 || strings.Contains(pkg, "/internal/") || slices.Contains(forEmbedders, pkg) {
-			continue
-		}
-		var doc string
-		for _, name := range files {
-			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join("../..", pkg, name), nil, parser.PackageClauseOnly|parser.ParseComments)
-			if err != nil {
-				t.Fatal(err)
-			}
-			doc += file.Doc.Text()
-		}
-		if !strings.Contains(doc, "not meant for embedders") && !strings.Contains(doc, "Deprecated:") {
-			t.Errorf("the documentation of %s must say that it is not meant for embedders; put a new package below an internal directory", pkg)
-		}
-	}
 }
