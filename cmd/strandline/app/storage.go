@@ -87,7 +87,10 @@ func startCluster(ctx context.Context, env *environment, httpAddr string, initia
 	if err != nil {
 		return nil, err
 	}
-	o.HTTP, o.Logger, o.Registerer, o.Tracer = httpAddr, env.log, env.reg, env.traces.For("cluster")
+	o.HTTP = httpAddr
+	o.Logger = env.log
+	o.Registerer = env.reg
+	o.Tracer = env.traces.For("cluster")
 	o.Budget, o.MemoryBytes = env.budget, env.memory().cluster
 	if env.cfg.MaxSeriesAuto {
 		o.SeriesCapacity = env.memory().maxSeries
