@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -18,13 +19,13 @@ import (
 // consists of commands, a line "----" and the expected plans, which -rewrite updates. Times are in days, and
 // the options are the defaults with a MergeAt of 3.
 //
-//	hot|warm|cold NAME DAY [days=N] [samples=N] [mib=N] [index=N] [object] [quarantined] [outdated] [halve]
+//	hot|warm|cold NAME DAY [days=N] [samples=N] [mib=N] [from=N] [index=N] [object] [quarantined] [outdated] [halve]
 //	dedup INDEX DAY [unflushed]   a deduplication of the samples before DAY
 //	seal INDEX DAY                a seal of the cold window that contains DAY
 //	retention DAYS                the retention for the following plans
 //	plan DAY                      lists all compactions that are due at that time
 //
-// A block's log index defaults to its position in the scenario.
+// A block's last log index defaults to its position in the scenario, and its first one to the last.
 func TestCompactionPlans(t *testing.T) {
 	files, err := filepath.Glob("testdata/compaction/*.txt")
 	require.NoError(t, err)
@@ -69,6 +70,7 @@ func runPlanScenario(t *testing.T, commands string) string {
 			for _, option := range f[3:] {
 				setBlockOption(t, p, &b, option)
 			}
+			b.FromIndex = cmp.Or(b.FromIndex, b.ToIndex)
 			m.Blocks = append(m.Blocks, b)
 		case "dedup":
 			if p.lastDedup = (Dedup{Index: uint64(number(f[1])), T: millis(f[2]), Label: "replica"}); len(f) > 3 {
@@ -109,6 +111,8 @@ func setBlockOption(t *testing.T, p *compactionPlanner, b *BlockRef, option stri
 		b.Bytes <<= 20
 	case "index":
 		b.ToIndex, err = strconv.ParseUint(value, 10, 64)
+	case "from":
+		b.FromIndex, err = strconv.ParseUint(value, 10, 64)
 	case "object":
 		b.Object = &ObjectRef{}
 	case "quarantined":

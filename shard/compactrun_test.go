@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"testing"
@@ -138,6 +139,22 @@ func TestOperationsDuringCompaction(t *testing.T) {
 		}, [3]int{Hot: 1}},
 		{"repair", func(w *tierWorld, r *pairReplica) {
 			withOffer(w, r, func(ctx context.Context, o *Offer) error { return r.Repair(ctx, r.Blocks()[0].Name, o.Data, o.fetch) })
+		}, [3]int{Hot: 1}},
+		{"repair that cannot start", func(w *tierWorld, r *pairReplica) {
+			withOffer(w, r, func(ctx context.Context, o *Offer) error {
+				unreachable := func(context.Context, string, int64, int, func([]byte) error) error { return io.ErrClosedPipe }
+				require.ErrorIs(w.t, r.Repair(ctx, r.Blocks()[0].Name, o.Data, unreachable), io.ErrClosedPipe)
+				return nil
+			})
+		}, [3]int{Warm: 1}},
+		{"repair that fails after its transfer", func(w *tierWorld, r *pairReplica) {
+			withOffer(w, r, func(ctx context.Context, o *Offer) error {
+				garbage := func(_ context.Context, _ string, _ int64, n int, use func([]byte) error) error {
+					return use(make([]byte, n))
+				}
+				require.Error(w.t, r.Repair(ctx, r.Blocks()[0].Name, o.Data, garbage))
+				return nil
+			})
 		}, [3]int{Hot: 1}},
 		{"wipe", func(w *tierWorld, r *pairReplica) {
 			w.must(r.Wipe(w.t.Context()))

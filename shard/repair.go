@@ -63,10 +63,9 @@ func (s *Shard) ScrubBlock(ctx context.Context, name string, pace func(bytes int
 // Sound tells whether no block is known to be damaged.
 func (s *Shard) Sound() bool { return len(s.blocks.quarantined()) == 0 }
 
-// Repair replaces a damaged block by what another replica's offer has of its time: all
-// blocks that touch it. They hold every entry up to the offer's index, so whatever the
-// damaged one held; what the shard has besides is there twice, the same, until compactions
-// join it. Both replicas must have come to the other's index: ErrBehind otherwise.
+// Repair replaces a corrupt block with all blocks of another replica's offer that overlap it in time. They
+// hold every entry up to the offer's index, so they include all of its samples. If they duplicate other local
+// blocks, the next compaction merges them. Repair returns ErrBehind unless each replica has reached the other's index.
 func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetch) error {
 	ctx, release, err := s.blocks.takePreemptibly(ctx)
 	if err != nil {
@@ -83,7 +82,7 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 		}
 	}
 	if broken == nil {
-		return nil // compacted before it was damaged, or beyond the retention now
+		return nil // The block has been compacted or has expired.
 	}
 	from, _, err := decodeOffer(data)
 	switch {
@@ -101,15 +100,26 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	if err != nil {
 		return err
 	}
-	added, err := s.fetcher.fetchBlocks(ctx, want, fetch)
+	// A compaction cannot commit during the transfer, and would keep the slot that all shards share. It is canceled
+	// only when data arrives, so that a repair that cannot start does not prevent compactions.
+	cancelCompactor := s.blocks.cancelCompactor
+	added, err := s.fetcher.fetchBlocks(ctx, want, func(ctx context.Context, name string, off int64, n int, use func([]byte) error) error {
+		err := fetch(ctx, name, off, n, use)
+		if err == nil {
+			cancelCompactor(errPreempted)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	s.blocks.cancelCompactor(errPreempted)
+	cancelCompactor(errPreempted) // An earlier attempt may have fetched everything.
 	s.opts.fail("repair-before-manifest")
 	next := *s.blocks.manifest
-	// The other's blocks must hear of what this replica may have forgotten, since it was done here.
-	next.Dedups, next.Keeps, next.Deletes = joinDedups(next.Dedups, from.Dedups), next.Keeps.join(from.Keeps), next.Deletes.join(from.Deletes)
+	// The fetched blocks may still need operations that this replica has completed and removed from its manifest.
+	next.Dedups = joinDedups(next.Dedups, from.Dedups)
+	next.Keeps = next.Keeps.join(from.Keeps)
+	next.Deletes = next.Deletes.join(from.Deletes)
 	next.Retention = next.Retention.withFormer(next.Retention.former(), from.Retention.former())
 	var wake []Sink
 	if err := s.blocks.commit(&next, added, removed, func() {

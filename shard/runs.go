@@ -24,6 +24,20 @@ func (r blockRun) accepts(b *BlockRef) bool {
 	return b.Tier == r[0].Tier && b.ToIndex == r[0].ToIndex && !slices.ContainsFunc(r, overlaps)
 }
 
+// hasDuplicates reports whether two blocks may hold the same samples from the same log entries.
+func hasDuplicates(blocks []BlockRef) bool {
+	for i, a := range blocks {
+		for _, b := range blocks[:i] {
+			sameTime := a.MinT <= b.MaxT && b.MinT <= a.MaxT
+			sameEntries := a.FromIndex < b.ToIndex && b.FromIndex < a.ToIndex
+			if sameTime && sameEntries {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func totalBytes(blocks []BlockRef) (n int64) {
 	for i := range blocks {
 		n += blocks[i].Bytes
