@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -19,7 +20,7 @@ type SplitPlan struct {
 	Splits []ShardSplit `json:"splits"`
 	// Starting reports that the last of Status.Shards does not accept writes yet.
 	Starting bool `json:"starting,omitempty"`
-	// Warnings describes the node failures that would delay a split.
+	// Warnings describes the node failures that would delay a split, and whether it may cause samples to be deleted.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -48,6 +49,7 @@ func (s *Service) splitPlan(ctx context.Context, _ api.Params) (any, error) {
 		p.Starting = all.Groups[status.Shards-1].Leader == ""
 		p.Warnings = splitWarnings(all)
 	}
+	p.Warnings = append(p.Warnings, sizeLimitWarnings(s.bytesByNode(status, all), s.DB.Retention().Bytes)...)
 	for i := range status.Doubled - status.Shards {
 		step := ShardSplit{Shard: status.Next + i, NewShard: status.Shards + i}
 		if all == nil {
@@ -77,6 +79,40 @@ func splitWarnings(s *cluster.Status) (warnings []string) {
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.LacksQuorum() {
 			warnings = append(warnings, g.Group+" has no quorum, and cannot split until it has one")
+		}
+	}
+	return warnings
+}
+
+// bytesByNode returns the size of each node's replicas. all is nil on a standalone server.
+func (s *Service) bytesByNode(status engine.SplitStatus, all *cluster.Status) map[string]int64 {
+	sizes := map[string]int64{}
+	for i := range status.Shards {
+		if all == nil {
+			local, tiered := s.DB.ShardBytes(i)
+			sizes["this server"] += local + tiered
+			continue
+		}
+		g := &all.Groups[i]
+		for _, m := range g.Members {
+			sizes["node "+m.Address] += g.Bytes + g.TierBytes
+		}
+	}
+	return sizes
+}
+
+// splitSizePercent is the share of retention-bytes above which a split may exceed it. Each shard has its own indexes.
+const splitSizePercent = 80
+
+// sizeLimitWarnings names the nodes that are near a limit on the size of their blocks. There is no limit unless it is positive.
+func sizeLimitWarnings(sizes map[string]int64, limit int64) (warnings []string) {
+	if limit <= 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+		if percent := 100 * float64(sizes[name]) / float64(limit); percent > splitSizePercent {
+			warnings = append(warnings, fmt.Sprintf("%s uses about %.0f%% of retention-bytes, and more shards need more space; "+
+				"raise the limit before you split, or it may delete the oldest samples", name, percent))
 		}
 	}
 	return warnings
