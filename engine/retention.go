@@ -32,6 +32,7 @@ type RetentionSettings = retention.Settings
 //   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
+//   - History (opaque) has the node's oldest sample and latest cutoff at that run.
 //
 // Cluster only.
 type RetentionReport = retention.Report
@@ -101,6 +102,10 @@ func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Setti
 // RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
 // effect. Each warning says what to do. The caller must not modify them.
 func (db *DB) RetentionWarnings() []string { return db.retention.Warnings() }
+
+// IncompletePeriod returns the time range, in milliseconds and inclusive, that retention has deleted from some shards
+// but not from others, as of the last maintenance run. ok is false if there is none.
+func (db *DB) IncompletePeriod() (minT, maxT int64, ok bool) { return db.retention.IncompletePeriod() }
 
 // CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.
 func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {

@@ -4,7 +4,8 @@
 // the next policy from the settings of all members, and the Manager records it (record.go). A change that only keeps
 // more needs one node. Any other needs every member, and a grace period if it deletes much data (grace.go). The
 // leader of each shard turns the policy into operations (cutoff.go, policy.go, downsample.go), which the caller commits.
-// A restore or a recovery suspends the size limit (suspend.go).
+// A restore or a recovery suspends the size limit (suspend.go). If shards have different cutoffs, queries warn about the
+// period between them (incomplete.go).
 //
 // The package reads the shards but never changes them, and starts no goroutine. See ../../DESIGN.md.
 package retention

@@ -72,14 +72,20 @@ func (n *fakeNode) ChangeUrgently(_ context.Context, c *model.RecordChange) erro
 	return nil
 }
 
-func TestOpsFollowRecordedPolicy(t *testing.T) {
+// newFakeEnv returns the environment of a fakeNode, and its shard.
+func newFakeEnv(t *testing.T) (*Env, *shard.Shard) {
 	s, err := shard.Open(shard.Options{Dir: "s", FS: vfs.NewMem()})
 	require.NoError(t, err)
-	defer s.Close()
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	n := &fakeNode{shard: s, records: map[string]model.Record{}}
 	env := &Env{Clock: clock.NewManual(start), Ages: timing.NewAgeClock(nil, start), Logger: slog.New(slog.DiscardHandler),
 		Shards: n, Records: n, Holds: n.Holds, LocalReader: n.LocalReader, ChangeUrgently: n.ChangeUrgently, Leads: n.Leads, Time: n.Time, Peers: n.Peers,
 		ReadOnly: never, Failed: never, BackupKeepUnknown: never, RequireLowerCutLevel: anyLevel, RequireRulesLevel: anyLevel, RequireDownsamplingLevel: anyLevel}
+	return env, s
+}
+
+func TestOpsFollowRecordedPolicy(t *testing.T) {
+	env, s := newFakeEnv(t)
 	check := func(m *Manager, keep time.Duration) {
 		t.Helper()
 		now, err := m.Now(t.Context())
