@@ -7,6 +7,8 @@
 //
 // Drops remove a metric or a label after the rules, and share their cache.
 //
+// Keys uses the same kind of cache for the series that are forwarded to other systems.
+//
 // A Policy sets the labels that a request specifies, and rejects the series outside its scope.
 //
 // A Relabeler is safe for concurrent use. It does not change or retain the batches that it receives,

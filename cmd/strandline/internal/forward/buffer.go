@@ -54,7 +54,7 @@ func (e sendError) Unwrap() error { return e.error }
 
 // transmit sends the samples that read passes to its argument. It returns nil only if the receiver has stored or
 // rejected all of them. since is cursor.Since.
-func (d *destination) transmit(ctx context.Context, r *relabeler, since int64, read func(emit func(*model.Batch) error) error) error {
+func (d *destination) transmit(ctx context.Context, since int64, read func(emit func(*model.Batch) error) error) error {
 	var b *buffer
 	select {
 	case b = <-d.buffers:
@@ -71,8 +71,9 @@ func (d *destination) transmit(ctx context.Context, r *relabeler, since int64, r
 		minT = d.o.Now().Add(-limit).UnixMilli()
 	}
 	err := read(func(src *model.Batch) error {
+		now := time.Now()
 		for i := range src.Series {
-			d.add(b, r, src, &src.Series[i], minT)
+			d.add(b, src, &src.Series[i], minT, now)
 			if b.bytes < bufferBytes {
 				continue
 			}
@@ -89,12 +90,12 @@ func (d *destination) transmit(ctx context.Context, r *relabeler, since int64, r
 }
 
 // add copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
-func (d *destination) add(b *buffer, r *relabeler, src *model.Batch, s *model.BatchSeries, minT int64) {
+func (d *destination) add(b *buffer, src *model.Batch, s *model.BatchSeries, minT int64, now time.Time) {
 	if b.keys == nil { // growing it would copy the keys several times
 		b.keys = make([]byte, 0, bufferBytes)
 	}
 	start := len(b.keys)
-	b.keys = r.appendKey(b.keys, s.Key)
+	b.keys = d.relabeler.appendKey(b.keys, s.Key, now)
 	if len(b.keys) == start {
 		d.metrics.relabeled.Add(float64(s.To - s.From + s.HTo - s.HFrom))
 		return

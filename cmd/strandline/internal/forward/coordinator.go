@@ -264,7 +264,7 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 			continue
 		}
 		s := c.shards[i]
-		s.worker = startWorker(c.destination, tail, cursors[i], c.cacheBytes(layout))
+		s.worker = startWorker(c.destination, tail, cursors[i])
 		s.claimed = time.Now()
 		s.asLeader = c.o.Shards.Leads(i)
 	}

@@ -1,10 +1,12 @@
 package forward
 
 import (
+	"bytes"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
@@ -64,9 +66,10 @@ func TestRelabeler(t *testing.T) {
 		for _, cacheBytes := range []int{0, 1 << 10} {
 			r := newRelabeler(external, rules, cacheBytes)
 			for range 2 {
-				require.Equal(t, want, model.KeyLabels(r.appendKey(nil, stored)).String())
+				key, ok := bytes.CutPrefix(r.appendKey([]byte("earlier"), stored, time.Now()), []byte("earlier"))
+				require.True(t, ok)
+				require.Equal(t, want, model.KeyLabels(key).String())
 			}
-			require.LessOrEqual(t, r.bytes, cacheBytes)
 		}
 	}
 }

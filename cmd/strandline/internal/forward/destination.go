@@ -30,6 +30,7 @@ type destination struct {
 	Endpoint
 	o               *Options
 	external        labels.Labels
+	relabeler       *relabeler
 	memoryBytes     int
 	prefix          string
 	sendsHistograms bool
@@ -73,7 +74,8 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 	d.log = o.Logger.With("destination", e.Name)
 	d.client = &lazyClient{endpoint: e}
 	d.sendsOneReplica = selectsReplica(e.Config.WriteRelabelConfigs, o.ReplicaLabel)
-	d.mixesOwnMetrics = sendsUnchanged(o.OwnTarget, external, e.Config.WriteRelabelConfigs)
+	d.relabeler = newRelabeler(external, e.Config.WriteRelabelConfigs, memoryBytes/4)
+	d.mixesOwnMetrics = d.relabeler.sendsUnchanged(o.OwnTarget)
 	queue := &e.Config.QueueConfig
 	d.sendInterval = min(max(time.Duration(queue.BatchSendDeadline), o.tick/10), o.ticks(saveTicks))
 	for name, value := range e.Config.Headers {
@@ -120,8 +122,6 @@ func (d *destination) senderOptions() remotewrite.Options {
 
 // tailBytes returns the size of each of the two buffers of a shard's tail.
 func (d *destination) tailBytes(l model.Layout) int { return max(d.memoryBytes/4/l.Shards, 16<<10) }
-
-func (d *destination) cacheBytes(l model.Layout) int { return d.memoryBytes / 4 / l.Shards }
 
 func (d *destination) prepare(r *http.Request) error {
 	r.Header.Set("User-Agent", d.o.UserAgent)

@@ -318,8 +318,8 @@ func TestRejectionIsReportedAndSkipped(t *testing.T) {
 func TestOwnMetricsThatMixWithTheReceiversAreReported(t *testing.T) {
 	target := labels.FromStrings("instance", "0.0.0.0:9595", "job", "strandline")
 	rename := parseRules(t, "[{source_labels: [job], regex: strandline, target_label: job, replacement: primary}]")
-	require.False(t, sendsUnchanged(target, labels.EmptyLabels(), rename), "with another job")
-	require.False(t, sendsUnchanged(target, labels.FromStrings("region", "eu"), nil), "with an external label")
+	require.False(t, newRelabeler(labels.EmptyLabels(), rename, 0).sendsUnchanged(target), "with another job")
+	require.False(t, newRelabeler(labels.FromStrings("region", "eu"), nil, 0).sendsUnchanged(target), "with an external label")
 
 	f := newFixture(t)
 	forwarder := f.start(Options{OwnTarget: target}, f.receiver.url)

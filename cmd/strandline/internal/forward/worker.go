@@ -26,9 +26,8 @@ var errNotEmpty = errors.New("the time range has samples")
 
 // worker sends one shard to one destination until it is stopped or fails.
 type worker struct {
-	d         *destination
-	tail      *shard.Tail
-	relabeler *relabeler
+	d    *destination
+	tail *shard.Tail
 
 	stopping chan struct{}
 	cancel   context.CancelCauseFunc
@@ -47,9 +46,8 @@ type worker struct {
 }
 
 // startWorker takes ownership of the tail.
-func startWorker(d *destination, tail *shard.Tail, c cursor, cacheBytes int) *worker {
+func startWorker(d *destination, tail *shard.Tail, c cursor) *worker {
 	w := &worker{d: d, tail: tail, stopping: make(chan struct{}), done: make(chan struct{})}
-	w.relabeler = newRelabeler(d.external, d.Config.WriteRelabelConfigs, cacheBytes)
 	w.mu.cursor = c
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel
@@ -160,7 +158,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 }
 
 func (w *worker) sendTail(ctx context.Context, c cursor) error {
-	err := w.d.transmit(ctx, w.relabeler, c.Since, func(emit func(*model.Batch) error) (err error) {
+	err := w.d.transmit(ctx, c.Since, func(emit func(*model.Batch) error) (err error) {
 		c.Cutoffs = w.tail.Cutoffs()
 		c.Since = w.d.o.Now().UnixMilli()
 		c.Index, err = w.tail.Next(emit)
@@ -187,7 +185,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
 	isEmpty := true
-	err := w.d.transmit(ctx, w.relabeler, c.Since, func(emit func(*model.Batch) error) error {
+	err := w.d.transmit(ctx, c.Since, func(emit func(*model.Batch) error) error {
 		ctx, read := w.d.o.Budget.Hold(ctx, budget.Request{Client: "remote write", What: w.d.Name})
 		defer read.Close()
 		return w.tail.Read(ctx, c.After, slice, func(b *model.Batch) error {
