@@ -51,7 +51,17 @@ func (a droppingAppender) Append(ctx context.Context, b *model.Batch) (model.App
 	if err := a.h.awaitDrops(ctx); err != nil {
 		return model.AppendResult{}, err
 	}
-	res, _, err := a.h.dropper.Append(ctx, b, func(int64) error { return nil },
-		func(b *model.Batch) (model.AppendResult, error) { return a.next.Append(ctx, b) })
-	return res, err
+	change, err := a.h.dropper.Relabel(ctx, b, func(int64) error { return nil })
+	if err != nil {
+		return model.AppendResult{}, err
+	}
+	defer change.Release()
+	if change.LeavesNothing() {
+		return change.Complete(model.AppendResult{}), nil
+	}
+	res, err := a.next.Append(ctx, change.Batch)
+	if err != nil {
+		return res, err
+	}
+	return change.Complete(res), nil
 }

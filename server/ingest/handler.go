@@ -106,12 +106,14 @@ func New(a Appender, o *Options) (*Handler, error) {
 		return nil, err
 	}
 	if c := h.o.DropConfirmer; c != nil {
-		h.relabeler.ConfirmDrops, h.dropper.ConfirmDrops = c.Confirm, c.Confirm
+		h.relabeler.ConfirmDrops = c.Confirm
+		h.dropper.ConfirmDrops = c.Confirm
 	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
 	h.senders = newSenders(h.o.Logger)
-	h.slots, h.failures = make(chan struct{}, h.o.MaxConcurrent), rejectlog.New(h.o.Logger)
+	h.slots = make(chan struct{}, h.o.MaxConcurrent)
+	h.failures = rejectlog.New(h.o.Logger)
 	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil
 }
@@ -228,15 +230,14 @@ func statusOf(err error) int {
 // errRefused: part of a request was refused, the rest is stored.
 var errRefused = errors.New("rejected")
 
-// write decodes and stores one body. When the error wraps errRefused, res counts
-// what was stored all the same.
+// write decodes and stores the body of a remote write request. If the error wraps errRefused, res counts what
+// was stored.
 func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendResult, err error) {
 	n, err := decodedLen(src, h.o.MaxBodyBytes)
 	if err != nil {
 		h.metrics.malformed.Inc()
 		return res, err
 	}
-	ctx := r.Context()
 	r.budget.decoded = int64(n)
 	if err := r.Reserve(int64(n)); err != nil {
 		return res, err
@@ -244,15 +245,18 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 	d := h.decoders.Get().(*decoder)
 	d.memory = &r.budget
 	defer h.release(d)
-	err = d.decode(p, src, n, int(min(unfold*r.budget.maxBody, r.budget.expansionLimit())))
-	if r.budget.expanded += int64(d.limit - d.spare - d.budget); err != nil {
+	expansionLimit := min(unfold*r.budget.maxBody, r.budget.expansionLimit())
+	err = d.decode(p, src, n, int(expansionLimit))
+	r.budget.expanded += int64(d.limit - d.spare - d.budget)
+	if err != nil {
 		if statusOf(err) != fasthttp.StatusServiceUnavailable {
 			h.metrics.malformed.Inc()
 		}
 		return res, err
 	}
 	if len(d.batch.Series) > 0 || len(d.batch.Metadata) > 0 {
-		if res, err = r.append(&d.batch); err != nil {
+		res, err = r.append(&d.batch)
+		if err != nil {
 			return model.AppendResult{}, err
 		}
 	} else if d.bad == 0 && n > 0 && messageOf(d.body, 0) == 0 {
@@ -260,7 +264,7 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 		return res, fmt.Errorf("%w: the protobuf message has no time series or metadata; expected a remote write request", ErrMalformed)
 	}
 	if d.bad > 0 {
-		h.refusals.note(ctx, d.bad, d.firstBad, func() string { return d.firstKey })
+		h.refusals.note(r.Context(), d.bad, d.firstBad, func() string { return d.firstKey })
 	}
 	return res, errors.Join(h.refusal(d, res.Rejected), undescribed(&d.batch, res.Undescribed))
 }

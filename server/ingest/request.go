@@ -1,17 +1,14 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
@@ -28,6 +25,7 @@ const disconnectPoll = time.Second
 type Request struct {
 	h      *Handler
 	budget budget
+	client client
 	// messages, if not nil, receives the batches and stores them later.
 	messages *MessageWriter
 
@@ -38,7 +36,6 @@ type Request struct {
 
 	beforeRules, afterRules policyStage // see setPolicy
 	teamLabel               policyStage // see rejectTeamLabel
-	fromOperator            bool        // the client is an admin without a scope
 
 	applied model.Applied // of all batches
 
@@ -60,14 +57,13 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Reque
 	}
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
-	ctx = historyContext(ctx, rc)
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
 	if err := h.enter(ctx, h.o.MaxWait); err != nil {
 		return err
 	}
 	defer h.leave()
 	r := h.newRequest(ctx, rc.PostBody())
-	r.fromOperator = auth.Of(rc).Role == auth.Admin && auth.Of(rc).Scope == nil
+	r.client = clientOfRequest(rc)
 	r.setPolicy(extra)
 	defer func() {
 		r.release()
@@ -88,13 +84,15 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Reque
 	return handle(r)
 }
 
+// newRequest returns a request of the client that ctx describes. body is compressed, and may be nil.
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
 	b := budget{ctx: ctx, pool: h.o.Memory, h: h, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}
-	if b.maxHeld = requestMemory * b.maxBody; h.o.MemoryBytes > 0 {
+	b.maxHeld = requestMemory * b.maxBody
+	if h.o.MemoryBytes > 0 {
 		// The body's buffer is from the same pool, and an eighth is left to other requests.
 		b.maxHeld = min(b.maxHeld, h.o.MemoryBytes/8*7-min(max(2*b.wire, readAhead), b.maxBody+1))
 	}
-	return &Request{h: h, budget: b}
+	return &Request{h: h, budget: b, client: clientOfContext(ctx)}
 }
 
 // release returns the request's memory and counts its size.
@@ -142,65 +140,6 @@ func (r *Request) Reserve(n int64) error { return r.budget.reserve(n) }
 // Expand accounts for n bytes of labels and samples that the decoder is about to generate. It fails
 // with ErrTooLarge if the total is out of proportion to the size of the body.
 func (r *Request) Expand(n int64) error { return r.budget.expand(n) }
-
-// append is the write path of every protocol. It sets the labels of the request, relabels the batch, checks the
-// scope, stores the batch, and counts the outcome.
-func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
-	res, err := r.enforce(&r.beforeRules, b, r.relabelAndStore)
-	if err == nil {
-		r.h.refusals.noteAll(r.Context(), b, res.Rejected)
-	}
-	return res, err
-}
-
-func (r *Request) relabelAndStore(b *model.Batch) (model.AppendResult, error) {
-	h := r.h
-	// A batch without a body, from a scrape or of merged messages, has no size to compare the cost with.
-	if cost := h.relabeler.Cost(b.Series...); cost > 0 && r.budget.decoded > 0 {
-		if err := r.budget.expandLabelMap(cost); err != nil {
-			return model.AppendResult{}, fmt.Errorf("labelmap in write-relabel-configs: %w", err)
-		}
-	}
-	if r.messages != nil {
-		return model.AppendResult{}, r.messages.add(b)
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
-	defer cancel()
-	if err := h.awaitDrops(ctx); err != nil {
-		return model.AppendResult{}, err
-	}
-	ctx, end := tracing.Span(ctx, "store")
-	commit := func(b *model.Batch) (model.AppendResult, error) {
-		r.replaced += h.replacedEstimates(ctx, b)
-		return quota.Append(ctx, h.store, b)
-	}
-	store := func(b *model.Batch) (model.AppendResult, error) { return r.rejectTeamLabel(b, commit) }
-	res, dropped, err := h.relabeler.Append(ctx, b,
-		func(total int64) error { return r.budget.grow(&r.relabelMemory, total) },
-		func(b *model.Batch) (model.AppendResult, error) { return r.enforce(&r.afterRules, b, store) })
-	if end(err); err != nil {
-		return res, err
-	}
-	r.applied = mergeApplied(r.applied, res.Applied)
-	r.dropped.Samples += dropped.Samples
-	r.dropped.Histograms += dropped.Histograms
-	r.dropped.Exemplars += dropped.Exemplars
-	r.dropped.Merged += dropped.Merged
-	h.metrics.samples.Add(float64(res.Samples))
-	h.metrics.histograms.Add(float64(res.Histograms))
-	h.metrics.exemplars.Add(float64(res.Exemplars))
-	return res, nil
-}
-
-// mergeApplied returns the highest index of each shard in a and b.
-func mergeApplied(a, b model.Applied) model.Applied {
-	if len(a) == 0 {
-		return b
-	}
-	all := slices.Concat(a, b)
-	slices.SortFunc(all, func(x, y model.ShardIndex) int { return cmp.Or(x.Shard-y.Shard, cmp.Compare(y.Index, x.Index)) })
-	return slices.CompactFunc(all, func(x, y model.ShardIndex) bool { return x.Shard == y.Shard })
-}
 
 // Append relabels and stores a batch, and counts and logs the series that are rejected. The indexes in
 // the result refer to b.

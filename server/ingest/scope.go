@@ -8,8 +8,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/internal/relabeler"
-	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // policyStage is a label policy with the memory that is reserved for it. The zero value does nothing.
@@ -36,12 +34,13 @@ func extraLabelsOf(rc *fasthttp.RequestCtx) (extra map[string]string, err error)
 	return extra, nil
 }
 
-// setPolicy makes the request enforce the scope of its context, and set labels that its decoder does not set.
+// setPolicy makes the request enforce the scope of its client, and set labels that its decoder does not set.
 func (r *Request) setPolicy(overrides map[string]string) {
-	s, early := scope.Of(r.Context()), labels.EmptyLabels()
+	s := r.client.scope
 	if s == nil && len(overrides) == 0 {
 		return
 	}
+	early := labels.EmptyLabels()
 	if r.h.relabeler.HasRules() { // so that rules can match the tenant, for example
 		early = s.Fixed()
 	}
@@ -49,17 +48,18 @@ func (r *Request) setPolicy(overrides map[string]string) {
 	r.afterRules.policy = relabeler.NewPolicy(nil, s.Fixed(), s)
 }
 
-// enforce applies the policy of a stage to b, and passes the result to next.
-func (r *Request) enforce(stage *policyStage, b *model.Batch, next func(*model.Batch) (model.AppendResult, error)) (model.AppendResult, error) {
+// enforce applies the policy of a stage.
+func (r *Request) enforce(w *stagedBatch, stage *policyStage) error {
 	if stage.policy == nil {
-		return next(b)
+		return nil
 	}
-	memory, work := stage.policy.Cost(b)
+	memory, work := stage.policy.Cost(w.Batch)
 	if err := r.budget.expand(work); err != nil {
-		return model.AppendResult{}, err
+		return err
 	}
 	if err := r.budget.grow(&stage.memory, memory); err != nil {
-		return model.AppendResult{}, err
+		return err
 	}
-	return r.h.relabeler.Enforce(stage.policy, b, next)
+	w.apply(r.h.relabeler.Enforce(stage.policy, w.Batch))
+	return nil
 }

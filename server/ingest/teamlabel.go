@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -28,18 +27,13 @@ func mayHaveTeamLabel(s model.BatchSeries) bool {
 	return bytes.Contains(s.Key, []byte(afterLength)) || bytes.Contains(s.Key, []byte(afterOverlong))
 }
 
-// rejectTeamLabel passes the series of b that the request may write to next.
-func (r *Request) rejectTeamLabel(b *model.Batch, next func(*model.Batch) (model.AppendResult, error)) (model.AppendResult, error) {
-	if r.fromOperator || !r.h.teamLabelReserved.Load() || !slices.ContainsFunc(b.Series, mayHaveTeamLabel) {
-		return next(b)
+// rejectTeamLabel rejects the series with auth.TeamLabel, unless the client may write them.
+func (r *Request) rejectTeamLabel(w *stagedBatch) error {
+	if r.client.isOperator || !r.h.teamLabelReserved.Load() || !slices.ContainsFunc(w.Series, mayHaveTeamLabel) {
+		return nil
 	}
 	without := scope.New([]*labels.Matcher{{Type: labels.MatchEqual, Name: auth.TeamLabel}})
 	r.teamLabel.policy = relabeler.NewPolicy(nil, labels.EmptyLabels(), without)
-	res, err := r.enforce(&r.teamLabel, b, next)
-	for i, x := range res.Rejected {
-		if errors.Is(x.Err, relabeler.ErrOutOfScope) {
-			res.Rejected[i].Err = errTeamLabel
-		}
-	}
-	return res, err
+	r.teamLabel.policy.Reason = errTeamLabel
+	return r.enforce(w, &r.teamLabel)
 }

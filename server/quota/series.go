@@ -94,19 +94,37 @@ type Appender interface {
 	Append(context.Context, *model.Batch) (model.AppendResult, error)
 }
 
-// Append stores a batch for the caller of a Context. New series beyond its limit are among the
-// rejected, with model.ErrSeriesLimit. The batch is not changed.
-func Append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResult, error) {
+// SeriesQuota is the limit on the series of a caller. The zero value has no limit.
+//
+// Server only.
+type SeriesQuota struct{ user *user }
+
+// SeriesQuotaOf returns the quota of the caller of a request, or of a context from Context or ContextOf.
+//
+// Server only.
+func SeriesQuotaOf(ctx context.Context) SeriesQuota {
 	u, _ := ctx.Value(userKey{}).(*user)
+	return SeriesQuota{u}
+}
+
+// Append stores a batch for the caller of a Context. New series beyond its limit are rejected with
+// model.ErrSeriesLimit. The batch is not changed.
+func Append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResult, error) {
+	return SeriesQuotaOf(ctx).Append(ctx, to, b, model.IsHistory(ctx))
+}
+
+// Append is like the function Append. The old series of an import are limited separately from the active ones.
+func (q SeriesQuota) Append(ctx context.Context, to Appender, b *model.Batch, isImport bool) (model.AppendResult, error) {
+	u := q.user
 	if u == nil || u.limits.Series == 0 {
 		return to.Append(ctx, b)
 	}
 	now := u.account.q.clock.Now()
 	isHistory := func(i int) bool {
-		return model.IsHistory(ctx) && b.EndsBefore(i, now.Add(-activeMinutes*time.Minute).UnixMilli())
+		return isImport && b.EndsBefore(i, now.Add(-activeMinutes*time.Minute).UnixMilli())
 	}
 	var refused []int
-	if model.IsHistory(ctx) {
+	if isImport {
 		refused = u.account.admitImport(b.Series, isHistory, u.limits.Series, now)
 	} else {
 		refused = u.account.series.admit(b.Series, u.limits.Series, now)

@@ -1,6 +1,7 @@
 package relabeler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -28,6 +29,9 @@ var (
 // Policy sets and checks the labels of the series of one request. It works on raw keys and caches none,
 // so it treats new and known series alike. It is not safe for concurrent use.
 type Policy struct {
+	// Reason, if set, replaces ErrOutOfScope.
+	Reason error
+
 	names    []string      // of the labels that are set or checked, sorted
 	labels   []policyLabel // by index in names
 	initials [256]bool     // the first bytes of names
@@ -112,22 +116,23 @@ func (p *Policy) Work() int64 {
 	return int64(p.added + len(p.names) + p.checks)
 }
 
-// Enforce applies a policy to b and passes the result to store, unless nothing is left. The indexes in the
-// result refer to b. Metadata has no labels, so it is rejected only if the scope excludes the metric's name.
-func (r *Relabeler) Enforce(p *Policy, b *model.Batch, store func(*model.Batch) (model.AppendResult, error)) (res model.AppendResult, err error) {
+// Enforce applies a policy to b. Metadata has no labels, so it is rejected only if the scope excludes the metric's
+// name. The caller must release the Change.
+func (r *Relabeler) Enforce(p *Policy, b *model.Batch) Change {
 	j := r.jobs.Get().(*job)
-	defer r.release(j)
 	out := &j.out
-	out.T, out.V, out.ST, out.Hist, out.Exemplars = b.T, b.V, b.ST, b.Hist, b.Exemplars
-	p.kept, p.rewritten = false, false
+	*out = model.Batch{Series: out.Series, Metadata: out.Metadata, T: b.T, V: b.V, ST: b.ST, Hist: b.Hist, Exemplars: b.Exemplars}
+	p.kept = false
+	p.rewritten = false
 	for i := range b.Series {
 		key, err := p.apply(b.Series[i].Key, &j.keys)
 		if err != nil {
 			j.rejected = append(j.rejected, model.Rejection{Series: i, Err: err})
 			continue
 		}
-		out.Series, j.sources = append(out.Series, b.Series[i]), append(j.sources, i)
+		out.Series = append(out.Series, b.Series[i])
 		out.Series[len(out.Series)-1].Key = key
+		j.sources = append(j.sources, i)
 	}
 	if p.rewritten || p.kept && len(j.keys) > 0 {
 		j.reportOverlaps(b)
@@ -137,14 +142,10 @@ func (r *Relabeler) Enforce(p *Policy, b *model.Batch, store func(*model.Batch) 
 			j.undescribed = append(j.undescribed, model.MetadataRejection{Metadata: i, Err: errMetadataScope})
 			continue
 		}
-		out.Metadata, j.sources = append(out.Metadata, b.Metadata[i]), append(j.sources, len(b.Series)+i)
+		out.Metadata = append(out.Metadata, b.Metadata[i])
+		j.sources = append(j.sources, len(b.Series)+i)
 	}
-	if len(out.Series)+len(out.Metadata) > 0 {
-		if res, err = store(out); err != nil {
-			return res, err
-		}
-	}
-	return j.translate(res, len(b.Series)), nil
+	return Change{Batch: out, relabeler: r, job: j, inputSeries: len(b.Series)}
 }
 
 // Key returns the key that Enforce would store, or nil if it would reject the series or key is nil. The result
@@ -164,11 +165,13 @@ func (p *Policy) apply(key []byte, buffer *[]byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		key, p.rewritten = normal, p.rewritten || len(normal) < len(key)
+		p.rewritten = p.rewritten || len(normal) < len(key)
+		key = normal
 		p.scan(key)
 	}
-	if key = p.complete(key, buffer); !p.allows() {
-		return nil, ErrOutOfScope
+	key = p.complete(key, buffer)
+	if !p.allows() {
+		return nil, cmp.Or(p.Reason, ErrOutOfScope)
 	}
 	return key, nil
 }

@@ -16,7 +16,7 @@ import (
 func enforce(t *testing.T, p *Policy, b *model.Batch) (res model.AppendResult, stored []string) {
 	r, err := New(slog.New(slog.DiscardHandler), nil)
 	require.NoError(t, err)
-	res, err = r.Enforce(p, b, func(b *model.Batch) (res model.AppendResult, _ error) {
+	res, err = store(r.Enforce(p, b), func(b *model.Batch) (res model.AppendResult, _ error) {
 		for i, s := range b.Series {
 			if key, err := model.CanonicalKey(nil, s.Key); err != nil {
 				res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: err})

@@ -21,7 +21,7 @@ import (
 
 // Relabeler applies the rules in effect to batches.
 type Relabeler struct {
-	// ConfirmDrops, if set before the first Append, is called for each batch that a drop changes. It may call
+	// ConfirmDrops, if set before the first Relabel, is called for each batch that a drop changes. It may call
 	// SetDrops, and fails if the drops may be outdated.
 	ConfirmDrops func(context.Context) error
 
@@ -142,7 +142,7 @@ func (r *Relabeler) Key(key []byte) []byte {
 	items := []item{{id: s.cache.fingerprint(key)}}
 	s.cache.lookup(items, r.clock.Now())
 	o := items[0].outcome
-	if o == nil { // It is not cached here, so that Append still counts it as new.
+	if o == nil { // It is not cached here, so that Relabel still counts it as new.
 		o = new(s.seriesOutcome(key))
 	}
 	if o.dropped || o.err != nil {
@@ -179,47 +179,34 @@ type Dropped struct {
 	Merged int
 }
 
-// Append relabels b and passes the result to store, unless nothing is left. The indexes in the result
-// refer to b, and its counts do not include what was dropped. Before Append allocates memory, it calls
-// reserve with the total number of bytes that it needs, and returns its error.
-func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(total int64) error,
-	store func(*model.Batch) (model.AppendResult, error),
-) (res model.AppendResult, _ Dropped, err error) {
+// Relabel applies the rules and the drops to b. Before it allocates memory, it calls reserve with the total number of
+// bytes that it needs, and returns its error. Unless it fails, the caller must release the Change.
+func (r *Relabeler) Relabel(ctx context.Context, b *model.Batch, reserve func(total int64) error) (Change, error) {
 	s := r.rules.Load()
 	if s == nil {
-		res, err = store(b)
-		return res, Dropped{}, err
+		return Change{Batch: b}, nil
 	}
 	j := r.jobs.Get().(*job)
-	defer r.release(j)
 	if err := j.resolve(ctx, s, b, reserve, r.clock.Now()); err != nil {
-		return res, Dropped{}, err
+		r.release(j)
+		return Change{}, err
 	}
 	r.misses.Add(float64(len(j.misses)))
 	j.build(b, len(s.counters))
 	if j.byDrop && r.ConfirmDrops != nil {
 		if err := r.ConfirmDrops(ctx); err != nil {
-			return res, Dropped{}, err
-		} else if r.rules.Load() != s {
-			*j = job{} // The next attempt reuses its memory reservation.
-			return r.Append(ctx, b, reserve, store)
+			r.release(j)
+			return Change{}, err
+		}
+		if r.rules.Load() != s {
+			return r.Relabel(ctx, b, reserve) // j is not reused, because the next attempt takes over its memory reservation.
 		}
 	}
 	if n, i := j.collisions(); n > 0 {
 		r.collisions.Add(float64(n))
 		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[i].Key, j.items[i].outcome) })
 	}
-	if len(j.out.Series)+len(j.out.Metadata) > 0 {
-		if res, err = store(&j.out); err != nil {
-			return res, Dropped{}, err
-		}
-	}
-	for i, n := range j.counts { // only now, so that a retried batch counts once
-		if n > 0 {
-			s.counters[i].Add(float64(n))
-		}
-	}
-	return j.translate(res, len(b.Series)), j.dropped, nil
+	return Change{Batch: &j.out, Dropped: j.dropped, relabeler: r, job: j, inputSeries: len(b.Series), counters: s.counters}, nil
 }
 
 func (r *Relabeler) release(j *job) {

@@ -78,7 +78,7 @@ func unlimited(int64) error { return nil }
 // stored relabels b and returns the keys that reach the storage, by the index of their first sample.
 func (f *fixture) stored(b *model.Batch) map[int]string {
 	keys := map[int]string{}
-	_, _, err := f.Append(f.t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+	_, _, err := f.relabelAndStore(f.t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
 		for _, s := range b.Series {
 			keys[s.From] = string(s.Key)
 		}
@@ -168,9 +168,9 @@ func TestResultRefersToOriginalBatch(t *testing.T) {
 	b.Metadata = []model.Metadata{{Metric: "dropped"}, {Metric: "kept"}}
 	original := fmt.Sprint(b)
 
-	_, _, err := f.Append(t.Context(), b, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, model.ErrOverloaded })
+	_, _, err := f.relabelAndStore(t.Context(), b, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, model.ErrOverloaded })
 	require.ErrorIs(t, err, model.ErrOverloaded)
-	res, dropped, err := f.Append(t.Context(), b, unlimited, func(got *model.Batch) (model.AppendResult, error) {
+	res, dropped, err := f.relabelAndStore(t.Context(), b, unlimited, func(got *model.Batch) (model.AppendResult, error) {
 		want := []model.BatchSeries{b.Series[1], b.Series[3]}
 		want[0].Key = model.AppendKey(nil, labels.FromStrings(nameLabel, "old"))
 		require.Equal(t, &model.Batch{Series: want, T: b.T, V: b.V, Hist: b.Hist, Exemplars: b.Exemplars, Metadata: b.Metadata[1:]}, got)
@@ -198,7 +198,7 @@ func TestMetadataFollowsNameRules(t *testing.T) {
 	} {
 		for range 2 {
 			got := ""
-			_, _, err := f.Append(t.Context(), &model.Batch{Metadata: []model.Metadata{{Metric: c[0], Type: c[1]}}}, unlimited,
+			_, _, err := f.relabelAndStore(t.Context(), &model.Batch{Metadata: []model.Metadata{{Metric: c[0], Type: c[1]}}}, unlimited,
 				func(b *model.Batch) (model.AppendResult, error) {
 					got = b.Metadata[0].Metric
 					return model.AppendResult{}, nil
@@ -223,7 +223,7 @@ func TestCollisionsAcrossBatches(t *testing.T) {
 	f := newFixture(t, `[{regex: id, action: labeldrop}]`)
 	merged := func(id string) int {
 		ls := labels.FromStrings(nameLabel, "a", "id", id)
-		_, dropped, err := f.Append(t.Context(), batchOf(ls, ls), unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
+		_, dropped, err := f.relabelAndStore(t.Context(), batchOf(ls, ls), unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
 		require.NoError(t, err)
 		return dropped.Merged
 	}
@@ -304,13 +304,13 @@ func TestCostIsBounded(t *testing.T) {
 		many = append(many, fmt.Sprint("l", i), "v")
 	}
 	b := batchOf(labels.FromStrings(nameLabel, "m", "long", strings.Repeat("x", 500_000)), labels.FromStrings(many...))
-	res, _, err := f.Append(t.Context(), b, unlimited, nil)
+	res, _, err := f.relabelAndStore(t.Context(), b, unlimited, nil)
 	require.NoError(t, err)
 	require.Equal(t, []model.Rejection{{Series: 0, Err: errTooLong}, {Series: 1, Err: errTooMany}}, res.Rejected)
 
 	errMemory := errors.New("out of memory")
 	b = batchOf(slices.Repeat([]labels.Labels{labels.FromStrings(nameLabel, "m", "long", strings.Repeat("x", 1000))}, 100)...)
-	_, _, err = f.Append(t.Context(), b, func(total int64) error {
+	_, _, err = f.relabelAndStore(t.Context(), b, func(total int64) error {
 		if total > 1<<20 {
 			return errMemory
 		}
@@ -332,7 +332,7 @@ func BenchmarkAppend(b *testing.B) {
 				if mode == "new" {
 					f.rules.Load().cache = newCache(1<<20, f.time.Now())
 				}
-				_, _, _ = f.Append(b.Context(), batch, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
+				_, _, _ = f.relabelAndStore(b.Context(), batch, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(batch.Series)), "ns/series")
 		})
@@ -398,7 +398,7 @@ func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
 	byDrop, stale := newFixture(t, "[]"), math.Float64frombits(value.StaleNaN)
 	byDrop.SetDrops(Drops{{Metric: "m", Label: "id"}: true})
 	times := func(f *fixture, b *model.Batch) (got []int64) {
-		_, _, err := f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+		_, _, err := f.relabelAndStore(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
 			got = slices.Clone(b.T)
 			for _, h := range b.Hist {
 				got = append(got, h.T)
@@ -425,7 +425,7 @@ func TestConfirmDrops(t *testing.T) {
 	write := func(ls ...string) (stored int, err error) {
 		b := &model.Batch{}
 		b.Add(labels.FromStrings(ls...), time.UnixMilli(1), 1)
-		_, _, err = f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+		_, _, err = f.relabelAndStore(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
 			stored += len(b.Series)
 			return model.AppendResult{}, nil
 		})
@@ -447,4 +447,27 @@ func TestConfirmDrops(t *testing.T) {
 	stored, err := write(nameLabel, "junk")
 	require.NoError(t, err)
 	require.Equal(t, 1, stored, "the confirmation has found an undo")
+}
+
+// store passes what a change has left to next, and releases the change.
+func store(c Change, next func(*model.Batch) (model.AppendResult, error)) (res model.AppendResult, err error) {
+	defer c.Release()
+	if !c.LeavesNothing() {
+		res, err = next(c.Batch)
+	}
+	if err != nil {
+		return res, err
+	}
+	return c.Complete(res), nil
+}
+
+func (r *Relabeler) relabelAndStore(ctx context.Context, b *model.Batch, reserve func(int64) error,
+	next func(*model.Batch) (model.AppendResult, error),
+) (model.AppendResult, Dropped, error) {
+	c, err := r.Relabel(ctx, b, reserve)
+	if err != nil {
+		return model.AppendResult{}, Dropped{}, err
+	}
+	res, err := store(c, next)
+	return res, c.Dropped, err
 }

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"context"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -30,11 +31,29 @@ func TestOnlyTheOperatorImportsBeyondLimits(t *testing.T) {
 		rc.Request.SetRequestURI("/api/v1/write" + c.query)
 		rc.SetUserValue(auth.IdentityKey{}, c.identity)
 		rc.SetUserValue(scope.Key{}, c.narrowed)
-		require.False(t, model.IsHistory(historyContext(t.Context(), rc)), "%s: a write without the header is history", name)
+		require.False(t, model.IsHistory(storageContext(t, rc)), "%s: a write without the header is history", name)
 
 		rc.Request.Header.Set(model.HeaderHistory, "1")
-		ctx := historyContext(t.Context(), rc)
+		ctx := storageContext(t, rc)
 		require.True(t, model.IsHistory(ctx), "%s: a write with the header is history", name)
 		require.Equal(t, c.limited, model.IsLimitedHistory(ctx), "%s: the limits apply", name)
+		require.Equal(t, importModeOf(rc), clientOfContext(ctx).importMode, "%s: a caller of Handler.Append", name)
 	}
+}
+
+// contextRecorder is an Appender that stores nothing.
+type contextRecorder struct{ ctx context.Context }
+
+func (r *contextRecorder) Append(ctx context.Context, _ *model.Batch) (model.AppendResult, error) {
+	r.ctx = ctx
+	return model.AppendResult{}, nil
+}
+
+// storageContext returns the context with which a write of a request reaches the storage.
+func storageContext(t *testing.T, rc *fasthttp.RequestCtx) context.Context {
+	var storage contextRecorder
+	c := clientOfRequest(rc)
+	_, err := c.append(t.Context(), &storage, &model.Batch{})
+	require.NoError(t, err)
+	return storage.ctx
 }

@@ -1,0 +1,77 @@
+package ingest
+
+import (
+	"context"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// client has the properties of a write's sender that decide what is stored.
+type client struct {
+	scope      *scope.Scope
+	quota      quota.SeriesQuota
+	importMode importMode
+	isOperator bool // an admin without a scope
+}
+
+// importMode specifies how the old series of a write are limited.
+type importMode int
+
+const (
+	notImported     importMode = iota
+	limitedImport              // see model.WithLimitedHistory
+	unlimitedImport            // see model.WithHistory
+)
+
+// clientOfRequest returns the sender of an HTTP request.
+func clientOfRequest(rc *fasthttp.RequestCtx) client {
+	id := auth.Of(rc)
+	return client{
+		scope:      scope.Of(rc),
+		quota:      quota.SeriesQuotaOf(rc),
+		importMode: importModeOf(rc),
+		isOperator: id.Role == auth.Admin && id.Scope == nil,
+	}
+}
+
+// importModeOf returns the mode that model.HeaderHistory selects. Any client can set that header, so it exempts only the
+// operator from the limits of metrics, selectors and tenants. On a server without authentication, every client is an
+// admin, and a proxy identifies a tenant with a scope or with extra_label.
+func importModeOf(rc *fasthttp.RequestCtx) importMode {
+	switch {
+	case len(rc.Request.Header.Peek(model.HeaderHistory)) == 0:
+		return notImported
+	case auth.Of(rc).Role == auth.Admin && auth.ScopeOf(rc) == nil && !rc.QueryArgs().Has("extra_label"):
+		return unlimitedImport
+	}
+	return limitedImport
+}
+
+// clientOfContext returns the caller of an exported method, such as Handler.Append.
+func clientOfContext(ctx context.Context) client {
+	c := client{scope: scope.Of(ctx), quota: quota.SeriesQuotaOf(ctx)}
+	switch {
+	case model.IsLimitedHistory(ctx):
+		c.importMode = limitedImport
+	case model.IsHistory(ctx):
+		c.importMode = unlimitedImport
+	}
+	return c
+}
+
+// append stores a batch within the client's quota. The Appender interface takes the import mode from the context.
+func (c *client) append(ctx context.Context, to Appender, b *model.Batch) (model.AppendResult, error) {
+	switch c.importMode {
+	case limitedImport:
+		ctx = model.WithLimitedHistory(ctx)
+	case unlimitedImport:
+		ctx = model.WithHistory(ctx)
+	case notImported:
+	}
+	return c.quota.Append(ctx, to, b, c.importMode != notImported)
+}
