@@ -1,76 +1,88 @@
-import type { ComponentChildren, JSX } from 'preact'
+import MarkdownIt, { type Token } from 'markdown-it'
+import { h, type ComponentChildren, type JSX } from 'preact'
 import { anchor } from '../format'
 
-/** Reports whether a link may be followed: of the web, or relative. */
+/** Reports whether a link may be followed: a web or mail address, or a relative one. */
 export const safe = (url: string): boolean => /^(https?:|mailto:|[^:]*([/?#]|$))/i.test(url.trim())
 
-const inline = /`([^`]+)`|\*\*([^*]+)\*\*|__([^_]+)__|\*([^*\s][^*]*)\*|\b_([^_]+)_\b|!?\[([^\]]*)\]\(\s*<?([^\s)>]+)>?[^)]*\)|<?(https?:\/\/[^\s<>)]+)>?/g
-
-/** Where a link leads, if not to what it says. */
+/** Returns the target of a link with a given URL. */
 export type Leads = (url: string) => string
 
-/** Text with its emphasis, code and links. */
-function parts(text: string, leads: Leads): ComponentChildren[] {
-  const out: ComponentChildren[] = []
-  let at = 0
-  for (const m of text.matchAll(inline)) {
-    const [whole, code, strong, strong2, em, em2, title, url, bare] = m as (string | undefined)[]
-    out.push(text.slice(at, m.index))
-    at = m.index + (whole ?? '').length
-    if (code !== undefined) out.push(<code>{code}</code>)
-    else if (strong ?? strong2) out.push(<strong>{parts(strong ?? strong2 ?? '', leads)}</strong>)
-    else if (em ?? em2) out.push(<em>{parts(em ?? em2 ?? '', leads)}</em>)
-    else if (bare !== undefined) out.push(<a href={bare}>{bare}</a>)
-    else if (url !== undefined && safe(url)) out.push(<a href={leads(url)}>{title === '' ? url : parts(title ?? '', leads)}</a>)
-    else out.push(title)
-  }
-  out.push(text.slice(at))
-  return out
+// The parser only produces tokens. They become elements here, so no text is ever interpreted as HTML.
+const parser = new MarkdownIt({ html: false, linkify: true })
+parser.linkify.set({ fuzzyLink: false, fuzzyEmail: false })
+
+function link(token: Token, attribute: string, children: ComponentChildren[], leads: Leads): ComponentChildren {
+  const url = String(token.attrGet(attribute) ?? '')
+  if (!safe(url)) return children
+  return <a href={leads(url)}>{children.length === 0 ? url : children}</a>
 }
 
-const item = /^\s*(?:[-*+]|(\d+)[.)])\s+(.*)$/
+/** Renders the content between an opening token and its closing one. next is the token after the opening one. */
+function element(token: Token, next: Token | undefined, children: ComponentChildren[], leads: Leads): ComponentChildren {
+  if (token.hidden) return children // a paragraph in a tight list
+  switch (token.type) {
+    case 'link_open':
+      return link(token, 'href', children, leads)
+    case 'heading_open': // The page and the panel have the first two levels.
+      return h(['h1', 'h2'].includes(token.tag) ? 'h3' : 'h4', { id: anchor(next?.content ?? '') }, children)
+    case 'ordered_list_open':
+      return <ol start={Number(token.attrGet('start') ?? 1)}>{children}</ol>
+    case 'th_open':
+      return <th scope="col">{children}</th>
+    default:
+      return h(token.tag, null, children)
+  }
+}
 
-/** The cells of a table's row; a bar within code or behind a backslash parts none. */
-const cells = (line: string): string[] =>
-  (line.trim().replace(/^\|/, '').replace(/\|$/, '').match(/(?:`[^`]*`|\\.|[^|])+/g) ?? []).map(c => c.trim().replaceAll('\\|', '|'))
+/** Renders a token that has no closing one. */
+function leaf(token: Token, leads: Leads): ComponentChildren {
+  switch (token.type) {
+    case 'inline':
+      return render(token.children ?? [], leads)
+    case 'image': // The Content-Security-Policy forbids images from other sites.
+      return link(token, 'src', render(token.children ?? [], leads), leads)
+    case 'code_inline':
+      return <code>{token.content}</code>
+    case 'fence':
+    case 'code_block':
+      return <pre tabIndex={0}><code>{token.content.replace(/\n$/, '')}</code></pre>
+    case 'softbreak':
+      return ' '
+    case 'hardbreak':
+      return <br />
+    case 'hr':
+      return <hr />
+    default:
+      return token.content
+  }
+}
 
-/** Markdown without HTML: tags stay text. */
-export function Markdown({ text, leads = url => url }: { text: string, leads?: Leads }): JSX.Element {
-  const inner = (t: string): ComponentChildren[] => parts(t, leads)
-  const blocks: JSX.Element[] = []
-  const lines = text.replaceAll('\r', '').split('\n')
-  const take = (fits: (l: string) => boolean): string[] => {
-    const got: string[] = []
-    for (let l = lines[0]; l !== undefined && fits(l); l = lines[0]) {
-      got.push(l)
-      lines.shift()
+/** Deeper elements are omitted, but their content is shown. Rendering recurses once per level. */
+const maxDepth = 100
+
+function render(tokens: Token[], leads: Leads): ComponentChildren[] {
+  const parents: { token: Token, next: Token | undefined, siblings: ComponentChildren[] }[] = []
+  let children: ComponentChildren[] = []
+  let depth = 0
+  for (const [i, token] of tokens.entries()) {
+    depth += token.nesting
+    if (token.nesting === 0) {
+      children.push(leaf(token, leads))
+    } else if (token.nesting > 0 && depth <= maxDepth) {
+      parents.push({ token, next: tokens[i + 1], siblings: children })
+      children = []
+    } else if (token.nesting < 0 && depth < maxDepth) {
+      const parent = parents.pop()
+      if (!parent) break
+      parent.siblings.push(element(parent.token, parent.next, children, leads))
+      children = parent.siblings
     }
-    return got
   }
-  while (lines.length > 0) {
-    const line = lines[0] ?? ''
-    const heading = /^(#{1,6})\s+(.*?)\s*#*$/.exec(line)
-    if (line.trim() === '') lines.shift()
-    else if (line.startsWith('```')) {
-      lines.shift()
-      blocks.push(<pre tabIndex={0}><code>{take(l => !l.startsWith('```')).join('\n')}</code></pre>)
-      lines.shift()
-    } else if (heading) {
-      lines.shift()
-      const id = anchor(heading[2] ?? '')
-      blocks.push((heading[1] ?? '').length < 3 ? <h3 id={id}>{inner(heading[2] ?? '')}</h3> : <h4 id={id}>{inner(heading[2] ?? '')}</h4>)
-    } else if (line.startsWith('|') && /^\|[\s:|-]+$/.test(lines[1] ?? '')) {
-      const [head = '', , ...rows] = take(l => l.startsWith('|'))
-      blocks.push(<table><thead><tr>{cells(head).map(c => <th scope="col">{inner(c)}</th>)}</tr></thead>
-        <tbody>{rows.map(r => <tr>{cells(r).map(c => <td>{inner(c)}</td>)}</tr>)}</tbody></table>)
-    } else if (item.test(line)) {
-      const numbered = item.exec(line)?.[1] !== undefined
-      const items = take(l => item.test(l) || /^\s+\S/.test(l)).reduce<string[]>((all, l) => {
-        const text = item.exec(l)?.[2]
-        return text === undefined ? [...all.slice(0, -1), `${all.at(-1) ?? ''} ${l.trim()}`] : [...all, text]
-      }, []).map(t => <li>{inner(t)}</li>)
-      blocks.push(numbered ? <ol>{items}</ol> : <ul>{items}</ul>)
-    } else blocks.push(<p>{inner(take(l => l.trim() !== '' && !item.test(l) && !/^(#{1,6}\s|```|\|)/.test(l)).join(' '))}</p>)
-  }
-  return <div class="markdown">{blocks}</div>
+  return children
+}
+
+/** Renders CommonMark with tables. HTML tags are shown as text. */
+export function Markdown({ text, leads = url => url }: { text: string, leads?: Leads }): JSX.Element {
+  return <div class="markdown">{render(parser.parse(text, {}), leads)}</div>
 }

@@ -1,0 +1,33 @@
+import { isValidElement, type ComponentChildren } from 'preact'
+import { expect, test } from 'vitest'
+import { Markdown } from './markdown'
+
+/** Writes elements as tag(content) or tag[attribute](content). */
+function outline(node: ComponentChildren): string {
+  if (Array.isArray(node)) return node.map(outline).join('')
+  if (!isValidElement(node)) return typeof node === 'string' ? node : ''
+  const { children, href, id } = node.props as { children?: ComponentChildren, href?: string, id?: string }
+  const attribute = href ?? id
+  return `${node.type as string}${attribute === undefined ? '' : `[${attribute}]`}(${outline(children)})`
+}
+
+const shown = (text: string): string => outline(Markdown({ text })).slice('div('.length, -1)
+
+test.each([
+  ['| a | b |', 'p(| a | b |)'],
+  ['| a | b |\n|---|---|\n| 1 | `x\\|y` |', 'table(thead(tr(th(a)th(b)))tbody(tr(td(1)td(code(x|y)))))'],
+  ['## The `up` metric\none\ntwo', 'h3[the-up-metric](The code(up) metric)p(one two)'],
+  ['- a\n  - **b**\n- c', 'ul(li(aul(li(strong(b))))li(c))'],
+  ['```\n<b>\n```', 'pre(code(<b>))'],
+  ['<img src=x onerror=alert(1)>', 'p(<img src=x onerror=alert(1)>)'],
+  ['[runbook](https://example.com/a) and https://example.com/b', 'p(a[https://example.com/a](runbook) and a[https://example.com/b](https://example.com/b))'],
+  ['![graph](https://example.com/a.png)', 'p(a[https://example.com/a.png](graph))'],
+  ['[x](javascript:alert(1)) [y](file:///etc) [z](ssh://host)', 'p([x](javascript:alert(1)) [y](file:///etc) z)'],
+  ['node_cpu_seconds_total in rules.md', 'p(node_cpu_seconds_total in rules.md)'],
+])('%s', (text, want) => {
+  expect(shown(text)).toBe(want)
+})
+
+test('deeply nested text is shown', () => {
+  expect(shown(`${'*a '.repeat(20_000)}core${' a*'.repeat(20_000)}`)).toContain('core')
+})
