@@ -4,12 +4,14 @@ import { Live } from './live'
 import { denied, errorMessage, Server, type Role, type Who } from './server'
 import type { MetadataUnits } from './suggest'
 import { keepTeam } from './team'
+import { forgetUserData, userOf } from './userdata'
 
 /** What all views share: the server, one connection for live queries, and who is signed in. */
 export class Session {
   who: Who | null = null // null until the server has responded
   entered = false // there is, or was, somebody to show something to
-  team = '' // with scope, of the last user who could read; views keep their data when the session expires
+  user = '' // see userOf
+  team = '' // with user and scope, of the last user who could read; views keep their data when the session expires
   scope = ''
   signOutError = '' // why the last session was not revoked
   polled = 0 // live queries that are asked again and again, as the server follows no more
@@ -74,11 +76,13 @@ export class Session {
   async signOut(): Promise<void> {
     try {
       await this.server.signOut()
+      forgetUserData()
       location.reload() // keeps the URL
     } catch (e) {
       const who = await this.server.who()
       if (who.signedIn) throw e
       // The server has removed the cookie, but failed to revoke the session. A reload would hide that.
+      forgetUserData()
       this.signOutError = errorMessage(e)
       this.entered = false
       this.admit(who)
@@ -90,12 +94,14 @@ export class Session {
     if (denied(e) && !this.denied) void this.check()
   }
 
-  /** Lets all views go on as who has signed in. */
+  /** Sets the user, and resumes the views if that user can read. */
   admit(who: Who): void {
     const returns = (this.denied || this.live.state.is === 'denied') && who.roles.includes('read')
     this.who = who
-    if (!this.denied) [this.team, this.scope] = [who.team ?? '', who.scope ?? '']
     if (!this.denied) {
+      this.user = userOf(who)
+      this.team = who.team ?? ''
+      this.scope = who.scope ?? ''
       this.adoptTeam(who)
       this.signOutError = ''
     }
