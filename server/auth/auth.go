@@ -196,8 +196,8 @@ type Authenticator struct {
 	}
 }
 
-// New builds an Authenticator. It reports every fault at once, each wrapping
-// ErrBadOptions and naming the entry, never its hash.
+// New returns an Authenticator. It reports all invalid options at once. Each error wraps ErrBadOptions and names the
+// entry, but never its hash. It is an error if a team loses the scope that it has in Options.Previous; see Team.Everything.
 func New(o *Options) (*Authenticator, error) {
 	a := &Authenticator{users: map[string]User{}, tokens: map[[sha256.Size]byte]Token{}, known: map[entry]Identity{}, clock: o.Clock}
 	if a.clock == nil {
@@ -206,8 +206,10 @@ func New(o *Options) (*Authenticator, error) {
 	for i := range a.guesses {
 		a.guesses[i] = rate.NewLimiter(rate.Every(guessEvery), freeGuesses)
 	}
-	a.mu.good, a.mu.bad = map[[sha256.Size]byte]Identity{}, map[[sha256.Size]byte]struct{}{}
-	a.mu.jwts, a.providers = map[[sha256.Size]byte]Identity{}, map[string]*provider{}
+	a.mu.good = map[[sha256.Size]byte]Identity{}
+	a.mu.bad = map[[sha256.Size]byte]struct{}{}
+	a.mu.jwts = map[[sha256.Size]byte]Identity{}
+	a.providers = map[string]*provider{}
 	a.sessionLengths = map[source]time.Duration{
 		local: min(cmp.Or(o.SessionLength, SessionLife), SessionLife), signInProvider: min(cmp.Or(o.ProviderSessionLength, 8*time.Hour), SessionLife)}
 	a.mu.accesses = map[Owner]*Access{}
@@ -222,7 +224,8 @@ func New(o *Options) (*Authenticator, error) {
 			errs = append(errs, fmt.Errorf("%w: user %q", ErrBadOptions, u.Name))
 			continue
 		}
-		a.users[u.Name], a.nobody = u, u
+		a.users[u.Name] = u
+		a.nobody = u
 		a.known[u.entry()] = Identity{Name: u.Name, Role: u.Role, Limits: u.Limits, Team: u.Team, Scope: u.Scope, entry: u.entry()}
 	}
 	for _, t := range o.Tokens {
@@ -244,13 +247,17 @@ func New(o *Options) (*Authenticator, error) {
 		}
 	}
 	var err error
-	if a.certificates, err = a.addMappings(o.Certificates, external, "certificate", ""); err != nil {
+	a.certificates, err = a.addMappings(o.Certificates, external, "certificate", "")
+	if err != nil {
 		errs = append(errs, fmt.Errorf("%w: certificates: %w", ErrBadOptions, err))
 	}
 	if err := a.addTeams(o); err != nil {
 		errs = append(errs, fmt.Errorf("%w: teams: %w", ErrBadOptions, err))
 	}
 	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	if err := a.checkRemovedScopes(o.Previous); err != nil {
 		return nil, err
 	}
 	a.inheritStoredOwners(o.Previous)

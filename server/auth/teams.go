@@ -24,6 +24,8 @@ type Team struct {
 	AlsoReads *scope.Scope
 	// Limits apply to the team's credentials together, and separately to its stored rules.
 	Limits quota.Limits
+	// Everything confirms that a team without a Scope is meant to have all series. See Authenticator.UnscopedTeams.
+	Everything bool
 }
 
 type selector = []*labels.Matcher

@@ -239,6 +239,7 @@ func (c *Config) Redacted() *Config { return c.MapURLs(redact.Value) }
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {
 	warnings := append(c.retentionWarnings(), c.ignored...)
+	warnings = append(warnings, c.teamWarnings()...)
 	if c.Isolated {
 		warnings = append(warnings, IsolatedWarning)
 	}

@@ -20,7 +20,7 @@ func (c *Config) teams(n *yaml.Node) (errs []error) {
 		var t auth.Team
 		errs = append(errs, mapping(item, "teams: ", map[string]func(*yaml.Node) []error{
 			"name":       teamValue("name", func(v *yaml.Node) error { return v.Decode(&t.Name) }),
-			"scope":      teamScope("scope", &t.Scope),
+			"scope":      ownScope(&t),
 			"also-reads": teamScope("also-reads", &t.AlsoReads),
 			"limits":     teamLimits(&t.Limits),
 		})...)
@@ -37,6 +37,33 @@ func teamValue(key string, read func(*yaml.Node) error) func(*yaml.Node) []error
 		}
 		return nil
 	}
+}
+
+// ownScope returns the reader of a team's scope, which is a list of selectors or the word everything.
+func ownScope(t *auth.Team) func(*yaml.Node) []error {
+	return func(v *yaml.Node) []error {
+		if v.Kind == yaml.ScalarNode && v.Value == "everything" {
+			t.Everything = true
+			return nil
+		}
+		return teamScope("scope", &t.Scope)(v)
+	}
+}
+
+// teamWarnings describes the teams that have access to all series because their scope is missing.
+func (c *Config) teamWarnings() (warnings []string) {
+	o := c.AuthOptions()
+	if o == nil || len(c.Teams) == 0 {
+		return nil
+	}
+	a, err := auth.New(o)
+	if err != nil { // Load has rejected such options.
+		return nil
+	}
+	for _, team := range a.UnscopedTeams() {
+		warnings = append(warnings, fmt.Sprintf("team %q has no scope, so it has access to all series; add its scope, or confirm this with `scope: everything`", team))
+	}
+	return warnings
 }
 
 func teamScope(key string, into **scope.Scope) func(*yaml.Node) []error {

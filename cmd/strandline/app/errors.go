@@ -24,6 +24,8 @@ var (
 	errOpenCluster = errors.New("a non-loopback cluster address requires cluster-tls-cert, cluster-tls-key and cluster-tls-ca (create them with `strandline cluster certs`), or --insecure on a trusted network")
 	// errClusterDirectory means that a standalone server was started on a cluster node's data directory.
 	errClusterDirectory = errors.New("the directory belongs to a cluster node: set cluster-node and the node's other cluster settings; to run standalone, restore a backup of the cluster into another directory; to bootstrap a new cluster after the other nodes are permanently lost, run `strandline cluster recover` first")
+	// errAuthenticationRemoved means that a reload would make every client an admin.
+	errAuthenticationRemoved = errors.New("the configuration has no users, tokens, providers or client certificates, and a reload never turns authentication off; restore them, or restart the server to allow access without credentials")
 	// errStopping means that the server is shutting down and should receive no more traffic.
 	errStopping = errors.New("stopping")
 )

@@ -161,6 +161,9 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	if err != nil {
 		return err
 	}
+	if a == nil && f.auth != nil {
+		return errAuthenticationRemoved
+	}
 	if f.cert != nil {
 		if err := f.cert.Reload(); err != nil {
 			return err

@@ -58,10 +58,14 @@ func (e *environment) accessDiffers(key string, permissive bool) bool {
 	return other > same || other > 0 && other == same && permissive
 }
 
-// teamNotifications suggests defining the teams whose credentials do not determine what they own.
+// teamNotifications reports the teams that lack a scope, or whose credentials do not determine what they own.
 func teamNotifications(a *auth.Authenticator, since time.Time) (list []api.Notification) {
 	if a == nil {
 		return nil
+	}
+	for _, team := range a.UnscopedTeams() {
+		text := fmt.Sprintf("The team %q has no scope, so it has access to all series. Add its scope, or confirm this with `scope: everything`.", team)
+		list = append(list, api.Notification{Text: text, Date: since.UTC(), Active: true})
 	}
 	for _, team := range a.DividedTeams() {
 		text := fmt.Sprintf("The editors of team %q have different scopes, so their results get different values of the label %s, "+

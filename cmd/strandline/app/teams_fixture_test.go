@@ -137,7 +137,11 @@ func startCompany(t *testing.T, files ...string) *company {
 		started.Add(1)
 		ready := sync.OnceFunc(started.Done)
 		node := Config{Log: t.Output(), Settings: func() (*config.Config, error) {
-			return config.Load([]byte(*file.Load()+token("admin", "admin", "")), flags)
+			text := *file.Load()
+			if text != "" {
+				text += token("admin", "admin", "")
+			}
+			return config.Load([]byte(text), flags)
 		}}
 		node.OnReady = func(addr string) {
 			c.urls[i] = "http://" + addr

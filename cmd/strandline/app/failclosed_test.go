@@ -1,0 +1,40 @@
+package app
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/config"
+)
+
+func TestReloadDoesNotOpenAccess(t *testing.T) {
+	t.Parallel()
+	tokens := "tokens:\n" + token("shop", "read", "team: shop")
+	c := startCompany(t, `teams: [{name: shop, scope: ['{namespace="shop"}']}]`+"\n"+tokens)
+	c.as("admin").write(`load{namespace="shop"} 1`, `load{namespace="pay"} 2`)
+	for file, reason := range map[string]string{
+		"":                                 "a reload never turns authentication off",
+		"teams: [{name: shop}]\n" + tokens: "no longer has a scope",
+		tokens:                             "no longer has a scope",
+	} {
+		c.files[0].Store(&file)
+		require.Contains(t, c.as("admin").expect(500, "POST", "/-/reload", ""), reason)
+		c.as("unknown").expect(401, "GET", "/api/v1/query?query=load", "")
+		c.as("shop").awaitResult("sum(load)", "{} 1")
+	}
+
+	c.reload(0, "teams: [{name: shop, scope: everything}]\n"+tokens)
+	c.as("shop").awaitResult("sum(load)", "{} 3")
+	require.NotContains(t, c.as("admin").get("/api/v1/notifications"), "has no scope")
+}
+
+func TestTeamWithoutScopeIsReported(t *testing.T) {
+	t.Parallel()
+	file := "teams: [{name: shop}, {name: pay}, {name: ops, scope: everything}]\ntokens:\n" + token("shop", "read", "team: shop") +
+		token("pay", "read", `team: pay, scope: ['{namespace="pay"}']`) + token("ops", "read", "team: ops")
+	settings, err := config.Load([]byte(file), nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"team \"shop\" has no scope, so it has access to all series; add its scope, or confirm this with `scope: everything`"}, settings.Warnings())
+	require.Contains(t, startCompany(t, file).as("admin").get("/api/v1/notifications"), `The team \"shop\" has no scope`)
+}
