@@ -1,12 +1,17 @@
 package cluster
 
 import (
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"testing"
+	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // newerSeconds is the time of the samples that the size limit keeps in these tests. The others start at 0.
@@ -86,5 +91,53 @@ func TestSizeCutoffDoesNotApplyToLaterPolicy(t *testing.T) {
 		c.mustWrite("n1", 0, 1)
 		c.applySizeLimit(limit)
 		require.True(t, c.holdsOldSamples())
+	})
+}
+
+// A repair from a replica with wider blocks duplicates a part of a window until the next compaction.
+func TestRepairNearSizeLimitDeletesNothing(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		rng := rand.New(rand.NewPCG(1, 2))
+		first := time.Now().Add(-150 * 24 * time.Hour).Unix()
+		for day := int64(0); day < 90; day += 3 {
+			b := &model.Batch{}
+			for s := range 10 {
+				bs := model.BatchSeries{Key: model.AppendKey(nil, labels.FromStrings("__name__", "m", "s", fmt.Sprint(s))), From: len(b.T)}
+				for i := range int64(500) {
+					b.T = append(b.T, (first+day*86400+i)*1000)
+					b.V = append(b.V, rng.Float64())
+				}
+				bs.To = len(b.T)
+				b.Series = append(b.Series, bs)
+			}
+			_, err := c.nodes["n1"].db.Append(t.Context(), b)
+			require.NoError(t, err)
+		}
+		for _, name := range []string{"n1", "n2"} {
+			c.flush(name)
+		}
+		c.upkeep()
+		for _, m := range c.nodes { // n3 compacts under a shorter retention, so its windows have parts.
+			require.NoError(t, m.db.SetRetention(t.Context(), engine.RetentionSettings{Retention: 200 * 24 * time.Hour, Bytes: -1}))
+		}
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == 200*24*time.Hour })
+		c.upkeep()
+		c.flush("n3")
+		c.upkeep()
+		limit := max(c.blockBytes("n1"), c.blockBytes("n3")) * 101 / 100
+		c.applySizeLimit(limit)
+		c.stop("n3")
+		blocks := c.blocksOf("n3")
+		flipByte(t, blocks[len(blocks)-6], func(size int64) int64 { return size - 8 })
+		c.start("n3")
+		c.repaired("n3", 1)
+		require.Greater(t, c.blockBytes("n3"), limit, "the repair must add a duplicate")
+		for range 3 {
+			c.upkeep()
+			time.Sleep(time.Second)
+		}
+		require.True(t, c.holds(0, (first+1000)*1000), "the oldest samples remain")
+		require.LessOrEqual(t, c.blockBytes("n3"), limit)
 	})
 }

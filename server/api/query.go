@@ -33,10 +33,7 @@ func (a *API) query(ctx context.Context, f *form) (*answer, error) {
 	}
 	expr := f.Get("query")
 	res, err := a.q.Instant(ctx, expr, ts, o)
-	if err != nil {
-		return nil, queryError(err)
-	}
-	return queryAnswer(f, expr, res, a.incompleteWarning(expr, ts, ts, 0, o.Lookback)), nil
+	return queryAnswer(f, expr, res, err)
 }
 
 func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
@@ -72,10 +69,7 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 	o.NoCache = o.NoCache || f.Get("stats") != "" // the statistics must cover all steps
 	expr := f.Get("query")
 	res, err := a.q.Range(ctx, expr, start, end, step, o)
-	if err != nil {
-		return nil, queryError(err)
-	}
-	return queryAnswer(f, expr, res, a.incompleteWarning(expr, start, end, step, o.Lookback)), nil
+	return queryAnswer(f, expr, res, err)
 }
 
 func queryOptions(f *form, limit int) (query.QueryOptions, error) {
@@ -116,21 +110,15 @@ func queryOptions(f *form, limit int) (query.QueryOptions, error) {
 	return o, checkQueryFormat(f, &o)
 }
 
-// queryError attributes an invalid expression to its parameter.
-func queryError(err error) error {
-	var typed *query.Error
-	if errors.As(err, &typed) && typed.Kind == query.BadData {
-		return badParam(typed.Err, "query")
+func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, error) {
+	if err != nil {
+		var typed *query.Error
+		if errors.As(err, &typed) && typed.Kind == query.BadData {
+			err = badParam(typed.Err, "query")
+		}
+		return nil, err
 	}
-	return err
-}
-
-// queryAnswer returns the response for a result. warning may be nil.
-func queryAnswer(f *form, expr string, res *query.Result, warning error) *answer {
 	notes := res.Warnings
-	if warning != nil {
-		notes.Add(warning)
-	}
 	if res.Truncated {
 		notes.Add(errTruncated)
 	}
@@ -145,9 +133,9 @@ func queryAnswer(f *form, expr string, res *query.Result, warning error) *answer
 	ans := &answer{notes: notes, expr: expr, done: res.Close, trace: res.Trace, size: valueSize(res.Value, format == "csv")}
 	if format == "csv" {
 		useCSV(f, ans, res.Value)
-		return ans
+		return ans, nil
 	}
-	if param == "" && warning == nil && res.Trace == nil && f.Get("format") == "" {
+	if param == "" && res.Trace == nil && f.Get("format") == "" {
 		ans.result = res
 	}
 	ans.data = func(e *encoder) error {
@@ -166,7 +154,7 @@ func queryAnswer(f *form, expr string, res *query.Result, warning error) *answer
 		e.raw(`}`)
 		return nil
 	}
-	return ans
+	return ans, nil
 }
 
 func (a *API) formatQuery(_ context.Context, f *form) (*answer, error) {
