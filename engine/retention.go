@@ -32,7 +32,7 @@ type RetentionSettings = retention.Settings
 //   - Unmatched ([]int) is deprecated, and only older versions set it. See RetentionEffect.Matched.
 //   - FitsIn (int64) is the suspended size limit if the node's blocks are within it, and otherwise 0.
 //   - Bytes (int64) is the size of the blocks that counted against the size limit at the node's last maintenance run.
-//   - History (opaque) has the node's oldest sample and latest cutoff at that run.
+//   - Starts (opaque) has the oldest sample and the cutoff of each replica at that run.
 //
 // Cluster only.
 type RetentionReport = retention.Report
@@ -104,7 +104,10 @@ func (db *DB) Retention() RetentionSettings { return db.retention.Policy().Setti
 func (db *DB) RetentionWarnings() []string { return db.retention.Warnings() }
 
 // IncompletePeriod returns the time range, in milliseconds and inclusive, that retention has deleted from some shards
-// but not from others, as of the last maintenance run. ok is false if there is none.
+// but not from others. It can include a period that all shards have deleted within the last two minutes.
+// ok is false if there is none.
+//
+// Server only.
 func (db *DB) IncompletePeriod() (minT, maxT int64, ok bool) { return db.retention.IncompletePeriod() }
 
 // CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.

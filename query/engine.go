@@ -34,7 +34,9 @@ type Engine struct {
 	pairs       *PairReader     // what joins pairs of senders; nil: nothing does
 	usage       *usage
 	batchPoints int // see evaluate
-	failures    [NotFound + 1]atomic.Int64
+
+	incompletePeriod func() (minT, maxT int64, ok bool) // see WarnAbout; may be nil
+	failures         [NotFound + 1]atomic.Int64
 
 	session          uint64                    // see partial.Request.Session
 	numberedRejected atomic.Pointer[time.Time] // see sendsNumbered
@@ -276,12 +278,17 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 			return nil, err
 		}
 	}
+	incomplete := e.incompleteWarning(qry)
 	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
 	dq.tracer = trace.tracer
 	dq.noCache = o.NoCache
 	res := qry.Exec(ctx)
 	if res.Err == nil && !readable(res.Value) {
 		res.Err = errLongLabel
+	}
+	if incomplete != nil {
+		res.Warnings.Add(incomplete)
+		dq.cacheHit = nil // An encoded result must depend only on the cached answer.
 	}
 	if res.Err == nil && e.opts.Budget != nil {
 		res.Err = chargeOnly(read, res, parsed)

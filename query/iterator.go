@@ -48,11 +48,11 @@ func useOf(ctx context.Context, hints *storage.SelectHints) use {
 }
 
 // EstimateNotes returns the warnings and info annotations of the result that concern downsampled data, and
-// the warnings about samples that may be deltas.
+// the warnings about samples that may be deltas and about a period that only some shards have.
 func (r *Result) EstimateNotes() (warnings, infos []string) {
 	warnings, infos = downsampled.Notes(r.Warnings)
 	for text := range r.Warnings {
-		if deltas.IsWarning(text) {
+		if deltas.IsWarning(text) || isIncompleteWarning(text) {
 			warnings = append(warnings, text)
 		}
 	}

@@ -48,9 +48,6 @@ type Options struct {
 	// DownsampledBefore returns the time in milliseconds before which data may be downsampled. Default:
 	// no data is.
 	DownsampledBefore func() int64
-	// IncompletePeriod returns the time range in milliseconds, inclusive, for which retention has deleted only some of the
-	// series. Queries that read it have a warning. Default: there is none.
-	IncompletePeriod func() (minT, maxT int64, ok bool)
 	// Corruptions is how often damage was found in the log.
 	Corruptions int64
 	// Replayed is how many segments of the log the start has read.

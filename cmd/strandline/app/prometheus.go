@@ -48,7 +48,6 @@ func apiOptions(env *environment, store *storage) *api.Options {
 		CurrentRetention:  func() string { return retention(store.db.Retention()) },
 		ExternalLabels:    env.externalLabels,
 		DownsampledBefore: store.db.DownsampledBefore,
-		IncompletePeriod:  store.db.IncompletePeriod,
 		Corruptions:       store.db.Stats().Log.Damaged,
 		Replayed:          store.db.Stats().Log.Segments,
 		Blocks:            store.blocks,

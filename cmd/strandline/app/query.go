@@ -35,6 +35,7 @@ func (s *services) startQueryEngine() (err error) {
 	if s.query, err = s.newQueryEngine(s.reader); err != nil {
 		return err
 	}
+	s.query.WarnAbout(s.store.db.IncompletePeriod)
 	registerQueryMetrics(s.env.reg, s.query)
 	if s.store.cluster != nil {
 		s.store.cluster.Work(s.query.Fragment)

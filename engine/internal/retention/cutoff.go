@@ -170,7 +170,11 @@ func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample ma
 	if withheld {
 		p = newPolicy(noLimit, nil, p.bytes)
 	}
-	kept := m.retained(ctx, p.with(Settings{Bytes: m.enforcedLimit(p.bytes)}), now)
+	limit := m.enforcedLimit(p.bytes)
+	if p.bytes > 0 && limit <= 0 {
+		m.withdrawSizeCutoff(ctx)
+	}
+	kept := m.retained(ctx, p.with(Settings{Bytes: limit}), now)
 	deleted := &Deletions{m: m}
 	var rules map[int][]byte
 	if !withheld {

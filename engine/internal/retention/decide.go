@@ -124,8 +124,8 @@ type Report struct {
 	FitsIn int64 `json:"fitsIn,omitempty"`
 	// Bytes is the size of the node's blocks that counted against the size limit at its last maintenance run.
 	Bytes int64 `json:"bytes,omitempty"`
-	// History describes the node's replicas at its last maintenance run. Older versions do not set it.
-	History *history `json:"history,omitempty"`
+	// Starts describes the node's replicas at that run. Older versions do not set it.
+	Starts shardStarts `json:"starts,omitempty"`
 }
 
 // gracePeriod delays a policy that deletes much stored data. The zero value is none.

@@ -3,123 +3,116 @@ package retention
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"math"
-	"sync/atomic"
-	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// IncompleteKey is the record of a period that only some shards have kept. It is a history in JSON.
+// CutoffsKey is the record of how far the shards have been cut. It is an appliedCutoffs in JSON.
 //
-// Earlier versions apply the size limit only to the shards that the full node leads. The record is needed because the
-// cutoffs are lowered again when there is more space.
-const IncompleteKey = "retention-incomplete"
+// Leaders apply a cutoff one after another, and earlier versions apply the size limit only to the shards that the full
+// node leads. The shards themselves forget their cutoffs when those are lowered.
+const CutoffsKey = "retention-cutoffs"
 
-// cutoffSettleTime is how long the cutoffs must differ before that is recorded. Leaders raise and lower them one
-// after another.
-const cutoffSettleTime = 10 * time.Minute
-
-// history describes the start of the data in a set of shards, in Unix milliseconds.
-type history struct {
-	Oldest int64 `json:"oldest"` // the oldest sample of any shard, or math.MaxInt64
-	Cutoff int64 `json:"cutoff"` // the latest cutoff of any shard, or math.MinInt64
+// appliedCutoffs has times in Unix milliseconds that never decrease. Between them, only some shards have samples.
+type appliedCutoffs struct {
+	All  int64 `json:"all"`  // all shards have lost their samples before it, or never had any
+	Some int64 `json:"some"` // the latest cutoff that any shard has had
 }
 
-func emptyHistory() history { return history{Oldest: math.MaxInt64, Cutoff: math.MinInt64} }
-
-func (h history) join(other history) history {
-	return history{Oldest: min(h.Oldest, other.Oldest), Cutoff: max(h.Cutoff, other.Cutoff)}
+// shardStart describes the start of the data in a shard, in Unix milliseconds.
+type shardStart struct {
+	Oldest int64 `json:"oldest"` // see oldestSample; never before Cutoff
+	Cutoff int64 `json:"cutoff"`
 }
 
-// uneven reports whether a shard has samples before the cutoff of another one.
-func (h history) uneven() bool { return h.Oldest < h.Cutoff }
+// shardStarts has the starts of some shards by their number.
+type shardStarts map[int]shardStart
 
-type incompleteState struct {
-	period      atomic.Pointer[history] // nil before the first maintenance run
-	unevenSince time.Time               // zero while the cutoffs agree
+// recordedCutoffs returns the record and its revision.
+func (m *Manager) recordedCutoffs() (appliedCutoffs, uint64) {
+	record := m.env.Records.Record(CutoffsKey)
+	var c appliedCutoffs
+	if len(record.Value) == 0 || json.Unmarshal(record.Value, &c) != nil {
+		c = appliedCutoffs{All: math.MinInt64, Some: math.MinInt64}
+	}
+	return c, record.Rev
 }
 
 // IncompletePeriod implements engine.DB.IncompletePeriod.
 func (m *Manager) IncompletePeriod() (minT, maxT int64, ok bool) {
-	period := m.incomplete.period.Load()
-	if period == nil || !period.uneven() {
+	c, _ := m.recordedCutoffs()
+	// The cutoff for the size limit is recorded before the first leader applies it.
+	if shared, _ := m.sharedCutoff(); shared != nil && shared.PolicyRev == m.recordedPolicy().first.Rev {
+		c.Some = max(c.Some, shared.Cutoff)
+	}
+	if c.All >= c.Some {
 		return 0, 0, false
 	}
-	return period.Oldest, period.Cutoff - 1, true
+	return c.All, c.Some - 1, true
 }
 
-// localHistory returns the history of this node's complete replicas.
-func (m *Manager) localHistory() *history {
-	h := emptyHistory()
+// localStarts returns the starts of this node's complete replicas.
+func (m *Manager) localStarts() shardStarts {
+	starts := shardStarts{}
 	for i, s := range m.env.Shards.All() {
 		if m.env.Holds(i) {
-			h = h.join(history{Oldest: oldestSample(s), Cutoff: s.Stats().Cut})
+			starts[i] = shardStart{Oldest: oldestSample(s), Cutoff: s.Stats().Cut}
 		}
 	}
-	return &h
+	return starts
 }
 
-// clusterHistory joins the histories of all members. complete is false if one is unknown.
-func (m *Manager) clusterHistory(peers map[string]*Report) (h history, complete bool) {
-	h = *m.Report().History
-	complete = true
+// clusterStarts returns the starts that the members have reported. If replicas differ, one has not applied a cutoff yet.
+func (m *Manager) clusterStarts(peers map[string]*Report) shardStarts {
+	starts := maps.Clone(m.Report().Starts)
 	for _, r := range peers {
-		if r == nil || r.History == nil {
-			complete = false
+		if r == nil {
 			continue
 		}
-		h = h.join(*r.History)
+		for i, start := range r.Starts {
+			if known, ok := starts[i]; !ok || start.Cutoff > known.Cutoff {
+				starts[i] = start
+			}
+		}
 	}
-	return h, complete
+	return starts
 }
 
-// updateIncompletePeriod compares the cutoffs of all shards, and records a lasting difference until no shard has
-// samples of that period.
-func (m *Manager) updateIncompletePeriod(ctx context.Context, p *Policy, peers map[string]*Report) {
+// advance returns the record after an observation of some of the shards. now is in milliseconds.
+func (c appliedCutoffs) advance(starts shardStarts, shards int, now int64) appliedCutoffs {
+	oldest := int64(math.MaxInt64)
+	for _, s := range starts {
+		oldest = min(oldest, s.Oldest)
+		if s.Cutoff <= now { // A later one is the result of a wrong clock, and will be lowered.
+			c.Some = max(c.Some, s.Cutoff)
+		}
+	}
+	if len(starts) >= shards {
+		c.All = max(c.All, min(oldest, c.Some))
+	}
+	return c
+}
+
+// recordCutoffs brings the record up to date. It must be called before a cutoff is lowered.
+func (m *Manager) recordCutoffs(ctx context.Context, p *Policy, peers map[string]*Report) {
 	now := m.env.Ages.Latest()
-	current, complete := m.clusterHistory(peers)
-	if longest := p.Longest(); longest > 0 { // The regular advance of the cutoff leaves only expired samples behind.
-		current.Oldest = max(current.Oldest, now.Add(-longest).UnixMilli())
+	expired := int64(math.MinInt64)
+	if longest := p.Longest(); longest > 0 {
+		expired = now.Add(-longest).UnixMilli()
 	}
-	record := m.env.Records.Record(IncompleteKey)
-	var recorded history
-	if json.Unmarshal(record.Value, &recorded) != nil {
-		recorded = emptyHistory()
+	recorded, rev := m.recordedCutoffs()
+	next := recorded.advance(m.clusterStarts(peers), len(m.env.Shards.All()), now.UnixMilli())
+	// The hourly advance of the cutoffs leaves only expired samples behind, so it is not recorded.
+	_, _, incomplete := m.IncompletePeriod()
+	regular := next.Some <= expired && !incomplete
+	if next == recorded || regular {
+		return
 	}
-
-	period := recorded
-	if complete && current.Oldest >= recorded.Cutoff {
-		period = emptyHistory()
-	}
-	lasting := period
-	state := &m.incomplete
-	switch {
-	case !current.uneven() || current.Cutoff > now.UnixMilli(): // A wrong clock has set it, and it will be lowered.
-		state.unevenSince = time.Time{}
-	case state.unevenSince.IsZero():
-		state.unevenSince = now
-		period = period.join(current)
-	case now.Sub(state.unevenSince) < cutoffSettleTime:
-		period = period.join(current)
-	default:
-		period = period.join(current)
-		lasting = period
-	}
-	state.period.Store(&period)
-	if lasting != recorded {
-		m.recordIncompletePeriod(ctx, record.Rev, lasting)
-	}
-}
-
-// recordIncompletePeriod replaces a revision of the record, or removes it if the period is empty.
-func (m *Manager) recordIncompletePeriod(ctx context.Context, rev uint64, period history) {
-	change := model.Change{Key: IncompleteKey, Delete: !period.uneven()}
-	if period.uneven() {
-		change.Value, _ = json.Marshal(period) // cannot fail for integers
-	}
-	err := m.env.ChangeUrgently(ctx, &model.RecordChange{Guards: []model.Guard{{Key: IncompleteKey, Rev: rev}}, Changes: []model.Change{change}})
-	if err != nil {
-		m.warnUnlessConflict(ctx, "failed to record the period that only some shards have kept", err)
+	value, _ := json.Marshal(next) // cannot fail for integers
+	change := &model.RecordChange{Guards: []model.Guard{{Key: CutoffsKey, Rev: rev}}, Changes: []model.Change{{Key: CutoffsKey, Value: value}}}
+	if err := m.env.ChangeUrgently(ctx, change); err != nil {
+		m.warnUnlessConflict(ctx, "failed to record the retention cutoffs of the shards", err)
 	}
 }

@@ -8,7 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // fakePeers are the reports of the other members.
@@ -21,47 +22,76 @@ func daysAgo(n int) int64 { return start.Add(-time.Duration(n) * oneDay).UnixMil
 
 func TestIncompletePeriod(t *testing.T) {
 	const none = math.MinInt64
-	// Each step lasts for a number of maintenance runs, one per minute. a and b are nil for an unreachable node.
+	// In each step, two other nodes report shards 1 and 2. The node is unreachable if its shard is nil.
 	type step struct {
-		minutes int
-		a, b    *history
-		want    []int64
+		a, b *shardStart
+		want []int64
 	}
-	uncut := &history{Oldest: daysAgo(90), Cutoff: none}
-	cut := &history{Oldest: daysAgo(60), Cutoff: daysAgo(60)}
-	lowered := &history{Oldest: daysAgo(60), Cutoff: none}
+	uncut := &shardStart{Oldest: daysAgo(90), Cutoff: none}
+	cut := &shardStart{Oldest: daysAgo(60), Cutoff: daysAgo(60)}
+	lowered := &shardStart{Oldest: daysAgo(60), Cutoff: none}
 	between := []int64{daysAgo(90), daysAgo(60) - 1}
 	for name, steps := range map[string][]step{
-		"equal cutoffs":            {{20, cut, cut, nil}},
-		"different oldest samples": {{20, uncut, lowered, nil}},
-		"expired samples":          {{20, &history{daysAgo(500), daysAgo(500)}, &history{daysAgo(400), daysAgo(400)}, nil}},
-		"cutoff in the future":     {{20, uncut, &history{math.MaxInt64, daysAgo(-30)}, nil}},
-		"one shard is late":        {{1, uncut, cut, between}, {1, cut, cut, nil}},
-		"import while lowering":    {{2, uncut, cut, between}, {1, uncut, lowered, nil}},
-		"lowered later":            {{20, uncut, cut, between}, {20, uncut, lowered, between}, {1, lowered, lowered, nil}},
-		"unreachable node":         {{20, uncut, cut, between}, {20, nil, cut, between}, {1, cut, cut, nil}},
+		"equal cutoffs":            {{cut, cut, nil}},
+		"different oldest samples": {{uncut, lowered, nil}},
+		"expired samples":          {{&shardStart{daysAgo(500), daysAgo(500)}, &shardStart{daysAgo(400), daysAgo(400)}, nil}},
+		"cutoff in the future":     {{uncut, &shardStart{math.MaxInt64, daysAgo(-30)}, nil}},
+		"one shard is late":        {{uncut, cut, between}, {cut, cut, nil}},
+		"import while lowering":    {{cut, cut, nil}, {uncut, cut, nil}, {uncut, uncut, nil}},
+		"lowered at once":          {{uncut, cut, between}, {uncut, lowered, between}, {lowered, lowered, nil}},
+		"unreachable node":         {{uncut, cut, between}, {nil, cut, between}, {cut, cut, nil}},
+		"rolling upgrade":          {{nil, cut, []int64{none, daysAgo(60) - 1}}, {uncut, cut, between}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			env, _ := newFakeEnv(t)
+			env, s := newFakeEnv(t)
+			env.Shards = threeShards{env.Shards, s}
+			env.Holds = func(i int) bool { return i == 0 }
 			peers := fakePeers{}
 			env.Peers = func() Peers { return peers }
-			m := New(env, Settings{}, true)
 			for i, s := range steps {
-				peers["a"] = &Report{New: true, History: s.a}
-				peers["b"] = &Report{New: true, History: s.b}
-				for range s.minutes {
-					env.Clock.(*clock.Manual).Advance(time.Minute)
-					now, err := m.Now(t.Context())
-					require.NoError(t, err)
-					require.NoError(t, m.Examine(t.Context(), now))
-				}
+				peers["a"] = reportOf(1, s.a)
+				peers["b"] = reportOf(2, s.b)
+				m := New(env, Settings{}, true) // The result must survive a restart.
+				now, err := m.Now(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, m.Examine(t.Context(), now))
 				var got []int64
 				if minT, maxT, ok := m.IncompletePeriod(); ok {
 					got = []int64{minT, maxT}
 				}
 				require.Equal(t, s.want, got, "step %d", i)
 			}
-			require.Empty(t, env.Records.Record(IncompleteKey).Value)
 		})
 	}
+}
+
+func reportOf(shard int, start *shardStart) *Report {
+	if start == nil {
+		return &Report{New: true}
+	}
+	return &Report{New: true, Starts: shardStarts{shard: *start}}
+}
+
+// threeShards has an empty shard in all positions.
+type threeShards struct {
+	Shards
+	empty *shard.Shard
+}
+
+func (s threeShards) All() []*shard.Shard { return []*shard.Shard{s.empty, s.empty, s.empty} }
+
+func TestSuspensionWithdrawsSharedCutoff(t *testing.T) {
+	env, _ := newFakeEnv(t)
+	env.Peers = func() Peers { return fakePeers{"a": {New: true, Settings: Settings{Bytes: 1000}.id(), Bytes: 999}} }
+	m := New(env, Settings{Bytes: 1000}, true)
+	m.Ops(t.Context(), start)
+	require.True(t, m.replaceSizeCutoff(t.Context(), 0, &sharedCutoff{PolicyRev: m.confirmed.policyRev, Cutoff: daysAgo(60), Since: start.UnixMilli()}))
+	_, maxT, ok := m.IncompletePeriod()
+	require.True(t, ok, "no leader has applied the cutoff yet")
+	require.Equal(t, daysAgo(60)-1, maxT)
+
+	require.NoError(t, env.ChangeUrgently(t.Context(), &model.RecordChange{Changes: []model.Change{Suspension()}}))
+	m.Ops(t.Context(), start)
+	shared, _ := m.sharedCutoff()
+	require.Nil(t, shared)
 }

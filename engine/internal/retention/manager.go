@@ -74,8 +74,7 @@ type Manager struct {
 	counted  []bool // heldShards when withheld was counted; nil if the count must be repeated
 	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
 
-	confirmed  confirmation
-	incomplete incompleteState
+	confirmed confirmation
 }
 
 // confirmation is what the last successful updatePolicy has established.
@@ -113,7 +112,7 @@ func (m *Manager) SetSettings(s Settings) (changed bool) {
 		return false
 	}
 	m.settings.Store(&s)
-	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes, History: r.History} })
+	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New, Bytes: r.Bytes, Starts: r.Starts} })
 	return true
 }
 

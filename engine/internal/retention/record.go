@@ -176,9 +176,9 @@ func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, w
 		r.Harmless = d.harmless
 		r.New = false
 		r.Bytes = m.RetainedBytes()
-		r.History = m.localHistory()
+		r.Starts = m.localStarts()
 	})
-	m.updateIncompletePeriod(ctx, d.policy, peers)
+	m.recordCutoffs(ctx, d.policy, peers)
 	m.reportGrace(ctx, &d, now, held, catchUp)
 	m.reportWarnings(&d)
 	return d.policy, d.pending != nil, nil

@@ -28,6 +28,22 @@ type sharedCutoff struct {
 	Since     int64  `json:"since"`
 }
 
+// sharedCutoff returns the record, or nil if there is none, and its revision.
+func (m *Manager) sharedCutoff() (shared *sharedCutoff, rev uint64) {
+	record := m.env.Records.Record(SizeCutoffKey)
+	if len(record.Value) == 0 || json.Unmarshal(record.Value, &shared) != nil {
+		return nil, record.Rev
+	}
+	return shared, record.Rev
+}
+
+// withdrawSizeCutoff removes the record while the size limit is suspended. Older samples can be accepted again then.
+func (m *Manager) withdrawSizeCutoff(ctx context.Context) {
+	if shared, rev := m.sharedCutoff(); shared != nil {
+		m.replaceSizeCutoff(ctx, rev, nil)
+	}
+}
+
 // agreeOnSizeCutoff returns the cutoff that all leaders apply for a size limit, given the one that this node requires.
 // It records that one if it is later, and removes the record when no node is near the limit any more.
 func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) int64 {
@@ -35,9 +51,8 @@ func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) 
 		return required
 	}
 	now := m.env.Ages.Latest()
-	record := m.env.Records.Record(SizeCutoffKey)
-	var shared sharedCutoff
-	inEffect := json.Unmarshal(record.Value, &shared) == nil && shared.PolicyRev == m.confirmed.policyRev
+	shared, rev := m.sharedCutoff()
+	inEffect := shared != nil && shared.PolicyRev == m.confirmed.policyRev
 	agreed := int64(math.MinInt64)
 	if inEffect && shared.Cutoff <= now.UnixMilli() { // A later cutoff would reject current writes.
 		agreed = shared.Cutoff
@@ -47,11 +62,11 @@ func (m *Manager) agreeOnSizeCutoff(ctx context.Context, limit, required int64) 
 	switch {
 	case required > agreed && slices.ContainsFunc(m.env.Shards.All(), keepsOlder):
 		next := &sharedCutoff{PolicyRev: m.confirmed.policyRev, Cutoff: required, Since: now.UnixMilli()}
-		if m.replaceSizeCutoff(ctx, record.Rev, next) {
+		if m.replaceSizeCutoff(ctx, rev, next) {
 			return required
 		}
 	case inEffect && !m.nearLimit(limit) && now.Sub(time.UnixMilli(shared.Since)).Abs() >= minSharedCutoffAge:
-		if m.replaceSizeCutoff(ctx, record.Rev, nil) {
+		if m.replaceSizeCutoff(ctx, rev, nil) {
 			return math.MinInt64
 		}
 	}
