@@ -1,5 +1,5 @@
-// Command densecheck rejects statements that do several things at once, in the Go lines that are new since a commit.
-// `make check` runs it in the root of the repository.
+// Command densecheck rejects statements that do several things at once, in every function that was added or modified since
+// a commit. `make check` runs it in the root of the repository.
 //
 //	densecheck COMMIT
 //
@@ -10,6 +10,6 @@
 //
 // The results of one call can be assigned together, also in an if header, and so can values that are swapped.
 //
-// Uncommitted and untracked files are included. A line counts as old if git diff finds it in the same file, or in the
-// file that was renamed. Generated files are skipped.
+// Uncommitted and untracked files are included, and generated files are skipped. A function is not modified by moving it,
+// also to another package, or by changing only its comments, its line breaks, package qualifiers or the case of names.
 package main

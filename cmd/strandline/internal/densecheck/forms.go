@@ -2,7 +2,6 @@ package main
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"slices"
@@ -17,34 +16,25 @@ const (
 const minTargets = 3
 
 type finding struct {
-	lines   lineRange
-	problem string
+	position token.Pos
+	problem  string
 }
 
-// findDense returns the dense statements of a file.
-func findDense(name string, source []byte) (findings []finding, _ error) {
-	positions := token.NewFileSet()
-	file, err := parser.ParseFile(positions, name, source, parser.ParseComments|parser.SkipObjectResolution)
-	if err != nil || ast.IsGenerated(file) {
-		return nil, err
-	}
-	report := func(n ast.Node, problem string) {
-		lines := lineRange{positions.Position(n.Pos()).Line, positions.Position(n.End()).Line}
-		findings = append(findings, finding{lines, problem})
-	}
-	for node := range ast.Preorder(file) {
+// findDense returns the dense statements in a node.
+func findDense(root ast.Node) (findings []finding) {
+	for node := range ast.Preorder(root) {
 		switch n := node.(type) {
 		case *ast.AssignStmt:
 			if assignsSeveralFields(n) {
-				report(n, severalFields)
+				findings = append(findings, finding{n.Pos(), severalFields})
 			}
 		case *ast.IfStmt:
 			if changesState(n.Init) {
-				report(n.Init, stateInHeader)
+				findings = append(findings, finding{n.Init.Pos(), stateInHeader})
 			}
 		}
 	}
-	return findings, nil
+	return findings
 }
 
 func assignsSeveralFields(s *ast.AssignStmt) bool {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"go/ast"
 	"maps"
 	"os"
 	"path/filepath"
@@ -26,26 +28,48 @@ func main() {
 	}
 }
 
-// check returns one line for each dense statement of a repository that is new since a commit.
+// check returns one line for each dense statement in the declarations that were added or modified since a commit.
 func check(dir, commit string) (reports []string, _ error) {
-	files, err := newLines(dir, commit)
+	files, err := changedFiles(dir, commit)
+	if err != nil {
+		return nil, err
+	}
+	old, err := oldDeclarations(dir, commit, files)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		source, err := os.ReadFile(filepath.Join(dir, name))
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		file, err := parse(name, text)
 		if err != nil {
 			return nil, err
 		}
-		findings, err := findDense(name, source)
-		if err != nil {
-			return nil, err
-		}
-		for _, f := range findings {
-			if slices.ContainsFunc(files[name], f.lines.overlaps) {
-				reports = append(reports, fmt.Sprintf("%s:%d: %s", name, f.lines.first, f.problem))
-			}
+		if !ast.IsGenerated(file.syntax) {
+			reports = append(reports, checkFile(file, old)...)
 		}
 	}
 	return reports, nil
+}
+
+// checkFile skips the declarations that have one of the old fingerprints.
+func checkFile(file *source, old map[string]bool) (reports []string) {
+	for _, declaration := range file.syntax.Decls {
+		findings := findDense(declaration)
+		if len(findings) == 0 || slices.ContainsFunc(file.fingerprints(declaration), func(f string) bool { return old[f] }) {
+			continue
+		}
+		where := ""
+		if function, ok := declaration.(*ast.FuncDecl); ok {
+			where = " in " + function.Name.Name + ":"
+		}
+		for _, f := range findings {
+			reports = append(reports, fmt.Sprintf("%s:%d:%s %s", file.positions.Name(), file.positions.Line(f.position), where, f.problem))
+		}
+	}
+	return reports
 }
