@@ -333,11 +333,19 @@ $(CACHE)/source/%/go.mod:
 	@git cat-file -e '$*^{commit}' || { echo "This target needs commit $*. Use a full clone, or run: git fetch --unshallow"; exit 1; }
 	@rm -rf $(@D) $(@D).tmp; mkdir -p $(@D).tmp; git archive $* | tar -x -C $(@D).tmp; mv $(@D).tmp $(@D)
 
+API_LIST := cmd/strandline/internal/apicheck/api.txt
+
+.PHONY: api-list
+api-list: ## regenerate the list of the exported Go API
+	@names=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck -list .); echo "$$names" > $(API_LIST)
+
 # engine.LevelNewest is exempt, because it is defined to increase with every feature level.
-api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has changed incompatibly since RELEASED
+api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has changed incompatibly since RELEASED, or differs from its list
 	@changes=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck $(<D) . | sed '/engine\.LevelNewest: value changed/d'); \
 	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
 	echo "The API is compatible with $(RELEASED)."
+	@names=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck -list .); diff -U0 $(API_LIST) - <<<"$$names" || \
+	{ echo "The exported API differs from $(API_LIST). Unexport the new names, or run 'make api-list' to support them permanently."; exit 1; }
 
 $(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
 	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline

@@ -61,3 +61,17 @@ func TestInvalidModule(t *testing.T) {
 	_, err := incompatibleChanges(module(t, map[string]string{"a": ``}), module(t, map[string]string{"a": `var V Undefined`}))
 	require.ErrorContains(t, err, "undefined: Undefined")
 }
+
+func TestList(t *testing.T) {
+	got, err := run("-list", module(t, map[string]string{
+		"a": `import "m/internal/x"; const C, c = 1, 2; var V int; func F() {}; type I interface{ M(); m() }
+			type Alias = x.Moved; type T struct{ *inner; N, n int }; type inner struct{ *inner; Promoted int }; func (*inner) M() {}`,
+		"internal/x": `type Moved struct{ N int }; func (Moved) M() {}`,
+		"main":       `func Exported() {}; func main() {}`,
+	}))
+	require.NoError(t, err)
+	require.Equal(t, []string{
+		"a Alias type", "a Alias.M method", "a Alias.N field", "a C const", "a F func", "a I type", "a I.M method",
+		"a T type", "a T.M method", "a T.N field", "a T.Promoted field", "a V var", "a package",
+	}, got[1:])
+}
