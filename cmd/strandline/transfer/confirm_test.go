@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -47,5 +48,5 @@ func TestTemporaryFailureIsNoConfirmation(t *testing.T) {
 	b.Add(labels.FromStrings("__name__", "m"), time.UnixMilli(1000), 1)
 	require.NoError(t, s.Send(b))
 	require.NoError(t, s.Flush())
-	require.ErrorIs(t, s.Confirm(), errUnconfirmed)
+	require.ErrorIs(t, s.Confirm(), remotewrite.ErrUnconfirmed)
 }

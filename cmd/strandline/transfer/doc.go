@@ -6,9 +6,8 @@
 // A Filter can change or omit samples before they are sent. With one, a resumed run repeats the completed parts that
 // overlap in time with the remaining ones.
 //
-// A Sender encodes batches as remote write requests (1.0, or 2.0 for start timestamps and downsampled
-// data) with remotewrite.Encoder, and keeps several in flight. All samples of a series use the same
-// connection in order, so the later of two values with the same timestamp wins, as it does within one request.
+// A Sender combines batches into requests, and keeps several in flight through a remotewrite.Importer. All samples of a
+// series use the same lane in order, so the later of two values with the same timestamp wins, as it does within one request.
 //
 // A batch is used until Send returns. Send and Flush must be called from one goroutine. Close waits
 // for the Sender's own goroutines.

@@ -1,29 +1,22 @@
 package transfer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/golang/snappy"
-
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-const (
-	requestSamples = 20_000  // at which a request is sent
-	requestBytes   = 4 << 20 // at which it is sent with fewer
-	// maxReasons is how many requests that were refused in part are named.
-	maxReasons = 5
-)
+// maxReasons is the number of partly rejected requests whose errors are reported.
+const maxReasons = 5
 
 // ErrRefused means that the server rejected some of the samples.
 var ErrRefused = errors.New("the server rejected")
@@ -38,21 +31,22 @@ type Options struct {
 	Patience time.Duration
 	// History marks the requests as an import, whose old series count against no series limit.
 	History bool
+	// Client, which only the commands can set, replaces Server and Sign.
+	Client *client.Client
 }
 
 // Sender sends batches to a server.
 type Sender struct {
-	o       Options
-	client  *http.Client
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	lanes   []*lane
-	ended   sync.WaitGroup // goroutines of the lanes
-	closing sync.Once
-	sent    sync.WaitGroup // requests under way
-	mu      struct {
+	client   *client.Client
+	importer *remotewrite.Importer
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	lanes    []*lane
+	ended    sync.WaitGroup // goroutines of the lanes
+	closing  sync.Once
+	sent     sync.WaitGroup // requests in flight
+	mu       struct {
 		sync.Mutex
-		answered        bool
 		stored, refused int
 		dropped, merged int      // by relabeling
 		replaced        int      // estimates
@@ -61,38 +55,30 @@ type Sender struct {
 	}
 }
 
-// lane is one way to the server, which takes some of the series.
+// lane sends some of the series, one request at a time.
 type lane struct {
-	encoder remotewrite.Encoder
-	now     request // without its message, which is in the encoder
-	key     []byte  // of the encoder's current series; empty if there is none
-	out     chan request
-}
-
-// request is a remote-write message.
-type request struct {
-	message   []byte
-	samples   int
-	v2        bool // remote write 2.0, which is only needed for start timestamps and summaries
-	summaries bool // it contains downsampled data
+	filling, sending *remotewrite.Buffer
+	// out is unbuffered, so the previous request has ended when the lane's goroutine accepts the next.
+	out chan *remotewrite.Buffer
 }
 
 // NewSender returns a Sender, which must be closed. It ends with ctx.
 func NewSender(ctx context.Context, o Options) *Sender {
-	o.Lanes, o.Patience = cmp.Or(o.Lanes, 4), cmp.Or(o.Patience, 2*time.Minute)
-	o.Server = strings.TrimSuffix(o.Server, "/")
-	s := &Sender{o: o, client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: o.Lanes, WriteBufferSize: 128 << 10}}}
+	c := o.Client
+	if c == nil {
+		c = &client.Client{URL: o.Server, Sign: o.Sign}
+	}
+	s := &Sender{client: c, importer: remotewrite.NewImporter(c, cmp.Or(o.Patience, c.Patience()), o.History)}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	for range o.Lanes {
-		l := &lane{out: make(chan request)}
-		l.encoder.Reset(remotewrite.V1)
+	for range cmp.Or(o.Lanes, 4) {
+		l := &lane{filling: new(remotewrite.Buffer), sending: new(remotewrite.Buffer), out: make(chan *remotewrite.Buffer)}
 		s.lanes = append(s.lanes, l)
 		s.ended.Go(func() { s.deliver(l.out) })
 	}
 	return s
 }
 
-// Close gives up what has not been flushed. It may be called more than once.
+// Close discards the samples that have not been flushed. It may be called more than once.
 func (s *Sender) Close() {
 	s.cancel(context.Canceled)
 	s.closing.Do(func() {
@@ -148,121 +134,39 @@ func (s *Sender) rejections() int {
 	return s.mu.rejections
 }
 
-// Send sends the batch, in part later.
+// Send copies a batch to the requests, and starts those that are full.
 func (s *Sender) Send(b *model.Batch) error {
-	for i := range b.Series {
-		x := &b.Series[i]
-		if err := s.sendSeries(s.lanes[model.HashKey(x.Key)%uint64(len(s.lanes))], b, x); err != nil {
-			return err
+	for _, rest := range b.Series {
+		l := s.lanes[model.HashKey(rest.Key)%uint64(len(s.lanes))]
+		for l.filling.Add(b, &rest); l.filling.Full(); l.filling.Add(b, &rest) {
+			if err := s.start(l); err != nil {
+				return err
+			}
 		}
 	}
-	l := s.lanes[0]
-	for i := range b.Metadata {
-		if err := s.useVersion(l, remotewrite.V1); err != nil {
-			return err
+	first := s.lanes[0]
+	for _, m := range b.Metadata {
+		first.filling.AddMetadata(m)
+		if !first.filling.Full() {
+			continue
 		}
-		if err := l.encoder.AddMetadata(&b.Metadata[i]); err != nil {
-			return err
-		}
-		if err := s.handFull(l); err != nil {
+		if err := s.start(first); err != nil {
 			return err
 		}
 	}
 	return context.Cause(s.ctx)
 }
 
-func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error {
-	// Only the response to a 2.0 request shows whether the receiver has understood the summaries.
-	if hasStartTimestamps(b, x) || slices.ContainsFunc(b.Exemplars[x.EFrom:x.ETo], model.Exemplar.IsSummary) {
-		if err := s.useVersion(l, remotewrite.V2); err != nil {
-			return err
-		}
-	}
-	for k := x.From; k < x.To; k++ {
-		l.begin(x.Key)
-		l.encoder.AddSample(b.T[k], b.StartAt(k), b.V[k])
-		if err := s.count(l); err != nil {
-			return err
-		}
-	}
-	for _, h := range b.Hist[x.HFrom:x.HTo] {
-		l.begin(x.Key)
-		if err := l.encoder.AddHistogram(h); err != nil {
-			return err
-		}
-		if err := s.count(l); err != nil {
-			return err
-		}
-	}
-	for k := x.EFrom; k < x.ETo; k++ {
-		if e := b.Exemplars[k]; e.IsSummary() {
-			l.now.summaries = true
-			l.now.samples += len(e.Summary().T)
-		}
-		l.begin(x.Key)
-		l.encoder.AddExemplar(&b.Exemplars[k])
-		if err := s.handFull(l); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func hasStartTimestamps(b *model.Batch, x *model.BatchSeries) bool {
-	return len(b.ST) > 0 && slices.ContainsFunc(b.ST[x.From:x.To], func(st int64) bool { return st != 0 }) ||
-		slices.ContainsFunc(b.Hist[x.HFrom:x.HTo], func(h model.HistogramSample) bool { return h.ST != 0 })
-}
-
-// useVersion selects the lane's protocol version, after sending what it holds in the other one.
-func (s *Sender) useVersion(l *lane, p remotewrite.Protocol) error {
-	if l.encoder.Protocol() == p {
+// start passes the buffer of a lane to its goroutine.
+func (s *Sender) start(l *lane) error {
+	if l.filling.Empty() {
 		return nil
 	}
-	err := s.hand(l)
-	l.reset(p)
-	return err
-}
-
-// reset begins an empty request.
-func (l *lane) reset(p remotewrite.Protocol) {
-	l.encoder.Reset(p)
-	l.now = request{v2: p == remotewrite.V2}
-	l.key = l.key[:0]
-}
-
-// begin makes the series with a key the encoder's current one.
-func (l *lane) begin(key []byte) {
-	if len(l.key) == 0 || !bytes.Equal(l.key, key) {
-		l.key = append(l.key[:0], key...)
-		l.encoder.BeginSeries(key)
-	}
-}
-
-// count counts a sample, and sends the request when it has enough.
-func (s *Sender) count(l *lane) error {
-	l.now.samples++
-	return s.handFull(l)
-}
-
-// handFull sends the request if it has enough.
-func (s *Sender) handFull(l *lane) error {
-	if l.now.samples < requestSamples && l.encoder.Size() < requestBytes {
-		return nil
-	}
-	return s.hand(l)
-}
-
-// hand hands the request to the lane's goroutine.
-func (s *Sender) hand(l *lane) error {
-	if l.encoder.Size() == 0 {
-		return nil
-	}
-	r := l.now
-	r.message = bytes.Clone(l.encoder.Finish())
-	l.reset(l.encoder.Protocol())
 	s.sent.Add(1)
 	select {
-	case l.out <- r:
+	case l.out <- l.filling:
+		l.filling, l.sending = l.sending, l.filling
+		l.filling.Reset()
 		return nil
 	case <-s.ctx.Done():
 		s.sent.Done()
@@ -270,10 +174,10 @@ func (s *Sender) hand(l *lane) error {
 	}
 }
 
-// Flush sends what is left and waits until the server has answered everything.
+// Flush sends the remaining samples and waits for all responses.
 func (s *Sender) Flush() error {
 	for _, l := range s.lanes {
-		if err := s.hand(l); err != nil {
+		if err := s.start(l); err != nil {
 			return err
 		}
 	}
@@ -281,14 +185,39 @@ func (s *Sender) Flush() error {
 	return context.Cause(s.ctx)
 }
 
-// deliver sends a lane's requests. The first that fails ends the Sender.
-func (s *Sender) deliver(out <-chan request) {
-	var packed []byte
-	for r := range out {
-		packed = snappy.Encode(packed[:cap(packed)], r.message)
-		if err := s.postWithRetries(packed, &r); err != nil {
-			s.cancel(err)
+// deliver sends the requests of a lane. The first that fails ends the Sender.
+func (s *Sender) deliver(out <-chan *remotewrite.Buffer) {
+	for buffer := range out {
+		result, err := s.importer.Send(s.ctx, buffer)
+		s.record(&result)
+		if err != nil {
+			s.cancel(s.explain(err))
 		}
 		s.sent.Done()
 	}
+}
+
+func (s *Sender) record(r *remotewrite.ImportResult) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.stored += r.Stored
+	s.mu.refused += r.Rejected
+	s.mu.dropped += r.Dropped
+	s.mu.merged += r.Merged
+	s.mu.replaced += r.Replaced
+	s.mu.rejections += len(r.Reasons)
+	s.mu.reasons = append(s.mu.reasons, r.Reasons[:min(len(r.Reasons), maxReasons-len(s.mu.reasons))]...)
+}
+
+// explain converts the error of a request to the error of the Sender.
+func (s *Sender) explain(err error) error {
+	switch {
+	case errors.Is(err, remotewrite.ErrNoSummaries):
+		return fmt.Errorf("%w the downsampled data, because it cannot import it; upgrade the server", ErrRefused)
+	case errors.Is(err, remotewrite.ErrNotReceiver):
+		return fmt.Errorf("%s is not a remote write endpoint: it returned a web page or a redirect; check --server and the credentials", client.Redact(s.client.URL))
+	case client.StatusOf(err) != 0:
+		return fmt.Errorf("%w a request: %w", ErrRefused, err)
+	}
+	return err
 }

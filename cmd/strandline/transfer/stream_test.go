@@ -46,7 +46,7 @@ func TestStreamResumes(t *testing.T) {
 
 func TestDroppedSamplesAreNotStored(t *testing.T) {
 	srv := newServer(t, func(_ int, w http.ResponseWriter) int {
-		w.Header().Set(headerDropped, "2")
+		w.Header().Set("X-Strandline-Samples-Dropped", "2")
 		return 0
 	})
 	s := NewSender(t.Context(), Options{Server: srv.URL, Lanes: 1})

@@ -28,6 +28,8 @@ type server struct {
 	asked  int
 	got    map[string][]int64 // times by series, as they came
 	answer func(n int, w http.ResponseWriter) int
+
+	metadata int // number of entries
 }
 
 func newServer(t *testing.T, answer func(int, http.ResponseWriter) int) *server {
@@ -46,6 +48,7 @@ func newServer(t *testing.T, answer func(int, http.ResponseWriter) int) *server 
 			w.WriteHeader(code)
 			return
 		}
+		s.metadata += len(m.Metadata)
 		for _, x := range m.Timeseries {
 			for _, p := range x.Samples {
 				s.got[x.Labels[0].Value] = append(s.got[x.Labels[0].Value], p.Timestamp)
@@ -158,13 +161,6 @@ func TestRefusedInPart(t *testing.T) {
 	require.NoError(t, r.Do(t.Context(), []Part{{Name: "x", Read: numbers(0, 2)}}))
 	require.Equal(t, 4, r.Sender.Stored())
 	require.ErrorContains(t, r.Sender.Refusals(), "rejected 6 of the samples")
-}
-
-func TestRetryAfter(t *testing.T) {
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	for text, want := range map[string]time.Duration{"": 0, "7": 7 * time.Second, "-1": 0, "soon": 0, now.Add(time.Minute).Format(http.TimeFormat): time.Minute} {
-		require.Equal(t, want, retryAfter(http.Header{"Retry-After": {text}}, now), text)
-	}
 }
 
 // TestResumeRepeatsRejectedParts: otherwise the resumed run would report success.

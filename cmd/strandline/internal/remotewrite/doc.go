@@ -2,7 +2,10 @@
 //
 // A Sender divides a batch into requests (request.go), encodes them (encode.go), retries them (post.go), and
 // reports what the receiver stored, what it rejected, and what the protocol cannot represent (sender.go).
-// Package transfer, which writes only to Strandline, uses the Encoder directly.
+// An Importer (importer.go) uses a Sender to write to Strandline, which also accepts downsampled data. Its input is a
+// Buffer, which combines small batches.
+//
+// A request has about 1 MiB before compression. If it is rejected with 413, its halves are sent instead.
 //
 // # Protocol negotiation
 //
@@ -13,5 +16,5 @@
 // Prometheus discards a whole 1.0 request if one of its samples is invalid, but stores the valid samples of a 2.0
 // request. A rejected 1.0 request is therefore repeated in 2.0, unless the response reports written samples.
 //
-// A Sender is safe for concurrent use, has no goroutines, and does not use a batch after Send returns.
+// A Sender and an Importer are safe for concurrent use, have no goroutines, and do not use a batch after Send returns.
 package remotewrite

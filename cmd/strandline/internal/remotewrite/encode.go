@@ -30,12 +30,11 @@ const (
 // Encoder builds one remote write message at a time, and reuses its buffers. It copies all arguments. The zero value
 // is an empty 2.0 message. An Encoder is not safe for concurrent use.
 type Encoder struct {
-	protocol   Protocol
-	message    []byte            // in 2.0, only the symbols
-	allSeries  []byte            // in 2.0, the completed series
-	series     []byte            // the current one; empty if there is none
-	symbols    map[string]uint64 // of a 2.0 message
-	labelBytes int               // of the series of a 2.0 message, after a receiver has resolved their symbols
+	protocol  Protocol
+	message   []byte            // in 2.0, only the symbols
+	allSeries []byte            // in 2.0, the completed series
+	series    []byte            // the current one; empty if there is none
+	symbols   map[string]uint64 // of a 2.0 message
 
 	item, refs, compressed []byte // scratch
 }
@@ -47,15 +46,6 @@ func (e *Encoder) Reset(p Protocol) {
 	e.allSeries = e.allSeries[:0]
 	e.series = e.series[:0]
 	clear(e.symbols)
-	e.labelBytes = 0
-}
-
-// Protocol returns the version of the message.
-func (e *Encoder) Protocol() Protocol { return e.protocol }
-
-// Size returns the approximate number of bytes that a receiver needs for the message. It is 0 if the message is empty.
-func (e *Encoder) Size() int {
-	return len(e.message) + len(e.allSeries) + len(e.series) + e.labelBytes
 }
 
 // BeginSeries begins a TimeSeries. It must precede AddSample, AddHistogram and AddExemplar.
@@ -70,7 +60,6 @@ func (e *Encoder) BeginSeries(key []byte) {
 	}
 	e.symbol(nil) // the first symbol must be empty
 	e.series = e.appendLabelRefs(e.series, key)
-	e.labelBytes += len(key)
 }
 
 func (e *Encoder) endSeries() {
@@ -119,7 +108,6 @@ func (e *Encoder) AddExemplar(x *model.Exemplar) {
 	e.item = e.appendLabelRefs(e.item[:0], x.Labels)
 	e.item = appendPoint(e.item, fieldExemplarV2, x.T, x.Value)
 	e.series = appendField(e.series, fieldExemplarsV2, e.item)
-	e.labelBytes += len(x.Labels)
 }
 
 // AddMetadata adds the metadata of a metric to a 1.0 message.

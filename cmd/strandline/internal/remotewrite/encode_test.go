@@ -15,12 +15,10 @@ func TestEncoderIsReusable(t *testing.T) {
 	var e Encoder
 	for range 2 {
 		e.Reset(V2)
-		require.Zero(t, e.Size())
 		for i := range int64(100) {
 			e.BeginSeries(key)
 			e.AddSample(1000+i, i, 1)
 		}
-		require.Greater(t, e.Size(), 100*len(key), "the size must include the labels of every series")
 		var request writev2.Request
 		require.NoError(t, request.Unmarshal(e.Finish()))
 		require.Equal(t, []string{"", "__name__", "a_long_metric_name"}, request.Symbols)

@@ -1,20 +1,13 @@
 package remotewrite
 
-import (
-	"errors"
-	"fmt"
-	"net/http"
-)
+import "errors"
 
 // ErrNotReceiver means that a request was redirected to a GET request or returned a web page, such as a login form.
 var ErrNotReceiver = errors.New("the URL is not a remote write endpoint, because it returned a web page or a redirect; check the URL and the credentials")
 
-// StatusError is a response that neither accepts a request nor rejects its samples.
-type StatusError struct {
-	Code int
-	Body string // truncated
-}
+// ErrUnconfirmed means that the receiver of an Importer has accepted a 2.0 request without reporting counts.
+var ErrUnconfirmed = errors.New("did not confirm that it stored the samples, so it is probably not a Strandline server; " +
+	"to write to another database, import into Strandline and use strandline copy")
 
-func (e *StatusError) Error() string {
-	return fmt.Sprintf("the receiver returned HTTP status %d %s: %s", e.Code, http.StatusText(e.Code), e.Body)
-}
+// ErrNoSummaries means that the receiver of an Importer does not support downsampled data.
+var ErrNoSummaries = errors.New("the server does not support importing downsampled data")

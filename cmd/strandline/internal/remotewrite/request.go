@@ -26,18 +26,24 @@ func (c Counts) total() int { return c.Samples + c.Histograms + c.Exemplars }
 // request is the part of a batch that is sent in one HTTP request.
 type request struct {
 	batch  *model.Batch
-	series []model.BatchSeries // ranges in the columns of batch, without summaries
+	series []model.BatchSeries // ranges in the columns of batch
 	counts Counts
 	bytes  int
+
+	keepsSummaries bool // otherwise, series has none
+	summaries      int
+	summarized     int // the samples that the summaries have kept
 }
 
-// split divides series into requests of at most limit samples, histograms and exemplars. It preserves their order and
-// omits summaries. Each request is stored in r, and is valid until the next one is yielded.
-func (r *request) split(b *model.Batch, series []model.BatchSeries, limit int) iter.Seq[*request] {
+// split divides a request into requests of at most limit samples, histograms and exemplars, and preserves their order.
+// Each request is stored in r, and is valid until the next one is yielded.
+func (r *request) split(whole *request, limit int) iter.Seq[*request] {
 	return func(yield func(*request) bool) {
-		*r = request{batch: b, series: slices.Grow(r.series[:0], min(len(series), limit))}
-		for _, rest := range series {
-			for rest.From < rest.To || rest.HFrom < rest.HTo || rest.EFrom < rest.ETo {
+		reset := func() { *r = request{batch: whole.batch, series: r.series[:0], keepsSummaries: whole.keepsSummaries} }
+		reset()
+		r.series = slices.Grow(r.series, min(len(whole.series), limit))
+		for _, rest := range whole.series {
+			for !isEmpty(&rest) {
 				r.take(&rest, limit)
 				if !r.full(limit) {
 					continue
@@ -45,7 +51,7 @@ func (r *request) split(b *model.Batch, series []model.BatchSeries, limit int) i
 				if !yield(r) {
 					return
 				}
-				*r = request{batch: b, series: r.series[:0]}
+				reset()
 			}
 		}
 		if len(r.series) > 0 {
@@ -54,15 +60,22 @@ func (r *request) split(b *model.Batch, series []model.BatchSeries, limit int) i
 	}
 }
 
+func isEmpty(s *model.BatchSeries) bool {
+	return s.From >= s.To && s.HFrom >= s.HTo && s.EFrom >= s.ETo
+}
+
+// items returns the number of parts into which the request can be divided.
+func (r *request) items() int { return r.counts.total() + r.summaries }
+
 func (r *request) full(limit int) bool {
-	return r.counts.total() >= limit || r.bytes >= maxRequestBytes
+	return r.counts.total()+max(r.summaries, r.summarized) >= limit || r.bytes >= maxRequestBytes
 }
 
 // take moves the beginning of a series to the request, which must not be full. It never takes both floats and
 // histograms, because VictoriaMetrics rejects a request that has them in one TimeSeries.
 func (r *request) take(rest *model.BatchSeries, limit int) {
 	part := *rest
-	before := r.counts.total()
+	before := r.items()
 	floats := min(rest.To-rest.From, limit-before)
 	rest.From += floats
 	r.counts.Samples += floats
@@ -72,19 +85,24 @@ func (r *request) take(rest *model.BatchSeries, limit int) {
 		r.bytes += r.batch.Hist[rest.HFrom].Size()
 	}
 	for ; rest.HFrom == rest.HTo && rest.EFrom < rest.ETo && !r.full(limit); rest.EFrom++ {
-		if r.batch.Exemplars[rest.EFrom].IsSummary() {
+		e := &r.batch.Exemplars[rest.EFrom]
+		if !e.IsSummary() {
+			r.counts.Exemplars++
+		} else if r.keepsSummaries {
+			r.summaries++
+			r.summarized += len(e.Summary().T)
+		} else {
 			break
 		}
-		r.counts.Exemplars++
-		r.bytes += floatBytes + len(r.batch.Exemplars[rest.EFrom].Labels)
+		r.bytes += floatBytes + len(e.Labels)
 	}
 	part.To = rest.From
 	part.HTo = rest.HFrom
 	part.ETo = rest.EFrom
-	for rest.EFrom < rest.ETo && r.batch.Exemplars[rest.EFrom].IsSummary() {
+	for !r.keepsSummaries && rest.EFrom < rest.ETo && r.batch.Exemplars[rest.EFrom].IsSummary() {
 		rest.EFrom++
 	}
-	if r.counts.total() > before {
+	if r.items() > before {
 		r.series = append(r.series, part)
 		r.bytes += len(part.Key)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -51,6 +52,26 @@ type Options struct {
 	RetryAll               bool
 	MinBackoff, MaxBackoff time.Duration                  // defaults: 100ms and 5s
 	Observe                func(context.Context, Attempt) // is called after each attempt
+
+	policy *client.Policy // replaces Timeout and the options for retries
+}
+
+// ClientOptions returns the options for a command that writes to a URL of a client's server. A request is retried for
+// patience. Until the server has responded, connecting is retried for a twentieth of that, in case it is starting.
+func ClientOptions(c *client.Client, url string, patience time.Duration) Options {
+	policy := c.Policy()
+	policy.Patience = func(err error) time.Duration {
+		switch {
+		case !client.IsTemporary(err):
+			return 0
+		case c.Responded():
+			return patience
+		case client.IsTimeout(err):
+			return 0
+		}
+		return patience / 20
+	}
+	return Options{URL: url, Client: c, policy: &policy}
 }
 
 // Attempt is the outcome of one HTTP request. Status and Header are zero if there was no response.
@@ -138,43 +159,81 @@ func (s *Sender) lacksV2() bool {
 // an error, the result covers only the completed requests. Metadata is always sent in 1.0.
 func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
 	result := Result{Summaries: countSummaries(b)}
-	if err := s.sendSeries(ctx, b, b.Series, s.o.MaxSamples, &result); err != nil {
+	err := s.sendParts(&request{batch: b, series: b.Series}, s.o.MaxSamples, func(r *request) (*response, error) {
+		res, p, err := s.negotiate(ctx, r)
+		if err == nil && !mustHalve(r, res) {
+			result.Add(resultOf(r, p, res))
+		}
+		return res, err
+	})
+	if err != nil {
 		return result, err
 	}
 	for list := range slices.Chunk(b.Metadata, s.o.MaxSamples) {
-		res, err := s.encodeAndPost(ctx, V1, func(e *Encoder) ([]byte, error) { return e.encodeMetadata(list) })
+		err := s.sendMetadata(ctx, list, func(res *response) error {
+			if !res.accepted() {
+				result.Reason = cmp.Or(result.Reason, "metadata: "+res.reason())
+			}
+			return nil
+		})
 		if err != nil {
 			return result, err
-		}
-		if !res.accepted() {
-			result.Reason = cmp.Or(result.Reason, "metadata: "+res.reason())
 		}
 	}
 	return result, nil
 }
 
-func (s *Sender) sendSeries(ctx context.Context, b *model.Batch, series []model.BatchSeries, limit int, result *Result) error {
+// exchange sends a request, and records its result unless it must be halved.
+type exchange func(*request) (*response, error)
+
+// sendParts sends the series of whole in requests of at most limit samples.
+func (s *Sender) sendParts(whole *request, limit int, send exchange) error {
 	scratch := s.requests.Get().(*request)
 	defer s.requests.Put(scratch)
-	for r := range scratch.split(b, series, limit) {
-		res, p, err := s.negotiate(ctx, r)
-		if err != nil {
-			return err
-		}
-		if res.code != http.StatusRequestEntityTooLarge || r.counts.total() == 1 {
-			result.Add(resultOf(r, p, res))
-		} else if err := s.sendSeries(ctx, b, r.series, (r.counts.total()+1)/2, result); err != nil {
+	for r := range scratch.split(whole, limit) {
+		if err := s.sendOrHalve(r, send); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// sendOrHalve sends a request, and then its halves if it is too large.
+func (s *Sender) sendOrHalve(r *request, send exchange) error {
+	res, err := send(r)
+	if err != nil || !mustHalve(r, res) {
+		return err
+	}
+	return s.sendParts(r, (r.items()+1)/2, send)
+}
+
+func mustHalve(r *request, res *response) bool {
+	return res.code == http.StatusRequestEntityTooLarge && r.items() > 1
+}
+
+// sendMetadata sends a list in one request, or in parts if that is too large. It passes each final response to record.
+func (s *Sender) sendMetadata(ctx context.Context, list []model.Metadata, record func(*response) error) error {
+	if len(list) == 0 {
+		return nil
+	}
+	res, err := s.encodeAndPost(ctx, format{protocol: V1}, func(e *Encoder) ([]byte, error) { return e.encodeMetadata(list) })
+	if err != nil {
+		return err
+	}
+	if res.code != http.StatusRequestEntityTooLarge || len(list) == 1 {
+		return record(res)
+	}
+	if err := s.sendMetadata(ctx, list[:len(list)/2], record); err != nil {
+		return err
+	}
+	return s.sendMetadata(ctx, list[len(list)/2:], record)
+}
+
 // negotiate sends a request in one or both versions, as the package documentation describes. It returns the
 // response that counts, and its version.
 func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol, error) {
 	send := func(p Protocol) (*response, error) {
-		return s.encodeAndPost(ctx, p, func(e *Encoder) ([]byte, error) { return e.encode(r, p) })
+		return s.encodeAndPost(ctx, format{protocol: p}, func(e *Encoder) ([]byte, error) { return e.encode(r, p) })
 	}
 	p := s.Protocol()
 	first, err := send(p)
@@ -197,14 +256,14 @@ func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol
 	return first, p, nil
 }
 
-func (s *Sender) encodeAndPost(ctx context.Context, p Protocol, encode func(*Encoder) ([]byte, error)) (*response, error) {
+func (s *Sender) encodeAndPost(ctx context.Context, f format, encode func(*Encoder) ([]byte, error)) (*response, error) {
 	e := s.encoders.Get().(*Encoder)
 	body, err := encode(e)
 	s.encoders.Put(e)
 	if err != nil {
 		return nil, err
 	}
-	return s.post(ctx, body, p)
+	return s.post(ctx, body, f)
 }
 
 func resultOf(r *request, p Protocol, res *response) (result Result) {
@@ -232,5 +291,5 @@ func (r *response) reason() string {
 	if r.accepted() {
 		return "the receiver accepted the request, but reported that it wrote only part of it"
 	}
-	return (&StatusError{Code: r.code, Body: r.text}).Error()
+	return r.statusError().Error()
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -132,7 +133,7 @@ func TestFloatsAndHistogramsAreSeparateSeries(t *testing.T) {
 	b := testBatch()
 	series := []model.BatchSeries{{To: 3, HTo: 1, ETo: 1}}
 	var got []model.BatchSeries
-	for r := range new(request).split(b, series, 100) {
+	for r := range new(request).split(&request{batch: b, series: series}, 100) {
 		got = append(got, r.series...)
 	}
 	require.Equal(t, []model.BatchSeries{{To: 3}, {From: 3, To: 3, HTo: 1, ETo: 1}}, got)
@@ -198,7 +199,7 @@ func TestRetriesAndSmallerRequests(t *testing.T) {
 func TestPermanentErrors(t *testing.T) {
 	s := newTestSender(t, Options{}, func(w http.ResponseWriter, _ received) { w.WriteHeader(http.StatusUnauthorized) })
 	_, err := s.Send(t.Context(), testBatch())
-	require.Equal(t, &StatusError{Code: http.StatusUnauthorized}, err)
+	require.Equal(t, http.StatusUnauthorized, client.StatusOf(err), "status of %v", err)
 
 	s = newTestSender(t, Options{}, func(w http.ResponseWriter, _ received) { fmt.Fprint(w, "<html>Sign in</html>") })
 	_, err = s.Send(t.Context(), testBatch())

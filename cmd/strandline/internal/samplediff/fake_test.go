@@ -2,6 +2,7 @@ package samplediff
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -105,7 +106,7 @@ func (f *fakeServer) Send(_ context.Context, b *model.Batch) (remotewrite.Result
 	defer f.mu.Unlock()
 	for _, x := range b.Series {
 		if x.From < x.To && x.HFrom < x.HTo {
-			return remotewrite.Result{}, &remotewrite.StatusError{Code: 400, Body: "floats and histograms in one entry"}
+			return remotewrite.Result{}, errors.New("floats and histograms in one entry")
 		}
 		for i := x.From; i < x.To; i++ {
 			f.add(string(x.Key), sample{t: b.T[i], st: b.ST[i], v: b.V[i]})
