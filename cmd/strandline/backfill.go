@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -18,6 +17,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -69,7 +69,7 @@ func parseTimeOrAge(s string) (time.Time, error) {
 	if age, err := model.ParseDuration(s); err == nil {
 		return time.Now().Add(-time.Duration(age)), nil
 	}
-	t, err := parseTime(s)
+	t, err := client.ParseTime(s)
 	if err != nil {
 		return t, fmt.Errorf("%q is not a duration such as 30d, an RFC 3339 time or Unix seconds", s)
 	}
@@ -77,13 +77,13 @@ func parseTimeOrAge(s string) (time.Time, error) {
 }
 
 // call sends a request whose response is the status of a backfill.
-func (f *backfillFlags) call(ctx context.Context, method, path string, body io.Reader) (s rules.Backfill, _ error) {
-	res, err := f.send(ctx, method, rules.BackfillPath+path, "application/json", body)
-	if err != nil {
-		return s, err
+func (f *backfillFlags) call(ctx context.Context, method, path string, body []byte) (s rules.Backfill, _ error) {
+	request := client.Request{Method: method, Path: rules.BackfillPath + path, Body: body, Wait: client.Quick}
+	if method == http.MethodPost {
+		request.Header = http.Header{"Content-Type": {"application/json"}}
+		request.Wait = client.Unlimited
 	}
-	defer res.Body.Close()
-	a, err := decodeResponse(res)
+	a, err := f.Call(ctx, request)
 	if err == nil {
 		err = json.Unmarshal(a.Data, &s)
 	}
@@ -110,7 +110,7 @@ func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	s, err := f.call(cmd.Context(), http.MethodPost, "", bytes.NewReader(body))
+	s, err := f.call(cmd.Context(), http.MethodPost, "", body)
 	if err == nil {
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()

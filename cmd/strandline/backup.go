@@ -24,7 +24,7 @@ The backup contains every write acknowledged before it started. Any node can bac
 cluster: it fetches remote shards from the nodes that store them.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			a, err := f.postForm(cmd.Context(), "/api/v1/admin/backup", url.Values{"name": args})
+			a, err := f.Change(cmd.Context(), "/api/v1/admin/backup", url.Values{"name": args})
 			if err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -21,13 +23,13 @@ func newCluster() *cobra.Command {
 	return cmd
 }
 
-// clusterCommand is a command that asks one node for something about the cluster.
-func clusterCommand(use, short, path string, write func(io.Writer, json.RawMessage) error) *cobra.Command {
+// clusterCommand returns a command that sends one request and prints the response.
+func clusterCommand(use, short string, request client.Request, write func(io.Writer, json.RawMessage) error) *cobra.Command {
 	var f queryFlags
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			a, err := f.postForm(cmd.Context(), path, nil)
+			a, err := f.Call(cmd.Context(), request)
 			if err != nil {
 				return err
 			}
@@ -46,13 +48,13 @@ func clusterCommand(use, short, path string, write func(io.Writer, json.RawMessa
 
 func (f *queryFlags) clusterFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of any node; may contain user:password@")
-	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
+	addClientFlags(cmd, fl, "URL of any node", &f.Client)
 	formatFlag(fl, &f.format, "table", "output format: table or json")
 }
 
 func newClusterStatus() *cobra.Command {
-	cmd := clusterCommand("status", "Show nodes, Raft groups, leaders and replication lag, as seen by one node", "/api/v1/cluster/status", writeStatus)
+	request := client.Request{Method: http.MethodPost, Path: "/api/v1/cluster/status", Wait: client.Quick, Repeatable: true}
+	cmd := clusterCommand("status", "Show nodes, Raft groups, leaders and replication lag, as seen by one node", request, writeStatus)
 	cmd.Long = cmd.Short + `.
 The number after each replica is its lag in Raft log entries. An asterisk marks a non-voting
 replica, and a question mark a replica whose node is unreachable.
@@ -259,7 +261,7 @@ func membersOf(g *cluster.GroupStatus) string {
 
 func newClusterHash() *cobra.Command {
 	cmd := clusterCommand("hash", "Show a hash of each shard on a node; replicas at the same log index have equal hashes",
-		"/api/v1/admin/cluster/hash", writeHashes)
+		client.Request{Method: http.MethodPost, Path: adminPath + "hash", Wait: client.Unlimited}, writeHashes)
 	cmd.Long = cmd.Short + ".\nThis reads every block and can take a long time. Avoid running it on all nodes concurrently."
 	return cmd
 }

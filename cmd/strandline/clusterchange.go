@@ -75,7 +75,7 @@ func changeOf(use string, args int, short string, run func(*changeCommand, *cobr
 
 // plan shows a plan and returns it.
 func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Proposal, error) {
-	a, err := c.postForm(cmd.Context(), adminPath+"plan", form)
+	a, err := c.Query(cmd.Context(), adminPath+"plan", form)
 	if a != nil && a.ErrorType == "bad_data" && form.Has("to") { // it does not know the parameter
 		return nil, fmt.Errorf("%w; if the node runs a version without `cluster replace`, set --server to an upgraded node", err)
 	}
@@ -170,7 +170,7 @@ func replaceNode(c *changeCommand, cmd *cobra.Command, a []string) error {
 
 func moveShard(c *changeCommand, cmd *cobra.Command, a []string) error {
 	var s cluster.Status
-	if err := c.get(cmd.Context(), "/api/v1/cluster/status", nil, &s); err != nil {
+	if err := c.Get(cmd.Context(), "/api/v1/cluster/status", nil, &s); err != nil {
 		return err
 	}
 	if err := c.post(cmd, "move", url.Values{"shard": a[:1], "from": a[1:2], "to": a[2:]}); err != nil {
@@ -225,7 +225,7 @@ func (c *changeCommand) confirm(cmd *cobra.Command, what string) error {
 }
 
 func (c *changeCommand) post(cmd *cobra.Command, what string, form url.Values) error {
-	if _, err := c.postForm(cmd.Context(), adminPath+what, form); err != nil {
+	if _, err := c.Change(cmd.Context(), adminPath+what, form); err != nil {
 		return err
 	}
 	result := "accepted; run `strandline cluster status` to see the progress"

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/kubernetes"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/rollout"
 )
 
@@ -44,17 +44,17 @@ The Helm chart runs this command as a Job.`,
 			if err != nil {
 				return fmt.Errorf("failed to configure the Kubernetes client; outside a pod, set --kubeconfig: %w", err)
 			}
-			client, err := kubernetes.NewForConfig(config)
+			kube, err := kubernetes.NewForConfig(config)
 			if err != nil {
 				return err
 			}
 			logger := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 			if job := os.Getenv(rolloutJobVariable); job != "" {
-				if err := rollout.KeepJobForArgoCD(cmd.Context(), client.BatchV1().Jobs(namespace), job); err != nil {
+				if err := rollout.KeepJobForArgoCD(cmd.Context(), kube.BatchV1().Jobs(namespace), job); err != nil {
 					logger.Warn("failed to keep the Job after it has finished, so Argo CD may not see its result", "job", job, "err", err)
 				}
 			}
-			r := &rollout.Rollout{Apps: client.AppsV1(), Core: client.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api, Logger: logger}
+			r := &rollout.Rollout{Apps: kube.AppsV1(), Core: kube.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api, Logger: logger}
 			if draining {
 				return r.Drain(cmd.Context(), drainTo)
 			}
@@ -62,8 +62,9 @@ The Helm chart runs this command as a Job.`,
 		},
 	}
 	fl := cmd.Flags()
-	serverFlag(fl, &api.server, "http://127.0.0.1:9595", "URL of the cluster's Service; may contain user:password@")
-	fl.StringVar(&api.token, "token-file", "", "file that contains a bearer token with the admin role")
+	serverFlag(fl, &api.URL, "http://127.0.0.1:9595", "URL of the cluster's Service; may contain user:password@")
+	fl.StringVar(&api.TokenFile, "token-file", "", "file that contains a bearer token with the admin role")
+	addTimeoutFlag(cmd, fl, &api.Client)
 	fl.StringVar(&kubeconfig, "kubeconfig", "", "kubeconfig file; by default, the pod's service account is used")
 	fl.StringVar(&namespace, "namespace", "default", "namespace of the StatefulSet")
 	fl.IntVar(&drainTo, "drain-to", 0, "instead of replacing pods, move all data to this number of pods, to prepare a scale-down")
@@ -71,13 +72,13 @@ The Helm chart runs this command as a Job.`,
 }
 
 // rolloutAPI implements rollout.Cluster.
-type rolloutAPI struct{ apiClient }
+type rolloutAPI struct{ client.Client }
 
 func (c *rolloutAPI) Status(ctx context.Context) (*cluster.Status, error) {
-	defer http.DefaultClient.CloseIdleConnections() // the next request may reach a node that is better connected
+	defer c.CloseIdleConnections() // the next request may reach a node that is better connected
 	s := &cluster.Status{}
-	err := c.get(ctx, "/api/v1/cluster/status", nil, s)
-	if err != nil && strings.Contains(err.Error(), ": 401 ") {
+	err := c.Get(ctx, "/api/v1/cluster/status", nil, s)
+	if client.StatusOf(err) == http.StatusUnauthorized {
 		return nil, fmt.Errorf("the running pods reject the admin token of this revision; add it as another line "+
 			"to the key admin of the Secret that they mount, and the rollout continues: %w", err)
 	}
@@ -88,6 +89,6 @@ func (c *rolloutAPI) Status(ctx context.Context) (*cluster.Status, error) {
 }
 
 func (c *rolloutAPI) Change(ctx context.Context, action, node string) error {
-	_, err := c.postForm(ctx, adminPath+action, url.Values{"node": {node}})
+	_, err := c.Client.Change(ctx, adminPath+action, url.Values{"node": {node}})
 	return err
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 func TestRolloutExplainsRejectedToken(t *testing.T) {
@@ -15,6 +17,6 @@ func TestRolloutExplainsRejectedToken(t *testing.T) {
 		fmt.Fprint(w, `{"status": "error", "errorType": "unauthorized", "error": "invalid token"}`)
 	}))
 	defer server.Close()
-	_, err := (&rolloutAPI{apiClient{server: server.URL}}).Status(t.Context())
+	_, err := (&rolloutAPI{client.Client{URL: server.URL}}).Status(t.Context())
 	require.ErrorContains(t, err, "the running pods reject the admin token of this revision")
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -30,7 +32,6 @@ var (
 
 const (
 	splitPollInterval = 250 * time.Millisecond
-	splitPollTimeout  = 15 * time.Second
 	// splitRetryLimit is how long the command waits for a server that is down or unavailable.
 	splitRetryLimit = 10 * time.Minute
 )
@@ -117,7 +118,7 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 	if err := c.confirm(cmd, "\nThis will split the shards permanently."); err != nil {
 		return err
 	}
-	if _, err := c.postForm(ctx, adminPath+"split", url.Values{"target": {strconv.Itoa(target)}}); err != nil {
+	if _, err := c.Change(ctx, adminPath+"split", url.Values{"target": {strconv.Itoa(target)}}); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nThe split has started. It continues if you interrupt this command.")
@@ -125,10 +126,8 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 }
 
 // fetchPlan also returns the response if the server reported an error.
-func (c *splitCommand) fetchPlan(ctx context.Context) (*admin.SplitPlan, *apiResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, splitPollTimeout)
-	defer cancel()
-	response, err := c.postForm(ctx, adminPath+"split-plan", nil)
+func (c *splitCommand) fetchPlan(ctx context.Context) (*admin.SplitPlan, *client.Response, error) {
+	response, err := c.Call(ctx, client.Request{Method: http.MethodPost, Path: adminPath + "split-plan", Wait: client.Quick})
 	if err != nil {
 		return nil, response, err
 	}
@@ -141,7 +140,7 @@ func (c *splitCommand) cancelSplit(ctx context.Context, w io.Writer, status engi
 		_, err := fmt.Fprintf(w, "No split is in progress; there are %d shards.\n", status.Shards)
 		return err
 	}
-	if _, err := c.postForm(ctx, adminPath+"cancel-split", nil); err != nil {
+	if _, err := c.Change(ctx, adminPath+"cancel-split", nil); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(w, "The split stops after the current shard. Completed splits are kept; run `strandline cluster split` to continue.")
@@ -180,7 +179,7 @@ func (c *splitCommand) follow(ctx context.Context, w io.Writer, plan *admin.Spli
 
 // isTemporary reports whether a failed request may succeed later. response is nil if it did not come from
 // the API, for example because the server is down or a proxy returned an error page.
-func isTemporary(response *apiResponse) bool {
+func isTemporary(response *client.Response) bool {
 	return response == nil || response.ErrorType == "unavailable" || response.ErrorType == "timeout"
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/query"
 )
 
@@ -25,11 +26,11 @@ const compareDelay = 2 * time.Minute
 
 // compareFlags are the flags of the compare command.
 type compareFlags struct {
-	queryFlags           // the server under test, and the time range
-	with       apiClient // the reference server
-	ignore     []string  // labels
-	tolerance  float64   // relative
-	features   []string  // of PromQL
+	queryFlags               // the server under test, and the time range
+	with       client.Client // the reference server
+	ignore     []string      // labels
+	tolerance  float64       // relative
+	features   []string      // of PromQL
 	parser     parser.Parser
 	end        time.Time
 	inputs     map[string]inputCheck // by selector
@@ -63,15 +64,14 @@ The exit status is 1 if anything differs, if a file or a query is invalid, or if
 		},
 	}
 	fl := cmd.Flags()
-	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the server; may contain user:password@")
-	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
-	fl.Var((*serverURL)(&f.with.server), "with", "URL of the server to compare with; may contain user:password@")
-	fl.StringVar(&f.with.token, "with-token-file", "", "file that contains a bearer token for --with")
-	fl.Var(&f.with.headers, "with-header", `HTTP header to send to --with, such as "X-Scope-OrgID: team-a"; can be repeated`)
+	addClientFlags(cmd, fl, "URL of the server", &f.Client, &f.with)
+	fl.Var((*serverURL)(&f.with.URL), "with", "URL of the server to compare with; may contain user:password@")
+	fl.StringVar(&f.with.TokenFile, "with-token-file", "", "file that contains a bearer token for --with")
+	fl.Var((*headerFlag)(&f.with.Header), "with-header", `HTTP header to send to --with, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	formatFlag(fl, &f.format, "table", "output format: table or json")
-	fl.StringVar(&f.at, "time", "", "end of the range, as RFC 3339 or Unix seconds, rounded down to a step (default: two minutes ago, so that both servers have the samples)")
-	fl.StringVar(&f.over, "range", "1h", "length of the range, which ends at --time")
-	fl.StringVar(&f.step, "step", "1m", "query resolution step")
+	fl.StringVar(&f.times.End, "time", "", "end of the range, as RFC 3339 or Unix seconds, rounded down to a step (default: two minutes ago, so that both servers have the samples)")
+	fl.StringVar(&f.times.Range, "range", "1h", "length of the range, which ends at --time")
+	fl.StringVar(&f.times.Step, "step", "1m", "query resolution step")
 	fl.Float64Var(&f.tolerance, "tolerance", 0, "allowed difference relative to the larger value, such as 0.01 for 1%; sums may always differ in their last bits")
 	fl.StringSliceVar(&f.ignore, "ignore-label", nil, "labels to ignore because only one server adds them; Prometheus' external labels are detected automatically")
 	fl.StringSliceVar(&f.features, "promql-features", nil, "PromQL features to enable, as for serve")
@@ -171,34 +171,34 @@ func (f *compareFlags) prepare(now time.Time) error {
 		return err
 	}
 	f.parser, f.end = query.NewParser(o), now.Add(-compareDelay)
-	if f.at != "" {
+	if f.times.End != "" {
 		var err error
-		if f.end, err = parseTime(f.at); err != nil {
+		if f.end, err = client.ParseTime(f.times.End); err != nil {
 			return fmt.Errorf("--time: %w", err)
 		}
 	}
-	step, err := model.ParseDuration(f.step)
+	step, err := model.ParseDuration(f.times.Step)
 	if err != nil || step == 0 {
-		return fmt.Errorf("--step: expected a duration such as 1m, got %q", f.step)
+		return fmt.Errorf("--step: expected a duration such as 1m, got %q", f.times.Step)
 	}
 	ms := time.Duration(step).Milliseconds()
 	f.end = time.UnixMilli(f.end.UnixMilli() / ms * ms) // VictoriaMetrics would do it by itself
-	f.at = unix(f.end)
-	_, _, err = f.form("", now)
+	f.times.End = client.FormatTime(f.end)
+	_, _, err = f.times.Form("", now)
 	return err
 }
 
 // compare asks both servers one expression.
 func (f *compareFlags) compare(ctx context.Context, q asked, result *compared) error {
-	path, form, err := f.form(q.expr, f.end)
+	path, form, err := f.times.Form(q.expr, f.end)
 	if err != nil {
 		return err
 	}
-	var got, want *apiResponse
+	var got, want *client.Response
 	var gotErr, wantErr error
 	var both errgroup.Group
-	both.Go(func() error { got, gotErr = f.postForm(ctx, path, form); return nil })
-	both.Go(func() error { want, wantErr = f.with.postForm(ctx, path, form); return nil })
+	both.Go(func() error { got, gotErr = f.Query(ctx, path, form); return nil })
+	both.Go(func() error { want, wantErr = f.with.Query(ctx, path, form); return nil })
 	_ = both.Wait() // the errors are compared
 	if err := ctx.Err(); err != nil {
 		return err
@@ -215,8 +215,8 @@ func (f *compareFlags) compare(ctx context.Context, q asked, result *compared) e
 	case gotErr != nil || wantErr != nil:
 		diffs = []difference{{Kind: kindError, Got: errText(gotErr), Want: errText(wantErr)}}
 	default:
-		a, err1 := got.series()
-		b, err2 := want.series()
+		a, err1 := got.Series()
+		b, err2 := want.Series()
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}

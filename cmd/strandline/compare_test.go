@@ -13,10 +13,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 func TestCompareSeries(t *testing.T) {
-	read := func(text string) (list []series) {
+	read := func(text string) (list []client.Series) {
 		t.Helper()
 		require.NoError(t, json.Unmarshal([]byte(text), &list))
 		return list

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // lastBits is how far sums may differ by the order in which series were added up.
@@ -39,7 +41,7 @@ type difference struct {
 }
 
 // compareSeries lists what differs, in order of the series.
-func compareSeries(got, want []series, ignore []string, tolerance float64) (diffs []difference) {
+func compareSeries(got, want []client.Series, ignore []string, tolerance float64) (diffs []difference) {
 	a, b := byName(got, ignore), byName(want, ignore)
 	names := map[string]bool{}
 	for _, m := range []map[string]map[string]string{a, b} {
@@ -78,20 +80,20 @@ func compareSeries(got, want []series, ignore []string, tolerance float64) (diff
 
 // byName returns values by the series' name and by time. Series that the ignored labels alone tell apart
 // are numbered.
-func byName(list []series, ignore []string) map[string]map[string]string {
+func byName(list []client.Series, ignore []string) map[string]map[string]string {
 	out := map[string]map[string]string{}
 	for i := range list {
 		s := &list[i]
 		for _, l := range ignore {
 			delete(s.Metric, l)
 		}
-		name := seriesName(s.Metric)
+		name := client.SeriesName(s.Metric)
 		for n := 2; out[name] != nil; n++ {
-			name = fmt.Sprintf("%s #%d", seriesName(s.Metric), n)
+			name = fmt.Sprintf("%s #%d", client.SeriesName(s.Metric), n)
 		}
 		out[name] = map[string]string{}
-		for _, v := range s.samples() {
-			out[name][v.time] = v.value
+		for _, v := range s.Samples() {
+			out[name][v.Time] = v.Value
 		}
 	}
 	return out

@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // inputCheck is the result of comparing the series that one selector matches.
@@ -52,9 +53,9 @@ func (f *compareFlags) compareInputs(ctx context.Context, expr string) (diffs []
 
 // checkInput accepts additional series on this server, such as its own metrics, because they have not changed the result.
 func (f *compareFlags) checkInput(ctx context.Context, selector string) (check inputCheck) {
-	expr := fmt.Sprintf("last_over_time(%s[%s])", selector, cmp.Or(f.over, "5m"))
-	got, gotErr := f.instant(ctx, expr, f.end)
-	want, wantErr := f.with.instant(ctx, expr, f.end)
+	expr := fmt.Sprintf("last_over_time(%s[%s])", selector, cmp.Or(f.times.Range, "5m"))
+	got, gotErr := f.Instant(ctx, expr, f.end)
+	want, wantErr := f.with.Instant(ctx, expr, f.end)
 	if err := errors.Join(gotErr, wantErr); err != nil {
 		return inputCheck{err: err}
 	}
@@ -90,15 +91,6 @@ func (f *compareFlags) summarizeInputs(errOut io.Writer) error {
 	return nil
 }
 
-// instant evaluates an expression that returns an instant vector.
-func (c *apiClient) instant(ctx context.Context, expr string, at time.Time) ([]series, error) {
-	res, err := c.postForm(ctx, "/api/v1/query", url.Values{"query": {expr}, "time": {unix(at)}})
-	if err != nil {
-		return nil, err
-	}
-	return res.series()
-}
-
 // checkExternalLabels returns an error if this server has targets with the other server's external labels at the end of
 // the comparison, and without them now. Ignoring these labels would hide that. A label in --ignore-label is not checked.
 func (f *compareFlags) checkExternalLabels(ctx context.Context, external map[string]string, errOut io.Writer) error {
@@ -108,7 +100,7 @@ func (f *compareFlags) checkExternalLabels(ctx context.Context, external map[str
 			continue
 		}
 		names = append(names, strconv.Quote(name))
-		labeled = append(labeled, fmt.Sprintf("last_over_time(up{%q=%q}[1h] @ %s)", name, external[name], unix(f.end)))
+		labeled = append(labeled, fmt.Sprintf("last_over_time(up{%q=%q}[1h] @ %s)", name, external[name], client.FormatTime(f.end)))
 		unlabeled = append(unlabeled, fmt.Sprintf(`%q=""`, name))
 	}
 	if len(names) == 0 {
@@ -118,14 +110,14 @@ func (f *compareFlags) checkExternalLabels(ctx context.Context, external map[str
 	fmt.Fprintln(errOut, "note: ignoring the external labels of the other server:", list)
 	withLabels := "(" + strings.Join(labeled, " or ") + ")"
 	both := fmt.Sprintf("%s and ignoring (%s) last_over_time(up{%s}[1h])", withLabels, list, strings.Join(unlabeled, ","))
-	stored, storedErr := f.instant(ctx, withLabels, time.Now())
-	split, splitErr := f.instant(ctx, both, time.Now())
+	stored, storedErr := f.Instant(ctx, withLabels, time.Now())
+	split, splitErr := f.Instant(ctx, both, time.Now())
 	switch err := cmp.Or(storedErr, splitErr); {
 	case err != nil:
 		fmt.Fprintln(errOut, "note: cannot check whether the external labels split series:", err)
 	case len(split) > 0:
 		return fmt.Errorf("series are split by external labels: this server has %s both with and without %s, so sums count it twice; "+
-			"see `strandline manual troubleshooting`, or pass --ignore-label if they are different targets", seriesName(split[0].Metric), list)
+			"see `strandline manual troubleshooting`, or pass --ignore-label if they are different targets", client.SeriesName(split[0].Metric), list)
 	case len(stored) > 0:
 		fmt.Fprintln(errOut, "note: this server stores these labels, but its own scrapes do not add them; "+
 			"read `strandline manual migration` before it takes over the scraping")

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -77,7 +78,7 @@ func (f *compareFlags) ofServer(ctx context.Context) (list []asked, err error) {
 			Rules      []struct{ Name, Query string }
 		}
 	}
-	if err := f.with.get(ctx, "/api/v1/rules", nil, &data); err != nil {
+	if err := f.with.Get(ctx, "/api/v1/rules", nil, &data); err != nil {
 		return nil, err
 	}
 	for _, g := range data.Groups {
@@ -95,13 +96,13 @@ func (f *compareFlags) ofDashboard(ctx context.Context, file string, text []byte
 	if err != nil {
 		return nil, err
 	}
-	over, _ := model.ParseDuration(f.over) // the form of the request checks both
-	step, _ := model.ParseDuration(f.step)
+	over, _ := model.ParseDuration(f.times.Range) // the form of the request checks both
+	step, _ := model.ParseDuration(f.times.Step)
 	seconds := strconv.Itoa(int(time.Duration(over).Seconds()))
 	values := map[string]string{
-		"__interval": f.step, "__interval_ms": strconv.Itoa(int(time.Duration(step).Milliseconds())),
+		"__interval": f.times.Step, "__interval_ms": strconv.Itoa(int(time.Duration(step).Milliseconds())),
 		"__rate_interval": max(4*step, model.Duration(time.Minute)).String(),
-		"__range":         f.over, "__range_s": seconds, "__range_ms": seconds + "000",
+		"__range":         f.times.Range, "__range_s": seconds, "__range_ms": seconds + "000",
 		"__from": strconv.FormatInt(f.end.Add(-time.Duration(over)).UnixMilli(), 10), "__to": strconv.FormatInt(f.end.UnixMilli(), 10),
 	}
 	for i := range d.Variables {
@@ -144,11 +145,11 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 	}
 	var found []string
 	if v.Query != "" {
-		a, err := f.with.postForm(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {unix(f.end)}})
+		a, err := f.with.Query(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {client.FormatTime(f.end)}})
 		if err != nil {
 			return "", err
 		}
-		points, err := a.series()
+		points, err := a.Series()
 		if err != nil {
 			return "", err
 		}
@@ -161,7 +162,7 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 			form.Set("match[]", match)
 		}
 		name := model.EscapeName(v.Label, model.ValueEncodingEscaping) // a path segment cannot contain a slash
-		if err := f.with.get(ctx, "/api/v1/label/"+name+"/values", form, &found); err != nil {
+		if err := f.with.Get(ctx, "/api/v1/label/"+name+"/values", form, &found); err != nil {
 			return "", err
 		}
 	}
@@ -183,7 +184,7 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 // answers; none if it does not tell.
 func (f *compareFlags) externalLabels(ctx context.Context) map[string]string {
 	var data struct{ YAML string }
-	if f.with.get(ctx, "/api/v1/status/config", nil, &data) != nil {
+	if f.with.Get(ctx, "/api/v1/status/config", nil, &data) != nil {
 		return nil
 	}
 	return remotedata.ExternalLabels(data.YAML)

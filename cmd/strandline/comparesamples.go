@@ -36,11 +36,11 @@ func (f *compareFlags) runSamples(ctx context.Context, out, errOut io.Writer) er
 	}
 	selection.AllowQueries = true
 	selection.SkipExemplars = true
-	here, err := f.openSamples(ctx, selection)
+	here, err := openSamples(ctx, &f.Client, selection)
 	if err != nil {
 		return err
 	}
-	there, err := f.with.openSamples(ctx, selection)
+	there, err := openSamples(ctx, &f.with, selection)
 	if err != nil {
 		return err
 	}

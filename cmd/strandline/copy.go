@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
@@ -24,9 +25,9 @@ import (
 
 // copyFlags are the flags of the copy command.
 type copyFlags struct {
-	apiClient // the source
+	client.Client // the source
 	sampleSelection
-	to               apiClient // its server is the write endpoint
+	to               client.Client // its URL is the write endpoint
 	queryURL         string
 	externalLabels   string
 	ignore           []string // labels
@@ -59,12 +60,11 @@ if no sample was verified.`,
 		},
 	}
 	fl := cmd.Flags()
-	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the server to copy from; may contain user:password@")
-	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
-	fl.Var((*serverURL)(&f.to.server), "to", "URL of the destination's remote write endpoint, including its path; may contain user:password@")
+	addClientFlags(cmd, fl, "URL of the server to copy from", &f.Client, &f.to)
+	fl.Var((*serverURL)(&f.to.URL), "to", "URL of the destination's remote write endpoint, including its path; may contain user:password@")
 	fl.Var((*serverURL)(&f.queryURL), "to-query-url", "base URL of the destination's query API; may contain user:password@ (default: --to without /api/v1/write)")
-	fl.StringVar(&f.to.token, "to-token-file", "", "file that contains a bearer token for --to and --to-query-url")
-	fl.Var(&f.to.headers, "to-header", `HTTP header to send to --to and --to-query-url, such as "X-Scope-OrgID: team-a"; can be repeated`)
+	fl.StringVar(&f.to.TokenFile, "to-token-file", "", "file that contains a bearer token for --to and --to-query-url")
+	fl.Var((*headerFlag)(&f.to.Header), "to-header", `HTTP header to send to --to and --to-query-url, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	f.sampleSelection.register(fl, "copy", "now")
 	fl.StringVar(&f.externalLabels, "external-labels", "", "keep to add the server's external labels to the series, or drop to copy them as they are stored; required if the server has any")
 	fl.StringSliceVar(&f.ignore, "ignore-label", nil, "labels that the destination adds to every series, such as tenant_id in Thanos")
@@ -92,17 +92,17 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 	}
 	o := samplediff.CopyOptions{Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: f.tolerance}, Source: source, VerifyWait: f.verifyWait}
 	if !f.noVerify {
-		client, err := f.queryClient()
+		destination, err := f.queryClient()
 		if err != nil {
 			return err
 		}
-		if o.Destination, err = f.openDestination(ctx, client, selection, errOut); err != nil {
+		if o.Destination, err = f.openDestination(ctx, destination, selection, errOut); err != nil {
 			return err
 		}
-		if err := f.checkLabelChoice(ctx, external, client, errOut); err != nil {
+		if err := f.checkLabelChoice(ctx, external, destination, errOut); err != nil {
 			return err
 		}
-		o.Source = &boundsFollower{source: source, destination: client, spellings: map[boundLabel][]string{}}
+		o.Source = &boundsFollower{source: source, destination: destination, spellings: map[boundLabel][]string{}}
 	}
 	if o.Journal, err = f.openJournal(); err != nil {
 		return fmt.Errorf("cannot read the state of earlier runs: %w", err)
@@ -113,7 +113,9 @@ func (f *copyFlags) run(ctx context.Context, out, errOut io.Writer) error {
 		end()
 		fmt.Fprintln(errOut, "verifying the samples at the destination")
 	}
-	sender := remotewrite.NewSender(remotewrite.Options{URL: f.to.server, Prepare: f.to.authorize, MaxSamples: 10_000})
+	sending := remotewrite.ClientOptions(&f.to, f.to.URL, f.to.Patience())
+	sending.MaxSamples = 10_000
+	sender := remotewrite.NewSender(sending)
 	if !f.dryRun {
 		o.Sender = sender
 	}
@@ -139,7 +141,7 @@ func (f *copyFlags) openJournal() (*samplediff.Journal, error) {
 	if f.noVerify || f.dryRun {
 		return nil, nil
 	}
-	journal, err := samplediff.OpenJournal(statePath("copy", f.server, f.to.server, f.to.headers.String(), f.match, f.externalLabels))
+	journal, err := samplediff.OpenJournal(statePath("copy", f.URL, f.to.URL, (*headerFlag)(&f.to.Header).String(), f.match, f.externalLabels))
 	if err == nil && f.restart {
 		err = journal.Clear()
 	}
@@ -148,7 +150,7 @@ func (f *copyFlags) openJournal() (*samplediff.Journal, error) {
 
 // openSource requires a decision on external labels, because the wrong one splits every series at the destination.
 func (f *copyFlags) openSource(ctx context.Context, selection remotedata.Options) (*remotedata.Server, error) {
-	source, err := f.openSamples(ctx, selection)
+	source, err := openSamples(ctx, &f.Client, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -173,25 +175,22 @@ func (f *copyFlags) openSource(ctx context.Context, selection remotedata.Options
 const queryURLRemedy = "set --to-query-url to the base URL of its query API, or pass --no-verify"
 
 // queryClient returns a client of the destination's query API.
-func (f *copyFlags) queryClient() (*apiClient, error) {
-	client := f.to
-	client.server = f.queryURL
-	if client.server != "" {
-		return &client, nil
+func (f *copyFlags) queryClient() (*client.Client, error) {
+	if f.queryURL != "" {
+		return f.to.Derive(f.queryURL, f.to.TokenFile), nil
 	}
-	base, ok := strings.CutSuffix(f.to.server, "/api/v1/write")
+	base, ok := strings.CutSuffix(f.to.URL, "/api/v1/write")
 	if !ok {
 		return nil, errors.New("cannot read the destination, because --to does not end in /api/v1/write: " + queryURLRemedy)
 	}
-	client.server = base
-	return &client, nil
+	return f.to.Derive(base, f.to.TokenFile), nil
 }
 
-func (f *copyFlags) openDestination(ctx context.Context, client *apiClient, selection remotedata.Options, errOut io.Writer) (*samplediff.Server, error) {
+func (f *copyFlags) openDestination(ctx context.Context, destination *client.Client, selection remotedata.Options, errOut io.Writer) (*samplediff.Server, error) {
 	selection.Match = withCountSeries(selection.Match)
 	selection.AllowQueries = true
 	selection.SkipExemplars = true
-	s, err := client.openSamples(ctx, selection)
+	s, err := openSamples(ctx, destination, selection)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the destination: %w; %s", err, queryURLRemedy)
 	}

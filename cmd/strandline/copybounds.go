@@ -10,6 +10,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -21,7 +22,7 @@ type boundLabel struct{ metric, name string }
 // le="1" as le="1.0", but VictoriaMetrics and Prometheus 2 do not, so a copy would split their series.
 type boundsFollower struct {
 	source      samplediff.Source
-	destination *apiClient
+	destination *client.Client
 	spellings   map[boundLabel][]string // at the destination; requested once, so that the copy does not change them
 }
 
@@ -69,8 +70,8 @@ func (f *boundsFollower) lookUp(ctx context.Context, l boundLabel) ([]string, er
 	}
 	// Some servers limit the time range of a request. The recent series are the ones that the copy must continue.
 	now := time.Now()
-	form := url.Values{"match[]": {fmt.Sprintf("{__name__=%q}", l.metric)}, "start": {unix(now.Add(-7 * 24 * time.Hour))}, "end": {unix(now)}}
-	if err := f.destination.get(ctx, "/api/v1/label/"+l.name+"/values", form, &spellings); err != nil {
+	form := url.Values{"match[]": {fmt.Sprintf("{__name__=%q}", l.metric)}, "start": {client.FormatTime(now.Add(-7 * 24 * time.Hour))}, "end": {client.FormatTime(now)}}
+	if err := f.destination.Get(ctx, "/api/v1/label/"+l.name+"/values", form, &spellings); err != nil {
 		return nil, fmt.Errorf("cannot read the values of %s in %s from the destination: %w", l.name, l.metric, err)
 	}
 	f.spellings[l] = spellings

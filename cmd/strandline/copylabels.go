@@ -6,19 +6,21 @@ import (
 	"io"
 	"maps"
 	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // checkLabelChoice returns an error if --external-labels would split series, because the destination has a target of
 // the source only in the other form. With --restart, it prints a warning instead.
-func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]string, destination *apiClient, errOut io.Writer) error {
+func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]string, destination *client.Client, errOut io.Writer) error {
 	if len(external) == 0 {
 		return nil
 	}
 	const targets = `last_over_time(up{job!="strandline"}[1h])` // another server's own metrics can have the same labels
-	here, err := f.instant(ctx, targets, time.Now())
-	var there []series
+	here, err := f.Instant(ctx, targets, time.Now())
+	var there []client.Series
 	if err == nil {
-		there, err = destination.instant(ctx, targets, time.Now())
+		there, err = destination.Instant(ctx, targets, time.Now())
 	}
 	if err != nil {
 		fmt.Fprintln(errOut, "note: cannot check whether --external-labels matches the series at the destination:", err)
@@ -28,8 +30,8 @@ func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]st
 	for _, s := range here {
 		labeled := maps.Clone(external)
 		maps.Copy(labeled, s.Metric)
-		chosen := seriesName(labeled)
-		other := seriesName(s.Metric)
+		chosen := client.SeriesName(labeled)
+		other := client.SeriesName(s.Metric)
 		remedy := "drop"
 		if f.externalLabels == "drop" {
 			chosen, other = other, chosen

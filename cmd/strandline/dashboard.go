@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/dashboards/grafana"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -24,7 +24,7 @@ import (
 
 // dashboardFlags are those of the commands below `dashboard`.
 type dashboardFlags struct {
-	apiClient
+	client.Client
 	output, id, format string
 	replace            bool
 }
@@ -32,8 +32,7 @@ type dashboardFlags struct {
 func newDashboard() *cobra.Command {
 	cmd := &cobra.Command{Use: "dashboard", Short: "Convert, save, list, export and delete dashboards"}
 	var f dashboardFlags
-	serverFlag(cmd.PersistentFlags(), &f.server, "http://127.0.0.1:9595", "URL of the server; may contain user:password@")
-	cmd.PersistentFlags().StringVar(&f.token, "token-file", "", "file that contains a bearer token")
+	addClientFlags(cmd, cmd.PersistentFlags(), "URL of the server", &f.Client)
 	bring := &cobra.Command{
 		Use:   "import FILE",
 		Short: "Import a Grafana (JSON) or Strandline (YAML) dashboard and report anything that was skipped",
@@ -246,7 +245,7 @@ func (f *dashboardFlags) list(ctx context.Context, out, errOut io.Writer) error 
 	}
 	var all listed
 	if err := json.Unmarshal(text, &all); err != nil {
-		return fmt.Errorf("%w: %w", errAnswer, err)
+		return fmt.Errorf("%w: %w", client.ErrFailed, err)
 	}
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "ID\tSOURCE\tTITLE")
@@ -266,26 +265,27 @@ func (f *dashboardFlags) list(ctx context.Context, out, errOut io.Writer) error 
 }
 
 // request sends a request to the dashboards API, and returns the body of a successful response.
-func (f *dashboardFlags) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	res, err := f.send(ctx, method, "/api/v1/dashboards"+path, "", bytes.NewReader(body))
+func (f *dashboardFlags) request(ctx context.Context, method, path string, body []byte) (text []byte, err error) {
+	request := client.Request{Method: method, Path: "/api/v1/dashboards" + path, Body: body, Wait: client.Quick, Repeatable: method == http.MethodGet}
+	err = f.Fetch(ctx, request, func(res *http.Response) (err error) {
+		if text, err = io.ReadAll(res.Body); err != nil || res.StatusCode == http.StatusOK {
+			return err
+		}
+		return client.NewStatusError(res.StatusCode, res.Header, explainDashboardFailure(res, text))
+	})
 	if e, ok := errors.AsType[*url.Error](err); ok && e.Op != "parse" {
 		return nil, fmt.Errorf("%w: start the server, or specify a running one with --server", err)
-	} else if err != nil {
-		return nil, err
 	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	if err != nil {
-		return nil, err
-	}
-	var a apiResponse
+	return text, err
+}
+
+func explainDashboardFailure(res *http.Response, body []byte) error {
+	var a client.Response
 	switch {
-	case res.StatusCode == http.StatusOK:
-		return text, nil
 	case res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%w: %s: use --token-file, or user:password@ in --server; saving requires the admin role", errAnswer, res.Status)
-	case json.Unmarshal(text, &a) != nil || a.Error == "":
-		return nil, fmt.Errorf("%w: %s: is this the URL of a Strandline server?", errAnswer, res.Status)
+		return fmt.Errorf("%w: %s: use --token-file, or user:password@ in --server; saving requires the admin role", client.ErrFailed, res.Status)
+	case json.Unmarshal(body, &a) != nil || a.Error == "":
+		return fmt.Errorf("%w: %s: is this the URL of a Strandline server?", client.ErrFailed, res.Status)
 	}
-	return nil, fmt.Errorf("%w: %s", errAnswer, a.Error)
+	return fmt.Errorf("%w: %s", client.ErrFailed, a.Error)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/server/api"
 )
 
@@ -49,11 +50,11 @@ func (f *deleteFlags) form() (url.Values, error) {
 		if text == "" {
 			continue
 		}
-		t, err := parseTime(text)
+		t, err := client.ParseTime(text)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", name, err)
 		}
-		form.Set(name, unix(t))
+		form.Set(name, client.FormatTime(t))
 	}
 	return form, nil
 }
@@ -65,7 +66,7 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 		return err
 	}
 	form.Set("dry_run", "true")
-	a, err := f.postForm(cmd.Context(), path, form)
+	a, err := f.Query(cmd.Context(), path, form)
 	if err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 		}
 	}
 	form.Del("dry_run")
-	if _, err := f.postForm(cmd.Context(), path, form); err != nil || f.format == "json" {
+	if _, err := f.Change(cmd.Context(), path, form); err != nil || f.format == "json" {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "deleted; disk space is reclaimed in the background")

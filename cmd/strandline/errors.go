@@ -14,6 +14,4 @@ var (
 	errNothingCompared = errors.New("nothing was compared")
 	// errFormat: there is no such output format.
 	errFormat = errors.New("unknown format: expected table, json, csv or csv-labels")
-	// errAnswer: the server rejected a request, or its response cannot be parsed.
-	errAnswer = errors.New("request failed")
 )

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
@@ -161,7 +162,7 @@ func setTime(at *int64, text string) error {
 	if text == "" {
 		return nil
 	}
-	t, err := parseTime(text)
+	t, err := client.ParseTime(text)
 	*at = t.UnixMilli()
 	return err
 }

@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
-
-	"github.com/strandline-db/strandline/server/textfile"
 )
 
 // headerFlag is a repeatable flag of the form "Name: value" that adds headers to requests.
@@ -39,20 +37,3 @@ func (h *headerFlag) String() string {
 
 // Type implements pflag.Value.
 func (*headerFlag) Type() string { return "header" }
-
-// apply sets the headers on req, and then the bearer token in tokenFile, if there is one.
-func (h headerFlag) apply(req *http.Request, tokenFile string) error {
-	maps.Copy(req.Header, h)
-	if host := http.Header(h).Get("Host"); host != "" { // net/http ignores Host in Request.Header.
-		req.Host = host
-	}
-	if tokenFile == "" {
-		return nil
-	}
-	token, err := textfile.Token(tokenFile)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	return nil
-}

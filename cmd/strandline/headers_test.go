@@ -23,10 +23,7 @@ func TestHeaderFlag(t *testing.T) {
 	for _, valid := range []string{"x-a:1", "X-A: b: c, d ", "Host: mimir.example"} {
 		require.NoError(t, h.Set(valid))
 	}
-	req := httptest.NewRequest("GET", "/", nil)
-	require.NoError(t, h.apply(req, ""))
-	require.Equal(t, []string{"1", "b: c, d"}, req.Header.Values("X-A"))
-	require.Equal(t, "mimir.example", req.Host)
+	require.Equal(t, headerFlag{"X-A": {"1", "b: c, d"}, "Host": {"mimir.example"}}, h)
 }
 
 // tenantProxy forwards requests to target, and fails the test if one has another X-Scope-OrgID.

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/promdata"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
@@ -29,12 +27,12 @@ const (
 
 // importFlags are the flags of the import command.
 type importFlags struct {
-	apiClient
+	client.Client
 	importPipeline
 	format                   string
 	readToken                string
-	from, fromToken          string
-	fromHeaders              headerFlag
+	from                     client.Client
+	readClient               *client.Client
 	match, start, end        string
 	labels                   map[string]string
 	blockLabels, strict, all bool
@@ -76,12 +74,11 @@ cannot read from that server, it prints a note and describes only the source.`,
 	}
 	fl := cmd.Flags()
 	formatFlag(fl, &f.format, "", "input format: "+importFormats+" (default: detected)")
-	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the destination server; may contain user:password@")
-	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
+	addClientFlags(cmd, fl, "URL of the destination server", &f.Client, &f.from)
 	fl.StringVar(&f.readToken, "read-token-file", "", "file that contains a bearer token for reading from --server, to check for overlaps and to resume (default: the credentials for writing)")
-	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
-	fl.StringVar(&f.fromToken, "from-token-file", "", "file that contains a bearer token for --from")
-	fl.Var(&f.fromHeaders, "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
+	fl.Var((*serverURL)(&f.from.URL), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
+	fl.StringVar(&f.from.TokenFile, "from-token-file", "", "file that contains a bearer token for --from")
+	fl.Var((*headerFlag)(&f.from.Header), "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	fl.StringVar(&f.match, "match", "", "series selector, for a directory, a bucket or --from (default: all series)")
 	fl.StringVar(&f.start, "start", "", "start time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
 	fl.StringVar(&f.end, "end", "", "end time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
@@ -96,7 +93,7 @@ cannot read from that server, it prints a note and describes only the source.`,
 }
 
 func (f *importFlags) run(cmd *cobra.Command, args []string) error {
-	if (len(args) == 0) == (f.from == "") {
+	if (len(args) == 0) == (f.from.URL == "") {
 		return errors.New("specify exactly one source: a file, a directory, a bucket, or a server with --from")
 	}
 	if err := f.checkFlags(cmd.Flags(), args); err != nil {
@@ -105,21 +102,21 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.load(); err != nil {
 		return err
 	}
-	if f.from == "" && f.isBucket(args[0]) {
+	if f.from.URL == "" && f.isBucket(args[0]) {
 		stop := cancelOnSignal(cmd) // This must precede the sender, which can retry a request for a long time.
 		defer stop()
 	}
-	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize, History: true})
+	s := transfer.NewSender(cmd.Context(), transfer.Options{Client: &f.Client, History: true})
 	defer s.Close()
 	var name string
 	var notes []string
 	var err error
 	switch {
-	case f.from != "":
-		name = withoutPassword(f.from)
+	case f.from.URL != "":
+		name = client.Redact(f.from.URL)
 		err = f.importServer(cmd, s, name)
 	case f.isBucket(args[0]):
-		name = withoutPassword(args[0])
+		name = client.Redact(args[0])
 		notes, err = f.importBucket(cmd, s, args[0])
 	case f.isFolder(args[0]):
 		name = args[0]
@@ -176,17 +173,21 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 }
 
 // reader returns the client for the requests that read from the destination.
-func (f *importFlags) reader() *apiClient {
-	c := f.apiClient
-	c.token = cmp.Or(f.readToken, c.token)
-	return &c
+func (f *importFlags) reader() *client.Client {
+	if f.readToken == "" {
+		return &f.Client
+	}
+	if f.readClient == nil {
+		f.readClient = f.Derive(f.URL, f.readToken)
+	}
+	return f.readClient
 }
 
 // checkFlags rejects flags that would have no effect on a server or a directory. The flags for a file
 // are checked when its format is known.
 func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
 	switch {
-	case f.from != "":
+	case f.from.URL != "":
 		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
 	case f.isBucket(args[0]):
 		return checkBucketFlags(given, args[0])
@@ -250,10 +251,7 @@ func (f *importFlags) importServer(cmd *cobra.Command, s *transfer.Sender, name 
 	if err != nil {
 		return err
 	}
-	from, err := remotedata.Open(cmd.Context(), &remotedata.Options{
-		URL: f.from, Sign: func(r *http.Request) error { return f.fromHeaders.apply(r, f.fromToken) },
-		Match: match, MinT: minT, MaxT: maxT,
-	})
+	from, err := remotedata.Open(cmd.Context(), &remotedata.Options{Client: &f.from, Match: match, MinT: minT, MaxT: maxT})
 	if err != nil {
 		return err
 	}
@@ -270,14 +268,6 @@ func (f *importFlags) importServer(cmd *cobra.Command, s *transfer.Sender, name 
 		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
 	return err
-}
-
-// withoutPassword returns a URL as it may be shown.
-func withoutPassword(text string) string {
-	if u, err := url.Parse(text); err == nil {
-		return u.Redacted()
-	}
-	return text
 }
 
 // transfer prints the plan and sends the parts of a source through the pipeline, or describes them in a dry run.
@@ -316,8 +306,8 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 // state returns the progress of an earlier run of the same command. The progress is discarded if the
 // server does not have the last sample that was sent, for example because its data was removed.
 func (f *importFlags) state(cmd *cobra.Command, source string) (*transfer.State, error) {
-	source += f.fromHeaders.String() // A header can select the tenant.
-	state, err := transfer.OpenState(statePath(source, f.server, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels), f.importPipeline.id()))
+	source += (*headerFlag)(&f.from.Header).String() // A header can select the tenant.
+	state, err := transfer.OpenState(statePath(source, f.URL, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels), f.importPipeline.id()))
 	if err != nil || state.Len() == 0 {
 		return state, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/api"
@@ -148,18 +149,16 @@ func (f *importFlags) importText(cmd *cobra.Command, s *transfer.Sender, in *tex
 // relabelRules returns the server's write-relabel-configs. ok is false if they cannot be read, for
 // example with credentials that only allow writing, or if the server also drops labels.
 func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
 	var status struct{ YAML string }
 	var settings struct {
 		Rules []*relabel.Config `yaml:"write-relabel-configs"`
 	}
-	if f.reader().get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
+	if f.reader().Get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}
 	var drops []api.Drop
-	_ = f.reader().get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
+	_ = f.reader().Get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
 	return settings.Rules, !slices.ContainsFunc(drops, func(d api.Drop) bool { return d.Label != "" })
 }
 
@@ -262,9 +261,7 @@ func (f *importFlags) sendParts(cmd *cobra.Command, s *transfer.Sender, r *filed
 // influxNaming returns the server's settings for line protocol, which it reports in response to an
 // empty write. Imported history then continues in the series that Influx clients write.
 func (f *importFlags) influxNaming(ctx context.Context) (ingest.InfluxNaming, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	res, err := f.send(ctx, http.MethodPost, "/write", "", nil)
+	res, err := f.Send(ctx, client.Request{Method: http.MethodPost, Path: "/write", Wait: client.Quick})
 	if err == nil {
 		defer res.Body.Close()
 		if header := res.Header.Get(ingest.HeaderInfluxNaming); header != "" || res.StatusCode == http.StatusNoContent {

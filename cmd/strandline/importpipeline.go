@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/importplan"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
@@ -62,7 +63,7 @@ type importPipeline struct {
 
 // sharedImportFlags returns the flags that apply to every source.
 func sharedImportFlags() []string {
-	return []string{"server", "token-file", "read-token-file", "dry-run", "relabel", "overlap", "le-format"}
+	return []string{"server", "token-file", "read-token-file", "response-timeout", "dry-run", "relabel", "overlap", "le-format"}
 }
 
 func (p *importPipeline) register(fl *pflag.FlagSet) {
@@ -131,10 +132,10 @@ func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
 
 // openDestination sets f.destination if it can be read. Otherwise, it fails or records a warning.
 func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) error {
-	d, err := importplan.OpenDestination(ctx, f.reader().send)
+	d, err := importplan.OpenDestination(ctx, f.reader())
 	var written, read *scope.Scope
 	if err == nil {
-		written, err = scopeOf(ctx, &f.apiClient)
+		written, err = scopeOf(ctx, &f.Client)
 	}
 	if err == nil {
 		read, err = scopeOf(ctx, f.reader())
@@ -166,14 +167,14 @@ func (f *importFlags) applyScope(written, read *scope.Scope) error {
 }
 
 // scopeOf returns the scope of a client's credentials, or nil if they have none or the server lacks the route.
-func scopeOf(ctx context.Context, c *apiClient) (_ *scope.Scope, err error) {
+func scopeOf(ctx context.Context, c *client.Client) (_ *scope.Scope, err error) {
 	const path = "/api/v1/session"
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("failed to read the scope of the credentials from %s: %w", path, err)
 		}
 	}()
-	res, err := c.send(ctx, http.MethodGet, path, "", nil)
+	res, err := c.Send(ctx, client.Request{Method: http.MethodGet, Path: path, Wait: client.Quick})
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +184,7 @@ func scopeOf(ctx context.Context, c *apiClient) (_ *scope.Scope, err error) {
 		http.StatusBadRequest: // VictoriaMetrics returns it for an unknown path.
 		return nil, nil
 	}
-	a, err := decodeResponse(res)
+	a, err := client.Decode(res)
 	if err != nil {
 		return nil, err
 	}

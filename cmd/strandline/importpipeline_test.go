@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // startForImport starts a server that stores only what a test sends to it.
@@ -50,7 +52,7 @@ func (p *process) samplesBySeries() map[string]int {
 			Timestamps []int64
 		}
 		require.NoError(p.t, json.Unmarshal([]byte(text), &line))
-		counts[seriesName(line.Metric)] += len(line.Timestamps)
+		counts[client.SeriesName(line.Metric)] += len(line.Timestamps)
 	}
 	return counts
 }
@@ -224,7 +226,7 @@ func TestImportFollowsExternalLabelsOfTheDestination(t *testing.T) {
 	require.Contains(t, mustImport(t, args...), `site="eu" is kept`)
 	got := receiver.samplesBySeries()
 	require.Len(t, got, 2, "series after remote write and an import: %v", got)
-	require.Equal(t, 4, got[seriesName(map[string]string{"__name__": "up", "instance": "a", "site": "eu"})])
+	require.Equal(t, 4, got[client.SeriesName(map[string]string{"__name__": "up", "instance": "a", "site": "eu"})])
 }
 
 func TestImportFollowsBucketFormatOfTheDestination(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/importplan"
 	"github.com/strandline-db/strandline/shard/model"
@@ -55,7 +56,7 @@ func (p *importPreview) add(b *model.Batch) error {
 		if len(p.examples) == previewExamples {
 			continue
 		}
-		example := point{series: seriesName(model.KeyLabels(s.Key).Map())}
+		example := point{series: client.SeriesName(model.KeyLabels(s.Key).Map())}
 		if len(first.T) > 0 {
 			example.time, example.value = previewTime(first.T[0]), strconv.FormatFloat(first.V[0], 'f', -1, 64)
 		} else {

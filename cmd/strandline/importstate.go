@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -33,11 +34,11 @@ func (f *importFlags) has(ctx context.Context, w transfer.Witness) bool {
 	}
 	var match []string
 	model.KeyLabels(w.Key).Range(func(l labels.Label) { match = append(match, fmt.Sprintf("%q=%q", l.Name, l.Value)) })
-	a, err := f.reader().postForm(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
+	a, err := f.reader().Query(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
 	if err != nil {
 		return false
 	}
-	var r result
+	var r client.Result
 	var list []json.RawMessage
 	return json.Unmarshal(a.Data, &r) == nil && json.Unmarshal(r.Result, &list) == nil && len(list) > 0
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"syscall"
@@ -16,7 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline-db/strandline/server/live/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	liveclient "github.com/strandline-db/strandline/server/live/client"
 	"github.com/strandline-db/strandline/server/promjson"
 	"github.com/strandline-db/strandline/server/textfile"
 )
@@ -26,10 +28,11 @@ type liveFlags struct {
 	servers               []string
 	token, step, backfill string
 	samples               bool
+	timeout               time.Duration
 }
 
 func newLive() *cobra.Command {
-	var f liveFlags
+	f := liveFlags{timeout: client.DefaultTimeout}
 	cmd := &cobra.Command{
 		Use:   "live EXPR",
 		Short: "Stream the results of a PromQL expression, as a table in a terminal or as JSON lines when piped",
@@ -48,6 +51,7 @@ func newLive() *cobra.Command {
 	fl.StringVar(&f.step, "step", "1s", "query resolution step")
 	fl.StringVar(&f.backfill, "backfill", "", "how far in the past to start, such as 15m (default: start at the next step)")
 	fl.BoolVar(&f.samples, "samples", false, "stream the raw samples of a plain selector as they are stored, instead of evaluating steps")
+	timeoutFlag{&f.timeout}.register(fl)
 	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "url" {
 			name = "server"
@@ -58,8 +62,8 @@ func newLive() *cobra.Command {
 }
 
 // query reads what is to be subscribed to.
-func (f *liveFlags) query(expr string) (client.Query, error) {
-	q := client.Query{Expr: expr, Samples: f.samples}
+func (f *liveFlags) query(expr string) (liveclient.Query, error) {
+	q := liveclient.Query{Expr: expr, Samples: f.samples}
 	step, err := model.ParseDuration(f.step)
 	if err != nil {
 		return q, fmt.Errorf("--step: %w", err)
@@ -78,15 +82,15 @@ func (f *liveFlags) query(expr string) (client.Query, error) {
 	return q, nil
 }
 
-// runLive shows what w is made for: a table in a terminal, lines otherwise, with what
-// befalls the connection on log.
+// runLive draws a table if w is a terminal. Otherwise, it prints JSON lines, and reports lost connections on log.
 func runLive(ctx context.Context, f *liveFlags, expr string, w, log io.Writer) error {
 	q, err := f.query(expr)
 	if err != nil {
 		return err
 	}
 	t, terminal := terminalOf(w)
-	o := &client.Options{}
+	// Each server gets two connections, so that the first timeout is reported while the command still waits.
+	o := &liveclient.Options{Timeout: f.timeout / 2, MaxTimeouts: 2 * len(f.servers)}
 	if !terminal {
 		o.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}
@@ -100,7 +104,7 @@ func runLive(ctx context.Context, f *liveFlags, expr string, w, log io.Writer) e
 	for i, s := range f.servers {
 		f.servers[i] = withScheme(s)
 	}
-	c, err := client.New(f.servers, o)
+	c, err := liveclient.New(f.servers, o)
 	if err != nil {
 		return err
 	}
@@ -114,8 +118,11 @@ func runLive(ctx context.Context, f *liveFlags, expr string, w, log io.Writer) e
 	} else {
 		err = printLines(ctx, sub, w)
 	}
-	if errors.Is(err, context.Canceled) { // by Ctrl-C: that is how it ends
+	if errors.Is(err, context.Canceled) { // Ctrl-C is the normal way to end the command.
 		return nil
+	}
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
+		return fmt.Errorf("%w; check whether the server is paused, overloaded or unreachable, or increase --response-timeout", err)
 	}
 	return err
 }
@@ -146,7 +153,7 @@ type lineDropped struct {
 
 func lineTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-func lineOf(u *client.Update) line {
+func lineOf(u *liveclient.Update) line {
 	l := line{Time: lineTime(u.Time), Rev: u.Rev, Stale: u.Stale, Warnings: u.Warnings, Infos: u.Infos}
 	if u.Samples != nil {
 		l.Samples = []lineSample{}
@@ -164,14 +171,14 @@ func lineOf(u *client.Update) line {
 }
 
 // valueOf returns a value in JSON, as the HTTP API writes it.
-func valueOf(s *client.Sample) json.RawMessage {
+func valueOf(s *liveclient.Sample) json.RawMessage {
 	if s.Histogram != nil {
 		return s.Histogram
 	}
 	return promjson.AppendFloat(nil, s.Value)
 }
 
-func printLines(ctx context.Context, sub *client.Subscription, w io.Writer) error {
+func printLines(ctx context.Context, sub *liveclient.Subscription, w io.Writer) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	for u, err := range sub.All(ctx) {

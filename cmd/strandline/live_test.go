@@ -20,7 +20,7 @@ import (
 
 	"github.com/mattn/go-runewidth"
 
-	"github.com/strandline-db/strandline/server/live/client"
+	liveclient "github.com/strandline-db/strandline/server/live/client"
 )
 
 func TestSparkline(t *testing.T) {
@@ -43,16 +43,16 @@ func TestSparkline(t *testing.T) {
 func TestLiveTableFits(t *testing.T) {
 	for _, width := range []int{1, 7, 20, 80, 200} {
 		for _, height := range []int{1, 5, 40} {
-			tb := newTable(client.Query{Expr: "sum(m)\x1b[31m", Step: time.Second})
+			tb := newTable(liveclient.Query{Expr: "sum(m)\x1b[31m", Step: time.Second})
 			for i := range 20 {
 				for j := range 10 {
-					tb.take(&client.Update{Time: time.Unix(int64(i), 0), Samples: []client.Sample{
+					tb.take(&liveclient.Update{Time: time.Unix(int64(i), 0), Samples: []liveclient.Sample{
 						{Labels: map[string]string{"__name__": "世界", "i": strconv.Itoa(j), "x": "a\x1bb"}, Value: float64(i * j)},
 						{Labels: map[string]string{"h": strconv.Itoa(j)}, Histogram: json.RawMessage(`{"count":"5","sum":"1.25"}`)},
 					}}, time.Unix(int64(i), 0))
 				}
 			}
-			tb.take(&client.Update{Time: time.Unix(20, 0), Stale: []map[string]string{{"h": "0"}}}, time.Unix(20, 0))
+			tb.take(&liveclient.Update{Time: time.Unix(20, 0), Stale: []map[string]string{{"h": "0"}}}, time.Unix(20, 0))
 			lines := tb.lines(width, height)
 			if len(lines) >= max(height, 4) {
 				t.Errorf("%dx%d: %d lines", width, height, len(lines))
@@ -67,9 +67,9 @@ func TestLiveTableFits(t *testing.T) {
 }
 
 func TestLiveTableTakesCorrections(t *testing.T) {
-	tb := newTable(client.Query{Expr: "m", Step: time.Second})
+	tb := newTable(liveclient.Query{Expr: "m", Step: time.Second})
 	put := func(sec int64, v float64) {
-		tb.take(&client.Update{Time: time.Unix(sec, 0), Samples: []client.Sample{{Labels: map[string]string{"a": "b"}, Value: v}}}, time.Unix(sec, 0))
+		tb.take(&liveclient.Update{Time: time.Unix(sec, 0), Samples: []liveclient.Sample{{Labels: map[string]string{"a": "b"}, Value: v}}}, time.Unix(sec, 0))
 	}
 	put(10, 1)
 	put(11, 2)
@@ -84,11 +84,11 @@ func TestLiveTableTakesCorrections(t *testing.T) {
 // TestLiveTableShowsTheNewestStep: what is not in it has no value, whatever comes later of
 // the steps before.
 func TestLiveTableShowsTheNewestStep(t *testing.T) {
-	tb := newTable(client.Query{Expr: "m", Step: time.Second})
+	tb := newTable(liveclient.Query{Expr: "m", Step: time.Second})
 	put := func(sec int64, series ...string) {
-		u := &client.Update{Time: time.Unix(sec, 0), Samples: []client.Sample{}}
+		u := &liveclient.Update{Time: time.Unix(sec, 0), Samples: []liveclient.Sample{}}
 		for _, s := range series {
-			u.Samples = append(u.Samples, client.Sample{Labels: map[string]string{"a": s}, Value: float64(sec)})
+			u.Samples = append(u.Samples, liveclient.Sample{Labels: map[string]string{"a": s}, Value: float64(sec)})
 		}
 		tb.take(u, time.Unix(sec, 0))
 	}
@@ -111,19 +111,19 @@ func TestLiveTableShowsTheNewestStep(t *testing.T) {
 
 func TestLiveTableTellsSilence(t *testing.T) {
 	start := time.Unix(100, 0)
-	tb := newTable(client.Query{Expr: "m", Step: 2 * time.Second})
-	tb.take(&client.Update{Time: start, Samples: []client.Sample{}}, start)
+	tb := newTable(liveclient.Query{Expr: "m", Step: 2 * time.Second})
+	tb.take(&liveclient.Update{Time: start, Samples: []liveclient.Sample{}}, start)
 	for after, want := range map[time.Duration]string{time.Second: "", 6 * time.Second: "", 7*time.Second + 900*time.Millisecond: "no updates for 7s"} {
 		tb.note = ""
 		if changed := tb.silence(start.Add(after)); tb.note != want || changed != (want != "") {
 			t.Errorf("after %s: got %q %v, want %q", after, tb.note, changed, want)
 		}
 	}
-	if tb.take(&client.Update{Time: start.Add(2 * time.Second), Samples: []client.Sample{}}, start.Add(9*time.Second)); tb.note != "" {
+	if tb.take(&liveclient.Update{Time: start.Add(2 * time.Second), Samples: []liveclient.Sample{}}, start.Add(9*time.Second)); tb.note != "" {
 		t.Errorf("got %q", tb.note)
 	}
-	tb = newTable(client.Query{Expr: "m", Samples: true})
-	tb.take(&client.Update{Time: start, Samples: []client.Sample{}}, start)
+	tb = newTable(liveclient.Query{Expr: "m", Samples: true})
+	tb.take(&liveclient.Update{Time: start, Samples: []liveclient.Sample{}}, start)
 	if tb.silence(start.Add(time.Hour)) {
 		t.Errorf("samples need not come: got %q", tb.note)
 	}
@@ -132,11 +132,11 @@ func TestLiveTableTellsSilence(t *testing.T) {
 // TestLiveStepIsNotZero: a table needs to know how far its steps are from each other.
 // TestLiveTableWithoutSeries: an empty result is told from one that has not come.
 func TestLiveTableWithoutSeries(t *testing.T) {
-	tab := newTable(client.Query{Expr: "up", Step: time.Second})
+	tab := newTable(liveclient.Query{Expr: "up", Step: time.Second})
 	if got := tab.lines(80, 24); len(got) != 1 || !strings.Contains(got[0], "connecting") {
 		t.Errorf("before the first step: %q", got)
 	}
-	tab.take(&client.Update{Time: time.Unix(1, 0), Samples: []client.Sample{}}, time.Unix(1, 0))
+	tab.take(&liveclient.Update{Time: time.Unix(1, 0), Samples: []liveclient.Sample{}}, time.Unix(1, 0))
 	if got := tab.lines(80, 24); len(got) != 1 || !strings.Contains(got[0], "no series yet") {
 		t.Errorf("after an empty step: %q", got)
 	}
@@ -153,7 +153,7 @@ func TestLiveTableValues(t *testing.T) {
 	for v, want := range map[float64]string{
 		1795903842: "1795903842", -12345678901: "-12345678901", 0.1 + 0.2: "0.3", 1e21: "1e+21", 5e-324: "4.9406565e-324", 1795903842.25: "1.7959038e+09", math.Inf(1): "+Inf",
 	} {
-		if got, _ := cell(&client.Sample{Value: v}); got != want {
+		if got, _ := cell(&liveclient.Sample{Value: v}); got != want {
 			t.Errorf("%v: got %q, want %q", v, got, want)
 		}
 	}
@@ -165,7 +165,7 @@ func TestLiveGoesOnAfterAKill(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "--self-scrape-interval", "100ms")
 	addr := strings.TrimPrefix(p.url, "http://")
-	c, err := client.New([]string{p.url}, nil)
+	c, err := liveclient.New([]string{p.url}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func TestLiveGoesOnAfterAKill(t *testing.T) {
 	defer cancel()
 	enough := make(chan struct{}, 8)
 	for _, expr := range []string{"up", "count(up)", "rate(process_cpu_seconds_total[10s])", "vector(time())"} {
-		sub, err := c.Subscribe(client.Query{Expr: expr, Step: 200 * time.Millisecond, Backfill: time.Second})
+		sub, err := c.Subscribe(liveclient.Query{Expr: expr, Step: 200 * time.Millisecond, Backfill: time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func TestLiveGoesOnAfterAKill(t *testing.T) {
 }
 
 // followSteps reads until some steps after the break, which enough announces.
-func followSteps(ctx context.Context, t *testing.T, expr string, sub *client.Subscription, enough chan<- struct{}) {
+func followSteps(ctx context.Context, t *testing.T, expr string, sub *liveclient.Subscription, enough chan<- struct{}) {
 	revs := map[int64]uint32{}
 	var last, broke int64
 	n := 0

@@ -16,7 +16,8 @@ import (
 	"github.com/mattn/go-runewidth"
 	"golang.org/x/term"
 
-	"github.com/strandline-db/strandline/server/live/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	liveclient "github.com/strandline-db/strandline/server/live/client"
 )
 
 const (
@@ -48,7 +49,7 @@ type row struct {
 
 // table is what a terminal shows of a subscription.
 type table struct {
-	query client.Query
+	query liveclient.Query
 	note  string
 	at    time.Time // of the newest step
 	heard time.Time // when something came last; zero: nothing has
@@ -56,15 +57,15 @@ type table struct {
 	drawn int // lines on the screen
 }
 
-func newTable(q client.Query) *table {
+func newTable(q liveclient.Query) *table {
 	return &table{query: q, rows: map[string]*row{}, note: "connecting"}
 }
 
 // showTable draws until the subscription or ctx ends, and leaves the last state behind.
-func showTable(ctx context.Context, sub *client.Subscription, t *table, w *os.File) (err error) {
+func showTable(ctx context.Context, sub *liveclient.Subscription, t *table, w *os.File) (err error) {
 	fmt.Fprint(w, hideCursor)
 	defer func() { fmt.Fprint(w, showCursor) }()
-	updates := make(chan client.Update)
+	updates := make(chan liveclient.Update)
 	ended := make(chan error, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -100,7 +101,7 @@ func showTable(ctx context.Context, sub *client.Subscription, t *table, w *os.Fi
 }
 
 // take puts an update that came at a time into the table.
-func (t *table) take(u *client.Update, now time.Time) {
+func (t *table) take(u *liveclient.Update, now time.Time) {
 	t.heard = now
 	switch {
 	case u.Dropped != nil:
@@ -111,7 +112,7 @@ func (t *table) take(u *client.Update, now time.Time) {
 		return
 	}
 	for _, labels := range u.Stale {
-		delete(t.rows, seriesName(labels))
+		delete(t.rows, client.SeriesName(labels))
 	}
 	if u.Samples == nil {
 		return
@@ -123,7 +124,7 @@ func (t *table) take(u *client.Update, now time.Time) {
 	}
 	for i := range u.Samples {
 		s := &u.Samples[i]
-		name := seriesName(s.Labels)
+		name := client.SeriesName(s.Labels)
 		r := t.rows[name]
 		if r == nil {
 			if older && !t.query.Samples { // it has ended since
@@ -152,7 +153,7 @@ func (t *table) silence(now time.Time) bool {
 }
 
 // take adds a value, or replaces the newest if it is of the same time.
-func (r *row) take(s *client.Sample, at time.Time, step time.Duration) {
+func (r *row) take(s *liveclient.Sample, at time.Time, step time.Duration) {
 	text, v := cell(s)
 	back := 0
 	if !r.at.IsZero() && at.Before(r.at) {
@@ -177,7 +178,7 @@ func (r *row) take(s *client.Sample, at time.Time, step time.Duration) {
 }
 
 // cell returns a value as text, and as the number that the sparkline shows.
-func cell(s *client.Sample) (string, float64) {
+func cell(s *liveclient.Sample) (string, float64) {
 	if s.Histogram == nil {
 		if s.Value == math.Trunc(s.Value) && math.Abs(s.Value) < 1e15 { // a counter's last digits are what moves
 			return strconv.FormatFloat(s.Value, 'f', -1, 64), s.Value

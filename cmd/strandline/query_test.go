@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // answers serves one canned answer and notes the last request.
@@ -44,7 +46,7 @@ func TestQueryFormats(t *testing.T) {
 	} {
 		srv, last := answers(t, 200, matrix)
 		var out bytes.Buffer
-		f := &queryFlags{apiClient: apiClient{server: srv.URL + "/"}, format: format, at: "1970-01-01T00:20:00Z", over: "5m", step: "15s"}
+		f := &queryFlags{Client: client.Client{URL: srv.URL + "/"}, format: format, times: client.QueryTimes{End: "1970-01-01T00:20:00Z", Range: "5m", Step: "15s"}}
 		if err := runQuery(t.Context(), f, "up", &out); err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +67,7 @@ func TestQueryInstant(t *testing.T) {
 	}
 	srv, last := answers(t, 200, `{"status":"success","data":{"resultType":"scalar","result":[7,"2"]}}`)
 	var out bytes.Buffer
-	f := &queryFlags{apiClient: apiClient{server: srv.URL, token: token}, format: "csv", at: "7"}
+	f := &queryFlags{Client: client.Client{URL: srv.URL, TokenFile: token}, format: "csv", times: client.QueryTimes{End: "7"}}
 	if err := runQuery(t.Context(), f, "2", &out); err != nil {
 		t.Fatal(err)
 	}
@@ -79,10 +81,10 @@ func TestQueryInstant(t *testing.T) {
 
 func TestQueryFaults(t *testing.T) {
 	srv, _ := answers(t, 400, `{"status":"error","errorType":"bad_data","error":"no"}`)
-	if err := runQuery(t.Context(), &queryFlags{apiClient: apiClient{server: srv.URL}, format: "json"}, "(", &bytes.Buffer{}); !errors.Is(err, errAnswer) {
+	if err := runQuery(t.Context(), &queryFlags{Client: client.Client{URL: srv.URL}, format: "json"}, "(", &bytes.Buffer{}); !errors.Is(err, client.ErrFailed) {
 		t.Errorf("got %v", err)
 	}
-	if err := runQuery(t.Context(), &queryFlags{apiClient: apiClient{server: srv.URL}, format: "xml"}, "1", &bytes.Buffer{}); !errors.Is(err, errFormat) {
+	if err := runQuery(t.Context(), &queryFlags{Client: client.Client{URL: srv.URL}, format: "xml"}, "1", &bytes.Buffer{}); !errors.Is(err, errFormat) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/repair"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
@@ -28,7 +29,7 @@ type recoverFlags struct {
 	dir, block string
 	yes        bool
 	engine     engine.Options
-	server     apiClient
+	server     client.Client
 }
 
 func newRecover() *cobra.Command {
@@ -54,14 +55,15 @@ only if the other nodes are permanently lost. The node then becomes the first no
 	fl.BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	fl.StringVar(&f.engine.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside the data directory")
 	fl.StringVar(&f.engine.ColdDir, "cold-dir", "", "directory of the cold tier, if it is outside the data directory")
-	serverFlag(fl, &f.server.server, "", "URL of a running server to recover, instead of --data; may contain user:password@")
-	fl.StringVar(&f.server.token, "token-file", "", "file that contains a bearer token for --server")
+	serverFlag(fl, &f.server.URL, "", "URL of a running server to recover, instead of --data; may contain user:password@")
+	fl.StringVar(&f.server.TokenFile, "token-file", "", "file that contains a bearer token for --server")
+	addTimeoutFlag(cmd, fl, &f.server)
 	return cmd
 }
 
 func (f *recoverFlags) run(cmd *cobra.Command) error {
 	r := &blockRecovery{block: f.block, yes: f.yes}
-	if f.server.server != "" {
+	if f.server.URL != "" {
 		r.do = recoverAt(&f.server)
 		return r.run(cmd)
 	}
@@ -138,7 +140,7 @@ func newClusterRecover() *cobra.Command {
 	var dir string
 	var yes bool
 	var o engine.Options
-	var live apiClient
+	var live client.Client
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from a permanent loss of quorum",
@@ -154,15 +156,16 @@ before, and start the other nodes with empty data directories. This also recover
 has lost all or part of its Raft log.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if live.server != "" {
+			if live.URL != "" {
 				return recoverQuorum(cmd, &live, yes)
 			}
 			return recoverCluster(cmd, dir, yes, o)
 		},
 	}
 	fl := cmd.Flags()
-	serverFlag(fl, &live.server, "", "URL of any surviving node of a running cluster; may contain user:password@")
-	fl.StringVar(&live.token, "token-file", "", "file that contains a bearer token for --server")
+	serverFlag(fl, &live.URL, "", "URL of any surviving node of a running cluster; may contain user:password@")
+	fl.StringVar(&live.TokenFile, "token-file", "", "file that contains a bearer token for --server")
+	addTimeoutFlag(cmd, fl, &live)
 	fl.StringVar(&dir, "data", "./data", "data directory of the node")
 	fl.BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	fl.StringVar(&o.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside the data directory")
@@ -172,8 +175,8 @@ has lost all or part of its Raft log.`,
 }
 
 // recoverQuorum shows the plan of a live recovery, and runs it after confirmation.
-func recoverQuorum(cmd *cobra.Command, f *apiClient, yes bool) error {
-	a, err := f.postForm(cmd.Context(), adminPath+"recovery-plan", nil)
+func recoverQuorum(cmd *cobra.Command, f *client.Client, yes bool) error {
+	a, err := f.Query(cmd.Context(), adminPath+"recovery-plan", nil)
 	if err != nil {
 		return err
 	}
@@ -194,7 +197,7 @@ func recoverQuorum(cmd *cobra.Command, f *apiClient, yes bool) error {
 			return err
 		}
 	}
-	if _, err := f.postForm(cmd.Context(), adminPath+"recover", url.Values{"plan": {p.ID}}); err != nil {
+	if _, err := f.Change(cmd.Context(), adminPath+"recover", url.Values{"plan": {p.ID}}); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "Every Raft group has a leader again. Run `strandline cluster rebalance` now to restore three replicas per shard.")
@@ -331,10 +334,10 @@ func writeRemains(w io.Writer, found []engine.Remains) error {
 	return t.Flush()
 }
 
-// recoverAt asks a running server to do it.
-func recoverAt(f *apiClient) func(context.Context, string, bool) ([]engine.Remains, error) {
+// recoverAt returns a function that recovers a block on a running server.
+func recoverAt(f *client.Client) func(context.Context, string, bool) ([]engine.Remains, error) {
 	return func(ctx context.Context, block string, confirmed bool) (found []engine.Remains, err error) {
-		a, err := f.postForm(ctx, "/api/v1/admin/recover", url.Values{"block": {block}, "confirm": {fmt.Sprint(confirmed)}})
+		a, err := f.Change(ctx, "/api/v1/admin/recover", url.Values{"block": {block}, "confirm": {fmt.Sprint(confirmed)}})
 		if err != nil {
 			return nil, err
 		}

@@ -49,7 +49,7 @@ The command uses the rules in effect on a running server, or those in the file g
 
 func (f *relabelFlags) preview(ctx context.Context, series []string) (*api.RelabelPreview, error) {
 	if f.file == "" {
-		a, err := f.postForm(ctx, "/api/v1/relabel/dry_run", url.Values{"series[]": series})
+		a, err := f.Query(ctx, "/api/v1/relabel/dry_run", url.Values{"series[]": series})
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/engine"
@@ -124,7 +125,7 @@ To replace the original, omit --isolated. If a node exceeds retention-bytes, the
 func (f *restoreFlags) fromBucket(cmd *cobra.Command, node engine.RestoreNode) (err error) {
 	o := &engine.ObjectRestoreOptions{StoreID: f.bucket.storeID, AllowMissing: f.allowMissing, Node: node, Failpoint: failpoint.FromEnv()}
 	if cmd.Flags().Changed("time") { // an empty value must not select the latest point, which may follow a delete
-		if o.Time, err = parseTime(f.at); err != nil || o.Time.IsZero() {
+		if o.Time, err = client.ParseTime(f.at); err != nil || o.Time.IsZero() {
 			return fmt.Errorf("invalid --time %q: expected RFC 3339 format, such as 2026-01-31T09:15:00Z, or Unix seconds", f.at)
 		}
 	}

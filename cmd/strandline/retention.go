@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -44,10 +45,10 @@ the server's flags override the file, and a setting that is absent keeps its rec
 
 // dryRun sends the request. It includes only the retention settings of a configuration file, because the
 // file may contain secrets.
-func (f *retentionFlags) dryRun(ctx context.Context) (*apiResponse, error) {
+func (f *retentionFlags) dryRun(ctx context.Context) (*client.Response, error) {
 	const path = "/api/v1/admin/retention/dry_run"
 	if f.file == "" {
-		return f.postForm(ctx, path, url.Values{"retention": {f.retention}})
+		return f.Query(ctx, path, url.Values{"retention": {f.retention}})
 	}
 	data, err := textfile.Read(f.file)
 	if err != nil {
@@ -57,7 +58,7 @@ func (f *retentionFlags) dryRun(ctx context.Context) (*apiResponse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	a, err := f.postForm(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
+	a, err := f.Query(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
 	if a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
 		return a, err
 	}
@@ -65,7 +66,7 @@ func (f *retentionFlags) dryRun(ctx context.Context) (*apiResponse, error) {
 	if retention == "" && c.RetentionSettings().Retention != nil {
 		retention = c.Values()["retention"]
 	}
-	if a, err = f.postForm(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
+	if a, err = f.Query(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
 		a.Warnings = append(a.Warnings, "The server runs an older release, so the result ignores retention-bytes and any flags of the server that override the file.")
 	}
 	return a, err

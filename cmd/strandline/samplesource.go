@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
@@ -30,20 +31,19 @@ func (s *sampleSelection) register(fl *pflag.FlagSet, purpose, defaultEnd string
 // options parses the flags.
 func (s sampleSelection) options(defaultEnd time.Time) (o remotedata.Options, err error) {
 	if s.end == "" {
-		s.end = unix(defaultEnd)
+		s.end = client.FormatTime(defaultEnd)
 	}
 	o.Match, o.MinT, o.MaxT, err = parseSelection(s.match, s.start, s.end)
 	return o, err
 }
 
 // openSamples connects to a server whose samples are compared or copied.
-func (c *apiClient) openSamples(ctx context.Context, o remotedata.Options) (*remotedata.Server, error) {
-	o.URL = c.server
-	o.Sign = c.authorize
+func openSamples(ctx context.Context, c *client.Client, o remotedata.Options) (*remotedata.Server, error) {
+	o.Client = c
 	o.Match = slices.Clone(o.Match)
 	s, err := remotedata.Open(ctx, &o)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", withoutPassword(c.server), err)
+		return nil, fmt.Errorf("%s: %w", client.Redact(c.URL), err)
 	}
 	return s, nil
 }

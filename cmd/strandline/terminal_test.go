@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 func TestEscapingWriter(t *testing.T) {
@@ -38,7 +40,7 @@ func TestQueryOutputIsInert(t *testing.T) {
 		{`"vector","result":[{"metric":{"__name__":"a:b","\u001b\n":"\u202e"},"value":[0,"-1"]}]`, `a:b{"\x1b\n"="\u202e"}  1970-01-01T00:00:00.000Z  -1`, `"a:b{""\x1b\n""=""\u202e""}",1970-01-01T00:00:00.000Z,-1`},
 		{`"string","result":[0,"\t-1+1"]`, `string  1970-01-01T00:00:00.000Z  ?-1+1`, "string,1970-01-01T00:00:00.000Z,'\t-1+1"},
 	} {
-		a := &apiResponse{Data: json.RawMessage(`{"resultType":` + c.data + `}`)}
+		a := &client.Response{Data: json.RawMessage(`{"resultType":` + c.data + `}`)}
 		var table, csv strings.Builder
 		require.NoError(t, writeTable(&table, a))
 		require.NoError(t, writeCSV(&csv, a))

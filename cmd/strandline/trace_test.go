@@ -2,9 +2,13 @@ package main
 
 import (
 	"bytes"
+	"io"
+	"net/http"
 	"testing"
-	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/exec"
 )
@@ -23,7 +27,8 @@ func TestWriteTrace(t *testing.T) {
 	if err := writeTrace(&out, tree); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, out.String())
 	}
-	if _, form, err := (&queryFlags{trace: true}).form("up", time.Now()); err != nil || form.Get("trace") != "1" {
-		t.Errorf("asked %v: %v", form, err)
-	}
+	srv, last := answers(t, http.StatusOK, matrix)
+	f := &queryFlags{Client: client.Client{URL: srv.URL}, format: "json", trace: true, stderr: io.Discard}
+	_ = runQuery(t.Context(), f, "up", io.Discard) // The response has no trace.
+	require.Equal(t, "1", last.PostForm.Get("trace"), "the parameter trace")
 }

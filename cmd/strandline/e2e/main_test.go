@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -74,15 +75,18 @@ func theProgram(dir string) (string, error) {
 	return out, nil
 }
 
-// run runs the program to its end, and returns all that it wrote.
+// run runs the program to its end, and returns its output without the notes about waiting.
 func run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	out, err := exec.Command(program, args...).CombinedOutput()
 	if raced(err, out) {
 		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
-	return string(out), err
+	return waitingNote.ReplaceAllString(string(out), ""), err
 }
+
+// waitingNote matches the lines that a command prints only if its server is slow, as on a busy machine.
+var waitingNote = regexp.MustCompile(`(?m)^note: waiting for .*\n`)
 
 // raced reports whether a program has a data race, by how it ended and by what it wrote: it
 // may have been killed amid its report.

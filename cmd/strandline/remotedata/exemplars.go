@@ -8,6 +8,7 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -16,7 +17,7 @@ import (
 func (s *Server) findExemplars(ctx context.Context) {
 	if err := s.exemplars(ctx, 0, 1, discard); err == nil {
 		s.readers = append(s.readers, s.exemplars)
-	} else if transient(err) {
+	} else if client.IsTemporary(err) {
 		s.skipped = append(s.skipped, fmt.Errorf("exemplars were skipped: %w", err))
 	}
 }

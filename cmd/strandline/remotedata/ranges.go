@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -21,7 +22,7 @@ func (s *Server) Ranges() []model.TimeRange {
 // Read emits the samples of a range, in milliseconds and inclusive, and the exemplars unless Options.SkipExemplars is
 // set. After a temporary failure, it emits samples again. A downsampled half hour can extend beyond the range.
 func (s *Server) Read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-	return readAll(s.readers, func(read reader) error { return read.retry(ctx, minT, maxT, emit) })
+	return readAll(s.readers, func(read reader) error { return s.readRange(ctx, read, minT, maxT, emit) })
 }
 
 // ReadMetadata emits the metric metadata, if the server has that API.
@@ -41,6 +42,5 @@ func (s *Server) UsesQueries() bool { return s.queries }
 // HidesConfig reports whether the credentials cannot read the server's configuration, as with a scope in Strandline.
 // ExternalLabels then returns the labels that the server has added to a few example series.
 func (s *Server) HidesConfig() bool {
-	status, ok := errors.AsType[*errStatus](s.configErr)
-	return ok && status.code == http.StatusForbidden
+	return client.StatusOf(s.configErr) == http.StatusForbidden
 }

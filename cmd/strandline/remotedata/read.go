@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -51,15 +52,12 @@ func (s *Server) remoteReadOf(ctx context.Context, match []*labels.Matcher, minT
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.o.URL+"/api/v1/read", bytes.NewReader(snappy.Encode(nil, raw)))
-	if err != nil {
-		return err
-	}
+	req := client.Request{Method: http.MethodPost, Path: "/api/v1/read", Header: http.Header{}, Body: snappy.Encode(nil, raw)}
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	req.Header.Set("Content-Encoding", "snappy")
 	req.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")
 	req.Header.Set("X-Strandline-Accept-JSON-Lines", "1")
-	return s.do(req, func(res *http.Response) error {
+	return s.o.Client.Read(ctx, req, func(res *http.Response) error {
 		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/stream+json") {
 			s.strandline = true // Its configuration may be hidden.
 			return ingest.ParseJSONLines(res.Body, emit)

@@ -16,38 +16,19 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
-	hour = int64(time.Hour / time.Millisecond)
-	// tries is the maximum number of attempts for a request that gets no response or a 5xx status.
-	tries     = 5
+	hour      = int64(time.Hour / time.Millisecond)
 	nameLabel = common.MetricNameLabel
 )
 
 // ErrNoWay means that a server supports neither of the protocols.
 var ErrNoWay = errors.New("the server supports neither remote read nor the VictoriaMetrics export API")
-
-// errStatus is an answer that is none of 2xx.
-type errStatus struct {
-	code int
-	text string
-}
-
-func (e *errStatus) Error() string { return e.text }
-
-// transient reports whether a request failed in a way that does not mean "not supported".
-func transient(err error) bool {
-	if status, ok := errors.AsType[*errStatus](err); ok {
-		return status.code == http.StatusTooManyRequests || status.code >= 500 && status.code != http.StatusNotImplemented
-	}
-	_, noResponse := errors.AsType[*url.Error](err)
-	return noResponse || errors.Is(err, io.ErrUnexpectedEOF)
-}
 
 // Options say what is read, and where.
 type Options struct {
@@ -55,6 +36,9 @@ type Options struct {
 	Sign       func(*http.Request) error // adds credentials
 	Match      []*labels.Matcher         // nil: all series
 	MinT, MaxT int64                     // both included, in milliseconds
+
+	// Client, which only the commands can set, replaces URL and Sign.
+	Client *client.Client
 
 	SkipExemplars bool
 	// AllowQueries reads a server that supports neither protocol with PromQL. That loses stale markers and the
@@ -91,8 +75,14 @@ func discard(*model.Batch) error { return nil }
 // options in place. Samples before 1970 are read only if MinT specifies such a time.
 func Open(ctx context.Context, o *Options) (*Server, error) {
 	o.URL = strings.TrimSuffix(o.URL, "/")
+	if o.Client == nil {
+		o.Client = &client.Client{URL: o.URL, Sign: o.Sign}
+	}
 	s := &Server{o: o, opened: time.Now().UnixMilli()}
 	configErr := s.findExternal(ctx)
+	if client.IsTimeout(configErr) {
+		return nil, configErr
+	}
 	s.configErr = configErr
 	match := slices.Clone(o.Match)
 	if !slices.ContainsFunc(match, func(m *labels.Matcher) bool { return m.Name == nameLabel && !m.Matches("") }) {
@@ -101,10 +91,11 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 	if err := s.detectProtocol(ctx); err != nil {
 		return nil, err
 	}
-	if transient(configErr) {
+	if client.IsTemporary(configErr) {
 		return nil, fmt.Errorf("cannot read the external labels of the source: %w", configErr)
 	}
-	if o.MaxT = min(o.MaxT, horizon); o.MinT < -horizon || s.exports {
+	o.MaxT = min(o.MaxT, horizon)
+	if o.MinT < -horizon || s.exports {
 		o.MinT = max(o.MinT, 0)
 	}
 	if o.MinT > o.MaxT {
@@ -133,19 +124,20 @@ func (s *Server) detectProtocol(ctx context.Context) error {
 		s.readers = []reader{s.verified(s.remoteRead)}
 		return nil
 	}
-	status, ok := errors.AsType[*errStatus](err)
-	if !ok || transient(err) || status.code == http.StatusUnauthorized || status.code == http.StatusForbidden {
+	status := client.StatusOf(err)
+	if status == 0 || client.IsTemporary(err) || status == http.StatusUnauthorized || status == http.StatusForbidden {
 		return err
 	}
 	if exportErr := s.export(ctx, 0, 1, discard); exportErr != nil {
-		if s.o.AllowQueries && !transient(exportErr) && s.queryRaw(ctx, 0, 1, discard) == nil {
+		if s.o.AllowQueries && !client.IsTemporary(exportErr) && s.queryRaw(ctx, 0, 1, discard) == nil {
 			s.readers = []reader{s.queryRaw}
 			s.queries = true
 			return nil
 		}
 		return fmt.Errorf("%w: %w; %w", ErrNoWay, err, exportErr)
 	}
-	s.readers, s.exports = []reader{toWholeSecond(s.verified(s.export))}, true
+	s.readers = []reader{toWholeSecond(s.verified(s.export))}
+	s.exports = true
 	return nil
 }
 
@@ -191,7 +183,7 @@ func (s *Server) Parts() []transfer.Part {
 		parts = append(parts, transfer.Part{
 			Name: name, Size: w.to - w.from + 1,
 			Read: func(ctx context.Context, emit func(*model.Batch) error, _ func(int64)) error {
-				return readAll(s.readers, func(read reader) error { return read.retry(ctx, w.from, w.to, emit) })
+				return readAll(s.readers, func(read reader) error { return s.readRange(ctx, read, w.from, w.to, emit) })
 			},
 		})
 	}
@@ -215,65 +207,61 @@ type emitError struct{ error }
 
 func (e emitError) Unwrap() error { return e.error }
 
-// retry reads a range. It repeats the read after a temporary failure, and halves a range that the
-// server rejects.
-func (read reader) retry(ctx context.Context, from, to int64, emit func(*model.Batch) error) error {
-	for try := 1; ; try++ {
-		err := read(ctx, from, to, func(b *model.Batch) error {
+// readRange reads a range. It repeats the read after a failure, and halves a range that the server rejects.
+func (s *Server) readRange(ctx context.Context, read reader, from, to int64, emit func(*model.Batch) error) error {
+	err := s.readPolicy().Run(ctx, func() error {
+		return read(ctx, from, to, func(b *model.Batch) error {
 			if err := emit(b); err != nil {
 				return emitError{err}
 			}
 			return nil
 		})
-		var status *errStatus
-		var consumer emitError
-		switch {
-		case err == nil || errors.As(err, &consumer) || ctx.Err() != nil:
-			return err
-		case errors.As(err, &status) && status.code/100 == 4 && status.code != http.StatusTooManyRequests:
-			if status.code == http.StatusUnauthorized || status.code == http.StatusForbidden || to-from < int64(time.Minute/time.Millisecond) {
-				return err
-			}
-			middle := (from + to) / 2
-			return readAll([]span{{from, middle}, {middle + 1, to}}, func(half span) error { return read.retry(ctx, half.from, half.to, emit) })
-		case try == tries || try > 1 && errors.Is(err, transfer.ErrIncomplete):
-			return err
-		}
-		if !clock.Sleep(ctx, clock.Real{}, time.Duration(try*try)*250*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// get asks the server, and has take read a good answer.
-func (s *Server) get(ctx context.Context, path string, form url.Values, take func(io.Reader) error) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.o.URL+path+"?"+form.Encode(), nil)
-	if err != nil {
+	})
+	if isEmitError(err) || !mayBeTooLarge(err) || to-from < time.Minute.Milliseconds() {
 		return err
 	}
-	return s.do(req, func(res *http.Response) error { return take(res.Body) })
+	middle := (from + to) / 2
+	return readAll([]span{{from, middle}, {middle + 1, to}}, func(half span) error { return s.readRange(ctx, read, half.from, half.to, emit) })
+}
+
+func isEmitError(err error) bool {
+	_, ok := errors.AsType[emitError](err)
+	return ok
+}
+
+// mayBeTooLarge reports whether the server has rejected a request for a reason that a shorter range may avoid.
+func mayBeTooLarge(err error) bool {
+	status := client.StatusOf(err)
+	return status/100 == 4 && status != http.StatusTooManyRequests && status != http.StatusUnauthorized && status != http.StatusForbidden
+}
+
+// readPolicy returns the policy for reading one range. In addition to temporary errors, it retries an incomplete or
+// corrupt response once.
+func (s *Server) readPolicy() client.Policy {
+	policy := s.o.Client.Policy()
+	standard := policy.Patience
+	repeated := false
+	policy.Patience = func(err error) time.Duration {
+		switch {
+		case isEmitError(err):
+			return 0
+		case repeated || client.IsTemporary(err) || client.StatusOf(err) != 0:
+			return standard(err)
+		}
+		repeated = true
+		return s.o.Client.Patience()
+	}
+	return policy
+}
+
+// get calls read with the body of a successful response.
+func (s *Server) get(ctx context.Context, path string, form url.Values, read func(io.Reader) error) error {
+	request := client.Request{Method: http.MethodGet, Path: path, Form: form}
+	return s.o.Client.Read(ctx, request, func(res *http.Response) error { return read(res.Body) })
 }
 
 func (s *Server) getJSON(ctx context.Context, path string, form url.Values, into any) error {
 	return s.get(ctx, path, form, func(r io.Reader) error { return json.NewDecoder(r).Decode(into) })
-}
-
-func (s *Server) do(req *http.Request, take func(*http.Response) error) error {
-	if s.o.Sign != nil {
-		if err := s.o.Sign(req); err != nil {
-			return err
-		}
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	if res.StatusCode/100 != 2 {
-		text, _ := io.ReadAll(io.LimitReader(res.Body, 1024)) // the status tells enough
-		return &errStatus{res.StatusCode, fmt.Sprintf("%s returned %s: %s", req.URL.Path, res.Status, strings.TrimSpace(string(text)))}
-	}
-	return take(res)
 }
 
 // metadata reads the metric metadata, if the server has that API.
@@ -284,11 +272,11 @@ func (s *Server) metadata(ctx context.Context, emit func(*model.Batch) error, _ 
 	err := s.getJSON(ctx, "/api/v1/metadata", nil, &all)
 	if err == nil { // Only Strandline has these entries, so another server may reject the request.
 		err = s.getJSON(ctx, "/api/v1/metadata", url.Values{"metric": {temporality.DeltaKey("")}}, &deltas)
-		if err != nil && !transient(err) {
+		if err != nil && !client.IsTemporary(err) {
 			err = ctx.Err()
 		}
 	}
-	if transient(err) && ctx.Err() == nil {
+	if client.IsTemporary(err) && ctx.Err() == nil {
 		return fmt.Errorf("%w: metric metadata was skipped: %w", transfer.ErrIncomplete, err)
 	} else if err != nil {
 		return ctx.Err()

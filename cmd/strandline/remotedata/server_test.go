@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -250,7 +251,7 @@ func TestMetadataKeepsDeltasWithoutAnOrdinaryEntry(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"status": "success", "data": data})
 	}))
 	defer source.Close()
-	s := &Server{o: &Options{URL: source.URL}}
+	s := &Server{o: &Options{Client: &client.Client{URL: source.URL}}}
 	var got []model.Metadata
 	require.NoError(t, s.metadata(t.Context(), func(b *model.Batch) error {
 		got = append(got, b.Metadata...)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // TestExportIsDeduplicated imitates VictoriaMetrics with -dedup.minScrapeInterval=30s, which keeps the last sample of
@@ -50,7 +52,7 @@ func TestTruncatedSeriesListIsAnError(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, seriesResponse) }))
 	defer server.Close()
 	var names []string
-	s := &Server{o: &Options{URL: server.URL}}
+	s := &Server{o: &Options{Client: &client.Client{URL: server.URL}}}
 	require.NoError(t, s.eachSeries(t.Context(), nil, span{0, 1}, 0, func(ls labels.Labels) { names = append(names, ls.Get(nameLabel)) }))
 	require.Equal(t, []string{"a", "b"}, names)
 	for n := range strings.LastIndex(seriesResponse, "]") {

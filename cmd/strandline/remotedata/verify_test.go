@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -137,9 +138,9 @@ func TestShortReadIsRepeated(t *testing.T) {
 		}
 		server := httptest.NewServer(&victoria{noCount: noCount, times: []int64{first}, omit: func(int64) bool { reads++; return reads == shortRead }})
 		defer server.Close()
-		s := &Server{o: &Options{URL: server.URL}, exports: true}
+		s := &Server{o: &Options{Client: &client.Client{URL: server.URL}}, exports: true}
 		var got tally
-		require.NoError(t, s.verified(s.export).retry(t.Context(), first, first+hour, got.add))
+		require.NoError(t, s.readRange(t.Context(), s.verified(s.export), first, first+hour, got.add))
 		require.EqualValues(t, 1, got.samples)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strconv"
 	"sync"
 	"time"
@@ -39,6 +40,8 @@ type Client struct {
 		err   error // why the client has ended
 	}
 	sending sync.Mutex // for one writer at a time
+	// timeouts counts the connections that have timed out since the last message. Only the goroutine of run uses it.
+	timeouts int
 }
 
 // New returns a client that connects to one of the URLs (http or https) in the background. Errors
@@ -73,7 +76,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// run connects, again and again.
+// run connects and reconnects until the client ends.
 func (c *Client) run() {
 	var err error
 	failures := 0
@@ -85,6 +88,13 @@ func (c *Client) run() {
 		}
 		if c.ctx.Err() != nil || errors.Is(err, ErrRefused) {
 			break
+		}
+		if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
+			c.timeouts++
+			if c.timeouts == c.opts.MaxTimeouts {
+				err = fmt.Errorf("no response from %s: %w", c.targets[i].url, err)
+				break
+			}
 		}
 		c.opts.Logger.Info("live connection ended", "url", c.targets[i].url, "err", err)
 		if !c.backOff(failures) {
@@ -190,6 +200,7 @@ func (c *Client) read(ws *websocket.Conn) error {
 		if err != nil {
 			return err
 		}
+		c.timeouts = 0
 		f, err := frame.ParseFrame(msg)
 		if err != nil {
 			return err

@@ -23,6 +23,9 @@ type Options struct {
 	// Timeout limits both the time to connect and the time between messages from the server, which
 	// sends a heartbeat every 5s. Default: 20s.
 	Timeout time.Duration
+	// MaxTimeouts is the number of connections that may reach Timeout without a message in between. The client then
+	// ends with an error that wraps the last timeout. Default: unlimited.
+	MaxTimeouts int
 	// Buffer is the maximum number of unread updates per subscription. Default: 1024.
 	Buffer int
 	Logger *slog.Logger // default: discard
@@ -50,6 +53,9 @@ func (o *Options) Validate() error {
 	}
 	if o.Timeout < 0 {
 		errs = append(errs, fmt.Errorf("%w: Timeout %s", ErrBadOptions, o.Timeout))
+	}
+	if o.MaxTimeouts < 0 {
+		errs = append(errs, fmt.Errorf("%w: MaxTimeouts %d", ErrBadOptions, o.MaxTimeouts))
 	}
 	if o.Buffer < 0 {
 		errs = append(errs, fmt.Errorf("%w: Buffer %d", ErrBadOptions, o.Buffer))

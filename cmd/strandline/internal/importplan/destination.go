@@ -10,22 +10,19 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
-	// maxAttempts limits the attempts of a request that fails temporarily. They take about two minutes.
-	maxAttempts = 30
 	// oldestPrecision is the precision of Destination.Oldest, in milliseconds.
 	oldestPrecision = int64(time.Hour / time.Millisecond)
 	// maxListedSeries limits the response to a search for the counterparts of one series.
@@ -37,9 +34,6 @@ const (
 // ErrUnreadable means that the destination rejects reads, as it does for credentials that can only write.
 var ErrUnreadable = errors.New("the destination cannot be read")
 
-// Client sends a request to a path of the destination's HTTP API. The caller closes the body of the response.
-type Client func(ctx context.Context, method, path, contentType string, body io.Reader) (*http.Response, error)
-
 // Destination reads from the server that receives an import.
 type Destination struct {
 	// Rules are the server's write-relabel-configs, if they are known.
@@ -47,26 +41,17 @@ type Destination struct {
 	// ScopeLabels are added by the server to the written series that lack them.
 	ScopeLabels labels.Labels
 
-	send         Client
-	responded    bool // a request has received a response, so a network error is likely to be temporary
+	client       *client.Client
 	external     map[string]string
 	replicaLabel string
 	oldest       int64
 	empty        bool
 }
 
-// statusError is a response with a status other than 2xx.
-type statusError struct {
-	code int
-	text string
-}
-
-func (e *statusError) Error() string { return e.text }
-
 // OpenDestination reads the settings of a server and finds its oldest sample. It must be called before the import sends anything.
 // The error wraps ErrUnreadable unless the server is unreachable or has failed temporarily.
-func OpenDestination(ctx context.Context, send Client) (*Destination, error) {
-	d := &Destination{send: send}
+func OpenDestination(ctx context.Context, c *client.Client) (*Destination, error) {
+	d := &Destination{client: c}
 	err := d.findOldest(ctx)
 	if err == nil {
 		err = d.readSettings(ctx)
@@ -74,7 +59,7 @@ func OpenDestination(ctx context.Context, send Client) (*Destination, error) {
 	switch {
 	case err == nil:
 		return d, nil
-	case d.responded && !d.isTemporary(err) && ctx.Err() == nil:
+	case c.Responded() && !client.IsTemporary(err) && ctx.Err() == nil:
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	return nil, err
@@ -87,7 +72,7 @@ func (d *Destination) Oldest() (t int64, ok bool) { return d.oldest, !d.empty }
 func (d *Destination) readSettings(ctx context.Context) error {
 	var status struct{ YAML string }
 	err := d.getData(ctx, "/api/v1/status/config", nil, &status)
-	if _, rejected := errors.AsType[*statusError](err); rejected && !d.isTemporary(err) { // for example, for a scoped token
+	if client.StatusOf(err) != 0 && !client.IsTemporary(err) { // for example, for a scoped token
 		d.replicaLabel = defaultReplicaLabel
 		return nil
 	} else if err != nil {
@@ -209,43 +194,12 @@ func (d *Destination) getData(ctx context.Context, path string, form url.Values,
 
 // request calls read with the body of a successful response, and retries temporary failures.
 func (d *Destination) request(ctx context.Context, method, path string, form url.Values, read func(io.Reader) error) error {
-	for attempt := 1; ; attempt++ {
-		err := d.requestOnce(ctx, method, path, form, read)
-		if err == nil || attempt == maxAttempts || !d.isTemporary(err) {
-			return err
-		}
-		if !clock.Sleep(ctx, clock.Real{}, clock.Backoff(100*time.Millisecond, 5*time.Second, attempt)) {
-			return context.Cause(ctx)
-		}
-	}
-}
-
-func (d *Destination) isTemporary(err error) bool {
-	if status, ok := errors.AsType[*statusError](err); ok {
-		return status.code == http.StatusTooManyRequests || status.code >= 500 && status.code != http.StatusNotImplemented
-	}
-	_, noResponse := errors.AsType[*url.Error](err)
-	return d.responded && (noResponse || errors.Is(err, io.ErrUnexpectedEOF))
-}
-
-func (d *Destination) requestOnce(ctx context.Context, method, path string, form url.Values, read func(io.Reader) error) (err error) {
-	var res *http.Response
-	if method == http.MethodGet {
-		res, err = d.send(ctx, method, path+"?"+form.Encode(), "", nil)
-	} else {
-		res, err = d.send(ctx, method, path, "application/x-www-form-urlencoded", strings.NewReader(form.Encode()))
-	}
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	d.responded = true
-	if res.StatusCode/100 != 2 {
-		text, _ := io.ReadAll(io.LimitReader(res.Body, 1024)) // The status is enough if this fails.
-		return &statusError{res.StatusCode, fmt.Sprintf("%s returned %s: %s", path, res.Status, strings.TrimSpace(string(text)))}
-	}
-	if err := read(res.Body); err != nil {
-		return fmt.Errorf("invalid response from %s: %w", path, err)
-	}
-	return nil
+	return d.client.Policy().Run(ctx, func() error {
+		return d.client.Read(ctx, client.Request{Method: method, Path: path, Form: form}, func(res *http.Response) error {
+			if err := read(res.Body); err != nil {
+				return fmt.Errorf("invalid response from %s: %w", path, err)
+			}
+			return nil
+		})
+	})
 }
