@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"

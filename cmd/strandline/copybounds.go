@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

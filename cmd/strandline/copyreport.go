@@ -6,8 +6,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
 )
 
 // copyReport is the outcome of the copy command.

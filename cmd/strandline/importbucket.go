@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata/buckettest"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
 	"github.com/strandline-db/strandline/shard/objstore/s3test"
 )
 

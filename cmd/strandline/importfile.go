@@ -22,7 +22,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/importplan"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/config"

@@ -10,8 +10,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/importplan"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

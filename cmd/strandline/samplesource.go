@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/samplediff"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )

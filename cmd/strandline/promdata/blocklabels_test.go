@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata/buckettest"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
 )
 
 func TestThanosBlocksInDataDirectory(t *testing.T) {

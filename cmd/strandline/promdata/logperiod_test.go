@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata/buckettest"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
 )
 
 func TestPeriodOfTheWALIncludesOutOfOrderSamples(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata/buckettest"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/stretchr/testify/require"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/bucketdata/buckettest"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
