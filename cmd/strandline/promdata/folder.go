@@ -2,7 +2,6 @@ package promdata
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -13,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/wlog"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -37,24 +37,9 @@ type Folder struct {
 	dir    string
 	o      *Options
 	lock   *os.File // nil: there is none
-	blocks []block
+	blocks []*bucketdata.Block
 	log    bool // there is one
 	faults error
-}
-
-// meta is what meta.json of a block says.
-type meta struct {
-	ULID    string
-	MinTime int64
-	MaxTime int64 // not included
-	Stats   struct{ NumSamples uint64 }
-	// Compaction has hints where a block does not hold all samples of its time.
-	Compaction struct{ Hints []string }
-	Thanos     struct {
-		Labels     map[string]string
-		Downsample struct{ Resolution int64 }
-	}
-	Version int
 }
 
 // is reports whether a folder looks like one that Open reads.
@@ -85,7 +70,7 @@ func exists(path string) bool {
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// Open opens a data folder, a snapshot, or a single block.
+// Open opens a data directory, a snapshot, or a single block.
 func Open(dir string, o *Options) (*Folder, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -106,46 +91,26 @@ func Open(dir string, o *Options) (*Folder, error) {
 			f.add(path)
 		}
 	}
-	slices.SortFunc(f.blocks, func(a, b block) int {
-		return cmp.Or(cmp.Compare(a.MinTime, b.MinTime), cmp.Compare(a.ULID, b.ULID))
+	slices.SortFunc(f.blocks, func(a, b *bucketdata.Block) int {
+		return cmp.Or(cmp.Compare(a.MinT, b.MinT), cmp.Compare(a.ULID, b.ULID))
 	})
 	return f, nil
 }
 
-// add adds the block in a folder.
+// add adds the block in a directory, or records why it cannot be read.
 func (f *Folder) add(dir string) {
-	b := block{dir: dir, o: f.o}
-	text, err := os.ReadFile(filepath.Join(dir, "meta.json"))
-	if err == nil {
-		err = json.Unmarshal(text, &b.meta)
-	}
-	if err == nil && b.Version != 1 {
-		err = fmt.Errorf("unsupported meta.json version %d; only version 1 is supported", b.Version)
-	}
-	if err == nil && b.Thanos.Downsample.Resolution > 0 {
-		if b.MaxTime <= f.o.MinT || b.MinTime > f.o.MaxT {
+	b, err := bucketdata.StatBlock(dir)
+	if err == nil && b.Downsampled {
+		if b.MaxT <= f.o.MinT || b.MinT > f.o.MaxT {
 			return
 		}
 		err = errors.New("downsampled blocks cannot be imported together with a WAL; move them to their own directory")
-	}
-	if err == nil {
-		b.size, err = dirSize(filepath.Join(dir, "chunks"))
 	}
 	if err != nil {
 		f.faults = errors.Join(f.faults, fmt.Errorf("%w block %s: %w", transfer.ErrDamaged, dir, err))
 		return
 	}
 	f.blocks = append(f.blocks, b)
-}
-
-func dirSize(dir string) (size int64, err error) {
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
-			size += info.Size()
-		}
-	}
-	return size, err
 }
 
 func fileSize(path string) int64 {
@@ -159,16 +124,15 @@ func fileSize(path string) int64 {
 // Faults tells of blocks of which nothing can be read; nil: there are none.
 func (f *Folder) Faults() error { return f.faults }
 
-// Parts returns all that is to be read, the oldest first.
+// Parts returns the blocks, oldest first, and then the WAL.
 func (f *Folder) Parts() []transfer.Part {
 	var parts []transfer.Part
-	logged := int64(math.MinInt64) // what is older lies in blocks
-	for i := range f.blocks {
-		b := &f.blocks[i]
-		if len(b.Compaction.Hints) == 0 {
-			logged = max(logged, b.MaxTime)
+	logged := int64(math.MinInt64) // Older samples are in blocks.
+	for _, b := range f.blocks {
+		if !b.Partial {
+			logged = max(logged, b.MaxT)
 		}
-		parts = append(parts, b.parts()...)
+		parts = append(parts, blockParts(b, f.o)...)
 	}
 	if f.log {
 		l := &log{dir: f.dir, o: f.o, minT: logged}
@@ -185,11 +149,10 @@ func (f *Folder) Close() error {
 	return f.lock.Close()
 }
 
-// key returns the key of a series with the labels that are added, and whether it is to be read.
-func (o *Options) key(dst []byte, ls, more labels.Labels) ([]byte, bool) {
-	if !o.Labels.IsEmpty() || !more.IsEmpty() {
+// key returns the key of a series in the WAL with the added labels, and whether the series is selected.
+func (o *Options) key(ls labels.Labels) ([]byte, bool) {
+	if !o.Labels.IsEmpty() {
 		b := labels.NewBuilder(ls)
-		more.Range(func(l labels.Label) { b.Set(l.Name, l.Value) }) // They override the series' own, as in Thanos.
 		o.Labels.Range(func(l labels.Label) {
 			if b.Get(l.Name) == "" {
 				b.Set(l.Name, l.Value)
@@ -199,8 +162,8 @@ func (o *Options) key(dst []byte, ls, more labels.Labels) ([]byte, bool) {
 	}
 	for _, m := range o.Match {
 		if !m.Matches(ls.Get(m.Name)) {
-			return dst, false
+			return nil, false
 		}
 	}
-	return model.AppendKey(dst, ls), true
+	return model.AppendKey(nil, ls), true
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	common "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/prometheus/prometheus/tsdb/record"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
@@ -233,7 +232,7 @@ func (l *log) take(rec []byte, minT int64) error {
 func (l *log) takeSeries(rec []byte) error {
 	list, err := l.decoder.Series(rec, nil)
 	for _, s := range list {
-		key, wanted := l.o.key(nil, s.Labels, labels.EmptyLabels())
+		key, wanted := l.o.key(s.Labels)
 		if old, ok := l.keys[s.Ref]; ok && string(old) != string(key) {
 			if err := l.flush(); err != nil {
 				return err

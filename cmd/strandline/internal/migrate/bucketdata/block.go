@@ -32,9 +32,10 @@ const (
 // meta is the content of meta.json.
 type meta struct {
 	Version          int
+	ULID             string
 	MinTime, MaxTime int64
 	Stats            struct{ NumSamples uint64 }
-	Compaction       struct{ Sources []string }
+	Compaction       struct{ Sources, Hints []string }
 	Thanos           *thanosMeta
 }
 
@@ -115,10 +116,11 @@ func explainMissing(err error) error {
 	return err
 }
 
-func (b *block) parseMeta(data []byte) error {
+// decodeMeta decodes and validates a meta.json. The section Thanos of the result is never nil.
+func decodeMeta(data []byte) (*meta, error) {
 	var m meta
 	if err := json.Unmarshal(data, &m); err != nil {
-		return fmt.Errorf("invalid meta.json: %w", err)
+		return nil, fmt.Errorf("invalid meta.json: %w", err)
 	}
 	if m.Thanos == nil {
 		m.Thanos = &thanosMeta{}
@@ -126,15 +128,23 @@ func (b *block) parseMeta(data []byte) error {
 	resolution := m.Thanos.Downsample.Resolution
 	switch {
 	case m.Version != 1 || m.Thanos.Version > 1:
-		return fmt.Errorf("unsupported meta.json version %d with Thanos version %d; only version 1 is supported", m.Version, m.Thanos.Version)
+		return nil, fmt.Errorf("unsupported meta.json version %d with Thanos version %d; only version 1 is supported", m.Version, m.Thanos.Version)
 	case m.MinTime >= m.MaxTime:
-		return fmt.Errorf("invalid meta.json: minTime %d is not before maxTime %d", m.MinTime, m.MaxTime)
+		return nil, fmt.Errorf("invalid meta.json: minTime %d is not before maxTime %d", m.MinTime, m.MaxTime)
 	case resolution != 0 && resolution != fiveMinutes && resolution != hour:
-		return fmt.Errorf("unsupported resolution of %d ms; only raw, 5m and 1h blocks are supported", resolution)
+		return nil, fmt.Errorf("unsupported resolution of %d ms; only raw, 5m and 1h blocks are supported", resolution)
+	}
+	return &m, nil
+}
+
+func (b *block) parseMeta(data []byte) error {
+	m, err := decodeMeta(data)
+	if err != nil {
+		return err
 	}
 	b.minT = m.MinTime
 	b.maxT = m.MaxTime
-	b.resolution = resolution
+	b.resolution = m.Thanos.Downsample.Resolution
 	b.samples = m.Stats.NumSamples
 	b.metaLabels = m.Thanos.Labels
 	b.partition = m.Thanos.partition()

@@ -24,5 +24,9 @@
 // its count, sum, extremes and counter increase (expand.go), which are then reduced to one model.Summary
 // per half hour (summary.go).
 //
+// # Single blocks
+//
+// Package promdata reads the blocks of a Prometheus data directory through Block (single.go), which needs no plan and no table.
+//
 // A Bucket is not safe for concurrent use, and its parts must be read one at a time.
 package bucketdata

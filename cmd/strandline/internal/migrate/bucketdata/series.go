@@ -28,6 +28,7 @@ type seriesReader struct {
 
 	chooser  pair.Chooser
 	iterator chunkenc.Iterator
+	first    model.Columns // of the first replica; its memory is reused for the next series
 }
 
 // read emits the series that starts at an entry of the table.
@@ -55,7 +56,11 @@ func (r *seriesReader) readSeries(members []member) error {
 	var replicas []*model.Columns
 	var sources []downsampled
 	for replica := range runs(members, func(m member) string { return m.replica }) {
-		raw := &model.Columns{}
+		raw := &r.first
+		if len(replicas) > 0 {
+			raw = &model.Columns{}
+		}
+		*raw = model.Columns{T: raw.T[:0], ST: raw.ST[:0], V: raw.V[:0]}
 		for _, m := range replica {
 			if d := r.readMember(m, raw); len(d.samples)+len(d.histograms) > 0 {
 				sources = append(sources, d)

@@ -157,7 +157,7 @@ func (b *Bucket) partsOf(s *step) []transfer.Part {
 			Name: fmt.Sprintf("blocks %016x %d-%d %d/%d", id, s.minT, s.maxT, i+1, count),
 			Size: int64(size) / int64(count),
 			Read: func(ctx context.Context, emit func(*model.Batch) error, done func(int64)) error {
-				return b.readPart(ctx, s, i, count, emit, done)
+				return catchDiskErrors("the blocks of "+s.String(), func() error { return b.readPart(ctx, s, i, count, emit, done) })
 			},
 		}
 		if s.interleaved {
@@ -170,9 +170,8 @@ func (b *Bucket) partsOf(s *step) []transfer.Part {
 	return parts
 }
 
-// readPart emits the series of one of the count parts of a step.
-func (b *Bucket) readPart(ctx context.Context, s *step, part, count int, emit func(*model.Batch) error, done func(int64)) (err error) {
-	// The files are memory-mapped, so a disk error is a memory fault.
+// catchDiskErrors calls read. The files of blocks are memory-mapped, so a disk error is a memory fault.
+func catchDiskErrors(name string, read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		switch fault := recover().(type) {
@@ -181,11 +180,16 @@ func (b *Bucket) readPart(ctx context.Context, s *step, part, count int, emit fu
 			error
 			Addr() uintptr
 		}:
-			err = fmt.Errorf("%w the blocks of %s: disk read error: %w", transfer.ErrDamaged, s, fault)
+			err = fmt.Errorf("%w %s: disk read error: %w", transfer.ErrDamaged, name, fault)
 		default:
 			panic(fault)
 		}
 	}()
+	return read()
+}
+
+// readPart emits the series of one of the count parts of a step.
+func (b *Bucket) readPart(ctx context.Context, s *step, part, count int, emit func(*model.Batch) error, done func(int64)) error {
 	if err := b.load(ctx, s, done); err != nil {
 		return err
 	}
@@ -200,7 +204,7 @@ func (b *Bucket) readPart(ctx context.Context, s *step, part, count int, emit fu
 			return err
 		}
 	}
-	return r.corruption.err(s)
+	return r.corruption.err(s.String())
 }
 
 // load makes b.table the table of a step.
@@ -238,9 +242,9 @@ func (c *corruption) add(b *block, err error) {
 	}
 }
 
-func (c *corruption) err(s *step) error {
+func (c *corruption) err(name string) error {
 	if c.sections == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w all of %s (corrupt sections skipped: %d); first error: %w", transfer.ErrDamaged, s, c.sections, c.first)
+	return fmt.Errorf("%w all of %s (corrupt sections skipped: %d); first error: %w", transfer.ErrDamaged, name, c.sections, c.first)
 }

@@ -55,33 +55,41 @@ func newTable(ctx context.Context, s *step, blocks []*openBlock, o *Options) (*t
 
 // addBlock adds the selected series of a block that have samples in the step.
 func (t *table) addBlock(ctx context.Context, i int, o *Options) error {
-	b := t.blocks[i]
+	return t.blocks[i].eachSeries(ctx, t.step, o, &t.corruption, func(m member) error {
+		t.entries = append(t.entries, entry{hash: xxhash.Sum64(m.key), block: uint32(i), ref: uint32(m.ref)})
+		return nil
+	})
+}
+
+// eachSeries calls visit for the selected series that have samples in a step, and adds unreadable entries to c.
+// The chunks of a member are valid until visit returns.
+func (b *openBlock) eachSeries(ctx context.Context, s *step, o *Options, c *corruption, visit func(member) error) error {
 	name, value := index.AllPostingsKey()
 	postings, err := b.index.Postings(ctx, name, value)
 	if err != nil {
-		t.corruption.add(b.block, err)
+		c.add(b.block, err)
 		return context.Cause(ctx)
 	}
 	builder := labels.NewScratchBuilder(16)
 	var metas []chunks.Meta
 	for postings.Next() && ctx.Err() == nil {
 		if err := b.index.Series(postings.At(), &builder, &metas); err != nil {
-			t.corruption.add(b.block, err)
+			c.add(b.block, err)
 			continue
 		}
-		if !slices.ContainsFunc(metas, t.step.overlaps) {
+		if !slices.ContainsFunc(metas, s.overlaps) {
 			continue
 		}
 		id, selected, err := b.identify(builder.Labels(), o)
+		if err == nil && selected {
+			err = visit(member{identity: id, block: b, ref: postings.At(), chunks: metas})
+		}
 		if err != nil {
 			return err
 		}
-		if selected {
-			t.entries = append(t.entries, entry{hash: xxhash.Sum64(id.key), block: uint32(i), ref: uint32(postings.At())})
-		}
 	}
 	if err := postings.Err(); err != nil {
-		t.corruption.add(b.block, err)
+		c.add(b.block, err)
 	}
 	return context.Cause(ctx)
 }
