@@ -2,12 +2,11 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -62,8 +61,17 @@ func answering(t *testing.T, answers map[string]string) string {
 	return s.URL
 }
 
-// TestCompare: the expressions of rules and of a dashboard, with the values that its variables have,
-// are asked of both servers.
+// compareQueries returns the standard output of a comparison.
+func compareQueries(t *testing.T, tested, reference string, o CompareOptions) (string, error) {
+	o.Tested = &client.Client{URL: tested}
+	o.Reference = &client.Client{URL: reference}
+	o.Times = client.QueryTimes{Range: "1h", Step: "1m"}
+	var out strings.Builder
+	err := CompareQueries(t.Context(), Console{Out: &out, Err: io.Discard}, o)
+	return out.String(), err
+}
+
+// TestCompare compares the expressions of rules, and those of a dashboard with the values of its variables.
 func TestCompare(t *testing.T) {
 	result := func(v string) string {
 		return `{"resultType":"matrix","result":[{"metric":{"job":"x"},"values":[[1,"` + v + `"]]}]}`
@@ -81,26 +89,23 @@ func TestCompare(t *testing.T) {
 		{"name":"job","type":"query","datasource":{"type":"prometheus"},"query":"label_values(up, job)"},
 		{"name":"a","type":"query","multi":true,"datasource":{"type":"prometheus"},"query":"label_values(up, a)"}]},
 		"panels":[{"type":"timeseries","title":"P","datasource":{"type":"prometheus"},"targets":[{"refId":"A","expr":"up{job=\"$job\",a=~\"$a\"}[5m]"}]}]}`), 0o600))
-	cmd := exec.Command(binary, "compare", "--server", here, "--with", there, "--format", "json", board)
-	text, err := cmd.Output()
-	var exit *exec.ExitError
-	require.True(t, errors.As(err, &exit) && exit.ExitCode() == 1, "%v", err)
-	require.Contains(t, string(exit.Stderr), "2 of 4 expressions")
+	text, err := compareQueries(t, here, there, CompareOptions{JSON: true, Files: []string{board}})
+	require.ErrorContains(t, err, "2 of 4 expressions")
 	var got compared
-	require.NoError(t, json.Unmarshal(text, &got))
-	require.Len(t, got.Differ, 2, string(text))
+	require.NoError(t, json.Unmarshal([]byte(text), &got))
+	require.Len(t, got.Differ, 2, text)
 	require.Equal(t, comparison{Where: board + ": panel P", Query: `up{job="first",a=~".*"}[5m]`, Differences: []difference{
 		{Kind: kindValue, Series: `{job="x"}`, Time: "1970-01-01T00:00:01.000Z", Got: "8", Want: "7", Points: 1, Of: 1}}}, got.Differ[0])
 	require.Equal(t, "f: group g: e", got.Differ[1].Where)
 	require.Contains(t, got.Differ[1].Differences[0].Got, "no only_there")
 
-	out, err := exec.Command(binary, "compare", "--server", there, "--with", there).CombinedOutput()
-	require.NoError(t, err, string(out))
-	require.Contains(t, string(out), "3 expressions: 3 match")
+	out, err := compareQueries(t, there, there, CompareOptions{})
+	require.NoError(t, err, out)
+	require.Contains(t, out, "3 expressions: 3 match")
 
 	away := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer away.Close()
-	out, err = exec.Command(binary, "compare", "--server", away.URL, "--with", there).CombinedOutput()
+	out, err = compareQueries(t, away.URL, there, CompareOptions{})
 	require.Error(t, err)
-	require.NotContains(t, string(out), "expressions") // a server that is away is no difference
+	require.NotContains(t, out, "expressions") // An unreachable server is not a difference.
 }

@@ -40,7 +40,7 @@ type difference struct {
 	Selector string `json:"selector,omitempty"`
 }
 
-// compareSeries lists what differs, in order of the series.
+// compareSeries returns the differences, sorted by series.
 func compareSeries(got, want []client.Series, ignore []string, tolerance float64) (diffs []difference) {
 	a, b := byName(got, ignore), byName(want, ignore)
 	names := map[string]bool{}
@@ -67,8 +67,10 @@ func compareSeries(got, want []client.Series, ignore []string, tolerance float64
 			if sameValue(x, y, tolerance) {
 				continue
 			}
-			if d.Points++; d.Points == 1 {
-				d.Time, d.Got, d.Want = t, x, y
+			d.Points++
+			if d.Points == 1 {
+				d.Time = t
+				d.Got, d.Want = x, y
 			}
 		}
 		if d.Points > 0 {
@@ -78,7 +80,7 @@ func compareSeries(got, want []client.Series, ignore []string, tolerance float64
 	return diffs
 }
 
-// byName returns values by the series' name and by time. Series that the ignored labels alone tell apart
+// byName returns values by the series' name and by time. Series that differ only in ignored labels
 // are numbered.
 func byName(list []client.Series, ignore []string) map[string]map[string]string {
 	out := map[string]map[string]string{}

@@ -26,8 +26,8 @@ type inputCheck struct {
 
 // compareInputs returns the selectors of an expression for which this server lacks series. Equal results prove
 // little without it, because an alert that does not fire has the same result on an empty server.
-func (f *compareFlags) compareInputs(ctx context.Context, expr string) (diffs []difference) {
-	parsed, err := f.parser.ParseExpr(expr)
+func (c *comparer) compareInputs(ctx context.Context, expr string) (diffs []difference) {
+	parsed, err := c.parser.ParseExpr(expr)
 	if err != nil {
 		return nil // The servers have a feature that --promql-features lacks.
 	}
@@ -41,10 +41,10 @@ func (f *compareFlags) compareInputs(ctx context.Context, expr string) (diffs []
 	}
 	slices.Sort(selectors)
 	for _, selector := range slices.Compact(selectors) {
-		check, ok := f.inputs[selector]
+		check, ok := c.inputs[selector]
 		if !ok {
-			check = f.checkInput(ctx, selector)
-			f.inputs[selector] = check
+			check = c.checkInput(ctx, selector)
+			c.inputs[selector] = check
 		}
 		diffs = append(diffs, check.missing...)
 	}
@@ -52,16 +52,16 @@ func (f *compareFlags) compareInputs(ctx context.Context, expr string) (diffs []
 }
 
 // checkInput accepts additional series on this server, such as its own metrics, because they have not changed the result.
-func (f *compareFlags) checkInput(ctx context.Context, selector string) (check inputCheck) {
-	expr := fmt.Sprintf("last_over_time(%s[%s])", selector, cmp.Or(f.times.Range, "5m"))
-	got, gotErr := f.Instant(ctx, expr, f.end)
-	want, wantErr := f.with.Instant(ctx, expr, f.end)
+func (c *comparer) checkInput(ctx context.Context, selector string) (check inputCheck) {
+	expr := fmt.Sprintf("last_over_time(%s[%s])", selector, cmp.Or(c.Times.Range, "5m"))
+	got, gotErr := c.Tested.Instant(ctx, expr, c.end)
+	want, wantErr := c.Reference.Instant(ctx, expr, c.end)
 	if err := errors.Join(gotErr, wantErr); err != nil {
 		return inputCheck{err: err}
 	}
-	here := byName(got, f.ignore)
+	here := byName(got, c.IgnoreLabels)
 	d := difference{Kind: kindInput, Selector: selector, Of: len(want)}
-	for _, name := range slices.Sorted(maps.Keys(byName(want, f.ignore))) {
+	for _, name := range slices.Sorted(maps.Keys(byName(want, c.IgnoreLabels))) {
 		if here[name] != nil {
 			check.shared++
 			continue
@@ -76,10 +76,10 @@ func (f *compareFlags) checkInput(ctx context.Context, selector string) (check i
 }
 
 // summarizeInputs prints the inputs that could not be checked, and returns an error if the servers share no input series.
-func (f *compareFlags) summarizeInputs(errOut io.Writer) error {
+func (c *comparer) summarizeInputs(errOut io.Writer) error {
 	shared := 0
-	for _, selector := range slices.Sorted(maps.Keys(f.inputs)) {
-		check := f.inputs[selector]
+	for _, selector := range slices.Sorted(maps.Keys(c.inputs)) {
+		check := c.inputs[selector]
 		shared += check.shared
 		if check.err != nil {
 			fmt.Fprintf(errOut, "note: the series of %s were not compared: %v\n", selector, check.err)
@@ -93,14 +93,14 @@ func (f *compareFlags) summarizeInputs(errOut io.Writer) error {
 
 // checkExternalLabels returns an error if this server has targets with the other server's external labels at the end of
 // the comparison, and without them now. Ignoring these labels would hide that. A label in --ignore-label is not checked.
-func (f *compareFlags) checkExternalLabels(ctx context.Context, external map[string]string, errOut io.Writer) error {
+func (c *comparer) checkExternalLabels(ctx context.Context, external map[string]string, errOut io.Writer) error {
 	var names, labeled, unlabeled []string
 	for _, name := range slices.Sorted(maps.Keys(external)) {
-		if slices.Contains(f.ignore, name) || external[name] == "" {
+		if slices.Contains(c.IgnoreLabels, name) || external[name] == "" {
 			continue
 		}
 		names = append(names, strconv.Quote(name))
-		labeled = append(labeled, fmt.Sprintf("last_over_time(up{%q=%q}[1h] @ %s)", name, external[name], client.FormatTime(f.end)))
+		labeled = append(labeled, fmt.Sprintf("last_over_time(up{%q=%q}[1h] @ %s)", name, external[name], client.FormatTime(c.end)))
 		unlabeled = append(unlabeled, fmt.Sprintf(`%q=""`, name))
 	}
 	if len(names) == 0 {
@@ -110,8 +110,8 @@ func (f *compareFlags) checkExternalLabels(ctx context.Context, external map[str
 	fmt.Fprintln(errOut, "note: ignoring the external labels of the other server:", list)
 	withLabels := "(" + strings.Join(labeled, " or ") + ")"
 	both := fmt.Sprintf("%s and ignoring (%s) last_over_time(up{%s}[1h])", withLabels, list, strings.Join(unlabeled, ","))
-	stored, storedErr := f.Instant(ctx, withLabels, time.Now())
-	split, splitErr := f.Instant(ctx, both, time.Now())
+	stored, storedErr := c.Tested.Instant(ctx, withLabels, time.Now())
+	split, splitErr := c.Tested.Instant(ctx, both, time.Now())
 	switch err := cmp.Or(storedErr, splitErr); {
 	case err != nil:
 		fmt.Fprintln(errOut, "note: cannot check whether the external labels split series:", err)

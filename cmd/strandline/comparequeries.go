@@ -21,17 +21,17 @@ import (
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// asked is an expression to compare, and where it stands.
-type asked struct {
+// expression is an expression to compare, and its location.
+type expression struct {
 	where, expr string
 }
 
-// ruleFile is how a rule file or a manifest with one is told from a dashboard.
+// ruleFile distinguishes a rule file or a manifest from a dashboard.
 var ruleFile = regexp.MustCompile(`(?m)^\s*"?(groups|kind)"?\s*:`)
 
 // gather returns the expressions of the files, and those of the other server's rules if no file has
 // any. After an error, the list has the expressions that could be read.
-func (f *compareFlags) gather(ctx context.Context, files []string) (list []asked, notes []string, err error) {
+func (c *comparer) gather(ctx context.Context, files []string) (list []expression, notes []string, err error) {
 	ruled := false
 	var errs []error
 	for _, file := range files {
@@ -42,24 +42,24 @@ func (f *compareFlags) gather(ctx context.Context, files []string) (list []asked
 		}
 		if ruleFile.Match(data) && !json.Valid(data) {
 			ruled = true
-			found, err := ruleExpressions(file, data, f.parser)
+			found, err := ruleExpressions(file, data, c.parser)
 			list = append(list, found...)
 			errs = append(errs, err)
 			continue
 		}
-		d, err := convert(file, data)
+		d, err := ConvertDashboard(file, data)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		for _, n := range d.notes {
+		for _, n := range d.Notes {
 			notes = append(notes, file+": "+strings.TrimPrefix(n.Panel+": "+n.Text, ": "))
 		}
-		found, err := f.ofDashboard(ctx, file, d.text)
+		found, err := c.ofDashboard(ctx, file, d.Text)
 		list, errs = append(list, found...), append(errs, err)
 	}
 	if !ruled {
-		found, err := f.ofServer(ctx)
+		found, err := c.ofServer(ctx)
 		if err != nil && len(files) == 0 {
 			errs = append(errs, err)
 		} else if err != nil {
@@ -71,43 +71,43 @@ func (f *compareFlags) gather(ctx context.Context, files []string) (list []asked
 }
 
 // ofServer returns the expressions of the other server's rules.
-func (f *compareFlags) ofServer(ctx context.Context) (list []asked, err error) {
+func (c *comparer) ofServer(ctx context.Context) (list []expression, err error) {
 	var data struct {
 		Groups []struct {
 			Name, File string
 			Rules      []struct{ Name, Query string }
 		}
 	}
-	if err := f.with.Get(ctx, "/api/v1/rules", nil, &data); err != nil {
+	if err := c.Reference.Get(ctx, "/api/v1/rules", nil, &data); err != nil {
 		return nil, err
 	}
 	for _, g := range data.Groups {
 		for _, r := range g.Rules {
-			list = append(list, asked{fmt.Sprintf("%s: group %s: %s", g.File, g.Name, r.Name), r.Query})
+			list = append(list, expression{fmt.Sprintf("%s: group %s: %s", g.File, g.Name, r.Name), r.Query})
 		}
 	}
 	return list, nil
 }
 
-// ofDashboard returns the expressions of a dashboard's panels, with values in the place of variables
-// as the other server has them.
-func (f *compareFlags) ofDashboard(ctx context.Context, file string, text []byte) (list []asked, err error) {
+// ofDashboard returns the expressions of a dashboard's panels, with the variables replaced by their
+// values on the other server.
+func (c *comparer) ofDashboard(ctx context.Context, file string, text []byte) (list []expression, err error) {
 	d, err := dashboards.Parse(file, text)
 	if err != nil {
 		return nil, err
 	}
-	over, _ := model.ParseDuration(f.times.Range) // the form of the request checks both
-	step, _ := model.ParseDuration(f.times.Step)
+	over, _ := model.ParseDuration(c.Times.Range) // the form of the request checks both
+	step, _ := model.ParseDuration(c.Times.Step)
 	seconds := strconv.Itoa(int(time.Duration(over).Seconds()))
 	values := map[string]string{
-		"__interval": f.times.Step, "__interval_ms": strconv.Itoa(int(time.Duration(step).Milliseconds())),
+		"__interval": c.Times.Step, "__interval_ms": strconv.Itoa(int(time.Duration(step).Milliseconds())),
 		"__rate_interval": max(4*step, model.Duration(time.Minute)).String(),
-		"__range":         f.times.Range, "__range_s": seconds, "__range_ms": seconds + "000",
-		"__from": strconv.FormatInt(f.end.Add(-time.Duration(over)).UnixMilli(), 10), "__to": strconv.FormatInt(f.end.UnixMilli(), 10),
+		"__range":         c.Times.Range, "__range_s": seconds, "__range_ms": seconds + "000",
+		"__from": strconv.FormatInt(c.end.Add(-time.Duration(over)).UnixMilli(), 10), "__to": strconv.FormatInt(c.end.UnixMilli(), 10),
 	}
 	for i := range d.Variables {
 		v := &d.Variables[i]
-		if values[v.Name], err = f.valueOf(ctx, v, values); err != nil {
+		if values[v.Name], err = c.valueOf(ctx, v, values); err != nil {
 			return nil, fmt.Errorf("%s: variable %s: %w", file, v.Name, err)
 		}
 	}
@@ -120,15 +120,15 @@ func (f *compareFlags) ofDashboard(ctx context.Context, file string, text []byte
 					errs = append(errs, fmt.Errorf("%s: panel %q: %w", file, panel.Title, err))
 					continue
 				}
-				list = append(list, asked{fmt.Sprintf("%s: panel %s", file, panel.Title), expr})
+				list = append(list, expression{fmt.Sprintf("%s: panel %s", file, panel.Title), expr})
 			}
 		}
 	}
 	return list, errors.Join(errs...)
 }
 
-// valueOf returns a value of a variable: all that there are where it may have several, else the first.
-func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, values map[string]string) (string, error) {
+// valueOf returns a value of a variable: all values if it allows several, and otherwise the first.
+func (c *comparer) valueOf(ctx context.Context, v *dashboards.Variable, values map[string]string) (string, error) {
 	switch {
 	case v.Constant != nil:
 		return *v.Constant, nil
@@ -145,7 +145,7 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 	}
 	var found []string
 	if v.Query != "" {
-		a, err := f.with.Query(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {client.FormatTime(f.end)}})
+		a, err := c.Reference.Query(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {client.FormatTime(c.end)}})
 		if err != nil {
 			return "", err
 		}
@@ -162,7 +162,7 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 			form.Set("match[]", match)
 		}
 		name := model.EscapeName(v.Label, model.ValueEncodingEscaping) // a path segment cannot contain a slash
-		if err := f.with.Get(ctx, "/api/v1/label/"+name+"/values", form, &found); err != nil {
+		if err := c.Reference.Get(ctx, "/api/v1/label/"+name+"/values", form, &found); err != nil {
 			return "", err
 		}
 	}
@@ -180,11 +180,11 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 	return "", nil
 }
 
-// externalLabels returns the labels that the other server adds to what it sends, but not to its own
-// answers; none if it does not tell.
-func (f *compareFlags) externalLabels(ctx context.Context) map[string]string {
+// externalLabels returns the labels that the other server adds to remote write and remote read, but not to
+// query results. It returns nil if the server does not report them.
+func (c *comparer) externalLabels(ctx context.Context) map[string]string {
 	var data struct{ YAML string }
-	if f.with.Get(ctx, "/api/v1/status/config", nil, &data) != nil {
+	if c.Reference.Get(ctx, "/api/v1/status/config", nil, &data) != nil {
 		return nil
 	}
 	return remotedata.ExternalLabels(data.YAML)

@@ -23,18 +23,18 @@ type ruleDocument struct {
 
 // ruleExpressions returns the expressions of a rule file, including those that are not PromQL, so that each is
 // reported with its own result. The error describes any other reason why the server would reject the file.
-func ruleExpressions(file string, data []byte, p parser.Parser) ([]asked, error) {
+func ruleExpressions(file string, data []byte, p parser.Parser) ([]expression, error) {
 	var doc ruleDocument
 	_ = yaml.Unmarshal(data, &doc) // rules.Parse reports the error
 	_, err := rules.Parse(file, data, anyExpression{p}, rules.Defaults{})
 	return doc.appendExpressions(nil, file), err
 }
 
-func (d *ruleDocument) appendExpressions(list []asked, file string) []asked {
+func (d *ruleDocument) appendExpressions(list []expression, file string) []expression {
 	for _, g := range d.Groups {
 		for _, r := range g.Rules {
 			where := fmt.Sprintf("%s: group %s: %s", file, g.Name, cmp.Or(r.Record, r.Alert))
-			list = append(list, asked{where, strings.TrimSpace(r.Expr)})
+			list = append(list, expression{where, strings.TrimSpace(r.Expr)})
 		}
 	}
 	if d.Spec != nil {

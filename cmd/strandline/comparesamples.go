@@ -9,44 +9,32 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// compareSamplesFlags are the flags of compare --samples.
-type compareSamplesFlags struct {
-	sampleSelection
-	enabled, ignoreExtra bool
-}
-
-func (f *compareSamplesFlags) register(fl *pflag.FlagSet) {
-	fl.BoolVar(&f.enabled, "samples", false, "compare the raw samples of both servers instead of query results")
-	fl.BoolVar(&f.ignoreExtra, "ignore-extra-series", false, "with --samples, accept series that only this server has, such as its own metrics")
-	f.sampleSelection.register(fl, "compare with --samples", "two minutes ago, so that both servers have the samples")
-}
-
-// runSamples compares the raw samples of both servers.
-func (f *compareFlags) runSamples(ctx context.Context, out, errOut io.Writer) error {
-	selection, err := f.samples.options(time.Now().Add(-compareDelay))
+// CompareSamples compares the raw samples of two servers and prints the differences. It fails if there are any.
+func CompareSamples(ctx context.Context, console Console, o CompareOptions) error {
+	c := &comparer{CompareOptions: o, console: console}
+	out, errOut := console.Out, console.Err
+	selection, err := c.Selection.remoteOptions(time.Now().Add(-compareDelay))
 	if err != nil {
 		return err
 	}
 	selection.AllowQueries = true
 	selection.SkipExemplars = true
-	here, err := openSamples(ctx, &f.Client, selection)
+	here, err := openSamples(ctx, c.Tested, selection)
 	if err != nil {
 		return err
 	}
-	there, err := openSamples(ctx, &f.with, selection)
+	there, err := openSamples(ctx, c.Reference, selection)
 	if err != nil {
 		return err
 	}
-	f.end = time.UnixMilli(selection.MaxT)
-	splitErr := f.checkExternalLabels(ctx, there.ExternalLabels(), errOut)
-	result, err := f.compareSamples(ctx, here, there, errOut)
+	c.end = time.UnixMilli(selection.MaxT)
+	splitErr := c.checkExternalLabels(ctx, there.ExternalLabels(), errOut)
+	result, err := c.compareSamples(ctx, here, there)
 	if err != nil {
 		return err
 	}
@@ -55,26 +43,26 @@ func (f *compareFlags) runSamples(ctx context.Context, out, errOut io.Writer) er
 	if here.UsesQueries() || there.UsesQueries() {
 		fmt.Fprintln(errOut, "note: a server lacks remote read, so native histograms were compared only by their count and sum")
 	}
-	writeErr := f.write(out, result, func() error { return writeComparedSamples(out, result) })
+	writeErr := c.write(out, result, func() error { return writeComparedSamples(out, result) })
 	return errors.Join(writeErr, here.Skipped(), there.Skipped(), splitErr, samplesVerdict(result))
 }
 
-func (f *compareFlags) compareSamples(ctx context.Context, here, there *remotedata.Server, errOut io.Writer) (*samplediff.Comparison, error) {
+func (c *comparer) compareSamples(ctx context.Context, here, there *remotedata.Server) (*samplediff.Comparison, error) {
 	dropExternalLabels(here)
 	dropExternalLabels(there)
 	ranges := there.Ranges()
-	if !f.samples.ignoreExtra {
+	if !c.IgnoreExtraSeries {
 		ranges = append(ranges, here.Ranges()...)
 		slices.SortFunc(ranges, func(a, b model.TimeRange) int { return cmp.Compare(a.MinT, b.MinT) })
 		ranges = slices.Compact(ranges)
 	}
-	progress, end := progressOfRanges(ranges, errOut)
+	progress, end := c.console.progressOfRanges(ranges)
 	defer end()
 	return samplediff.Compare(ctx, samplediff.CompareOptions{
-		Options:           samplediff.Options{Ranges: ranges, Tolerance: f.tolerance, Progress: progress},
-		Reference:         diffServer(there, f.ignore, there.ExternalLabels()),
-		Tested:            diffServer(here, f.ignore, there.ExternalLabels()),
-		IgnoreExtraSeries: f.samples.ignoreExtra,
+		Options:           samplediff.Options{Ranges: ranges, Tolerance: c.Tolerance, Progress: progress},
+		Reference:         diffServer(there, c.IgnoreLabels, there.ExternalLabels()),
+		Tested:            diffServer(here, c.IgnoreLabels, there.ExternalLabels()),
+		IgnoreExtraSeries: c.IgnoreExtraSeries,
 	})
 }
 

@@ -12,12 +12,12 @@ import (
 
 // checkLabelChoice returns an error if --external-labels would split series, because the destination has a target of
 // the source only in the other form. With --restart, it prints a warning instead.
-func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]string, destination *client.Client, errOut io.Writer) error {
+func (c copier) checkLabelChoice(ctx context.Context, external map[string]string, destination *client.Client, errOut io.Writer) error {
 	if len(external) == 0 {
 		return nil
 	}
 	const targets = `last_over_time(up{job!="strandline"}[1h])` // another server's own metrics can have the same labels
-	here, err := f.Instant(ctx, targets, time.Now())
+	here, err := c.Source.Instant(ctx, targets, time.Now())
 	var there []client.Series
 	if err == nil {
 		there, err = destination.Instant(ctx, targets, time.Now())
@@ -26,22 +26,22 @@ func (f *copyFlags) checkLabelChoice(ctx context.Context, external map[string]st
 		fmt.Fprintln(errOut, "note: cannot check whether --external-labels matches the series at the destination:", err)
 		return nil
 	}
-	existing := byName(there, f.ignore)
+	existing := byName(there, c.IgnoreLabels)
 	for _, s := range here {
 		labeled := maps.Clone(external)
 		maps.Copy(labeled, s.Metric)
 		chosen := client.SeriesName(labeled)
 		other := client.SeriesName(s.Metric)
 		remedy := "drop"
-		if f.externalLabels == "drop" {
+		if c.ExternalLabels == "drop" {
 			chosen, other = other, chosen
 			remedy = "keep"
 		}
 		if existing[chosen] != nil || existing[other] == nil {
 			continue
 		}
-		split := fmt.Sprintf("--external-labels %s would split series: the destination has %s, but would receive %s", f.externalLabels, other, chosen)
-		if f.restart {
+		split := fmt.Sprintf("--external-labels %s would split series: the destination has %s, but would receive %s", c.ExternalLabels, other, chosen)
+		if c.Restart {
 			fmt.Fprintf(errOut, "warning: %s; continuing because of --restart\n", split)
 			return nil
 		}

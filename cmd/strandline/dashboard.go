@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"text/tabwriter"
 
@@ -40,7 +39,7 @@ func newDashboard() *cobra.Command {
   strandline dashboard import node-exporter-full.json --output dashboards/node.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.bring(cmd.Context(), args[0], cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return f.importDashboard(cmd.Context(), args[0], cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	bring.Flags().StringVar(&f.output, "output", "", "write to this file instead of saving on the server; - is standard output")
@@ -96,24 +95,24 @@ func newCheckDashboards() *cobra.Command {
 		})
 }
 
-// bring reads a dashboard and saves it, or writes it into a file.
-func (f *dashboardFlags) bring(ctx context.Context, name string, stdin io.Reader, out, errOut io.Writer) error {
+// importDashboard reads a dashboard and saves it on the server or in a file.
+func (f *dashboardFlags) importDashboard(ctx context.Context, name string, stdin io.Reader, out, errOut io.Writer) error {
 	data, err := readInput(name, stdin)
 	if err != nil {
 		return err
 	}
-	d, err := convert(name, data)
+	d, err := ConvertDashboard(name, data)
 	if err != nil {
 		return err
 	}
-	tell(errOut, d.notes)
+	tell(errOut, d.Notes)
 	if f.output != "" {
-		return f.write(d.text, out)
+		return f.write(d.Text, out)
 	}
 	if f.id == "" {
-		f.id = d.id
+		f.id = d.ID
 	}
-	if err := f.save(ctx, d.text); err != nil {
+	if err := f.save(ctx, d.Text); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "saved as %s\n", f.id)
@@ -156,31 +155,6 @@ func readInput(name string, stdin io.Reader) ([]byte, error) {
 		return io.ReadAll(stdin)
 	}
 	return textfile.Read(name)
-}
-
-// converted is a dashboard as YAML.
-type converted struct {
-	id    string
-	text  []byte
-	notes []dashboards.Note
-}
-
-// convert takes a dashboard of ours as it is, and makes one of Grafana's.
-func convert(name string, data []byte) (*converted, error) {
-	file := filepath.Base(name)
-	_, err := dashboards.Parse(file, data)
-	if err == nil {
-		return &converted{id: strings.TrimSuffix(file, filepath.Ext(file)), text: data}, nil
-	}
-	d, foreign := grafana.Convert(data)
-	if foreign != nil {
-		if json.Valid(data) {
-			err = fmt.Errorf("%s: %w", file, foreign)
-		}
-		return nil, err
-	}
-	text, err := dashboards.Marshal(d.Dashboard)
-	return &converted{d.ID, text, d.Notes}, err
 }
 
 func (f *dashboardFlags) write(text []byte, out io.Writer) error {

@@ -8,10 +8,6 @@ var (
 	errForced = errors.New("received a second stop signal: exiting without a flush")
 	// errDamaged: check found faults, which it has printed.
 	errDamaged = errors.New("errors found")
-	// errDiffer: two servers answer differently, which compare has printed.
-	errDiffer = errors.New("the results differ")
-	// errNothingCompared: compare found no data that both servers have.
-	errNothingCompared = errors.New("nothing was compared")
 	// errFormat: there is no such output format.
 	errFormat = errors.New("unknown format: expected table, json, csv or csv-labels")
 )

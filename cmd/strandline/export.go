@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
@@ -59,7 +56,7 @@ stale markers, native histograms or downsampled data.`,
 }
 
 func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err error) {
-	match, minT, maxT, err := parseSelection(f.match, f.start, f.end)
+	match, minT, maxT, err := Selection{Match: f.match, Start: f.start, End: f.end}.Parse()
 	if err != nil {
 		return err
 	}
@@ -135,36 +132,6 @@ func requireStore(dir string) error {
 		}
 	}
 	return fmt.Errorf("--data: %s is not a Strandline data directory", dir)
-}
-
-// parseSelection parses the flags --match, --start and --end, each of which may be empty.
-func parseSelection(selector, start, end string) (match []*labels.Matcher, minT, maxT int64, err error) {
-	minT, maxT = math.MinInt64/4, math.MaxInt64/4
-	if selector != "" {
-		if match, err = parser.NewParser(parser.Options{}).ParseMetricSelector(selector); err != nil {
-			return nil, 0, 0, fmt.Errorf("--match: %w", err)
-		}
-	}
-	if err := setTime(&minT, start); err != nil {
-		return nil, 0, 0, fmt.Errorf("--start: %w", err)
-	}
-	if err := setTime(&maxT, end); err != nil {
-		return nil, 0, 0, fmt.Errorf("--end: %w", err)
-	}
-	if maxT < minT {
-		return nil, 0, 0, errors.New("--end is before --start: swap them")
-	}
-	return match, minT, maxT, nil
-}
-
-// setTime puts the time in text, if there is one, into at, in milliseconds.
-func setTime(at *int64, text string) error {
-	if text == "" {
-		return nil
-	}
-	t, err := client.ParseTime(text)
-	*at = t.UnixMilli()
-	return err
 }
 
 // exportReader reads a data directory in pieces.

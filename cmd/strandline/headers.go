@@ -2,12 +2,12 @@ package main
 
 import (
 	"errors"
-	"maps"
 	"net/http"
-	"slices"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // headerFlag is a repeatable flag of the form "Name: value" that adds headers to requests.
@@ -26,13 +26,9 @@ func (h *headerFlag) Set(text string) error {
 	return nil
 }
 
-// String implements pflag.Value. The headers are sorted by name.
+// String implements pflag.Value.
 func (h *headerFlag) String() string {
-	var lines []string
-	for _, name := range slices.Sorted(maps.Keys(*h)) {
-		lines = append(lines, name+": "+strings.Join((*h)[name], ", "))
-	}
-	return strings.Join(lines, "\n")
+	return client.FormatHeader(http.Header(*h))
 }
 
 // Type implements pflag.Value.

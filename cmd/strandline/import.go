@@ -1,48 +1,31 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
+	"os/signal"
 	"slices"
+	"syscall"
 
-	"github.com/dustin/go-humanize/english"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
-	"github.com/strandline-db/strandline/cmd/strandline/promdata"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
-	"github.com/strandline-db/strandline/cmd/strandline/transfer"
-)
-
-const (
-	// formatTSDB is the format of a Prometheus data directory.
-	formatTSDB = "prometheus-tsdb"
-	// importFormats are the values of --format.
-	importFormats = "csv, influx, jsonl, openmetrics, prometheus or " + formatTSDB
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 // importFlags are the flags of the import command.
 type importFlags struct {
-	client.Client
-	importPipeline
-	format                   string
-	readToken                string
-	from                     client.Client
-	readClient               *client.Client
-	match, start, end        string
-	labels                   map[string]string
-	blockLabels, strict, all bool
-	file                     fileFlags
-	bucket                   bucketImportFlags
-	preview                  importPreview // the plan, how a file was read, and the result of a dry run
+	ImportOptions
+	bucket bucketFlags
 }
 
 func newImport() *cobra.Command {
-	var f importFlags
+	f := importFlags{ImportOptions: ImportOptions{Destination: &client.Client{}, From: &client.Client{}}}
 	cmd := &cobra.Command{
 		Use:   "import {FILE | DIR | s3://BUCKET/PREFIX | --from URL}",
 		Short: "Import samples into a running server from a file, a Prometheus data directory, a bucket or another server",
@@ -73,128 +56,108 @@ cannot read from that server, it prints a note and describes only the source.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args) },
 	}
 	fl := cmd.Flags()
-	formatFlag(fl, &f.format, "", "input format: "+importFormats+" (default: detected)")
-	addClientFlags(cmd, fl, "URL of the destination server", &f.Client, &f.from)
-	fl.StringVar(&f.readToken, "read-token-file", "", "file that contains a bearer token for reading from --server, to check for overlaps and to resume (default: the credentials for writing)")
-	fl.Var((*serverURL)(&f.from.URL), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
-	fl.StringVar(&f.from.TokenFile, "from-token-file", "", "file that contains a bearer token for --from")
-	fl.Var((*headerFlag)(&f.from.Header), "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
-	fl.StringVar(&f.match, "match", "", "series selector, for a directory, a bucket or --from (default: all series)")
-	fl.StringVar(&f.start, "start", "", "start time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
-	fl.StringVar(&f.end, "end", "", "end time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
-	fl.StringToStringVar(&f.labels, "label", nil, "name=value label to add to the series from a directory, a bucket, CSV or line protocol that lack it")
-	fl.BoolVar(&f.blockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json (default: true, except in a directory with a WAL)")
-	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory or bucket, or at an invalid line of CSV or line protocol, instead of skipping it")
-	fl.BoolVar(&f.all, "restart", false, "import everything again instead of resuming an interrupted import")
-	f.importPipeline.register(fl)
-	f.file.register(fl)
-	f.bucket.register(fl)
+	formatFlag(fl, &f.Format, "", "input format: "+ImportFormats+" (default: detected)")
+	addClientFlags(cmd, fl, "URL of the destination server", f.Destination, f.From)
+	fl.StringVar(&f.ReadTokenFile, "read-token-file", "", "file that contains a bearer token for reading from --server, to check for overlaps and to resume (default: the credentials for writing)")
+	fl.Var((*serverURL)(&f.From.URL), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
+	fl.StringVar(&f.From.TokenFile, "from-token-file", "", "file that contains a bearer token for --from")
+	fl.Var((*headerFlag)(&f.From.Header), "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
+	fl.StringVar(&f.Match, "match", "", "series selector, for a directory, a bucket or --from (default: all series)")
+	fl.StringVar(&f.Start, "start", "", "start time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
+	fl.StringVar(&f.End, "end", "", "end time for a directory, a bucket or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
+	fl.StringToStringVar(&f.Labels, "label", nil, "name=value label to add to the series from a directory, a bucket, CSV or line protocol that lack it")
+	fl.BoolVar(&f.BlockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json (default: true, except in a directory with a WAL)")
+	fl.BoolVar(&f.Strict, "strict", false, "stop at corrupt data in a directory or bucket, or at an invalid line of CSV or line protocol, instead of skipping it")
+	fl.BoolVar(&f.Restart, "restart", false, "import everything again instead of resuming an interrupted import")
+	f.addPipelineFlags(fl)
+	f.addFileFlags(fl)
+	f.addBucketFlags(fl)
 	return cmd
 }
 
+func (f *importFlags) addPipelineFlags(fl *pflag.FlagSet) {
+	fl.BoolVar(&f.DryRun, "dry-run", false, "read the source and print its time ranges and labels, and its overlaps and label conflicts with --server, without storing anything")
+	fl.StringVar(&f.RelabelFile, "relabel", "", "YAML file with a list of Prometheus relabeling rules that are applied to the imported series")
+	fl.Var((*keyword)(&f.Overlap), "overlap", "what to do with samples from periods in which the destination has its own samples of the series: skip or keep (default: skip, but keep for files other than JSON lines)")
+	fl.Var((*keyword)(&f.LeFormat), "le-format", `format of the labels le and quantile: float converts "1" to "1.0" as scraping does, keep converts nothing, and auto follows the destination (default: auto, but keep for files other than JSON lines)`)
+	fl.Var((*keyword)(&f.ExternalLabels), "external-labels", "whether to store the external labels of the --from server in the series: keep, drop, or auto to follow the destination (default: auto)")
+}
+
+func (f *importFlags) addFileFlags(fl *pflag.FlagSet) {
+	fl.StringVar(&f.Encoding, "encoding", "", "encoding of a file that is not UTF-8 or UTF-16, such as windows-1252")
+	fl.StringVar(&f.File.Precision, "precision", "", "unit of the timestamps in line protocol or CSV: ns, us, ms, s, m, h, or in CSV also serial (a spreadsheet's day numbers) or filetime (Windows) (default: detected)")
+	fl.StringVar(&f.File.Delimiter, "delimiter", "", `CSV: cell delimiter: comma, semicolon, tab or "|" (default: detected)`)
+	fl.StringVar(&f.File.Decimal, "decimal", "", "CSV: decimal separator: point or comma (default: detected)")
+	fl.IntVar(&f.File.HeaderLine, "header-line", 0, "CSV: number of the line with the column names (default: detected)")
+	fl.StringVar(&f.File.Timezone, "timezone", "", "CSV: time zone of dates without an offset, such as Europe/Berlin, UTC, +01:00 or local")
+	fl.StringVar(&f.File.DateOrder, "date-order", "", "CSV: order of day, month and year in dates such as 03/04/2026: dmy, mdy or ymd (default: detected)")
+	fl.StringVar(&f.File.TimeFormat, "time-format", "", `CSV: notation of the times as in strptime, such as "%d.%m.%Y %H%M%S"; two time columns are joined with a space (default: detected)`)
+	fl.StringVar(&f.File.RepeatedHour, "repeated-hour", "", "CSV: meaning of local times that occur twice when clocks are set back: earlier or later (default: inferred from the row order)")
+	fl.StringVar(&f.File.Metric, "metric", "", "CSV: metric name, or its prefix if there are several value columns (default: from the header or the metric column)")
+	fl.StringVar(&f.File.MetricColumn, "metric-column", "", "CSV: name or number of the column with the metric name (default: detected)")
+	fl.StringSliceVar(&f.File.TimeColumns, "time-column", nil, "CSV: name or number of the time column, or DATE,TIME for two columns (default: detected)")
+	fl.StringSliceVar(&f.File.LabelColumns, "label-columns", nil, "CSV: names or numbers of columns that hold labels; other columns are still detected")
+	fl.StringSliceVar(&f.File.ValueColumns, "value-columns", nil, "CSV: names or numbers of columns that hold values; other columns are still detected")
+	fl.StringSliceVar(&f.File.IgnoreColumns, "ignore-columns", nil, "CSV: names or numbers of columns to skip")
+	fl.StringSliceVar(&f.File.MissingValues, "missing-values", nil, "CSV: additional values that mark a missing sample, such as -999")
+}
+
+func (f *importFlags) addBucketFlags(fl *pflag.FlagSet) {
+	f.bucket.addConnection(fl)
+	fl.StringSliceVar(&f.ReplicaLabels, "replica-label", nil, "Thanos or Mimir: label that distinguishes replicas, which are deduplicated; "+
+		`can be repeated, and "" selects none (default: prometheus_replica and other conventional external labels)`)
+	fl.StringSliceVar(&f.Tenants, "tenant", nil, "Mimir: tenant to import; can be repeated (default: all tenants)")
+	fl.StringVar(&f.TenantLabel, "tenant-label", "", "Mimir: label in which to store the tenant; required to import several tenants")
+}
+
 func (f *importFlags) run(cmd *cobra.Command, args []string) error {
-	if (len(args) == 0) == (f.from.URL == "") {
+	if (len(args) == 0) == (f.From.URL == "") {
 		return errors.New("specify exactly one source: a file, a directory, a bucket, or a server with --from")
 	}
-	if err := f.checkFlags(cmd.Flags(), args); err != nil {
+	if len(args) > 0 {
+		f.Source = args[0]
+	}
+	given := cmd.Flags()
+	source := f.SourceType()
+	if err := f.checkFlags(given, source); err != nil {
 		return err
 	}
-	if err := f.load(); err != nil {
-		return err
+	f.CheckFormat = func(format ingest.Format) error {
+		return onlyFlags(given, "a file in the "+string(format)+" format", fileFlagNames(format))
 	}
-	if f.from.URL == "" && f.isBucket(args[0]) {
-		stop := cancelOnSignal(cmd) // This must precede the sender, which can retry a request for a long time.
+	f.AssumeCSV = slices.ContainsFunc(csvFlagNames(), given.Changed)
+	f.S3 = f.bucket.s3
+	f.OmitBlockLabels = given.Changed("block-labels") && !f.BlockLabels
+	if given.Changed("replica-label") {
+		f.ReplicaLabels = append([]string{}, f.ReplicaLabels...) // Nil would select the defaults.
+	}
+	if source == FromBucket {
+		stop := cancelOnSignal(cmd)
 		defer stop()
 	}
-	s := transfer.NewSender(cmd.Context(), transfer.Options{Client: &f.Client, History: true})
-	defer s.Close()
-	var name string
-	var notes []string
-	var err error
-	switch {
-	case f.from.URL != "":
-		name = client.Redact(f.from.URL)
-		err = f.importServer(cmd, s, name)
-	case f.isBucket(args[0]):
-		name = client.Redact(args[0])
-		notes, err = f.importBucket(cmd, s, args[0])
-	case f.isFolder(args[0]):
-		name = args[0]
-		err = f.importFolder(cmd, s, name)
-	default:
-		name = args[0]
-		notes, err = f.importFile(cmd, s, name)
-	}
-	failed := err != nil && !transfer.IsPartial(err)
-	omitted := 0
-	if f.filter != nil && !failed {
-		f.reportFindings(cmd.Context())
-		omitted = f.filter.Omitted()
-	}
-	notes = append(notes, f.notes...)
-	if !f.dryRun {
-		_ = f.preview.writeInterpretation(cmd.ErrOrStderr()) // A failure of standard error cannot be reported.
-	}
-	if n := s.Dropped(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were")))
-	}
-	var merged error
-	if n := s.Merged(); n > 0 {
-		text := fmt.Sprintf("%s merged into another series by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were"))
-		if f.file.knowsRelabeling {
-			notes = append(notes, text+" (see `strandline manual relabeling`)")
-		} else {
-			merged = fmt.Errorf("%s, and may have overwritten others: keep a label that distinguishes the series (see `strandline manual relabeling`)", text)
-		}
-	}
-	if n := s.Replaced(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%s replaced estimates in downsampled data, as retries do; if they are new, counts and sums are too low "+
-			"until you import all samples of those half hours again (see `strandline manual downsampling`)", english.Plural(n, "sample", "")))
-	}
-	if s.Stored()+s.Dropped()+omitted+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
-		notes = append(notes, "found no samples to import in "+name)
-	}
-	for _, note := range notes {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
-	}
-	switch {
-	case failed && f.dryRun:
-		return fmt.Errorf("%s: %w", name, err)
-	case failed:
-		return errors.Join(fmt.Errorf("%s: after %s: %w", name, english.Plural(s.Stored(), "sample", ""), err), s.Refusals())
-	case f.dryRun:
-		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
-	}
-	if unconfirmed := s.Confirm(); unconfirmed != nil {
-		return errors.Join(fmt.Errorf("sent %s, but %w", english.Plural(s.Stored(), "sample", ""), unconfirmed), s.Refusals(), err)
-	}
-	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
-	return errors.Join(werr, s.Refusals(), err, merged)
+	return Import(cmd.Context(), consoleOf(cmd), &f.ImportOptions)
 }
 
-// reader returns the client for the requests that read from the destination.
-func (f *importFlags) reader() *client.Client {
-	if f.readToken == "" {
-		return &f.Client
-	}
-	if f.readClient == nil {
-		f.readClient = f.Derive(f.URL, f.readToken)
-	}
-	return f.readClient
-}
-
-// checkFlags rejects flags that would have no effect on a server or a directory. The flags for a file
-// are checked when its format is known.
-func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
-	switch {
-	case f.from.URL != "":
+// checkFlags rejects flags that would have no effect on the source. The flags for a file are checked when its format is known.
+func (f *importFlags) checkFlags(given *pflag.FlagSet, source SourceType) error {
+	switch source {
+	case FromServer:
 		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
-	case f.isBucket(args[0]):
-		return checkBucketFlags(given, args[0])
-	case f.isFolder(args[0]):
+	case FromBucket:
+		return checkBucketFlags(given, f.Source)
+	case FromDirectory:
 		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
 	}
 	return nil
+}
+
+// checkBucketFlags rejects the flags that would have no effect on a bucket.
+func checkBucketFlags(given *pflag.FlagSet, name string) error {
+	allowed := []string{"match", "start", "end", "label", "block-labels", "replica-label", "tenant", "tenant-label", "strict", "restart"}
+	if s3.IsURL(name) {
+		return onlyFlags(given, "a bucket", append(allowed, "endpoint", "region", "addressing-style", "instance-credentials"))
+	}
+	return onlyFlags(given, "a directory of Thanos or Mimir blocks", append(allowed, "format"))
 }
 
 // onlyFlags returns an error if a flag is set that is neither allowed nor shared by all sources.
@@ -207,113 +170,33 @@ func onlyFlags(given *pflag.FlagSet, source string, allowed []string) (err error
 	return err
 }
 
-// isFolder reports whether the name is that of a Prometheus' data folder.
-func (f *importFlags) isFolder(name string) bool {
-	st, err := os.Stat(name)
-	return f.format == formatTSDB || f.format == "" && err == nil && st.IsDir()
+// sharedImportFlags returns the flags that apply to every source.
+func sharedImportFlags() []string {
+	return []string{"server", "token-file", "read-token-file", "response-timeout", "dry-run", "relabel", "overlap", "le-format"}
 }
 
-// selection parses --match, --start and --end.
-func (f *importFlags) selection() (match []*labels.Matcher, minT, maxT int64, err error) {
-	return parseSelection(f.match, f.start, f.end)
+// fileFlagNames returns the flags that apply to a file of the given format.
+func fileFlagNames(format ingest.Format) []string {
+	names := []string{"format", "encoding"}
+	if format == filedata.CSV || format == ingest.LineProtocol {
+		names = append(names, "precision", "label", "strict", "restart")
+	}
+	if format == filedata.CSV {
+		names = append(names, csvFlagNames()...)
+	}
+	return names
 }
 
-// importFolder sends the data of a Prometheus.
-func (f *importFlags) importFolder(cmd *cobra.Command, s *transfer.Sender, dir string) error {
-	match, minT, maxT, err := f.selection()
-	if err != nil {
-		return err
-	}
-	if dir, err = filepath.Abs(dir); err != nil {
-		return err
-	}
-	folder, err := promdata.Open(dir, &promdata.Options{Match: match, MinT: minT, MaxT: maxT, Labels: labels.FromMap(f.labels), BlockLabels: f.blockLabels})
-	if errors.Is(err, promdata.ErrInUse) {
-		return fmt.Errorf("%w: use --from URL, import a snapshot (curl -X POST URL/api/v1/admin/tsdb/snapshot), or stop Prometheus first", err)
-	} else if err != nil {
-		return err
-	}
-	defer folder.Close()
-	if err := folder.Faults(); err != nil && f.strict {
-		return err
-	}
-	f.warnOfBucketBlocks(dir)
-	err = f.transfer(cmd, s, dir, folder.Parts())
-	if err != nil && !transfer.IsPartial(err) {
-		return err
-	}
-	return errors.Join(folder.Faults(), err)
+func csvFlagNames() []string {
+	return []string{"delimiter", "decimal", "header-line", "timezone", "date-order", "time-format", "repeated-hour",
+		"metric", "metric-column", "time-column", "label-columns", "value-columns", "ignore-columns", "missing-values"}
 }
 
-// importServer sends what another server has.
-func (f *importFlags) importServer(cmd *cobra.Command, s *transfer.Sender, name string) error {
-	match, minT, maxT, err := f.selection()
-	if err != nil {
-		return err
-	}
-	from, err := remotedata.Open(cmd.Context(), &remotedata.Options{Client: &f.from, Match: match, MinT: minT, MaxT: maxT})
-	if err != nil {
-		return err
-	}
-	if err := f.openPipeline(cmd.Context(), sourceDatabase); err != nil {
-		return err
-	}
-	dropped, err := f.externalLabelsToDrop(cmd.Context(), from)
-	if err != nil {
-		return err
-	}
-	from.DropExternalLabels(dropped)
-	err = f.transfer(cmd, s, fmt.Sprint(name, dropped), from.Parts())
-	for _, note := range from.Notes() {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
-	}
-	return err
-}
-
-// transfer prints the plan and sends the parts of a source through the pipeline, or describes them in a dry run.
-// It resumes an interrupted import with the same source and flags.
-func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source string, parts []transfer.Part) error {
-	if err := f.openPipeline(cmd.Context(), sourceDatabase); err != nil {
-		return err
-	}
-	if err := f.printPlan(cmd); err != nil {
-		return err
-	}
-	var total int64
-	for _, p := range parts {
-		total += p.Size
-	}
-	if f.dryRun {
-		return f.previewParts(cmd, parts, total)
-	}
-	state, err := f.state(cmd, source)
-	if err != nil {
-		return err
-	}
-	done, end := progressOfParts(total, s.Stored, cmd.ErrOrStderr())
-	defer end()
-	var corrupt []error
-	r := transfer.Run{Sender: s, Filter: f.filter, State: state, Strict: f.strict, Done: done, Damage: func(err error) { corrupt = append(corrupt, err) }}
-	if err := r.Do(cmd.Context(), parts); err != nil && state.Len() > 0 {
-		return fmt.Errorf("%w\nrun the same command again to resume", err)
-	} else if err != nil {
-		return err
-	}
-	// A corrupt index affects all parts that read it.
-	return errors.Join(slices.CompactFunc(corrupt, func(a, b error) bool { return a.Error() == b.Error() })...)
-}
-
-// state returns the progress of an earlier run of the same command. The progress is discarded if the
-// server does not have the last sample that was sent, for example because its data was removed.
-func (f *importFlags) state(cmd *cobra.Command, source string) (*transfer.State, error) {
-	source += (*headerFlag)(&f.from.Header).String() // A header can select the tenant.
-	state, err := transfer.OpenState(statePath(source, f.URL, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels), f.importPipeline.id()))
-	if err != nil || state.Len() == 0 {
-		return state, err
-	}
-	if f.all || !f.has(cmd.Context(), state.Last()) {
-		return state, state.Forget()
-	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "note: resuming: %d parts are already imported; --restart imports everything again\n", state.Len())
-	return state, nil
+// cancelOnSignal makes the first signal cancel the context of a command, so that it can remove its temporary files.
+// A second signal ends the process. The caller must call stop.
+func cancelOnSignal(cmd *cobra.Command) (stop func()) {
+	ctx, cancel := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, cancel)
+	cmd.SetContext(ctx)
+	return cancel
 }

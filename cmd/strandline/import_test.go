@@ -111,12 +111,6 @@ func TestFormatInAnyCase(t *testing.T) {
 	}
 }
 
-func TestImportEndBeforeStart(t *testing.T) {
-	if _, _, _, err := (&importFlags{start: "6", end: "5"}).selection(); err == nil {
-		t.Error("a time in which nothing lies is taken")
-	}
-}
-
 // TestImportCopiesDeltas checks that a copy of a server has the temporality and the start timestamps of its deltas.
 func TestImportCopiesDeltas(t *testing.T) {
 	source := start(t, t.TempDir(), "--self-scrape-interval", "0")

@@ -12,10 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/prometheus/prometheus/model/relabel"
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
@@ -48,121 +44,95 @@ const (
 	sourceFile
 )
 
-// importPipeline has the flags that all sources share, and the state that follows from them.
-type importPipeline struct {
-	dryRun                            bool
-	relabelFile                       string
-	overlap, leFormat, externalLabels keyword
-
-	rules       []*relabel.Config
-	rulesText   []byte
-	destination *importplan.Destination // nil if it is not read
-	filter      *importplan.Pipeline    // nil until openPipeline
-	notes       []string
-}
-
-// sharedImportFlags returns the flags that apply to every source.
-func sharedImportFlags() []string {
-	return []string{"server", "token-file", "read-token-file", "response-timeout", "dry-run", "relabel", "overlap", "le-format"}
-}
-
-func (p *importPipeline) register(fl *pflag.FlagSet) {
-	fl.BoolVar(&p.dryRun, "dry-run", false, "read the source and print its time ranges and labels, and its overlaps and label conflicts with --server, without storing anything")
-	fl.StringVar(&p.relabelFile, "relabel", "", "YAML file with a list of Prometheus relabeling rules that are applied to the imported series")
-	fl.Var(&p.overlap, "overlap", "what to do with samples from periods in which the destination has its own samples of the series: skip or keep (default: skip, but keep for files other than JSON lines)")
-	fl.Var(&p.leFormat, "le-format", `format of the labels le and quantile: float converts "1" to "1.0" as scraping does, keep converts nothing, and auto follows the destination (default: auto, but keep for files other than JSON lines)`)
-	fl.Var(&p.externalLabels, "external-labels", "whether to store the external labels of the --from server in the series: keep, drop, or auto to follow the destination (default: auto)")
-}
-
 // load validates the flags and reads the relabeling rules.
-func (p *importPipeline) load() error {
+func (m *importer) load() error {
 	err := errors.Join(
-		checkChoice("overlap", p.overlap, choiceSkip, choiceKeep),
-		checkChoice("le-format", p.leFormat, keyword(importplan.BoundsAuto), keyword(importplan.BoundsKeep), keyword(importplan.BoundsFloat)),
-		checkChoice("external-labels", p.externalLabels, choiceAuto, choiceKeep, choiceDrop))
-	if err != nil || p.relabelFile == "" {
+		checkChoice("overlap", m.Overlap, choiceSkip, choiceKeep),
+		checkChoice("le-format", m.LeFormat, string(importplan.BoundsAuto), string(importplan.BoundsKeep), string(importplan.BoundsFloat)),
+		checkChoice("external-labels", m.ExternalLabels, choiceAuto, choiceKeep, choiceDrop))
+	if err != nil || m.RelabelFile == "" {
 		return err
 	}
-	if p.rulesText, err = textfile.Read(p.relabelFile); err != nil {
+	if m.rulesText, err = textfile.Read(m.RelabelFile); err != nil {
 		return fmt.Errorf("--relabel: %w", err)
 	}
-	if p.rules, err = config.ParseRelabelConfigs(p.rulesText); err != nil {
-		return fmt.Errorf("--relabel: %s: %w", p.relabelFile, err)
+	if m.rules, err = config.ParseRelabelConfigs(m.rulesText); err != nil {
+		return fmt.Errorf("--relabel: %s: %w", m.RelabelFile, err)
 	}
 	return nil
 }
 
-func checkChoice(flag string, value keyword, choices ...keyword) error {
+func checkChoice(flag string, value string, choices ...string) error {
 	if value == "" || slices.Contains(choices, value) {
 		return nil
 	}
 	return fmt.Errorf("--%s: expected one of %q, got %q", flag, choices, value)
 }
 
-// id returns a string that differs if the flags of the pipeline do, so that only the same import is resumed.
-func (p *importPipeline) id() string {
-	return fmt.Sprintf("%s %s %s", p.overlap, p.leFormat, p.rulesText)
+// pipelineID returns a string that differs if the flags of the pipeline do, so that only the same import is resumed.
+func (m *importer) pipelineID() string {
+	return fmt.Sprintf("%s %s %s", m.Overlap, m.LeFormat, m.rulesText)
 }
 
 // openPipeline creates the filter, unless that has been done. It must be called before anything is sent.
-func (f *importFlags) openPipeline(ctx context.Context, kind sourceKind) error {
-	if f.filter != nil {
+func (m *importer) openPipeline(ctx context.Context, kind sourceKind) error {
+	if m.filter != nil {
 		return nil
 	}
-	overlap, bounds := keyword(choiceSkip), importplan.BoundsAuto
+	overlap, bounds := choiceSkip, importplan.BoundsAuto
 	if kind == sourceFile {
 		overlap = choiceKeep
 		bounds = importplan.BoundsKeep
 	}
 	o := importplan.Options{
-		Rules:        f.rules,
-		Bounds:       cmp.Or(importplan.BoundFormat(f.leFormat), bounds),
-		SkipOverlap:  cmp.Or(f.overlap, overlap) == choiceSkip,
-		CountOverlap: f.dryRun,
+		Rules:        m.rules,
+		Bounds:       cmp.Or(importplan.BoundFormat(m.LeFormat), bounds),
+		SkipOverlap:  cmp.Or(m.Overlap, overlap) == choiceSkip,
+		CountOverlap: m.DryRun,
 	}
-	if f.dryRun || kind == sourceDatabase || o.SkipOverlap || o.Bounds == importplan.BoundsAuto {
-		if err := f.openDestination(ctx, kind); err != nil {
+	if m.DryRun || kind == sourceDatabase || o.SkipOverlap || o.Bounds == importplan.BoundsAuto {
+		if err := m.openDestination(ctx, kind); err != nil {
 			return err
 		}
 	}
-	o.Destination = f.destination
-	f.filter = importplan.New(o)
+	o.Destination = m.existing
+	m.filter = importplan.New(o)
 	return nil
 }
 
-// openDestination sets f.destination if it can be read. Otherwise, it fails or records a warning.
-func (f *importFlags) openDestination(ctx context.Context, kind sourceKind) error {
-	d, err := importplan.OpenDestination(ctx, f.reader())
+// openDestination sets m.existing if it can be read. Otherwise, it fails or records a warning.
+func (m *importer) openDestination(ctx context.Context, kind sourceKind) error {
+	d, err := importplan.OpenDestination(ctx, m.reader)
 	var written, read *scope.Scope
 	if err == nil {
-		written, err = scopeOf(ctx, &f.Client)
+		written, err = scopeOf(ctx, m.Destination)
 	}
 	if err == nil {
-		read, err = scopeOf(ctx, f.reader())
+		read, err = scopeOf(ctx, m.reader)
 	}
 	if err == nil {
-		d.Rules, _ = f.relabelRules(ctx) // Without them, the series that they change are not found.
-		f.destination = d
-		return f.applyScope(written, read)
+		d.Rules, _ = m.relabelRules(ctx) // Without them, the series that they change are not found.
+		m.existing = d
+		return m.applyScope(written, read)
 	}
-	checksByDefault := kind == sourceDatabase && f.overlap == "" && !f.dryRun
-	if f.readToken != "" || f.overlap == choiceSkip && !f.dryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
+	checksByDefault := kind == sourceDatabase && m.Overlap == "" && !m.DryRun
+	if m.ReadTokenFile != "" || m.Overlap == choiceSkip && !m.DryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {
 		return fmt.Errorf("cannot check the destination for overlapping samples: %w; check --server, set --read-token-file to a token that can read, or set --overlap=keep", err)
 	}
 	if checksByDefault { // The import can take hours, so the user must be able to stop it in time.
-		f.describe("Warning", "the destination cannot be read, so periods that it has scraped itself will be stored twice; "+
+		m.describe("Warning", "the destination cannot be read, so periods that it has scraped itself will be stored twice; "+
 			"to prevent that, set --read-token-file or --end (see `strandline manual import`)")
 	}
-	f.notes = append(f.notes, fmt.Sprintf("overlaps and label conflicts were not checked: %v", err))
+	m.notes = append(m.notes, fmt.Sprintf("overlaps and label conflicts were not checked: %v", err))
 	return nil
 }
 
 // applyScope makes the lookups in the destination use the labels that the scope of the writer adds.
-func (f *importFlags) applyScope(written, read *scope.Scope) error {
-	if f.readToken != "" && !read.Contains(written) {
+func (m *importer) applyScope(written, read *scope.Scope) error {
+	if m.ReadTokenFile != "" && !read.Contains(written) {
 		return fmt.Errorf("--read-token-file: its scope %s does not include all series that the import can write; use a token with the same scope", read)
 	}
-	f.destination.ScopeLabels = written.Fixed()
+	m.existing.ScopeLabels = written.Fixed()
 	return nil
 }
 
@@ -196,24 +166,24 @@ func scopeOf(ctx context.Context, c *client.Client) (_ *scope.Scope, err error) 
 }
 
 // describe adds a line to the plan, which is printed before the first part is read.
-func (f *importFlags) describe(name, value string) {
-	f.preview.properties = append(f.preview.properties, filedata.Property{Name: name, Value: value})
+func (m *importer) describe(name, value string) {
+	m.preview.properties = append(m.preview.properties, filedata.Property{Name: name, Value: value})
 }
 
 // printPlan prints and clears the lines of describe.
-func (f *importFlags) printPlan(cmd *cobra.Command) error {
-	w := cmd.ErrOrStderr()
-	if f.dryRun {
-		w = cmd.OutOrStdout()
+func (m *importer) printPlan() error {
+	w := m.console.Err
+	if m.DryRun {
+		w = m.console.Out
 	}
-	err := f.preview.writeInterpretation(w)
-	f.preview.properties = nil
+	err := m.preview.writeInterpretation(w)
+	m.preview.properties = nil
 	return err
 }
 
 // externalLabelsToDrop applies --external-labels to a server, and adds the result to the plan.
-func (f *importFlags) externalLabelsToDrop(ctx context.Context, from *remotedata.Server) (names []string, err error) {
-	decisions, err := f.decideExternalLabels(ctx, from)
+func (m *importer) externalLabelsToDrop(ctx context.Context, from *remotedata.Server) (names []string, err error) {
+	decisions, err := m.decideExternalLabels(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -227,20 +197,20 @@ func (f *importFlags) externalLabelsToDrop(ctx context.Context, from *remotedata
 		if d.SplitsScrapes {
 			splitting = append(splitting, d.Name)
 		}
-		f.describe("External label", fmt.Sprintf("%s=%q is %s, because %s", d.Name, d.Value, action, d.Reason))
+		m.describe("External label", fmt.Sprintf("%s=%q is %s, because %s", d.Name, d.Value, action, d.Reason))
 	}
 	if len(splitting) > 0 {
-		f.describe("Warning", fmt.Sprintf("scraping does not add external labels (%s), so the series will be split if the destination scrapes these targets; "+
+		m.describe("Warning", fmt.Sprintf("scraping does not add external labels (%s), so the series will be split if the destination scrapes these targets; "+
 			"in that case, set --external-labels=drop (see `strandline manual import`)", strings.Join(splitting, ", ")))
 	}
 	return names, nil
 }
 
-func (f *importFlags) decideExternalLabels(ctx context.Context, from *remotedata.Server) (decisions []importplan.Decision, err error) {
+func (m *importer) decideExternalLabels(ctx context.Context, from *remotedata.Server) (decisions []importplan.Decision, err error) {
 	source := importplan.Source{External: from.ExternalLabels(), IsStrandline: from.IsStrandline(), ReadExample: from.ReadRecent}
-	if f.externalLabels == choiceKeep || f.externalLabels == choiceDrop {
+	if m.ExternalLabels == choiceKeep || m.ExternalLabels == choiceDrop {
 		for _, name := range slices.Sorted(maps.Keys(source.External)) {
-			d := importplan.Decision{Drop: f.externalLabels == choiceDrop, Reason: "--external-labels is set"}
+			d := importplan.Decision{Drop: m.ExternalLabels == choiceDrop, Reason: "--external-labels is set"}
 			d.Name = name
 			d.Value = source.External[name]
 			decisions = append(decisions, d)
@@ -250,51 +220,50 @@ func (f *importFlags) decideExternalLabels(ctx context.Context, from *remotedata
 	if len(source.External) == 0 {
 		return nil, nil
 	}
-	if f.destination != nil {
+	if m.existing != nil {
 		if source.Examples, err = from.RecentSeries(ctx, importplan.ComparedSeries); err != nil {
 			return nil, fmt.Errorf("cannot list series to compare the external labels: %w; set --external-labels to keep or drop", err)
 		}
 	}
-	return importplan.DecideExternalLabels(ctx, f.destination, &source)
+	return importplan.DecideExternalLabels(ctx, m.existing, &source)
 }
 
 // previewParts is the dry run of a source with parts.
-func (f *importFlags) previewParts(cmd *cobra.Command, parts []transfer.Part, total int64) (partial error) {
-	ctx := cmd.Context()
+func (m *importer) previewParts(ctx context.Context, parts []transfer.Part, total int64) (partial error) {
 	var samples atomic.Int64 // The progress bar reads it from another goroutine.
-	done, end := progressOfParts(total, func() int { return int(samples.Load()) }, cmd.ErrOrStderr())
+	done, end := m.console.PartsProgress(total, func() int { return int(samples.Load()) })
 	defer end()
 	for _, p := range parts {
-		err := p.Read(ctx, func(b *model.Batch) error { return f.filter.Add(ctx, b, f.preview.add) }, func(int64) {})
-		if err != nil && (f.strict || !transfer.IsPartial(err)) {
+		err := p.Read(ctx, func(b *model.Batch) error { return m.filter.Add(ctx, b, m.preview.add) }, func(int64) {})
+		if err != nil && (m.Strict || !transfer.IsPartial(err)) {
 			return err
 		}
 		partial = errors.Join(partial, err)
-		if err := f.filter.Flush(ctx, f.preview.add); err != nil {
+		if err := m.filter.Flush(ctx, m.preview.add); err != nil {
 			return err
 		}
-		samples.Store(int64(f.preview.samples))
+		samples.Store(int64(m.preview.samples))
 		done(p.Size)
 	}
 	return partial
 }
 
 // reportFindings adds the findings of a completed import to the notes, or to the result of a dry run.
-func (f *importFlags) reportFindings(ctx context.Context) {
-	if f.dryRun && f.destination != nil {
+func (m *importer) reportFindings(ctx context.Context) {
+	if m.DryRun && m.existing != nil {
 		text := "has no samples"
-		if oldest, ok := f.destination.Oldest(); ok && oldest > 0 {
+		if oldest, ok := m.existing.Oldest(); ok && oldest > 0 {
 			text += " before " + previewTime(oldest-oldest%1000)
 		} else if ok {
 			text = "has samples from 1970 or earlier"
 		}
-		f.preview.findings = append(f.preview.findings, filedata.Property{Name: "Destination", Value: text})
+		m.preview.findings = append(m.preview.findings, filedata.Property{Name: "Destination", Value: text})
 	}
-	for _, finding := range f.filter.Findings(ctx) {
-		if f.dryRun {
-			f.preview.findings = append(f.preview.findings, filedata.Property{Name: finding.Topic, Value: finding.Text})
+	for _, finding := range m.filter.Findings(ctx) {
+		if m.DryRun {
+			m.preview.findings = append(m.preview.findings, filedata.Property{Name: finding.Topic, Value: finding.Text})
 		} else if !finding.Routine {
-			f.notes = append(f.notes, finding.Text)
+			m.notes = append(m.notes, finding.Text)
 		}
 	}
 }

@@ -30,10 +30,13 @@ type importPreview struct {
 	contents   previewContents
 	times      []int64             // reused by count
 	series     map[uint64]struct{} // hashes of the keys
-	examples   []point
+	examples   []previewExample
 	samples    int
 	minT, maxT int64
 }
+
+// previewExample is the first sample of a series.
+type previewExample struct{ series, time, value string }
 
 // add receives the batches that a dry run would send.
 func (p *importPreview) add(b *model.Batch) error {
@@ -56,7 +59,7 @@ func (p *importPreview) add(b *model.Batch) error {
 		if len(p.examples) == previewExamples {
 			continue
 		}
-		example := point{series: client.SeriesName(model.KeyLabels(s.Key).Map())}
+		example := previewExample{series: client.SeriesName(model.KeyLabels(s.Key).Map())}
 		if len(first.T) > 0 {
 			example.time, example.value = previewTime(first.T[0]), strconv.FormatFloat(first.V[0], 'f', -1, 64)
 		} else {

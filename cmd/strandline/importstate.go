@@ -17,7 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// statePath returns where it is remembered how far an import has come that these words name.
+// statePath returns the file with the progress of the import or copy that the words identify.
 func statePath(words ...string) string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -27,14 +27,14 @@ func statePath(words ...string) string {
 	return filepath.Join(dir, "strandline", fmt.Sprintf("import-%x", name[:8]))
 }
 
-// has reports whether the server shows a sample that was sent to it.
-func (f *importFlags) has(ctx context.Context, w transfer.Witness) bool {
+// has reports whether the server returns a sample that was sent to it.
+func (m *importer) has(ctx context.Context, w transfer.Witness) bool {
 	if len(w.Key) == 0 {
 		return false
 	}
 	var match []string
 	model.KeyLabels(w.Key).Range(func(l labels.Label) { match = append(match, fmt.Sprintf("%q=%q", l.Name, l.Value)) })
-	a, err := f.reader().Query(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
+	a, err := m.reader.Query(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
 	if err != nil {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 )
@@ -83,5 +84,18 @@ func progressOfParts(total int64, samples func() int, w io.Writer) (done func(in
 	return bar.IncrInt64, func() {
 		bar.Abort(false)
 		p.Wait()
+	}
+}
+
+// consoleOf returns the streams and the progress bars of a command.
+func consoleOf(cmd *cobra.Command) Console {
+	stderr := cmd.ErrOrStderr()
+	_, isTerminal := terminalOf(stderr)
+	return Console{
+		In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: stderr, DrawsProgress: isTerminal,
+		FileProgress: func(f *os.File) (io.Reader, func(), error) { return progress(f, stderr) },
+		PartsProgress: func(total int64, samples func() int) (func(int64), func()) {
+			return progressOfParts(total, samples, stderr)
+		},
 	}
 }

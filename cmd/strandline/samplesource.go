@@ -6,36 +6,13 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/dustin/go-humanize/english"
-	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
-	"github.com/strandline-db/strandline/shard/model"
 )
-
-// sampleSelection are the flags that select the samples for compare --samples and copy.
-type sampleSelection struct{ match, start, end string }
-
-func (s *sampleSelection) register(fl *pflag.FlagSet, purpose, defaultEnd string) {
-	fl.StringVar(&s.match, "match", "", "selector of the series to "+purpose+" (default: all series)")
-	fl.StringVar(&s.start, "start", "", "time of the first sample to "+purpose+", as RFC 3339 or Unix seconds (default: the oldest sample)")
-	fl.StringVar(&s.end, "end", "", "time of the last sample to "+purpose+", as RFC 3339 or Unix seconds (default: "+defaultEnd+")")
-}
-
-// options parses the flags.
-func (s sampleSelection) options(defaultEnd time.Time) (o remotedata.Options, err error) {
-	if s.end == "" {
-		s.end = client.FormatTime(defaultEnd)
-	}
-	o.Match, o.MinT, o.MaxT, err = parseSelection(s.match, s.start, s.end)
-	return o, err
-}
 
 // openSamples connects to a server whose samples are compared or copied.
 func openSamples(ctx context.Context, c *client.Client, o remotedata.Options) (*remotedata.Server, error) {
@@ -71,21 +48,6 @@ func diffServer(s *remotedata.Server, names []string, pairs map[string]string) s
 		server.Fidelity = samplediff.QueryAPI
 	}
 	return server
-}
-
-// progressOfRanges draws a bar on w, if w is a terminal, until end is called. end may be called repeatedly.
-func progressOfRanges(ranges []model.TimeRange, w io.Writer) (update func(millis int64, samples int), end func()) {
-	var total int64
-	for _, r := range ranges {
-		total += r.MaxT - r.MinT + 1
-	}
-	var count atomic.Int64
-	done, end := progressOfParts(total, func() int { return int(count.Load()) }, w)
-	update = func(millis int64, samples int) {
-		count.Add(int64(samples))
-		done(millis)
-	}
-	return update, sync.OnceFunc(end)
 }
 
 // writeSampleDifferences prints a line per difference. tested and reference are the names of the servers.

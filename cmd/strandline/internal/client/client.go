@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -212,4 +213,13 @@ func Redact(text string) string {
 		return u.Redacted()
 	}
 	return text
+}
+
+// FormatHeader returns one line per name, sorted by name.
+func FormatHeader(h http.Header) string {
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		lines = append(lines, name+": "+strings.Join(h[name], ", "))
+	}
+	return strings.Join(lines, "\n")
 }

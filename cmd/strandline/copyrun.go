@@ -1,0 +1,212 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
+)
+
+// CopyOptions are the flags of the copy command.
+type CopyOptions struct {
+	Source *client.Client
+	Selection
+	To             *client.Client // its URL is the write endpoint
+	QueryURL       string         // of the destination; default: derived from To
+	ExternalLabels string         // keep or drop
+	IgnoreLabels   []string
+	Tolerance      float64 // relative
+	VerifyWait     time.Duration
+
+	NoVerify, DryRun, Restart bool
+}
+
+// Copy sends the samples that a remote write receiver lacks, and verifies them.
+func Copy(ctx context.Context, console Console, o *CopyOptions) error {
+	return copier{o}.run(ctx, console)
+}
+
+// copier runs one copy.
+type copier struct{ *CopyOptions }
+
+func (c copier) run(ctx context.Context, console Console) error {
+	out, errOut := console.Out, console.Err
+	selection, err := c.remoteOptions(time.Now())
+	if err != nil {
+		return err
+	}
+	source, err := c.openSource(ctx, selection)
+	if err != nil {
+		return err
+	}
+	external := maps.Clone(source.ExternalLabels())
+	if c.ExternalLabels == "drop" {
+		dropExternalLabels(source)
+	}
+	o := samplediff.CopyOptions{Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: c.Tolerance}, Source: source, VerifyWait: c.VerifyWait}
+	if !c.NoVerify {
+		destination, err := c.queryClient()
+		if err != nil {
+			return err
+		}
+		if o.Destination, err = c.openDestination(ctx, destination, selection, errOut); err != nil {
+			return err
+		}
+		if err := c.checkLabelChoice(ctx, external, destination, errOut); err != nil {
+			return err
+		}
+		o.Source = &boundsFollower{source: source, destination: destination, spellings: map[boundLabel][]string{}}
+	}
+	if o.Journal, err = c.openJournal(); err != nil {
+		return fmt.Errorf("cannot read the state of earlier runs: %w", err)
+	}
+	progress, end := console.progressOfRanges(o.Ranges)
+	o.Progress = progress
+	o.Verifying = func() {
+		end()
+		fmt.Fprintln(errOut, "verifying the samples at the destination")
+	}
+	sending := remotewrite.ClientOptions(c.To, c.To.URL, c.To.Patience())
+	sending.MaxSamples = 10_000
+	sender := remotewrite.NewSender(sending)
+	if !c.DryRun {
+		o.Sender = sender
+	}
+	result, err := samplediff.Copy(ctx, o)
+	end()
+	if err != nil {
+		return fmt.Errorf("the copy is incomplete; correct the error and run the same command again: %w", err)
+	}
+	if result.Samples == 0 {
+		return errors.New("found no samples to copy: check --match, --start, --end and the credentials")
+	}
+	report := copyReport{CopyResult: result, destination: o.Destination, protocol: sender.Protocol(), dryRun: c.DryRun}
+	metadataErr := c.copyMetadata(ctx, source, sender, &report)
+	for _, note := range source.Notes() {
+		fmt.Fprintln(errOut, "note:", note)
+	}
+	report.writeNotes(errOut)
+	return errors.Join(report.write(out), report.verdict(), source.Skipped(), metadataErr)
+}
+
+// openJournal returns nil if the command verifies nothing. Runs with another time range or tolerance share the journal.
+func (c copier) openJournal() (*samplediff.Journal, error) {
+	if c.NoVerify || c.DryRun {
+		return nil, nil
+	}
+	journal, err := samplediff.OpenJournal(statePath("copy", c.Source.URL, c.To.URL, client.FormatHeader(c.To.Header), c.Match, c.ExternalLabels))
+	if err == nil && c.Restart {
+		err = journal.Clear()
+	}
+	return journal, err
+}
+
+// openSource requires a decision on external labels, because the wrong one splits every series at the destination.
+func (c copier) openSource(ctx context.Context, selection remotedata.Options) (*remotedata.Server, error) {
+	source, err := openSamples(ctx, c.Source, selection)
+	if err != nil {
+		return nil, err
+	}
+	if source.HidesConfig() && c.ExternalLabels != "keep" {
+		return nil, errors.New("the credentials cannot read the server's external labels: use credentials without a scope, " +
+			"or specify --external-labels keep to copy the series of the scope with any such labels")
+	}
+	switch external := source.ExternalLabels(); c.ExternalLabels {
+	case "keep", "drop":
+	case "":
+		if len(external) > 0 {
+			return nil, fmt.Errorf("the server has the external labels %s: specify --external-labels keep if the destination receives "+
+				"new samples through remote_write, or --external-labels drop if it scrapes them", labels.FromMap(external))
+		}
+	default:
+		return nil, fmt.Errorf("--external-labels: expected keep or drop, got %q", c.ExternalLabels)
+	}
+	return source, nil
+}
+
+// queryURLRemedy is the advice if the destination cannot be read.
+const queryURLRemedy = "set --to-query-url to the base URL of its query API, or pass --no-verify"
+
+// queryClient returns a client of the destination's query API.
+func (c copier) queryClient() (*client.Client, error) {
+	if c.QueryURL != "" {
+		return c.To.Derive(c.QueryURL, c.To.TokenFile), nil
+	}
+	base, ok := strings.CutSuffix(c.To.URL, "/api/v1/write")
+	if !ok {
+		return nil, errors.New("cannot read the destination, because --to does not end in /api/v1/write: " + queryURLRemedy)
+	}
+	return c.To.Derive(base, c.To.TokenFile), nil
+}
+
+func (c copier) openDestination(ctx context.Context, destination *client.Client, selection remotedata.Options, errOut io.Writer) (*samplediff.Server, error) {
+	selection.Match = withCountSeries(selection.Match)
+	selection.AllowQueries = true
+	selection.SkipExemplars = true
+	s, err := openSamples(ctx, destination, selection)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the destination: %w; %s", err, queryURLRemedy)
+	}
+	if s.IsStrandline() {
+		fmt.Fprintln(errOut, "note: the destination is a Strandline server; import --from also preserves downsampled data and delta temporality")
+	}
+	dropExternalLabels(s)
+	return new(diffServer(s, c.IgnoreLabels, nil)), nil
+}
+
+// withCountSeries extends the matchers of metric names to NAME_count, by which a converted histogram is verified.
+func withCountSeries(match []*labels.Matcher) []*labels.Matcher {
+	match = slices.Clone(match)
+	for i, m := range match {
+		if m.Name != commonmodel.MetricNameLabel || m.Type != labels.MatchEqual && m.Type != labels.MatchRegexp {
+			continue
+		}
+		pattern := m.Value
+		if m.Type == labels.MatchEqual {
+			pattern = regexp.QuoteMeta(pattern)
+		}
+		if extended, err := labels.NewMatcher(labels.MatchRegexp, m.Name, "(?:"+pattern+")(?:_count)?"); err == nil {
+			match[i] = extended
+		}
+	}
+	return match
+}
+
+// copyMetadata sends the metric metadata, except for the entries that record delta temporality.
+func (c copier) copyMetadata(ctx context.Context, source *remotedata.Server, sender *remotewrite.Sender, report *copyReport) error {
+	err := source.ReadMetadata(ctx, func(b *model.Batch) error {
+		var portable model.Batch
+		for _, m := range b.Metadata {
+			if temporality.IsDeltaKey(m.Metric) {
+				report.deltaMetrics = append(report.deltaMetrics, temporality.Metric(m.Metric))
+			} else {
+				portable.Metadata = append(portable.Metadata, m)
+			}
+		}
+		if c.DryRun {
+			return nil
+		}
+		res, err := sender.Send(ctx, &portable)
+		report.Responses.Add(res)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("the metric metadata was not copied: %w", err)
+	}
+	return nil
+}
