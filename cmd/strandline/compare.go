@@ -8,17 +8,18 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 )
 
 // compareFlags are the flags of the compare command.
 type compareFlags struct {
-	CompareOptions
+	migrate.CompareOptions
 	format  string
 	samples bool
 }
 
 func newCompare() *cobra.Command {
-	f := compareFlags{CompareOptions: CompareOptions{Tested: &client.Client{}, Reference: &client.Client{}}}
+	f := compareFlags{CompareOptions: migrate.CompareOptions{Tested: &client.Client{}, Reference: &client.Client{}}}
 	cmd := &cobra.Command{
 		Use:   "compare --with URL [FILE...]",
 		Short: "Compare the query results or the raw samples of two servers",
@@ -40,9 +41,9 @@ The exit status is 1 if anything differs, if a file or a query is invalid, or if
 			f.Files = args
 			f.JSON = f.format == "json"
 			if f.samples {
-				return CompareSamples(cmd.Context(), consoleOf(cmd), f.CompareOptions)
+				return migrate.CompareSamples(cmd.Context(), consoleOf(cmd), f.CompareOptions)
 			}
-			return CompareQueries(cmd.Context(), consoleOf(cmd), f.CompareOptions)
+			return migrate.CompareQueries(cmd.Context(), consoleOf(cmd), f.CompareOptions)
 		},
 	}
 	fl := cmd.Flags()

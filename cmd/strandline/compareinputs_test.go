@@ -2,6 +2,9 @@ package main
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,4 +68,23 @@ func TestCompareDetectsSeriesThatExternalLabelsSplit(t *testing.T) {
 	file := tempFile(t, "rules.yml", "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]")
 	require.Regexp(t, `(?s)series are split by external labels.*exit status 1`, combinedOutput("compare", "--server", split, "--with", old, file))
 	require.Regexp(t, `<nil>$`, combinedOutput("compare", "--server", split, "--with", old, "--ignore-label", "site", file))
+}
+
+// answering is a server whose answers to queries and other paths are given.
+func answering(t *testing.T, answers map[string]string) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := r.URL.Path
+		if q := r.FormValue("query"); q != "" {
+			key = q
+		}
+		text, ok := answers[key]
+		if !ok {
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			fmt.Fprintf(w, `{"status":"error","errorType":"execution","error":"no %s"}`, strings.ReplaceAll(key, `"`, "'"))
+			return
+		}
+		fmt.Fprintf(w, `{"status":"success","data":%s}`, text)
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
 }

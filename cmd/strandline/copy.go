@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 )
 
 func newCopy() *cobra.Command {
-	f := CopyOptions{Source: &client.Client{}, To: &client.Client{}}
+	f := migrate.CopyOptions{Source: &client.Client{}, To: &client.Client{}}
 	cmd := &cobra.Command{
 		Use:   "copy --to URL",
 		Short: "Copy the samples of a running server to any remote write receiver, and verify them",
@@ -27,7 +28,7 @@ if no sample was verified.`,
 		Args:    cobra.NoArgs,
 		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "restart"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return Copy(cmd.Context(), consoleOf(cmd), &f)
+			return migrate.Copy(cmd.Context(), consoleOf(cmd), &f)
 		},
 	}
 	fl := cmd.Flags()

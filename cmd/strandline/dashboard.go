@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/dashboards/grafana"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -101,7 +102,7 @@ func (f *dashboardFlags) importDashboard(ctx context.Context, name string, stdin
 	if err != nil {
 		return err
 	}
-	d, err := ConvertDashboard(name, data)
+	d, err := migrate.ConvertDashboard(name, data)
 	if err != nil {
 		return err
 	}

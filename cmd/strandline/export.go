@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
@@ -56,7 +57,7 @@ stale markers, native histograms or downsampled data.`,
 }
 
 func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err error) {
-	match, minT, maxT, err := Selection{Match: f.match, Start: f.start, End: f.end}.Parse()
+	match, minT, maxT, err := migrate.Selection{Match: f.match, Start: f.start, End: f.end}.Parse()
 	if err != nil {
 		return err
 	}

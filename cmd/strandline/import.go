@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/server/ingest"
@@ -20,12 +21,12 @@ import (
 
 // importFlags are the flags of the import command.
 type importFlags struct {
-	ImportOptions
+	migrate.ImportOptions
 	bucket bucketFlags
 }
 
 func newImport() *cobra.Command {
-	f := importFlags{ImportOptions: ImportOptions{Destination: &client.Client{}, From: &client.Client{}}}
+	f := importFlags{ImportOptions: migrate.ImportOptions{Destination: &client.Client{}, From: &client.Client{}}}
 	cmd := &cobra.Command{
 		Use:   "import {FILE | DIR | s3://BUCKET/PREFIX | --from URL}",
 		Short: "Import samples into a running server from a file, a Prometheus data directory, a bucket or another server",
@@ -56,7 +57,7 @@ cannot read from that server, it prints a note and describes only the source.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args) },
 	}
 	fl := cmd.Flags()
-	formatFlag(fl, &f.Format, "", "input format: "+ImportFormats+" (default: detected)")
+	formatFlag(fl, &f.Format, "", "input format: "+migrate.ImportFormats+" (default: detected)")
 	addClientFlags(cmd, fl, "URL of the destination server", f.Destination, f.From)
 	fl.StringVar(&f.ReadTokenFile, "read-token-file", "", "file that contains a bearer token for reading from --server, to check for overlaps and to resume (default: the credentials for writing)")
 	fl.Var((*serverURL)(&f.From.URL), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
@@ -131,21 +132,21 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if given.Changed("replica-label") {
 		f.ReplicaLabels = append([]string{}, f.ReplicaLabels...) // Nil would select the defaults.
 	}
-	if source == FromBucket {
+	if source == migrate.FromBucket {
 		stop := cancelOnSignal(cmd)
 		defer stop()
 	}
-	return Import(cmd.Context(), consoleOf(cmd), &f.ImportOptions)
+	return migrate.Import(cmd.Context(), consoleOf(cmd), &f.ImportOptions)
 }
 
 // checkFlags rejects flags that would have no effect on the source. The flags for a file are checked when its format is known.
-func (f *importFlags) checkFlags(given *pflag.FlagSet, source SourceType) error {
+func (f *importFlags) checkFlags(given *pflag.FlagSet, source migrate.SourceType) error {
 	switch source {
-	case FromServer:
+	case migrate.FromServer:
 		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "external-labels", "match", "start", "end", "restart"})
-	case FromBucket:
+	case migrate.FromBucket:
 		return checkBucketFlags(given, f.Source)
-	case FromDirectory:
+	case migrate.FromDirectory:
 		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate"
 )
 
 // newProgress returns what draws bars on w, nil if w is no terminal.
@@ -88,10 +90,10 @@ func progressOfParts(total int64, samples func() int, w io.Writer) (done func(in
 }
 
 // consoleOf returns the streams and the progress bars of a command.
-func consoleOf(cmd *cobra.Command) Console {
+func consoleOf(cmd *cobra.Command) migrate.Console {
 	stderr := cmd.ErrOrStderr()
 	_, isTerminal := terminalOf(stderr)
-	return Console{
+	return migrate.Console{
 		In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: stderr, DrawsProgress: isTerminal,
 		FileProgress: func(f *os.File) (io.Reader, func(), error) { return progress(f, stderr) },
 		PartsProgress: func(total int64, samples func() int) (func(int64), func()) {
