@@ -146,8 +146,8 @@ func checkCommandEnds(t *testing.T, line, address string) {
 			break
 		}
 	}
-	if err == nil || !blamed.MatchString(err.Error()) {
-		t.Errorf("%s: got the error %v, want one about the server that does not respond", line, err)
+	if err == nil || len(blamed.FindAllString(err.Error(), -1)) != 1 {
+		t.Errorf("%s: got the error %v, want exactly one about the server that does not respond", line, err)
 	}
 	if !strings.Contains(stderr.String(), host) {
 		t.Errorf("%s: printed no message about the server while it waited: %q", line, stderr.String())

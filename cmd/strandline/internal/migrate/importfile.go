@@ -89,10 +89,15 @@ func (m *importer) importText(ctx context.Context, s *transfer.Sender, in *textI
 		notes, err = m.importParts(ctx, s, in, observe)
 	} else {
 		m.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
-		err = errors.Join(parseText(in, func(b *model.Batch) error {
+		err = parseText(in, func(b *model.Batch) error {
 			observe(b)
 			return m.filter.Add(ctx, b, emit)
-		}), m.filter.Flush(ctx, emit), s.Flush())
+		})
+		for _, flushErr := range []error{m.filter.Flush(ctx, emit), s.Flush()} {
+			if !errors.Is(err, flushErr) { // Every step returns the error of a failed request.
+				err = errors.Join(err, flushErr)
+			}
+		}
 	}
 	if err != nil && !transfer.IsPartial(err) {
 		return notes, err
