@@ -334,11 +334,18 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o := db.opts.dirs().ShardDirs(db.dir, i)
 	o.Jobs = db.opts.Jobs
 	o.Budget = db.opts.Budget
-	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
-	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
+	o.Logger = db.opts.Logger
+	o.IndexCache = db.indexCache
+	o.Symbols = &db.symbols
+	o.Failpoint = db.opts.Failpoint
+	o.WarmAfter = db.opts.WarmAfter
+	o.ColdAfter = db.opts.ColdAfter
+	o.Reserve = max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, func() bool { return db.histograms.useColumns(db.set) }
 	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.set.Base, db.set.PairLabel }
-	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(db.set.Stored), db.disk.Headroom(), db.disk.ReleaseBallast
+	o.FlushFiles = db.opts.flushFiles(db.set.Stored)
+	o.Headroom = db.disk.Headroom()
+	o.Reclaim = db.disk.ReleaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
 			select {

@@ -73,7 +73,8 @@ func runPlanScenario(t *testing.T, commands string) string {
 			b.FromIndex = cmp.Or(b.FromIndex, b.ToIndex)
 			m.Blocks = append(m.Blocks, b)
 		case "dedup":
-			if p.lastDedup = (Dedup{Index: uint64(number(f[1])), T: millis(f[2]), Label: "replica"}); len(f) > 3 {
+			p.lastDedup = Dedup{Index: uint64(number(f[1])), T: millis(f[2]), Label: "replica"}
+			if len(f) > 3 {
 				require.Equal(t, "unflushed", f[3])
 				m.Applied = p.lastDedup.Index - 1
 			} else {

@@ -48,7 +48,9 @@ func (c *compactor) noteDeleted(ctx context.Context) error {
 		if err = c.blocks.suspect(b, err); err != nil && b.bad.Load() == nil {
 			return err
 		}
-		if b.looked, b.gone = todo.last(), n; n == 0 && err == nil {
+		b.looked = todo.last()
+		b.gone = n
+		if n == 0 && err == nil {
 			done[b.ref.Name] = true
 		}
 	}

@@ -220,7 +220,9 @@ func (r replacement) resolve(m *Manifest) (ref BlockRef, removed map[string]bool
 
 // place gives staged files the next block number, and completes ref.
 func (t *tierer) place(ref *BlockRef, files stagedFiles) (err error) {
-	ref.Name, ref.IndexBytes, ref.RollupBytes = t.blocks.nextName(), 0, 0
+	ref.Name = t.blocks.nextName()
+	ref.IndexBytes = 0
+	ref.RollupBytes = 0
 	ref.Checksum = Checksum{}
 	name := path.Join(t.opts.ColdDir, ref.Name)
 	move := func(from, to string) (int64, error) {

@@ -22,12 +22,16 @@ func (c *kubernetes) newIdentity(slot int) podIdentity {
 	id.workload = id.namespace + "-" + roles[n/len(namespaces)%len(roles)]
 	id.uid = newUID(r)
 	if n%(len(namespaces)+1) == 0 {
-		id.workloadType, id.ownerKind, id.owner = "statefulset", "StatefulSet", id.workload
+		id.workloadType = "statefulset"
+		id.ownerKind = "StatefulSet"
+		id.owner = id.workload
 		id.name = fmt.Sprintf("%s-%d", id.owner, slot%podsPerWorkload)
 		return id
 	}
 	template := rng(n)
-	id.workloadType, id.ownerKind, id.owner = "deployment", "ReplicaSet", fmt.Sprintf("%s-%010x", id.workload, template.next()>>24)
+	id.workloadType = "deployment"
+	id.ownerKind = "ReplicaSet"
+	id.owner = fmt.Sprintf("%s-%010x", id.workload, template.next()>>24)
 	const alphabet = "bcdfghjklmnpqrstvwxz2456789" // of the names that Kubernetes generates
 	id.name = id.owner + "-"
 	for range 5 {

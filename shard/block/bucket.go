@@ -337,7 +337,8 @@ func (b *Bucket) run(ctx context.Context, f *fetch) {
 		defer release()
 		err = f.download(ctx, b.get)
 	}
-	if f.err = err; err != nil {
+	f.err = err
+	if err != nil {
 		if ctx.Err() != nil {
 			f.err = context.Canceled // the cause concerns only the query that started the fetch
 		}

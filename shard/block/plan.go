@@ -312,7 +312,8 @@ func (p *Plan) readAhead(ctx context.Context, r extent, page int) {
 		if n == maxRequests || n > 0 && ahead >= p.mu.readAhead {
 			return
 		}
-		if ahead += q.r.span(q.pages[0], q.pages[len(q.pages)-1]); !q.started {
+		ahead += q.r.span(q.pages[0], q.pages[len(q.pages)-1])
+		if !q.started {
 			q.started = true
 			p.startLocked(ctx, q.r, q.pages)
 		}
@@ -356,7 +357,8 @@ func (p *Plan) fail(r extent, err error) {
 	defer p.mu.Unlock()
 	b := p.blockLocked(r)
 	if e, ok := errors.AsType[*objectError](err); ok && errors.Is(e.err, errWrongBytes) {
-		if b.badPages++; b.badPages < maxBadPages {
+		b.badPages++
+		if b.badPages < maxBadPages {
 			return
 		}
 	}

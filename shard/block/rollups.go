@@ -198,7 +198,8 @@ func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*r
 	g.handle = newHandle(g)
 	for i := range g.offsets {
 		off := binary.LittleEndian.Uint64(offsets[1+8*(min(first+uint32(i), x.series)-pageFirst):])
-		if g.offsets[i] = off; off > uint64(x.offsets) || i > 0 && off-g.offsets[i-1] > maxSection {
+		g.offsets[i] = off
+		if off > uint64(x.offsets) || i > 0 && off-g.offsets[i-1] > maxSection {
 			return nil, 0, x.corrupt(page.off, errFormat)
 		}
 	}

@@ -239,7 +239,10 @@ func (w *Writer) StartSeries(key []byte, no uint64) error {
 	if !w.labels.setKey(key) {
 		return fmt.Errorf("%s: %w", w.path, model.CheckKey(key))
 	}
-	w.key, w.no, w.open, w.chunks = append(w.key[:0], key...), no, true, w.chunks[:0]
+	w.key = append(w.key[:0], key...)
+	w.no = no
+	w.open = true
+	w.chunks = w.chunks[:0]
 	return nil
 }
 

@@ -33,7 +33,9 @@ const nodeZones = "aabbc"
 // newZonedCluster bootstraps a cluster with the given binary, and starts the clients.
 func newZonedCluster(t *testing.T, binary string) *zonedCluster {
 	c := formZonedCluster(t, binary, "--shards=8")
-	c.ledger, c.gaps, c.first = newLedger(), &gaps{}, time.Now().Add(-time.Hour).Truncate(time.Second).UnixMilli()
+	c.ledger = newLedger()
+	c.gaps = &gaps{}
+	c.first = time.Now().Add(-time.Hour).Truncate(time.Second).UnixMilli()
 	c.stopWrites = startWriters(t, c.addrs, c.ledger, c.first, c.gaps)
 	return c
 }

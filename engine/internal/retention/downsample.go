@@ -89,7 +89,8 @@ func (m *Manager) countAbruptDownsampling(ctx context.Context, from, to *Policy,
 			return min(applied.Of(key), previous.Of(key)) < overdue[rule].T
 		}
 		samples, err := countRaw(ctx, m.env.LocalReader(i), target, rule, retention[rule].T, abrupt)
-		if n += samples; err != nil {
+		n += samples
+		if err != nil {
 			return n, err
 		}
 	}

@@ -94,13 +94,16 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 		m.withheld.Store(&Withheld{})
 	case was == nil || !was.Until.Equal(end) || was.NodeDown != down || !slices.Equal(m.counted, held) && catchUp() == nil:
 		behind := catchUp()
-		if m.counted = held; behind != nil {
+		m.counted = held
+		if behind != nil {
 			m.counted = nil
 		}
 		cs := next.exact(now)
 		kept, _ := m.predictSizeLimit(ctx, next.bytes, now)
 		w, err := m.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
-		w.Until, w.OverLimit, w.NodeDown = end, !cs.Covers(cs.AtLeast(kept.minT)), down
+		w.Until = end
+		w.OverLimit = !cs.Covers(cs.AtLeast(kept.minT))
+		w.NodeDown = down
 		w.Incomplete = err != nil
 		if budget.Exhausted(err) || errors.Is(err, budget.ErrPostponed) {
 			m.counted = nil

@@ -164,7 +164,10 @@ func TestResultRefersToOriginalBatch(t *testing.T) {
 		labels.FromStrings(nameLabel, "nameless"), labels.FromStrings(nameLabel, "kept"))
 	b.Hist, b.Exemplars = []model.HistogramSample{{H: &histogram.Histogram{}}, {H: &histogram.Histogram{}}}, make([]model.Exemplar, 3)
 	b.Series[0].HTo, b.Series[0].ETo = 1, 2
-	b.Series[1].HFrom, b.Series[1].HTo, b.Series[1].EFrom, b.Series[1].ETo = 1, 2, 2, 3
+	b.Series[1].HFrom = 1
+	b.Series[1].HTo = 2
+	b.Series[1].EFrom = 2
+	b.Series[1].ETo = 3
 	b.Metadata = []model.Metadata{{Metric: "dropped"}, {Metric: "kept"}}
 	original := fmt.Sprint(b)
 
