@@ -171,8 +171,9 @@ func (d *destination) flush(ctx context.Context, b *buffer) error {
 	concurrency := min(maxLanes, queue.MaxShards)
 	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
 	b.divide(count, d.o.ReplicaLabel)
+	sender := d.sender
 	if b.hasHistory() {
-		ctx = model.WithHistory(ctx)
+		sender = d.historySender
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrency)
@@ -180,7 +181,7 @@ func (d *destination) flush(ctx context.Context, b *buffer) error {
 		part := b.batch
 		part.Series = series
 		g.Go(func() error {
-			result, err := d.sender.Send(ctx, &part)
+			result, err := sender.Send(ctx, &part)
 			d.count(result)
 			return err
 		})

@@ -42,10 +42,11 @@ type destination struct {
 	log     *slog.Logger
 	metrics destinationMetrics
 	client  *lazyClient
-	sender  *remotewrite.Sender
 	buffers chan *buffer
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	sender, historySender *remotewrite.Sender
 
 	// The coordinator sets these.
 	slowest      atomic.Int64 // the minimum cursor.Since that workers wait for
@@ -90,6 +91,8 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 		options.Protocol = remotewrite.V1
 	}
 	d.sender = remotewrite.NewSender(options)
+	options.Prepare = d.prepareHistory
+	d.historySender = remotewrite.NewSender(options)
 	d.sendsHistograms = e.Config.SendNativeHistograms || options.Protocol == remotewrite.V2
 
 	d.buffers = make(chan *buffer, min(max(memoryBytes/4/(2*bufferBytes), 2), 16, queue.MaxShards))
@@ -123,11 +126,15 @@ func (d *destination) senderOptions() remotewrite.Options {
 // tailBytes returns the size of each of the two buffers of a shard's tail.
 func (d *destination) tailBytes(l model.Layout) int { return max(d.memoryBytes/4/l.Shards, 16<<10) }
 
+// prepareHistory is prepare for a request that a Strandline receiver must treat as an import.
+func (d *destination) prepareHistory(r *http.Request) error {
+	r.Header.Set(model.HeaderHistory, "1")
+	return d.prepare(r)
+}
+
+// prepare adds the headers of every request.
 func (d *destination) prepare(r *http.Request) error {
 	r.Header.Set("User-Agent", d.o.UserAgent)
-	if model.IsHistory(r.Context()) {
-		r.Header.Set(model.HeaderHistory, "1")
-	}
 	if d.allowsLoop {
 		return nil
 	}
