@@ -2,10 +2,11 @@ package webhook
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -68,7 +69,7 @@ func (d *Dispatcher) Policy() *Policy { return &d.o.Policy }
 // Circuits returns the targets that were met since the process started.
 func (d *Dispatcher) Circuits() []Circuit { return d.circuits.list() }
 
-// Start begins with what the store holds. In a cluster one node at a time shall deliver.
+// Start begins to deliver the stored messages. In a cluster, only one node at a time may deliver.
 func (d *Dispatcher) Start() {
 	d.mu.Lock()
 	if d.mu.ctx == nil {
@@ -76,8 +77,8 @@ func (d *Dispatcher) Start() {
 	}
 	d.mu.Unlock()
 	last := ""
-	for _, r := range d.o.Store.Records(Prefix) {
-		sub, _, _ := strings.Cut(strings.TrimPrefix(r.Key, Prefix), "/")
+	for _, r := range d.o.Store.Records(AllPrefix) {
+		sub, _, _ := splitKey(r.Key)
 		if sub != last {
 			d.Wake(sub)
 		}
@@ -170,11 +171,12 @@ func (l *lane) run(ctx context.Context) {
 	}
 }
 
-// deliver makes one attempt at the oldest message, and returns the pause until the next look.
+// deliver makes one attempt at the oldest message, and returns the delay until the next attempt.
 func (l *lane) deliver(ctx context.Context, r *model.Record) time.Duration {
 	d := l.d
 	if l.head != r.Key {
-		l.head, l.attempt = r.Key, 0
+		l.head = r.Key
+		l.attempt = 0
 	}
 	log := d.o.Logger.With("subscription", l.sub)
 	target, known := d.o.Targets.Target(l.sub)
@@ -202,13 +204,31 @@ func (l *lane) deliver(ctx context.Context, r *model.Record) time.Duration {
 	case errors.Is(err, errStopped):
 		return 0
 	case errors.Is(err, errOpen):
+		if m.lastError == "" {
+			l.storeError(ctx, r.Rev, &m, err)
+		}
 		return c.reopens(l.attempt)
 	}
 	l.attempt++
 	d.metrics.failed.Inc()
 	pause := l.backoff(err)
 	log.Warn("failed to deliver a webhook message", "delivery", m.ID(), "target", c.target, "attempt", l.attempt, "again_in", pause, "err", err)
+	l.storeError(ctx, r.Rev, &m, err)
 	return pause
+}
+
+// storeError saves the error of an attempt with its message, so that every node can report it. If that fails, the next
+// attempt repeats it.
+func (l *lane) storeError(ctx context.Context, rev uint64, m *Message, failure error) {
+	text := fmt.Sprintf("%.500s", failure)
+	if text == m.lastError {
+		return
+	}
+	value, err := json.Marshal(stored{Created: m.Created, Body: m.Body, Error: text})
+	if err != nil {
+		return
+	}
+	_ = l.d.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: m.key(), Rev: rev}}, Changes: []model.Change{{Key: m.key(), Value: value}}})
 }
 
 // attemptAt takes a turn, of the target's host and of all, and posts.

@@ -29,6 +29,26 @@ type Targets interface {
 // and the sequence number as 16 hex digits, so that messages sort by age.
 const Prefix = "webhook/out/"
 
+// RuleIDPrefix starts the ID of the webhook of a stored rule, which takes the place of a subscription's ID.
+const RuleIDPrefix = "rule-"
+
+// AllPrefix starts the keys of all messages. Those of a rule continue with its ID instead of "out/", because earlier
+// releases would discard them as orphaned.
+const AllPrefix = "webhook/"
+
+// queuePrefix returns the prefix of the keys of a subscription's messages.
+func queuePrefix(subscription string) string {
+	if strings.HasPrefix(subscription, RuleIDPrefix) {
+		return AllPrefix + subscription + "/"
+	}
+	return Prefix + subscription + "/"
+}
+
+// splitKey returns the subscription and the sequence number in the key of a message.
+func splitKey(key string) (subscription, sequence string, ok bool) {
+	return strings.Cut(strings.TrimPrefix(strings.TrimPrefix(key, Prefix), AllPrefix), "/")
+}
+
 // MaxBody is the largest body of a message, in bytes.
 const MaxBody = 128 << 10
 
@@ -38,39 +58,65 @@ type Message struct {
 	Sequence     uint64 // from 1, one more for each message of the subscription
 	Created      time.Time
 	Body         []byte // JSON
+
+	lastError string
 }
 
 // ID names the message; a receiver that has seen it need not look again.
 func (m *Message) ID() string { return fmt.Sprintf("%s-%d", m.Subscription, m.Sequence) }
 
 func (m *Message) key() string {
-	return fmt.Sprintf("%s%s/%016x", Prefix, m.Subscription, m.Sequence)
+	return fmt.Sprintf("%s%016x", queuePrefix(m.Subscription), m.Sequence)
 }
 
 // stored is the record's JSON.
 type stored struct {
 	Created time.Time       `json:"created"`
 	Body    json.RawMessage `json:"body"`
+	Error   string          `json:"error,omitempty"` // of the last failed attempt
 }
 
-// Put returns the change that queues the message, to be made together with what it
-// tells of. Then the dispatcher is to be woken.
+// Put returns the change that queues the message. Apply it together with the transition that the message reports, and
+// then wake the dispatcher.
 func (m *Message) Put() (model.Change, error) {
 	if len(m.Body) > MaxBody {
 		return model.Change{}, fmt.Errorf("%w: its body of %d bytes is larger than %d", ErrBadMessage, len(m.Body), MaxBody)
 	}
-	v, err := json.Marshal(stored{m.Created, m.Body})
+	v, err := json.Marshal(stored{Created: m.Created, Body: m.Body})
 	return model.Change{Key: m.key(), Value: v}, err
 }
 
 // Queued returns the records of a subscription's messages, the oldest first.
 func Queued(s Store, subscription string) []model.Record {
-	return s.Records(Prefix + subscription + "/")
+	return s.Records(queuePrefix(subscription))
 }
 
-// messageOf reads a record.
+// Backlog describes the queued messages of a subscription.
+type Backlog struct {
+	Messages  int
+	LastError string // why the oldest has not been delivered; empty if no attempt has failed
+}
+
+// Backlogs returns the backlog of each subscription that has one. It works on every node.
+func Backlogs(s Store) map[string]Backlog {
+	backlogs := map[string]Backlog{}
+	for _, r := range s.Records(AllPrefix) {
+		subscription, _, _ := splitKey(r.Key)
+		b := backlogs[subscription]
+		if b.Messages == 0 {
+			var oldest stored
+			_ = json.Unmarshal(r.Value, &oldest) // The dispatcher reports an unreadable message.
+			b.LastError = oldest.Error
+		}
+		b.Messages++
+		backlogs[subscription] = b
+	}
+	return backlogs
+}
+
+// messageOf decodes a record.
 func messageOf(r *model.Record) (m Message, err error) {
-	sub, seq, ok := strings.Cut(strings.TrimPrefix(r.Key, Prefix), "/")
+	sub, seq, ok := splitKey(r.Key)
 	if !ok {
 		return m, fmt.Errorf("%w: key %q", ErrBadMessage, r.Key)
 	}
@@ -81,6 +127,9 @@ func messageOf(r *model.Record) (m Message, err error) {
 	if err := json.Unmarshal(r.Value, &v); err != nil {
 		return m, fmt.Errorf("%w: %w", ErrBadMessage, err)
 	}
-	m.Subscription, m.Created, m.Body = sub, v.Created, v.Body
+	m.Subscription = sub
+	m.Created = v.Created
+	m.Body = v.Body
+	m.lastError = v.Error
 	return m, nil
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -15,6 +16,14 @@ const (
 	HeaderSignature = "X-Strandline-Signature" // t=UNIX SECONDS,v1=HEX; only with a secret
 	HeaderDelivery  = "X-Strandline-Delivery"  // the same for each attempt of a message
 )
+
+// CheckSecret returns an error unless a secret is empty or has a valid length.
+func CheckSecret(secret string) error {
+	if secret != "" && (len(secret) < 16 || len(secret) > 256) {
+		return errors.New("secret must be 16 to 256 bytes long")
+	}
+	return nil
+}
 
 // Sign returns the value of HeaderSignature for a body sent at t: HMAC-SHA256, keyed
 // with the secret, over the seconds, a dot and the body.

@@ -233,6 +233,29 @@ func TestFailingTarget(t *testing.T) {
 	})
 }
 
+func TestBacklogHasTheLastError(t *testing.T) {
+	const rule = webhook.RuleIDPrefix + "1"
+	var status atomic.Int32
+	status.Store(500)
+	inBubble(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }, func(b *bench) {
+		b.targets.add(rule, webhook.Target{URL: "http://hook.example" + path})
+		b.queue(rule, 2)
+		b.expect("messages that an earlier release would discard", b.left(), 0)
+		b.expect("before an attempt", webhook.Backlogs(b.store), map[string]webhook.Backlog{rule: {Messages: 2}})
+		b.d.Start()
+		b.after(time.Second / 2)
+		b.expect("after a failure", webhook.Backlogs(b.store)[rule], webhook.Backlog{Messages: 2, LastError: "webhook target responded with status 500"})
+		status.Store(404)
+		b.after(2 * time.Second)
+		b.expect("after another", webhook.Backlogs(b.store)[rule].LastError, "webhook target responded with status 404")
+		status.Store(200)
+		b.after(time.Minute)
+		b.expect("after the delivery", len(webhook.Backlogs(b.store)), 0)
+		bodies := b.bodies()
+		b.expect("the body of the last retry", bodies[len(bodies)-2], bodies[0])
+	})
+}
+
 func TestHalfOpenLetsOneThrough(t *testing.T) {
 	inBubble(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(502) }, func(b *bench) {
 		for i := range 10 {
