@@ -24,6 +24,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
@@ -53,6 +54,12 @@ type world struct {
 	nodes  []*node
 	values map[string]float64
 	caller auth.Identity
+}
+
+// body is the part of a webhook message that the tests check.
+type body struct {
+	Sequence uint64
+	Alerts   []outbox.Alert
 }
 
 // node is a service with its leadership.
@@ -352,7 +359,7 @@ func TestStoreFailure(t *testing.T) {
 			})
 			w.until(time.Minute)
 			if !after {
-				w.expect("error", w.show(n, id).LastError, model.ErrUnavailable.Error())
+				w.expect("error", w.show(n, id).LastError, "failed to queue webhook notifications: "+model.ErrUnavailable.Error())
 				w.expect("told", len(w.told()), 0)
 			}
 			w.store.Fail(nil)
@@ -387,56 +394,64 @@ func TestFullQueueDropsTheOldest(t *testing.T) {
 		w.broken.Store(true)
 		id := w.subscribe(n, strings.Replace(subscribe, `"for":"30s",`, "", 1))
 		w.values = map[string]float64{"x": 50}
-		for i := range maxQueued + 10 {
+		for i := range outbox.MaxQueued + 10 {
 			w.values["x"] = float64(50 - 50*(i%2))
 			w.until(time.Since(w.start) + 5*time.Second)
 		}
 		v := w.show(n, id)
-		w.expect("queued", v.Queued, maxQueued)
+		w.expect("queued", v.Queued, outbox.MaxQueued)
 		if v.Dropped < 5 {
 			t.Fatalf("%d dropped", v.Dropped)
 		}
 		w.broken.Store(false)
 		before := len(w.told())
 		w.until(time.Since(w.start) + time.Hour)
-		w.expect("told after the drop", len(w.told()) >= before+maxQueued-1, true)
+		w.expect("told after the drop", len(w.told()) >= before+outbox.MaxQueued-1, true)
 		w.expect("queued", w.show(n, id).Queued, 0)
 	})
 }
 
-func TestTooManyAlertsChangeNothing(t *testing.T) {
+func TestThousandsOfAlerts(t *testing.T) {
+	const series = 3000 // their state needs several records
+	inBubble(t, func(w *world) {
+		n := w.open(true, nil)
+		id := w.subscribe(n, subscribe)
+		setAll := func(v float64) {
+			for i := range series {
+				w.values[fmt.Sprint(i)] = v
+			}
+		}
+		count := func(state string) int { return strings.Count(strings.Join(w.told(), " "), state) }
+		setAll(50)
+		w.until(45 * time.Second)
+		w.expect("firing", count("firing"), series)
+		v := w.show(n, id)
+		w.expect("listed", len(v.Alerts), series)
+		w.expect("error", v.LastError, "")
+
+		n.Close()
+		n = w.open(true, nil)
+		w.until(time.Minute)
+		w.expect("firing after a restart", count("firing"), series)
+		w.expect("resolved after a restart", count("resolved"), 0)
+		setAll(0)
+		w.until(75 * time.Second)
+		w.expect("resolved", count("resolved"), series)
+		w.expect("records", len(w.store.Records("alerts/state/")), 1)
+	})
+}
+
+func TestOrphanedStateIsDeleted(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n := w.open(true, nil)
 		id := w.subscribe(n, subscribe)
 		w.values = map[string]float64{"x": 50}
-		w.until(time.Minute)
-		for i := range MaxAlerts + 1 {
-			w.values[fmt.Sprint(i)] = 50
-		}
-		w.until(2 * time.Minute)
-		v := w.show(n, id)
-		w.expect("alerts", len(v.Alerts), 1)
-		w.expect("error", strings.Contains(v.LastError, "limit"), true)
-		w.expect("told", w.told(), []string{"1: firing x 50"})
-	})
-}
-
-func TestManyAlertsAtOnceAreSplit(t *testing.T) {
-	inBubble(t, func(w *world) {
-		n := w.open(true, nil)
-		w.subscribe(n, subscribe)
-		for i := range MaxAlerts {
-			w.values[fmt.Sprint(i)+strings.Repeat("x", 100)] = 50
-		}
-		w.until(2 * time.Minute)
-		alerts := 0
-		for _, s := range w.told() {
-			alerts += strings.Count(s, "firing")
-		}
-		w.expect("alerts", alerts, MaxAlerts)
-		if n := len(w.told()); n < 2 {
-			t.Fatalf("%d messages", n)
-		}
+		orphan := model.Change{Key: "alerts/state/deleted/1", Value: []byte(`{"alerts":[]}`)}
+		w.expect("error", w.store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{orphan}}), nil)
+		w.until(orphanInterval + time.Minute)
+		records := w.store.Records("alerts/state/")
+		w.expect("records", len(records), 1)
+		w.expect("key", records[0].Key, "alerts/state/"+id)
 	})
 }
 

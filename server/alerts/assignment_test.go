@@ -22,20 +22,20 @@ func TestNewGrantRestartsSubscriptions(t *testing.T) {
 		assignment := &testAssignment{changed: make(chan struct{})}
 		n := w.open(false, func(o *Options) { o.Assignment = assignment })
 		id := w.subscribe(n, subscribe)
-		runningUnder := func(grant uint64) *running {
+		runningUnder := func(grant uint64) *assigned {
 			assignment.grant.Store(grant)
 			assignment.changed <- struct{}{}
 			synctest.Wait()
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			return n.mu.running[id]
+			return n.mu.assigned[id]
 		}
 		first := runningUnder(1)
-		require.NotNil(w.t, first, "runner under the first grant")
-		require.Same(w.t, first, runningUnder(1), "runner under the same grant")
+		require.NotNil(w.t, first, "subscription under the first grant")
+		require.Same(w.t, first, runningUnder(1), "subscription under the same grant")
 		second := runningUnder(2)
-		require.NotNil(w.t, second, "runner under a new grant")
-		require.NotSame(w.t, first, second, "runner under a new grant")
-		require.Nil(w.t, runningUnder(0), "runner without a grant")
+		require.NotNil(w.t, second, "subscription under a new grant")
+		require.NotSame(w.t, first, second, "subscription under a new grant")
+		require.Nil(w.t, runningUnder(0), "subscription without a grant")
 	})
 }

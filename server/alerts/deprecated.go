@@ -7,6 +7,11 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 )
 
+// MaxAlerts is the maximum number of alerts per subscription in earlier releases.
+//
+// Deprecated: Subscriptions have the limits of stored rules.
+const MaxAlerts = 500
+
 // leadershipAssignment is the Assignment for Options.Leadership. If that is nil, it always grants the subscriptions.
 type leadershipAssignment struct{ leadership rules.Leadership }
 

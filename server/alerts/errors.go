@@ -14,6 +14,4 @@ var (
 	ErrTooMany = errors.New("limit of alert subscriptions reached; delete some or raise alert-max-subscriptions")
 	// ErrNotFound: there is no such subscription. 404.
 	ErrNotFound = errors.New("no such alert subscription; list subscriptions with GET /api/v1/alerts/subscribe")
-	// errTooBig: the alerts of a subscription don't fit in its record.
-	errTooBig = errors.New("the query returns too many alerts or labels that are too long: aggregate the query")
 )

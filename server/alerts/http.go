@@ -3,7 +3,6 @@ package alerts
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -14,7 +13,9 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -24,28 +25,29 @@ const storeTimeout = 15 * time.Second
 
 // view is a subscription as it is shown: without its secret, and of its URL only the origin.
 type view struct {
-	ID         string            `json:"id"`
-	Name       string            `json:"name"`
-	Metric     string            `json:"metric,omitempty"`
-	Query      string            `json:"query,omitempty"`
-	Labels     map[string]string `json:"labels,omitempty"`
-	Threshold  float64           `json:"threshold"`
-	Comparison string            `json:"comparison"`
-	For        span              `json:"for"`
-	Interval   span              `json:"interval"`
-	Method     string            `json:"notification_method"`
-	Target     string            `json:"target"`
-	Signed     bool              `json:"signed"`
-	Created    time.Time         `json:"created"`
-	CreatedBy  string            `json:"createdBy,omitempty"`
-	Team       string            `json:"team,omitempty"`
-	Tenant     string            `json:"tenant,omitempty"`
-	State      string            `json:"state"` // inactive, pending, firing, or unknown if it is suspended or has a wider scope
-	Alerts     []alert           `json:"alerts"`
-	Queued     int               `json:"queuedMessages"`
-	Dropped    uint64            `json:"droppedMessages"`
-	Evaluated  time.Time         `json:"lastEvaluation,omitzero"` // on the node that evaluates
-	LastError  string            `json:"lastError,omitempty"`
+	ID            string            `json:"id"`
+	Name          string            `json:"name"`
+	Metric        string            `json:"metric,omitempty"`
+	Query         string            `json:"query,omitempty"`
+	Labels        map[string]string `json:"labels,omitempty"`
+	Threshold     float64           `json:"threshold"`
+	Comparison    string            `json:"comparison"`
+	For           span              `json:"for"`
+	Interval      span              `json:"interval"`
+	Method        string            `json:"notification_method"`
+	Target        string            `json:"target"`
+	Signed        bool              `json:"signed"`
+	Created       time.Time         `json:"created"`
+	CreatedBy     string            `json:"createdBy,omitempty"`
+	Team          string            `json:"team,omitempty"`
+	Tenant        string            `json:"tenant,omitempty"`
+	State         string            `json:"state"` // inactive, pending, firing, or unknown if it is suspended or has a wider scope
+	Alerts        []outbox.Alert    `json:"alerts"`
+	Queued        int               `json:"queuedMessages"`
+	Dropped       uint64            `json:"droppedMessages"`
+	DeliveryError string            `json:"deliveryError,omitempty"` // why the oldest queued message has not been delivered
+	Evaluated     time.Time         `json:"lastEvaluation,omitzero"` // on the node that evaluates
+	LastError     string            `json:"lastError,omitempty"`
 }
 
 type subscriptionList struct {
@@ -63,8 +65,9 @@ type circuitList struct {
 
 func (s *Service) list(rc *fasthttp.RequestCtx) {
 	views := []view{}
+	backlogs := webhook.Backlogs(s.o.Store)
 	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return s.isVisible(rc, sub) }) {
-		views = append(views, s.show(rc, sub))
+		views = append(views, s.show(rc, sub, backlogs[sub.ID]))
 	}
 	succeed(rc, fasthttp.StatusOK, subscriptionList{views})
 }
@@ -88,7 +91,7 @@ func (s *Service) get(rc *fasthttp.RequestCtx) {
 		fail(rc, err)
 		return
 	}
-	succeed(rc, fasthttp.StatusOK, s.show(rc, sub))
+	succeed(rc, fasthttp.StatusOK, s.show(rc, sub, webhook.Backlogs(s.o.Store)[sub.ID]))
 }
 
 func (s *Service) post(rc *fasthttp.RequestCtx) {
@@ -108,7 +111,7 @@ func (s *Service) post(rc *fasthttp.RequestCtx) {
 		return
 	}
 	rc.Response.Header.Set("Location", pathSubscribe+"/"+sub.ID)
-	succeed(rc, fasthttp.StatusCreated, s.show(rc, sub))
+	succeed(rc, fasthttp.StatusCreated, s.show(rc, sub, webhook.Backlog{}))
 }
 
 func (s *Service) delete(rc *fasthttp.RequestCtx) {
@@ -131,10 +134,10 @@ func (s *Service) delete(rc *fasthttp.RequestCtx) {
 	succeed(rc, fasthttp.StatusOK, deletedSubscription{id})
 }
 
-func (s *Service) show(request context.Context, sub *Subscription) view {
+func (s *Service) show(request context.Context, sub *Subscription, backlog webhook.Backlog) view {
 	v := view{ID: sub.ID, Name: sub.title(), Metric: sub.Metric, Query: sub.Query, Labels: sub.Labels, Threshold: sub.Threshold,
 		Comparison: sub.Comparison, For: sub.For, Interval: sub.Interval, Method: sub.Method, Signed: sub.Secret != "",
-		Created: sub.Created, State: "inactive", Alerts: []alert{}, Team: sub.team()}
+		Created: sub.Created, State: "inactive", Alerts: []outbox.Alert{}, Team: sub.team()}
 	if u, err := url.Parse(sub.URL); err == nil {
 		v.Target = webhook.Origin(u)
 	}
@@ -150,22 +153,21 @@ func (s *Service) show(request context.Context, sub *Subscription) view {
 		v.State = "unknown"
 		return v
 	}
-	v.Queued = len(webhook.Queued(s.o.Store, sub.ID))
-	if rec, ok := one(s.o.Store, prefixState+sub.ID); ok {
-		var st state
-		if err := json.Unmarshal(rec.Value, &st); err == nil {
-			v.Alerts, v.Dropped = st.Alerts, st.Dropped
-		}
+	v.Queued = backlog.Messages
+	v.DeliveryError = backlog.LastError
+	if state, err := outbox.Read(s.o.Store, sub.ID); err == nil { // The evaluation reports the error.
+		v.Alerts = state.Alerts()
+		v.Dropped = state.Dropped
 	}
 	for _, a := range v.Alerts {
 		if v.State != "firing" {
 			v.State = a.State
 		}
 	}
-	if r := s.runnerOf(sub.ID); r != nil {
-		var err error
-		if v.Evaluated, err = r.last(); err != nil {
-			v.LastError = err.Error()
+	if last := s.lastEvaluation(sub.ID); last != nil {
+		v.Evaluated = last.at
+		if last.err != nil {
+			v.LastError = last.err.Error()
 		}
 	}
 	return v
@@ -176,9 +178,16 @@ func (s *Service) circuits(rc *fasthttp.RequestCtx) {
 	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return s.isVisible(rc, sub) }) {
 		visible[sub.ID] = s.isStateVisible(rc, sub)
 	}
+	isHidden := func(id string) bool {
+		if _, origin := s.ruleWebhook(id); origin != nil {
+			return s.o.Catalog.Visibility(rc, origin) != rules.Visible || !isOfTeam(rc, origin.Team)
+		}
+		return !visible[id]
+	}
 	list := []webhook.Circuit{}
 	for _, c := range s.hooks.Circuits() {
-		if c.Subscriptions = slices.DeleteFunc(c.Subscriptions, func(id string) bool { return !visible[id] }); len(c.Subscriptions) > 0 {
+		c.Subscriptions = slices.DeleteFunc(c.Subscriptions, isHidden)
+		if len(c.Subscriptions) > 0 {
 			list = append(list, c)
 		}
 	}

@@ -8,6 +8,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// The keys of subscriptions continue with the ID.
+const (
+	prefixSubscription = "alerts/sub/"
+	// prefixOwned is for subscriptions with an owner. Releases that would ignore its scope do not list them.
+	prefixOwned = "alerts/sub-owned/"
+	// prefixAll selects the keys with either prefix.
+	prefixAll = "alerts/sub"
+)
+
 // ownerOf returns the owner of a new subscription.
 func ownerOf(request context.Context) (*auth.Owner, error) {
 	if _, ok := auth.TeamOf(request); !ok {
@@ -66,12 +75,18 @@ func (s *Service) AccessOf(id string) *auth.Access {
 	return access
 }
 
+// isOfTeam reports whether a request acts for a team.
+func isOfTeam(request context.Context, team string) bool {
+	own, ok := auth.TeamOf(request)
+	return auth.ManagesAllTeams(request) || ok && own == team
+}
+
 // isVisible reports whether a request may see a subscription.
 func (s *Service) isVisible(request context.Context, sub *Subscription) bool {
 	if auth.ManagesAllTeams(request) {
 		return true
 	}
-	if team, ok := auth.TeamOf(request); !ok || team != sub.team() {
+	if !isOfTeam(request, sub.team()) {
 		return false
 	}
 	access, suspended := s.accessOf(sub)

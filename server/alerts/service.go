@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
@@ -43,6 +43,11 @@ type Options struct {
 	Store  Store           // required
 	Query  rules.QueryFunc // required
 	Parser parser.Parser   // required
+	// Manager evaluates the subscriptions, and must be closed after the Service. If it is nil, the Service starts its own, with
+	// the options Sync, Outages, ExternalLabels, Budget and Quotas, which have no other use.
+	Manager *rules.Manager
+	// Catalog, if set, has the stored rules whose webhook messages the Service also delivers.
+	Catalog *rules.Catalog
 	// Sync waits until this node sees all that was written before. Nil: it always does.
 	Sync       func(context.Context, model.Applied) error
 	Assignment Assignment // nil: always this node
@@ -68,11 +73,14 @@ type Options struct {
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// MaxSubscriptions limits their number per team or tenant. Default 1000.
 	MaxSubscriptions int
-	MaxParallel      int                   // evaluations at a time; default 4
-	Webhook          webhook.Options       // Store and Targets are filled in
-	Clock            clock.Clock           // nil: the machine's
-	Logger, Audit    *slog.Logger          // nil: discard
-	Registerer       prometheus.Registerer // nil: no metrics
+	// MaxParallel has no effect.
+	//
+	// Deprecated: Subscriptions share the concurrency limits of their owner's rules.
+	MaxParallel   int
+	Webhook       webhook.Options       // Store and Targets are filled in
+	Clock         clock.Clock           // nil: the machine's
+	Logger, Audit *slog.Logger          // nil: discard
+	Registerer    prometheus.Registerer // nil: no metrics
 }
 
 // EnsureDefaults fills in what is zero.
@@ -121,28 +129,21 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Service keeps and evaluates subscriptions.
+// Service stores subscriptions, passes them to the rule manager, and delivers webhook messages.
 type Service struct {
 	o       Options
+	manager *rules.Manager
 	hooks   *webhook.Dispatcher
 	metrics *metrics
-	slots   chan struct{}
-	// ownerSlots has one slot per owner, so that its slow queries cannot occupy all of slots.
-	ownerSlots fair.Slots
-	cancel     context.CancelFunc
-	done       sync.WaitGroup
-	mu         struct {
+	cancel  context.CancelFunc
+	done    sync.WaitGroup
+	mu      struct {
 		sync.Mutex
-		running map[string]*running // by id
+		assigned map[string]*assigned // by ID
 	}
 }
 
-type running struct {
-	*runner
-	stop func() // ends it and waits
-}
-
-// New starts a Service, which goes on from what the store holds.
+// New starts a Service, which continues from the stored state.
 func New(opts *Options) (*Service, error) {
 	s := &Service{}
 	if opts != nil {
@@ -153,7 +154,8 @@ func New(opts *Options) (*Service, error) {
 		return nil, err
 	}
 	w := s.o.Webhook
-	w.Store, w.Targets = s.o.Store, s
+	w.Store = s.o.Store
+	w.Targets = s
 	var err error
 	if s.hooks, err = webhook.New(&w); err != nil {
 		return nil, err
@@ -161,105 +163,30 @@ func New(opts *Options) (*Service, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
-	s.slots = make(chan struct{}, s.o.MaxParallel)
-	s.ownerSlots.PerParty = 1
-	s.mu.running = map[string]*running{}
+	s.manager = s.o.Manager
+	if s.manager == nil {
+		if s.manager, err = newManager(&s.o); err != nil {
+			return nil, err
+		}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	s.done.Go(func() { s.control(ctx) })
+	s.done.Go(func() { s.follow(ctx) })
+	s.done.Go(func() { s.deleteOrphans(ctx) })
 	return s, nil
 }
 
-// Close ends evaluations and deliveries, and waits. What is queued stays.
+// Close withdraws the subscriptions from the rule manager, and waits for deliveries to stop. Queued messages remain.
 func (s *Service) Close() error {
 	s.cancel()
 	s.done.Wait()
+	if s.o.Manager == nil {
+		return s.manager.Close()
+	}
 	return nil
 }
 
 func (s *Service) leads() bool { return s.o.Assignment.Grant() != 0 }
-
-// control runs the subscriptions and their deliveries while they are granted to this node.
-func (s *Service) control(ctx context.Context) {
-	changed, stop := s.o.Store.WatchRecords(prefixAll)
-	defer stop()
-	// Another node's last messages may come to be known only after it has handed over.
-	queued, stopQueued := s.o.Store.WatchRecords(webhook.Prefix)
-	defer stopQueued()
-	stopAll := func() {
-		s.arrange(ctx, false)
-		s.hooks.Stop()
-	}
-	defer stopAll()
-	var grant uint64
-	for {
-		previous := grant
-		grant = s.o.Assignment.Grant()
-		if previous != 0 && grant != previous { // Another node may have changed the stored state meanwhile.
-			stopAll()
-		}
-		if grant != 0 {
-			s.hooks.Start()
-			s.arrange(ctx, true)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-queued:
-		case <-s.o.Assignment.Changed():
-		}
-	}
-}
-
-// arrange makes the subscriptions at work those that are stored, or none.
-func (s *Service) arrange(ctx context.Context, leads bool) {
-	stored := map[string]model.Record{}
-	if leads {
-		for _, rec := range s.o.Store.Records(prefixAll) {
-			stored[path.Base(rec.Key)] = rec
-		}
-	}
-	s.mu.Lock()
-	old := s.mu.running
-	s.mu.Unlock()
-	now := make(map[string]*running, len(stored))
-	for id, r := range old {
-		if rec, ok := stored[id]; ok && rec.Rev == r.rev {
-			now[id] = r
-		} else {
-			r.stop()
-		}
-	}
-	for id, rec := range stored {
-		if now[id] == nil {
-			if r := s.begin(ctx, &rec); r != nil {
-				now[id] = r
-			}
-		}
-	}
-	s.mu.Lock()
-	s.mu.running = now
-	s.mu.Unlock()
-	s.metrics.subscriptions.Set(float64(len(now)))
-}
-
-// begin starts a stored subscription; nil: it can't be read.
-func (s *Service) begin(ctx context.Context, rec *model.Record) *running {
-	sub, err := decode(rec)
-	var r *runner
-	if err == nil {
-		r, err = newRunner(s, sub, rec.Rev)
-	}
-	if err != nil {
-		s.o.Logger.Error("failed to load alert subscription", "key", rec.Key, "err", err)
-		return nil
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() { defer close(done); r.run(ctx) }()
-	return &running{r, func() { cancel(); <-done }}
-}
 
 func decode(rec *model.Record) (*Subscription, error) {
 	sub := &Subscription{}
@@ -281,6 +208,9 @@ func one(st model.RecordStore, key string) (model.Record, bool) {
 
 // Target implements webhook.Targets.
 func (s *Service) Target(id string) (webhook.Target, bool) {
+	if target, origin := s.ruleWebhook(id); origin != nil {
+		return target, true
+	}
 	rec, ok := s.record(id)
 	if !ok {
 		return webhook.Target{}, false
@@ -290,6 +220,14 @@ func (s *Service) Target(id string) (webhook.Target, bool) {
 		return webhook.Target{}, false
 	}
 	return webhook.Target{URL: sub.URL, Secret: sub.Secret, Team: sub.team()}, true
+}
+
+// ruleWebhook is rules.Catalog.Webhook for any ID.
+func (s *Service) ruleWebhook(id string) (webhook.Target, *rules.Origin) {
+	if s.o.Catalog == nil || !strings.HasPrefix(id, webhook.RuleIDPrefix) {
+		return webhook.Target{}, nil
+	}
+	return s.o.Catalog.Webhook(id)
 }
 
 // subscriptions returns the valid subscriptions for which keep returns true.
@@ -342,19 +280,6 @@ func (s *Service) create(ctx context.Context, o *auth.Owner, body []byte) (*Subs
 
 // remove deletes a subscription, its state and its queue.
 func (s *Service) remove(ctx context.Context, key, id string) error {
-	c := &model.RecordChange{Changes: []model.Change{{Key: key, Delete: true}, {Key: prefixState + id, Delete: true}}}
-	for _, m := range webhook.Queued(s.o.Store, id) {
-		c.Changes = append(c.Changes, model.Change{Key: m.Key, Delete: true})
-	}
-	return s.o.Store.ChangeRecords(ctx, c)
-}
-
-// runnerOf returns the subscription at work here; nil: it is not.
-func (s *Service) runnerOf(id string) *runner {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r := s.mu.running[id]; r != nil {
-		return r.runner
-	}
-	return nil
+	changes := append(outbox.Deletions(s.o.Store, id), model.Change{Key: key, Delete: true})
+	return s.o.Store.ChangeRecords(ctx, &model.RecordChange{Changes: changes})
 }

@@ -28,8 +28,6 @@ const (
 	maxText         = 8 << 10  // bytes of a query
 	maxName         = 128      // bytes
 	maxLabels       = 32
-	minSecret       = 16 // bytes
-	maxSecret       = 256
 	minInterval     = time.Second
 	maxInterval     = time.Hour
 	defaultInterval = 15 * time.Second
@@ -169,7 +167,7 @@ func Parse(body []byte, p parser.Parser, policy *webhook.Policy) (*Subscription,
 	return s, nil
 }
 
-// validate checks all but query and URL.
+// validate checks all fields except the query and the URL.
 func (s *Subscription) validate() error {
 	for _, c := range []struct {
 		bad bool
@@ -182,13 +180,15 @@ func (s *Subscription) validate() error {
 		{len(s.Name) > maxName || !utf8.ValidString(s.Name), "name must be at most 128 bytes of UTF-8"},
 		{!utf8.ValidString(s.Metric), "metric must be UTF-8"},
 		{s.Method != "webhook", `notification_method must be "webhook"`},
-		{s.Secret != "" && (len(s.Secret) < minSecret || len(s.Secret) > maxSecret), "secret must be 16 to 256 bytes long"},
 		{time.Duration(s.Interval) < minInterval || time.Duration(s.Interval) > maxInterval, "interval must be between 1s and 1h"},
 		{s.For < 0 || time.Duration(s.For) > maxFor, "for must be at most 30d"},
 	} {
 		if c.bad {
 			return fmt.Errorf("%w: %s", ErrBadRequest, c.why)
 		}
+	}
+	if err := webhook.CheckSecret(s.Secret); err != nil {
+		return fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
 	for name, value := range s.Labels {
 		if !model.UTF8Validation.IsValidLabelName(name) || name == model.MetricNameLabel || !utf8.ValidString(value) || len(name)+len(value) > maxText {

@@ -308,7 +308,7 @@ func (h *history) storeRules(rules string) {
 	h.catalog.SetDefaults(h.engine.Parser(), Defaults{Interval: 10 * time.Second})
 	c, err := h.catalog.For(&fasthttp.RequestCtx{}, groupKind)
 	require.NoError(h.t, err)
-	_, err = saveGroup(c, "ns", "", []byte("{name: g, rules: "+rules+"}"))
+	_, _, err = saveGroup(c, "ns", "", []byte("{name: g, rules: "+rules+"}"))
 	require.NoError(h.t, err)
 }
 

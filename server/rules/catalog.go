@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/url"
 	"slices"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -48,6 +50,8 @@ type Document struct {
 	Text    []byte
 	Groups  []GroupSpec
 	Err     error // why it has no groups on this node
+
+	webhooks []storedWebhook // of its rules, including the paused ones
 }
 
 // documentHeader is the first line of a record's text.
@@ -67,6 +71,11 @@ type CatalogOptions struct {
 	CheckRelease func(context.Context) error
 	// SetOwners receives the owners of the documents before their groups change; see auth.Authenticator.SetStoredOwners.
 	SetOwners func([]*auth.Owner)
+	// WebhookPolicy has the destinations that the webhooks of rules may have. Audit receives the attempts to set another.
+	WebhookPolicy webhook.Policy
+	Audit         *slog.Logger
+	// Alertmanagers returns the URLs of the active Alertmanagers. If it is set, saving an alert that notifies nobody returns a warning.
+	Alertmanagers func() []string
 }
 
 // Catalog passes the configured groups and those of the stored documents to a Manager. Each node offers only the
@@ -83,6 +92,7 @@ type Catalog struct {
 		started    bool        // SetConfigured has been called
 		documents  []*Document // sorted by key
 		byKey      map[string]*Document
+		byWebhook  map[string]*Document // by the IDs of their webhooks
 	}
 }
 
@@ -95,6 +105,9 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 		if *f == nil {
 			*f = func(context.Context) error { return nil }
 		}
+	}
+	if o.Audit == nil {
+		o.Audit = slog.New(slog.DiscardHandler)
 	}
 	return &Catalog{o: o, m: m}
 }
@@ -210,7 +223,8 @@ func (c *Catalog) refreshLocked(changed bool) {
 				d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
 			}
 			if conflict := c.kind(d).Conflict; d.Err == nil && conflict != nil {
-				if d.Err = conflict(d, c.mu.configured); d.Err != nil {
+				d.Err = conflict(d, c.mu.configured)
+				if d.Err != nil {
 					d.Groups = nil
 				}
 			}
@@ -218,7 +232,8 @@ func (c *Catalog) refreshLocked(changed bool) {
 				c.m.o.Logger.Error("failed to load stored rules", "key", r.Key, "err", d.Err)
 			}
 		}
-		documents, byKey[r.Key] = append(documents, d), d
+		documents = append(documents, d)
+		byKey[r.Key] = d
 	}
 	c.mu.byKey = byKey
 	documents = slices.DeleteFunc(documents, func(d *Document) bool { return isNewer(c.twinLocked(d), d) })
@@ -226,6 +241,7 @@ func (c *Catalog) refreshLocked(changed bool) {
 		return
 	}
 	c.mu.documents = documents
+	c.mu.byWebhook = byWebhook(documents)
 	if c.o.SetOwners != nil {
 		c.o.SetOwners(ownersOf(documents))
 	}
@@ -293,6 +309,7 @@ func (c *Catalog) decodeDocument(key, version string, value []byte) *Document {
 	d.tenant = cmp.Or(tenant, d.SavedAccess().Scope.Fixed().Get(c.o.TenantLabel))
 	d.SavedBy = h.SavedBy
 	d.Text = text
+	d.webhooks = webhooksOf(d)
 	return d
 }
 
@@ -326,6 +343,9 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 		groups[i].untrusted = true
 		if d.Team != "" {
 			groups[i].findSelectors(p)
+		}
+		if len(d.webhooks) > 0 {
+			groups[i].setWebhooks(decodeStored(d))
 		}
 	}
 	return groups, nil

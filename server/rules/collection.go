@@ -36,6 +36,7 @@ const (
 	maxTeamDocuments = 2000
 	maxTeamRules     = 20_000
 	maxTeamBytes     = 8 << 20
+	maxTeamWebhooks  = 1000
 )
 
 // Collection is the documents of one kind that a request uses: those of its team and tenant. It is valid until the
@@ -135,6 +136,7 @@ func (c *Collection) save(id, version string, text []byte, sameExpressions bool)
 		return nil, err
 	}
 	d := &Document{Origin: *origin, Saved: time.Now().Unix(), SavedBy: auth.Of(c.request).Name, Text: text}
+	d.webhooks = webhooksOf(d)
 	value, err := c.encode(d)
 	if err != nil {
 		return nil, invalid(err)
@@ -246,11 +248,12 @@ func errTooLarge() error {
 }
 
 // usage is an amount of stored documents.
-type usage struct{ documents, rules, bytes int }
+type usage struct{ documents, rules, bytes, webhooks int }
 
 func (u *usage) add(d *Document) {
 	u.documents++
 	u.bytes += len(d.Text)
+	u.webhooks += len(d.webhooks)
 	for _, g := range d.Groups {
 		u.rules += len(g.Rules)
 	}
@@ -280,6 +283,10 @@ func (c *Collection) checkLimits(d *Document) error {
 		after.bytes > max(before.bytes, fair.Share(maxTeamBytes, others.bytes)) {
 		return fmt.Errorf("limit of stored rules reached (%d groups, %d rules or %d MiB per team or tenant, or fewer if the team's other tenants have many); "+
 			"delete some, or move them to rule-files", maxTeamDocuments, maxTeamRules, maxTeamBytes>>20)
+	}
+	if after.webhooks > max(before.webhooks, fair.Share(maxTeamWebhooks, others.webhooks)) {
+		return fmt.Errorf("limit of rules with a webhook reached (%d per team or tenant, or fewer if the team's other tenants have many); "+
+			"remove some, or send the alerts to an Alertmanager", maxTeamWebhooks)
 	}
 	return nil
 }

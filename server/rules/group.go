@@ -62,6 +62,7 @@ func newGroup(s *GroupSpec, o *Options, m *metrics) *group {
 	for i := range s.Rules {
 		r := newRule(&s.Rules[i], env)
 		r.reserve = s.seriesReserve(r.spec)
+		r.outbox = g.newOutbox(r.spec)
 		g.rules = append(g.rules, r)
 	}
 	return g
@@ -73,7 +74,7 @@ func (g *group) timing() (took time.Duration, at time.Time) {
 	return g.mu.took, g.mu.at
 }
 
-// evaluate runs all rules once, one after another, each seeing what those before it wrote.
+// evaluate runs all rules once, in order. Each sees the results of the previous ones.
 func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	start := g.o.Clock.Now()
 	var written writtenSeries
@@ -124,7 +125,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		}
 		if partial {
 			o.warnings = append(o.warnings, partialNote)
-		} else if err == nil && n == 0 {
+		} else if err == nil && n == 0 && g.spec.subscription == nil {
 			o.warnings = append(o.warnings, g.hiddenInput(ctx, r, access.For(r.spec.Query), ts)...)
 		}
 		if err == nil {
@@ -134,17 +135,23 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		samples += n
 		g.m.rule(g.spec.Key(), o.took, err)
 		if err != nil {
-			o.health, o.err = HealthBad, err
+			o.health = HealthBad
+			o.err = err
 			g.log.Warn("failed to evaluate rule", "name", r.spec.Name, "index", i, "err", err)
 		}
 		r.setOutcome(o)
+		if g.spec.subscription != nil {
+			g.spec.subscription.Evaluated(ts, err)
+		}
 	}
 	g.markGone(ctx, ts, written)
 	took := g.o.Clock.Now().Sub(start)
 	g.m.iteration(g.spec.Key(), start, took, samples)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mu.took, g.mu.at, g.mu.started = took, start, true
+	g.mu.took = took
+	g.mu.at = start
+	g.mu.started = true
 	cost := float64(g.busy+time.Duration(len(g.rules))*ruleOverhead+time.Duration(samples)*sampleOverhead) / float64(g.spec.Interval)
 	g.mu.cost = 0.8*cmp.Or(g.mu.cost, cost) + 0.2*cost
 }
@@ -157,7 +164,10 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 	if err != nil {
 		return 0, nil, err
 	}
-	g.chargeLinks(r)
+	webhookErr := g.refreshOutbox(r, ts)
+	if g.spec.subscription == nil {
+		g.chargeLinks(r)
+	}
 	var v *results
 	var alerts promql.Vector
 	data := completeData
@@ -188,7 +198,9 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 		}
 		r.adopted = nil
 		r.incomplete = data != completeData
-		g.notify(r, ts)
+		if g.spec.subscription == nil {
+			g.notify(r, ts)
+		}
 	}
 	took := g.o.Clock.Now().Sub(start)
 	g.busy += took
@@ -197,15 +209,32 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 	if err != nil {
 		return 0, nil, err
 	}
+	if webhookErr == nil {
+		webhookErr = g.notifyWebhook(ctx, r, ts)
+	}
+	if g.spec.subscription == nil {
+		applied, err = g.storeResults(ctx, r, v, ts, partial, written)
+	}
+	if r.alerts != nil && r.alerts.omitted > 0 {
+		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)
+	}
+	if webhookErr != nil {
+		err = errors.Join(err, webhookErr)
+	}
+	return len(v.samples), applied, err
+}
+
+// storeResults writes the series of the evaluation at ts, and returns the log entries that store them.
+func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.Time, partial bool, written *writtenSeries) (model.Applied, error) {
 	to := g.o.Appender
 	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
 		to = limitedAppender{to}
 	} else if partial {
 		to = g.o.Partial.Appender
 	}
-	applied, err = r.store(ctx, to, v, t.UnixMilli(), written)
+	applied, err := r.store(ctx, to, v, ts.Add(-g.spec.Offset).UnixMilli(), written)
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
-		return len(v.samples), nil, nil
+		return nil, nil
 	}
 	if ctx.Err() == nil {
 		r.outage.observe(ts, !isOutage(err) && !partial, g.o.ForGracePeriod)
@@ -213,10 +242,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 	if partial && isOutage(err) { // the alerts were evaluated and sent, although some of their series cannot be stored
 		err = nil
 	}
-	if r.alerts != nil && r.alerts.omitted > 0 {
-		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)
-	}
-	return len(v.samples), applied, err
+	return applied, err
 }
 
 // markGone writes stale markers for series of rules that are no more.

@@ -61,15 +61,16 @@ func versions(groups []GroupSpec) map[uint64]uint64 {
 		}
 		for _, r := range g.Rules {
 			text = fmt.Appendf(text, "%q %t %q %d %d %s %s", r.Name, r.Alerting, r.Query, r.For, r.KeepFiringFor, r.Labels, r.Annotations)
+			text = append(text, r.webhook.ID...) // a release that ignores the webhook has another version
 		}
 		out[g.unit()] += xxhash.Sum64(text)
 	}
 	return out
 }
 
-// grant is Cluster.Grant. Local groups, and all groups without a Cluster, are always granted.
+// grant is Cluster.Grant. Local groups, subscriptions and all groups without a Cluster are always granted.
 func (o *Options) grant(s *GroupSpec) uint64 {
-	if o.Cluster == nil || s.local {
+	if o.Cluster == nil || s.local || s.subscription != nil {
 		return 1
 	}
 	return o.Cluster.Grant(s.unit())

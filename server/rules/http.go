@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -179,6 +180,7 @@ type alertingJSON struct {
 	Labels         labels.Labels `json:"labels"`
 	Annotations    labels.Labels `json:"annotations"`
 	Alerts         []alertJSON   `json:"alerts"`
+	Webhook        *webhookJSON  `json:"webhook,omitempty"`
 	Health         Health        `json:"health"`
 	LastError      string        `json:"lastError,omitempty"`
 	Warnings       []string      `json:"warnings,omitempty"`
@@ -186,6 +188,13 @@ type alertingJSON struct {
 	EvaluationTime float64       `json:"evaluationTime"`
 	LastEvaluation time.Time     `json:"lastEvaluation"`
 	Type           string        `json:"type"`
+}
+
+// webhookJSON is the state of a rule's webhook. It is an extension, and is empty if the request cannot see the rule's errors.
+type webhookJSON struct {
+	Target    string `json:"target,omitempty"` // scheme, host and port
+	Queued    int    `json:"queuedMessages,omitempty"`
+	LastError string `json:"lastError,omitempty"` // why the oldest message has not been delivered
 }
 
 type recordingJSON struct {
@@ -251,6 +260,7 @@ type filter struct {
 	selectors                 [][]*labels.Matcher
 	limit                     int // of groups; 0: none
 	token                     string
+	backlogs                  map[string]webhook.Backlog // nil until a rule has a webhook
 }
 
 func (a *API) filterOf(args *fasthttp.Args) (f filter, err error) {
@@ -372,7 +382,9 @@ func (f *filter) group(g *group, problem error) groupJSON {
 			o = outcome{health: HealthBad, err: problem, at: o.at}
 		}
 		if r.alerts != nil && f.alerting {
-			j.Rules = append(j.Rules, f.alertingRule(r, o, problem != nil))
+			rule := f.alertingRule(r, o, problem != nil)
+			rule.Webhook = f.webhookOf(g, r)
+			j.Rules = append(j.Rules, rule)
 		}
 		if r.alerts == nil && f.recording {
 			j.Rules = append(j.Rules, recordingJSON{Name: r.spec.Name, Query: r.spec.Query, Labels: r.spec.Labels, Health: o.health,
@@ -394,6 +406,18 @@ func (f *filter) alertingRule(r *rule, o outcome, suspended bool) alertingJSON {
 		j.Alerts = j.Alerts[:0]
 	}
 	return j
+}
+
+// webhookOf returns nil if a rule has no webhook.
+func (f *filter) webhookOf(g *group, r *rule) *webhookJSON {
+	if r.outbox == nil {
+		return nil
+	}
+	if f.backlogs == nil {
+		f.backlogs = webhook.Backlogs(g.o.Store)
+	}
+	backlog := f.backlogs[r.spec.webhook.ID]
+	return &webhookJSON{Target: r.spec.webhook.Target, Queued: backlog.Messages, LastError: backlog.LastError}
 }
 
 // matches reports whether a rule's labels match one of the selectors.

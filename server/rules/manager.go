@@ -26,9 +26,10 @@ type Manager struct {
 	changed     chan struct{} // the wanted groups are others than those at work
 	mu          struct {
 		sync.Mutex
-		wanted   []GroupSpec
-		groups   map[string]*running // by key: those that work, or would if this node led
-		released map[string]*group   // by key: stopped groups whose state their next owner can fetch
+		wanted        []GroupSpec
+		subscriptions []GroupSpec         // in addition to wanted
+		groups        map[string]*running // by key: those that work, or would if this node led
+		released      map[string]*group   // by key: stopped groups whose state their next owner can fetch
 	}
 	withholds atomic.Bool // the last offer omitted a group
 	first     bool        // no group has worked yet; control's alone
@@ -123,24 +124,29 @@ func (m *Manager) control() {
 	}
 }
 
-// arrange runs the wanted groups that are granted to this node, or none unless it leads.
+// arrange runs the subscriptions and the wanted groups that are granted to this node, or none unless it leads.
 func (m *Manager) arrange(leads bool) {
 	m.mu.Lock()
-	wanted, old := m.mu.wanted, m.mu.groups
+	ruleGroups := m.mu.wanted
+	wanted := slices.Concat(ruleGroups, m.mu.subscriptions)
+	old := m.mu.groups
 	m.mu.Unlock()
 	if m.o.Cluster != nil {
-		m.o.Cluster.Offer(versions(m.offered(wanted)))
+		m.o.Cluster.Offer(versions(m.offered(ruleGroups)))
 	}
 	now := make(map[string]*running, len(wanted))
 	var gone []*running
-	started, evaluating := false, leads && m.o.Cluster == nil
+	started := false
+	evaluating := leads && m.o.Cluster == nil
 	for i := range wanted {
 		s := &wanted[i]
-		was, grant := old[s.Key()], uint64(0)
+		was := old[s.Key()]
+		var grant uint64
 		if leads {
 			grant = m.o.grant(s)
 		}
-		evaluating = evaluating || grant != 0 && !s.local
+		runsRules := grant != 0 && s.subscription == nil
+		evaluating = evaluating || runsRules && !s.local
 		if was != nil && was.spec.equal(s) && was.grant == grant {
 			now[s.Key()] = was
 			continue
@@ -148,7 +154,7 @@ func (m *Manager) arrange(leads bool) {
 		if was != nil && m.release(was) {
 			gone = append(gone, was) // the other nodes may have removed it
 		}
-		started = started || grant != 0
+		started = started || runsRules
 		now[s.Key()] = m.replace(s, was, grant)
 	}
 	for key, r := range old {
@@ -170,7 +176,7 @@ func (m *Manager) arrange(leads bool) {
 		m.first = false
 	}
 	if !leads {
-		m.first = true // whoever led meanwhile knows more than we do
+		m.first = true // another node may change the state of the alerts in the meantime
 		return
 	}
 	m.retire(gone)
@@ -178,17 +184,22 @@ func (m *Manager) arrange(leads bool) {
 
 // replace starts a group in place of was, which has been stopped or is nil. Without a grant, the group does not run.
 func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
-	m.metrics.add(s)
 	o := m.o
+	metrics := m.metrics
 	if s.local {
 		o = localOptions(m.o, s)
+	} else if s.subscription != nil {
+		o = subscriptionOptions(m.o, s.subscription)
+		metrics = nil
 	}
-	r := &running{group: newGroup(s, o, m.metrics)}
+	metrics.add(s)
+	r := &running{group: newGroup(s, o, metrics)}
 	r.slots = m.slots
 	r.allGroups = m.wantedGroups
 	r.teamMetrics = &m.teamMetrics
 	r.limitState(m.pool)
-	if r.grant = grant; grant == 0 {
+	r.grant = grant
+	if grant == 0 {
 		return r
 	}
 	if was != nil && was.grant == grant {
@@ -196,7 +207,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	}
 	ctx, cancel := context.WithCancel(m.ctx)
 	done := make(chan struct{})
-	restore := !s.local && (m.first || s.Late && was == nil)
+	restore := !s.local && s.subscription == nil && (m.first || s.Late && was == nil)
 	go func() {
 		defer close(done)
 		if o.Cluster != nil {
@@ -204,7 +215,10 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 		}
 		r.run(ctx, restore)
 	}()
-	r.stop = func() { cancel(); <-done }
+	r.stop = func() {
+		cancel()
+		<-done
+	}
 	return r
 }
 
@@ -286,13 +300,15 @@ func (m *Manager) originOf(key string) *Origin {
 	return nil
 }
 
-// list returns the groups sorted by file and name.
+// list returns the groups sorted by file and name, without the subscriptions.
 func (m *Manager) list() []*group {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	groups := make([]*group, 0, len(m.mu.groups))
 	for _, r := range m.mu.groups {
-		groups = append(groups, r.group)
+		if r.spec.subscription == nil {
+			groups = append(groups, r.group)
+		}
 	}
 	slices.SortFunc(groups, func(a, b *group) int {
 		return cmp.Or(strings.Compare(a.spec.File, b.spec.File), strings.Compare(a.spec.Name, b.spec.Name), strings.Compare(a.spec.Key(), b.spec.Key()))

@@ -6,12 +6,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics counts what groups do. A nil registerer exposes nothing.
+// metrics counts what groups do. A nil registerer exposes nothing. The groups of subscriptions have nil metrics, which count nothing.
 type metrics struct {
 	duration                                   prometheus.Histogram
 	evaluations, failures, iterations, missing *prometheus.CounterVec
 	last, took, samples, interval, rules       *prometheus.GaugeVec
 	leads                                      prometheus.Gauge
+	webhookDropped                             prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
@@ -34,11 +35,13 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		interval:    gauge("group_interval_seconds", "Evaluation interval of the rule group in seconds."),
 		rules:       gauge("group_rules", "Number of rules in the group."),
 		leads:       prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_rule_evaluating", Help: "Whether this node evaluates rules (1) or not (0)."}),
+		webhookDropped: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_rule_webhook_messages_dropped_total",
+			Help: "Total number of messages dropped because the queue of a rule's webhook was full."}),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.duration, m.evaluations, m.failures, m.iterations, m.missing, m.last, m.took, m.samples, m.interval, m.rules, m.leads} {
+	for _, c := range []prometheus.Collector{m.duration, m.evaluations, m.failures, m.iterations, m.missing, m.last, m.took, m.samples, m.interval, m.rules, m.leads, m.webhookDropped} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}
@@ -46,8 +49,11 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
-// add shows the group with all its counts from the start.
+// add creates the series of a group, so that its counters start at 0.
 func (m *metrics) add(s *GroupSpec) {
+	if m == nil {
+		return
+	}
 	for _, c := range []*prometheus.CounterVec{m.evaluations, m.failures, m.iterations, m.missing} {
 		c.WithLabelValues(s.Key())
 	}
@@ -72,6 +78,9 @@ func (m *metrics) stopped(key string) {
 }
 
 func (m *metrics) rule(key string, took time.Duration, err error) {
+	if m == nil {
+		return
+	}
 	m.duration.Observe(took.Seconds())
 	m.evaluations.WithLabelValues(key).Inc()
 	if err != nil {
@@ -80,14 +89,24 @@ func (m *metrics) rule(key string, took time.Duration, err error) {
 }
 
 func (m *metrics) iteration(key string, start time.Time, took time.Duration, samples int) {
+	if m == nil {
+		return
+	}
 	m.last.WithLabelValues(key).Set(float64(start.UnixNano()) / 1e9)
 	m.took.WithLabelValues(key).Set(took.Seconds())
 	m.samples.WithLabelValues(key).Set(float64(samples))
 }
 
-func (m *metrics) scheduled(key string, n int) { m.iterations.WithLabelValues(key).Add(float64(n)) }
+func (m *metrics) scheduled(key string, n int) {
+	if m != nil {
+		m.iterations.WithLabelValues(key).Add(float64(n))
+	}
+}
 
 func (m *metrics) missed(key string, n int) {
+	if m == nil {
+		return
+	}
 	m.missing.WithLabelValues(key).Add(float64(n))
 	m.scheduled(key, n)
 }

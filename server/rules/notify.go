@@ -50,17 +50,15 @@ func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewa
 	if len(alerts) == 0 {
 		return
 	}
-	expr, owner := r.spec.Query, ""
+	expr := r.spec.Query
+	owner := ""
 	if r.charge != nil {
 		owner = r.charge.owner.Key()
 		if !r.alerts.linksCharged() {
 			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
 		}
 	}
-	link := g.link(expr)
-	if origin := g.spec.Origin; origin != nil && origin.Team != "" { // for a user who is in several teams
-		link += "&team=" + url.QueryEscape(origin.Team)
-	}
+	link := g.teamLink(expr)
 	out := make([]alertmanager.Alert, 0, len(alerts))
 	external := g.o.ExternalLabels()
 	for _, a := range alerts {
@@ -94,6 +92,14 @@ func (g *group) source() alertmanager.Source {
 // link returns the URL of an expression in the web UI.
 func (g *group) link(expr string) string {
 	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
+}
+
+// teamLink is link with the team of the group, for a user who is in several teams.
+func (g *group) teamLink(expr string) string {
+	if origin := g.spec.Origin; origin != nil && origin.Team != "" {
+		return g.link(expr) + "&team=" + url.QueryEscape(origin.Team)
+	}
+	return g.link(expr)
 }
 
 // alertParam returns the URL parameter with the labels that seriesParam omits. Together, they identify the alert.

@@ -55,6 +55,8 @@ func (o *Origin) SavedAccess() *auth.Access {
 // groups is the zero value.
 func (g *GroupSpec) party() fair.Party {
 	switch {
+	case g.subscription != nil:
+		return g.subscription.Party
 	case g.Origin != nil && g.Origin.Owner != nil:
 		return fair.Of(g.Origin.Team, g.Origin.tenant)
 	case g.Origin == nil && g.untrusted:

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -38,6 +39,8 @@ type rule struct {
 	incomplete  bool            // that query may have lacked samples because of an outage
 	wasQuick    bool            // the last evaluation; see ruleSlots
 	outage      outage          // of the rule's own writes, which can fail on shards whose state this node does not know
+	continued   bool            // a subscription has restored its alerts from outbox
+	outbox      *outbox.Outbox  // nil: the rule has no webhook
 	mu          struct {
 		sync.Mutex
 		last outcome

@@ -13,6 +13,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -91,11 +93,19 @@ func (r Ruler) writeVersions(rc *fasthttp.RequestCtx, c *Collection, _ selection
 }
 
 func saveSelection(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
-	data, err := saveGroup(c, s.namespace, versionOf(rc), rc.PostBody())
-	if err == nil {
-		succeed(rc, fasthttp.StatusAccepted, data)
+	data, warnings, err := saveGroup(c, s.namespace, versionOf(rc), rc.PostBody())
+	if errors.Is(err, webhook.ErrForbiddenAddress) {
+		c.c.o.Audit.WarnContext(rc, "denied", "method", string(rc.Method()), "path", string(rc.Path()), "remote", rc.RemoteAddr().String(), "err", err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	response := map[string]any{"status": "success", "data": data}
+	if len(warnings) > 0 {
+		response["warnings"] = warnings
+	}
+	httpjson.Write(rc, fasthttp.StatusAccepted, response)
+	return nil
 }
 
 func deleteSelection(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
@@ -120,11 +130,10 @@ func selectGroups(c *Collection, namespace, name string) ([]*Document, error) {
 	return list, nil
 }
 
-// writeGroups responds in Mimir's format. It reports the rules that are not evaluated in comments, so that the result
-// is also a valid rule file for other tools.
+// writeGroups responds in Mimir's format. It reports webhooks and the rules that are not evaluated in comments, so
+// that the result is also a valid rule file for other tools.
 func writeGroups(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
-	namespace, name := s.namespace, s.name
-	list, err := selectGroups(c, namespace, name)
+	list, err := selectGroups(c, s.namespace, s.name)
 	if err != nil {
 		return err
 	}
@@ -138,14 +147,17 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
 		comments := j.comments()
 		for i := range j.Group.Rules {
 			j.Group.Rules[i].Paused = nil
+			j.Group.Rules[i].Webhook = nil
 		}
 		if j.Error != "" && len(rc.Response.Header.Peek("Warning")) == 0 {
 			rc.Response.Header.Set("Warning", fmt.Sprintf("299 - %+.600q", "group "+j.Group.Name+" is not evaluated: "+j.Error))
 		}
 		var out any = j.Group
-		if name == "" {
-			if out = []*storedGroup{j.Group}; j.Namespace != previous {
-				body, previous = fmt.Appendf(body, "%+q:\n", j.Namespace), j.Namespace
+		if s.name == "" {
+			out = []*storedGroup{j.Group}
+			if j.Namespace != previous {
+				body = fmt.Appendf(body, "%+q:\n", j.Namespace)
+				previous = j.Namespace
 			}
 		}
 		text, err := yaml.Marshal(out)
@@ -164,7 +176,7 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
 	return nil
 }
 
-// comments returns a YAML comment for each reason why rules of the group are not evaluated.
+// comments returns a YAML comment for each reason why rules of the group are not evaluated, and for each webhook.
 func (j *storedGroupJSON) comments() (text []byte) {
 	if j.Error != "" {
 		text = fmt.Appendf(text, "# NOT EVALUATED: %+q\n", j.Error)
@@ -172,6 +184,9 @@ func (j *storedGroupJSON) comments() (text []byte) {
 	for _, r := range j.Group.Rules {
 		if r.Paused != nil {
 			text = fmt.Appendf(text, "# PAUSED: %+q\n", r.Record+r.Alert)
+		}
+		if r.Webhook != nil {
+			text = fmt.Appendf(text, "# WEBHOOK: %+q notifies %+q\n", r.Alert, r.Webhook.Target)
 		}
 	}
 	return text
@@ -187,26 +202,32 @@ func reserveList(rc *fasthttp.RequestCtx, list []*Document) error {
 	return budget.Of(api.Context(context.Background(), rc)).Reserve(bytesPerByte * size)
 }
 
-func saveGroup(c *Collection, namespace, version string, body []byte) (changedGroup, error) {
+func saveGroup(c *Collection, namespace, version string, body []byte) (_ changedGroup, warnings []string, _ error) {
 	g, err := decodeGroup(body)
-	if err = errors.Join(checkName("namespace", namespace), err); err != nil {
-		return changedGroup{}, invalid(err)
+	err = errors.Join(checkName("namespace", namespace), err)
+	if err != nil {
+		return changedGroup{}, nil, invalid(err)
 	}
-	id, previous := groupID(namespace, g.Name), &storedGroup{}
+	id := groupID(namespace, g.Name)
+	previous := &storedGroup{}
 	if d, err := c.Get(id); err == nil {
-		previous = c.describe(d).Group
+		previous = decodeStored(d)
 	}
 	g.keepPaused(previous)
+	warnings = g.keepWebhooks(previous)
+	if err := c.resolveWebhooks(id, g, previous); err != nil {
+		return changedGroup{}, nil, err
+	}
 	text, err := json.Marshal(g)
 	if err != nil {
-		return changedGroup{}, err
+		return changedGroup{}, nil, err
 	}
 	sameExpressions := slices.EqualFunc(g.Rules, previous.Rules, func(a, b storedRule) bool { return a.Expr == b.Expr })
 	d, err := c.save(id, version, text, sameExpressions)
 	if err != nil {
-		return changedGroup{}, err
+		return changedGroup{}, nil, err
 	}
-	return changedGroup{id, d.Version}, nil
+	return changedGroup{id, d.Version}, append(warnings, c.c.warnUnnotified(g)...), nil
 }
 
 func deleteGroups(c *Collection, namespace, name, version string) error {
@@ -279,11 +300,15 @@ func (r Ruler) versions(rc *fasthttp.RequestCtx, c *Collection, id, version stri
 	return groupVersionList{Stored: new(c.describe(d))}, nil
 }
 
-// describe decodes a document. If it is corrupt, the group has only its name.
+// describe decodes a document for a response, without the URLs and secrets of its webhooks.
 func (c *Collection) describe(d *Document) storedGroupJSON {
-	namespace, name, _ := splitGroupID(d.ID) // d.Err has the errors
-	g := &storedGroup{Name: name, Rules: []storedRule{}}
-	_ = json.Unmarshal(d.Text, g)
+	namespace, _, _ := splitGroupID(d.ID) // d.Err has the error
+	g := decodeStored(d)
+	for _, r := range g.Rules {
+		if r.Webhook != nil {
+			*r.Webhook = r.Webhook.redacted()
+		}
+	}
 	j := storedGroupJSON{ID: d.ID, Team: d.Team, Tenant: d.tenant, Namespace: namespace, Version: d.Version, Saved: d.Saved, Author: d.SavedBy,
 		Scope: d.owner().Scope, ReadOnly: c.visibility(d) != Visible, Error: text(c.c.Problem(d)), Group: g}
 	if access, err := c.c.AccessOf(&d.Origin); err == nil {

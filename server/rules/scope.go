@@ -89,22 +89,32 @@ func (a *API) restrictRule(s *scope.Scope, rule any, v Visibility) (_ any, visib
 			return a.restrictRule(s, recording, v)
 		}
 	case recordingJSON:
-		reads, output := readsWithin(r.Query), r.Labels.Map()
+		reads := readsWithin(r.Query)
+		output := r.Labels.Map()
 		output[commonmodel.MetricNameLabel] = r.Name
 		if !reads {
-			r.LastError, r.Warnings, r.Infos = hideError(r.LastError), nil, nil
+			r.LastError = hideError(r.LastError)
+			r.Warnings = nil
+			r.Infos = nil
 		}
 		return r, reads || writesWithin(output)
 	case alertingJSON:
-		reads, output := readsWithin(r.Query), map[string]string{}
+		reads := readsWithin(r.Query)
+		output := map[string]string{}
 		r.Labels.Range(func(l labels.Label) {
 			if !strings.Contains(l.Value, "{{") {
 				output[l.Name] = l.Value
 			}
 		})
-		output[commonmodel.MetricNameLabel], output[labels.AlertName] = alertsMetric, r.Name
+		output[commonmodel.MetricNameLabel] = alertsMetric
+		output[labels.AlertName] = r.Name
 		if !reads {
-			r.LastError, r.Warnings, r.Infos = hideError(r.LastError), nil, nil
+			r.LastError = hideError(r.LastError)
+			r.Warnings = nil
+			r.Infos = nil
+		}
+		if v != Visible && r.Webhook != nil {
+			r.Webhook = &webhookJSON{}
 		}
 		r.Alerts = restrictAlerts(s, r.Alerts)
 		if r.State != Unknown.String() {

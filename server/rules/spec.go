@@ -24,6 +24,8 @@ type Spec struct {
 	// selectors and withOwnResults are set for the stored rules of teams; see ownresults.go.
 	selectors      *namedSelectors
 	withOwnResults string
+	// webhook is set for a stored rule that notifies a webhook. It has no URL and no secret.
+	webhook storedWebhook
 }
 
 // identity is what makes a rule the same one after a reload.
@@ -31,7 +33,7 @@ func (s *Spec) identity() string { return s.Name + s.Labels.String() }
 
 func (s *Spec) equal(o *Spec) bool {
 	return s.Name == o.Name && s.Alerting == o.Alerting && s.Query == o.Query && s.For == o.For &&
-		s.KeepFiringFor == o.KeepFiringFor && labels.Equal(s.Labels, o.Labels) && labels.Equal(s.Annotations, o.Annotations)
+		s.KeepFiringFor == o.KeepFiringFor && labels.Equal(s.Labels, o.Labels) && labels.Equal(s.Annotations, o.Annotations) && s.webhook == o.webhook
 }
 
 // GroupSpec is a group of rules as it was written. It is immutable.
@@ -54,6 +56,8 @@ type GroupSpec struct {
 	invalid error
 	// local means that every node evaluates the group on its own metrics; see Options.Gatherer.
 	local bool
+	// subscription is set if the group consists of an alert subscription; see Manager.SetSubscriptions.
+	subscription *Subscription
 }
 
 // Key identifies a group.
@@ -66,7 +70,8 @@ func (g *GroupSpec) Key() string {
 
 func (g *GroupSpec) equal(o *GroupSpec) bool {
 	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
-		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) {
+		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) ||
+		g.subscription != o.subscription {
 		return false
 	}
 	for i := range g.Rules {

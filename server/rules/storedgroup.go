@@ -48,6 +48,13 @@ type storedRule struct {
 	Annotations   verbatimMap `yaml:"annotations,omitempty" json:"annotations,omitempty"`
 	// Paused is an extension. It is stored only if it is true.
 	Paused *bool `yaml:"paused,omitempty" json:"paused,omitempty"`
+	// Webhook is an extension.
+	Webhook *storedWebhook `yaml:"webhook,omitempty" json:"webhook,omitempty"`
+}
+
+// identity is equal for the versions of a rule.
+func (r *storedRule) identity() string {
+	return string(r.Record+r.Alert) + labels.FromMap(r.Labels.plain()).String()
 }
 
 // verbatim is a string that is unchanged after encoding it as YAML and decoding it.
@@ -126,20 +133,26 @@ func decodeGroup(body []byte) (*storedGroup, error) {
 	return g, checkName("group name", g.Name)
 }
 
+// decodeStored decodes a document of the kind groupKind. If it is corrupt, the group has only its name.
+func decodeStored(d *Document) *storedGroup {
+	_, name, _ := splitGroupID(d.ID) // d.Err has the errors
+	g := &storedGroup{Name: name, Rules: []storedRule{}}
+	_ = json.Unmarshal(d.Text, g)
+	return g
+}
+
 // keepPaused pauses the rules that do not specify paused and were paused in the previous version. Otherwise,
 // clients that do not know the extension would resume them with each change to the group.
 func (g *storedGroup) keepPaused(previous *storedGroup) {
-	identity := func(r *storedRule) string {
-		return string(r.Record+r.Alert) + labels.FromMap(r.Labels.plain()).String()
-	}
 	paused := map[string][]*bool{} // in the order of the rules with the same identity
 	for _, r := range previous.Rules {
-		paused[identity(&r)] = append(paused[identity(&r)], r.Paused)
+		paused[r.identity()] = append(paused[r.identity()], r.Paused)
 	}
 	for i := range g.Rules {
 		r := &g.Rules[i]
-		if was := paused[identity(r)]; len(was) > 0 {
-			r.Paused, paused[identity(r)] = cmp.Or(r.Paused, was[0]), was[1:]
+		if was := paused[r.identity()]; len(was) > 0 {
+			r.Paused = cmp.Or(r.Paused, was[0])
+			paused[r.identity()] = was[1:]
 		}
 		if r.Paused != nil && !*r.Paused {
 			r.Paused = nil

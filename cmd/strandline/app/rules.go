@@ -138,6 +138,9 @@ func (r *ruleFeature) start(s *services) (err error) {
 	}
 	catalog.SetOwners = func(owners []*auth.Owner) { front.server.Authenticator().SetStoredOwners(owners) }
 	catalog.CheckRelease = store.db.EnableStoredRules
+	catalog.WebhookPolicy = webhook.Policy{Allow: c.WebhookAllow}
+	catalog.Audit = front.audit
+	catalog.Alertmanagers = r.sender.URLs
 	r.catalog = rules.NewCatalog(r.manager, catalog)
 	r.previews = rules.NewPreviews(r.manager, q)
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
@@ -148,11 +151,10 @@ func (r *ruleFeature) start(s *services) (err error) {
 	if store.cluster != nil {
 		r.api.Leader = store.cluster
 	}
-	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
-		AccessOf: front.server.AccessOf, TeamDiffers: o.TeamDiffers, Quotas: front.server.Quotas(), Budget: env.budget,
-		ExternalLabels: env.externalLabels, Assignment: subscriptionAssignment(s.assignment, c.Isolated), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
-		Outages: o.Outages, Clock: o.Clock,
-		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
+	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Manager: r.manager, Catalog: r.catalog,
+		AccessOf: front.server.AccessOf, TeamDiffers: o.TeamDiffers, Assignment: subscriptionAssignment(s.assignment, c.Isolated),
+		MaxSubscriptions: c.AlertMaxSubscriptions, Clock: o.Clock, Logger: env.log, Audit: front.audit, Registerer: env.reg,
+		Webhook: webhook.Options{Policy: catalog.WebhookPolicy, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
 		return err
 	}

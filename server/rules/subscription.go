@@ -1,0 +1,69 @@
+package rules
+
+import (
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/internal/outbox"
+)
+
+// subscriptionFile is the GroupSpec.File of subscriptions. Their evaluation times depend on it.
+const subscriptionFile = "subscription"
+
+// Subscription is an alerting rule that notifies only a webhook. It writes no series, has no rule metrics and is not
+// listed by the API. Its state is restored from its outbox. It is immutable. See package alerts.
+type Subscription struct {
+	Outbox        outbox.Options // its Header has the ID, the name and the expression
+	For, Interval time.Duration
+	Party         fair.Party
+	Query         QueryFunc
+	// Access returns what the subscription can read now, or an error if it is suspended.
+	Access func() (*auth.Access, error)
+	// Evaluated receives the outcome of each evaluation.
+	Evaluated func(ts time.Time, err error)
+}
+
+// SetSubscriptions replaces the subscriptions that this node evaluates, regardless of Options.Cluster. A subscription
+// continues undisturbed if it has the same address as before, and otherwise restarts from its stored state. It does
+// not wait for that.
+func (m *Manager) SetSubscriptions(list []*Subscription) {
+	groups := make([]GroupSpec, len(list))
+	for i, s := range list {
+		header := &s.Outbox.Header
+		groups[i] = GroupSpec{File: subscriptionFile, Name: header.ID, Interval: s.Interval, untrusted: true, subscription: s,
+			Rules: []Spec{{Name: header.Name, Alerting: true, Query: header.Condition, For: s.For}}}
+	}
+	m.mu.Lock()
+	m.mu.subscriptions = groups
+	m.mu.Unlock()
+	m.rearrange()
+}
+
+// subscriptionOptions returns the options of a subscription's group, which is not assigned by the cluster and keeps no
+// record of alerts for Alertmanager.
+func subscriptionOptions(shared *Options, s *Subscription) *Options {
+	o := *shared
+	o.Cluster = nil
+	o.Store = nil
+	o.Query = s.Query
+	o.AccessOf = func(*auth.Owner) (*auth.Access, error) { return s.Access() }
+	return &o
+}
+
+// continueFrom replaces the alerts with those that a subscription has stored. The rule produces no series afterwards.
+func (r *Alerts) continueFrom(stored []outbox.Alert) {
+	list := make([]Alert, len(stored))
+	for i, a := range stored {
+		list[i] = Alert{State: Pending, Labels: a.Labels, Annotations: labels.EmptyLabels(), Value: float64(a.Value), ActiveAt: a.ActiveAt, FiredAt: a.FiredAt}
+		if a.State == outbox.Firing {
+			list[i].State = Firing
+		}
+	}
+	r.Replace(list)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.silent = true
+}
