@@ -100,7 +100,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     {history.error}
     {managers.map(m => m.error !== undefined && !m.unreachable && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
     {managers.some(m => m.alertsOmitted) && <p class="note warning">Some silences match too many alerts, so these alerts are not marked as silenced here. The silences still apply.</p>}
-    {silences.data && managers.length === 0 && rules.size > 0 && <p class="note warning">No Alertmanager is configured, so these alerts send no notifications and cannot be silenced. Add one to the <code>alertmanagers</code> setting.</p>}
+    {silences.data && managers.length === 0 && [...rules.values()].flat().some(({ rule }) => !rule.webhook) && <p class="note warning">No Alertmanager is configured, so alerts cannot be silenced, and those without a webhook notify nobody. Add one to the <code>alertmanagers</code> setting.</p>}
     {all.length > 0 && <div class="filters">
       <input type="search" aria-label="Search alerts" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
       <Choice label="State" of={[...counts(found), ...managers.length > 0 ? [{ name: 'silenced', count: silenced.size }] : []]} chosen={view.state} choose={state => show({ state })} />

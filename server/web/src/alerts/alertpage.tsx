@@ -17,6 +17,7 @@ import { Strip, useAlertHistory } from './history'
 import { LabelList, PairList } from './pairs'
 import { usePastAnnotations } from './pastannotations'
 import { QueryGraph } from './querygraph'
+import { NobodyNotified, webhookRemedy, WebhookStatus } from './receivers'
 import { active, alerting, idOf, ruleOf, seriesLabels, type Alert, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
@@ -84,11 +85,15 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
         {from && <p><a href={`${base}alerts?show=rules&search=${encodeURIComponent(name)}`}>View rule</a> <i>in group {from.group.name} ({from.group.file})</i></p>}
       </section>
       <section>
-        <h2>Alertmanager</h2>
+        <h2>Notifications</h2>
+        {from?.rule.webhook && <WebhookStatus of={from.rule.webhook} />}
         <PollStatus on={silences} />
-        {managers?.length === 0 ? <p class="warning">No Alertmanager is configured, so this alert sends no notifications and cannot be silenced.</p>
+        {managers?.length === 0 ? <>
+          {from && !from.rule.webhook && <NobodyNotified remedy={webhookRemedy(from.group)} />}
+          <p class="note">Without an Alertmanager, this alert cannot be silenced.</p>
+        </>
           : alert?.state === 'firing' ? <Delivery labels={labels} silences={silenced.by.length} />
-            : polled.data && <p class="note">The delivery is shown only while the alert is firing.</p>}
+            : polled.data && <p class="note">The delivery to Alertmanager is shown only while the alert is firing.</p>}
       </section>
       <WeekHistory labels={labels} rules={rules} />
     </div>

@@ -56,7 +56,7 @@ export function Alerts(): JSX.Element {
     {view.creating && current !== 'objectives' && <NewAlert done={closeEditor} />}
     {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
-    {view.tab === 'rules' && <RuleList view={view} show={show} />}
+    {view.tab === 'rules' && <RuleList view={view} show={show} lacksAlertmanager={silences.data?.alertmanagers.length === 0} />}
     {view.tab === 'silences' && <SilenceList silences={silences} />}
     {view.tab === 'objectives' && <Objectives view={view} show={show} />}
     {current === 'rules' && <Subscriptions view={view} show={show} />}

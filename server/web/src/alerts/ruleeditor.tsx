@@ -1,9 +1,11 @@
 import type { JSX } from 'preact'
 import { useId, useRef, useState } from 'preact/hooks'
 import { base } from '../address'
+import { useSilences } from '../cluster/health'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { draftOf, newDraft, problemOf, ruleFile, ruleOfDraft, type Draft } from './draft'
+import { NobodyNotified } from './receivers'
 import { RuleFields, type Change } from './rulefields'
 import { RuleFile } from './rulefile'
 import { RulePreview } from './rulepreview'
@@ -11,6 +13,7 @@ import { RuleVersions } from './ruleversions'
 import { keepDraft, newAlertId, readDraft } from './savedraft'
 import { saveEdit, saveNew, type Conflict, type Target } from './saverule'
 import { draftIdOf, nameOf, ownerText, type StoredRule } from './stored'
+import { noWebhookInput, WebhookFields, webhookProblem, withWebhook } from './webhookfields'
 import './style.css'
 
 interface Props {
@@ -33,6 +36,8 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
   const latest = useRef(draft) // several changes can arrive before the next render
   const [fields, setFields] = useState({ key: 0, focus: true }) // a new key loads the draft into the query editor
   const [status, setStatus] = useState<Status>({})
+  const [webhook, setWebhook] = useState(noWebhookInput) // not in the draft, because the browser must not store secrets
+  const alertmanagers = useSilences().data?.alertmanagers.length
 
   const change: Change = apply => {
     latest.current = apply(latest.current)
@@ -50,6 +55,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
   }
   const discard = (): void => {
     replace(initial)
+    setWebhook(noWebhookInput)
     forget()
     setStatus({})
   }
@@ -59,10 +65,10 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
   }
   const save = async (expected: StoredRule | null): Promise<void> => {
     if (status.sending || status.saved !== undefined || !session.mayStore) return
-    const error = problemOf(latest.current)
+    const error = problemOf(latest.current) || webhookProblem(webhook)
     setStatus(error === '' ? { sending: true } : { error })
     if (error !== '') return
-    const edited = ruleOfDraft(latest.current)
+    const edited = withWebhook(ruleOfDraft(latest.current), webhook)
     try {
       const conflict = await (target ? saveEdit(session.server, target, expected, edited) : saveNew(session.server, session.team, edited))
       setStatus(conflict ? { conflict } : { saved: nameOf(edited) })
@@ -79,7 +85,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
     void save(draft.base)
   }
 
-  const rule = ruleOfDraft(draft)
+  const rule = withWebhook(ruleOfDraft(draft), webhook)
   const groupName = target?.stored.group.name ?? (nameOf(rule) || 'NewAlert')
   const owner = target ? ownerText(target.stored, session.team) : ''
   const { conflict, saved, error } = status
@@ -92,6 +98,10 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
         {queries.map((expr, i) => <button key={i} type="button" onClick={() => replace(d => ({ ...d, sign: null, rule: { ...d.rule, expr } }))}><code>{expr}</code></button>)}
       </p>}
       <RuleFields key={fields.key} focus={fields.focus} draft={draft} change={change} />
+      {rule.alert !== undefined && <WebhookFields stored={draft.rule.webhook} input={webhook} change={change} set={input => {
+        setWebhook(input)
+        change(d => d)
+      }} />}
       {target && <RuleVersions target={target} load={version => replace(d => draftOf(version, d.base), false)} replaced={close} />}
     </form>
     <RulePreview draft={draft} />
@@ -101,6 +111,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
         {conflict.theirs && <pre>{ruleFile(groupName, conflict.theirs)}</pre>}
         <button type="button" onClick={() => void save(conflict.theirs)}>{conflict.theirs ? 'Replace it with my draft' : 'Add my draft to the group'}</button>
       </div>}
+      {rule.alert !== undefined && !rule.webhook && alertmanagers === 0 && <NobodyNotified remedy={saved === undefined ? 'Enter a webhook URL' : 'Edit the rule to add a webhook'} />}
       {error && <p class="error" role="alert">{error}</p>}
       <p>
         {session.mayStore && <button class="primary" form={formId}>{target ? 'Save rule' : 'Save alert'}</button>}{' '}

@@ -8,6 +8,7 @@ import { Rows } from '../rows'
 import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '../parts'
 import { BackfillRule, targetOwner } from './backfill'
 import { OwnerBadge } from './owner'
+import { NobodyNotified, webhookRemedy, WebhookStatus } from './receivers'
 import type { Group, Groups, Placed, Rule } from './rules'
 import { linkTo, type Show, type View } from './state'
 import { useStoredRules } from './storedrules'
@@ -27,7 +28,7 @@ function linesOf(groups: Group[], matches: (p: Placed) => boolean): Line[] {
 }
 
 /** Lists all rules by group. */
-export function RuleList({ view, show }: { view: View, show: Show }): JSX.Element {
+export function RuleList({ view, show, lacksAlertmanager }: { view: View, show: Show, lacksAlertmanager: boolean }): JSX.Element {
   const polled = usePolled<Groups>('rules', { exclude_alerts: 'true' })
   const groups = polled.data?.groups ?? []
   const stored = useStoredRules(polled.again)
@@ -47,7 +48,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
       </div>
     : <button class="row rule" aria-expanded={open} onClick={() => show({ open: open ? '' : key })}>
         {rule.type === 'recording' && rule.health !== 'err' ? <span class="is">recording</span> : <State is={stateOf(rule)} />}
-        <span class="name"><b>{rule.name}</b> {rule.lastError ? <span class="error">{rule.lastError}</span> : <code>{rule.query}</code>}</span>
+        <span class="name">{rule.webhook?.lastError && <span class="error">Webhook is failing: </span>}<b>{rule.name}</b> {rule.lastError ? <span class="error">{rule.lastError}</span> : <code>{rule.query}</code>}</span>
         <span class="value" title="Duration of the last evaluation">{short(rule.evaluationTime, 'seconds')}</span>
       </button>
 
@@ -62,6 +63,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
     {groups.length > 0 && lines.length === 0 && <p class="note">No rules match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button></p>}
     <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
       <Details rule={l.rule} view={view} />
+      {l.rule.webhook ? <WebhookStatus of={l.rule.webhook} /> : l.rule.type === 'alerting' && lacksAlertmanager && <NobodyNotified remedy={webhookRemedy(l.group)} />}
       {l.rule.type === 'recording' && <BackfillRule key={l.rule.query} target={{ rule: l.rule.name, group: l.group.name, file: l.group.file, ...targetOwner(l.group.stored) }} isStored={l.group.stored !== undefined} />}
       {l.group.stored?.kind === 'groups' && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule)}
     </>} />

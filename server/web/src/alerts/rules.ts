@@ -32,6 +32,7 @@ export interface Rule {
   duration?: number
   keepFiringFor?: number
   annotations?: Labels
+  webhook?: { target?: string, queuedMessages?: number, lastError?: string } // empty if the user cannot see its details
   alerts?: { labels: Labels, annotations: Labels, state: 'firing' | 'pending', activeAt: string, value: string }[]
 }
 

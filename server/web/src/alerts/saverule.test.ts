@@ -20,3 +20,9 @@ test('a deleted rule is added again only if its deletion is expected', () => {
   expect(withEdit([other], target, rule, edited)).toEqual({ theirs: null })
   expect(withEdit([other], target, null, edited)).toEqual([other, edited])
 })
+
+test('removing a webhook is explicit', () => {
+  const notifying = { ...rule, webhook: { id: 'rule-1', target: 'https://hook.example:443' } }
+  expect(withEdit([notifying], target, notifying, edited)).toEqual([{ ...edited, paused: false, webhook: {} }])
+  expect(withEdit([notifying], target, notifying, notifying)).toEqual([{ ...notifying, paused: false }])
+})

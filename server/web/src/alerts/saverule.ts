@@ -18,7 +18,9 @@ export function withEdit(rules: StoredRule[], target: Target, expected: StoredRu
   const theirs = rules.filter(r => nameOf(r) === nameOf(target.rule))[occurrenceOf(target.stored, target.rule)] ?? null
   if (expected === null) return theirs ? { theirs } : [...rules, edited]
   const replaced = theirs && sameRule(theirs, expected) ? theirs : rules.find(r => sameRule(r, expected))
-  return replaced ? rules.map(r => r === replaced ? { ...edited, paused: r.paused === true } : r) : { theirs }
+  if (!replaced) return { theirs }
+  const webhook = edited.webhook ?? (replaced.webhook && {}) // the server keeps a webhook that is only omitted
+  return rules.map(r => r === replaced ? { ...edited, paused: r.paused === true, ...webhook && { webhook } } : r)
 }
 
 /** Saves an edited rule in the current version of its group, which keeps other people's changes to its other rules. */

@@ -33,6 +33,7 @@ interface Subscription {
   state: 'inactive' | 'pending' | 'firing' | 'unknown'
   alerts: { state: string, labels: Labels, value: string, activeAt: string }[]
   queuedMessages: number
+  deliveryError?: string
   droppedMessages: number
   lastError?: string
 }
@@ -54,7 +55,7 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   const circuits = usePolled<{ circuits: Circuit[] | null }>('health/circuits').data?.circuits ?? []
   const [creating, setCreating] = useState(false)
   const list = polled.data?.subscriptions ?? []
-  const lastError = (s: Subscription): string => s.lastError ?? circuits.find(c => c.consecutiveFailures > 0 && c.subscriptions.includes(s.id))?.lastError ?? ''
+  const lastError = (s: Subscription): string => s.lastError ?? s.deliveryError ?? circuits.find(c => c.consecutiveFailures > 0 && c.subscriptions.includes(s.id))?.lastError ?? ''
   const matches = labelFilter(view.search)
   const stateMatches = (s: Subscription): boolean => view.state === '' || view.state === s.state || view.state === 'failing' && lastError(s) !== ''
   const shown = list.filter(s => stateMatches(s) && matches(s.labels ?? {}, s.name, expression(s), s.team ?? ''))

@@ -42,12 +42,15 @@ const failures: Record<string, Failure> = {
   strandline_alert_subscription_messages_dropped_total: {
     what: n => `${were(n, 'webhook notification')} dropped from a full queue`, remedy: 'Check the receivers under Alerts > Subscriptions.', manual: alerting,
   },
+  strandline_rule_webhook_messages_dropped_total: {
+    what: n => `${were(n, 'webhook notification')} dropped from the full queue of a rule`, remedy: 'Check the receivers under Alerts > Rules.', manual: alerting,
+  },
   strandline_webhook_dropped_total: {
     what: (n, l) => `${were(n, `${l.reason ?? ''} webhook notification`)} discarded`, counts: l => l.reason !== 'orphaned',
-    remedy: 'Check the receivers under Alerts > Subscriptions.', manual: alerting,
+    remedy: 'Check the receivers under Alerts > Rules.', manual: alerting,
   },
   strandline_webhook_failed_attempts_total: {
-    what: n => `${plural(n, 'webhook delivery attempt')} failed`, remedy: 'Deliveries are retried for 24 hours. Check the receivers under Alerts > Subscriptions.', manual: alerting,
+    what: n => `${plural(n, 'webhook delivery attempt')} failed`, remedy: 'Deliveries are retried for 24 hours. Check the receivers under Alerts > Rules.', manual: alerting,
   },
   strandline_ingest_refused_series_total: {
     what: (n, l) => `Samples of ${plural(n, 'series', 'series')} were rejected (${reasons[l.reason ?? ''] ?? 'other reasons'})`,
