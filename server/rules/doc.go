@@ -19,6 +19,9 @@
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of
 // their teams (origin.go). A Ruler edits them through Mimir's ruler API.
 //
+// A stored rule can also notify a webhook (storedwebhook.go), through the durable queue of package outbox (notifywebhook.go). The
+// Manager evaluates alert subscriptions as unlisted groups that have only this notifier (subscription.go).
+//
 // Backfills evaluates recording rules over stored history. The package internal/backfill does that with the code of live
 // evaluation (backfilllive.go).
 //

@@ -2,7 +2,8 @@
 // accepted or expire.
 //
 // Messages are records in a Store, which is replicated to every node of a cluster. They are sent as
-// signed POST requests, one at a time and in order per subscription. A record is deleted only after
+// signed POST requests, one at a time and in order per subscription. The webhook of a stored rule counts
+// as a subscription. A record is deleted only after
 // the target responds with 2xx, so delivery is at least once, even across restarts. FORMAT.md
 // describes the records, and cmd/strandline/manual/webhooks.md describes headers, body and retries.
 //
