@@ -14,6 +14,7 @@ import { linkTo, type Show, type View } from './state'
 import { useStoredRules } from './storedrules'
 
 const stateOf = (r: Rule): string => r.health === 'err' ? 'failing' : r.type === 'recording' ? 'recording' : r.state ?? 'inactive'
+const problemOf = (r: Rule): string | undefined => r.lastError ?? (r.webhook?.lastError && `Webhook is failing: ${r.webhook.lastError}`)
 const states = ['failing', 'firing', 'pending', 'inactive', 'recording']
 
 /** A line of the list: a rule, or the head of the group that it is evaluated with. */
@@ -48,7 +49,7 @@ export function RuleList({ view, show, lacksAlertmanager }: { view: View, show: 
       </div>
     : <button class="row rule" aria-expanded={open} onClick={() => show({ open: open ? '' : key })}>
         {rule.type === 'recording' && rule.health !== 'err' ? <span class="is">recording</span> : <State is={stateOf(rule)} />}
-        <span class="name">{rule.webhook?.lastError && <span class="error">Webhook is failing: </span>}<b>{rule.name}</b> {rule.lastError ? <span class="error">{rule.lastError}</span> : <code>{rule.query}</code>}</span>
+        <span class="name"><b>{rule.name}</b> {problemOf(rule) ? <span class="error">{problemOf(rule)}</span> : <code>{rule.query}</code>}</span>
         <span class="value" title="Duration of the last evaluation">{short(rule.evaluationTime, 'seconds')}</span>
       </button>
 
