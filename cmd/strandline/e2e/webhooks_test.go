@@ -264,9 +264,13 @@ func TestPageRuleWebhook(t *testing.T) {
 	p.replaceField("[name=name]", "", "Deep")
 	p.click(".rule-form button", "Save alert")
 	p.awaitText(".rule-form", "Saved Deep", "Nobody will be notified")
-	// A short interval saves time, and the editor cannot set one.
 	editor := rulerClient{t: t, s: c.nodes[0], token: secret("shop")}
-	require.Contains(t, editor.send(202, "POST", "/config/v1/rules/alerts", "{name: Deep, interval: 1s, rules: [{alert: Deep, expr: queue > 10}]}"), "nobody will be notified")
+	p.replaceField("[name=webhook]", "", r.url) // the alert is pending for 5 minutes, so it sends nothing
+	p.click(".rule-form button", "Save alert")
+	editor.await("/api/v1/rule_groups", `"target":"http://127.0.0.1`)
+	// A short interval saves time, and the editor cannot set one.
+	require.Contains(t, editor.send(202, "POST", "/config/v1/rules/alerts",
+		"{name: Deep, interval: 1s, rules: [{alert: Deep, expr: queue > 10, webhook: {}}]}"), "nobody will be notified")
 
 	edit := func() {
 		p.click(".details button", "Edit")

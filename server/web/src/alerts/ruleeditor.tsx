@@ -11,7 +11,7 @@ import { RuleFile } from './rulefile'
 import { RulePreview } from './rulepreview'
 import { RuleVersions } from './ruleversions'
 import { keepDraft, newAlertId, readDraft } from './savedraft'
-import { saveEdit, saveNew, type Conflict, type Target } from './saverule'
+import { saveEdit, saveNew, type Conflict, type Created, type Target } from './saverule'
 import { draftIdOf, nameOf, ownerText, type StoredRule } from './stored'
 import { noWebhookInput, WebhookFields, webhookProblem, withWebhook } from './webhookfields'
 import './style.css'
@@ -37,6 +37,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
   const [fields, setFields] = useState({ key: 0, focus: true }) // a new key loads the draft into the query editor
   const [status, setStatus] = useState<Status>({})
   const [webhook, setWebhook] = useState(noWebhookInput) // not in the draft, because the browser must not store secrets
+  const [created] = useState<Created>(() => new Map())
   const alertmanagers = useSilences().data?.alertmanagers.length
 
   const change: Change = apply => {
@@ -70,7 +71,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
     if (error !== '') return
     const edited = withWebhook(ruleOfDraft(latest.current), webhook)
     try {
-      const conflict = await (target ? saveEdit(session.server, target, expected, edited) : saveNew(session.server, session.team, edited))
+      const conflict = await (target ? saveEdit(session.server, target, expected, edited) : saveNew(session.server, session.team, edited, created))
       setStatus(conflict ? { conflict } : { saved: nameOf(edited) })
       if (conflict) return
       if (target) close()
@@ -111,7 +112,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
         {conflict.theirs && <pre>{ruleFile(groupName, conflict.theirs)}</pre>}
         <button type="button" onClick={() => void save(conflict.theirs)}>{conflict.theirs ? 'Replace it with my draft' : 'Add my draft to the group'}</button>
       </div>}
-      {rule.alert !== undefined && !rule.webhook && alertmanagers === 0 && <NobodyNotified remedy={saved === undefined ? 'Enter a webhook URL' : 'Edit the rule to add a webhook'} />}
+      {rule.alert !== undefined && !rule.webhook && alertmanagers === 0 && <NobodyNotified remedy="Enter a webhook URL" />}
       {error && <p class="error" role="alert">{error}</p>}
       <p>
         {session.mayStore && <button class="primary" form={formId}>{target ? 'Save rule' : 'Save alert'}</button>}{' '}

@@ -34,11 +34,17 @@ export async function saveEdit(server: Server, target: Target, expected: StoredR
   return null
 }
 
-/** Saves a new alerting rule as a group of its own, in the namespace "alerts". */
-export async function saveNew(server: Server, team: string, rule: StoredRule): Promise<null> {
+/** The alerts that an editor has created, by name. */
+export type Created = Map<string, { version: string, hasWebhook: boolean }>
+
+/** Saves a new alerting rule as a group of its own, in the namespace "alerts". It replaces one that the same editor has created. */
+export async function saveNew(server: Server, team: string, rule: StoredRule, created: Created): Promise<null> {
   const name = nameOf(rule)
+  const previous = created.get(name)
+  const rules = [previous?.hasWebhook ? { webhook: {}, ...rule } : rule]
   try {
-    await saveGroup(server, { namespace: 'alerts', team, version: '0', group: { name, rules: [rule] } })
+    const version = await saveGroup(server, { namespace: 'alerts', team, version: previous?.version ?? '0', group: { name, rules } })
+    created.set(name, { version, hasWebhook: rule.webhook !== undefined })
     return null
   } catch (e) {
     if (e instanceof ServerError && e.message.includes('changed by someone else')) throw new ServerError(e.status, e.kind, `An alert named ${name} already exists. Enter another name.`)

@@ -37,7 +37,7 @@ export function WebhookFields({ stored, input, set, change }: Props): JSX.Elemen
     </div>
   }
   return <>
-    <label class="grow">Webhook URL <input name="webhook" type="url" autocomplete="off" placeholder="Optional, e.g. https://hooks.example.com/in" value={input.url}
+    <label class="grow">Webhook URL <input name="webhook" type="url" autocomplete="off" placeholder="Optional" value={input.url}
       onInput={e => set({ ...input, url: e.currentTarget.value })} /></label>
     <label>Signing secret <input name="secret" type="password" minLength={16} maxLength={256} autocomplete="new-password" placeholder="Optional" value={input.secret}
       onInput={e => set({ ...input, secret: e.currentTarget.value })} /></label>
