@@ -430,7 +430,7 @@ func TestThousandsOfAlerts(t *testing.T) {
 		w.expect("error", v.LastError, "")
 
 		n.Close()
-		n = w.open(true, nil)
+		w.open(true, nil)
 		w.until(time.Minute)
 		w.expect("firing after a restart", count("firing"), series)
 		w.expect("resolved after a restart", count("resolved"), 0)
