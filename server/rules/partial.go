@@ -15,7 +15,7 @@ import (
 type Partial struct {
 	// Active reports whether some shards are unavailable. It must not block.
 	Active func() bool
-	// Query omits every series whose samples may be incomplete.
+	// Query omits every series whose samples may be incomplete. It may evaluate at a slightly earlier time.
 	Query QueryFunc
 	// Appender rejects the series of the unavailable shards without waiting.
 	Appender Appender

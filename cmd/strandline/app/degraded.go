@@ -37,7 +37,7 @@ func partialRules(env *environment, node *cluster.Node, appender rules.Appender)
 			if err != nil {
 				return nil, err
 			}
-			return run(ctx, expr, t)
+			return run(ctx, expr, t.Add(-degraded.Delay))
 		},
 	}, nil
 }

@@ -1,6 +1,6 @@
 // Package degraded lets alerts read the available shards of a cluster while others have no quorum.
 //
-// Reader returns only the series that are still being written. It learns from an Unavailable
+// Reader returns only the series that have all their samples in the selected range. It learns from an Unavailable
 // function which series to omit, has no state, and is safe for concurrent use. ingest.PartialAppender is its
 // counterpart for writes.
 package degraded

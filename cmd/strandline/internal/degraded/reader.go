@@ -2,24 +2,31 @@ package degraded
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// Delay is how far in the past a query on a Reader must be evaluated. It is the time that a sample can normally take
+// to arrive; remote write sends a batch every 5 seconds. A query at a later time would omit series that are still written.
+const Delay = 10 * time.Second
+
 const (
-	// deliveryTime is how long a sample can normally take to arrive. Remote write sends a batch every 5 seconds.
-	deliveryTime = 10 * time.Second
-	// assumedInterval is the interval of a series that has only one sample in the selected range.
-	assumedInterval = time.Minute
+	// minHistory is the minimum time range from which the interval of a series is derived.
+	minHistory = 15 * time.Minute
+	// recentSamples is the number of samples from which it is derived.
+	recentSamples = 5
 )
 
-// Reader omits the series whose recent samples may be missing, because such a series would look like a counter that
-// has stopped or a heartbeat that is late:
+// Reader omits the series that may lack a sample in the selected range, because such a series would look like a
+// counter that has slowed down or a heartbeat that is late:
 //
 //  1. The series of unavailable shards, of which a remaining replica has an outdated copy.
-//  2. The series whose next sample is overdue. Recording rules stop while a shard is unavailable, and so do
+//  2. The series whose next sample is due within the range. Recording rules stop while a shard is unavailable, and so do
 //     remote-write senders, which repeat one request until all shards have accepted it.
 //
 // Only SelectAll is filtered. Reader has none of the optional interfaces of the embedded reader, so queries are neither
@@ -29,25 +36,47 @@ type Reader struct {
 	Unavailable Unavailable
 }
 
-// SelectAll implements model.Reader. It decodes each series, so it is slower than that of the embedded reader.
+// SelectAll implements model.Reader. It also selects and decodes the samples around each range, so it is slower than
+// that of the embedded reader.
 func (r Reader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	selections, err := r.Reader.SelectAll(ctx, reqs)
+	all := slices.Clone(reqs)
+	for _, req := range reqs {
+		all = append(all, widen(req))
+	}
+	selected, err := r.Reader.SelectAll(ctx, all)
 	if err != nil {
 		return nil, err
 	}
+	selections, widened := selected[:len(reqs)], selected[len(reqs):]
+	defer model.CloseAll(widened)
 	isUnavailable := r.Unavailable()
 	for i, selection := range selections {
-		if selection.Series, err = currentSeries(ctx, selection.Series, reqs[i].MaxT, isUnavailable); err != nil {
+		complete, err := completeSeries(ctx, widened[i].Series, reqs[i].MaxT, isUnavailable)
+		if err != nil {
 			model.CloseAll(selections)
 			return nil, err
 		}
+		selection.Series = slices.DeleteFunc(slices.Clone(selection.Series), func(s model.Series) bool {
+			_, found := slices.BinarySearchFunc(complete, s.Labels(), labels.Compare)
+			return !found
+		})
 	}
 	return selections, nil
 }
 
-// currentSeries returns the series that are complete up to the time end. isUnavailable may be nil.
-func currentSeries(ctx context.Context, all []model.Series, end int64, isUnavailable func([]byte) bool) ([]model.Series, error) {
-	var current []model.Series
+// widen returns the request for the samples that show whether the series of req are complete.
+func widen(req *model.SelectRequest) *model.SelectRequest {
+	return &model.SelectRequest{
+		MinT:     min(req.MinT, req.MaxT-minHistory.Milliseconds()),
+		MaxT:     max(req.MaxT, req.MaxT+Delay.Milliseconds()), // the sum can overflow
+		Matchers: req.Matchers,
+		Narrowed: req.Narrowed,
+	}
+}
+
+// completeSeries returns the labels of the series that are complete up to the time end. isUnavailable may be nil.
+func completeSeries(ctx context.Context, all []model.Series, end int64, isUnavailable func([]byte) bool) ([]labels.Labels, error) {
+	var complete []labels.Labels
 	var key []byte
 	var samples model.Columns
 	for _, s := range all {
@@ -62,26 +91,36 @@ func currentSeries(ctx context.Context, all []model.Series, end int64, isUnavail
 		if err := s.Read(&samples); err != nil {
 			return nil, err
 		}
-		if !isOverdue(&samples, end) {
-			current = append(current, s)
+		if isComplete(recentTimes(&samples), end) {
+			complete = append(complete, s.Labels())
 		}
 	}
-	return current, nil
+	return complete, nil
 }
 
-// isOverdue reports whether a series should have another sample by the time end, given the interval between its last two.
-func isOverdue(samples *model.Columns, end int64) bool {
-	times := slices.Clone(samples.T[max(0, len(samples.T)-2):])
-	for _, h := range samples.Hist[max(0, len(samples.Hist)-2):] {
+// recentTimes returns the ascending timestamps of the last recentSamples samples.
+func recentTimes(samples *model.Columns) []int64 {
+	times := slices.Clone(samples.T[max(0, len(samples.T)-recentSamples):])
+	for _, h := range samples.Hist[max(0, len(samples.Hist)-recentSamples):] {
 		times = append(times, h.T)
 	}
-	if len(times) == 0 {
-		return true
-	}
 	slices.Sort(times)
-	last, interval := times[len(times)-1], assumedInterval.Milliseconds()
-	if len(times) > 1 {
-		interval = last - times[len(times)-2]
+	return times[max(0, len(times)-recentSamples):]
+}
+
+// isComplete reports whether a series has a sample at or after the time end, or is not due for one until after that time.
+// It assumes the shortest recent interval, because the others can include failed scrapes.
+func isComplete(times []int64, end int64) bool {
+	if len(times) == 0 {
+		return false
 	}
-	return end-last > interval+interval/2+deliveryTime.Milliseconds()
+	age := end - times[len(times)-1]
+	if len(times) == 1 {
+		return age <= 0
+	}
+	interval := int64(math.MaxInt64)
+	for i := 1; i < len(times); i++ {
+		interval = min(interval, times[i]-times[i-1])
+	}
+	return age < interval
 }
