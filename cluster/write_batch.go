@@ -31,7 +31,7 @@ func (f *forwarder) sendBatches(l *rpc.Link, secret []byte, proposals []*proposa
 	size := 0
 	for i, p := range proposals {
 		w := wire.Write{Group: p.group, Term: p.stamp.term, Number: p.stamp.number, Op: p.op}
-		if f.leaders.groups.get(p.group) == nil { // otherwise only new series have keys
+		if !p.keepKeys && f.leaders.groups.get(p.group) == nil { // with a replica, only new series have keys
 			if hasher == nil {
 				hasher, _ = fingerprint.NewHasher(secret) // without one, the keys are sent
 			}

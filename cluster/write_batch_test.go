@@ -48,6 +48,26 @@ func TestForwardedWritesOmitKnownLabels(t *testing.T) {
 	}, oneShard)
 }
 
+// The table can still have the numbers of evicted series, because it removes them in the background.
+func TestRetryAfterEvictionSendsLabels(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		const series, missingNumber = 50, 1 << 20
+		via, leader := c.outsiders()[0], c.shardLeader()
+		var ops []engine.Op
+		b := paddedBatch(series, 0)
+		for _, s := range b.Series {
+			ops = append(ops, engine.Op{Bytes: unlimited(s.Key)})
+		}
+		for _, op := range ops {
+			leader.fingerprints.Learn(leader.raft.CurrentTerm(), leader.node.hasher, op.Bytes, func([]byte) uint32 { return missingNumber })
+		}
+		require.NoError(t, c.nodes[via].node.Commit(t.Context(), ops[:1]))
+		require.Equal(t, []engine.Refusal{{Gone: true}}, ops[0].Result.Refused)
+		require.Greater(t, c.forwardedBytes(via, series), float64(labelBytes))
+	}, oneShard)
+}
+
 func TestFingerprintsCountAsSeriesMemory(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {

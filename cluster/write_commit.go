@@ -112,7 +112,8 @@ func (c *commit) try(i int) { c.tryAbove(i, c.states[i].stamp) }
 // tryAbove is like try. The attempt gets a stamp that is higher than floor.
 func (c *commit) tryAbove(i int, floor uint64) {
 	s := &c.states[i]
-	number, id := s.number.Add(1), uint64(c.ops[i].Shard)
+	number := s.number.Add(1)
+	id := uint64(c.ops[i].Shard)
 	s.stamp = c.n.numbers.above(floor)
 	s.lead = c.n.leaders.local(id)
 	s.sent = time.Now()
@@ -122,6 +123,7 @@ func (c *commit) tryAbove(i int, floor uint64) {
 		stamp:        stamp{life: c.n.life, number: s.stamp},
 		op:           c.ops[i].Bytes,
 		requiredKeys: s.requiredKeys,
+		keepKeys:     c.ops[i].Retry,
 		origin:       c.origin,
 		superseded:   func() bool { return s.number.Load() != number },
 		done:         func(index uint64, r engine.Result, err error) { c.report(outcome{i, number, index, r, err}) },

@@ -33,6 +33,7 @@ type proposal struct {
 	forwarded  bool        // by another node
 
 	requiredKeys []int // sender: the series keys that must not be replaced with fingerprints; see resendError
+	keepKeys     bool  // sender: no key may be replaced with a fingerprint; see engine.Op.Retry
 	abbreviated  bool  // leader: the sender uses fingerprints
 	writers      int   // leader: the group's pending proposals when this one was queued, including itself
 }

@@ -14,8 +14,8 @@ import (
 // is in flight. If an eviction is missed because its outcome is unknown, the evicted numbers are rejected and the
 // sender retries, as after a local write.
 //
-// If the sender uses fingerprints, translate records those of the series. An eviction removes them before it is
-// proposed, so the retry of a rejected number reaches the log with its labels.
+// If the sender uses fingerprints, translate records those of the series. An eviction removes them in the
+// background. A write that still gets an evicted number is rejected, and is retried without fingerprints.
 func (g *group) translate(p *proposal) {
 	switch {
 	case g.id == wire.MetaGroup:

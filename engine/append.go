@@ -129,18 +129,24 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 // longer exist or that a split has moved. The retry bypasses the local head, because a lagging replica
 // still has the old numbers.
 func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) error {
+	retry := false
 	for attempts := 2; attempts > 0; attempts-- {
 		if size := a.finish(lim); len(a.commits) > 0 {
 			if size > model.MaxBatch {
 				return errLarge
 			}
+			for i := range a.commits {
+				a.commits[i].Retry = retry
+			}
 			if err := db.commitOps(ctx, a.commits); err != nil {
 				return err
 			}
 		}
-		if a.countStored(lim, res); !a.pending() {
+		a.countStored(lim, res)
+		if !a.pending() {
 			return nil
 		}
+		retry = true
 		if l := db.set.Layout(); l != a.layout {
 			a.reroute(l)
 			attempts = 3

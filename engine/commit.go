@@ -23,6 +23,9 @@ type Op struct {
 	// FullNode, if not empty, is a node with a replica of the shard that has no memory left for new series.
 	// The error of the series that Result rejects names it.
 	FullNode string
+	// Retry reports that the series were rejected because their numbers no longer exist or a split has moved them.
+	// The Committer must not replace their labels with numbers from a cache.
+	Retry bool
 }
 
 // Result is the outcome of an operation, and Refusal and Loss are that of a series in it.

@@ -6,5 +6,5 @@
 // therefore depends on the series that it leads, not on those that it forwards.
 //
 // Fingerprints never reach the Raft log. The package performs no I/O, and does not modify or retain operations.
-// All methods are safe for concurrent use, except that only one goroutine may call Table.Learn and Table.Forget.
+// All methods are safe for concurrent use.
 package fingerprint

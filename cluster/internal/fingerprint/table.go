@@ -1,8 +1,6 @@
 package fingerprint
 
 import (
-	"maps"
-	"slices"
 	"sync"
 
 	"github.com/strandline-db/strandline/engine"
@@ -23,7 +21,12 @@ type Table struct {
 		numbers map[fingerprint]uint32
 		peak    int // the maximum length of numbers, because a map does not shrink
 		closed  bool
+
+		generation uint64   // counts the replacements of numbers
+		evicted    []uint32 // the numbers that the next sweep removes
+		sweeping   bool
 	}
+	sweeper sync.WaitGroup
 }
 
 // Resolve returns a result of Hasher.Abbreviate with series numbers in place of its fingerprints. If some of them are
@@ -86,6 +89,7 @@ func (t *Table) add(term uint64, f fingerprint, number uint32) {
 
 func (t *Table) replaceLocked(numbers map[fingerprint]uint32) {
 	t.mu.numbers = numbers
+	t.mu.generation++
 	t.setPeakLocked(len(numbers))
 }
 
@@ -96,35 +100,6 @@ func (t *Table) setPeakLocked(peak int) {
 	t.mu.peak = peak
 }
 
-// Forget removes the series with some numbers. It scans the table without the lock, so that Resolve does not wait.
-func (t *Table) Forget(evicted []uint32) {
-	t.mu.Lock()
-	numbers, peak := t.mu.numbers, t.mu.peak
-	t.mu.Unlock()
-	sorted := slices.Sorted(slices.Values(evicted))
-	for f, number := range numbers {
-		if _, found := slices.BinarySearch(sorted, number); found {
-			t.mu.Lock()
-			delete(numbers, f)
-			t.mu.Unlock()
-		}
-	}
-	if len(numbers) < peak-peak/4 {
-		t.shrink(numbers)
-	}
-}
-
-// shrink replaces the current map with a copy, which frees the memory of its deleted entries.
-func (t *Table) shrink(numbers map[fingerprint]uint32) {
-	smaller := make(map[fingerprint]uint32, len(numbers))
-	maps.Copy(smaller, numbers)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.mu.numbers != nil { // otherwise the table was cleared during the copy
-		t.replaceLocked(smaller)
-	}
-}
-
 // Clear removes all series and frees their memory.
 func (t *Table) Clear() {
 	t.mu.Lock()
@@ -132,10 +107,11 @@ func (t *Table) Clear() {
 	t.replaceLocked(nil)
 }
 
-// Close clears the table, and keeps it empty.
+// Close clears the table, keeps it empty, and waits for the goroutine of Forget.
 func (t *Table) Close() {
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.mu.closed = true
 	t.replaceLocked(nil)
+	t.mu.Unlock()
+	t.sweeper.Wait()
 }

@@ -65,6 +65,7 @@ func TestTable(t *testing.T) {
 	require.Equal(t, all, unknown(testHasher(t, 2), 5), "another secret")
 
 	table.Forget([]uint32{300, 2})
+	table.sweeper.Wait()
 	require.Equal(t, []int{1, 2}, unknown(h, 5))
 	table.Learn(6, h, write("b"), lookup)
 	require.Equal(t, []int{0, 1}, unknown(h, 6), "a new term starts with an empty table")
@@ -79,6 +80,7 @@ func TestTableChargesItsMemory(t *testing.T) {
 	table.Learn(5, h, write("a", "b", "a", "new"), lookup)
 	require.EqualValues(t, 2*entryBytes, charged)
 	table.Forget([]uint32{300})
+	table.sweeper.Wait()
 	require.EqualValues(t, entryBytes, charged)
 	abbreviated, _ := h.Abbreviate(write("a"), nil)
 	resolved, _, _ := table.Resolve(5, abbreviated)
@@ -91,6 +93,50 @@ func TestTableChargesItsMemory(t *testing.T) {
 	table.Learn(6, h, write("b"), lookup)
 	table.Close()
 	table.Learn(6, h, write("a"), lookup)
+	require.Zero(t, charged)
+}
+
+// Series are added, and the table is cleared, while sweeps release the lock.
+func TestForgetRunsConcurrently(t *testing.T) {
+	const series = 20 * scanStep
+	var charged int64
+	table := Table{Charge: func(delta int64) { charged += delta }}
+	add := func(number uint32) {
+		var f fingerprint
+		binary.LittleEndian.PutUint32(f[:], number)
+		table.add(1, f, number)
+	}
+	evictWhileAdding := func() {
+		for number := range uint32(series) {
+			add(1 + number)
+		}
+		var evicted []uint32
+		for number := uint32(1); number <= series/2; number++ {
+			evicted = append(evicted, number)
+			if len(evicted) == scanStep {
+				table.Forget(evicted)
+				evicted = evicted[:0]
+			}
+			if number%8 == 0 {
+				add(series + number)
+			}
+		}
+	}
+	evictWhileAdding()
+	table.sweeper.Wait()
+	retained := 0
+	for _, number := range table.mu.numbers {
+		require.Greater(t, number, uint32(series/2))
+		if number <= series {
+			retained++
+		}
+	}
+	require.Equal(t, series/2, retained)
+	require.Less(t, charged, int64(series*entryBytes))
+
+	evictWhileAdding()
+	table.Close()
+	require.Nil(t, table.mu.numbers)
 	require.Zero(t, charged)
 }
 
