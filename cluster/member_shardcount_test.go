@@ -54,3 +54,12 @@ func TestAutoShards(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusReportsDueSplit(t *testing.T) {
+	t.Parallel()
+	require.Zero(t, recommendedShards(&engine.SplitStatus{Shards: 8, Target: 16}, 6))
+	require.Zero(t, recommendedShards(&engine.SplitStatus{Shards: 16, Target: 16}, 6))
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		require.Equal(t, 32, c.first().Status(t.Context()).RecommendedShards)
+	}, oneShard)
+}

@@ -46,6 +46,8 @@ type Status struct {
 	Isolated bool `json:"isolated,omitempty"`
 	// Split reports the number of shards and the progress of a split. SharedBytes covers all reachable nodes.
 	Split *engine.SplitStatus `json:"split,omitempty"`
+	// RecommendedShards is set while a split is due, because the members cannot be balanced with the current shards.
+	RecommendedShards int `json:"recommendedShards,omitempty"`
 	// SettingDifferences lists the settings that must be equal on all nodes but are not.
 	SettingDifferences []SettingDifference `json:"settingDifferences,omitempty"`
 }
@@ -142,12 +144,15 @@ func markWaiting(moves []placement.Move) []placement.Move {
 	return moves
 }
 
-// Status returns what this node knows, and what the others say within statusWait.
+// Status returns the state of this node, and of the others that respond within statusWait.
 func (n *Node) Status(ctx context.Context) Status {
-	me, m := n.identity.get(), n.clusterMap.Current()
+	me := n.identity.get()
+	m := n.clusterMap.Current()
 	s := Status{Node: me.Name, Cluster: me.Cluster, Level: m.Level.Level, Staleness: n.Staleness().Seconds(), Plan: m.Plan, Moves: markWaiting(m.Moves)}
 	said, there := n.askStatuses(ctx, m.Members(placement.StateMember, placement.StateDraining))
-	s.Split, m = n.splitStatus(there), n.clusterMap.Current()
+	s.Split = n.splitStatus(there)
+	m = n.clusterMap.Current()
+	s.RecommendedShards = recommendedShards(s.Split, len(m.Members(placement.StateMember)))
 	for id := range groupsOf(len(m.Shards)) {
 		g := joinStatuses(wire.GroupName(id), said, there, n.name)
 		if g == nil {
@@ -159,9 +164,11 @@ func (n *Node) Status(ctx context.Context) Status {
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 		x := nodeStatus(m, name, said)
 		x.Health = new(n.Health()[name])
-		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
+		x.Waits = there[name].Waits
+		x.Level = max(x.Level, there[name].Level)
 		if p := there[name].Placement; p != nil {
-			s.Healing, x.DiskFull = cmp.Or(p.Healing, s.Healing), p.Spare < 0
+			s.Healing = cmp.Or(p.Healing, s.Healing)
+			x.DiskFull = p.Spare < 0
 		}
 		s.Nodes = append(s.Nodes, x)
 		if name != me.Name {
@@ -177,8 +184,17 @@ func (n *Node) Status(ctx context.Context) Status {
 	s.DownZone = s.downZone()
 	s.Isolated = n.opts.Isolated
 	s.SettingDifferences = n.currentSettingDifferences(ctx, there)
-	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)), m.Automation.Paused
+	s.ZoneWarnings = m.ZoneWarnings(n.leaders.Voters(wire.MetaGroup))
+	s.HealingPaused = m.Automation.Paused
 	return s
+}
+
+// recommendedShards returns the value of Status.RecommendedShards. It is 0 while a split is in progress.
+func recommendedShards(split *engine.SplitStatus, members int) int {
+	if split.Target > split.Shards || !placement.SplitIsDue(split.Shards, members) {
+		return 0
+	}
+	return placement.DefaultShards(members)
 }
 
 // hasReplicaOn reports whether a member of the group is running on the named node.

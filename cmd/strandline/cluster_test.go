@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -197,11 +196,11 @@ the replica of shard 2 on node n1 is lost
 }
 
 func TestStatusReportsDueSplit(t *testing.T) {
-	for split, due := range map[engine.SplitStatus]bool{{Shards: 8, Target: 8}: true, {Shards: 8, Target: 16}: false, {Shards: 16, Target: 16}: false} {
-		b, err := json.Marshal(cluster.Status{Split: &split, Nodes: slices.Repeat([]cluster.NodeStatus{{State: "member"}}, 6)})
+	for recommended, due := range map[int]bool{32: true, 0: false} {
+		b, err := json.Marshal(cluster.Status{Split: &engine.SplitStatus{Shards: 8, Target: 8}, RecommendedShards: recommended})
 		require.NoError(t, err)
 		var out strings.Builder
 		require.NoError(t, writeStatus(&out, b))
-		require.Equal(t, due, strings.Contains(out.String(), "a split is due: 8 shards are too few to balance 6 nodes, for which 32 are recommended"))
+		require.Equal(t, due, strings.Contains(out.String(), "a split is due: 8 shards are too few to balance the nodes, for which 32 are recommended"))
 	}
 }

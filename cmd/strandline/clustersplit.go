@@ -247,16 +247,10 @@ func writeSplitStatus(w io.Writer, s *engine.SplitStatus) {
 	}
 }
 
-// writeSplitAdvice reports that the cluster has too few shards for its members, unless a split is in progress.
+// writeSplitAdvice reports that the cluster has too few shards for its members.
 func writeSplitAdvice(w io.Writer, s *cluster.Status) {
-	members := 0
-	for i := range s.Nodes {
-		if s.Nodes[i].State == placement.StateMember {
-			members++
-		}
-	}
-	if s.Split != nil && s.Split.Target == s.Split.Shards && placement.SplitIsDue(s.Split.Shards, members) {
-		fmt.Fprintf(w, "\na split is due: %d shards are too few to balance %d nodes, for which %d are recommended; run `strandline cluster split`, and then `strandline cluster rebalance`\n",
-			s.Split.Shards, members, placement.DefaultShards(members))
+	if s.Split != nil && s.RecommendedShards > 0 {
+		fmt.Fprintf(w, "\na split is due: %d shards are too few to balance the nodes, for which %d are recommended; run `strandline cluster split`, and then `strandline cluster rebalance`\n",
+			s.Split.Shards, s.RecommendedShards)
 	}
 }

@@ -18,7 +18,7 @@ import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
 import { Moves, Shards } from './shards'
-import { SplitProgress } from './split'
+import { SplitAdvice, SplitProgress } from './split'
 import { Usage } from './usage'
 
 type Show = (name: string, value: string, way?: Way) => void
@@ -57,6 +57,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
+    {status.data?.split && status.data.recommendedShards !== undefined && <SplitAdvice shards={status.data.split.shards} recommended={status.data.recommendedShards} />}
     {settings.data && <RemoteWrite node={me} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     <ActiveQueries />
     <Budget />

@@ -14,6 +14,7 @@ export interface Status {
   healing?: string // when the replicas of a node that is down will be rebuilt, or why they will not
   healingPaused?: boolean
   split?: Split
+  recommendedShards?: number // set while a split is due
   settingDifferences?: SettingDifference[]
 }
 
