@@ -18,7 +18,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 # The latest release.
 RELEASED := bbbf4ce2
-# Earlier releases, for the tests that require a node without health records, stored rules or zones.
+# Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
 BEFORE_HEALTH := 5affd252
 BEFORE_RULES := fcf1f6b6
 BEFORE_ZONES := b1dddc9
@@ -216,7 +216,7 @@ lane/%:
 compile-ahead:
 	@nice -n 19 $(MAKE) --no-print-directory --keep-going $(RELEASES) compile-race
 
-test-integration: setup compile-tests $(CACHE)/released/$(BEFORE_RULES) $(CACHE)/source/$(BEFORE_HEALTH)/go.mod ## run the browser, peer, fault, rehearsal, upgrade, Kubernetes, long and race tests; installs their tools
+test-integration: setup compile-tests $(CACHE)/released/$(RELEASED) ## run the browser, peer, fault, rehearsal, upgrade, Kubernetes, long and race tests; installs their tools
 	@status=0; $(MAKE) $(QUEUE) --assume-old=setup test-kubernetes compile-ahead || status=1; \
 	$(MAKE) --no-print-directory lane/rehearsal & rehearsal=$$!; \
 	$(MAKE) $(QUEUE) lane/waiting lane/computing || status=1; wait $$rehearsal; exit $$status
@@ -237,7 +237,7 @@ test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 se
 	$(GO_TEST) $(call packages,peers) $(call tier,peers)
 	$(GO_TEST) ./$(S3)
 
-test-released: setup $(TESTTIER) $(RELEASES) ## test clusters that mix this version with earlier ones
+test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
 	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-health $(word 2,$(RELEASES)) \
 		-before-rules $(word 3,$(RELEASES)) -before-zones $(word 4,$(RELEASES))
 
@@ -254,13 +254,12 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(BEFORE_RULES) $(CACHE)/released/$(BEFORE_HEALTH) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
 	$(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
 	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
-		-manifests-binary $(CACHE)/released/$(BEFORE_RULES) -manifests-source $(CACHE)/source/$(BEFORE_RULES) \
-		-chart-binary $(CACHE)/released/$(BEFORE_HEALTH) -released-chart $(CACHE)/source/$(BEFORE_HEALTH)/$(PACKAGE)/chart
+		-released-binary $(CACHE)/released/$(RELEASED) -released-package $(CACHE)/source/$(RELEASED)/$(PACKAGE)
 
 test-long: $(TESTTIER) ## run the longest in-process tests, and all seeds of the cluster simulations
 	$(LAZY_GC) $(GO_TEST) -p 1 $(call packages,long) $(call tier,long)

@@ -66,9 +66,9 @@ func TestPageShowsBackupStatus(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithBackup(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
+	needRelease(t, *latest)
 	url := "file://" + t.TempDir()
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}}
 	c.more = func(name string) []string {
 		if c.programs[name[1]-'1'] != program {
 			return nil
@@ -78,7 +78,8 @@ func TestReleasedClusterWithBackup(t *testing.T) {
 	c.place(t)
 	c.form(t)
 	awaitMaintenance(t, "the first backup", func() bool { return metric(t, c.nodes[0], "strandline_backup_restorable") == "1" })
-	l, now := newLedger(), time.Now().UnixMilli()
+	l := newLedger()
+	now := time.Now().UnixMilli()
 	body, done := l.request(1, 100, now)
 	status, text, err := post(t.Context(), http.DefaultClient, c.nodes[2].base, v1, body)
 	require.NoError(t, err)
@@ -93,7 +94,7 @@ func TestReleasedClusterWithBackup(t *testing.T) {
 	require.NoError(t, err, out)
 	l.check(t, serve(t, restored).base, now, now+1)
 
-	c.programs[0] = *beforeZones
+	c.programs[0] = *latest
 	c.launch(t, 0)
 	c.await(t, 0)
 	l.check(t, c.nodes[0].base, now, now+1)

@@ -15,18 +15,21 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
 // TestReleasedClusterWithDownsampledImport checks that an import of downsampled data fails while a node
-// runs the previous release, that the others can be rolled back until it succeeds, and that the data
+// is below its feature level, that the others can be rolled back until it succeeds, and that the data
 // then survives a crash of all nodes.
 //
 //tier:released
 func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeRules)
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeRules}}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}}
 	c.more = func(string) []string { return []string{"--shards=2", "--flush-interval=2h", "--head-bytes=64MiB"} }
+	c.holdReleased(engine.LevelSummaries - 1)
 	c.place(t)
 	c.form(t)
 	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
@@ -44,26 +47,24 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 		l.more(t)
 	}
 
-	at, lines := time.Now().Add(-72*time.Hour).Truncate(time.Hour).UnixMilli(), ""
+	at := time.Now().Add(-72 * time.Hour).Truncate(time.Hour).UnixMilli()
+	lines := ""
 	for s := range 8 { // 60 samples with a sum of 130
 		lines += fmt.Sprintf(`{"metric":{"__name__":"m","s":"%d"},"values":[1,3,3],"timestamps":[%d,%d,%d],"downsampled":{"dropped":[49,8,0],"excess":[50,0,0],"before":%d}}`+"\n",
 			s, at+1000, at+1_501_000, at+1_771_000, at+3_600_000)
 	}
 	file := filepath.Join(t.TempDir(), "m.jsonl")
 	require.NoError(t, os.WriteFile(file, []byte(lines), 0o600))
-	out, err := run(t, "import", file, "--server", bases[2])
-	require.Error(t, err)
-	require.Contains(t, out, "upgrade the server")
 	res, err := http.Post(bases[0]+"/api/v1/import", "application/json", strings.NewReader(lines))
 	require.NoError(t, err)
 	require.NoError(t, res.Body.Close())
 	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
-	change(0, *beforeRules)
+	change(0, *latest)
 	change(0, program)
 	change(2, program)
 
 	for _, base := range bases[:2] { // the second import changes nothing
-		out, err = run(t, "import", file, "--server", base)
+		out, err := run(t, "import", file, "--server", base)
 		require.NoError(t, err, out)
 	}
 	cancel()
@@ -88,13 +89,14 @@ func TestReleasedClusterWithDownsampledImport(t *testing.T) {
 	rejectsNewerFormat(t, c.nodes[2].child)
 }
 
-// TestReleasedClusterWithDownsamplingRule checks that upgraded nodes postpone downsampling while a node runs
-// an earlier release, that they can be rolled back meanwhile, and that they keep irregular series raw afterwards.
+// TestReleasedClusterWithDownsamplingRule checks that upgraded nodes postpone downsampling while a node is
+// below the feature level for irregular series, that they can be rolled back meanwhile, and that they keep
+// irregular series raw afterwards.
 //
 //tier:released
 func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHealth)
+	needRelease(t, *latest)
 	const series, samples = 8, 120 // of each metric, and per series
 	dir := t.TempDir()
 	config, file := filepath.Join(dir, "strandline.yml"), filepath.Join(dir, "history.jsonl")
@@ -102,8 +104,9 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	at := time.Now().Add(-120 * time.Hour).Truncate(time.Hour)
 	require.NoError(t, os.WriteFile(file, meterHistory(t, at, series, samples), 0o600))
 
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
+	c.holdReleased(engine.LevelVerified - 1)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -136,7 +139,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	strand(t, "import", file, "--server", c.nodes[0].base)
 	awaitLog("downsampling is postponed")
 	require.Equal(t, series, rawSeries("regular"), "series that wait for the upgrade")
-	change(1, *beforeHealth)
+	change(1, *latest)
 	checkTotals("after the rollback")
 	change(1, program)
 	change(2, program)

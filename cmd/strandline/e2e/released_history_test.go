@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReleasedClusterWithImportedHistory imports ten times max-series while two nodes run an earlier release. The
+// TestReleasedClusterWithImportedHistory imports ten times max-series while two nodes run the latest release. The
 // replicas must stay equal, also after the upgraded node is rolled back.
 //
 //tier:released
 func TestReleasedClusterWithImportedHistory(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHealth)
+	needRelease(t, *latest)
 	const limit, series = 200, 2000
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, *beforeHealth, *beforeHealth}} // The first is the preferred leader.
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, *latest, *latest}} // The first is the preferred leader.
 	c.more = func(string) []string { return []string{"--shards=1", fmt.Sprint("--max-series=", limit)} }
 	c.place(t)
 	c.form(t)
@@ -42,12 +42,12 @@ func TestReleasedClusterWithImportedHistory(t *testing.T) {
 	}
 
 	importHistory("a")
-	await(t, "a new live series", func() error { return importText("live 1\n") }) // An old leader rejects it.
+	await(t, "a new live series", func() error { return importText("live 1\n") })
 	c.sameHashes(t)
 
 	importHistory("b")
 	c.nodes[0].terminate(t)
-	c.programs[0] = *beforeHealth
+	c.programs[0] = *latest
 	c.launch(t, 0)
 	c.await(t, 0)
 	c.sameHashes(t)

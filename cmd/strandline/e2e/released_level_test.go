@@ -18,6 +18,8 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
 // histogramLoad writes 4 series of native histograms, 5 samples per request and 10 ms apart.
@@ -62,19 +64,21 @@ func (l *histogramLoad) more(t *testing.T) {
 }
 
 // TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms. It can be
-// rolled back for as long as one node is old or held, and the released version rejects it afterwards.
+// rolled back for as long as one node is held, and a release without that feature level rejects it afterwards.
 //
 //tier:released
 func TestReleasedClusterWithHistograms(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
-	c, held := &trio{dir: t.TempDir(), programs: [3]string{*beforeZones, *beforeZones, *beforeZones}}, "n3"
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
+	held := "n3"
 	c.more = func(name string) []string {
 		if name == held && c.programs[name[1]-'1'] == program {
 			return []string{"--shards=2", "--flush-interval=1s", "--max-feature-level=3"}
 		}
 		return []string{"--shards=2", "--flush-interval=1s"}
 	}
+	c.holdReleased(engine.LevelHistograms - 1)
 	c.place(t)
 	c.form(t)
 	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
@@ -99,10 +103,9 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	l.more(t)
 	change(0, program)
 	change(1, program)
-	logged("node n3 runs an older version")
 	change(2, program)
 	logged("max-feature-level holds node n3 at level 3")
-	for _, to := range []string{*beforeZones, program} {
+	for _, to := range []string{*latest, program} {
 		for i := range c.nodes {
 			change(i, to)
 		}
@@ -122,7 +125,8 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 	writer.Wait()
 	c.sameHashes(t)
 
-	reference, raw := serve(t, t.TempDir()), url.Values{"query": {"latency[2h]"}, "consistency": {"linearizable"}}
+	reference := serve(t, t.TempDir())
+	raw := url.Values{"query": {"latency[2h]"}, "consistency": {"linearizable"}}
 	for request := range l.requests.Load() {
 		status, text, err := post(t.Context(), http.DefaultClient, reference.base, v1, l.body(t, request))
 		require.True(t, err == nil && status == http.StatusNoContent, "%v %d %s", err, status, text)

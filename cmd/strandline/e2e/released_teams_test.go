@@ -53,11 +53,8 @@ func TestReleasedTeams(t *testing.T) {
 	}
 	want := writtenFromNowOn(0)
 	require.Len(t, want, 7)
-	for i := range c.nodes {
-		c.programs[i] = program
-		c.restart(t, i)
-		require.Equal(t, want, writtenFromNowOn(i), "series after the upgrade of n%d", i+1)
-	}
+	c.replaceAll(t, program)
+	require.Equal(t, want, writtenFromNowOn(0), "series after the upgrade")
 	require.Contains(t, as("prod", 0).send(200, "GET", "/config/v1/rules", ""), "Loaded")
 	require.Equal(t, "{}\n", as("dev", 0).send(200, "GET", "/config/v1/rules", ""))
 	as("prod", 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, rules: [{record: copy, expr: 2 * load}, {alert: Loaded, expr: load > 0}]}`)
@@ -68,17 +65,11 @@ func TestReleasedTeams(t *testing.T) {
 	as("admin", 0).send(202, "POST", "/config/v1/rules/ns?team=shop",
 		`{name: g, rules: [{record: copy, expr: load}, {alert: Loaded, expr: load > 0}, {record: added, expr: load}]}`)
 	as("shop", 0).await("/api/v1/query?query=added", `"job":"node","strandline_team":"shop"`)
-	for i := range c.nodes {
-		c.programs[i] = *beforeHealth
-		c.restart(t, i)
-	}
+	c.replaceAll(t, *beforeHealth)
 	require.Equal(t, want, writtenFromNowOn(0), "series after the rollback")
 	as("prod", 0).await("/api/v1/query?query=copy", `"8"`)
 
-	for i := range c.nodes {
-		c.programs[i] = program
-		c.restart(t, i)
-	}
+	c.replaceAll(t, program)
 	as("shop", 0).send(202, "POST", "/config/v1/rules/ns", `{name: g, rules: [{record: copy, expr: 50 * load}]}`)
 	as("shop", 0).await("/api/v1/query?query=copy", `"job":"node","strandline_team":"shop"`)
 	require.NotContains(t, as("platform", 0).send(200, "GET", "/api/v1/query?query=copy", ""), `"100"`, "a changed rule must not write shared series")

@@ -15,9 +15,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
-// The binaries of earlier releases, newest first. The Makefile specifies their commits.
+// The binaries of earlier releases, newest first. The Makefile specifies their commits. Only the latest one may share a
+// cluster with this version.
 var (
 	latest       = flag.String("latest", "", "binary of the latest release")
 	beforeHealth = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
@@ -37,17 +40,16 @@ func needRelease(t *testing.T, binary string) {
 	t.Skip("make test-released runs this test")
 }
 
-// TestReleased: nodes of an earlier version and of this one make a cluster, under writes and in
-// every order of upgrades, and back. What the earlier one does not understand is refused while it is
-// there, and afterwards it refuses the folder. One that understands all takes the folder back.
+// TestReleased upgrades and rolls back the nodes of a cluster in several orders, under writes. A delete must work while
+// their versions differ, and the latest release must then still accept a data directory.
 //
 //tier:released
 func TestReleased(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeZones, *beforeZones, *beforeZones}}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
 	got := collectSpans(t)
-	c.more = func(name string) []string { // the new nodes tell the others of their traces
+	c.more = func(name string) []string { // the upgraded nodes propagate their traces
 		if c.programs[name[1]-'1'] != program {
 			return nil
 		}
@@ -55,7 +57,8 @@ func TestReleased(t *testing.T) {
 	}
 	c.place(t)
 	c.form(t)
-	l, g := newLedger(), &gaps{}
+	l := newLedger()
+	g := &gaps{}
 	first := time.Now().Add(-time.Hour).UnixMilli()
 	last := first
 	ctx, cancel := context.WithCancel(t.Context())
@@ -71,29 +74,22 @@ func TestReleased(t *testing.T) {
 		c.await(t, i)
 		g.more(t, 50)
 	}
-	body, _ := newLedger().request(99, 100, first) // not in the ledger that is checked: it goes
+	body, _ := newLedger().request(99, 100, first) // not in the checked ledger, because it is deleted
 	change(0, program)
 	if status, text, err := post(t.Context(), http.DefaultClient, c.nodes[0].base, v1, body); err != nil || status != http.StatusNoContent {
 		t.Fatalf("%v %d %s", err, status, text)
 	}
 	got.await(t, "POST write@n1 > store@n1 > node n[23]: write@n1")
-	remove := func() (string, error) {
-		return run(t, "delete", "--server", c.nodes[0].base, "--match", `ledger{writer="99"}`, "--yes")
-	}
 	for _, step := range []struct {
 		node int
 		to   string
-	}{{1, program}, {0, *beforeZones}, {1, *beforeZones}, {2, program}, {0, program}} {
+	}{{1, program}, {0, *latest}, {1, *latest}, {2, program}, {0, program}} {
 		change(step.node, step.to)
 	}
-	deletes := start(t, *beforeZones, "delete", "--help").awaitExit(t) == nil // the first release does not
-	if out, err := remove(); deletes != (err == nil) || !deletes && !(strings.Contains(out, "n2") && strings.Contains(out, "upgrade it")) {
-		t.Errorf("a delete beside an older version, which knows deletes (%t): %v\n%s", deletes, err, out)
+	if out, err := run(t, "delete", "--server", c.nodes[0].base, "--match", `ledger{writer="99"}`, "--yes"); err != nil {
+		t.Errorf("a delete in a mixed cluster: %v\n%s", err, out)
 	}
 	change(1, program)
-	if out, err := remove(); err != nil {
-		t.Errorf("a delete once all are new: %v\n%s", err, out)
-	}
 	g.more(t, 50)
 	cancel()
 	writer.Wait()
@@ -103,9 +99,31 @@ func TestReleased(t *testing.T) {
 	c.sameHashes(t)
 
 	c.nodes[2].terminate(t)
-	back := start(t, *beforeZones, "check", "data", filepath.Join(c.dir, "n3"))
-	if err := back.awaitExit(t); deletes != (err == nil) || !deletes && !strings.Contains(string(back.wrote()), "version") {
-		t.Errorf("the earlier version with a newer folder: %v\n%s", err, back.wrote())
+	back := start(t, *latest, "check", "data", filepath.Join(c.dir, "n3"))
+	if err := back.awaitExit(t); err != nil {
+		t.Errorf("the latest release with an upgraded directory: %v\n%s", err, back.wrote())
+	}
+}
+
+// replaceAll stops all nodes and starts them with another binary, so that two versions never run together.
+func (c *trio) replaceAll(t *testing.T, binary string) {
+	t.Helper()
+	for i, n := range c.nodes {
+		n.terminate(t)
+		c.programs[i] = binary
+	}
+	c.form(t)
+}
+
+// holdReleased makes the nodes of the latest release support only a feature level, like a release that lacks the
+// higher ones. Call it after setting c.more.
+func (c *trio) holdReleased(level int) {
+	more := c.more
+	c.more = func(name string) []string {
+		if c.programs[name[1]-'1'] != *latest {
+			return more(name)
+		}
+		return append(more(name), fmt.Sprint("--max-feature-level=", level))
 	}
 }
 
@@ -160,24 +178,22 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 	rejectsNewerFormat(t, start(t, *beforeZones, "serve", "--data", dir, "--listen", addr))
 }
 
-// TestReleasedClusterWithRules checks that retention rules wait for a node of the released version, which
-// cannot agree to them, and that the other nodes can be rolled back until then.
+// TestReleasedClusterWithRules checks that retention rules wait for a node below their feature level,
+// and that the other nodes can be rolled back until then.
 //
 //tier:released
 func TestReleasedClusterWithRules(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
+	needRelease(t, *latest)
 	file := filepath.Join(t.TempDir(), "strandline.yml")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
-	c.more = func(name string) []string {
-		if c.programs[name[1]-'1'] != program {
-			return nil
-		}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}}
+	c.more = func(string) []string {
 		return []string{"--config", file}
 	}
+	c.holdReleased(engine.LevelRules - 1)
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -187,7 +203,8 @@ func TestReleasedClusterWithRules(t *testing.T) {
 		c.launch(t, i)
 		c.await(t, i)
 	}
-	l, now := newLedger(), time.Now().UnixMilli()
+	l := newLedger()
+	now := time.Now().UnixMilli()
 	body, done := l.request(99, 100, now)
 	if status, text, err := post(t.Context(), http.DefaultClient, c.nodes[0].base, v1, body); err != nil || status != http.StatusNoContent {
 		t.Fatalf("%v %d %s", err, status, text)
@@ -196,12 +213,13 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	if err := os.Rename(rulesFile(t), file); err != nil {
 		t.Fatal(err)
 	}
-	c.nodes[0].signal(syscall.SIGHUP)
-	c.nodes[1].signal(syscall.SIGHUP)
+	for _, n := range c.nodes {
+		n.signal(syscall.SIGHUP)
+	}
 	awaitMaintenance(t, "the warning about n3", func() bool {
-		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "differ from those of n3")
+		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "holds node n3 at level 2")
 	})
-	change(0, *beforeZones)
+	change(0, *latest)
 	l.check(t, c.nodes[0].base, now, now+1)
 	change(0, program)
 	change(2, program)
@@ -212,6 +230,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	c.sameHashes(t)
 	c.nodes[2].terminate(t)
 	c.programs[2] = *beforeZones
+	c.more = nil // that release has no retention rules
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
 }
@@ -222,7 +241,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 //tier:released
 func TestReleasedClusterWithLongerRetention(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
+	needRelease(t, *latest)
 	retention := "31d"
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, program}}
 	c.more = func(string) []string { return []string{"--retention", retention, "--shards", "4"} }
@@ -242,11 +261,13 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 		}
 		return len(series)
 	}
-	if write(1); stored(c.nodes[2], "1") == 0 {
+	write(1)
+	if stored(c.nodes[2], "1") == 0 {
 		t.Fatal("no sample was stored")
 	}
 	restart := func(with, third string) {
-		retention, c.programs[2] = with, third
+		retention = with
+		c.programs[2] = third
 		for i := range c.nodes {
 			c.nodes[i].terminate(t)
 			c.launch(t, i)
@@ -255,7 +276,7 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 	}
 	restart("30d", program) // too small a change for a grace period
 	awaitMaintenance(t, "the expiry", func() bool { return stored(c.nodes[2], "1") == 0 })
-	restart("90d", *beforeZones)
+	restart("90d", *latest)
 	awaitMaintenance(t, "an accepted sample", func() bool { write(2); return stored(c.nodes[2], "2") > 0 })
 	for i, n := range c.nodes {
 		if got := stored(n, "1"); got != 0 {
@@ -275,24 +296,16 @@ func awaitMaintenance(t *testing.T, what string, done func() bool) {
 	}
 }
 
-// TestReleasedDashboards checks that the released version, in a mixed cluster and after a rollback,
-// preserves the dashboards that it cannot read and their history, and serves the others.
+// TestReleasedDashboards checks that an earlier release preserves
+// the dashboards that it cannot read and their history, and serves the others.
 //
 //tier:released
 func TestReleasedDashboards(t *testing.T) {
 	t.Parallel()
 	needRelease(t, *beforeZones)
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeZones}}
+	c := &trio{dir: t.TempDir()}
 	c.place(t)
 	c.form(t)
-	change := func(to string, nodes ...int) {
-		for _, i := range nodes {
-			c.nodes[i].terminate(t)
-			c.programs[i] = to
-			c.launch(t, i)
-			c.await(t, i)
-		}
-	}
 	save := func(node int, id, title, option string) {
 		t.Helper()
 		file := filepath.Join(t.TempDir(), id+".yaml")
@@ -317,14 +330,12 @@ func TestReleasedDashboards(t *testing.T) {
 	save(0, "recent", "First", "scale: log")
 	save(0, "recent", "Second", "scale: log")
 	save(0, "plain", "Plain", "min: 0")
-	awaitResponse(2, "dashboards", `unknown key \"scale\"`)
-	awaitResponse(2, "dashboards/plain", "Plain")
 
-	change(*beforeZones, 0, 1)
+	c.replaceAll(t, *beforeZones)
 	awaitResponse(0, "dashboards", `unknown key \"scale\"`)
 	save(0, "plain", "Edited", "min: 0")
 
-	change(program, 0, 1, 2)
+	c.replaceAll(t, program)
 	for node := range c.nodes {
 		awaitResponse(node, "dashboards/recent", `"scale":"log"`)
 		awaitResponse(node, "dashboards/recent", "Second")

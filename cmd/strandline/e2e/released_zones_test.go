@@ -62,15 +62,13 @@ func formClusterIn(t *testing.T, zones, binary string, flags ...string) *zonedCl
 	return c
 }
 
-// launch starts a node. The version in -before-zones has no zones and no healing.
+// launch starts a node.
 func (c *zonedCluster) launch(t *testing.T, i int, binary string) {
 	t.Helper()
 	name := fmt.Sprintf("n%d", i+1)
 	args := []string{"serve", "--data", filepath.Join(c.dir, name), "--listen", c.addrs[i], "--retention=0", "--self-scrape-interval=0",
-		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency=linearizable", "--flush-interval=2s"}
-	if binary != *beforeZones {
-		args = append(args, "--cluster-zone", c.zones[i:i+1], "--cluster-heal-after=1s")
-	}
+		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency=linearizable", "--flush-interval=2s",
+		"--cluster-zone", c.zones[i : i+1], "--cluster-heal-after=1s"}
 	c.nodes[i] = &strandline{child: start(t, binary, append(args, c.flags...)...), base: "http://" + c.addrs[i]}
 }
 
@@ -161,20 +159,20 @@ func (c *zonedCluster) verify(t *testing.T) {
 	t.Logf("%d samples acknowledged, 0 lost; %v", c.ledger.acked(), c.gaps)
 }
 
-// TestReleasedRollingUpgrade upgrades five nodes under load, rolls one of them back on the way, and then uses the
-// features that the released version lacks.
+// TestReleasedRollingUpgrade upgrades five nodes under load, rolls one of them back on the way, and then heals
+// and splits the cluster.
 //
 //tier:released
 func TestReleasedRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
-	c := newZonedCluster(t, *beforeZones)
+	needRelease(t, *latest)
+	c := newZonedCluster(t, *latest)
 	c.gaps.more(t, 100)
 
-	c.restart(t, program, 0)
+	c.awaitStatus(t, "the initial rebalance", func(s *cluster.Status) bool { return s.Plan != nil && !s.Plan.Open() })
 	c.command(t, 0, "pause-healing")
-	c.restart(t, program, 2, 4)
-	c.restart(t, *beforeZones, 2)
+	c.restart(t, program, 0, 2, 4)
+	c.restart(t, *latest, 2)
 	c.restart(t, program, 1, 3, 2)
 	await(t, "cache hits", func() error {
 		if c.cacheHits(t, 0) == "0" {
@@ -183,8 +181,6 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 		return nil
 	})
 
-	c.gaps.next("the rebalance")
-	c.command(t, 4, "rebalance", "--yes")
 	c.awaitStatus(t, "one replica per zone", func(s *cluster.Status) bool { return !s.Plan.Open() && len(s.ZoneWarnings) == 0 })
 
 	c.gaps.next("healing")
@@ -201,28 +197,4 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 	c.cacheHits(t, 1)
 
 	c.verify(t)
-}
-
-// TestReleasedRollbackWithThreeVoters rolls back the nodes of a zone that has three of five nodes. Two of them have
-// no vote in the metadata group, and a version without zones is not ready without one.
-//
-//tier:released
-func TestReleasedRollbackWithThreeVoters(t *testing.T) {
-	t.Parallel()
-	needRelease(t, *beforeZones)
-	c := formClusterIn(t, "aaabc", program, "--shards=8", "--max-feature-level=0", "--cluster-heal-after=0")
-	threeVoters := func(s *cluster.Status) bool {
-		voters := slices.DeleteFunc(s.Groups[len(s.Groups)-1].Members, func(m cluster.Member) bool { return !m.Voter })
-		return len(voters) == 3 && !s.Plan.Open() && len(s.ZoneWarnings) == 0
-	}
-	c.awaitStatus(t, "three metadata voters", threeVoters)
-	c.flags = nil // the released version may not have them
-	for _, binary := range []string{*beforeZones, program} {
-		for i := range 3 {
-			c.nodes[i].terminate(t)
-			c.launch(t, i, binary)
-			awaitReady(t, c.nodes[i].child, c.nodes[i].base+"/-/ready")
-		}
-	}
-	c.awaitStatus(t, "three metadata voters after the upgrade", threeVoters)
 }

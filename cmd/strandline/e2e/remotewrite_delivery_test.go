@@ -123,20 +123,15 @@ func TestRemoteWriteSurvivesClusterChanges(t *testing.T) {
 	target.ledger.check(t, target.base, target.first, target.last)
 }
 
-// TestReleasedClusterWithRemoteWrite forwards while a node runs an earlier release, and catches up after a rollback of all nodes.
+// TestReleasedClusterWithRemoteWrite forwards while a node runs the latest release, and after a rollback of all nodes.
 //
 //tier:released
 func TestReleasedClusterWithRemoteWrite(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeHealth)
+	needRelease(t, *latest)
 	target := newForwardingTarget(t, serve(t, t.TempDir()).base)
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *beforeHealth}}
-	c.more = func(name string) []string {
-		if c.programs[name[1]-'1'] != program {
-			return []string{"--shards=4"}
-		}
-		return append([]string{"--shards=4"}, target.flags...)
-	}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *latest}}
+	c.more = func(string) []string { return append([]string{"--shards=4"}, target.flags...) }
 	c.place(t)
 	c.form(t)
 	change := func(i int, to string) {
@@ -148,8 +143,8 @@ func TestReleasedClusterWithRemoteWrite(t *testing.T) {
 	}
 	target.put(t, c.nodes[2])
 	target.awaitDelivery(t)
-	change(0, *beforeHealth)
-	change(1, *beforeHealth)
+	change(0, *latest)
+	change(1, *latest)
 	change(0, program)
 	target.awaitDelivery(t)
 	target.ledger.check(t, target.base, target.first, target.last)

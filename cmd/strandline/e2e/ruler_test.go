@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
 // postGroup saves a group that records a series of the same name every second.
@@ -64,29 +66,29 @@ func TestRuleSavedDuringLeaderChange(t *testing.T) {
 	}
 }
 
-// TestReleasedRuler checks that rules cannot be stored while a node runs the previous release, even if that node is down.
+// TestReleasedRuler checks that rules cannot be stored while a node is below their feature level, even if that node is down.
 //
 //tier:released
 func TestReleasedRuler(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeRules)
-	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeRules, program, program}, more: spreadFlags(t)}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, program, program}, more: spreadFlags(t)}
+	c.holdReleased(engine.LevelDrops - 1)
 	c.place(t)
 	c.form(t)
 	awaitRejection := func(reason string) {
 		await(t, reason, func() error {
 			status, body := postGroup(t, c.nodes[1].base, "stored")
-			if require.Equal(t, http.StatusServiceUnavailable, status, body); !strings.Contains(body, reason) {
+			require.Equal(t, http.StatusServiceUnavailable, status, body)
+			if !strings.Contains(body, reason) {
 				return errors.New(body)
 			}
 			return nil
 		})
 	}
-	awaitRejection("node n1 runs an older version")
+	awaitRejection("holds node n1 at level 7")
 	_, body := callAPI(t, c.nodes[1], "PUT slo/a", `{"target":99,"good":"a","total":"b"}`)
-	require.Contains(t, body, "node n1 runs an older version")
-	_, body = callAPI(t, c.nodes[1], "POST backfills", `{"slo":"a","start":"2026-01-01T00:00:00Z"}`)
-	require.Contains(t, body, "until all nodes are upgraded: node n1 runs an older release")
+	require.Contains(t, body, "holds node n1 at level 7")
 	c.nodes[0].terminate(t)
 	awaitRejection("node n1 must confirm")
 	c.programs[0] = program

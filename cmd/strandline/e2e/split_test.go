@@ -269,14 +269,15 @@ func TestSplitThenAddNode(t *testing.T) {
 	}
 }
 
-// TestReleasedRejectsSplit checks that a node of the released version prevents a split, and that it rejects
-// a data directory after one.
+// TestReleasedRejectsSplit checks that a node below the feature level of splits prevents them, and that a release
+// without that level rejects a data directory after one.
 //
 //tier:released
 func TestReleasedRejectsSplit(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
-	c := &trio{dir: t.TempDir(), programs: [3]string{2: *beforeZones}, more: func(string) []string { return []string{"--shards=2"} }}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{2: *latest}, more: func(string) []string { return []string{"--shards=2"} }}
+	c.holdReleased(engine.LevelSplits - 1)
 	c.place(t)
 	c.form(t)
 	load := startSplitLoad(t, c.addrs[:]...)
@@ -287,11 +288,8 @@ func TestReleasedRejectsSplit(t *testing.T) {
 	}
 	out, err := clusterCommand(t, c.nodes[0], "split", "--yes")
 	require.Error(t, err)
-	require.Contains(t, out, "node n3 runs an older version")
-	out, err = clusterCommand(t, c.nodes[2], "split", "--yes")
-	require.Error(t, err)
-	require.Contains(t, out, "does not support splits")
-	for _, binary := range []string{*beforeZones, program} { // the rejected request must not prevent a rollback
+	require.Contains(t, out, "holds node n3 at level 5")
+	for _, binary := range []string{*latest, program} { // the rejected request must not prevent a rollback
 		restart(0, binary)
 		c.await(t, 0)
 	}

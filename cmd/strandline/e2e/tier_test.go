@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore/s3test"
 )
 
@@ -178,25 +179,21 @@ func TestTierCluster(t *testing.T) {
 	}
 }
 
-// TestReleasedClusterWithTier checks that the tier waits for a node of the released version.
+// TestReleasedClusterWithTier checks that the tier waits for a node below its feature level.
 //
 //tier:released
 func TestReleasedClusterWithTier(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeZones)
+	needRelease(t, *latest)
 	x := newTiered(t, s3test.Versitygw)
-	x.programs = [3]string{program, program, *beforeZones}
-	x.more = func(name string) []string {
-		if x.programs[name[1]-'1'] != program {
-			return []string{"--shards=6"}
-		}
-		return append(tierFlags("60d"), "--shards=6")
-	}
+	x.programs = [3]string{program, program, *latest}
+	x.more = func(string) []string { return append(tierFlags("60d"), "--shards=6") }
+	x.holdReleased(engine.LevelObjects - 1)
 	x.form(t)
 	x.addWindow(x.nodes[0])
 	await(t, "the warning about n3", func() error {
 		for _, n := range x.nodes[:2] {
-			if text, err := get(t.Context(), n.base+"/api/v1/status/capacity"); err == nil && strings.Contains(text, "node n3 runs an older version") {
+			if text, err := get(t.Context(), n.base+"/api/v1/status/capacity"); err == nil && strings.Contains(text, "holds node n3 at level 4") {
 				return nil
 			}
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
 // costReport is the response of status/metric_costs, and a part of that of status/metric_usage.
@@ -158,13 +160,14 @@ func TestUsageAndDropsInCluster(t *testing.T) {
 	require.False(t, dropsSample(t, c.nodes[2], junk))
 }
 
-// TestReleasedRejectsDrops checks that a node of the previous release, which would ignore a drop, prevents it.
+// TestReleasedRejectsDrops checks that a node below the feature level of drops prevents them.
 //
 //tier:released
 func TestReleasedRejectsDrops(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *beforeRules)
-	c := &trio{dir: t.TempDir(), programs: [3]string{2: *beforeRules}, more: func(string) []string { return []string{"--shards=2"} }}
+	needRelease(t, *latest)
+	c := &trio{dir: t.TempDir(), programs: [3]string{2: *latest}, more: func(string) []string { return []string{"--shards=2"} }}
+	c.holdReleased(engine.LevelDrops - 1)
 	c.place(t)
 	c.form(t)
 	restart := func(i int, binary string) {
@@ -176,12 +179,9 @@ func TestReleasedRejectsDrops(t *testing.T) {
 	res, text := callAPI(t, c.nodes[0], "POST admin/drops?metric=junk", "")
 	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode)
 	require.Contains(t, text, "nothing was dropped")
-	require.Contains(t, text, "node n3 runs an older version")
+	require.Contains(t, text, "holds node n3 at level 7")
 	require.False(t, dropsSample(t, c.nodes[0], "junk"))
-	report := costsOf(t, c.nodes[0], "")
-	require.Equal(t, []string{"n3"}, report.MissingNodes)
-	require.Equal(t, "unknown", report.Metrics[0].Use)
-	restart(0, *beforeRules) // Neither the rejected drop nor the saved usage prevents a rollback.
+	restart(0, *latest) // Neither the rejected drop nor the saved usage prevents a rollback.
 	c.await(t, 0)
 
 	for _, i := range []int{0, 2} {

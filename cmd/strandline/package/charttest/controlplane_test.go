@@ -25,10 +25,8 @@ import (
 // `make test-kubernetes` sets these flags.
 var (
 	binary          = flag.String("binary", "", "static strandline binary")
-	manifestsBinary = flag.String("manifests-binary", "", "binary of the release whose plain manifests are upgraded")
-	manifestsSource = flag.String("manifests-source", "", "source directory of the release in -manifests-binary")
-	chartBinary     = flag.String("chart-binary", "", "binary of the release whose chart is upgraded")
-	releasedChart   = flag.String("released-chart", "", "directory of the chart of the release in -chart-binary")
+	releasedBinary  = flag.String("released-binary", "", "binary of the latest release")
+	releasedPackage = flag.String("released-package", "", "directory with the chart and the manifests of the latest release")
 )
 
 const (

@@ -18,9 +18,7 @@ func prepareImage(image string) (program, commands string, err error) {
 	var source string
 	switch {
 	case name == "strandline" && tag == "released":
-		source = *manifestsBinary
-	case name == "strandline" && tag == "chart-release":
-		source = *chartBinary
+		source = *releasedBinary
 	case name == "strandline":
 		source = *binary
 	case name == kubeStateMetricsProgram:

@@ -19,18 +19,22 @@ func testReleasedManifests(t *testing.T, previous *release) {
 	require.NoError(t, err)
 	r.kubectl(t, "-n", r.namespace, "create", "secret", "generic", "strandline-certs", "--from-file", r.path("certs"))
 
+	// The shipped manifests use the in-cluster configuration, which the stand-in does not provide.
 	dir := r.path("manifests")
-	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(*manifestsSource, "cmd/strandline/package/kubernetes"))))
-	require.NoError(t, shell("sed -i 's/newTag: .*/newTag: released/' "+dir+"/kustomization.yaml"))
-	r.kubectl(t, "-n", r.namespace, "apply", "--kustomize", dir)
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	generate := func(packageDir, tag string) {
+		require.NoError(t, shell(fmt.Sprintf("sed 's/newTag: .*/newTag: %s/' %s/kubernetes/kustomization.yaml >%s/kustomization.yaml", tag, packageDir, dir)))
+		_, err := r.run(packageDir+"/manifests.sh", dir, "--values", "testdata/values.yaml", "--set", onlyKubelets)
+		require.NoError(t, err)
+	}
+	generate(*releasedPackage, "released")
+	r.kubectl(t, "apply", "--kustomize", dir)
 	r.write(t)
 	r.awaitNodes(t, 3)
+	r.awaitNoJobs(t)
 	r.takeStops()
 
-	// The shipped manifests use the in-cluster configuration, which the stand-in does not provide.
-	require.NoError(t, shell("cp ../kubernetes/kustomization.yaml "+dir))
-	_, err = r.run("../manifests.sh", dir, "--values", "testdata/values.yaml", "--set", onlyKubelets)
-	require.NoError(t, err)
+	generate("..", "latest")
 	r.kubectl(t, "apply", "--kustomize", dir)
 	r.awaitNoJobs(t)
 	require.ElementsMatch(t, []stop{{"strandline-2", 2}, {"strandline-1", 2}, {"strandline-0", 2}}, r.takeStops())

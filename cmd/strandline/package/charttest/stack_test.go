@@ -31,7 +31,7 @@ func testStack(t *testing.T, c *controlPlane) {
 	receiver := startReceiver(t)
 	r := &release{kubelet: startKubelet(t, c, "replacement"), name: "strandline"}
 	r.createSecret(t, certificateSecret, r.newCertificates(t))
-	require.NoError(t, r.deploy(*releasedChart, "--values", stackValues, "--set", "image.tag=chart-release"))
+	require.NoError(t, r.deploy(*releasedPackage+"/chart", "--values", stackValues, "--set", "image.tag=released"))
 	secret, err := r.client.CoreV1().Secrets(r.namespace).Get(t.Context(), "strandline-tokens", metav1.GetOptions{})
 	require.NoError(t, err)
 	r.tokens = secret.Data
@@ -73,13 +73,13 @@ func (r *release) deploy(chartDir string, args ...string) error {
 }
 
 func testUpgradeFromRelease(t *testing.T, r *release) {
-	r.awaitNodes(t, 3)
 	claims := func() string {
 		return r.kubectl(t, "-n", r.namespace, "get", "pvc", "-o", "jsonpath={.items[*].metadata.uid}")
 	}
 	before := claims()
 	require.NoError(t, r.deploy(chart, "--reuse-values", "--dry-run=server"), "the chart must work without its new defaults")
-	require.ErrorContains(t, r.deploy(chart, "--reuse-values", "--set", "monitoring.enabled=true"), "--reset-then-reuse-values")
+	withoutDefaults := []string{"--reuse-values", "--dry-run=server", "--set", "monitoring.enabled=true,monitoring.nodeExporter=null"}
+	require.ErrorContains(t, r.deploy(chart, withoutDefaults...), "--reset-then-reuse-values")
 
 	require.NoError(t, r.deploy(chart, "--reuse-values"), "the chart must work with the released server")
 	r.awaitNodes(t, 3)
@@ -117,7 +117,7 @@ func (r *release) awaitSingleScrapes(t *testing.T, want map[string]int) {
 		}
 		return nil
 	})
-	// The released server writes no stale markers for a job that ends with a restart, so only the last two scrapes count.
+	// The stale markers for a job that ends with a restart are written later, so only the last two scrapes count.
 	r.awaitResult(t, `count(last_over_time(kubelet_running_pods[25s])) == 1`)
 	r.awaitResult(t, `count(last_over_time(container_memory_working_set_bytes{container="app"}[25s])) == 1`)
 	r.awaitResult(t, `sum(last_over_time(kube_pod_container_resource_requests{pod="crashing",resource="cpu"}[25s])) == 3`)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // previewUpgrade returns the output of an upgrade that watches only one namespace, without applying it.
@@ -14,8 +15,27 @@ func (r *release) previewUpgrade(t *testing.T, namespace string) string {
 	return out
 }
 
-// testInheritStateMetrics requires the released chart, which searches all namespaces.
+// renameScrapeJob renames a job in the installed prometheus.yml.
+func (r *release) renameScrapeJob(t *testing.T, from, to string) {
+	name := r.kubectl(t, "-n", r.namespace, "get", "statefulset", r.name, "-o", `jsonpath={.spec.template.spec.volumes[?(@.name=="config")].secret.secretName}`)
+	secrets := r.client.CoreV1().Secrets(r.namespace)
+	secret, err := secrets.Get(t.Context(), name, metav1.GetOptions{})
+	require.NoError(t, err)
+	before, after, found := strings.Cut(string(secret.Data["prometheus.yml"]), "job_name: "+from+"\n")
+	require.True(t, found, "there is no job %s", from)
+	secret.Data["prometheus.yml"] = []byte(before + "job_name: " + to + "\n" + after)
+	require.NoError(t, secrets.Delete(t.Context(), name, metav1.DeleteOptions{})) // it is immutable
+	secret.ObjectMeta = metav1.ObjectMeta{Name: name, Labels: secret.Labels, Annotations: secret.Annotations}
+	_, err = secrets.Create(t.Context(), secret, metav1.CreateOptions{})
+	require.NoError(t, err)
+}
+
+// testInheritStateMetrics previews upgrades from the configuration of earlier charts, which searched all namespaces.
 func testInheritStateMetrics(t *testing.T, r *release) {
+	const job, earlierJob = "kubernetes/kube-state-metrics", "kube-state-metrics"
+	r.awaitNodes(t, 3)
+	r.renameScrapeJob(t, job, earlierJob)
+	defer r.renameScrapeJob(t, earlierJob, job)
 	notes := func(namespace string) string {
 		_, text, _ := strings.Cut(r.previewUpgrade(t, namespace), "\nNOTES:")
 		return text
