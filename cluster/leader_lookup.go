@@ -22,24 +22,23 @@ type lead struct {
 	term uint64
 }
 
-// askTerm is a question for a group's leader that is to be answered with its term; without it
-// the answer is the name alone.
+// askTerm is the body of a request for a group's leader. Without it, the previous release omits the term.
 const askTerm = "term"
 
-// answer is the answer to who leads.
-func (l lead) answer(question []byte) []byte {
-	if l.name == "" || string(question) != askTerm {
-		return []byte(l.name)
+// encode returns the response to such a request, which is empty if no leader is known.
+func (l lead) encode() []byte {
+	if l.name == "" {
+		return nil
 	}
 	return fmt.Appendf(nil, "%s@%d", l.name, l.term)
 }
 
-// parseLead reads such an answer, or one of a node of an earlier version, which is a name.
+// parseLead decodes the result of encode.
 func parseLead(b []byte) (lead, error) {
-	name, term, ok := strings.Cut(string(b), "@")
-	if !ok {
-		return lead{name: name}, nil
+	if len(b) == 0 {
+		return lead{}, nil
 	}
+	name, term, _ := strings.Cut(string(b), "@")
 	t, err := strconv.ParseUint(term, 10, 64)
 	if err != nil {
 		return lead{}, rpc.ErrMessage

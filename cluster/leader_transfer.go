@@ -31,13 +31,10 @@ func (s *groups) handOverAll(ctx context.Context) {
 
 // handOverToHealthier transfers each group that this node leads to a healthier voter, if there is one. Raft would
 // keep a leader that reaches its followers, even if it is slow or they cannot forward writes to it.
-//
-// An older release would return the leadership for balance whenever it can reach this node, so it receives it
-// only if it cannot.
 func (s *groups) handOverToHealthier(ctx context.Context) {
 	s.handOver(ctx, func(g *group, voter health.Record) bool {
 		own := g.node.Health()[g.node.name]
-		return voter.Penalty(g.duty()) < own.Penalty(g.duty()) && (!voter.Legacy || own.Has(health.CauseInbound))
+		return voter.Penalty(g.duty()) < own.Penalty(g.duty())
 	})
 }
 

@@ -27,8 +27,8 @@ type entrant struct {
 
 	SeriesCapacity int `json:"seriesCapacity,omitempty"` // as in placement.NodeRecord
 	// Topology is recorded together with the membership, so that the node gets no vote or replica before its zone is
-	// known. Older versions omit and ignore it; the registrar then records it later.
-	Topology *placement.Topology `json:"topology,omitempty"`
+	// known.
+	Topology placement.Topology `json:"topology"`
 }
 
 // admission is the answer: what a member knows from its beginning.
@@ -89,7 +89,7 @@ func (b *bootstrap) requestAdmission(ctx context.Context, me *self, member strin
 	}
 	label := b.storage.replicas.PairLabel()
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity, Topology: new(b.opts.topology())})
+		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity, Topology: b.opts.topology()})
 	if err != nil {
 		return nil, err
 	}
@@ -137,15 +137,10 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 		if was.State == placement.StateDraining {
 			now.State = placement.StateDraining
 		}
-		if was.State == placement.StateRemoved && e.Topology == nil { // A version without zones would keep that of the removed node.
-			e.Topology = &placement.Topology{}
-		}
 		err := n.clusterMap.Change(func(c *model.RecordChange) error {
 			c.Guards = append(c.Guards, model.Guard{Key: placement.LevelKey, Rev: m.Level.Rev})
-			if e.Topology != nil {
-				if err := putTopology(c, m, e.Name, *e.Topology); err != nil {
-					return err
-				}
+			if err := putTopology(c, m, e.Name, e.Topology); err != nil {
+				return err
 			}
 			return placement.Put(c, placement.NodePrefix+e.Name, was.Rev, &now)
 		})

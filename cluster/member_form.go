@@ -123,9 +123,9 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 		case b.mayStillAgree(&peer) && peer.BaseShards != b.storage.baseShards():
 			waits = append(waits, fmt.Sprintf("%s (which has %d shards, while this node has %d; if that persists, set the same shards on all nodes and empty their data directories)",
 				name, peer.BaseShards, b.storage.baseShards()))
-		case b.storage.shardingOf(&peer) != b.storage.sharding():
+		case shardingOf(&peer) != b.storage.sharding():
 			waits = append(waits, fmt.Sprintf("%s (whose data directory was created with %v, but that of this node with %v; empty the directory of the misconfigured node and restart it with the same settings)",
-				name, b.storage.shardingOf(&peer), b.storage.sharding()))
+				name, shardingOf(&peer), b.storage.sharding()))
 		default:
 			members[name], others = peer.Incarnation, append(others, peer.self)
 		}

@@ -165,11 +165,11 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 		id := wire.ServerID(name, m.Nodes[name].Incarnation)
 		switch hello, responds := hellos[name]; {
 		case slices.Contains(r.fenced, id):
-			r.lost, r.resumed = append(r.lost, name), true
-		case hello.Incarnation == m.Nodes[name].Incarnation && hello.Placement == nil:
-			return fmt.Errorf("%w: node %s runs a version without live recovery; upgrade it first", ErrRefused, name)
+			r.lost = append(r.lost, name)
+			r.resumed = true
 		case hello.Incarnation == m.Nodes[name].Incarnation:
-			r.survivors[id], r.resumed = hello.Cluster, r.resumed || hello.Cluster != me.Cluster
+			r.survivors[id] = hello.Cluster
+			r.resumed = r.resumed || hello.Cluster != me.Cluster
 		case hello.Cluster == me.Cluster:
 			return errOutdatedMap(r.n.name, name)
 		default: // down, or running with another data directory

@@ -5,7 +5,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -29,9 +28,6 @@ func (r *registrar) run() {
 		r.raiseDataLevel()
 		if r.register() {
 			wait = rejoinPause
-		}
-		if g := r.groups.meta(); g != nil && g.leads() {
-			r.clearRolledBackZones()
 		}
 		if !r.clusterMap.Wait(r.ctx, &saw, wait) {
 			return
@@ -87,30 +83,4 @@ func (r *registrar) registration(m *placement.Map) (was, now placement.NodeRecor
 	now = placement.NodeRecord{Name: r.opts.Name, Incarnation: r.storage.identity.get().Incarnation, Address: r.opts.Advertise, HTTP: r.opts.HTTP, State: was.State,
 		Level: r.storage.replicas.Level(), SeriesCapacity: r.opts.SeriesCapacity, Rev: was.Rev}
 	return was, now, was == now && mover.SameTopology(m.Topology[r.opts.Name], r.opts.topology())
-}
-
-// clearRolledBackZones removes the recorded zone of each non-voter that was rolled back to a version without zones.
-// Such a node cannot update the record, and is not ready until the metadata group has placement.MetaVoters voters,
-// which Map.Voters may reduce as long as every member has a zone. The node records its zone again when it is upgraded.
-func (r *registrar) clearRolledBackZones() {
-	m := r.clusterMap.Current()
-	members := m.Members(placement.StateMember)
-	if m.Voters() == placement.MetaVoters(len(members)) {
-		return
-	}
-	for _, name := range members {
-		if r.groups.meta().votes(wire.ServerID(name, m.Nodes[name].Incarnation)) || !r.peers.Reachable(name) {
-			continue
-		}
-		if peer, err := r.hello(r.ctx, name); err != nil || peer.Placement != nil {
-			continue
-		}
-		t := m.Topology[name]
-		err := r.clusterMap.Change(func(c *model.RecordChange) error {
-			return placement.Put(c, placement.TopologyPrefix+name, t.Rev, &placement.Topology{Weight: t.Weight})
-		})
-		if err == nil { // otherwise, the next call retries
-			r.opts.Logger.Warn("cluster: a node runs a version without zones; its zone is ignored until it is upgraded", "node", name, "zone", t.Zone)
-		}
-	}
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -36,9 +35,9 @@ func (st *storage) sharding() sharding {
 	return sharding{st.baseShards(), st.replicas.PairLabel()}
 }
 
-// shardingOf returns a peer's settings. An older version does not report its shards, which then count as equal.
-func (st *storage) shardingOf(peer *helloAnswer) sharding {
-	return sharding{cmp.Or(peer.BaseShards, st.baseShards()), peer.PairLabel}
+// shardingOf returns a peer's settings.
+func shardingOf(peer *helloAnswer) sharding {
+	return sharding{peer.BaseShards, peer.PairLabel}
 }
 
 // checkFoundersSharding fails if a quorum of the bootstrapping nodes agrees on other settings than this node's.
@@ -50,8 +49,9 @@ func (b *bootstrap) checkFoundersSharding(unformed map[string]helloAnswer) error
 		if b.mayStillAgree(&peer) {
 			continue
 		}
-		s := b.storage.shardingOf(&peer)
-		if names[s] = append(names[s], name); s != b.storage.sharding() && 2*len(names[s]) > len(b.opts.Peers) {
+		s := shardingOf(&peer)
+		names[s] = append(names[s], name)
+		if s != b.storage.sharding() && 2*len(names[s]) > len(b.opts.Peers) {
 			return fmt.Errorf("%w: this data directory was created with %v, but most nodes of the cluster (%s) use %v; empty %s and restart this node with their settings",
 				ErrIdentity, b.storage.sharding(), listed(names[s]), s, b.opts.Dir)
 		}
@@ -73,7 +73,8 @@ func (st *storage) checkRecordedShards(m *placement.Map) error {
 // voter cannot. The engine repeats a split based on local state only, and a replica stops at an entry that it
 // cannot apply.
 func (g *group) confirmSplit(ctx context.Context) error {
-	voters, confirmed := g.voters(), 0
+	voters := g.voters()
+	confirmed := 0
 	for _, s := range voters {
 		name := string(s.Address)
 		if name != g.node.name && !g.node.peers.Reachable(name) {
@@ -81,9 +82,9 @@ func (g *group) confirmSplit(ctx context.Context) error {
 		}
 		switch peer, err := g.node.hello(ctx, name); {
 		case err != nil:
-		case g.node.storage.shardingOf(&peer) != g.node.storage.sharding():
+		case shardingOf(&peer) != g.node.storage.sharding():
 			return fmt.Errorf("%w: the data directory of node %s was created with %v, but that of this node with %v; empty the directory that differs from the other nodes, and restart its node with their settings",
-				ErrIdentity, name, g.node.storage.shardingOf(&peer), g.node.storage.sharding())
+				ErrIdentity, name, shardingOf(&peer), g.node.storage.sharding())
 		case peer.Split == nil:
 			return fmt.Errorf("%w: node %s has not enabled shard splits; if none was requested, check that all data directories were created with the same shards setting", model.ErrUnavailable, name)
 		default:

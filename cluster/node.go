@@ -74,7 +74,6 @@ type Node struct {
 	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
 	refusedUs     *rate.Limiter // limits warnings about nodes that reject this one
 	answerer      atomic.Pointer[Answerer]
-	askable       sync.Map // has the names of the nodes that are known to support rpc.KindAskNode
 
 	// The cluster's map.
 	clusterMap *clusterMap

@@ -45,25 +45,13 @@ func (n *Node) AskMetadataLeader(ctx context.Context, path, query string) (statu
 	}
 }
 
-// AskNode sends one request for path?query to a member, which may be this node. The error wraps
-// errors.ErrUnsupported if that member runs an older release.
+// AskNode sends one request for path?query to a member, which may be this node.
 func (n *Node) AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error) {
 	if len(path)+len(query) > maxAskBytes {
 		return 0, nil, fmt.Errorf("%w: the path and query are too large to forward (%d bytes)", model.ErrLimit, len(path)+len(query))
 	}
-	if _, ok := n.askable.Load(name); !ok {
-		hello, err := n.hello(ctx, name)
-		if err != nil {
-			return 0, nil, err
-		}
-		if !hello.AskNode {
-			return 0, nil, fmt.Errorf("node %s runs an older release: %w", name, errors.ErrUnsupported)
-		}
-		n.askable.Store(name, nil)
-	}
 	b, err := n.peers.Call(ctx, name, rpc.KindAskNode, wire.MetaGroup, wire.PutBytes(wire.PutBytes(nil, path), query))
 	if err != nil {
-		n.askable.Delete(name) // it may be restarting with another release
 		return 0, nil, err
 	}
 	return parseAnswer(b)

@@ -88,8 +88,8 @@ func TestAskNode(t *testing.T) {
 			return nil
 		})
 		c.stop("n3")
-		if _, _, err := n1.AskNode(t.Context(), "n3", "/p", ""); err == nil || errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("got %v from a node that is down", err)
+		if _, _, err := n1.AskNode(t.Context(), "n3", "/p", ""); err == nil {
+			t.Error("a node that is down has responded")
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 func (n *Node) Time(ctx context.Context, now time.Time) time.Time {
 	times := []int64{now.UnixMilli()}
 	for _, response := range n.probeMembers(ctx, n.clusterMap.Current(), false) {
-		if response != nil && response.Now != 0 {
+		if response != nil {
 			times = append(times, response.Now)
 		}
 	}

@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"context"
-	"encoding/json"
 	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
 // A node normally learns new addresses from the cluster map, or when a peer connects. If all addresses change at
@@ -48,7 +45,7 @@ func (n *Node) discoverAddresses() {
 				}
 			})
 		}
-		if other := n.queryJoinAddress(missing); other != "" && other != foreign {
+		if other := n.queryJoinAddress(); other != "" && other != foreign {
 			foreign = other
 			n.opts.Logger.Warn("cluster: the node at cluster-join belongs to another cluster and is ignored; set cluster-join to a member of this cluster",
 				"address", n.opts.Join, "cluster", n.ClusterID(), "other_cluster", other)
@@ -59,7 +56,7 @@ func (n *Node) discoverAddresses() {
 
 // queryJoinAddress requests addresses from the node at Options.Join. If that node belongs to another cluster,
 // it returns the ID of that cluster instead.
-func (n *Node) queryJoinAddress(missing []string) (otherCluster string) {
+func (n *Node) queryJoinAddress() (otherCluster string) {
 	if n.opts.Join == "" {
 		return ""
 	}
@@ -72,25 +69,6 @@ func (n *Node) queryJoinAddress(missing []string) (otherCluster string) {
 	if peer.Cluster != n.ClusterID() {
 		return peer.Cluster
 	}
-	hints := peer.Advertised
-	if hints == nil { // an older version
-		hints = n.recordedAddresses(peer.Name, missing)
-		hints[peer.Name] = n.opts.Join
-	}
-	n.addresses.SetHints(n.opts.Join, hints)
+	n.addresses.SetHints(n.opts.Join, peer.Advertised)
 	return ""
-}
-
-// recordedAddresses returns the addresses of some nodes in a peer's cluster map. The peer needs a quorum.
-func (n *Node) recordedAddresses(peer string, names []string) map[string]string {
-	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
-	defer cancel()
-	addresses := map[string]string{}
-	for _, name := range names {
-		var record placement.NodeRecord
-		if b, err := n.peers.Link(peer).Call(ctx, rpc.KindNode, 0, []byte(name)); err == nil && json.Unmarshal(b, &record) == nil {
-			addresses[name] = record.Address
-		}
-	}
-	return addresses
 }

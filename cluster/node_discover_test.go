@@ -74,7 +74,7 @@ func TestJoinAddressOfAnotherCluster(t *testing.T) {
 		}
 		n := c.nodes["n4"].node
 		n.addresses.SetHints(n.opts.Join, map[string]string{"earlier": "earlier:1"}) // new hints would replace this
-		if got, want := n.queryJoinAddress([]string{"n1"}), other.nodes["n1"].node.ClusterID(); got != want {
+		if got, want := n.queryJoinAddress(), other.nodes["n1"].node.ClusterID(); got != want {
 			t.Errorf("the other cluster is %q, want %q", got, want)
 		}
 		if hint := n.addresses.Lookup("earlier"); len(hint) == 0 || n.ClusterID() != c.nodes["n1"].node.ClusterID() {
@@ -87,17 +87,6 @@ func TestJoinAddressOfAnotherCluster(t *testing.T) {
 		c.awaitReconnected()
 		if m, err := other.nodes["n1"].node.clusterMap.Fresh(t.Context()); err != nil || len(m.Nodes) != 3 {
 			t.Errorf("the other cluster has the map %+v, error %v", m, err)
-		}
-	})
-}
-
-func TestRecordedAddresses(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newQuartet(t, Options{}, 20)
-		c.awaitReconnected()
-		want := map[string]string{"n2": "n2:1", "n3": "n3:1"}
-		if got := c.nodes["n4"].node.recordedAddresses("n1", []string{"n2", "n3"}); !maps.Equal(got, want) {
-			t.Errorf("got %v, want %v", got, want)
 		}
 	})
 }

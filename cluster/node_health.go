@@ -94,7 +94,7 @@ func (n *Node) localHealth() health.Report {
 // probeHealth implements health.Options.Probe.
 func (n *Node) probeHealth(ctx context.Context, node string, own health.Report) (health.Report, time.Time, error) {
 	response, err := n.probe(ctx, node, probe.Request{Health: own})
-	if err != nil || response.Now == 0 {
+	if err != nil {
 		return response.Health, time.Time{}, err
 	}
 	return response.Health, time.UnixMilli(response.Now), nil

@@ -16,37 +16,36 @@ type helloAnswer struct {
 	self
 	PairLabel string `json:"pairLabel,omitempty"`
 	Waits     string `json:"waits,omitempty"` // what the start waits for
-	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds; 0: from a node of an earlier version
+	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
 	Held      bool   `json:"held,omitempty"`  // max-feature-level limits Level
 	// Known is what the node remembers of the one that asks; see logrecovery_rollback.go.
 	Known *lastStart `json:"known,omitempty"`
-	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
+	// Connected are the nodes that it has a connection to.
 	Connected []string `json:"connected,omitempty"`
-	// Placement is nil in versions without zones and automatic plans.
+	// Placement has the zone, weight and free disk space of the node.
 	Placement *mover.PlacementReport `json:"placement,omitempty"`
-	// BaseShards is the number of shards before any split. It is 0 in older versions.
+	// BaseShards is the number of shards before any split.
 	BaseShards int `json:"baseShards,omitempty"`
 	// PreferredShards is set by a new node with Options.AutoShards; see member_shardcount.go.
 	PreferredShards int `json:"preferredShards,omitempty"`
-	// Advertised has the addresses of the node and of the peers that have connected to it. It is nil in older versions.
+	// Advertised has the addresses of the node and of the peers that have connected to it.
 	Advertised map[string]string `json:"advertised,omitempty"`
 	// Split is nil until a split has been requested.
 	Split *engine.SplitStatus `json:"split,omitempty"`
 	// Settings changes whenever the node's settings do. It is 0 if the node does not report them.
 	Settings uint64 `json:"settings,omitempty"`
-	// Retention is zero in versions without a recorded retention policy.
+	// Retention has the retention settings of the node.
 	Retention engine.RetentionReport `json:"retention,omitzero"`
-	// ExtendedFragments is false in older versions. See model.ExtendedScatterer.
+	// ExtendedFragments and AskNode are always true. The previous release requires them before it uses these features.
 	ExtendedFragments bool `json:"extendedFragments,omitempty"`
-	// AskNode is false in versions without rpc.KindAskNode.
-	AskNode bool `json:"askNode,omitempty"`
+	AskNode           bool `json:"askNode,omitempty"`
 	// FreeSeriesBytes is the memory left for new series, which can be negative. It is nil if there is no limit,
-	// if the disk is full, and in older versions.
+	// or if the disk is full.
 	FreeSeriesBytes *int64 `json:"freeSeriesBytes,omitempty"`
 	// HistoryFull reports that imports must wait until the node has flushed. It is false if the disk is full.
 	HistoryFull bool `json:"historyFull,omitempty"`
-	// Health is set only in the response to a member's probe. It is nil in older versions.
+	// Health is set only in the response to a member's probe.
 	Health *health.Report `json:"health,omitempty"`
 	// ProbeVersion is the newest probe.Version that the node accepts. It is set with Health, and is 0 in the previous release.
 	ProbeVersion int `json:"probeVersion,omitempty"`
@@ -82,19 +81,22 @@ func helloWith(ctx context.Context, l *rpc.Link, request []byte) (s helloAnswer,
 	return s, json.Unmarshal(b, &s)
 }
 
-// sayHello says another node who we are.
+// sayHello returns the identity and the capabilities of this node, for the node named to.
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.newestLevel(),
 		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
-	a.BaseShards, a.Advertised = n.storage.baseShards(), n.addresses.Advertised(n.name, n.addr)
+	a.BaseShards = n.storage.baseShards()
+	a.Advertised = n.addresses.Advertised(n.name, n.addr)
 	a.PreferredShards = n.storage.preferredShards()
 	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()
 		a.Split = &split
 	}
-	a.ExtendedFragments, a.AskNode = !n.opts.old, !n.opts.old
-	a.Retention, a.FreeSeriesBytes = *n.replicas.RetentionReport(), n.seriesMemory.localFree()
+	a.ExtendedFragments = true
+	a.AskNode = true
+	a.Retention = *n.replicas.RetentionReport()
+	a.FreeSeriesBytes = n.seriesMemory.localFree()
 	a.HistoryFull = n.seriesMemory.localHistoryFull()
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why

@@ -67,12 +67,10 @@ func (n *Node) probeWithHello(ctx context.Context, name string, request probe.Re
 	if err != nil {
 		return probe.Response{}, err
 	}
-	if hello.Name != name || hello.Cluster != n.identity.get().Cluster {
+	if hello.Name != name || hello.Cluster != n.identity.get().Cluster || hello.Health == nil {
 		return probe.Response{}, ErrIdentity
 	}
-	if hello.Health == nil {
-		hello.Health = &health.Report{Legacy: true, Starting: hello.Waits != ""}
-	} else if hello.ProbeVersion >= probe.Version {
+	if hello.ProbeVersion >= probe.Version {
 		n.probed.Store(name, probedProcess{hello.Health.Life, hello.Cluster})
 	}
 	return probe.Response{Health: *hello.Health, Now: hello.Now, Settings: hello.Settings, FreeSeriesBytes: hello.FreeSeriesBytes,
@@ -108,8 +106,8 @@ func (n *Node) probeMembers(ctx context.Context, m *placement.Map, retention boo
 
 // answerHello responds to a hello, which is a probe if it has a body. Only members exchange health reports.
 func (n *Node) answerHello(from *greeting, body []byte) ([]byte, error) {
-	isProbe := len(body) > 0 && !n.opts.old && n.identity.admits(from) == nil
-	if request, err := probe.DecodeRequest(body); isProbe && err == nil {
+	isProbe := len(body) > 0 && n.identity.admits(from) == nil
+	if request, err := probe.DecodeRequest(body); isProbe && err == nil && !n.opts.old {
 		return n.answerCompactProbe(from.Name, request)
 	}
 	hello := n.sayHello(from.Name)
@@ -117,7 +115,9 @@ func (n *Node) answerHello(from *greeting, body []byte) ([]byte, error) {
 	if isProbe && json.Unmarshal(body, &report) == nil {
 		n.health.Receive(from.Name, report)
 		hello.Health = new(n.health.Report())
-		hello.ProbeVersion = probe.Version
+		if !n.opts.old {
+			hello.ProbeVersion = probe.Version
+		}
 	}
 	return json.Marshal(hello)
 }

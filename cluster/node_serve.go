@@ -208,7 +208,7 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		n.wg.Go(func() { n.offers.end(id) }) // files may go with it
 		respond(nil, d.End())
 	case rpc.KindLeader:
-		respond(n.leaders.local(g.id).answer(m.Data), nil)
+		respond(n.leaders.local(g.id).encode(), nil)
 	case rpc.KindConfig:
 		go func() { respond(g.answerConfig(ctx)) }()
 	case rpc.KindChange:

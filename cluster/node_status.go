@@ -70,8 +70,7 @@ type NodeStatus struct {
 	Zone      string `json:"zone,omitempty"`
 	Weight    int    `json:"weight"`
 	DiskFull  bool   `json:"diskFull,omitempty"` // less than min-free-bytes is free, so the node rejects writes
-	// Health is the node's health record, as the node that reports the status sees it. It is nil in the
-	// status of an older release.
+	// Health is the node's health record, as the node that reports the status sees it.
 	Health *Health `json:"health,omitempty"`
 }
 

@@ -113,10 +113,7 @@ func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr str
 // that are corrupt here. It flushes if necessary, because a replica with few new samples rarely does.
 func (g *group) answerOffer(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
-	upTo := uint64(0) // an older version sends none
-	if len(data) > 0 {
-		upTo = d.Uvarint()
-	}
+	upTo := d.Uvarint()
 	if err := d.End(); err != nil {
 		return nil, err
 	}

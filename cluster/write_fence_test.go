@@ -191,15 +191,10 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// TestLeadAnswer: nodes of two versions tell each other who leads.
-func TestLeadAnswer(t *testing.T) {
-	for _, x := range []struct {
-		l        lead
-		question string
-		want     lead
-	}{{lead{"n1", 7}, askTerm, lead{"n1", 7}}, {lead{"n1", 7}, "", lead{"n1", 0}}, {lead{"", 7}, askTerm, lead{}}} {
-		if got, err := parseLead(x.l.answer([]byte(x.question))); got != x.want || err != nil {
-			t.Errorf("%+v, asked %q: %+v, %v", x.l, x.question, got, err)
+func TestLeadEncoding(t *testing.T) {
+	for l, want := range map[lead]lead{{"n1", 7}: {"n1", 7}, {"", 7}: {}} {
+		if got, err := parseLead(l.encode()); got != want || err != nil {
+			t.Errorf("%+v: %+v, %v", l, got, err)
 		}
 	}
 	if l, err := parseLead([]byte("n1@x")); err == nil {

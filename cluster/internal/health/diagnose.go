@@ -250,7 +250,6 @@ func (d *diagnosis) copyConditions(running []string) {
 		r := d.reports[node]
 		d.records[node].SpareBytes = r.SpareBytes
 		d.records[node].DiskCritical = r.DiskCritical
-		d.records[node].Legacy = r.Legacy
 		if r.DiskFull {
 			d.add(node, CauseDisk, "has less free disk space than min-free-bytes")
 		}

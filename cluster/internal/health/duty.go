@@ -63,8 +63,7 @@ func (r Record) Obstacle(d Duty) (Problem, bool) {
 // Neither does being down: whether that costs a quorum depends on the placement of the replicas.
 func (r Record) BlocksRestartOf(other Record) (Problem, bool) {
 	for _, p := range r.Problems {
-		mayShare := other.Legacy && (p.Cause == CauseAlertmanager || p.Cause == CauseDiscovery)
-		if p.Cause != CauseDown && p.Cause != CauseSlow && !other.Has(p.Cause) && !mayShare {
+		if p.Cause != CauseDown && p.Cause != CauseSlow && !other.Has(p.Cause) {
 			return p, true
 		}
 	}

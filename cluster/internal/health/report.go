@@ -16,8 +16,6 @@ type Report struct {
 	Conditions
 	// Links omits the nodes about which there is not enough evidence yet.
 	Links map[string]Link `json:"links,omitempty"`
-	// Legacy marks the substitute for the report of an older release, which observes no links or conditions.
-	Legacy bool `json:"-"`
 }
 
 // Conditions are the problems that a node detects outside of its storage. An empty string means that there is no
@@ -72,7 +70,9 @@ type Record struct {
 	ClockOffset     float64   `json:"clockOffsetSeconds"`        // positive if it is ahead of the median; 0 if unknown
 	SpareBytes      *int64    `json:"spareBytes,omitempty"`      // see Report
 	DiskCritical    bool      `json:"-"`                         // see Report
-	// Legacy reports that the node runs an older release, which reports no Conditions and does not act on its health.
+	// Legacy is always false.
+	//
+	// Deprecated: Every release that can share a cluster with this one reports its health.
 	Legacy bool `json:"legacy,omitempty"`
 
 	// overloaded is set if most nodes are unstable. Moving their duties would then overload the others too.

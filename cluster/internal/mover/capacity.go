@@ -25,7 +25,7 @@ type NodeReport struct {
 	Running   bool // it has started, and has reported its replicas
 	Replicas  []ReplicaReport
 	Connected []string         // the nodes that it can reach
-	Placement *PlacementReport // nil in versions without automatic plans
+	Placement *PlacementReport // nil unless Responds is set
 }
 
 // ReplicaReport has the fields of cluster.GroupStatus that plans depend on.

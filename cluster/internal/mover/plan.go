@@ -345,7 +345,7 @@ func (s *snapshot) obstacle(down []string) string {
 	}
 	for _, name := range up {
 		if s.survey.Nodes[name].Placement == nil {
-			return fmt.Sprintf("node %s did not respond or runs a version without healing", name)
+			return fmt.Sprintf("node %s did not respond", name)
 		}
 	}
 	return ""
@@ -369,16 +369,14 @@ func rebalanceReason(m *placement.Map, autoAdd bool) string {
 	return why
 }
 
-// planRebalance returns the automatic rebalance for a result of rebalanceReason, or nil if none is needed or a
-// node does not support it. ready is false until every member is running and has registered its zone and weight.
+// planRebalance returns the automatic rebalance for a result of rebalanceReason, or nil if none is needed.
+// ready is false until every member is running and has registered its zone and weight.
 func planRebalance(m *placement.Map, s *Survey, why string) (_ *placement.Proposal, ready bool, _ error) {
-	supported := true
 	for _, name := range m.Members(placement.StateMember) {
 		node := s.Nodes[name]
-		if !node.Running || !node.Responds || node.Placement != nil && !SameTopology(node.Placement.Topology, m.Topology[name]) {
+		if !node.Running || node.Placement == nil || !SameTopology(node.Placement.Topology, m.Topology[name]) {
 			return nil, false, nil
 		}
-		supported = supported && node.Placement != nil
 	}
 	p, err := proposeWithinSpace(m, placement.Request{}, s)
 	if err != nil {
@@ -389,7 +387,7 @@ func planRebalance(m *placement.Map, s *Survey, why string) (_ *placement.Propos
 		improves := len(m.Topology) > 0 || len(p.Nodes) >= placement.MinCopysetNodes
 		needed = improves && (m.Plan == nil || m.Plan.WaitedFor != "")
 	}
-	if !supported || !needed || len(p.Moves) == 0 {
+	if !needed || len(p.Moves) == 0 {
 		return nil, true, nil
 	}
 	return p, true, nil

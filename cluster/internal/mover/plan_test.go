@@ -46,7 +46,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the results in testdata")
 //	down NODE DURATION             the node has been unreachable for that long
 //	healed DURATION                a healing plan was last seen that long ago
 //	spare NODE BYTES               the node's free disk space
-//	old NODE                       the node runs a version without automatic plans
+//	silent NODE                    the node does not respond to the hello
 //	retention-bytes BYTES
 //	returned, paused, initial, auto-add
 //
@@ -153,8 +153,8 @@ func (s *scenario) describeNodes(directive string, args []string) {
 		s.healed = s.now.Add(-s.duration(args[0]))
 	case "spare":
 		s.survey.Nodes[args[0]].Placement.Spare = int64(s.number(args[1]))
-	case "old":
-		s.survey.Nodes[args[0]] = NodeReport{Responds: true, Running: true}
+	case "silent":
+		s.survey.Nodes[args[0]] = NodeReport{Running: true}
 	case "retention-bytes":
 		s.survey.Limit = int64(s.number(args[0]))
 	case "returned":

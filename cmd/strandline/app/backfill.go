@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -21,7 +19,6 @@ import (
 
 func newBackfills(front *frontend, store *storage, q *query.Engine, catalog *rules.Catalog) *rules.Backfills {
 	return rules.NewBackfills(catalog, rules.BackfillOptions{Engine: q, Reader: store.reader(), StoredKey: front.ingest.KeyAfterDrops,
-		CheckNodes:   func(ctx context.Context) error { return checkNodeReleases(ctx, store.cluster) },
 		LatestCutoff: func(ctx context.Context) (int64, error) { return latestCutoff(ctx, store) },
 		ExpiredBefore: func(selector []*labels.Matcher) int64 {
 			return expiredBefore(store.db.Retention(), store.db.Stats().Cut, selector, time.Now())
@@ -50,22 +47,6 @@ func latestCutoff(ctx context.Context, store *storage) (int64, error) {
 		cutoff = max(cutoff, other)
 	}
 	return cutoff, nil
-}
-
-// checkNodeReleases returns an error that names a node of an older release. It ignores unreachable nodes.
-func checkNodeReleases(ctx context.Context, node *cluster.Node) error {
-	if node == nil {
-		return nil
-	}
-	for name := range node.Members() {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, _, err := node.AskNode(ctx, name, "/", "") // no call has this path
-		cancel()
-		if errors.Is(err, errors.ErrUnsupported) {
-			return err
-		}
-	}
-	return nil
 }
 
 // expiredBefore returns the time in milliseconds before which retention may have removed samples that a selector

@@ -99,11 +99,6 @@ func TestPlanRollout(t *testing.T) {
 			step{wait, "cannot restart pod s-0 yet: pod s-2 is not available"}},
 		"new pod has not discovered its targets": {3, true, func(s *snapshot) { s.sick("discovery", 2); s.pods[2].outdated = false },
 			step{wait, "cannot restart pod s-1 yet: node s-2 is sick"}},
-		"the release may have the same failing discovery": {3, true, func(s *snapshot) {
-			s.sick("discovery", 2)
-			s.pods[2].outdated = false
-			s.status.Nodes[1].Health = &cluster.Health{Legacy: true}
-		}, step{evict, "s-1"}},
 		"Alertmanager is down for all nodes": {3, true, func(s *snapshot) { s.sick("alertmanager", 0, 1, 2) }, step{evict, "s-2"}},
 		"sick pod first":                     {3, true, func(s *snapshot) { s.sick("alertmanager", 0) }, step{evict, "s-0"}},
 		"the only node that reaches both others": {3, true, func(s *snapshot) {

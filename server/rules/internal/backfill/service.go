@@ -29,7 +29,7 @@ type Options struct {
 	LatestCutoff func(context.Context) (int64, error)
 	// StoredKey returns the key under which the Appender stores a series, which differs if it drops labels.
 	StoredKey func(key []byte) []byte
-	// CheckNodes returns an error if a node runs a release that does not report which slots it has evaluated.
+	// CheckNodes, if set, returns an error if a node runs a release that does not report which slots it has evaluated.
 	CheckNodes func(context.Context) error
 }
 
@@ -100,8 +100,10 @@ func (s *Service) Start(rc *fasthttp.RequestCtx) (*Status, error) {
 	if err := withTimeout(s.host.SyncStore); err != nil { // the rules may have been saved on another node
 		return nil, err
 	}
-	if err := withTimeout(s.CheckNodes); err != nil {
-		return nil, &query.Error{Kind: query.Unavailable, Err: fmt.Errorf("cannot start the backfill until all nodes are upgraded: %w", err)}
+	if s.CheckNodes != nil {
+		if err := withTimeout(s.CheckNodes); err != nil {
+			return nil, &query.Error{Kind: query.Unavailable, Err: fmt.Errorf("cannot start the backfill until all nodes are upgraded: %w", err)}
+		}
 	}
 	s.starts.Lock()
 	defer s.starts.Unlock()
