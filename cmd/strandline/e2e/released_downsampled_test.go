@@ -104,7 +104,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	at := time.Now().Add(-120 * time.Hour).Truncate(time.Hour)
 	require.NoError(t, os.WriteFile(file, meterHistory(t, at, series, samples), 0o600))
 
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeHealth, *beforeHealth, *beforeHealth}}
 	c.more = func(string) []string { return []string{"--shards=1", "--config", config} }
 	c.holdReleased(engine.LevelVerified - 1)
 	c.place(t)
@@ -133,7 +133,8 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 		awaitMaintenance(t, text, func() bool { return bytes.Contains(c.nodes[0].wrote(), []byte(text)) })
 	}
 
-	awaitLog("raised the feature level") // The release applies the rule, so later samples get no grace period.
+	awaitLog("raised the feature level") // That release applies the rule, so later samples get no grace period.
+	c.replaceAll(t, *latest)
 	change(1, program)
 	change(0, program) // the preferred leader of the shard
 	strand(t, "import", file, "--server", c.nodes[0].base)
