@@ -134,6 +134,7 @@ func TestReleasedClusterWithDownsamplingRule(t *testing.T) {
 	}
 
 	awaitLog("raised the feature level") // That release applies the rule, so later samples get no grace period.
+	c.restart(t, 1)                      // Meanwhile, the leader commits the cutoffs of the rule.
 	c.replaceAll(t, *latest)
 	change(1, program)
 	change(0, program) // the preferred leader of the shard
