@@ -23,17 +23,31 @@ func (n *Node) onPeerGone(name string) {
 	}
 }
 
-// checkLeaders has each follower's Raft notice the silence of its leader at each tick of the
-// node's heartbeats. Raft itself looks by a timer that fires anywhere from once to twice the
-// heartbeat timeout, and again as late if it came a little too early. A follower that has noticed
-// is refused the vote of one that has not, and then rests as long: with many groups, one of them
-// took seconds.
+// checkLeaders makes each follower's Raft notice a silent leader within one period of the heartbeats. Raft's own timer
+// fires after one to two heartbeat timeouts, and takes as long again if it was slightly early. A follower that has
+// noticed does not get the vote of one that has not, so with many groups, some election took seconds.
+//
+// All nodes have their ticks at the same time. The check waits for this node's offset, so that two followers do not
+// split the votes.
 func (n *Node) checkLeaders() {
 	for tick := 0; n.ctx.Err() == nil; tick++ {
 		n.heartbeats.Wait(n.ctx)
+		silent := false
 		for _, g := range n.groups.running() {
 			g.preemptTimers(tick)
-			g.checkLeaderTimeout(n.opts.Heartbeat + n.heartbeats.Period)
+			silent = silent || g.leaderIsSilent(n.opts.Heartbeat)
+		}
+		if silent {
+			time.AfterFunc(n.heartbeats.Offset, n.checkLeaderTimeouts)
+		}
+	}
+}
+
+// checkLeaderTimeouts makes Raft check its leader immediately in each group whose leader has timed out.
+func (n *Node) checkLeaderTimeouts() {
+	for _, g := range n.groups.running() {
+		if n.ctx.Err() == nil && g.leaderIsSilent(n.opts.Heartbeat+n.heartbeats.Period) {
+			g.expireTimer(g.started.Load())
 		}
 	}
 }
@@ -53,17 +67,15 @@ func (g *group) preemptTimers(tick int) {
 	}
 }
 
-// checkLeaderTimeout makes a follower's Raft check immediately if the leader has been silent for the timeout.
-func (g *group) checkLeaderTimeout(timeout time.Duration) {
+// leaderIsSilent reports whether the replica follows a leader that has been silent for a duration.
+func (g *group) leaderIsSilent(d time.Duration) bool {
 	r := g.started.Load()
 	if r == nil || r.State() != raft.Follower {
-		return
+		return false
 	}
 	last := r.LastContact()
-	if leader, _ := r.LeaderWithID(); leader == "" || last.IsZero() || time.Since(last) < timeout {
-		return
-	}
-	g.expireTimer(r)
+	leader, _ := r.LeaderWithID()
+	return leader != "" && !last.IsZero() && time.Since(last) >= d
 }
 
 // expireTimer makes Raft act as if its heartbeat timer had fired, which it does when the timeout becomes shorter.

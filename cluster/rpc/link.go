@@ -253,13 +253,11 @@ func (l *Link) dial(ctx context.Context) (_ net.Conn, name string, err error) {
 // watch closes a connection on which requests wait and no answer comes: after a
 // partition TCP alone would take much longer to notice, and to try again.
 func (l *Link) watch(w *Wire, ended <-chan struct{}) {
-	tick := time.NewTicker(SilenceTimeout / 2)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ended:
 			return
-		case <-tick.C:
+		case <-time.After(clock.UntilMultiple(time.Now(), SilenceTimeout/2)):
 		}
 		if l.Silent(SilenceTimeout) {
 			l.mu.Lock()
@@ -268,7 +266,7 @@ func (l *Link) watch(w *Wire, ended <-chan struct{}) {
 			w.Close()
 			return
 		}
-		if l.Silent(SilenceTimeout/3) || !l.Answers() { // what it was asked may take long, this does not
+		if l.Silent(SilenceTimeout/3) || !l.Answers() { // pending requests can take long, but a ping does not
 			l.Ping()
 		}
 	}

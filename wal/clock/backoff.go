@@ -27,3 +27,10 @@ func Sleep(ctx context.Context, c Clock, d time.Duration) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// UntilMultiple returns the time from now until the time of day is next a multiple of a period, which is positive and
+// at most the period. Periodic work that waits for these moments shares one wakeup. Waking an idle process costs more
+// CPU time than a short check does.
+func UntilMultiple(now time.Time, period time.Duration) time.Duration {
+	return period - now.Sub(now.Truncate(period))
+}

@@ -24,6 +24,15 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
+func TestUntilMultiple(t *testing.T) {
+	const period = 125 * time.Millisecond
+	for milliseconds, want := range map[int64]time.Duration{0: period, 1000: period, 1100: 25 * time.Millisecond, -5: 5 * time.Millisecond} {
+		if got := UntilMultiple(time.UnixMilli(milliseconds), period); got != want {
+			t.Errorf("at %d ms: got %v, want %v", milliseconds, got, want)
+		}
+	}
+}
+
 func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -79,7 +81,7 @@ func (m *Monitor) Run(ctx context.Context) {
 		findings, records = confirm(findings, diagnose(m.snapshot(report)), time.Now())
 		m.publish(records)
 		select {
-		case <-time.After(interval):
+		case <-time.After(clock.UntilMultiple(time.Now(), interval)):
 		case <-ctx.Done():
 			return
 		}

@@ -37,6 +37,22 @@ func TestHeartbeatTicker(t *testing.T) {
 	})
 }
 
+func TestTickersOfAllNodesCoincide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const period, later = 100 * time.Millisecond, 30 * time.Millisecond
+		first := NewTicker(period)
+		time.Sleep(later)
+		second := NewTicker(period)
+		second.Wait(t.Context())
+		if d := time.Since(first.start); d != period {
+			t.Errorf("the second ticker has ticked %v after the start of the first", d)
+		}
+		if d := second.Offset - first.Offset; d != later {
+			t.Errorf("the offsets differ by %v", d)
+		}
+	})
+}
+
 // TestFollowedUntil: a leader's state is as old as the heartbeat by which the last of a majority
 // is known to have followed it in this term.
 func TestFollowedUntil(t *testing.T) {

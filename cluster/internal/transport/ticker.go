@@ -4,11 +4,19 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Ticker sends heartbeats and wakes goroutines at the multiples of a period. It is idle while nothing is scheduled.
+//
+// The multiples are those of the time of day at its creation. Nodes with synchronized clocks therefore receive the
+// heartbeats of all peers while they are awake for their own. Only the CPU time depends on that.
 type Ticker struct {
 	Period time.Duration
+	// Offset is less than Period, and differs between nodes. Work that they must not do simultaneously waits for
+	// that long after a tick.
+	Offset time.Duration
 	start  time.Time
 	mu     struct {
 		sync.Mutex
@@ -24,7 +32,9 @@ type tick struct {
 
 // NewTicker returns a Ticker with the given period.
 func NewTicker(every time.Duration) *Ticker {
-	return &Ticker{Period: every, start: time.Now()}
+	now := time.Now()
+	offset := every - clock.UntilMultiple(now, every)
+	return &Ticker{Period: every, Offset: offset, start: now.Add(-offset)}
 }
 
 // nextLocked returns the next tick, and starts its timer if necessary.

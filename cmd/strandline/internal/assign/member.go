@@ -133,7 +133,7 @@ func (m *Member) Run(ctx context.Context, discovery Discovery) {
 		}
 	})
 	defer m.subscriptions.setTerm(0)
-	for clock.Sleep(ctx, clock.Real{}, checkInterval) {
+	for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), checkInterval)) {
 		term := m.o.Cluster.MetadataTerm()
 		m.subscriptions.setTerm(term)
 		m.check(discovery.Synchronized(), discovery.Starting())

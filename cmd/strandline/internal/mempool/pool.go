@@ -84,7 +84,7 @@ func (p *Pool) Attach(c *Consumers) {
 
 // Run adjusts the limits until ctx is canceled.
 func (p *Pool) Run(ctx context.Context) {
-	for interval := idleInterval; clock.Sleep(ctx, p.clock, interval); {
+	for interval := idleInterval; clock.Sleep(ctx, p.clock, clock.UntilMultiple(p.clock.Now(), interval)); {
 		p.balance()
 		interval = idleInterval
 		if p.reads.Used() > 0 {
