@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
-	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -14,11 +13,8 @@ type registrar struct {
 	ctx        context.Context // ends with the node
 	opts       *Options
 	storage    *storage
-	groups     *groups
 	shards     *localShards
 	clusterMap *clusterMap
-	peers      *peers.Pool
-	hello      func(ctx context.Context, to string) (helloAnswer, error)
 }
 
 // run keeps the record up to date, until the node closes.
