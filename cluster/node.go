@@ -196,7 +196,9 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.identity = n.storage.identity
 	n.raftID = wire.ServerID(n.opts.Name, n.identity.get().Incarnation)
 	n.metrics = newMetrics(n)
-	n.name, n.addr, n.life = n.opts.Name, n.opts.Advertise, rand.Uint64()|1
+	n.name = n.opts.Name
+	n.addr = n.opts.Advertise
+	n.life = rand.Uint64() | 1
 	n.logRecovery, n.recoveryToken = newLogRecovery(n), make(chan struct{}, 1)
 
 	n.addresses = peers.NewAddressBook(n.opts.Peers)
