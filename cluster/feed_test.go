@@ -269,7 +269,7 @@ func TestLiveElsewhere(t *testing.T) {
 		n4.close(t)
 		for name, m := range c.nodes {
 			c.await("no feed left open at "+name, func() error {
-				if _, n, _ := m.node.reads.OpenHandles(); n > 0 {
+				if _, n := m.node.reads.OpenHandles(); n > 0 {
 					return fmt.Errorf("%d are", n)
 				}
 				return nil

@@ -132,7 +132,7 @@ func TestElsewhere(t *testing.T) {
 		}
 		for name, m := range c.nodes {
 			c.await("no selection left open at "+name, func() error {
-				if n, _, _ := m.node.reads.OpenHandles(); n > 0 {
+				if n, _ := m.node.reads.OpenHandles(); n > 0 {
 					return fmt.Errorf("%d are", n)
 				}
 				return nil

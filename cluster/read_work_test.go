@@ -163,7 +163,7 @@ func (c *trio) noWork() {
 	c.t.Helper()
 	for name, m := range c.nodes {
 		c.await("no work left at "+name, func() error {
-			if _, _, n := m.node.reads.OpenHandles(); n > 0 {
+			if n, _ := m.node.reads.OpenHandles(); n > 0 {
 				return fmt.Errorf("%d are", n)
 			}
 			return nil

@@ -27,9 +27,9 @@ const (
 	KindVerify          // puts a mark into a shard's log; repair_marks.go
 	KindHashOf          // what a replica hashed at a mark; repair_marks.go
 	KindSync            // brings replicas to what a read wants; internal/reads/sync.go
-	KindSelect          // opens a selection; internal/reads/serve.go
-	KindRead            // samples of a selection; internal/reads/serve.go
-	KindClose           // ends a selection
+	KindSelect          // opens a selection on or for the previous release; internal/reads/released_serve.go
+	KindRead            // samples of such a selection
+	KindClose           // ends such a selection
 	KindNames           // label names and values, and exemplars; internal/reads/serve.go
 	KindStatus          // how a node's replicas are; node_status.go
 	KindHolds           // whether a node has files of a replica
@@ -41,8 +41,8 @@ const (
 	KindFeedNudge       // makes the poll that waits answer now
 	KindFeedClose       // ends a feed
 	KindAsk             // a request of the HTTP API that this node answers; node_ask.go
-	KindWork            // begins work on shards; internal/reads/work.go
-	KindWorkPoll        // waits a little for the work's result
+	KindWork            // begins a query fragment on or for the previous release; internal/reads/released_serve.go
+	KindWorkPoll        // waits a little for the work's result; internal/reads/work.go
 	KindWorkEnd         // ends the work
 	KindCut             // begins to flush a shard and offer it; the rest is as of KindWork
 	KindRelay           // Deprecated: no supported release sends it. Use KindRelayed.
@@ -68,6 +68,11 @@ const (
 	KindProtocol   // sent without a request by a node that accepts a connection; internal/wire/protocol.go
 	KindWrites     // the operations of a write for all groups that a node leads; write_batch.go
 	KindHeartbeats // the heartbeats of all groups for one node; internal/transport/heartbeat_batch.go
+
+	KindOpenSelect   // opens a read stream for selections; internal/wire/FORMAT.md has this and the following
+	KindOpenFragment // opens a read stream for the result of a query fragment
+	KindNext         // the next page of a read stream
+	KindEnd          // closes a read stream, or one of its cursors
 )
 
 // soon reports whether a kind of request shows that a node is alive. Such requests and their responses are sent

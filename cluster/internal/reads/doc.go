@@ -4,7 +4,8 @@
 // consistency (sync.go). The reader then uses the same replicas (reader.go): remote.go is the client of a
 // remote read, and serve.go its server. Each node divides a large selection into pieces, and the reader merges them,
 // so it holds one piece per node. preferred.go spreads the remote reads over the replicas. If a result can be computed
-// per shard, the nodes return partial results instead of samples (work.go).
+// per shard, the nodes return partial results instead of samples (fragment.go). Both use read streams (stream.go and
+// stream_serve.go). released.go and released_serve.go have the messages of the previous release.
 //
 // A shard is read from another node if:
 //

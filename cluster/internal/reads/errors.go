@@ -29,8 +29,8 @@ var errBypassFailed = fmt.Errorf("%w: no current replica of a shard can be reach
 // errMetaUnreachable means that the local metadata may be older than a read requires.
 var errMetaUnreachable = fmt.Errorf("%w: this node cannot reach the leader of the metadata group", model.ErrUnavailable)
 
-// errSelection means that a selection was closed, explicitly or with its connection.
-var errSelection = fmt.Errorf("%w: the selection is closed", model.ErrUnavailable)
+// errClosed means that a read stream or a selection was closed: explicitly, at its timeout or with its connection.
+var errClosed = fmt.Errorf("%w: the read is closed", model.ErrUnavailable)
 
 // errFeed means that a feed was closed: explicitly, with its connection, or because it was not polled.
 var errFeed = fmt.Errorf("%w: the feed is closed", model.ErrUnavailable)

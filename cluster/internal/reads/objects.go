@@ -6,18 +6,16 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // readMode returns the start of a request for samples.
-func (r *remoteSelection) readMode(ctx context.Context, piece int) []byte {
-	req := wire.PutReadTarget(r.id, piece)
+func (r *remoteSelection) readMode(ctx context.Context) []byte {
 	if !r.objects {
-		return append(req, wire.ReadSamples)
+		return []byte{wire.ReadSamples}
 	}
 	omissions := model.ObjectOmissionsOf(ctx)
-	return wire.PutUvarints(wire.PutBool(append(req, wire.ReadObjects), omissions != nil), uint64(timeLeft(ctx)))
+	return wire.PutUvarints(wire.PutBool([]byte{wire.ReadObjects}, omissions != nil), uint64(timeLeft(ctx)))
 }
 
 // timeLeft returns the time until a context's deadline, or 0 if it has none.
@@ -31,7 +29,7 @@ func timeLeft(ctx context.Context) time.Duration {
 // call requests samples and returns the pages of the response. ctx is the context of the read. The caller
 // must hold r.inFlight.
 func (r *remoteSelection) call(ctx context.Context, piece int, request []byte) (*wire.Decoder, error) {
-	b, err := r.link.Call(r.ctx, rpc.KindRead, 0, append(r.readMode(ctx, piece), request...))
+	b, err := r.cursor.next(r.ctx, piece, append(r.readMode(ctx), request...))
 	if errors.Is(err, wire.ErrNeedsObjects) && !r.objects {
 		if err := model.ObjectReadsOf(ctx).Wait(ctx); err != nil {
 			return nil, err

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -32,9 +31,8 @@ const (
 
 // remoteSelection is the client side of a selection on another node. Pieces and samples are fetched on demand, in pages.
 type remoteSelection struct {
-	link   *rpc.Link
+	cursor remoteCursor
 	ctx    context.Context
-	id     uint64
 	stream model.Stream
 	// memory is the part of the read that pays for the series and for the largest size of mu.pages.
 	memory *budget.Read
@@ -65,18 +63,20 @@ type seriesRead struct {
 	fill          model.Fill
 }
 
-// streamsAt is model.SelectStreams for shards on another node. The previous release returns each selection in one piece.
+func newRemoteSelection(c remoteCursor, total int, stream model.Stream) *remoteSelection {
+	r := &remoteSelection{cursor: c, total: total, stream: stream, inFlight: make(chan struct{}, 1)}
+	r.mu.pages = map[seriesRead][]byte{}
+	return r
+}
+
+// streamsAt is model.SelectStreams for shards on another node.
 func (svc *Service) streamsAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	streams, err := svc.openAt(ctx, at, shards, wire.AsStreams(reqs, together), true)
-	if errors.Is(err, rpc.ErrMessage) {
-		return svc.openAt(ctx, at, shards, wire.WithLimits(reqs, together), false)
-	}
-	return streams, err
+	return svc.openAt(ctx, at, shards, &wire.Select{Requests: reqs, Together: together})
 }
 
 // selectAt is SelectAll for shards on another node.
 func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	streams, err := svc.openAt(ctx, at, shards, reqs, false)
+	streams, err := svc.openAt(ctx, at, shards, &wire.Select{Requests: reqs, Whole: true})
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +92,20 @@ func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs 
 	return out, nil
 }
 
-// openAt opens selections on another node, from one snapshot, and loads their first pieces. asStreams specifies that
-// reqs are from wire.AsStreams.
-func (svc *Service) openAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest, asStreams bool) ([]*model.Stream, error) {
-	all, d, err := callSelect(ctx, svc.opts.Peers.Bulk(at.Node), at.Life, shards, reqs, asStreams)
+// openAt opens selections on another node, from one snapshot, and loads their first pieces.
+func (svc *Service) openAt(ctx context.Context, at Source, shards []int, s *wire.Select) ([]*model.Stream, error) {
+	open := svc.openRemoteSelections
+	if !svc.hasStreams(at.Node) {
+		open = svc.openReleasedSelections
+	}
+	all, d, err := open(ctx, at, shards, s)
 	if err != nil {
 		return nil, err
 	}
-	perShard := budget.Of(ctx).Remaining() / pageCacheShare / int64(max(1, layoutOf(ctx).Shards*len(reqs)))
+	if all == nil && !d.Bad {
+		return nil, model.TooManySeries(s.Requests[0].MaxSeries)
+	}
+	perShard := budget.Of(ctx).Remaining() / pageCacheShare / int64(max(1, layoutOf(ctx).Shards*len(s.Requests)))
 	out := make([]*model.Stream, len(all))
 	for i, r := range all {
 		r.cacheSize = int(min(max(perShard*int64(len(shards)), minPageCacheBytes), maxPageCacheBytes))
@@ -120,47 +126,17 @@ func (svc *Service) openAt(ctx context.Context, at Source, shards []int, reqs []
 	return out, nil
 }
 
-// callSelect sends rpc.KindSelect. The caller must close the selections. The decoder has the first page of their keys.
-func callSelect(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest, asStreams bool) ([]*remoteSelection, *wire.Decoder, error) {
-	late := func(b []byte, err error) { // the caller has stopped waiting
-		if err == nil {
-			for _, r := range openedSelections(l, wire.Decode(b), len(reqs), asStreams) {
-				r.close()
-			}
-		}
+// openRemoteSelections returns the selections, or nil if they have too many series. The caller must close them, even if the
+// decoder has failed. It has the first page of their keys.
+func (svc *Service) openRemoteSelections(ctx context.Context, at Source, shards []int, s *wire.Select) (all []*remoteSelection, _ *wire.Decoder, _ error) {
+	stream, d, err := svc.openStream(ctx, at, rpc.KindOpenSelect, shards, wire.PutSelectBody(s))
+	if err != nil || d.Bool() {
+		return nil, d, err
 	}
-	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), wire.PutSelect(wire.PutUvarints(nil, life), shards, reqs...))
-	if err != nil {
-		return nil, nil, err
-	}
-	d := wire.Decode(b)
-	all := openedSelections(l, d, len(reqs), asStreams)
-	if d.Bad {
-		return nil, nil, rpc.ErrMessage
-	}
-	if all == nil {
-		return nil, nil, model.TooManySeries(reqs[0].MaxSeries)
+	for i := range s.Requests {
+		all = append(all, newRemoteSelection(streamCursor{stream, uint64(i)}, d.Count(), d.Stream()))
 	}
 	return all, d, nil
-}
-
-// openedSelections decodes the selections in a response to rpc.KindSelect. It returns nil if they have too many
-// series.
-func openedSelections(l *rpc.Link, d *wire.Decoder, n int, asStreams bool) (all []*remoteSelection) {
-	if d.Bool() {
-		return nil
-	}
-	for range n {
-		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), stream: model.Stream{Pieces: 1}, inFlight: make(chan struct{}, 1)}
-		r.mu.pages = map[seriesRead][]byte{}
-		if asStreams {
-			r.stream = d.Stream()
-		}
-		if !d.Bad {
-			all = append(all, r)
-		}
-	}
-	return all
 }
 
 // start returns the stream of the selection, which is closed with that stream or when ctx ends.
@@ -181,7 +157,7 @@ func (r *remoteSelection) start(ctx context.Context) *model.Stream {
 // close closes the selection on the other node.
 func (r *remoteSelection) close() {
 	r.memory.Close()
-	r.link.Start(rpc.KindClose, 0, wire.PutUvarints(nil, r.id), func([]byte, error) {})
+	r.cursor.close()
 }
 
 // loadPiece implements model.Stream.Piece.
@@ -209,7 +185,7 @@ func (r *remoteSelection) loadPiece(ctx context.Context, piece int) ([]model.Ser
 }
 
 func (r *remoteSelection) callForKeys(mode byte, piece, from int) ([]byte, error) {
-	return r.link.Call(r.ctx, rpc.KindRead, 0, wire.PutUvarints(append(wire.PutReadTarget(r.id, piece), mode), uint64(from), 0, 0))
+	return r.cursor.next(r.ctx, piece, wire.PutUvarints([]byte{mode}, uint64(from), 0, 0))
 }
 
 // loadKeys creates the r.total series of a piece. d has the first page of their keys.

@@ -115,7 +115,7 @@ func (x *asked) closed(t *testing.T, ids ...uint64) {
 	}
 }
 
-// TestStreamsAtPreviousRelease checks the request that follows the rejection of a stream.
+// TestStreamsAtPreviousRelease checks the request to a node that has not reported a protocol version.
 func TestStreamsAtPreviousRelease(t *testing.T) {
 	x, req := newAsked(t), everything()
 	req.Limit = 3
@@ -127,10 +127,8 @@ func TestStreamsAtPreviousRelease(t *testing.T) {
 		ended <- err
 	}()
 	m := <-x.got
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
-	m = <-x.got
 	if want := wire.PutSelect([]byte{0}, []int{0}, wire.WithLimits(reqs, "replica")...); !slices.Equal(m.Data, want) {
-		t.Fatalf("the second request is %v, want %v", m.Data, want)
+		t.Fatalf("the request is %v, want %v", m.Data, want)
 	}
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7, 0)})
 	if err := <-ended; err != nil {
@@ -143,7 +141,7 @@ func TestStreamsAtPreviousRelease(t *testing.T) {
 func TestNoSuchPlace(t *testing.T) {
 	for _, at := range [][3]uint64{{math.MaxUint64, 0, 0}, {0, math.MaxUint64, 0}, {0, 0, 1 << 63}} {
 		for _, keys := range []bool{true, false} {
-			_, err := (&server{}).handleRead(nil, wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 1), keys), at[:]...))
+			_, err := (&selection{}).next(0, wire.Decode(wire.PutUvarints(wire.PutBool(nil, keys), at[:]...)))
 			if !errors.Is(err, rpc.ErrMessage) {
 				t.Errorf("%v: %v", at, err)
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,8 +19,8 @@ import (
 
 // Limits of the reads for other nodes.
 const (
-	maxSelections = 1024    // maximum number of open selections for other nodes
-	PageBytes     = 1 << 20 // approximate size of the keys or samples in one response
+	maxStreams = 1024    // maximum number of open read streams
+	PageBytes  = 1 << 20 // approximate size of a page
 )
 
 // server reads from the local replicas, for this node and for others.
@@ -30,7 +29,8 @@ type server struct {
 	replicas   *engine.Replicas
 	holdsAll   func(shards []int) bool // reports whether the local replicas of the shards serve reads
 	budget     *budget.Budget
-	selections *handles[*selection]
+	streams    *handles[*stream]
+	selections *handles[*selection] // of the previous release
 	works      *handles[*work]
 	worker     atomic.Pointer[model.FragmentFunc]
 	worked     prometheus.Counter // counts the fragments of other nodes
@@ -39,7 +39,8 @@ type server struct {
 func newServer(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, b *budget.Budget, worked prometheus.Counter) *server {
 	return &server{
 		life: life, replicas: replicas, holdsAll: holdsAll, budget: b, worked: worked,
-		selections: newHandles("selections", maxSelections, (*selection).close),
+		streams:    newHandles("reads", maxStreams, (*stream).close),
+		selections: newHandles("selections", maxStreams, (*selection).close),
 		works:      newHandles("query fragments", maxWorks, (*work).close),
 	}
 }
@@ -78,7 +79,7 @@ type selection struct {
 	stopTimer context.CancelFunc // nil if reads have no deadline
 }
 
-func (x *selection) close() { x.fail(errSelection) }
+func (x *selection) close() { x.fail(errClosed) }
 
 // fail releases the selection. Later requests for it fail with err.
 func (x *selection) fail(err error) {
@@ -114,64 +115,66 @@ func (x *selection) turnTo(piece int) (err error) {
 	return err
 }
 
-// handleSelect opens selections of local shards. wire/stream.go describes the response.
-func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := wire.Decode(data)
-	life := d.Uvarint()
-	shards, reqs, o := d.SelectRequests()
+// openSelect is the openFunc for rpc.KindOpenSelect.
+func (l *server) openSelect(ctx context.Context, o *wire.Open) ([]byte, []cursor, error) {
+	d := wire.Decode(o.Body)
+	s := d.SelectBody()
 	if err := d.End(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if life != 0 && life != l.life {
-		return nil, wire.ErrNoReplica
-	}
-	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", reqs[0].Matchers)))
-	if err == nil {
-		err = wire.CompileMatchers(read, reqs...)
-	}
+	var cursors []cursor
+	page, _, err := l.openSelections(ctx, o.Shards, s, func(dst []byte, x *selection) []byte {
+		cursors = append(cursors, x)
+		return wire.PutStream(wire.PutUvarints(dst, uint64(len(x.series))), x.stream)
+	})
+	return page, cursors, err
+}
+
+// openSelections returns the first page for another node, in which describe encodes each selection. The caller must
+// close the selections. There are none if they would have too many series.
+func (l *server) openSelections(ctx context.Context, shards []int, s *wire.Select, describe func([]byte, *selection) []byte) ([]byte, []*selection, error) {
+	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", s.Requests[0].Matchers)))
 	if err != nil {
-		read.Close()
-		return nil, err
+		return nil, nil, err
 	}
-	sels, err := l.openSelections(ctx, shards, reqs, o)
+	sels, err := l.loadSelections(ctx, shards, s)
 	if err != nil {
 		read.Close()
 		if tooManySeries(err) {
-			return wire.PutBool(nil, true), nil
+			return wire.PutBool(nil, true), nil, nil
 		}
-		return nil, err
+		return nil, nil, err
 	}
 	read.Yield()
-	out, ids := wire.PutBool(nil, false), make([]uint64, len(sels))
-	for i, x := range sels {
-		ids[i] = rand.Uint64() | 1
-		out = wire.PutUvarints(out, ids[i], uint64(len(x.series)))
-		if o.Streams {
-			out = wire.PutStream(out, x.stream)
-		}
+	page := wire.PutBool(nil, false)
+	for _, x := range sels {
+		page = describe(page, x)
 	}
-	for i := 0; i < len(sels) && len(out) <= PageBytes; i++ {
-		out = appendKeys(out, sels[i].series)
+	for i := 0; i < len(sels) && len(page) <= PageBytes; i++ {
+		page = appendKeys(page, sels[i].series)
 	}
-	return out, l.registerSelections(ctx, from, sels, ids)
+	bindToRead(ctx, sels)
+	return page, sels, nil
 }
 
-// openSelections returns a selection for each request, with its first piece.
-func (l *server) openSelections(ctx context.Context, shards []int, reqs []*model.SelectRequest, o wire.SelectOptions) ([]*selection, error) {
-	unlimited := slices.ContainsFunc(reqs, func(req *model.SelectRequest) bool { return !req.Limited() })
+// loadSelections returns a selection for each request, with its first piece.
+func (l *server) loadSelections(ctx context.Context, shards []int, s *wire.Select) ([]*selection, error) {
+	if err := wire.CompileMatchers(budget.Of(ctx), s.Requests...); err != nil {
+		return nil, err
+	}
 	open := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
-		if unlimited && !o.Streams { // a limited stream has only one piece
+		if s.Whole {
 			return model.Streams(r.SelectAll(ctx, reqs))
 		}
-		return model.SelectStreams(ctx, r, reqs, o.Together)
+		return model.SelectStreams(ctx, r, reqs, s.Together)
 	}
-	streams, err := selectHere(ctx, l, shards, open, reqs)
+	streams, err := selectHere(ctx, l, shards, open, s.Requests)
 	if err != nil {
 		return nil, err
 	}
 	sels := make([]*selection, len(streams))
-	for i, s := range streams {
-		sels[i] = &selection{ctx: ctx, stream: s, piece: -1, last: seriesRead{series: -1}, memory: budget.Meter{Read: budget.Of(ctx)}}
+	for i, stream := range streams {
+		sels[i] = &selection{ctx: ctx, stream: stream, piece: -1, last: seriesRead{series: -1}, memory: budget.Meter{Read: budget.Of(ctx)}}
 		if err := sels[i].turnTo(0); err != nil {
 			model.CloseStreams(streams)
 			return nil, err
@@ -180,37 +183,22 @@ func (l *server) openSelections(ctx context.Context, shards []int, reqs []*model
 	return sels, nil
 }
 
-// registerSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
-// which it closes with the last of them.
-func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*selection, ids []uint64) (err error) {
+// bindToRead makes the selections fail when ctx ends, and closes the read of ctx with the last of them.
+func bindToRead(ctx context.Context, sels []*selection) {
 	var open atomic.Int64
 	open.Store(int64(len(sels)))
-	read := budget.Of(ctx)
-	for i, x := range sels {
+	for _, x := range sels {
 		x.cols.Context, x.cancel = context.WithCancel(rejectObjects(context.Background()))
 		x.busy.Lock()
-		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errSelection)) })
+		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errClosed)) })
 		x.release = func() {
-			if stop(); open.Add(-1) == 0 {
-				read.Close()
+			stop()
+			if open.Add(-1) == 0 {
+				budget.Of(ctx).Close()
 			}
 		}
-		if x.busy.Unlock(); err == nil {
-			err = l.selections.add(ctx, ids[i], from, x)
-		}
-		if err != nil {
-			x.close()
-		}
+		x.busy.Unlock()
 	}
-	if err == nil && from.Ended() {
-		err = errSelection
-	}
-	if err != nil {
-		for _, id := range ids {
-			l.selections.end(id, from)
-		}
-	}
-	return err
 }
 
 // tooManySeries reports whether err is about a request's MaxSeries, for which responses have a flag.
@@ -237,19 +225,13 @@ func appendKeys(dst []byte, series []model.Series) []byte {
 	return dst
 }
 
-// handleRead returns a page of a selection's samples or keys.
-func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
-	d := wire.Decode(data)
-	id, piece := d.ReadTarget()
+// next implements cursor. It returns a page of samples or keys.
+func (x *selection) next(piece int, d *wire.Decoder) ([]byte, error) {
 	mode, terms := d.ReadMode()
 	i, at := d.Count(), wire.Offset{Floats: d.Count(), Histograms: d.Count()}
 	w, fill := d.Windows()
 	if err := d.End(); err != nil {
 		return nil, err
-	}
-	x, ok := l.selections.get(id, from)
-	if !ok {
-		return nil, errSelection
 	}
 	x.busy.Lock()
 	defer x.busy.Unlock()

@@ -122,12 +122,14 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	switch m.Kind {
 	case rpc.KindSync:
 		svc.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return svc.handleSync(ctx, m.Data) })
-	case rpc.KindSelect:
-		svc.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return svc.local.handleSelect(ctx, from, m.Data) })
-	case rpc.KindRead:
-		go func() { withFailover(respond)(svc.local.handleRead(from, m.Data)) }()
-	case rpc.KindClose:
-		respond(svc.local.selections.handleEnd(from, m.Data))
+	case rpc.KindOpenSelect:
+		svc.handleOpen(ctx, from, m, respond, svc.local.openSelect)
+	case rpc.KindOpenFragment:
+		svc.handleOpen(ctx, from, m, respond, svc.local.openFragment)
+	case rpc.KindNext:
+		go func() { withFailover(respond)(svc.local.handleNext(from, m.Data)) }()
+	case rpc.KindEnd:
+		go func() { respond(nil, svc.local.handleEnd(from, m.Data)) }()
 	case rpc.KindNames:
 		svc.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return svc.local.handleNames(ctx, m.Data) })
 	case rpc.KindChanges:
@@ -140,26 +142,25 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		respond(nil, svc.feedServer.nudge(from, m.Data))
 	case rpc.KindFeedClose:
 		respond(svc.feedServer.feeds.handleEnd(from, m.Data))
-	case rpc.KindWork:
-		svc.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return svc.local.handleWork(ctx, from, m.Data) })
 	case rpc.KindWorkPoll:
 		go func() { withFailover(respond)(svc.local.handleWorkPoll(from, m.Data)) }()
 	case rpc.KindWorkEnd:
 		respond(svc.local.works.handleEnd(from, m.Data))
 	default:
-		return false
+		return svc.handleReleased(ctx, from, m, respond)
 	}
 	return true
 }
 
 // Disconnect closes everything that another node has opened on a connection.
 func (svc *Service) Disconnect(from *rpc.Wire) {
+	svc.local.streams.end(0, from)
 	svc.local.selections.end(0, from)
 	svc.feedServer.feeds.end(0, from)
 	svc.local.works.end(0, from)
 }
 
-// OpenHandles returns the numbers of selections, feeds and fragments that other nodes have open.
-func (svc *Service) OpenHandles() (selections, feeds, fragments int) {
-	return svc.local.selections.count(), svc.feedServer.feeds.count(), svc.local.works.count()
+// OpenHandles returns the numbers of reads and feeds that other nodes have open.
+func (svc *Service) OpenHandles() (reads, feeds int) {
+	return svc.local.streams.count() + svc.local.selections.count() + svc.local.works.count(), svc.feedServer.feeds.count()
 }

@@ -3,114 +3,15 @@ package reads
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-const (
-	maxWorks = 256 // maximum number of concurrent fragments for other nodes
-)
+// This file runs tasks whose results another node polls for: the flushes of backups, and the fragments of the previous release.
 
-// Work implements cluster.Node.Work.
-func (svc *Service) Work(f model.FragmentFunc) { svc.local.worker.Store(&f) }
-
-var _ model.ExtendedScatterer = (*reader)(nil)
-
-// Elsewhere implements model.Scatterer. A shard whose local replica is out of contact is normally read remotely.
-func (r *reader) Elsewhere() bool {
-	svc := (*Service)(r)
-	for s := range svc.opts.Replicas.Len() {
-		if !svc.opts.Locator.Holds(s) || svc.anyOutOfContact([]int{s}) {
-			return true
-		}
-	}
-	return false
-}
-
-// Extended implements model.ExtendedScatterer. Every release that can share a cluster with this one supports it.
-func (*reader) Extended() bool { return true }
-
-// Scatter implements model.Scatterer.
-func (r *reader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
-	svc := (*Service)(r)
-	if len(request) > model.MaxExtendedFragmentRequest {
-		return nil, fmt.Errorf("%w: the request is too large to send between nodes (%d bytes)", model.ErrLimit, len(request))
-	}
-	var answers [][]byte
-	err := svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
-		answers, err = p.scatter(ctx, request)
-		return err
-	})
-	return answers, err
-}
-
-func (p *Read) scatter(ctx context.Context, request []byte) ([][]byte, error) {
-	svc := p.svc
-	var mu sync.Mutex
-	var near, far [][]byte
-	_, received := budget.Part(ctx)
-	defer received.Close()
-	err := p.strict().run(ctx, func(ctx context.Context, shards []int) error {
-		near = nil // from an attempt during which a shard moved away
-		if len(shards) == 0 {
-			return nil
-		}
-		b, err := svc.local.work(ctx, shards, request)
-		if err == nil {
-			near = [][]byte{b}
-		}
-		return err
-	}, func(ctx context.Context, at Source, shards []int) error {
-		b, err := svc.workAt(ctx, at, shards, request)
-		if err == nil {
-			err = withoutFailover(received.Reserve(int64(len(b))))
-		}
-		if err != nil {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		far = append(far, b)
-		return nil
-	})
-	return append(near, far...), err
-}
-
-// work evaluates a fragment on local replicas. It fails if one of them has become unusable meanwhile.
-func (l *server) work(ctx context.Context, shards []int, request []byte) ([]byte, error) {
-	f := l.worker.Load()
-	if f == nil {
-		return nil, errNoWorker
-	}
-	if !l.holdsAll(shards) {
-		return nil, wire.ErrNoReplica
-	}
-	b, err := (*f)(model.OmitNothing(ctx), l.replicas.ReaderOf(layoutOf(ctx), shards), request)
-	if err != nil {
-		return nil, err
-	}
-	if !l.holdsAll(shards) {
-		return nil, wire.ErrNoReplica
-	}
-	if len(b) > model.MaxFragmentAnswer {
-		return nil, fmt.Errorf("%w: the response is too large to send between nodes (%d bytes)", model.ErrLimit, len(b))
-	}
-	return b, nil
-}
-
-// workAt evaluates a fragment on another node.
-func (svc *Service) workAt(ctx context.Context, at Source, shards []int, request []byte) ([]byte, error) {
-	l, id := svc.opts.Peers.Bulk(at.Node), rand.Uint64()|1
-	w := &wire.WorkRequest{ID: id, Life: at.Life, Timeout: timeLeft(ctx), Shards: shards, Request: request}
-	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), wire.PutWork(w))
-	return AwaitWork(ctx, l, id, b, err)
-}
+const maxWorks = 256 // maximum number of concurrent tasks for other nodes
 
 // AwaitWork polls for the result of work on another node. b and err are the response to the request that started
 // it.
@@ -142,30 +43,6 @@ func (x *work) close() {
 	x.idle.Stop()
 	x.cancel()
 	<-x.done
-}
-
-// handleWork starts to evaluate a fragment for another node.
-func (l *server) handleWork(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := wire.Decode(data)
-	w := d.Work()
-	if err := d.End(); err != nil {
-		return nil, err
-	}
-	if w.Life != 0 && w.Life != l.life {
-		return nil, wire.ErrNoReplica
-	}
-	return l.startWork(ctx, from, w.ID, w.Timeout, func(ctx context.Context) ([]byte, error) {
-		ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "query fragment"))
-		if err != nil {
-			return nil, err
-		}
-		defer read.Close()
-		b, err := l.work(ctx, w.Shards, w.Request)
-		if err == nil {
-			l.worked.Inc()
-		}
-		return b, err
-	})
 }
 
 // StartWork runs do in the background for another node, which receives the result with AwaitWork.

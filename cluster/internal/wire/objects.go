@@ -13,7 +13,7 @@ import (
 // then repeats this read, and sends all later ones, with mode ReadObjects. Only versions that support
 // tiered blocks can be in a cluster that has any.
 //
-// A read request starts with its target (see PutReadTarget) and one of the following modes. ReadObjects is followed by
+// A read request starts with its target and one of the following modes. ReadObjects is followed by
 // a byte that allows omissions, and by the query's remaining time in nanoseconds (uvarint; 0: unlimited).
 // Its response starts with:
 //
@@ -23,10 +23,8 @@ const (
 	ReadSamples byte = iota
 	ReadKeys
 	ReadObjects
-	// ReadPiece requests the number of series in a piece, as a uvarint, and the first page of their keys.
+	// ReadPiece requests the number of series in a piece, as a uvarint, and the first page of their keys. It requires a read stream.
 	ReadPiece
-	// laterPiece is not a mode, but can precede one. See PutReadTarget.
-	laterPiece
 )
 
 // ObjectTerms are the conditions under which a read may wait for the object store.

@@ -5,6 +5,9 @@ import "github.com/strandline-db/strandline/cluster/rpc"
 // ProtocolBatches is the first protocol version with rpc.KindWrites and rpc.KindHeartbeats.
 const ProtocolBatches = 1
 
+// ProtocolReadStreams is the first protocol version with read streams.
+const ProtocolReadStreams = 1
+
 // Protocol is the body of rpc.KindProtocol. It is zero for a release that does not send that message.
 type Protocol struct {
 	Version uint64

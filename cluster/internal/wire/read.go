@@ -208,11 +208,16 @@ func (d *Decoder) Page(c *model.Columns, w model.Windows) (more bool) {
 func PutSelect(dst []byte, shards []int, reqs ...*model.SelectRequest) []byte {
 	dst = PutShards(dst, shards)
 	for _, req := range reqs {
-		dst = binary.AppendVarint(binary.AppendVarint(dst, req.MinT), req.MaxT)
-		dst = PutUvarints(dst, uint64(req.MaxSeries), uint64(len(req.Matchers)))
-		for _, m := range req.Matchers {
-			dst = PutBytes(PutBytes(PutUvarints(dst, uint64(m.Type)), m.Name), m.Value)
-		}
+		dst = putRequest(dst, req)
+	}
+	return dst
+}
+
+func putRequest(dst []byte, req *model.SelectRequest) []byte {
+	dst = binary.AppendVarint(binary.AppendVarint(dst, req.MinT), req.MaxT)
+	dst = PutUvarints(dst, uint64(req.MaxSeries), uint64(len(req.Matchers)))
+	for _, m := range req.Matchers {
+		dst = PutBytes(PutBytes(PutUvarints(dst, uint64(m.Type)), m.Name), m.Value)
 	}
 	return dst
 }
@@ -222,15 +227,15 @@ func (d *Decoder) SelectRequest() (shards []int, req *model.SelectRequest) {
 	return d.Shards(), d.request(nil)
 }
 
-// SelectRequests decodes the shards and all requests, which end the message.
-func (d *Decoder) SelectRequests() (shards []int, reqs []*model.SelectRequest, o SelectOptions) {
+// SelectRequests decodes the shards and all requests, which end a message of rpc.KindSelect.
+func (d *Decoder) SelectRequests() (shards []int, reqs []*model.SelectRequest, together string) {
 	for shards = d.Shards(); len(reqs) == 0 || len(d.B) > 0 && !d.Bad; {
-		reqs = append(reqs, d.request(&o))
+		reqs = append(reqs, d.request(&together))
 	}
-	return shards, reqs, o
+	return shards, reqs, together
 }
 
-// matchLimit is the type of a pseudo matcher in KindSelect, for the previous release, which has no matchStream.
+// matchLimit is the type of a pseudo matcher in KindSelect.
 // Its value is model.SelectRequest.Limit in decimal, and its name is the label called together.
 const matchLimit = labels.MatchNotRegexp + 1
 
@@ -241,25 +246,21 @@ func WithLimits(reqs []*model.SelectRequest, together string) []*model.SelectReq
 		if !req.Limited() {
 			return reqs
 		}
-		out[i] = withMatcher(req, &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(req.Limit)})
+		out[i] = new(*req)
+		out[i].Matchers = append(slices.Clip(req.Matchers), &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(req.Limit)})
 	}
 	return out
 }
 
-// request decodes a request, whose matchers require CompileMatchers. It accepts pseudo matchers only if o is not nil.
-func (d *Decoder) request(o *SelectOptions) *model.SelectRequest {
+// request decodes a request, whose matchers require CompileMatchers. It accepts a limit only if together is not nil.
+func (d *Decoder) request(together *string) *model.SelectRequest {
 	req := &model.SelectRequest{MinT: d.Varint(), MaxT: d.Varint(), MaxSeries: int(d.Uvarint())}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		kind, name, value := d.Uvarint(), string(d.Bytes()), string(d.Bytes())
-		if kind == uint64(matchStream) && o != nil {
-			*o = SelectOptions{Together: name, Streams: true}
-			d.Bad = d.Bad || decodeStreamFields(req, value) != nil
-			continue
-		}
-		if kind == uint64(matchLimit) && o != nil {
+		if kind == uint64(matchLimit) && together != nil {
 			limit, err := strconv.Atoi(value)
 			req.Limit = limit
-			o.Together = name
+			*together = name
 			d.Bad = d.Bad || err != nil || limit <= 0
 			continue
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -68,12 +67,11 @@ func FuzzSelectRequest(f *testing.F) {
 	f.Add(PutSelect(nil, []int{5, 1}, one, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}))
 	f.Add(PutSelect(nil, []int{5, 5}, one))
 	f.Add(PutSelect(nil, []int{5}, WithLimits([]*model.SelectRequest{{Limit: 7, Matchers: one.Matchers}}, "replica")...))
-	f.Add(PutSelect(nil, []int{5}, AsStreams([]*model.SelectRequest{{Limit: 7, Merged: true, Narrowed: []string{"a"}, Matchers: one.Matchers}}, "replica")...))
 	f.Add(PutSelect(nil, []int{-5}, one))
 	f.Add([]byte("\x0201000\x010\x010\x00")) // a matcher of no kind, which panics when it is asked
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
-		shards, reqs, o := d.SelectRequests()
+		shards, reqs, together := d.SelectRequests()
 		if d.End() != nil {
 			return
 		}
@@ -83,10 +81,10 @@ func FuzzSelectRequest(f *testing.F) {
 		if slices.ContainsFunc(shards, func(s int) bool { return s < 0 }) {
 			t.Fatalf("shards %v", shards)
 		}
-		again := Decode(PutSelect(nil, shards, AsStreams(reqs, o.Together)...))
-		if s, r, _ := again.SelectRequests(); again.End() != nil || !slices.Equal(s, shards) || !slices.EqualFunc(r, reqs, sameRequest) {
-			t.Fatalf("%v %+v, want %v %+v", s, r, shards, reqs)
+		if got := Decode(PutShards(nil, shards)).Shards(); !slices.Equal(got, shards) {
+			t.Fatalf("got shards %v, want %v", got, shards)
 		}
+		checkSelectBody(t, &Select{Requests: reqs, Together: together})
 	})
 }
 
@@ -94,10 +92,19 @@ func sameRequest(a, b *model.SelectRequest) bool {
 	return a.Equal(b) && a.Merged == b.Merged
 }
 
+// checkSelectBody checks that s is decoded as it was encoded.
+func checkSelectBody(t *testing.T, s *Select) {
+	d := Decode(PutSelectBody(s))
+	got := d.SelectBody()
+	if d.End() != nil || got.Whole != s.Whole || got.Together != s.Together || !slices.EqualFunc(got.Requests, s.Requests, sameRequest) {
+		t.Fatalf("got %+v, want %+v", got, s)
+	}
+}
+
 func FuzzStream(f *testing.F) {
 	f.Add(PutStream(nil, &model.Stream{Pieces: 3, Untyped: true}))
-	f.Add(append(PutReadTarget(7, 0), ReadKeys))
-	f.Add(append(PutReadTarget(7, 2), ReadPiece))
+	f.Add(PutOpen(&Open{ID: 7, Life: 1, Timeout: 5, Shards: []int{3, 1}, Body: []byte("x")}))
+	f.Add(PutSelectBody(&Select{Requests: []*model.SelectRequest{{Limit: 7, Merged: true, Narrowed: []string{"a"}}, {}}, Together: "replica"}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := Decode(b)
 		if s := d.Stream(); !d.Bad {
@@ -105,9 +112,15 @@ func FuzzStream(f *testing.F) {
 				t.Errorf("got %+v, want %+v", again, s)
 			}
 		}
-		id, piece := Decode(b).ReadTarget()
-		if gotID, got := Decode(PutReadTarget(id, piece)).ReadTarget(); gotID != id || got != piece || piece < 0 {
-			t.Errorf("got piece %d of %d, want %d of %d", got, gotID, piece, id)
+		d = Decode(b)
+		if o := d.Open(); !d.Bad {
+			if again := Decode(PutOpen(o)).Open(); !reflect.DeepEqual(again, o) {
+				t.Errorf("got %+v, want %+v", again, o)
+			}
+		}
+		d = Decode(b)
+		if s := d.SelectBody(); !d.Bad {
+			checkSelectBody(t, s)
 		}
 	})
 }
@@ -149,21 +162,6 @@ func FuzzObjectReads(f *testing.F) {
 		Decode(b).ReadMode()
 		Decode(b).ObjectReads(t.Context())
 		Decode(b).ObjectReads(model.AllowOmissions(t.Context()))
-	})
-}
-
-func FuzzWork(f *testing.F) {
-	f.Add(PutWork(&WorkRequest{1, 2, time.Second, []int{1, 5}, []byte("x")}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		d := Decode(b)
-		w := d.Work()
-		if d.End() != nil {
-			return
-		}
-		again := Decode(PutWork(w))
-		if x := again.Work(); again.End() != nil || fmt.Sprint(x) != fmt.Sprint(w) {
-			t.Fatalf("%v, want %v", x, w)
-		}
 	})
 }
 

@@ -1,87 +1,74 @@
 package wire
 
 import (
-	"slices"
-
-	"github.com/prometheus/prometheus/model/labels"
+	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A request of KindSelect asks for a model.Stream with a pseudo matcher of type matchStream. The previous release
-// rejects it with rpc.ErrMessage. Its name is the label called together, and its value is:
-//
-//	uvarint Limit, flag Merged, uvarint number of labels in Narrowed, each as bytes
-//
-// The response is a flag for too many series. Unless that is set, it continues:
-//
-//	for each request: uvarint ID, uvarint series in the first piece
-//	  only for streams: uvarint pieces, flags Labelled, Unlabelled and Untyped
-//	the first page of the keys of all first pieces, each key as bytes
-//
-// KindRead fetches the other keys and pieces, and the samples.
-const matchStream = matchLimit + 1
+// This file has the messages of read streams. FORMAT.md describes them.
 
-// SelectOptions apply to all requests of a KindSelect.
-type SelectOptions struct {
-	Together string // see model.StreamReader
-	Streams  bool   // a selection may have several pieces
+// Open is a request that opens a read stream. Its rpc.Kind determines the body.
+type Open struct {
+	ID      uint64        // chosen by the client, and never 0
+	Life    uint64        // the process that must serve the read, or 0 for any
+	Timeout time.Duration // 0: no limit
+	Shards  []int
+	Body    []byte
 }
 
-// AsStreams returns the requests for PutSelect that ask for streams.
-func AsStreams(reqs []*model.SelectRequest, together string) []*model.SelectRequest {
-	out := make([]*model.SelectRequest, len(reqs))
-	for i, req := range reqs {
-		value := PutStrings(PutBool(PutUvarints(nil, uint64(max(0, req.Limit))), req.Merged), req.Narrowed)
-		out[i] = withMatcher(req, &labels.Matcher{Type: matchStream, Name: together, Value: string(value)})
+// PutOpen encodes an Open.
+func PutOpen(o *Open) []byte {
+	b := PutUvarints(nil, o.ID, o.Life, uint64(o.Timeout))
+	return PutBytes(PutShards(b, o.Shards), o.Body)
+}
+
+// Open decodes an Open.
+func (d *Decoder) Open() *Open {
+	o := &Open{ID: d.Uvarint(), Life: d.Uvarint(), Timeout: time.Duration(d.Uvarint()), Shards: d.Shards(), Body: d.Bytes()}
+	d.Bad = d.Bad || o.ID == 0 || o.Timeout < 0
+	return o
+}
+
+// Select is the body of rpc.KindOpenSelect.
+type Select struct {
+	Requests []*model.SelectRequest // at least one
+	Whole    bool                   // each selection must be in one piece
+	Together string                 // see model.StreamReader
+}
+
+// PutSelectBody encodes a Select.
+func PutSelectBody(s *Select) []byte {
+	dst := PutBytes(PutBool(nil, s.Whole), s.Together)
+	for _, req := range s.Requests {
+		dst = PutUvarints(putRequest(dst, req), uint64(max(0, req.Limit)))
+		dst = PutStrings(PutBool(dst, req.Merged), req.Narrowed)
 	}
-	return out
+	return dst
 }
 
-func withMatcher(req *model.SelectRequest, m *labels.Matcher) *model.SelectRequest {
-	out := *req
-	out.Matchers = append(slices.Clip(req.Matchers), m)
-	return &out
+// SelectBody decodes a Select, which ends the message. Its matchers require CompileMatchers.
+func (d *Decoder) SelectBody() *Select {
+	s := &Select{Whole: d.Bool(), Together: string(d.Bytes())}
+	for len(s.Requests) == 0 || len(d.B) > 0 && !d.Bad {
+		req := d.request(nil)
+		req.Limit = int(d.Uvarint())
+		req.Merged = d.Bool()
+		req.Narrowed = d.Strings()
+		d.Bad = d.Bad || req.Limit < 0
+		s.Requests = append(s.Requests, req)
+	}
+	return s
 }
 
-// decodeStreamFields sets the fields of req from the value of a matchStream.
-func decodeStreamFields(req *model.SelectRequest, value string) error {
-	d := Decode([]byte(value))
-	req.Limit = int(d.Uvarint())
-	req.Merged = d.Bool()
-	req.Narrowed = d.Strings()
-	d.Bad = d.Bad || req.Limit < 0
-	return d.End()
-}
-
-// PutStream encodes the number of pieces and the flags of a stream.
+// PutStream encodes the number of pieces and the flags of a selection.
 func PutStream(dst []byte, s *model.Stream) []byte {
 	return PutBool(PutBool(PutBool(PutUvarints(dst, uint64(s.Pieces)), s.Labelled), s.Unlabelled), s.Untyped)
 }
 
-// Stream returns a stream without its functions.
+// Stream returns a model.Stream without its functions.
 func (d *Decoder) Stream() model.Stream {
 	s := model.Stream{Pieces: d.Count(), Labelled: d.Bool(), Unlabelled: d.Bool(), Untyped: d.Bool()}
 	d.Bad = d.Bad || s.Pieces == 0
 	return s
-}
-
-// PutReadTarget encodes the start of a request of KindRead, which its mode follows. The piece is omitted if it is
-// the first, so the previous release understands the request.
-func PutReadTarget(selection uint64, piece int) []byte {
-	dst := PutUvarints(nil, selection)
-	if piece == 0 {
-		return dst
-	}
-	return PutUvarints(append(dst, laterPiece), uint64(piece))
-}
-
-// ReadTarget decodes the output of PutReadTarget.
-func (d *Decoder) ReadTarget() (selection uint64, piece int) {
-	selection = d.Uvarint()
-	if len(d.B) > 0 && d.B[0] == laterPiece {
-		d.Byte()
-		piece = d.Count()
-	}
-	return selection, piece
 }
