@@ -35,7 +35,7 @@ func TestMalformedRequests(t *testing.T) {
 			rpc.KindTerms, rpc.KindReadIndex, rpc.KindLeader, rpc.KindConfig, rpc.KindAllow, rpc.KindVerify, rpc.KindHashOf, rpc.KindSync, rpc.KindSelect, rpc.KindRead, rpc.KindClose, rpc.KindNames,
 			rpc.KindStatus, rpc.KindHolds, rpc.KindOffer, rpc.KindRelease, rpc.KindFeed, rpc.KindFeedPoll, rpc.KindFeedNudge, rpc.KindFeedClose, rpc.KindAsk, rpc.KindWork, rpc.KindWorkPoll,
 			rpc.KindWorkEnd, rpc.KindCut, rpc.KindNode, rpc.KindTails, rpc.KindFetch, rpc.KindAskNode, rpc.KindHeartbeats, rpc.KindTails + 50,
-			rpc.KindOpenSelect, rpc.KindOpenFragment, rpc.KindNext, rpc.KindEnd,
+			rpc.KindOpenSelect, rpc.KindOpenFragment, rpc.KindOpenQuery, rpc.KindNext, rpc.KindEnd,
 		}
 		g := &gibberish{rand.New(rand.NewPCG(3, 4)), n.life}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)

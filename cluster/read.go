@@ -76,6 +76,12 @@ func Age(ctx context.Context) time.Duration { return reads.Age(ctx) }
 // Work sets the function that evaluates query fragments on the local shards, for this node and for others.
 func (n *Node) Work(f model.FragmentFunc) { n.reads.Work(f) }
 
+// ServeQueries sets the function that evaluates the queries that other nodes delegate to this one. Its context is from Sync,
+// and it must read with Reader. An error makes the other node avoid this one for a while.
+func (n *Node) ServeQueries(f func(ctx context.Context, request []byte) ([]byte, error)) {
+	n.reads.ServeQueries(f)
+}
+
 // Feeder returns a source of feeds of the whole cluster, for use with FeedReader.
 //
 //  1. The samples of a local shard are delivered when the local replica applies them.

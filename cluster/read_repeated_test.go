@@ -107,10 +107,15 @@ func (c *repeatFleet) Reshape() {
 }
 
 func (c *repeatFleet) Evaluate(ctx context.Context, q querytest.Query, use func(*promql.Result)) {
-	res, err := c.evaluate(ctx, q)
+	retryUnavailable(use, func() (*query.Result, error) { return c.evaluate(ctx, q) })
+}
+
+// retryUnavailable passes the result or the error of a query to use.
+func retryUnavailable(use func(*promql.Result), evaluate func() (*query.Result, error)) {
+	res, err := evaluate()
 	for attempt := 0; err != nil && query.KindOf(err) == query.Unavailable && attempt < 100; attempt++ {
 		time.Sleep(100 * time.Millisecond)
-		res, err = c.evaluate(ctx, q)
+		res, err = evaluate()
 	}
 	if err != nil {
 		use(&promql.Result{Err: err})

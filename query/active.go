@@ -23,7 +23,7 @@ const (
 	SourceQuery    Source = "query"    // an API request
 	SourceRule     Source = "rule"     // a rule or alert evaluation
 	SourceLive     Source = "live"     // a live query
-	SourceFragment Source = "fragment" // part of a query from another node
+	SourceFragment Source = "fragment" // a query from another node, or a part of one
 )
 
 // ActiveQuery is a running or queued query.

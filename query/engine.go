@@ -31,6 +31,7 @@ type Engine struct {
 	cache  *cache // nil: there is none
 
 	scatterer   model.Scatterer // nil: all data is here
+	delegation  *delegation     // nil: all queries are evaluated here
 	pairs       *PairReader     // what joins pairs of senders; nil: nothing does
 	usage       *usage
 	batchPoints int // see evaluate
@@ -63,6 +64,9 @@ type QueryOptions struct {
 	NoCache bool
 	// Trace requests Result.Trace.
 	Trace bool
+	// Delegate lets another node of the cluster evaluate the query if it is repeated, so that only one node caches it.
+	// Result.Stats may then be empty. It has no effect with NoCache, Stats or Trace.
+	Delegate bool
 }
 
 // Result is the result of a query. Its memory is reused after Close. Its points may be shared with the
@@ -75,6 +79,7 @@ type Result struct {
 	// Trace is the execution tree, if QueryOptions.Trace is set.
 	Trace *Trace
 
+	cost  cost
 	query promql.Query
 	read  *budget.Read // charged for the value
 	cache *cache
@@ -122,6 +127,7 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 		parser:      p,
 		active:      newActive(opts),
 		scatterer:   scatterer,
+		delegation:  newDelegation(scatterer, ng.cache),
 		pairs:       pairs,
 		usage:       newUsage(maxUsageBytes, opts.Clock.Now()),
 		batchPoints: batchPoints,
@@ -222,7 +228,7 @@ func (e *Engine) prepare(ctx context.Context, o *QueryOptions, build builder, pa
 		}
 		return nil, &Error{Kind: kind, Err: err}
 	}
-	if stmt, ok := qry.Statement().(*parser.EvalStmt); ok {
+	if stmt, ok := qry.Statement().(*parser.EvalStmt); ok && o.Source != SourceFragment { // the other node has counted it
 		e.Used(stmt.Expr, cmp.Or(o.Source, SourceQuery))
 	}
 	return qry, nil
@@ -231,7 +237,7 @@ func (e *Engine) prepare(ctx context.Context, o *QueryOptions, build builder, pa
 func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, build builder) (r *Result, why error) {
 	request := budget.Of(ctx)
 	defer func() {
-		if why != nil && !request.NeedsRestart() {
+		if why != nil && !request.NeedsRestart() && o.Source != SourceFragment {
 			e.failures[KindOf(why)].Add(1)
 		}
 	}()
@@ -252,7 +258,9 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 			return nil, why
 		}
 	}
-	asked.Client, asked.Rule, asked.Source = o.Client, o.Rule, cmp.Or(o.Source, SourceQuery)
+	asked.Client = o.Client
+	asked.Rule = o.Rule
+	asked.Source = cmp.Or(o.Source, SourceQuery)
 	asked.Scope = scope.Of(ctx).String()
 	ctx, end := span(ctx, asked.Expr, asked.Source)
 	defer func() { end(why) }()
@@ -282,7 +290,7 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
 	dq.tracer = trace.tracer
 	dq.noCache = o.NoCache
-	res := qry.Exec(ctx)
+	res, took := e.execute(ctx, dq, &asked, &o)
 	if res.Err == nil && !readable(res.Value) {
 		res.Err = errLongLabel
 	}
@@ -293,8 +301,6 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 	if res.Err == nil && e.opts.Budget != nil {
 		res.Err = chargeOnly(read, res, parsed)
 	}
-	took := dq.cost()
-	took.objects = model.ObjectReadsOf(ctx).Take()
 	done(took, res.Err)
 	if res.Err != nil {
 		qry.Close()
@@ -302,9 +308,11 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 		failed.Trace = trace.finish(took, nil)
 		return nil, failed
 	}
-	r = &Result{Result: res, Stats: qry.Stats(), Trace: trace.finish(took, res.Value), query: qry, read: read}
-	if r.truncate(o.Limit); !r.Truncated {
-		r.cache, r.hit = e.cache, dq.cacheHit
+	r = &Result{Result: res, Stats: qry.Stats(), Trace: trace.finish(took, res.Value), cost: took, query: qry, read: read}
+	r.truncate(o.Limit)
+	if !r.Truncated {
+		r.cache = e.cache
+		r.hit = dq.cacheHit
 	}
 	return r, nil
 }

@@ -20,7 +20,7 @@ var tasks = map[Kind]string{
 	KindSync: "wait for consistency", KindSelect: "select series", KindRead: "read samples", KindNames: "list labels",
 	KindWrite: "write", KindWrites: "write", KindRelayed: "relay write", KindWork: "aggregate", KindWorkPoll: "wait for aggregation", KindAsk: "forward API request",
 	KindChange: "change membership", KindVerify: "mark Raft log", KindChanges: "check for changes",
-	KindOpenSelect: "select series", KindOpenFragment: "aggregate", KindNext: "read page",
+	KindOpenSelect: "select series", KindOpenFragment: "aggregate", KindOpenQuery: "evaluate query", KindNext: "read page",
 }
 
 // Trace has a request that is about to be sent tell the peer of its origin, and begins its span if

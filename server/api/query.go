@@ -73,7 +73,7 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 }
 
 func queryOptions(f *form, limit int) (query.QueryOptions, error) {
-	o := query.QueryOptions{Limit: limit, Client: quota.Client(f.rc), Stats: f.Get("stats") == "all"}
+	o := query.QueryOptions{Limit: limit, Client: quota.Client(f.rc), Stats: f.Get("stats") == "all", Delegate: f.Get("stats") == ""}
 	var err error
 	if s := f.Get("timeout"); s != "" {
 		if o.Timeout, err = parseDuration(s); err != nil {

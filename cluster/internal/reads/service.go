@@ -101,6 +101,7 @@ type Service struct {
 	feeds      openFeeds
 	feedRoutes *feedRoutes
 	feedServer *feedServer
+	delegation delegation
 	preference atomic.Pointer[preference]
 }
 
@@ -126,6 +127,8 @@ func (svc *Service) Handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		svc.handleOpen(ctx, from, m, respond, svc.local.openSelect)
 	case rpc.KindOpenFragment:
 		svc.handleOpen(ctx, from, m, respond, svc.local.openFragment)
+	case rpc.KindOpenQuery:
+		svc.handleOpen(ctx, from, m, respond, svc.openQuery)
 	case rpc.KindNext:
 		go func() { withFailover(respond)(svc.local.handleNext(from, m.Data)) }()
 	case rpc.KindEnd:
