@@ -331,6 +331,8 @@ func TestCachedInstant(t *testing.T) {
 // TestCachedApart: ranges that lie apart are known beside each other.
 func TestCachedApart(t *testing.T) {
 	w := newCacheWorld(t, 1, query.Options{CacheBytes: 64 << 20})
+	// Background maintenance could otherwise advance the retention cutoff between the queries, which invalidates steps.
+	require.NoError(t, w.db.Maintain(t.Context()))
 	ask := func() {
 		for ago := range 3 {
 			end := w.clock.Now().Truncate(time.Minute).Add(-time.Duration(ago) * 20 * time.Minute)
