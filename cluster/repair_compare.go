@@ -41,6 +41,10 @@ const (
 	compareBytes = 64 << 20
 	rangePrefix  = "range:" // no node has such a name
 	tokenNow     = "now"    // in place of a mark's: the records as they are
+
+	// minComparePass is the minimum duration of a pass over the shards that a node leads, as a multiple of compareEvery.
+	// Small shards would otherwise be hashed completely every few minutes, which costs more CPU time than their queries.
+	minComparePass = 30
 )
 
 // timeRange is in milliseconds, inclusive.
@@ -112,6 +116,7 @@ func firstCompared(m *engine.Manifest, random func(n int64) int64) int64 {
 func (n *Node) compareReplicas() {
 	below := map[uint64]int64{} // what of a shard is still to be compared in this pass
 	last := uint64(0)
+	var paused time.Time // until which no shard is compared
 	rest := n.opts.compareEvery
 	for {
 		select {
@@ -124,8 +129,8 @@ func (n *Node) compareReplicas() {
 			return
 		}
 		n.wg.Go(n.compareRecords)
-		g := n.nextLed(last)
-		if g == nil {
+		g, led := n.nextLed(last)
+		if g == nil || time.Now().Before(paused) {
 			continue
 		}
 		last = g.id
@@ -138,6 +143,8 @@ func (n *Node) compareReplicas() {
 		below[g.id] = math.MaxInt64
 		if r.from > math.MinInt64 {
 			below[g.id] = r.from - 1
+		} else {
+			paused = time.Now().Add(minComparePass * n.opts.compareEvery / time.Duration(led))
 		}
 		g.raft.Apply(wire.PutMark(fmt.Sprintf("%016x", rand.Uint64()), r.String()), n.opts.CommitTimeout)
 		// Each node reads for all leaders of the shards that it holds: as many times what it leads
@@ -147,18 +154,18 @@ func (n *Node) compareReplicas() {
 	}
 }
 
-// nextLed returns the next shard behind the last that this node leads; nil if there is none.
-func (n *Node) nextLed(last uint64) *group {
+// nextLed returns the shard after last among those that this node leads, and their number. It returns nil if there is none.
+func (n *Node) nextLed(last uint64) (*group, int) {
 	led := slices.DeleteFunc(slices.Clone(n.groups.running()), func(g *group) bool {
 		return g.id == wire.MetaGroup || !g.leads()
 	})
 	if i := slices.IndexFunc(led, func(g *group) bool { return g.id > last }); i >= 0 {
-		return led[i]
+		return led[i], len(led)
 	}
 	if len(led) == 0 {
-		return nil
+		return nil, 0
 	}
-	return led[0]
+	return led[0], len(led)
 }
 
 // compareRecords compares the records of the metadata.
