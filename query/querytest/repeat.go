@@ -66,8 +66,8 @@ type RepeatOptions struct {
 }
 
 // Repeat evaluates the same rules and dashboard panels after and during each of a random sequence of changes, and
-// compares the results, errors and annotations with those of Prometheus' engine, bit for bit. It must run in a
-// synctest bubble, because it sleeps to let background work run.
+// compares the results, errors and annotations with those of Prometheus' engine, bit for bit. It sleeps for
+// several seconds to let background work run, so it should run in a synctest bubble if the System allows that.
 func Repeat(t *testing.T, r *rand.Rand, system System, o RepeatOptions) {
 	w := newWorkload(r, system, o)
 	c := newChecker(t, r, system, w.windows())
