@@ -136,10 +136,11 @@ func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *parti
 func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Request, work fragmentWork) (*partial.Answer, error) {
 	alone := req.ReplicaLabel
 	if p, ok := model.As[model.Placed](r); ok && alone != "" && p.PairLabel() == alone {
-		r, alone = e.joined(r, alone), "" // all senders of a series are in r
+		r = e.joined(r, alone) // all senders of a series are in r
+		alone = ""
 	}
 	from := NewQueryable(Scoped(r), &Limits{MaxSeries: req.MaxSeries, MaxSamples: int64(e.opts.MaxSamples)})
-	columnarOnly := req.Op.Ranks() || !req.Op.Aggregates() || len(req.Operands) > 0
+	columnarOnly := req.Op.Ranks() || req.RequiresNumbered() || len(req.Operands) > 0
 	if a, err := e.fold(ctx, from, req, alone, work); !errors.Is(err, exec.ErrUnsupported) || columnarOnly {
 		return a, err
 	}

@@ -30,7 +30,7 @@ type plan struct {
 
 	taken     map[parser.Expr]bool // the expressions of the parts
 	perSeries bool                 // walk also looks for per-series expressions
-	joined    map[parser.Expr]bool // the operands of vector matching, for which a plain selector is such an expression
+	operands  map[parser.Expr]bool // those of vector matching and aggregations, for which a plain selector is such an expression
 	blocker   parser.Expr          // if set, the descendant of the current expression that is not separable
 }
 
@@ -41,7 +41,7 @@ type plan struct {
 // The exception is a repeated instant query, whose cost is mostly that of the labels.
 func (p *plan) findParts() {
 	p.taken = map[parser.Expr]bool{}
-	p.joined = map[parser.Expr]bool{}
+	p.operands = map[parser.Expr]bool{}
 	p.walk(&p.stmt.Expr, false)
 	selectors := len(parser.ExtractSelectors(p.stmt.Expr))
 	for _, x := range p.parts {
@@ -76,14 +76,18 @@ func (p *plan) walk(expr *parser.Expr, once bool) {
 	if p.taken[*expr] {
 		return
 	}
+	labelsDominate := p.perSeries && p.repeated && p.stmt.Interval == 0
 	switch n := (*expr).(type) {
 	case *parser.AggregateExpr:
+		if labelsDominate {
+			p.operands[n.Expr] = true
+		}
 		p.walk(&n.Expr, once)
 		p.walk(&n.Param, once)
 	case *parser.BinaryExpr:
-		if p.perSeries && p.repeated && p.stmt.Interval == 0 && n.VectorMatching != nil {
-			p.joined[n.LHS] = true
-			p.joined[n.RHS] = true
+		if labelsDominate && n.VectorMatching != nil {
+			p.operands[n.LHS] = true
+			p.operands[n.RHS] = true
 		}
 		p.walk(&n.LHS, once)
 		p.walk(&n.RHS, once)
@@ -148,7 +152,7 @@ func (p *plan) seriesPart(expr parser.Expr, once bool) *part {
 		return nil
 	}
 	s := &separable{noJoins: true}
-	if !s.expr(expr) || !s.computes && !p.joined[expr] || expr.Type() != parser.ValueTypeVector {
+	if !s.expr(expr) || !s.computes && !p.operands[expr] || expr.Type() != parser.ValueTypeVector {
 		p.blocker = s.last
 		return nil
 	}
@@ -162,11 +166,11 @@ func (p *plan) seriesPart(expr parser.Expr, once bool) *part {
 // aggregationPart returns the part for an aggregation.
 func (p *plan) aggregationPart(n *parser.AggregateExpr, once bool) *part {
 	op, ok := partialOps[n.Op]
-	s := &separable{noJoins: !p.columnar() || once || p.noJoins}
+	s := &separable{noJoins: !p.columnar() || once || p.noJoins, mayRelabel: p.columnar() && p.e.sendsNumbered()}
 	if !ok || !s.expr(n.Expr) {
 		return nil
 	}
-	req := &partial.Request{Op: op, Grouping: slices.Clone(n.Grouping), Without: n.Without, Once: once}
+	req := &partial.Request{Op: op, Grouping: slices.Clone(n.Grouping), Without: n.Without, Once: once, Relabels: len(s.relabels) > 0}
 	if op.Ranks() {
 		k, ok := n.Param.(*parser.NumberLiteral)
 		if !ok || !p.columnar() || !(k.Val >= 1 && k.Val <= partial.MaxK) {
@@ -252,12 +256,14 @@ func (p *plan) excerpt(x parser.Expr) (string, bool) {
 // independently, given the results of the small sides of its joins. Nodes repeat the check to find
 // these joins, so what it accepts as a join is part of the request format.
 type separable struct {
-	noJoins  bool
-	selector *parser.VectorSelector
-	drops    bool         // the expression may drop the metric name
-	joins    []vectorJoin // outermost first
-	computes bool         // the expression has a function or an operator
-	last     parser.Expr  // the subexpression at which the check has ended
+	noJoins    bool
+	mayRelabel bool
+	relabels   []labelFunction // innermost first
+	selector   *parser.VectorSelector
+	drops      bool         // the expression may drop the metric name
+	joins      []vectorJoin // outermost first
+	computes   bool         // the expression has a function or an operator
+	last       parser.Expr  // the subexpression at which the check has ended
 }
 
 func (s *separable) expr(x parser.Expr) bool {
@@ -287,6 +293,9 @@ func (s *separable) expr(x parser.Expr) bool {
 		return n.Op != parser.TRIM_UPPER && n.Op != parser.TRIM_LOWER &&
 			(constant(n.LHS) && s.expr(n.RHS) || constant(n.RHS) && s.expr(n.LHS) || s.join(n))
 	case *parser.Call:
+		if n.Func.Name == "label_replace" || n.Func.Name == "label_join" {
+			return s.relabel(n)
+		}
 		if !strings.Contains(separableFunctions, " "+n.Func.Name+" ") || len(n.Args) == 0 {
 			return false
 		}

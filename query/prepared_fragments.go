@@ -77,7 +77,7 @@ const historyLifetime = 10 * time.Minute
 type fragmentHistory struct {
 	since time.Time
 	sizes joinSizes // zero if they have not been measured
-	unfit bool      // partial.Collect has failed
+	unfit bool      // see gatherUnlessUnfit
 }
 
 // history returns the history of a fragment over time ranges of one length. The caller may update it, and must then

@@ -208,15 +208,15 @@ func (s *scattered) result(ctx context.Context, x *part) (_ *partial.Answer, err
 	if len(x.joins) > 0 {
 		return s.gatherJoin(ctx, x)
 	}
-	if x.req.Op == partial.Collect {
-		return s.collect(ctx, x.req)
+	if x.req.Op == partial.Collect || x.req.Relabels {
+		return s.gatherUnlessUnfit(ctx, x.req)
 	}
 	return s.gather(ctx, *x.req)
 }
 
-// collect is gather for partial.Collect. It does not repeat a request that has recently been unfit, because the nodes
-// would do much of the work twice, and streaming the samples instead costs little more.
-func (s *scattered) collect(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
+// gatherUnlessUnfit is like gather, but does not repeat a request that has recently been unfit, because the nodes
+// would do much of the work twice.
+func (s *scattered) gatherUnlessUnfit(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
 	history, release := s.history(ctx, req)
 	defer release()
 	if history.unfit {
@@ -300,12 +300,12 @@ func (s *scattered) request(ctx context.Context, req *partial.Request) (_ *parti
 			memory.ReleaseTo(0)
 		}
 	}()
-	req.Numbered = req.Extended && s.e.sendsNumbered() || !req.Op.Aggregates()
+	req.Numbered = req.Extended && s.e.sendsNumbered() || req.RequiresNumbered()
 	req.MaxBytes = max(budget.Of(ctx).Remaining()/partialShare, minPartialBytes)
 	answers, err := s.send(ctx, req, memory)
 	if req.Numbered && rejectsRequest(err) { // a node runs the previous release
 		s.e.numberedRejected.Store(new(s.e.opts.Clock.Now()))
-		if req.Op.Aggregates() {
+		if !req.RequiresNumbered() {
 			req.Numbered = false
 			answers, err = s.send(ctx, req, memory)
 		}

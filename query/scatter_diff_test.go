@@ -282,6 +282,28 @@ func TestScatterPairDifferential(t *testing.T) {
 	})
 }
 
+// TestScatterLabelFunctions compares aggregations over label functions, some of which create duplicates.
+func TestScatterLabelFunctions(t *testing.T) {
+	eachSeed(t, func(t *testing.T, r *rand.Rand) {
+		pick := func(of ...string) string { return of[r.IntN(len(of))] }
+		store := querytest.New()
+		fillRandom(t, store, r, "")
+		whole := newEngine(t, store, nil)
+		far, _ := spreadEngine(t, store, 2+r.IntN(4), nil)
+		for range 100 {
+			expr := pick("gauge", "gauge", "hist", "typed", "rate(requests_total[2m])", "(gauge > 0)", "gauge @ 600", `{job="j1"}`)
+			for range 1 + r.IntN(2) {
+				expr = fmt.Sprintf(pick(`label_replace(%s, "job", "$1", "pod", ".*(.)")`, `label_replace(%s, "pod", "p1", "pod", "p7")`,
+					`label_replace(%s, "A", "${1}x", "pod", "p(.*)")`, `label_replace(%s, "Zone", "", "job", "j0")`,
+					`label_join(%s, "pod", "-", "Zone", "pod")`, `label_join(%s, "pod", "", "job", "A")`, `label_join(%s, "job", "")`), expr)
+			}
+			expr = fmt.Sprintf(pick("%s", "%s", "-%s", "%s > 50"), expr)
+			expr = fmt.Sprintf(pick("count by (job) (%s)", "sum without (pod) (%s)", "max by (A) (%s)", "topk by (Zone) (2, %s)"), expr)
+			compareScattered(t, whole, far, r, expr, false)
+		}
+	})
+}
+
 // differential compares engines that open makes, over data that it fills in. A third of the
 // queries at least must have asked other nodes.
 func differential(t *testing.T, stores int, open func(*querytest.Store, *rand.Rand) (whole, far *query.Engine, s *spread)) {

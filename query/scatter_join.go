@@ -215,12 +215,13 @@ func measureJoins(ctx context.Context, from *Queryable, stmt *parser.EvalStmt) (
 // If a join replaces labels, two series of the large side can cause an error together, even
 // if they are on different nodes. That is impossible if the remaining labels, the key, are unique.
 type fragmentJoins struct {
-	operands computed
-	replaced []string                // the labels that the joins copy from their operands
-	selected map[uint64]joinedSeries // by the hash of the key
-	keys     *joinKeyCache
-	withName func(labels.Labels) labels.Labels
-	buf      []byte
+	operands  computed
+	replaced  []string                // the labels that the joins copy from their operands
+	relabeler *relabeler              // nil unless the fragment has label functions, whose result is then the key
+	selected  map[uint64]joinedSeries // by the hash of the key
+	keys      *joinKeyCache
+	withName  func(labels.Labels) labels.Labels
+	buf       []byte
 }
 
 // joinedSeries is a selected series of the large side.
@@ -235,6 +236,11 @@ const joinKeyBytes = 192
 // newFragmentJoins replaces the small sides of the joins in stmt with the operands of the request.
 func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request, keys *joinKeyCache) (*fragmentJoins, error) {
 	f := &fragmentJoins{selected: map[uint64]joinedSeries{}, keys: keys, withName: req.StoredLabels()}
+	if req.Relabels {
+		var err error
+		f.relabeler, err = newRelabeler(stmt.Expr)
+		return f, err
+	}
 	var s separable
 	if len(req.Operands) > 0 && (!s.expr(stmt.Expr) || len(s.joins) != len(req.Operands)) {
 		return nil, partial.ErrMalformed
@@ -245,6 +251,9 @@ func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request, keys *joinKey
 	}
 	return f, nil
 }
+
+// changesLabels reports whether the labels of a result can differ from the stored ones in more than the reserved labels.
+func (f *fragmentJoins) changesLabels() bool { return len(f.replaced) > 0 || f.relabeler != nil }
 
 func (f *fragmentJoins) key(ls labels.Labels) uint64 {
 	f.buf = f.buf[:0]
@@ -266,13 +275,34 @@ func (f *fragmentJoins) cachedKey(fingerprint uint64, s interface{ Labels() labe
 	return key
 }
 
+// storedKey returns the key of the results of a selected series.
+func (f *fragmentJoins) storedKey(s joinedSeries) (uint64, error) {
+	if f.relabeler == nil {
+		return f.cachedKey(s.fingerprint, s.Series), nil
+	}
+	id := combineHashes(s.fingerprint, 1) // a result with the same labels can have another key
+	if key, found := f.keys.get(id); found {
+		return key, nil
+	}
+	ls, err := f.relabeler.apply(s.Labels())
+	if err != nil {
+		return 0, err
+	}
+	key := f.key(ls)
+	f.keys.put(id, key)
+	return key, nil
+}
+
 // register records the keys of selected series, and fails unless they are unique.
 func (f *fragmentJoins) register(list []model.Series) error {
-	for i := 0; len(f.replaced) > 0 && i < len(list); i++ {
+	for i := 0; f.changesLabels() && i < len(list); i++ {
 		s := joinedSeries{list[i], model.FingerprintOf(list[i])}
-		key := f.cachedKey(s.fingerprint, s.Series)
+		key, err := f.storedKey(s)
+		if err != nil {
+			return err
+		}
 		if other, ok := f.selected[key]; ok && other.fingerprint != s.fingerprint {
-			return fmt.Errorf("%w: series differ only in labels that the join replaces", errUnfit)
+			return fmt.Errorf("%w: series differ only in labels that the expression replaces", errUnfit)
 		}
 		f.selected[key] = s
 	}
@@ -281,7 +311,7 @@ func (f *fragmentJoins) register(list []model.Series) error {
 
 // storedLabels returns the labels of the selected series that a result series comes from.
 func (f *fragmentJoins) storedLabels(ls labels.Labels) labels.Labels {
-	if len(f.replaced) == 0 {
+	if !f.changesLabels() {
 		return f.withName(ls)
 	}
 	if s, ok := f.selected[f.key(ls)]; ok {
@@ -296,11 +326,11 @@ type fragmentSeries struct {
 	joins *fragmentJoins
 }
 
-// Fingerprint implements partial.Identified. If a join replaces labels, those of the result do not identify the stored
+// Fingerprint implements partial.Identified. If labels are replaced, those of the result do not identify the stored
 // series.
 func (s *fragmentSeries) Fingerprint() uint64 {
 	result := s.Identity.Fingerprint()
-	if len(s.joins.replaced) == 0 {
+	if !s.joins.changesLabels() {
 		return result
 	}
 	return combineHashes(result, s.joins.selected[s.joins.cachedKey(result, s.Identity)].fingerprint)

@@ -79,7 +79,8 @@ func (c *separateNodes) check(expr string, at time.Time) int64 {
 }
 
 var repeatedFragments = []string{`max by (pod) (x)`, `count without (container) (-x)`, `x > 20`, `abs(x)`, `topk by (pod) (1, x)`,
-	`x / on (pod) group_left max by (pod) (x)`, `max by (pod, c) (x * on (pod) group_left (c) label_replace(x{container="1"}, "c", "$1", "pod", ".*(.)"))`}
+	`x / on (pod) group_left max by (pod) (x)`, `max by (pod, c) (x * on (pod) group_left (c) label_replace(x{container="1"}, "c", "$1", "pod", ".*(.)"))`,
+	`stddev by (container) (x{image!=""})`, `max by (id) (label_join(label_replace(x, "pod", "<$1>", "pod", "(.*)"), "id", "/", "container", "pod"))`}
 
 func TestRepeatedFragmentsOmitLabels(t *testing.T) {
 	c, at := newSeparateNodes(t, 3, 16<<20), time.Unix(10, 0)
@@ -148,6 +149,8 @@ func TestPerSeriesPushDown(t *testing.T) {
 		`x > 4e9`: true, `absent(x)`: true, `absent(x{pod="none"})`: true, `absent(x{pod=~".*-3",container="0"})`: true, `absent(x > 4e9)`: true,
 		`absent_over_time(y{a="b"}[1m])`: true, `absent(x) or absent(y)`: true, `stddev(x * 2)`: true, `sort(abs(x @ 10))`: true,
 		`2 * label_replace(x > 50, "a", "b", "", "")`: true, `scalar(x == 10)`: true,
+		`count by (a) (label_replace(x, "a", "$1", "pod", ".*(.)"))`: true, `topk(3, -label_join(x, "pod", "/", "pod", "image"))`: true,
+		`max(label_replace(x, "pod", "$1", "pod", "a-(.*)") > 50)`: true, `count(label_replace(x, "a", "$1", "__name__", "(.*)"))`: false,
 		`x`: false, `stddev((x))`: false, `abs(x) / abs(x)`: false, `{image!=""} > 5`: false, `x[1m]`: false,
 	} {
 		c.check(expr, at)
@@ -155,6 +158,23 @@ func TestPerSeriesPushDown(t *testing.T) {
 		require.Equal(t, pushed, err == nil, "%s: %v", expr, err)
 		if err == nil {
 			res.Close()
+		}
+	}
+}
+
+// TestRelabeledDuplicatesOnDifferentNodes checks that a duplicate is an error even if no node has both series.
+func TestRelabeledDuplicatesOnDifferentNodes(t *testing.T) {
+	c, at := newSeparateNodes(t, 3, 16<<20), time.Unix(10, 0)
+	c.writePods(0, 20, at)
+	for pod := range 20 {
+		relabeled := fmt.Sprintf(`label_replace(x{pod=~".*-%d"}, "container", "same", "", "")`, pod)
+		for _, expr := range []string{"count(" + relabeled + ")", "max(" + relabeled + " > 4e9)"} {
+			_, want := c.whole.Instant(t.Context(), expr, at, query.QueryOptions{})
+			require.Error(t, want)
+			for range 3 {
+				_, err := c.far.Instant(t.Context(), expr, at, query.QueryOptions{})
+				require.EqualError(t, err, want.Error())
+			}
 		}
 	}
 }
@@ -175,6 +195,7 @@ func TestFragmentsWithPreviousRelease(t *testing.T) {
 		c.check(`x > 20`, at)
 		require.Zero(t, c.check(`absent(x)`, at))
 		require.NotZero(t, c.check(`max(x)`, at))
+		require.Zero(t, c.check(`max(label_join(x, "a", "", "pod"))`, at))
 		require.EqualValues(t, 1, rejected.Load())
 
 		time.Sleep(2 * time.Minute)

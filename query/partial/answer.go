@@ -27,7 +27,7 @@ const (
 	unfitNotes      = "nodes returned different versions of the same annotation"
 	unfitLarge      = "too many groups"
 	unfitOrder      = "the series were not evaluated in the order of the selection"
-	unfitJoin       = "series on different nodes differ only in labels that the join replaces"
+	unfitJoin       = "series on different nodes differ only in labels that the expression replaces"
 )
 
 // Answer is what one node has to say to a request.
@@ -43,8 +43,8 @@ type Answer struct {
 	Extended bool
 	// Candidates replace Groups for TopK, BottomK and Collect. They are the input that can affect the result.
 	Candidates []*Series
-	// JoinKeys has a hash of each selected series, without the labels that joins replace. Equal
-	// keys on two nodes could cause an error that neither node detects.
+	// JoinKeys has a hash of each selected series, without the labels that joins replace, or after
+	// Request.Relabels. Equal keys on two nodes could cause an error that neither node detects.
 	JoinKeys []uint64
 	// Nodes is the number of responses that Merge has combined.
 	Nodes int

@@ -121,7 +121,12 @@ type Request struct {
 	Known []DictionaryID
 	// MaxBytes is the memory above which a partial result is unfit. 0: no limit.
 	MaxBytes int64
+	// Relabels is set if Text calls label_replace or label_join outside of operands. The response then has JoinKeys.
+	Relabels bool
 }
+
+// RequiresNumbered reports whether the previous release cannot evaluate the request.
+func (r *Request) RequiresNumbered() bool { return !r.Op.Aggregates() || r.Relabels }
 
 // StoredLabels returns a function that restores the metric name to the labels of a result series. The
 // function is not safe for concurrent use.
@@ -193,7 +198,7 @@ func (r *Request) Append(dst []byte) []byte {
 	dst = putUvarint(putUvarint(dst, uint64(r.Step)), uint64(r.Lookback))
 	dst = putUvarint(putString(putString(dst, r.Metric), r.ReplicaLabel), uint64(r.MaxSeries))
 	if r.Extended {
-		dst = putUvarint(putUvarint(putBools(dst, r.Measure, false, false), uint64(r.K)), uint64(len(r.Operands)))
+		dst = putUvarint(putUvarint(putBools(dst, r.Measure, r.Relabels, false), uint64(r.K)), uint64(len(r.Operands)))
 		for _, operand := range r.Operands {
 			dst = putSeries(dst, operand, putBothLabels)
 		}
@@ -217,7 +222,7 @@ func ParseRequest(b []byte) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Bad || maxBytes < 0 || !r.Extended || !r.Op.Aggregates() && len(r.Operands) > 0 {
+	if d.Bad || maxBytes < 0 || !r.Extended || r.RequiresNumbered() && len(r.Operands) > 0 {
 		return nil, ErrMalformed
 	}
 	r.Numbered = true
@@ -249,11 +254,18 @@ func parseRequest(b []byte, lastOp Op) (*Request, error) {
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		r.Grouping = append(r.Grouping, d.string())
 	}
-	r.Text, r.Start, r.End = d.string(), d.time(), d.time()
-	r.Step, r.Lookback = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
-	r.Metric, r.ReplicaLabel, r.MaxSeries = d.string(), d.string(), int(d.Uvarint())
-	if r.Extended = v >= extendedVersion; r.Extended && (r.Step == 0 || r.Step >= time.Millisecond) {
-		r.Measure, r.K = d.bool(), d.between(0, MaxK)
+	r.Text = d.string()
+	r.Start = d.time()
+	r.End = d.time()
+	r.Step = time.Duration(d.Uvarint())
+	r.Lookback = time.Duration(d.Uvarint())
+	r.Metric = d.string()
+	r.ReplicaLabel = d.string()
+	r.MaxSeries = int(d.Uvarint())
+	r.Extended = v >= extendedVersion
+	if r.Extended && (r.Step == 0 || r.Step >= time.Millisecond) {
+		r.Measure, r.Relabels, _ = d.bools()
+		r.K = d.between(0, MaxK)
 		for range d.between(0, MaxOperands) {
 			r.Operands = append(r.Operands, d.series(r.Steps()))
 		}
