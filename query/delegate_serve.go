@@ -24,7 +24,8 @@ var (
 )
 
 // EvaluateDelegated evaluates a query for an engine on another node (see QueryOptions.Delegate). If the query fails, the
-// response tells that engine to evaluate it locally. An error is returned only if ctx ends or the request is malformed.
+// response declines it, and that engine evaluates it locally. An error is returned only if ctx ends or the request is
+// malformed.
 func (e *Engine) EvaluateDelegated(ctx context.Context, request []byte) ([]byte, error) {
 	req, err := delegated.ParseRequest(request)
 	if err != nil {
