@@ -20,7 +20,8 @@ import (
 // asked is the other end of a link.
 type asked struct {
 	svc  *Service
-	peer *rpc.Wire // of n1, to which the link goes
+	peer *rpc.Wire // the connection of n1 on which the first request arrives
+	once sync.Once // sets peer
 	got  chan rpc.Message
 }
 
@@ -30,17 +31,18 @@ func (*asked) Listen(string) (net.Listener, error) { return nil, net.ErrClosed }
 // Dial implements Network. What is asked for signs of life is answered, the rest got.
 func (x *asked) Dial(context.Context, string, string) (net.Conn, error) {
 	a, b := net.Pipe()
-	x.peer = rpc.NewWire(b, &rpc.Buffers{})
-	go func() { _ = x.peer.Write() }()
+	w := rpc.NewWire(b, &rpc.Buffers{})
+	go func() { _ = w.Write() }()
 	go func() {
-		_ = x.peer.Read(func(m *rpc.Message) {
+		_ = w.Read(func(m *rpc.Message) {
 			if m.Kind == rpc.KindHello {
-				x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID})
+				w.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID})
 				return
 			}
+			x.once.Do(func() { x.peer = w })
 			x.got <- *m
 		})
-		x.peer.Close()
+		w.Close()
 	}()
 	return a, nil
 }
