@@ -520,7 +520,8 @@ func TestFeedGoesToWhoLags(t *testing.T) {
 			}
 			for _, s := range b.Samples {
 				k := fmt.Sprint(names[s.Series], " ", s.T)
-				if got[k]++; got[k] > 1 {
+				got[k]++
+				if got[k] > 1 {
 					t.Fatalf("%s came %d times", k, got[k])
 				}
 			}

@@ -74,7 +74,9 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.ended = make(chan struct{})
 	context.AfterFunc(g.ctx, func() { close(g.ended) })
 	g.fsm = newFSM(g.ctx, m, n.fail)
-	g.fsm.hashAtMark, g.fsm.applySplit, g.fsm.rejectDivergedState = g.hashAtMark, g.applySplit, g.rejectDivergedState
+	g.fsm.hashAtMark = g.hashAtMark
+	g.fsm.applySplit = g.applySplit
+	g.fsm.rejectDivergedState = g.rejectDivergedState
 	g.store = raftlog.New(&raftlog.Options{Log: log, Stream: wal.StreamID(id), Fail: n.fail, Observer: n.opts.tap, Leads: g.storesOwnEntries, SendsEarly: g.sendsEarly, Flushed: m.mark, Applied: g.fsm.consumed})
 	g.cached = raftlog.NewCached(g.store, n.cacheBytes)
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}

@@ -77,7 +77,11 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 	}
 	b.opts.Logger.Info("cluster: joined", "id", a.Cluster, "by", at)
 	return nil, b.storage.identity.change(func(s *self) {
-		s.Cluster, s.Members, s.Grown, s.Addresses, s.Started = a.Cluster, a.Members, a.Grown, a.Addresses, true
+		s.Cluster = a.Cluster
+		s.Members = a.Members
+		s.Grown = a.Grown
+		s.Addresses = a.Addresses
+		s.Started = true
 		s.Groups = map[uint64]replicaState{wire.MetaGroup: learner}
 	})
 }

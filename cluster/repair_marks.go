@@ -117,7 +117,9 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 		_ = take(ctx) // if it fails, so does finish
 		sum, err := g.runHash(ctx, kind, finish)
 		g.marks.mu.Lock()
-		m.sum, m.err, m.done = sum, err, true
+		m.sum = sum
+		m.err = err
+		m.done = true
 		g.marks.mu.Unlock()
 		if ranged && err == nil {
 			g.compare(ctx, m, r)

@@ -82,7 +82,9 @@ func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, e
 		return nil, err
 	}
 	common := partial.Merge(&req, append(results, &partial.Answer{Cost: a.Cost, Notes: a.Notes}))
-	if a.Cost, a.Notes = common.Cost, common.Notes; common.Unfit != "" {
+	a.Cost = common.Cost
+	a.Notes = common.Notes
+	if common.Unfit != "" {
 		return nil, errors.New(common.Unfit)
 	}
 	return a, nil
@@ -135,7 +137,8 @@ func (s *scattered) evaluateOperand(ctx context.Context, x *part, j *vectorJoin,
 			}
 			series := j.reduce(b, span)
 			out.Candidates = append(out.Candidates, series)
-			if *room -= series.Size(); *room < 0 {
+			*room -= series.Size()
+			if *room < 0 {
 				return fmt.Errorf("the small side of the join is larger than %d bytes", limit)
 			}
 			return nil

@@ -148,7 +148,9 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 		return err
 	}
 	w := NewWire(conn, l.o.Buffers)
-	w.lends, w.sent, w.came = l.bulk, l.noteAlive, l.noteAlive
+	w.lends = l.bulk
+	w.sent = l.noteAlive
+	w.came = l.noteAlive
 	if name != "" && l.o.Traffic != nil {
 		w.Traffic = l.o.Traffic(name)
 	}

@@ -125,7 +125,8 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 	}
 	s.learnSeries()
 	expired := s.batch.Expired != 0 && s.batch.Expired > oldest
-	if s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired; s.incomplete {
+	s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired
+	if s.incomplete {
 		return always, s.seed(ctx, oldest)
 	}
 	last := s.e.next - s.e.key.step // the newest step that is out

@@ -233,7 +233,8 @@ func (d *decoder) answer(memory *budget.Meter, op Op, steps, maxPoints int) (*An
 		info, _, _ := d.bools()
 		a.Notes = append(a.Notes, Note{info, d.string(), d.string()})
 	}
-	if a.Extended = version == extendedVersion; a.Extended {
+	a.Extended = version == extendedVersion
+	if a.Extended {
 		if err := d.sparse(memory, a, op, steps, min(maxPoints, pointsMost)); err != nil {
 			return nil, err
 		}

@@ -104,7 +104,8 @@ func (d *decoder) sparse(memory *budget.Meter, a *Answer, op Op, steps, maxPoint
 			i = end
 		}
 		if isHistogram {
-			if room -= len(p.N) * nativehist.EmptySamples; room < 0 || !op.sums() {
+			room -= len(p.N) * nativehist.EmptySamples
+			if room < 0 || !op.sums() {
 				d.Fail()
 				return nil
 			}

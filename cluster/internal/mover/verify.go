@@ -67,7 +67,9 @@ func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Mo
 		c.mark = checkpoint{}
 		return fmt.Errorf("shard %d at entry %d: %s has hash %016x, but %s at entry %d has %016x: the new replica differs from the leader", x.Shard, sums[0].index, leader, sums[0].sum, x.To, sums[1].index, sums[1].sum)
 	}
-	x.Phase, x.Index, x.Hash = placement.PhasePromoting, sums[0].index, fmt.Sprintf("%016x", sums[0].sum)
+	x.Phase = placement.PhasePromoting
+	x.Index = sums[0].index
+	x.Hash = fmt.Sprintf("%016x", sums[0].sum)
 	return nil
 }
 

@@ -95,7 +95,9 @@ func (x *selection) fail(err error) {
 	x.stream.Close()
 	x.series = nil
 	x.memory.ReleaseTo(0)
-	x.err, x.cols, x.page = err, model.Columns{}, nil
+	x.err = err
+	x.cols = model.Columns{}
+	x.page = nil
 	x.release()
 }
 
@@ -266,7 +268,8 @@ func (x *selection) samples(first seriesRead, at wire.Offset) (out []byte, _ err
 		if err := x.load(seriesRead{first.piece, i, w, fill}); err != nil {
 			return nil, err
 		}
-		if decoded += int(x.cols.Bytes); at.Floats > len(x.cols.T) || at.Histograms > len(x.cols.Hist) {
+		decoded += int(x.cols.Bytes)
+		if at.Floats > len(x.cols.T) || at.Histograms > len(x.cols.Hist) {
 			return nil, rpc.ErrMessage
 		}
 		page, next, more := wire.PutColumns(x.page[:0], &x.cols, at, PageBytes-len(out))

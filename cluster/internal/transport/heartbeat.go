@@ -132,7 +132,8 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 	var last followerState
 	t.followers.change(target, func(f *followerState) { last = *f })
 	ticker, wait := t.host.Ticker, controlWait
-	if h.echo = last.echo; last.term == args.Term && t.host.Clock.Now().Sub(last.sent) < ticker.Period {
+	h.echo = last.echo
+	if last.term == args.Term && t.host.Clock.Now().Sub(last.sent) < ticker.Period {
 		h.left, wait = HeartbeatsHeld, wait+HeartbeatsHeld*ticker.Period
 		ticker.schedule(h)
 	} else {
@@ -204,7 +205,9 @@ func (h *heartbeat) acknowledged(echo wire.Echo) {
 	h.echo = echo
 	h.t.followers.change(h.target, func(f *followerState) {
 		if h.sent.After(f.sent) || h.term > f.term { // a response can arrive after its timeout
-			f.term, f.sent, f.echo = h.term, h.sent, h.echo
+			f.term = h.term
+			f.sent = h.sent
+			f.echo = h.echo
 		}
 	})
 	ticker := h.t.host.Ticker

@@ -25,7 +25,9 @@ func (d *Decoder) Outcome() (index uint64, r engine.Result) {
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		x := engine.Loss{Series: d.Count()}
-		x.Samples, x.Histograms, x.Exemplars = d.Count(), d.Count(), d.Count()
+		x.Samples = d.Count()
+		x.Histograms = d.Count()
+		x.Exemplars = d.Count()
 		r.TooOld = append(r.TooOld, x)
 	}
 	if len(d.B) > 0 {
