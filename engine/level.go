@@ -23,7 +23,9 @@ const (
 	LevelDrops      = 8 // records may specify rules, and metrics and labels that every node must drop on ingestion
 	LevelVerified   = 9 // downsampling keeps the samples for which estimates would mislead
 
-	LevelNewest = LevelVerified // highest level that this binary supports; equals datadir.LevelNewest
+	LevelRuleWebhooks = 10 // stored rules may have webhooks
+
+	LevelNewest = LevelRuleWebhooks // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
@@ -60,6 +62,13 @@ func (db *DB) EnableDrops(ctx context.Context) error { return db.enableLevel(ctx
 //
 // Server only.
 func (db *DB) EnableStoredRules(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
+
+// EnableRuleWebhooks is EnableDrops for LevelRuleWebhooks. An older binary would not notify the webhook of a stored rule.
+//
+// Server only.
+func (db *DB) EnableRuleWebhooks(ctx context.Context) error {
+	return db.enableLevel(ctx, LevelRuleWebhooks)
+}
 
 // DropsEnabled reports whether the data directory has reached LevelDrops.
 //

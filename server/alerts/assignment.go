@@ -35,7 +35,7 @@ type evaluation struct {
 func (s *Service) follow(ctx context.Context) {
 	changed, stop := s.o.Store.WatchRecords(prefixAll)
 	defer stop()
-	queued, stopQueued := s.o.Store.WatchRecords(webhook.AllPrefix) // any node can queue messages
+	queued, stopQueued := s.o.Store.WatchRecords(webhook.Prefix) // any node can queue messages
 	defer stopQueued()
 	withdraw := func() {
 		s.assign(nil)

@@ -28,8 +28,6 @@ var (
 	callNext = httpjson.Call[string, time.Time]{Path: "/rules/next", Compressed: true}
 	// callAvailable returns how long the storage has been available to a node.
 	callAvailable = httpjson.Call[httpjson.NoQuery, time.Duration]{Path: "/rules/available", Compressed: true}
-	// callWebhooks succeeds on a node that notifies the webhooks of stored rules.
-	callWebhooks = httpjson.Call[httpjson.NoQuery, bool]{Path: "/rules/webhooks"}
 
 	// These forward the query string of a client to the leader, and return the body of its response.
 	callListRules  = httpjson.Call[string, []byte]{Path: "/api/v1/rules"}
@@ -61,7 +59,6 @@ func (a *API) Calls() []httpjson.CallHandler {
 		callAvailable.Handle(func(context.Context, httpjson.NoQuery) (time.Duration, error) {
 			return a.m.o.Outages.availableFor(), nil
 		}),
-		callWebhooks.Handle(func(context.Context, httpjson.NoQuery) (bool, error) { return true, nil }),
 		a.handleReports(pathRules),
 		a.handleReports(pathAlerts),
 		handleForwarded(callListRules, a.listRules),

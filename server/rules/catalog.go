@@ -69,6 +69,8 @@ type CatalogOptions struct {
 	Sync func(context.Context) error
 	// CheckRelease returns nil once no current or future node can run a release that ignores stored groups.
 	CheckRelease func(context.Context) error
+	// EnableWebhooks is CheckRelease for a group that has a webhook.
+	EnableWebhooks func(context.Context) error
 	// SetOwners receives the owners of the documents before their groups change; see auth.Authenticator.SetStoredOwners.
 	SetOwners func([]*auth.Owner)
 	// WebhookPolicy has the destinations that the webhooks of rules may have. Audit receives the attempts to set another.
@@ -101,7 +103,7 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
 		return groupsOf(d.ID, d.Text, p)
 	}})
-	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease} {
+	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease, &o.EnableWebhooks} {
 		if *f == nil {
 			*f = func(context.Context) error { return nil }
 		}

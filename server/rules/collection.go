@@ -144,6 +144,11 @@ func (c *Collection) save(id, version string, text []byte, sameExpressions bool)
 	if err := c.checkLimits(d); err != nil {
 		return nil, err
 	}
+	if len(d.webhooks) > 0 {
+		if err := withTimeout(c.c.o.EnableWebhooks); err != nil {
+			return nil, fmt.Errorf("rules cannot have a webhook yet: %w", err)
+		}
+	}
 	if err := withTimeout(c.c.o.CheckRelease); err != nil {
 		return nil, fmt.Errorf("rules cannot be stored yet: %w", err)
 	}

@@ -2,18 +2,14 @@ package rules
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 
-	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/webhook"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // storedWebhook is the webhook of a stored rule. A document has ID, URL and Secret, and a response has ID, Target and Signed.
@@ -137,10 +133,7 @@ func (c *Collection) resolveWebhooks(id string, g, previous *storedGroup) error 
 		}
 		rule.Webhook = &w
 	}
-	if len(r.continued) == len(g.webhooks()) {
-		return nil
-	}
-	return withTimeout(c.c.checkWebhookSupport)
+	return nil
 }
 
 // webhookResolver resolves the webhooks of one request.
@@ -197,28 +190,6 @@ func (r *webhookResolver) findEarlier(id string) (storedWebhook, bool) {
 		}
 	}
 	return findWebhook(r.earlier, id)
-}
-
-// checkWebhookSupport returns an error if a node would evaluate a rule without notifying its webhook. An unreachable node
-// counts as such only until the first webhook has been stored.
-func (c *Catalog) checkWebhookSupport(ctx context.Context) error {
-	cluster := c.m.o.Cluster
-	if cluster == nil {
-		return nil
-	}
-	if !c.m.o.Leased() {
-		return fmt.Errorf("%w: a webhook cannot be added to a rule until this node reaches the metadata leader", model.ErrUnavailable)
-	}
-	_, failed, _ := callWebhooks.OnPeers(ctx, cluster, httpjson.NoQuery{})
-	inUse := slices.ContainsFunc(c.current(), func(d *Document) bool { return len(d.webhooks) > 0 })
-	if len(failed) > 0 && inUse {
-		_, unreachable, _ := callAvailable.OnPeers(ctx, cluster, httpjson.NoQuery{})
-		failed = slices.DeleteFunc(failed, func(node string) bool { return slices.Contains(unreachable, node) })
-	}
-	if len(failed) > 0 {
-		return fmt.Errorf("%w: a webhook cannot be added to a rule until all nodes support that; upgrade or start %s", model.ErrUnavailable, strings.Join(failed, ", "))
-	}
-	return nil
 }
 
 // warnUnnotified returns a warning if alerts of a group notify nobody.

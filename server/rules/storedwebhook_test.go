@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -197,6 +198,21 @@ func TestWebhookIdentity(t *testing.T) {
 		for _, version := range regexp.MustCompile(`"version":"(\d+)"`).FindAllStringSubmatch(f.call(200, "GET", "/api/v1/rule_group_versions?id=ns/g", ""), -1) {
 			f.call(200, "GET", "/api/v1/rule_group_versions?id=ns/g&version="+version[1], "") // call checks for secrets
 		}
+	})
+}
+
+func TestOnlyAValidWebhookRaisesTheFeatureLevel(t *testing.T) {
+	withRuler(t, func(f *rulerFixture) {
+		calls := 0
+		f.catalog.o.EnableWebhooks = func(context.Context) error {
+			calls++
+			return fmt.Errorf("%w: node n2 runs an older version", model.ErrUnavailable)
+		}
+		f.save(202, `{`+downAlert+`}`)
+		f.save(400, `{alert: Down, expr: "up ==", `+hookField+`}`)
+		require.Zero(t, calls)
+		require.Contains(t, f.save(503, `{`+downAlert+`, paused: true, `+hookField+`}`), "node n2 runs an older version")
+		require.Empty(t, f.ids())
 	})
 }
 

@@ -77,7 +77,7 @@ func (d *Dispatcher) Start() {
 	}
 	d.mu.Unlock()
 	last := ""
-	for _, r := range d.o.Store.Records(AllPrefix) {
+	for _, r := range d.o.Store.Records(Prefix) {
 		sub, _, _ := splitKey(r.Key)
 		if sub != last {
 			d.Wake(sub)

@@ -32,21 +32,9 @@ const Prefix = "webhook/out/"
 // RuleIDPrefix starts the ID of the webhook of a stored rule, which takes the place of a subscription's ID.
 const RuleIDPrefix = "rule-"
 
-// AllPrefix starts the keys of all messages. Those of a rule continue with its ID instead of "out/", because earlier
-// releases would discard them as orphaned.
-const AllPrefix = "webhook/"
-
-// queuePrefix returns the prefix of the keys of a subscription's messages.
-func queuePrefix(subscription string) string {
-	if strings.HasPrefix(subscription, RuleIDPrefix) {
-		return AllPrefix + subscription + "/"
-	}
-	return Prefix + subscription + "/"
-}
-
 // splitKey returns the subscription and the sequence number in the key of a message.
 func splitKey(key string) (subscription, sequence string, ok bool) {
-	return strings.Cut(strings.TrimPrefix(strings.TrimPrefix(key, Prefix), AllPrefix), "/")
+	return strings.Cut(strings.TrimPrefix(key, Prefix), "/")
 }
 
 // MaxBody is the largest body of a message, in bytes.
@@ -66,7 +54,7 @@ type Message struct {
 func (m *Message) ID() string { return fmt.Sprintf("%s-%d", m.Subscription, m.Sequence) }
 
 func (m *Message) key() string {
-	return fmt.Sprintf("%s%016x", queuePrefix(m.Subscription), m.Sequence)
+	return fmt.Sprintf("%s%s/%016x", Prefix, m.Subscription, m.Sequence)
 }
 
 // stored is the record's JSON.
@@ -88,7 +76,7 @@ func (m *Message) Put() (model.Change, error) {
 
 // Queued returns the records of a subscription's messages, the oldest first.
 func Queued(s Store, subscription string) []model.Record {
-	return s.Records(queuePrefix(subscription))
+	return s.Records(Prefix + subscription + "/")
 }
 
 // Backlog describes the queued messages of a subscription.
@@ -100,7 +88,7 @@ type Backlog struct {
 // Backlogs returns the backlog of each subscription that has one. It works on every node.
 func Backlogs(s Store) map[string]Backlog {
 	backlogs := map[string]Backlog{}
-	for _, r := range s.Records(AllPrefix) {
+	for _, r := range s.Records(Prefix) {
 		subscription, _, _ := splitKey(r.Key)
 		b := backlogs[subscription]
 		if b.Messages == 0 {

@@ -240,7 +240,6 @@ func TestBacklogHasTheLastError(t *testing.T) {
 	inBubble(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }, func(b *bench) {
 		b.targets.add(rule, webhook.Target{URL: "http://hook.example" + path})
 		b.queue(rule, 2)
-		b.expect("messages that an earlier release would discard", b.left(), 0)
 		b.expect("before an attempt", webhook.Backlogs(b.store), map[string]webhook.Backlog{rule: {Messages: 2}})
 		b.d.Start()
 		b.after(time.Second / 2)

@@ -138,6 +138,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 	}
 	catalog.SetOwners = func(owners []*auth.Owner) { front.server.Authenticator().SetStoredOwners(owners) }
 	catalog.CheckRelease = store.db.EnableStoredRules
+	catalog.EnableWebhooks = store.db.EnableRuleWebhooks
 	catalog.WebhookPolicy = webhook.Policy{Allow: c.WebhookAllow}
 	catalog.Audit = front.audit
 	catalog.Alertmanagers = r.sender.URLs
