@@ -51,6 +51,9 @@ const sound = `load 1m
 	strandline_rule_evaluation_failures_total{instance="a",rule_group="g"} 3x360
 	strandline_alertmanager_errors_total{instance="a",alertmanager="m"} 3x360
 	strandline_alertmanager_dropped_total{instance="a",alertmanager="m"} 3x360
+	strandline_webhook_lag_seconds{instance="a"} 20x360
+	strandline_rule_webhook_messages_dropped_total{instance="a"} 3x360
+	strandline_alert_subscription_evaluation_failures_total{instance="a"} 3x360
 	strandline_backup_last_successful{instance="a"} 1x360
 	strandline_backup_recovery_point_age_seconds{instance="a"} 80x360
 	strandline_object_store_failing{instance="a"} 0x360
@@ -99,6 +102,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineRuleEvaluationsMissed":   `strandline_rule_group_iterations_missed_total{instance="c",rule_group="g"} 0+1x360`,
 		"StrandlineNodeUnhealthy":           `strandline_cluster_node_unhealthy{instance="a",member="n3",cause="clock"} 1x360`,
 		"StrandlineAlertsNotSent":           `strandline_alertmanager_errors_total{instance="c",alertmanager="m"} 0+1x360`,
+		"StrandlineWebhookBehind":           `strandline_webhook_lag_seconds{instance="c"} 0+60x360`,
 		"StrandlineBackupFails":             `strandline_backup_last_successful{instance="c"} 0x360`,
 		"StrandlineBackupBehind":            `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
 		"StrandlineUploadsFail":             `strandline_object_store_failing{instance="c"} 1x360`,
@@ -118,8 +122,18 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineSettingsDiffer":          `strandline_cluster_setting_differs{instance="c",setting="retention",member="n2"} 1x360`,
 		"":                                  "",
 	}
-	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
+	cases := [][2]string{ // further causes of the same alerts
+		{"StrandlineRulesFail", `strandline_alert_subscription_evaluation_failures_total{instance="c"} 0+1x360`},
+		{"StrandlineWebhookBehind", `strandline_rule_webhook_messages_dropped_total{instance="c"} 0+1x360`},
+		{"StrandlineWebhookBehind", `strandline_alert_subscription_messages_dropped_total{instance="c"} 0+1x360`},
+	}
 	for fault, series := range faults {
+		cases = append(cases, [2]string{fault, series})
+	}
+	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
+	for _, c := range cases {
+		fault := c[0]
+		series := c[1]
 		store := promqltest.LoadedStorage(t, sound+"\t"+series)
 		var firing []string
 		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules) {

@@ -52,14 +52,16 @@ func New(o *Options) (*Dispatcher, error) {
 		return nil, err
 	}
 	var err error
-	if d.metrics, err = newMetrics(d.o.Registerer); err != nil {
+	if d.metrics, err = newMetrics(&d.o); err != nil {
 		return nil, err
 	}
 	d.client = newClient(&d.o)
 	d.circuits.o = &d.o
 	d.circuits.mu.by = map[string]*circuit{}
-	d.slots, d.failing = make(chan struct{}, d.o.MaxParallel), make(chan struct{}, max(d.o.MaxParallel/2, 1))
-	d.mu.lanes, d.mu.hosts = map[string]*lane{}, map[string]*host{}
+	d.slots = make(chan struct{}, d.o.MaxParallel)
+	d.failing = make(chan struct{}, max(d.o.MaxParallel/2, 1))
+	d.mu.lanes = map[string]*lane{}
+	d.mu.hosts = map[string]*host{}
 	return d, nil
 }
 

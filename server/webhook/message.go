@@ -82,7 +82,8 @@ func Queued(s Store, subscription string) []model.Record {
 // Backlog describes the queued messages of a subscription.
 type Backlog struct {
 	Messages  int
-	LastError string // why the oldest has not been delivered; empty if no attempt has failed
+	Oldest    time.Time // when the oldest was created; zero if it is unreadable
+	LastError string    // why the oldest has not been delivered; empty if no attempt has failed
 }
 
 // Backlogs returns the backlog of each subscription that has one. It works on every node.
@@ -94,6 +95,7 @@ func Backlogs(s Store) map[string]Backlog {
 		if b.Messages == 0 {
 			var oldest stored
 			_ = json.Unmarshal(r.Value, &oldest) // The dispatcher reports an unreadable message.
+			b.Oldest = oldest.Created
 			b.LastError = oldest.Error
 		}
 		b.Messages++

@@ -16,6 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/strandline-db/strandline/server/webhook"
@@ -240,10 +242,11 @@ func TestBacklogHasTheLastError(t *testing.T) {
 	inBubble(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }, func(b *bench) {
 		b.targets.add(rule, webhook.Target{URL: "http://hook.example" + path})
 		b.queue(rule, 2)
-		b.expect("before an attempt", webhook.Backlogs(b.store), map[string]webhook.Backlog{rule: {Messages: 2}})
+		b.expect("before an attempt", webhook.Backlogs(b.store)[rule].LastError, "")
 		b.d.Start()
 		b.after(time.Second / 2)
-		b.expect("after a failure", webhook.Backlogs(b.store)[rule], webhook.Backlog{Messages: 2, LastError: "webhook target responded with status 500"})
+		b.expect("after a failure", webhook.Backlogs(b.store)[rule].LastError, "webhook target responded with status 500")
+		b.expect("messages", webhook.Backlogs(b.store)[rule].Messages, 2)
 		status.Store(404)
 		b.after(2 * time.Second)
 		b.expect("after another", webhook.Backlogs(b.store)[rule].LastError, "webhook target responded with status 404")
@@ -252,6 +255,27 @@ func TestBacklogHasTheLastError(t *testing.T) {
 		b.expect("after the delivery", len(webhook.Backlogs(b.store)), 0)
 		bodies := b.bodies()
 		b.expect("the body of the last retry", bodies[len(bodies)-2], bodies[0])
+	})
+}
+
+func TestLagIsTheAgeOfTheOldestMessage(t *testing.T) {
+	inBubble(t, func(http.ResponseWriter, *http.Request) {}, func(b *bench) {
+		reg := prometheus.NewRegistry()
+		b.open(func(o *webhook.Options) { o.Registerer = reg })
+		lag := func() float64 {
+			families, err := reg.Gather()
+			require.NoError(t, err)
+			return families[len(families)-1].GetMetric()[0].GetGauge().GetValue()
+		}
+		b.queue("s", 1)
+		b.after(time.Minute)
+		b.queue("s", 1)
+		b.queue("other", 1)
+		b.after(90 * time.Second)
+		b.expect("on a node that does not deliver", lag(), 90.0)
+		b.d.Start()
+		b.after(2 * time.Minute)
+		b.expect("after the delivery", lag(), 0.0)
 	})
 }
 

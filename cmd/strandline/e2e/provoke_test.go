@@ -42,6 +42,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
+		"WebhookBehind": breakWebhook,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -345,6 +346,23 @@ func breakAlertmanager(t *testing.T, d *drill) {
 	broken.Store(true)
 	d.fires(t)
 	broken.Store(false)
+}
+
+func breakWebhook(t *testing.T, d *drill) {
+	var status atomic.Int64
+	status.Store(http.StatusBadGateway)
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }))
+	t.Cleanup(receiver.Close)
+	dir := t.TempDir()
+	s := d.single(t, dir, "--webhook-allow", "127.0.0.1")
+	group := fmt.Sprintf("{name: g, interval: 1s, rules: [{alert: Always, expr: up, webhook: {url: %q}}]}", receiver.URL)
+	code, body := call{"/config/v1/rules/ns", "application/yaml", group}.send(t, s.base)
+	require.Equal(t, http.StatusAccepted, code, body)
+	d.sees(t, "strandline_webhook_lag_seconds > 30") // The threshold of the alert takes longer than one wait.
+	d.fires(t)
+	status.Store(http.StatusOK)
+	s.terminate(t) // A restart retries the message without waiting for the backoff.
+	serveAt(t, s.addr(), dir, d.flags("--webhook-allow", "127.0.0.1")...)
 }
 
 func blockBackups(t *testing.T, d *drill) {

@@ -222,6 +222,16 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} is failing to send alerts to {{ $labels.alertmanager }}.'
       description: Check the URL in the alertmanagers setting, and that Alertmanager is running. The server log shows the error.
+  - alert: StrandlineWebhookBehind
+    expr: >-
+      max without (instance, node) (strandline_webhook_lag_seconds > 60
+      or rate(strandline_rule_webhook_messages_dropped_total[10m]) > 0
+      or rate(strandline_alert_subscription_messages_dropped_total[10m]) > 0)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The webhook of a rule or an alert subscription is failing or too slow, so its notifications are late or lost.
+      description: The web UI shows the queued messages and the error under Alerts > Rules, and the server log shows the receiver. Messages are retried for 24 hours. See `strandline manual webhooks`.
   # A cluster assigns a group to the nodes that can evaluate it, if there are any.
   - alert: StrandlineRulesSuspended
     expr: min without (instance, node) (strandline_rules_suspended) > 0
@@ -327,12 +337,14 @@ groups:
       summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
       description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
   - alert: StrandlineRulesFail
-    expr: sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
+    expr: >-
+      sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
+      or rate(strandline_alert_subscription_evaluation_failures_total[5m]) > 0
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire.
-      description: See the error of each rule in the web UI under Alerts > Rules, or at /api/v1/rules.
+      description: See the error of each rule and alert subscription in the web UI under Alerts > Rules, or at /api/v1/rules and /api/v1/alerts/subscribe.
   - alert: StrandlineRuleEvaluationsMissed
     expr: sum without (rule_group) (rate(strandline_rule_group_iterations_missed_total[5m])) > 0
     for: 10m
