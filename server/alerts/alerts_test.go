@@ -311,6 +311,32 @@ func TestRestart(t *testing.T) {
 }
 
 // Leadership moves between two nodes, and for a while both believe to have it.
+// The first evaluations after downtime find no recent samples, which is not a recovery.
+func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n := w.open(true, nil)
+		w.subscribe(n, subscribe)
+		w.values = map[string]float64{"x": 11, "y": 11}
+		w.until(2 * time.Minute)
+		n.Close()
+		w.values = nil
+		w.until(8 * time.Minute)
+		n = w.open(true, nil)
+		w.until(9 * time.Minute)
+		w.values = map[string]float64{"x": 11}
+		w.until(13 * time.Minute)
+		w.expect("while samples may be missing", w.told(), []string{"1: firing x 11, firing y 11"})
+		w.until(15 * time.Minute)
+		w.expect("afterwards", w.told()[1:], []string{"2: resolved y 11"})
+
+		n.Close()
+		w.open(true, nil)
+		w.values["x"] = 0
+		w.until(15*time.Minute + 15*time.Second)
+		w.expect("after a quick restart", w.told()[2:], []string{"3: resolved x 11"})
+	})
+}
+
 func TestTakeoverTellsOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.open(true, nil), w.open(false, nil)
@@ -380,7 +406,7 @@ func TestDeleteEndsAll(t *testing.T) {
 		code, _ := w.call(n, "DELETE", pathSubscribe+"/"+id, "")
 		w.expect("code", code, 200)
 		w.until(3 * time.Minute)
-		w.expect("records", len(w.store.Records("")), 0)
+		w.expect("records", len(w.store.Records(""))-len(w.store.Records(heartbeatKey)), 0)
 		code, _ = w.call(n, "DELETE", pathSubscribe+"/"+id, "")
 		w.expect("code", code, 404)
 		code, _ = w.call(n, "GET", pathSubscribe+"/"+id, "")

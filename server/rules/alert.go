@@ -93,6 +93,7 @@ type Alerts struct {
 	// omitted is the number of alerts that the last evaluation could not add or update.
 	charge             *stateCharge
 	linkBytes, omitted int
+	exempt             int // up to this number of alerts, charge does not apply
 	mu                 struct {
 		sync.Mutex
 		active map[string]*Alert // by label bytes; resolved ones too
@@ -131,7 +132,8 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 // evaluate implements Evaluate. If the data is not complete, alerts that the query does not return keep their state.
 func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, data completeness) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
-	env, incomplete := *r.env, data != completeData
+	env := *r.env
+	incomplete := data != completeData
 	if data == missingSeries {
 		env.Query = env.partialQuery
 	}
@@ -152,11 +154,12 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	r.mu.silent = r.mu.silent && len(r.mu.inherited) == 0
 	r.omitted = 0
 	for _, key := range slices.Sorted(maps.Keys(now)) { // so that the same alerts fit after a restart
-		a, old := now[key], r.mu.active[key]
+		a := now[key]
+		old := r.mu.active[key]
 		if data == missingSeries {
 			a.Annotations = labels.NewBuilder(a.Annotations).Set(partialAnnotation, partialNote).Labels()
 		}
-		if !r.charge.grow(r.bytes(a) - r.bytes(old)) {
+		if len(now) > r.exempt && !r.charge.grow(r.bytes(a)-r.bytes(old)) {
 			r.omitted++
 			if old != nil {
 				a.Annotations = old.Annotations
@@ -167,7 +170,8 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 			}
 		}
 		if old != nil && old.State != Inactive {
-			old.Value, old.Annotations = a.Value, a.Annotations
+			old.Value = a.Value
+			old.Annotations = a.Annotations
 		} else {
 			if since, ok := r.mu.inherited[key]; ok {
 				a.ActiveAt = since

@@ -36,9 +36,7 @@ func (g *group) refreshOutbox(r *rule, ts time.Time) error {
 	}
 	state, err := r.outbox.Refresh(ts)
 	if err == nil && g.spec.subscription != nil && !r.continued {
-		r.alerts.continueFrom(state.Alerts())
-		r.continued = true
-		r.updateCharge()
+		g.continueSubscription(r, state.Alerts(), ts)
 	}
 	return err
 }
@@ -54,7 +52,11 @@ func (g *group) notifyWebhook(ctx context.Context, r *rule, ts time.Time) error 
 		Complete: !restoring && !r.incomplete && r.alerts.omitted == 0}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	return r.outbox.Commit(ctx, e)
+	err := r.outbox.Commit(ctx, e)
+	if err == nil && g.spec.subscription != nil {
+		r.alerts.forgetResolved()
+	}
+	return err
 }
 
 // observed returns the alerts for an outbox. A firing alert of an earlier run counts as pending until it has been restored or

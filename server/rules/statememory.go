@@ -181,8 +181,10 @@ func (r *rule) updateCharge() {
 	var alerts int64
 	if r.alerts != nil {
 		r.alerts.mu.Lock()
-		for _, a := range r.alerts.mu.active {
-			alerts += r.alerts.bytes(a)
+		if len(r.alerts.mu.active) > r.alerts.exempt {
+			for _, a := range r.alerts.mu.active {
+				alerts += r.alerts.bytes(a)
+			}
 		}
 		r.alerts.mu.Unlock()
 	}

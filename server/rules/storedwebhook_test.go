@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
@@ -231,6 +233,43 @@ func TestInvalidWebhooks(t *testing.T) {
 		many := strings.Repeat(`{alert: A, expr: up, paused: true, `+hookField+`},`, maxTeamWebhooks+1)
 		require.Contains(t, f.save(422, many), "limit of rules with a webhook reached")
 		require.Empty(t, f.store.Records(documentPrefix))
+	})
+}
+
+// Earlier releases have evaluated these subscriptions, and have not limited their state.
+func TestSmallSubscriptionNeedsNoStateMemory(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.m.Close()
+		var err error
+		p.m, err = New(&Options{StateBytes: 1 << 10, Query: p.m.o.Query, Queryable: p, Appender: p})
+		require.NoError(t, err)
+		var series, failures atomic.Int64
+		series.Store(exemptAlerts)
+		p.m.SetSubscriptions([]*Subscription{{
+			Outbox: outbox.Options{Store: p.store, Header: outbox.Header{ID: "id", Name: "Churn", Condition: "up"},
+				Dropped: prometheus.NewCounter(prometheus.CounterOpts{Name: "dropped"})},
+			Interval: time.Minute,
+			Query: func(_ context.Context, _ string, ts time.Time) (v promql.Vector, _ error) {
+				for i := range series.Load() {
+					v = append(v, promql.Sample{Metric: labels.FromStrings("instance", fmt.Sprint(ts.Unix(), "-", i))})
+				}
+				return v, nil
+			},
+			Access: func() (*auth.Access, error) { return &auth.Access{}, nil },
+			Evaluated: func(_ time.Time, err error) {
+				if err != nil {
+					failures.Add(1)
+				}
+			},
+		}})
+		p.until(2 * time.Minute)
+		require.Len(t, p.queued("id"), 3*exemptAlerts, "two sets of alerts have fired, and one has resolved")
+		require.Zero(t, failures.Load())
+		require.Zero(t, p.m.StateBytes(), "the memory that rules cannot use")
+
+		series.Add(1)
+		p.until(3 * time.Minute)
+		require.EqualValues(t, 1, failures.Load(), "a larger subscription is limited")
 	})
 }
 

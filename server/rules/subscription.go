@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"maps"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -13,6 +14,10 @@ import (
 // subscriptionFile is the GroupSpec.File of subscriptions. Their evaluation times depend on it.
 const subscriptionFile = "subscription"
 
+// exemptAlerts is the number of alerts up to which a subscription does not count against Options.StateBytes. Earlier
+// releases have evaluated such subscriptions regardless of that limit, and have left all of it to rules.
+const exemptAlerts = 500
+
 // Subscription is an alerting rule that notifies only a webhook. It writes no series, has no rule metrics and is not
 // listed by the API. Its state is restored from its outbox. It is immutable. See package alerts.
 type Subscription struct {
@@ -20,6 +25,8 @@ type Subscription struct {
 	For, Interval time.Duration
 	Party         fair.Party
 	Query         QueryFunc
+	// Stopped is when subscriptions were last evaluated, if they have been interrupted. Samples may be missing since then.
+	Stopped time.Time
 	// Access returns what the subscription can read now, or an error if it is suspended.
 	Access func() (*auth.Access, error)
 	// Evaluated receives the outcome of each evaluation.
@@ -51,6 +58,26 @@ func subscriptionOptions(shared *Options, s *Subscription) *Options {
 	o.Query = s.Query
 	o.AccessOf = func(*auth.Owner) (*auth.Access, error) { return s.Access() }
 	return &o
+}
+
+// continueSubscription restores the alerts of a subscription before its first evaluation, which is at ts. After downtime, they
+// stay active until scrapes and senders have had time to catch up.
+func (g *group) continueSubscription(r *rule, stored []outbox.Alert, ts time.Time) {
+	r.alerts.exempt = exemptAlerts
+	r.alerts.continueFrom(stored)
+	r.continued = true
+	r.updateCharge()
+	if stopped := g.spec.subscription.Stopped; !stopped.IsZero() && r.alerts.state() == Firing {
+		r.outage.observe(stopped, false, g.o.ForGracePeriod)
+		r.outage.observe(ts, true, g.o.ForGracePeriod)
+	}
+}
+
+// forgetResolved removes the resolved alerts, which only Alertmanager receives repeatedly.
+func (r *Alerts) forgetResolved() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.mu.active, func(_ string, a *Alert) bool { return a.State == Inactive })
 }
 
 // continueFrom replaces the alerts with those that a subscription has stored. The rule produces no series afterwards.
