@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,6 +90,10 @@ func parseScope(n *yaml.Node) (*scope.Scope, error) {
 	var selectors []string
 	if n.Decode(&selectors) != nil || len(selectors) != len(n.Content) {
 		return nil, errors.New(`expected a list of quoted selectors, such as ['{namespace="shop"}']`)
+	}
+	if slices.Contains(selectors, "everything") {
+		return nil, errors.New("in a list, everything would select only the metric of that name; " +
+			"to give a team all series, write `scope: everything` without brackets")
 	}
 	return scope.Parse(selectors)
 }

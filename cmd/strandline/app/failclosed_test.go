@@ -38,3 +38,9 @@ func TestTeamWithoutScopeIsReported(t *testing.T) {
 	require.Equal(t, []string{"team \"shop\" has no scope, so it has access to all series; add its scope, or confirm this with `scope: everything`"}, settings.Warnings())
 	require.Contains(t, startCompany(t, file).as("admin").get("/api/v1/notifications"), `The team \"shop\" has no scope`)
 }
+
+func TestEverythingInAListIsRejected(t *testing.T) {
+	t.Parallel()
+	_, err := config.Load([]byte("teams: [{name: ops, scope: [everything]}]\ntokens:\n"+token("ops", "read", "team: ops")), nil)
+	require.ErrorContains(t, err, "without brackets")
+}
