@@ -20,6 +20,9 @@ const reloadWarningInterval = time.Minute
 // replaced at any time. While the files are missing, incomplete or do not match, it keeps their last valid content.
 // It is safe for concurrent use.
 type CertLoader[T any] struct {
+	// ReadFile returns the text of a file. It is os.ReadFile, and can be replaced before the first use.
+	ReadFile func(name string) ([]byte, error)
+
 	files   []string
 	parse   func(contents [][]byte) (*T, error)
 	log     *slog.Logger
@@ -39,7 +42,7 @@ func NewKeyPairLoader(certFile, keyFile string, log *slog.Logger) *CertLoader[tl
 		cert, err := tls.X509KeyPair(contents[0], contents[1])
 		return &cert, err
 	}
-	return &CertLoader[tls.Certificate]{files: []string{certFile, keyFile}, parse: parse, log: log,
+	return &CertLoader[tls.Certificate]{ReadFile: os.ReadFile, files: []string{certFile, keyFile}, parse: parse, log: log,
 		warning: "failed to reload the TLS certificate; keeping the previous one"}
 }
 
@@ -56,7 +59,7 @@ type CertBundle struct {
 // NewBundleLoader returns a loader for the certificates in a file, which are usually CAs. log may be nil.
 func NewBundleLoader(file string, log *slog.Logger) *CertLoader[CertBundle] {
 	parse := func(contents [][]byte) (*CertBundle, error) { return parseBundle(file, contents[0]) }
-	return &CertLoader[CertBundle]{files: []string{file}, parse: parse, log: log,
+	return &CertLoader[CertBundle]{ReadFile: os.ReadFile, files: []string{file}, parse: parse, log: log,
 		warning: "failed to reload the CA certificates; keeping the previous ones"}
 }
 
@@ -140,11 +143,11 @@ func (l *CertLoader[T]) readLocked() ([][]byte, error) {
 			contents[i] = l.mu.contents[i]
 			continue
 		}
-		text, err := os.ReadFile(file)
+		text, err := l.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
-		contents[i] = withoutByteOrderMark(text)
+		contents[i] = text
 	}
 	return contents, nil
 }
@@ -152,17 +155,6 @@ func (l *CertLoader[T]) readLocked() ([][]byte, error) {
 func isPipe(file string) bool {
 	info, err := os.Stat(file)
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
-}
-
-// withoutByteOrderMark converts the PEM files that Windows tools write. PEM is ASCII, so removing the zero bytes
-// decodes UTF-16.
-func withoutByteOrderMark(text []byte) []byte {
-	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
-		if rest, found := bytes.CutPrefix(text, []byte(mark)); found {
-			return bytes.ReplaceAll(rest, []byte{0}, nil)
-		}
-	}
-	return text
 }
 
 // endsInsideBlock reports whether a PEM block begins after the last complete one.

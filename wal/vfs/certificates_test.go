@@ -88,20 +88,6 @@ func TestTruncatedBundleIsNotUsed(t *testing.T) {
 	require.Equal(t, 2041, loader.Current().NotAfter.Year(), "a CA that was removed must no longer be trusted")
 }
 
-func TestBundleWithByteOrderMark(t *testing.T) {
-	cert, _ := selfSigned(t, 2040)
-	little, big := []byte("\xff\xfe"), []byte("\xfe\xff")
-	for _, b := range cert {
-		little = append(little, b, 0)
-		big = append(big, 0, b)
-	}
-	file := filepath.Join(t.TempDir(), "ca")
-	for _, text := range [][]byte{slices.Concat([]byte("\ufeff"), cert), little, big} {
-		writePEM(t, file, text)
-		require.Equal(t, string(cert), NewBundleLoader(file, nil).Current().PEM)
-	}
-}
-
 // FuzzParseBundle checks that a bundle has the same certificates as a pool of the standard library.
 func FuzzParseBundle(f *testing.F) {
 	cert, key := selfSigned(f, 2040)

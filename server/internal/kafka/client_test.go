@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"compress/gzip"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -11,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,6 +86,24 @@ func TestRenewedCAIsUsed(t *testing.T) {
 	require.NoError(t, os.Symlink(cert, ca+".new"))
 	require.NoError(t, os.Rename(ca+".new", ca))
 	n.awaitMetric(n.metrics.up, 1)
+}
+
+func TestCAFileIsReadLikeOtherTextFiles(t *testing.T) {
+	_, file := mutualTLS(t)
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	var compressed strings.Builder
+	w := gzip.NewWriter(&compressed)
+	_, err = w.Write(text)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	for name, contents := range map[string]string{
+		"gzip":             compressed.String(),
+		"byte-order mark":  "\ufeff" + string(text),
+		"carriage returns": strings.ReplaceAll(string(text), "\n", "\r"),
+	} {
+		require.NoError(t, Check(&config.Kafka{TLSCA: writeFile(t, contents)}), name)
+	}
 }
 
 func TestConnectionsSucceedDuringRotation(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -27,6 +28,7 @@ func newTLSDialer(c *config.Kafka, log *slog.Logger) (*tlsDialer, error) {
 	d := &tlsDialer{}
 	if c.TLSCA != "" {
 		d.cas = vfs.NewBundleLoader(c.TLSCA, log)
+		d.cas.ReadFile = textfile.Read // This setting also accepts compressed and UTF-16 files.
 		if err := d.cas.Load(); err != nil {
 			return nil, fmt.Errorf("kafka-tls-ca: %w", err)
 		}
