@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -24,12 +23,12 @@ var ErrTLS = errors.New("cluster certificates")
 // All three files are read again for each connection, so that they can be replaced without a restart. While they are
 // invalid, their last valid content is used.
 func MutualTLS(inner Network, certFile, keyFile, caFile string) (Network, error) {
-	return MutualTLSWithLogger(inner, certFile, keyFile, caFile, nil)
+	return MutualTLSFrom(inner, vfs.NewKeyPairLoader(certFile, keyFile, nil), vfs.NewBundleLoader(caFile, nil))
 }
 
-// MutualTLSWithLogger is like MutualTLS, and logs the replaced and the invalid files. log may be nil.
-func MutualTLSWithLogger(inner Network, certFile, keyFile, caFile string, log *slog.Logger) (Network, error) {
-	m := &mutualTLS{inner: inner, keyPair: vfs.NewKeyPairLoader(certFile, keyFile, log), cas: vfs.NewBundleLoader(caFile, log)}
+// MutualTLSFrom is like MutualTLS, for a caller that needs the log messages or the current certificates of the loaders.
+func MutualTLSFrom(inner Network, keyPair *vfs.CertLoader[tls.Certificate], cas *vfs.CertLoader[vfs.CertBundle]) (Network, error) {
+	m := &mutualTLS{inner: inner, keyPair: keyPair, cas: cas}
 	if err := m.cas.Load(); err != nil {
 		return nil, fmt.Errorf("%w: %w; specify the PEM file of the CA that signed the node certificates", ErrTLS, err)
 	}

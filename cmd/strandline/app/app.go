@@ -105,7 +105,7 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	defer front.closeAuditLog()
-	defer watchCertificates(env.reg, env.log, env.cfg.TLSCert, env.cfg.TLSClientCA, env.cfg.ClusterTLSCert, env.cfg.ClusterTLSCA)()
+	defer background(env.certificates.run)()
 	if env.cfg.ClusterIdleWhenRemoved && cluster.WasRemoved(vfs.OS{}, env.cfg.Data) {
 		return idle(ctx, env, front, requests)
 	}

@@ -2,9 +2,11 @@ package app
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"log/slog"
-	"math"
-	"slices"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,59 +19,101 @@ const (
 	certCheckInterval = 24 * time.Hour      // how often they are logged
 )
 
-// certificateExpiry returns the earliest expiry of the certificates in a PEM file, including CAs.
-func certificateExpiry(file string) (time.Time, error) {
-	loader := vfs.NewBundleLoader(file, nil)
-	if err := loader.Load(); err != nil {
-		return time.Time{}, err
+// certificateWatch reports when the certificates in use expire. It does not read their files, because the server keeps
+// an old certificate while its replacement is invalid. It is safe for concurrent use.
+type certificateWatch struct {
+	log  *slog.Logger
+	desc *prometheus.Desc
+
+	mu struct {
+		sync.Mutex
+		expiry map[string]func() time.Time // by file
 	}
-	return loader.Current().NotAfter, nil
 }
 
-// watchCertificates exports the expiry time of each certificate file, and logs warnings during the
-// last two weeks.
-func watchCertificates(reg prometheus.Registerer, log *slog.Logger, files ...string) (stop func()) {
-	var set []string
-	for _, file := range files {
-		if file == "" || slices.Contains(set, file) { // tls-cert and cluster-tls-cert may be the same file
-			continue
-		}
-		set = append(set, file)
-		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_certificate_expiry_timestamp_seconds",
-			Help: "Earliest expiry time of the certificates in a file, in Unix seconds.", ConstLabels: prometheus.Labels{"file": file}}, func() float64 {
-			end, err := certificateExpiry(file)
-			if err != nil {
-				return math.NaN()
-			}
-			return float64(end.Unix())
-		}))
-	}
-	if len(set) == 0 {
-		return func() {}
-	}
-	return background(func(ctx context.Context) {
-		tick := time.NewTicker(certCheckInterval)
-		defer tick.Stop()
-		for {
-			logExpiringCertificates(log, set, time.Now())
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
+func newCertificateWatch(log *slog.Logger) *certificateWatch {
+	w := &certificateWatch{log: log}
+	w.desc = prometheus.NewDesc("strandline_certificate_expiry_timestamp_seconds",
+		"Earliest expiry time of the certificates in use that were loaded from a file, in Unix seconds.", []string{"file"}, nil)
+	w.mu.expiry = map[string]func() time.Time{}
+	return w
+}
+
+// addChain watches the certificate chain that current returns, which must have been loaded.
+func (w *certificateWatch) addChain(file string, current func() *tls.Certificate) {
+	w.add(file, func() (end time.Time) {
+		for _, der := range current().Certificate {
+			cert, err := x509.ParseCertificate(der)
+			if err == nil && (end.IsZero() || cert.NotAfter.Before(end)) {
+				end = cert.NotAfter
 			}
 		}
+		return end
 	})
 }
 
-func logExpiringCertificates(log *slog.Logger, files []string, now time.Time) {
-	for _, file := range files {
-		switch end, err := certificateExpiry(file); {
-		case err != nil:
-			log.Warn("failed to read the expiry time of a certificate", "err", err)
-		case end.Before(now):
-			log.Error("a certificate has expired: connections will fail until its file is replaced", "file", file, "ended", end)
-		case end.Sub(now) < certWarningPeriod:
-			log.Warn("a certificate expires soon: replace its file; no restart is needed", "file", file, "ends", end)
+// addListener watches the certificate that a configuration from server.Certificate presents.
+func (w *certificateWatch) addListener(file string, listener *tls.Config) {
+	w.addChain(file, func() *tls.Certificate {
+		cert, _ := listener.GetCertificate(nil) // It never fails.
+		return cert
+	})
+}
+
+// addCAs watches the CAs of a loader, which must have been loaded.
+func (w *certificateWatch) addCAs(file string, cas *vfs.CertLoader[vfs.CertBundle]) {
+	w.add(file, func() time.Time { return cas.Current().NotAfter })
+}
+
+func (w *certificateWatch) add(file string, expiry func() time.Time) {
+	w.logExpiry(file, expiry(), time.Now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	other := w.mu.expiry[file] // Several settings can have the same file.
+	if other == nil {
+		w.mu.expiry[file] = expiry
+		return
+	}
+	w.mu.expiry[file] = func() time.Time { return time.Unix(min(other().Unix(), expiry().Unix()), 0) }
+}
+
+func (w *certificateWatch) files() map[string]func() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.mu.expiry)
+}
+
+// Describe implements prometheus.Collector.
+func (w *certificateWatch) Describe(ch chan<- *prometheus.Desc) { ch <- w.desc }
+
+// Collect implements prometheus.Collector.
+func (w *certificateWatch) Collect(ch chan<- prometheus.Metric) {
+	for file, expiry := range w.files() {
+		ch <- prometheus.MustNewConstMetric(w.desc, prometheus.GaugeValue, float64(expiry().Unix()), file)
+	}
+}
+
+// run repeats the warnings about expiring certificates until ctx is canceled.
+func (w *certificateWatch) run(ctx context.Context) {
+	tick := time.NewTicker(certCheckInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
 		}
+		for file, expiry := range w.files() {
+			w.logExpiry(file, expiry(), time.Now())
+		}
+	}
+}
+
+func (w *certificateWatch) logExpiry(file string, end, now time.Time) {
+	switch {
+	case end.Before(now):
+		w.log.Error("a certificate has expired: connections will fail until its file is replaced", "file", file, "ended", end)
+	case end.Sub(now) < certWarningPeriod:
+		w.log.Warn("a certificate expires soon: replace its file; no restart is needed", "file", file, "ends", end)
 	}
 }

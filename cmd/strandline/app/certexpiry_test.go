@@ -14,18 +14,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/config"
 )
 
-// TestCertificateExpiry checks the expiry metric and the warnings during the last two weeks.
-func TestCertificateExpiry(t *testing.T) {
-	const certLife = 365 * 24 * time.Hour
-	file := writeCertificate(t, time.Now().Add(certLife))
-	end, err := certificateExpiry(file)
-	if left := time.Until(end); err != nil || left > certLife || left < certLife-time.Hour {
-		t.Fatalf("it ends at %s: %v", end, err)
-	}
+func TestCertificateWarnings(t *testing.T) {
+	end := time.Now()
 	for _, c := range []struct {
 		at   time.Time
 		want string
@@ -35,22 +31,36 @@ func TestCertificateExpiry(t *testing.T) {
 		{end.Add(time.Minute), "a certificate has expired"},
 	} {
 		var log bytes.Buffer
-		logExpiringCertificates(slog.New(slog.NewTextHandler(&log, nil)), []string{file}, c.at)
+		newCertificateWatch(slog.New(slog.NewTextHandler(&log, nil))).logExpiry("file", end, c.at)
 		if !strings.Contains(log.String(), c.want) || (c.want == "") != (log.Len() == 0) {
 			t.Errorf("at %s the log has %q, want %q", c.at, log.String(), c.want)
 		}
 	}
+}
 
-	reg := prometheus.NewRegistry()
-	watchCertificates(reg, slog.New(slog.DiscardHandler), "", file, file)()
-	if got := testutil.CollectAndCount(reg, "strandline_certificate_expiry_timestamp_seconds"); got != 1 {
-		t.Errorf("%d metrics, want 1", got)
-	}
-	if err := os.WriteFile(file, []byte("none"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := certificateExpiry(file); err == nil {
-		t.Error("a file without a certificate has an end")
+func TestExpiryDescribesCertificateInUse(t *testing.T) {
+	soon, later := time.Now().Add(time.Hour), time.Now().Add(1000*time.Hour)
+	file := writeCertificate(t, soon)
+	var log bytes.Buffer
+	watch := newCertificateWatch(slog.New(slog.NewTextHandler(&log, nil)))
+	_, err := clusterTLS(&config.Config{ClusterTLSCert: file, ClusterTLSKey: file, ClusterTLSCA: file}, watch)
+	require.NoError(t, err)
+	require.Contains(t, log.String(), "a certificate expires soon")
+
+	renewed, err := os.ReadFile(writeCertificate(t, later))
+	require.NoError(t, err)
+	withoutKey, _, _ := bytes.Cut(renewed, []byte("-----BEGIN PRIVATE KEY"))
+	for _, step := range []struct {
+		name string
+		text []byte
+		want time.Time
+	}{
+		{"empty file", nil, soon},
+		{"new certificate without its key", withoutKey, soon},
+		{"new certificate and key", renewed, later},
+	} {
+		require.NoError(t, os.WriteFile(file, step.text, 0o600))
+		require.EqualValues(t, step.want.Unix(), testutil.ToFloat64(watch), step.name)
 	}
 }
 

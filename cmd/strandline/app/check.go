@@ -3,6 +3,7 @@ package app
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -29,13 +30,14 @@ func Check(c *config.Config) error {
 	if o.Auth, err = newAuthenticator(c, c, nil, nil); err != nil {
 		errs = append(errs, err)
 	}
+	certificates := newCertificateWatch(slog.New(slog.DiscardHandler))
 	if c.TLSCert != "" {
 		cert, err := server.LoadCertificate(c.TLSCert, c.TLSKey, nil, nil)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("tls-cert and tls-key: %w", err))
 		}
 		o.TLS = cert.TLS()
-		errs = append(errs, acceptClientCertificates(o.TLS, c.TLSClientCA, nil))
+		errs = append(errs, acceptClientCertificates(o.TLS, c.TLSClientCA, certificates))
 	}
 	if err := checkListen(o, c.Listen); err != nil {
 		errs = append(errs, fmt.Errorf("listen: %w", err))
@@ -52,7 +54,7 @@ func Check(c *config.Config) error {
 		errs = append(errs, err)
 	}
 	if c.ClusterNode != "" {
-		if _, err := clusterOptions(c, nil); err != nil {
+		if _, err := clusterOptions(c, certificates); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -32,6 +32,8 @@ type environment struct {
 	pool    *mempool.Pool   // set together with budget
 	reloads *reloadStatus
 	health  health
+	// certificates receives each certificate file once it has been loaded.
+	certificates *certificateWatch
 	// accessCompared is set once this node has compared its access settings with those of the other nodes.
 	accessCompared atomic.Bool
 	ownsProcess    bool // see Config.OwnsProcess
@@ -41,7 +43,8 @@ func newEnvironment(c *config.Config, log io.Writer, version string, reg *promet
 	e := &environment{cfg: c, version: version, reg: reg}
 	setLevel(&e.level, c.LogLevel)
 	e.log = slog.New(server.LogHandler(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &e.level})))
-	e.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	e.certificates = newCertificateWatch(e.log)
+	e.reg.MustRegister(e.certificates, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	e.reloads = newReloadStatus(c, e.reg)
 	e.logWarnings(c)
 	return e

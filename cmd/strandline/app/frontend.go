@@ -95,7 +95,8 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests, featu
 			return err
 		}
 		o.TLS = f.cert.TLS()
-		if err := acceptClientCertificates(o.TLS, c.TLSClientCA, env.log); err != nil {
+		env.certificates.addListener(c.TLSCert, o.TLS)
+		if err := acceptClientCertificates(o.TLS, c.TLSClientCA, env.certificates); err != nil {
 			return err
 		}
 	}

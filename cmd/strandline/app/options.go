@@ -3,7 +3,6 @@ package app
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"time"
 
@@ -76,8 +75,21 @@ func seriesLimits(c *config.Config, tenantLabel string) engine.SeriesLimits {
 	return limits
 }
 
+// clusterTLS returns the network of a node that has a certificate.
+func clusterTLS(c *config.Config, watch *certificateWatch) (rpc.Network, error) {
+	keyPair := vfs.NewKeyPairLoader(c.ClusterTLSCert, c.ClusterTLSKey, watch.log)
+	cas := vfs.NewBundleLoader(c.ClusterTLSCA, watch.log)
+	network, err := rpc.MutualTLSFrom(cluster.TCP{}, keyPair, cas)
+	if err != nil {
+		return nil, err
+	}
+	watch.addChain(c.ClusterTLSCert, keyPair.Current)
+	watch.addCAs(c.ClusterTLSCA, cas)
+	return network, nil
+}
+
 // clusterOptions returns the cluster options, or all errors in the cluster settings.
-func clusterOptions(c *config.Config, log *slog.Logger) (*cluster.Options, error) {
+func clusterOptions(c *config.Config, watch *certificateWatch) (*cluster.Options, error) {
 	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin,
 		Without: c.ClusterWithout, Founding: c.ClusterFounding, Isolated: c.Isolated, AutoShards: c.ShardsAuto, ExpectedNodes: c.ClusterExpectedNodes,
 		Zone: c.ClusterZone, Weight: c.ClusterWeight, HealAfter: c.ClusterHealAfter, HealRate: c.ClusterHealRate, AutoAdd: c.ClusterAutoAdd,
@@ -106,7 +118,7 @@ func clusterOptions(c *config.Config, log *slog.Logger) (*cluster.Options, error
 	}
 	switch {
 	case c.ClusterTLSCert != "":
-		o.Network, err = rpc.MutualTLSWithLogger(cluster.TCP{}, c.ClusterTLSCert, c.ClusterTLSKey, c.ClusterTLSCA, log)
+		o.Network, err = clusterTLS(c, watch)
 	case !c.Insecure && !loopback(o.Listen):
 		err = fmt.Errorf("cluster-listen %s: %w", o.Listen, errOpenCluster)
 	}

@@ -3,7 +3,6 @@ package app
 import (
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -33,12 +31,12 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 		standalone.await("/metrics", name)
 	}
 	node.await("/metrics", "strandline_cluster_setting_differs{") // the other nodes have no rules
-	watchCertificates(standalone.registry, slog.New(slog.DiscardHandler), writeCertificate(t, time.Now()))()
 
 	all, kinds := standalone.describeMetrics(), map[string]string{}
-	kinds["strandline_cluster_node_unhealthy"] = "gauge"   // absent while all nodes are healthy
-	kinds["strandline_remote_write_lag_seconds"] = "gauge" // absent without a destination
-	kinds["strandline_job_progress_ratio"] = "gauge"       // absent while no job is running
+	kinds["strandline_cluster_node_unhealthy"] = "gauge"               // absent while all nodes are healthy
+	kinds["strandline_remote_write_lag_seconds"] = "gauge"             // absent without a destination
+	kinds["strandline_job_progress_ratio"] = "gauge"                   // absent while no job is running
+	kinds["strandline_certificate_expiry_timestamp_seconds"] = "gauge" // absent without TLS
 	for _, name := range []string{"strandline_memory_pool_used_bytes", "strandline_memory_pool_limit_bytes"} {
 		kinds[name] = "gauge" // absent without a memory limit
 	}

@@ -83,7 +83,7 @@ func (s *startingStorage) open(ctx context.Context, env *environment, httpAddr s
 
 // startCluster bootstraps, joins or rejoins the cluster. Closing the engine closes the node.
 func startCluster(ctx context.Context, env *environment, httpAddr string, initial *settings, r *engine.Replicas) (*cluster.Node, error) {
-	o, err := clusterOptions(env.cfg, env.log)
+	o, err := clusterOptions(env.cfg, env.certificates)
 	if err != nil {
 		return nil, err
 	}
