@@ -54,7 +54,8 @@ The Helm chart runs this command as a Job.`,
 					logger.Warn("failed to keep the Job after it has finished, so Argo CD may not see its result", "job", job, "err", err)
 				}
 			}
-			r := &rollout.Rollout{Apps: kube.AppsV1(), Core: kube.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api, Logger: logger}
+			r := &rollout.Rollout{Apps: kube.AppsV1(), Core: kube.CoreV1(), Namespace: namespace, StatefulSet: args[0],
+				Cluster: &api, Server: client.Redact(api.URL), Timeout: api.Timeout, Logger: logger}
 			if draining {
 				return r.Drain(cmd.Context(), drainTo)
 			}

@@ -17,8 +17,6 @@ import (
 	"github.com/fasthttp/websocket"
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 // remoteCommands returns the arguments of each command that connects to a server, by its path. URL stands for that
@@ -63,9 +61,23 @@ func remoteCommands(t *testing.T) map[string][]string {
 		"cluster cancel":          {""},
 		"cluster pause-healing":   {""},
 		"cluster resume-healing":  {""},
-		// It logs the error and continues, because it must be able to replace a pod that hangs. See TestRolloutStatusTimesOut.
-		"cluster rollout": nil,
+		"cluster rollout":         {"s --kubeconfig " + kubeconfigWithoutPods(t)},
 	}
+}
+
+// kubeconfigWithoutPods returns the kubeconfig file of an API server that has an empty StatefulSet.
+func kubeconfigWithoutPods(t *testing.T) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if strings.HasSuffix(r.URL.Path, "/pods") {
+			fmt.Fprint(w, `{"apiVersion":"v1","kind":"PodList"}`)
+			return
+		}
+		fmt.Fprint(w, `{"apiVersion":"apps/v1","kind":"StatefulSet","spec":{"replicas":0,"selector":{"matchLabels":{"app":"s"}}}}`)
+	}))
+	t.Cleanup(server.Close)
+	return tempFile(t, "kubeconfig", fmt.Sprintf(`{"apiVersion":"v1","kind":"Config","current-context":"c",
+		"contexts":[{"name":"c","context":{"cluster":"c"}}],"clusters":[{"name":"c","cluster":{"server":%q}}]}`, server.URL))
 }
 
 func TestAllRemoteCommandsAreListed(t *testing.T) {
@@ -170,10 +182,4 @@ func (l *lockedText) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
-}
-
-func TestRolloutStatusTimesOut(t *testing.T) {
-	api := &rolloutAPI{client.Client{URL: unresponsiveServer(t, false), Timeout: 100 * time.Millisecond}}
-	_, err := api.Status(t.Context())
-	require.True(t, client.IsTimeout(err), "got the error %v, want a timeout", err)
 }

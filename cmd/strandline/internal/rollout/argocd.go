@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,13 +17,15 @@ import (
 // keepAnnotation has the number of seconds for which a finished Job is kept if Argo CD has created it.
 const keepAnnotation = "strandline/argocd-keep-seconds"
 
+const keepJobTimeout = 30 * time.Second
+
 // KeepJobForArgoCD raises the ttlSecondsAfterFinished of a Job that Argo CD has created to the value of keepAnnotation.
 //
 // No single value in the manifest suits all tools. kubectl and Helm do not run a Job again while the finished one
 // exists, so it must be deleted immediately. Argo CD deletes it before each sync, but can wait forever for one
 // that has disappeared before it saw the result.
 func KeepJobForArgoCD(ctx context.Context, jobs batchclient.JobInterface, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, keepJobTimeout)
 	defer cancel()
 	job, err := jobs.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {

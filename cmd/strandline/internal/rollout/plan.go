@@ -33,15 +33,16 @@ type pod struct {
 type action string
 
 const (
-	done    action = "done"
-	wait    action = "waiting"
-	fail    action = "failed"
-	replace action = "replacing a pod that is down"
-	evict   action = "restarting a pod"
-	drain   action = "draining a node"
-	add     action = "returning a drained node to service"
-	remove  action = "removing a drained node"
-	discard action = "deleting the volume of a removed node"
+	done            action = "done"
+	wait            action = "waiting"
+	waitForResponse action = "waiting for a response"
+	fail            action = "failed"
+	replace         action = "replacing a pod that is down"
+	evict           action = "restarting a pod"
+	drain           action = "draining a node"
+	add             action = "returning a drained node to service"
+	remove          action = "removing a drained node"
+	discard         action = "deleting the volume of a removed node"
 )
 
 // step is an action and the node that it applies to, or the reason for wait and fail.
@@ -62,7 +63,7 @@ func planDrain(s *snapshot, replicas int) step {
 	case len(s.pods) <= replicas:
 		return step{action: done}
 	case s.status == nil:
-		return waitFor("the cluster status is unavailable: %v", s.statusErr)
+		return s.waitForStatus()
 	case s.status.Plan.Open():
 		return s.waitForPlan()
 	}
@@ -94,7 +95,7 @@ func planRollout(s *snapshot) step {
 		}
 	}
 	if s.status == nil {
-		return waitFor("the cluster status is unavailable: %v", s.statusErr)
+		return s.waitForStatus()
 	}
 	for _, n := range slices.Backward(s.status.Nodes) {
 		switch i := s.ordinal(n.Name); {
@@ -255,4 +256,12 @@ func (s *snapshot) ordinal(node string) int {
 		return i
 	}
 	return -1
+}
+
+func (s *snapshot) waitForStatus() step {
+	next := waitFor("the cluster status is unavailable: %v", s.statusErr)
+	if isTimeout(s.statusErr) {
+		next.action = waitForResponse
+	}
+	return next
 }

@@ -18,12 +18,14 @@ import (
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 )
 
 const (
 	pollInterval  = time.Second
-	stepTimeout   = 30 * time.Second
 	returnTimeout = 10 * time.Minute
+	// silenceFactor times Rollout.Timeout is how long a run waits for a server whose requests all time out.
+	silenceFactor = 10
 )
 
 // Cluster is the HTTP API of the cluster.
@@ -34,7 +36,7 @@ type Cluster interface {
 }
 
 // Rollout changes one StatefulSet. All exported fields are required. Its methods log and retry the errors of both APIs
-// until their context is canceled or the StatefulSet is deleted.
+// until their context is canceled, the StatefulSet is deleted, or an API that the next step needs stays silent.
 type Rollout struct {
 	// A kubernetes.Interface here would make the linker keep the clients of all API groups.
 	Apps        appsclient.StatefulSetsGetter
@@ -42,6 +44,8 @@ type Rollout struct {
 	Namespace   string
 	StatefulSet string
 	Cluster     Cluster
+	Server      string        // the URL of Cluster, for errors
+	Timeout     time.Duration // of one step
 	Logger      *slog.Logger
 
 	removing []string // see snapshot
@@ -57,12 +61,20 @@ func (r *Rollout) Drain(ctx context.Context, replicas int) error {
 func (r *Rollout) Finish(ctx context.Context) error { return r.run(ctx, planRollout) }
 
 func (r *Rollout) run(ctx context.Context, plan func(*snapshot) step) error {
+	lastResponse := time.Now()
 	for last := (step{}); ; {
 		next, err := r.advance(ctx, plan)
+		silentServer := r.silentServer(next, err)
+		if silentServer == "" {
+			lastResponse = time.Now()
+		}
 		if err != nil {
 			next = waitFor("%v", err)
 		}
 		switch {
+		case silentServer != "" && time.Since(lastResponse) >= silenceFactor*r.Timeout:
+			return fmt.Errorf("no response from %s for %s; check whether it is paused, overloaded or unreachable, "+
+				"or increase --response-timeout, and run the command again", silentServer, silenceFactor*r.Timeout)
 		case next.action == done:
 			return nil
 		case next.action == fail:
@@ -79,9 +91,26 @@ func (r *Rollout) run(ctx context.Context, plan func(*snapshot) step) error {
 	}
 }
 
+// silentServer names the server whose timeout has prevented a step, or returns "".
+func (r *Rollout) silentServer(next step, err error) string {
+	switch {
+	case next.action == waitForResponse:
+		return r.Server
+	case !isTimeout(err):
+		return ""
+	case next.action == drain, next.action == add, next.action == remove:
+		return r.Server
+	}
+	return "the Kubernetes API server"
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || client.IsTimeout(err)
+}
+
 // advance carries out the next step and returns it.
 func (r *Rollout) advance(ctx context.Context, plan func(*snapshot) step) (step, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	set, err := r.Apps.StatefulSets(r.Namespace).Get(ctx, r.StatefulSet, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -126,7 +155,7 @@ func (r *Rollout) advance(ctx context.Context, plan func(*snapshot) step) (step,
 }
 
 func (r *Rollout) status(ctx context.Context) (*cluster.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout/3)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout/3)
 	defer cancel()
 	return r.Cluster.Status(ctx)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
@@ -68,7 +70,7 @@ func TestVolumeIsDeletedOnlyAfterRemoval(t *testing.T) {
 		s := healthy(4, false)
 		s.drained(3)
 		f := &scaledDown{status: s.status, claims: &fakeClaims{owner: owner}}
-		r := &Rollout{Apps: f, Core: f, StatefulSet: "s", Cluster: f, Logger: slog.New(slog.DiscardHandler)}
+		r := &Rollout{Apps: f, Core: f, StatefulSet: "s", Cluster: f, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)}
 		for range 2 {
 			_, err := r.advance(t.Context(), planRollout)
 			require.ErrorContains(t, err, "no response")
@@ -82,5 +84,31 @@ func TestVolumeIsDeletedOnlyAfterRemoval(t *testing.T) {
 			require.Equal(t, action, next.action)
 		}
 		require.Equal(t, want, f.claims.deleted)
+	}
+}
+
+// failingCluster is a cluster whose status fails with the result of a function.
+type failingCluster struct {
+	Cluster
+	fail func(context.Context) error
+}
+
+func (c failingCluster) Status(ctx context.Context) (*cluster.Status, error) { return nil, c.fail(ctx) }
+
+func TestOnlySilenceEndsTheRun(t *testing.T) {
+	hang := func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	reject := func(context.Context) error { return errors.New("connection refused") }
+	for want, fail := range map[string]func(context.Context) error{"no response from http://s for 5m0s": hang, "context canceled": reject} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &scaledDown{}
+			r := &Rollout{Apps: f, Core: f, StatefulSet: "s", Cluster: failingCluster{fail: fail}, Server: "http://s",
+				Timeout: 30 * time.Second, Logger: slog.New(slog.DiscardHandler)}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer time.AfterFunc(time.Hour, cancel).Stop()
+			require.ErrorContains(t, r.Drain(ctx, 2), want)
+		})
 	}
 }
