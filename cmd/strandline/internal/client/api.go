@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -54,7 +55,7 @@ func (c *Client) Query(ctx context.Context, path string, form url.Values) (*Resp
 // Change is Call for a POST request that changes something, and can take any time. It is never repeated.
 func (c *Client) Change(ctx context.Context, path string, form url.Values) (*Response, error) {
 	response, err := c.Call(ctx, Request{Method: http.MethodPost, Path: path, Form: form, Wait: Unlimited})
-	if IsTimeout(err) {
+	if mayHaveRun(err) {
 		return nil, fmt.Errorf("%w; the request may still take effect", err)
 	}
 	return response, err
@@ -70,6 +71,9 @@ func Decode(res *http.Response) (*Response, error) {
 	}
 	var r Response
 	if err := json.NewDecoder(res.Body).Decode(&r); err != nil {
+		if res.StatusCode/100 != 2 { // The parser's error would not help with the error page of a proxy.
+			err = errors.New("the response is not from the Strandline API; check the URL and any proxy")
+		}
 		return nil, causeOf(failure(err), res)
 	}
 	if id := res.Header.Get(tracing.HeaderRequest); id != "" && res.StatusCode >= 500 { // The ID identifies the request in the server log.

@@ -152,6 +152,11 @@ func (c *Client) do(req *http.Request, wait Wait) (*http.Response, error) {
 	if err := c.recentSilence(); err != nil {
 		return nil, err
 	}
+	if wait == Unlimited && !c.Responded() {
+		if err := c.checkConnection(req); err != nil {
+			return nil, err
+		}
+	}
 	w := c.watch(req, wait)
 	res, err := c.httpClient().Do(req.WithContext(w.ctx))
 	if err != nil {

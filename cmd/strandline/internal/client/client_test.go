@@ -157,6 +157,45 @@ func TestServerPausesDuringLongOperation(t *testing.T) {
 	})
 }
 
+func TestHungNodeBehindLoadBalancer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int64
+		c, _ := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1) == 1 { // All later connections reach other nodes.
+				hang(w, r)
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_, err := c.Query(ctx, "/x", nil)
+		require.Equal(t, &TimeoutError{Server: Redact(c.URL), Path: "/prefix/x", After: DefaultTimeout, Alive: true}, err)
+	})
+}
+
+func TestChangeReportsUnknownOutcome(t *testing.T) {
+	page := func(code int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>", code) }
+	}
+	for _, tc := range []struct {
+		name    string
+		handler http.HandlerFunc
+		unknown bool
+	}{
+		{"lost connection", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, true},
+		{"timeout of a proxy", page(http.StatusGatewayTimeout), true},
+		{"error of a proxy", page(http.StatusBadGateway), true},
+		{"rejected", page(http.StatusForbidden), false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c, _ := newTestClient(t, withHealth(http.StatusOK, tc.handler))
+			_, err := c.Change(t.Context(), "/change", nil)
+			require.Error(t, err)
+			require.Equal(t, tc.unknown, strings.Contains(err.Error(), "may still take effect"), "error: %v", err)
+			require.NotContains(t, err.Error(), "invalid character")
+		})
+	}
+}
+
 func TestSlowTransferIsNoTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
@@ -214,13 +253,13 @@ func TestOnlySafeRequestsAreRetried(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var requests atomic.Int64
-				c, _ := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
+				c, _ := newTestClient(t, withHealth(http.StatusOK, func(w http.ResponseWriter, r *http.Request) {
 					if requests.Add(1) == 1 {
 						tc.first(w, r)
 					} else {
 						succeedAfter(0)(w, r)
 					}
-				})
+				}))
 				_, err := c.Query(t.Context(), "/query", nil)
 				require.Equal(t, tc.retried, err == nil, "success of the query; error: %v", err)
 				requests.Store(0)

@@ -13,6 +13,9 @@
 // Any complete response to a health check counts, except a proxy's 502 or 504. The check therefore also works with
 // other databases, which respond with 404.
 //
+// A load balancer can pass the health checks to other nodes. If the first request of a client is Unlimited, it is therefore
+// preceded by a Quick health check on its own connection. A node that stops responding after that is not detected.
+//
 // # Retries
 //
 // Policy.Run (retry.go) is the only retry loop. A single request is retried for a few seconds, and only if it is

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -26,7 +27,7 @@ type TimeoutError struct {
 func (e *TimeoutError) Error() string {
 	if e.Alive {
 		return fmt.Sprintf("no response from %s for %s, although it responds to health checks (request to %s); "+
-			"check its server log and any proxy, or increase --response-timeout", e.Server, e.After, e.Path)
+			"check its server log and any proxy, specify a node instead of a load balancer, or increase --response-timeout", e.Server, e.After, e.Path)
 	}
 	return fmt.Sprintf("no response from %s for %s, not even to health checks; "+
 		"check whether the server is paused, overloaded or unreachable, or increase --response-timeout", e.Server, e.After)
@@ -66,6 +67,14 @@ func StatusOf(err error) int {
 func IsTimeout(err error) bool {
 	_, ok := errors.AsType[*TimeoutError](err)
 	return ok
+}
+
+// mayHaveRun reports whether the server may have received a request that has failed without its response.
+func mayHaveRun(err error) bool {
+	if code := StatusOf(err); code != 0 {
+		return code == http.StatusBadGateway || code == http.StatusGatewayTimeout
+	}
+	return IsTimeout(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // IsTemporary reports whether the same request may succeed later.

@@ -118,9 +118,23 @@ func (w *watchdog) report(idle int, alive bool) {
 	w.client.notify(message)
 }
 
+// checkConnection opens the connection that req will reuse, and returns an error if a health check on it times out.
+// Behind a load balancer, the watchdog's checks can reach other nodes, and would keep req waiting for one that hangs.
+func (c *Client) checkConnection(req *http.Request) error {
+	w := c.watch(req, Quick)
+	defer w.stop()
+	w.requestHealth(w.ctx)
+	return w.timeoutError()
+}
+
 func (w *watchdog) checkHealth() {
 	ctx, cancel := context.WithTimeout(w.ctx, w.client.timeout())
 	defer cancel()
+	w.requestHealth(ctx)
+}
+
+// requestHealth sends one health check, and records it if it succeeds.
+func (w *watchdog) requestHealth(ctx context.Context) {
 	target := strings.TrimSuffix(w.client.URL, "/") + healthPath
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil || w.client.authorize(req) != nil {
