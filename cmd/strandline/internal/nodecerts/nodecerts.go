@@ -1,4 +1,5 @@
-package main
+// Package nodecerts creates a private CA and node certificates for `strandline cluster certs`.
+package nodecerts
 
 import (
 	"crypto/ecdsa"
@@ -16,8 +17,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"time"
-
-	"github.com/spf13/cobra"
 )
 
 // errCertName keeps the authority from being written over, and files from outside the folder,
@@ -36,24 +35,8 @@ const (
 	certLife = 2 * 365 * 24 * time.Hour
 )
 
-func newCerts() *cobra.Command {
-	dir, renew := "certs", false
-	cmd := &cobra.Command{
-		Use:   "certs NODE...",
-		Short: "Create a private CA and node certificates for trying out a cluster with TLS",
-		Long: `Create a private certificate authority (CA), and a certificate and key for each node name.
-An existing CA is reused, so you can add nodes later. Do not copy ca.key to the nodes.
-Node certificates are valid for two years. Use --renew to replace them, even while the nodes are running.`,
-		Example: "  strandline cluster certs --dir certs n1 n2 n3",
-		Args:    cobra.MinimumNArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return makeCerts(dir, args, renew, cmd.OutOrStdout()) },
-	}
-	cmd.Flags().StringVar(&dir, "dir", dir, "output directory")
-	cmd.Flags().BoolVar(&renew, "renew", false, "replace existing node certificates and keys")
-	return cmd
-}
-
-func makeCerts(dir string, names []string, renew bool, w io.Writer) error {
+// Create writes a certificate and a key for each name, and a CA unless dir has one. It prints the flags of each node to w.
+func Create(dir string, names []string, renew bool, w io.Writer) error {
 	for _, name := range names {
 		if err := mayMakeCert(dir, name, renew); err != nil {
 			return err

@@ -1,4 +1,4 @@
-package main
+package nodecerts
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 // TestCertNames: a certificate is never written over the authority's, or outside the folder.
 func TestCertNames(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
-	if err := makeCerts(dir, []string{"n1"}, false, io.Discard); err != nil {
+	if err := Create(dir, []string{"n1"}, false, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	read := func() []byte {
@@ -25,14 +25,14 @@ func TestCertNames(t *testing.T) {
 	}
 	before := read()
 	for _, name := range []string{"ca", "", ".", "..", "../n2", "a/b", ".hidden", "*", "n*", "a b", "a\nb", "ü4"} {
-		if err := makeCerts(dir, []string{"n3", name}, false, io.Discard); !errors.Is(err, errCertName) {
+		if err := Create(dir, []string{"n3", name}, false, io.Discard); !errors.Is(err, errCertName) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n3.crt")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a certificate was made beside a bad name: %v", err)
 	}
-	if err := makeCerts(dir, []string{"n2"}, false, io.Discard); err != nil {
+	if err := Create(dir, []string{"n2"}, false, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(before, read()) {
@@ -50,11 +50,11 @@ func TestCertsKept(t *testing.T) {
 		}
 		return string(b)
 	}
-	if err := makeCerts(dir, []string{"n1"}, false, io.Discard); err != nil {
+	if err := Create(dir, []string{"n1"}, false, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	first := key()
-	if err := makeCerts(dir, []string{"n2", "n1"}, false, io.Discard); !errors.Is(err, errCertThere) {
+	if err := Create(dir, []string{"n2", "n1"}, false, io.Discard); !errors.Is(err, errCertThere) {
 		t.Errorf("made again: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n2.crt")); !errors.Is(err, os.ErrNotExist) {
@@ -63,7 +63,7 @@ func TestCertsKept(t *testing.T) {
 	if key() != first {
 		t.Error("the key has changed")
 	}
-	if err := makeCerts(dir, []string{"n1"}, true, io.Discard); err != nil {
+	if err := Create(dir, []string{"n1"}, true, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	if key() == first {
@@ -76,7 +76,7 @@ func TestCertsKept(t *testing.T) {
 func TestCertIsForItsNode(t *testing.T) {
 	dir := t.TempDir()
 	names := []string{"n1", "node_2", "3", "a.example", "10.0.0.1", "10.0.0.2"}
-	if err := makeCerts(dir, names, false, io.Discard); err != nil {
+	if err := Create(dir, names, false, io.Discard); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
