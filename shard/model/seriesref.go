@@ -29,6 +29,9 @@ func (r *SeriesRef) Number(numbering any) uint32 {
 	return r.number
 }
 
+// LastNumber returns the arguments of the last call of SetNumber, with which a caller can recreate the reference later.
+func (r *SeriesRef) LastNumber() (numbering any, number uint32) { return r.numbering, r.number }
+
 // SetNumber records the number of the series. numbering must be comparable.
 func (r *SeriesRef) SetNumber(numbering any, number uint32) {
 	r.numbering = numbering
