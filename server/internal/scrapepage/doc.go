@@ -1,0 +1,28 @@
+// Package scrapepage turns the responses of scrape targets into write batches, with the same results as Prometheus.
+//
+// A [Page] remembers the lines of a target's last response: the length and a seeded 128-bit hash of each line's name and
+// labels, and its series or that relabeling drops it (lines.go). A response takes these steps:
+//
+//  1. It is decompressed and limited (body.go), and passes through a small buffer (stream.go).
+//  2. For a known line, only the value and the timestamp are parsed (value.go). Any other line goes to Prometheus' parser
+//     (parse.go), and its labels are relabeled once (labels.go).
+//  3. The limits of the job apply to each sample (samples.go), and the samples are collected in a [Result].
+//  4. [Table.Resolve] drops duplicates and adds stale markers (series.go). The [Batch] refers to each series with a
+//     model.SeriesRef that has its number, so that the storage need not look it up (batch.go).
+//
+// Protobuf, and text whose classic histograms are converted, are read completely before they are parsed. So is the rest
+// of a text response after a line that cannot be parsed separately, such as one with a newline in a label value.
+//
+// A batch also has the key of each series, because the stages of the write path and remote shards require it. Between
+// scrapes, series share the parts of their keys (keys.go). Deletes, splits and evictions invalidate nothing here, because
+// the storage validates each number.
+//
+// The results differ from those of Prometheus in three ways:
+//
+//   - A scrape that fails while it is parsed marks all series stale, including those that precede the error.
+//   - The new lines of such a scrape are forgotten, so scrape_series_added counts them again.
+//   - Samples that are out of order are kept, because the storage accepts them.
+//
+// The package performs no I/O except for reading the body. A Pool and a Metadata are safe for concurrent use. A Page and
+// its Result belong to one goroutine, and the caller must serialize the use of a Table and its lists.
+package scrapepage

@@ -1,0 +1,126 @@
+package scrapepage
+
+import "fmt"
+
+// The memory of the parts of a Page and a Result, in bytes.
+const (
+	droppedLineBytes = 40  // a line and its share of the index
+	sampleBytes      = 32  // a sample
+	seriesBytes      = 104 // a series without its key, with its entries in a List and the Table
+	keyPartBytes     = 40  // a keyPart without its text
+	batchEntryBytes  = 152 // a sample in a Batch, without its key
+	commentBytes     = 40  // a comment without its text
+	familyBytes      = 112 // a family without its texts
+	extraBytes       = 240 // an extra and a histogram without buckets
+	exemplarBytes    = 40  // an exemplar without its labels
+)
+
+const (
+	// reserveStep is the number of bytes by which a reservation grows ahead of its use.
+	reserveStep = 16 << 10
+	// MaxFailedScrapes is the number of consecutive failed or empty scrapes after which a Page releases its memory. Until
+	// then, the target can recover even if the memory is full.
+	MaxFailedScrapes = 10
+)
+
+// seriesLineBytes is the memory of a line that relabeling keeps, without its key.
+const seriesLineBytes = droppedLineBytes + sampleBytes + seriesBytes
+
+// lineBytes returns the memory of a line with this comment, and of its copy in a scan.
+func (c comment) lineBytes() int64 {
+	return droppedLineBytes + 2*commentBytes + int64(len(c.family)+len(c.text))
+}
+
+// retainedBytes returns the memory that a Page uses between scrapes.
+func (p *Page) retainedBytes() int64 { return p.lineBytes + p.metadataBytes }
+
+// measureLines updates lineBytes and keyBytes.
+func (p *Page) measureLines() {
+	p.lineBytes = 0
+	p.keyBytes = 0
+	var keys keyMeter
+	for i := range p.lines.lines {
+		s := p.lines.lines[i].value
+		if s == nil {
+			p.lineBytes += droppedLineBytes
+			continue
+		}
+		p.lineBytes += seriesLineBytes
+		p.keyBytes += int64(s.key.len())
+		keys.add(s.key)
+	}
+	p.lineBytes += keys.bytes
+	for i := range p.comments.lines {
+		p.lineBytes += p.comments.lines[i].value.Value().lineBytes()
+	}
+}
+
+// growLines accounts for a new line.
+func (s *scan) growLines(bytes int64) error {
+	s.newLineBytes += bytes
+	return s.requireCurrent()
+}
+
+// growTemporary accounts for memory that each scrape of this response needs in addition to the lines.
+func (s *scan) growTemporary(bytes int64) error {
+	s.temporaryBytes += bytes
+	return s.requireCurrent()
+}
+
+// requireCurrent reserves the memory of a scrape in progress. It assumes that new lines replace up to a quarter of the
+// previous ones, so that a target with some churn keeps working when the memory is full.
+func (s *scan) requireCurrent() error {
+	return s.require(s.page.retainedBytes()/4*3 + s.newLineBytes + s.splitter.bytes + s.temporaryBytes)
+}
+
+// require raises the reservation of the target to at least a total.
+func (s *scan) require(total int64) error {
+	if total <= s.reserved {
+		return nil
+	}
+	if s.reserve(total+reserveStep) == nil {
+		s.reserved = total + reserveStep
+		return nil
+	}
+	if err := s.reserve(total); err != nil {
+		s.outOfMemory = true
+		return err
+	}
+	s.reserved = total
+	return nil
+}
+
+// checkKeyBytes limits the memory of a Batch, which has the complete keys. Relabeling can multiply their size.
+func (s *scan) checkKeyBytes(bytes int64) error {
+	limit := s.page.pool.maxKeyBytes
+	if bytes <= limit {
+		return nil
+	}
+	s.outOfMemory = true
+	return fmt.Errorf("scrape memory limit exceeded: the labels total more than %d bytes after relabeling", limit)
+}
+
+// writeBytes estimates the memory for writing a sample or a stale marker for each line.
+func (p *Page) writeBytes() int64 { return 2*p.keyBytes + 2*batchEntryBytes*int64(len(p.lines.lines)) }
+
+// keepReserved sets the reservation after a successful scrape. It ignores a decrease of up to a sixteenth, because the size
+// of a response varies.
+func (p *Page) keepReserved(needed int64) {
+	p.failures = 0
+	if needed > p.reserved || needed < p.reserved-p.reserved/16 {
+		p.reserved = needed
+	}
+}
+
+// countFailure counts a failed or empty scrape.
+func (p *Page) countFailure() {
+	p.failures++
+	if p.failures >= MaxFailedScrapes {
+		p.forgetLines()
+		p.reserved = 0
+	}
+}
+
+// worthPooling reports whether a buffer with a capacity in bytes should be reused. Otherwise, every buffer in a pool would
+// grow to the size of the largest target.
+func worthPooling(capacity int) bool { return capacity <= 1<<20 }
