@@ -1,0 +1,126 @@
+package scrapeloop
+
+import (
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
+)
+
+const (
+	// maxAlignment is how far a timestamp is moved to make the intervals equal, because those compress better.
+	maxAlignment = 2 * time.Millisecond
+	// MaxErrorLength limits the last error of a target, which can quote the response.
+	MaxErrorLength = 4000
+)
+
+// loop scrapes one target.
+type loop struct {
+	shared            *shared
+	settings          *atomic.Pointer[settings]
+	logger            *slog.Logger
+	target            *Target
+	url               string
+	interval, timeout time.Duration
+	stopped           chan struct{}
+}
+
+func newLoop(s *shared, current *atomic.Pointer[settings], logger *slog.Logger, target *Target) *loop {
+	return &loop{
+		shared:   s,
+		settings: current,
+		logger:   logger,
+		target:   target,
+		url:      target.URL().String(),
+		interval: target.Interval(),
+		timeout:  target.duration(commonmodel.ScrapeTimeoutLabel),
+		stopped:  make(chan struct{}),
+	}
+}
+
+// Interval returns the scrape interval of the target.
+func (t *Target) Interval() time.Duration { return t.duration(commonmodel.ScrapeIntervalLabel) }
+
+func (t *Target) duration(label string) time.Duration {
+	d, _ := commonmodel.ParseDuration(t.GetValue(label)) // validated with the target
+	return time.Duration(d)
+}
+
+// run scrapes until the loop is stopped. The scrapes are due when the Unix time in nanoseconds equals phase, modulo the interval.
+func (l *loop) run(phase uint64) {
+	page := l.shared.Pages.NewPage(l.target.Target, l.settings.Load().Config)
+	l.target.SetMetadataStore(page.Metadata())
+	defer l.target.SetMetadataStore(nil) // the target remains until it has its stale markers
+
+	elapsed := (time.Duration(time.Now().UnixNano()) - time.Duration(phase%uint64(l.interval))) % l.interval
+	ticker := time.NewTicker(l.interval - elapsed)
+	defer ticker.Stop()
+	if !l.wait(ticker) {
+		return
+	}
+	ticker.Reset(l.interval)
+	first := time.Now()
+	for start := first; ; {
+		l.scrape(page, start, align(start, first, l.interval))
+		if !l.wait(ticker) {
+			return
+		}
+		previous := start
+		start = time.Now()
+		l.shared.metrics.observeInterval(l.interval, start.Sub(previous))
+	}
+}
+
+// wait returns true at the next tick, unless the loop is stopped.
+func (l *loop) wait(ticker *time.Ticker) bool {
+	select {
+	case <-ticker.C:
+	case <-l.stopped:
+	case <-l.shared.ctx.Done():
+	}
+	select {
+	case <-l.stopped:
+		return false
+	default:
+		return l.shared.ctx.Err() == nil
+	}
+}
+
+// align moves now to a whole number of intervals after first, if it is close to that.
+func align(now, first time.Time, interval time.Duration) time.Time {
+	now = now.Round(0) // compare the times of the wall clock
+	aligned := first.Round(0).Add(now.Sub(first).Round(interval))
+	if now.Sub(aligned).Abs() <= min(maxAlignment, interval/100) {
+		return aligned
+	}
+	return now
+}
+
+// scrape performs and stores one scrape.
+func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
+	tx := l.shared.Storage.Begin(l.target, due)
+	s := l.settings.Load()
+	page.Configure(s.Config)
+	r := l.fetch(page, s, tx)
+	defer r.Release()
+	if l.shared.ctx.Err() != nil {
+		return
+	}
+	var lastError error
+	if r.Err != nil {
+		lastError = fmt.Errorf("%.*v", MaxErrorLength, r.Err)
+		l.logger.Debug("Scrape failed", "target", l.target.Target, "err", lastError)
+	}
+	duration := time.Since(start)
+	l.target.Report(tx.Time(), duration, lastError)
+	l.shared.metrics.count(r)
+	r.AddReport(duration, l.timeout)
+	tx.Commit(r)
+	if s.Config.ExtraScrapeMetricsEnabled() {
+		l.shared.metrics.scrapeSeconds.Observe(time.Since(start).Seconds())
+	}
+}
