@@ -42,7 +42,7 @@ func CheckScraped(ctx context.Context, body []byte, wireSize, maxSize int64, pro
 	} else if c.expansion() > limit {
 		return 0, fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; expose fewer labels or histogram buckets", ErrTooLarge, limit)
 	}
-	// The scrape cache keeps the metadata of 11 scrapes. The first MiB is assumed not to change.
+	// A target keeps the metadata of 11 scrapes. The first MiB is assumed not to change.
 	return memory + int64(2*max(len(body), c.labels)+scrapedSeriesMemory*c.series+11*max(0, c.metadata-1<<20)), ctx.Err()
 }
 

@@ -1,16 +1,13 @@
 // Package scraper scrapes the targets of a promconfig.Config and stores their samples.
 //
-// Prometheus' discovery and scrape packages find the targets, send the requests, and parse and relabel
-// the responses. This package adds:
+// Prometheus' discovery packages find the targets, package scrapeloop sends the requests, and package scrapepage
+// turns the responses into batches. This package adds:
 //
 //   - An index of the endpoints of all jobs (endpoints.go). It keeps built-in jobs from scraping an endpoint of a
 //     Kubernetes object, and finds other duplicates (duplicates.go) and jobs without targets (jobstatus.go).
-//   - An in-memory proxy that fetches and checks each response before those parsers see it (proxy.go), and a
-//     limit on the memory of all targets (memory.go), which removed and failing targets release (release.go).
-//   - The conversion of each scrape to one model.Batch (appender.go).
-//   - Stale markers (series.go, term.go, inherit.go). The scrape package writes markers speculatively and relies
-//     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
-//     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
+//   - The write of each scrape (transaction.go, term.go).
+//   - A limit on the memory of all targets (memory.go), which removed targets release (release.go).
+//   - Stale markers for removed targets (term.go), and for the series that end during a takeover (inherit.go).
 //   - Stale markers for the targets that are removed during a restart (restart.go, savedtargets.go).
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
 //     targets that the Cluster grants to it. It confirms that no other node has taken over a target before

@@ -9,10 +9,11 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,26 +25,25 @@ const (
 	inheritTimeout = 5 * time.Second
 )
 
-// lastScrapedSeries returns the series of the last stored scrape of a target, if that scrape succeeded.
+// lastScrapedSeries returns the series keys of the last stored scrape of a target, if that scrape succeeded.
 // It is for a target that another node or process scraped before, and that may have lost series or
 // failed since. The series are those with the target's labels whose last sample has the same timestamp as
-// the last sample of up. b is the current scrape.
-func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, b *scrapeBatch) (found []labels.Labels, _ error) {
+// the last sample of up. r is the current scrape.
+func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, r *scrapepage.Result) (found [][]byte, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
-	last, succeeded, err := lastScrape(ctx, q, target, b.time-inheritWindow.Milliseconds(), b.time)
+	last, succeeded, err := lastScrape(ctx, q, target, r.Time-inheritWindow.Milliseconds(), r.Time)
 	if err != nil || !succeeded {
 		return nil, err
 	}
 	// With honor_labels, series can override labels of the target, as cAdvisor does with namespace.
 	matchers := slices.DeleteFunc(matchersOf(target), func(m *labels.Matcher) bool {
-		return m.Name != commonmodel.JobLabel && m.Name != commonmodel.InstanceLabel &&
-			slices.ContainsFunc(b.samples, func(s sample) bool { return s.labels.Get(m.Name) != m.Value })
+		return m.Name != commonmodel.JobLabel && m.Name != commonmodel.InstanceLabel && overrides(r, m.Name, m.Value)
 	})
 	up, ambiguous := upSeries(target), false
-	err = lastSamples(ctx, q, matchers, last, b.time, func(ls labels.Labels, t int64, v float64) {
+	err = lastSamples(ctx, q, matchers, last, r.Time, func(ls labels.Labels, t int64, v float64) {
 		if t == last && !value.IsStaleNaN(v) {
-			found = append(found, ls.Copy())
+			found = append(found, model.AppendKey(nil, ls))
 			// A target with additional labels was scraped in the same millisecond.
 			ambiguous = ambiguous || ls.Get(commonmodel.MetricNameLabel) == "up" && !labels.Equal(ls, up)
 		}
@@ -52,6 +52,16 @@ func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.L
 		return nil, err
 	}
 	return found, nil
+}
+
+// overrides reports whether some series of a scrape lacks a label of its target.
+func overrides(r *scrapepage.Result, name, value string) bool {
+	for key := range r.Keys() {
+		if string(model.KeyValue(key, name)) != value {
+			return true
+		}
+	}
+	return false
 }
 
 // lastScrape returns the time of a target's last stored scrape in a time range, or 0, and whether it succeeded.
@@ -79,8 +89,8 @@ func matchersOf(ls labels.Labels) (matchers []*labels.Matcher) {
 }
 
 // removeFalseMarkers removes those stale markers of a removed target that the storage contradicts. last is the time of
-// the target's last scrape, and saved is targetState.saved.
-func (t *term) removeFalseMarkers(target *scrape.Target, b *scrapeBatch, last int64, saved bool) error {
+// the target's last scrape, due is that of the markers, and saved is targetState.saved.
+func (t *term) removeFalseMarkers(target *scrapeloop.Target, b *model.Batch, last, due int64, saved bool) error {
 	o := &t.scraper.o
 	var stored int64 // time of the last stored scrape
 	targetLabels := target.Labels(labels.NewBuilder(labels.EmptyLabels()))
@@ -98,14 +108,14 @@ func (t *term) removeFalseMarkers(target *scrape.Target, b *scrapeBatch, last in
 	case stored == 0 && saved && upKey != nil: // The file belongs to other data, or the series were deleted.
 		b.Series = nil
 	default:
-		t.removeContinued(b, targetLabels, last)
+		t.removeContinued(b, targetLabels, last, due)
 	}
 	return nil
 }
 
 // removeContinued removes the stale markers of series that another target has continued, which honor_labels and
 // relabeling make possible. If a query fails, it removes the markers in question, because a missing marker does less harm.
-func (t *term) removeContinued(b *scrapeBatch, target labels.Labels, last int64) {
+func (t *term) removeContinued(b *model.Batch, target labels.Labels, last, due int64) {
 	o := &t.scraper.o
 	ctx, cancel := context.WithTimeout(t.ctx, inheritTimeout)
 	defer cancel()
@@ -116,7 +126,7 @@ func (t *term) removeContinued(b *scrapeBatch, target labels.Labels, last int64)
 			return true
 		}
 		selector := sharedLabels(target, key)
-		from := b.time // the target's own timestamps can be later than the start of its last scrape
+		from := due // the target's own timestamps can be later than the start of its last scrape
 		if !selector.Has(commonmodel.InstanceLabel) {
 			selector = labels.FromStrings(commonmodel.MetricNameLabel, string(model.KeyValue(key, commonmodel.MetricNameLabel)))
 			from = last + 1

@@ -1,8 +1,6 @@
 package scraper
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -10,19 +8,16 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/prometheus/prometheus/config"
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 )
 
 // awaitTargets waits until each job's target has a last error that contains the given text, or is up if that is empty.
@@ -40,8 +35,8 @@ func awaitTargets(t *testing.T, s *Scraper, want map[string]string) {
 	})
 }
 
-// TestProxyIsTransparent checks that the job's HTTP settings reach the target, and its errors the API.
-func TestProxyIsTransparent(t *testing.T) {
+// TestHTTPSettings checks that the job's HTTP settings reach the target, and its errors the API.
+func TestHTTPSettings(t *testing.T) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, password, _ := r.BasicAuth()
 		switch {
@@ -57,9 +52,13 @@ func TestProxyIsTransparent(t *testing.T) {
 			w.Header().Set("Content-Encoding", "zstd")
 		case r.URL.Path == "/slow":
 			<-r.Context().Done()
+		case r.URL.Path == "/stalled":
+			_, _ = io.WriteString(w, "a 1\n")
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
 		case r.URL.Path == "/large":
 			_, _ = io.WriteString(w, strings.Repeat("a 1\n", 1<<18))
-		case password != "secret" || r.Header.Get(jobHeader) != "" || r.URL.RawQuery != "" || r.UserAgent() != "agent":
+		case password != "secret" || r.URL.RawQuery != "" || r.UserAgent() != "agent":
 			w.WriteHeader(http.StatusForbidden)
 		default:
 			_, _ = io.WriteString(w, "a 1\n")
@@ -88,6 +87,8 @@ scrape_configs:
 - {job_name: large, metrics_path: /large, static_configs: *plain}
 - {job_name: secure, scheme: https, basic_auth: *auth, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
 - {job_name: h2, scheme: https, metrics_path: /h2, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
+- {job_name: slow2, scheme: https, metrics_path: /slow, scrape_timeout: 1s, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
+- {job_name: stalled2, scheme: https, metrics_path: /stalled, scrape_timeout: 1s, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
 - {job_name: h1, scheme: https, metrics_path: /h1, enable_http2: false, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
 - {job_name: oauth, metrics_path: /oauth, oauth2: {client_id: a, token_url: "http://%[1]s/token"}, static_configs: *plain}
 - {job_name: proxied, proxy_url: "http://%[1]s", static_configs: [{targets: [behind.invalid]}]}
@@ -98,25 +99,15 @@ scrape_configs:
 `, plain, secure.Listener.Addr(), ca, socket))
 	awaitTargets(t, s, map[string]string{"plain ü": "", "moved": "", "secure": "", "socket": "", "forbidden": "status 403 Forbidden",
 		"unfollowed": "status 302 Found", "slow": "deadline exceeded", "large": "body size limit exceeded", "untrusted": "unknown authority",
-		"h2": "", "h1": "", "oauth": "", "proxied": "", "zstd": "zstd", "nhcb": ""})
+		"h2": "", "h1": "", "oauth": "", "proxied": "", "zstd": "zstd", "nhcb": "", "slow2": "deadline exceeded", "stalled2": "deadline exceeded"})
 	for _, job := range []string{"plain ü", "proxied", "socket"} {
-		target := s.manager.TargetsActive()[job][0]
+		target := s.loops.Active()[job][0]
 		eventually(t, func(c *assert.CollectT) { // a scrape that times out has no charge
-			s.memory.retain(s.manager.TargetsActive(), 0)
-			require.Positive(c, s.memory.get(targetKey{job, target.URL().String()}).total(), job)
+			s.memory.retain(s.loops.Active(), 0)
+			s.memory.mu.Lock()
+			defer s.memory.mu.Unlock()
+			require.Positive(c, s.memory.charges[keyOf(target)], job)
 		})
-		require.Equal(t, url.QueryEscape(job), target.GetValue(jobLabel))
-	}
-}
-
-func TestTargetKeyEqualsThatOfTheProxy(t *testing.T) {
-	for _, host := range []string{"a:9100", "[::1]:9100", "[fe80::1%eth0]:9100"} {
-		target := url.URL{Scheme: "http", Host: host, Path: "/metrics"}
-		var wire bytes.Buffer
-		require.NoError(t, (&http.Request{URL: &target}).Write(&wire))
-		req, err := http.ReadRequest(bufio.NewReader(&wire))
-		require.NoError(t, err)
-		require.Equal(t, targetKey{"job", "http://" + req.Host + "/metrics"}, newTargetKey("job", target))
 	}
 }
 
@@ -182,8 +173,8 @@ func TestRejectedTargetHasACost(t *testing.T) {
 
 func TestMemoryBudget(t *testing.T) {
 	m := newMemoryBudget(200 << 20)
-	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b", jobLabel, "job"), &config.ScrapeConfig{}, nil, nil)
-	set := func(host string, mib int64) error { return m.set(targetKey{"job", "http://" + host}, mib<<20) }
+	b := newTarget("b", "__scheme__", "http", "__address__", "b")
+	set := func(host string, mib int64) error { return m.reserve(targetKey{"j", "http://" + host}, mib<<20) }
 	require.NoError(t, set("a", 40))
 	require.NoError(t, set("b", 30))
 	require.NoError(t, set("e", 35))
@@ -191,16 +182,18 @@ func TestMemoryBudget(t *testing.T) {
 	require.Error(t, set("c", 2), "the rest is for small targets")
 	require.NoError(t, set("c", 1))
 	require.NoError(t, set("b", 30), "a target keeps its memory")
-	m.retain(map[string][]*scrape.Target{"job": {b}}, 0)
+	m.retain(map[string][]*scrapeloop.Target{"j": {b}}, 0)
 	require.ErrorContains(t, set("d", 41), "maximum per target")
-	require.EqualValues(t, 30<<20, m.startWrite(keyOf(b)))
+	require.EqualValues(t, 30<<20, m.startWrite(30<<20))
 	require.False(t, m.writes.TryAcquire(11<<20), "large scrapes are written one after another")
 	require.NoError(t, set("d", 40), "only b is retained")
 }
 
 func TestLimitTargetBytes(t *testing.T) {
 	s := New(Options{MemoryBytes: 200 << 20})
-	set := func(host string, mib int64) error { return s.memory.set(targetKey{"job", "http://" + host}, mib<<20) }
+	set := func(host string, mib int64) error {
+		return s.memory.reserve(targetKey{"job", "http://" + host}, mib<<20)
+	}
 	require.NoError(t, set("a", 40))
 	s.LimitTargetBytes(30 << 20)
 	require.NoError(t, set("a", 40), "a target keeps its memory")

@@ -6,94 +6,54 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/prometheus/prometheus/scrape"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 )
 
-const (
-	// smallTarget is the maximum charge of a target that takes priority over larger ones, in bytes.
-	smallTarget = 1 << 20
-	// seriesBytes is the memory of a series in the seriesTable and its share of the scrape cache, besides its labels.
-	seriesBytes = 128
-)
+// smallTarget is the maximum charge of a target that takes priority over larger ones, in bytes.
+const smallTarget = 1 << 20
 
 // errNoMemory means that a response would fit if there were fewer other targets.
 var errNoMemory = errors.New("scrape memory limit exceeded")
 
-// memoryBudget limits the memory of all targets together. A charge outlasts the scrape, because the
-// scrape package caches every series.
+// memoryBudget limits the memory of all targets together. A charge outlasts the scrape, because the target's
+// scrapepage.Page remembers its lines.
 type memoryBudget struct {
 	maxLimit, targetLimit int64
-	// writes limits the total charge of the scrapes that are being parsed and written, which
-	// temporarily takes about twice as much memory again.
+	// writes limits the total weight of the scrapes that are being written. With the copies for replication, they
+	// take up to twice as much memory.
 	writes  *semaphore.Weighted
 	writing atomic.Int64 // held of writes
-	waiting atomic.Int64 // requested of writes
 
-	mu       sync.Mutex
-	limit    int64 // of used; at most maxLimit
-	used     int64
-	removed  int64 // the part of used for the series of removed targets that await their stale markers
-	charges  map[targetKey]charge
-	rejected map[targetKey]int64 // size of the last response, if it did not fit in addition to the other targets
+	mu      sync.Mutex
+	limit   int64 // of used; at most maxLimit
+	used    int64
+	removed int64               // the part of used for the series of removed targets that await their stale markers
+	charges map[targetKey]int64 // in bytes
 }
 
-// charge is the memory of one target, in bytes.
-type charge struct {
-	// response is estimated before parsing. Half of it is for the text of the series, which the scrape cache uses as
-	// keys, and half is for their labels.
-	response int64
-	// labels is measured while parsing. It exceeds its half of response if target labels or relabeling add to it.
-	labels int64
-	// reserved is the charge after the last successful scrape. It outlasts the scrape cache, so that the target
-	// can recover even if the memory is full.
-	reserved int64
-	// failures is the number of consecutive failed or empty scrapes.
-	failures int
-}
-
-func (c charge) needed() int64 { return max(c.response, c.response/2+c.labels) }
-
-func (c charge) total() int64 { return max(c.needed(), c.reserved) }
-
-// maxLabels returns the size of the labels that the charge covers.
-func (c charge) maxLabels() int64 { return c.total() - c.response/2 }
-
+// targetKey omits the labels of a target, so that one whose labels change keeps its memory.
 type targetKey struct{ job, url string }
 
-func keyOf(t *scrape.Target) targetKey {
-	job, _ := url.QueryUnescape(t.GetValue(jobLabel)) // escaped by useProxy
-	return newTargetKey(job, *t.URL())
-}
-
-// newTargetKey omits the zone of an IPv6 address, because the proxy gets the address from the Host header, which lacks it.
-func newTargetKey(job string, u url.URL) targetKey {
-	zone, end := strings.IndexByte(u.Host, '%'), strings.LastIndexByte(u.Host, ']')
-	if 0 <= zone && zone < end {
-		u.Host = u.Host[:zone] + u.Host[end:]
-	}
-	return targetKey{job, u.String()}
-}
+func keyOf(t *scrapeloop.Target) targetKey { return targetKey{t.Job, t.String()} }
 
 // newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for writes.
 func newMemoryBudget(n int64) *memoryBudget {
 	fifth := cmp.Or(n, math.MaxInt64) / 5
 	return &memoryBudget{limit: 3 * fifth, maxLimit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth),
-		charges: map[targetKey]charge{}, rejected: map[targetKey]int64{}}
+		charges: map[targetKey]int64{}}
 }
 
-// startWrite waits until a target's scrape can be written. The caller must pass the weight to endWrite.
-func (m *memoryBudget) startWrite(target targetKey) (weight int64) {
-	if weight = m.get(target).total(); weight <= smallTarget {
+// startWrite waits until a scrape with a scrapepage.Result.WriteBytes can be written. The caller must pass the weight to endWrite.
+func (m *memoryBudget) startWrite(bytes int64) (weight int64) {
+	weight = min(bytes, m.targetLimit)
+	if weight <= smallTarget {
 		return 0
 	}
-	m.waiting.Add(weight)
-	defer m.waiting.Add(-weight)
 	_ = m.writes.Acquire(context.Background(), weight) // fails only with the context
 	m.writing.Add(weight)
 	return weight
@@ -104,8 +64,8 @@ func (m *memoryBudget) endWrite(weight int64) {
 	m.writes.Release(weight)
 }
 
-// WriteBytes returns the memory of the large scrapes that are being parsed and written, and of the responses that wait for that.
-func (s *Scraper) WriteBytes() int64 { return 2*s.memory.writing.Load() + s.memory.waiting.Load()/2 }
+// WriteBytes returns the memory of the large scrapes that are being written.
+func (s *Scraper) WriteBytes() int64 { return 2 * s.memory.writing.Load() }
 
 // TargetBytes returns the memory that is charged for all targets.
 func (s *Scraper) TargetBytes() int64 {
@@ -124,115 +84,35 @@ func (s *Scraper) LimitTargetBytes(bytes int64) {
 	s.memory.limit = min(bytes, s.memory.maxLimit)
 }
 
-func (m *memoryBudget) get(target targetKey) charge {
+// reserve raises the charge of a target to at least n bytes. The last eighth of the limit is for small targets.
+func (m *memoryBudget) reserve(target targetKey, n int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.charges[target]
-}
-
-// set replaces the charge for a target's response.
-func (m *memoryBudget) set(target targetKey, response int64) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.response = response
-	return m.replaceLocked(target, c)
-}
-
-// growLabels raises the charge for a target's labels.
-func (m *memoryBudget) growLabels(target targetKey, labels int64) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.labels = labels
-	err := m.replaceLocked(target, c)
-	if errors.Is(err, errNoMemory) && m.rejected[target] == 0 {
-		m.rejectLocked(target, c.response/2)
-	}
-	return err
-}
-
-// replaceLocked replaces the charge of a target. Only an increase can fail. The last eighth of the limit is for small targets.
-func (m *memoryBudget) replaceLocked(target targetKey, c charge) error {
-	n, previous := c.total(), m.charges[target].total()
+	previous := m.charges[target]
 	others := m.used - previous
-	if n > m.targetLimit {
+	switch {
+	case n > m.targetLimit:
 		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and the maximum per target is %d; raise scrape-memory-bytes or the memory limit", n, m.targetLimit)
-	} else if n > previous && (others+n > m.limit || n > smallTarget && others+n > m.limit/8*7) {
+	case n <= previous:
+		return nil
+	case others+n > m.limit || n > smallTarget && others+n > m.limit/8*7:
 		remedy := "raise scrape-memory-bytes or the memory limit"
 		if m.limit < m.maxLimit {
 			remedy = "series use the rest, so raise the memory limit"
 		}
 		return fmt.Errorf("%w: the response requires at least %d bytes, and other targets use %d of %d; %s", errNoMemory, n, others, m.limit, remedy)
 	}
-	m.storeLocked(target, c)
+	m.used = others + n
+	m.charges[target] = n
 	return nil
 }
 
-func (m *memoryBudget) storeLocked(target targetKey, c charge) {
-	m.used += c.total() - m.charges[target].total()
-	m.charges[target] = c
-}
-
-// finish lowers the charge for a target's response after it has been read. rejected is the size of
-// the response after errNoMemory, and otherwise 0.
-func (m *memoryBudget) finish(target targetKey, response, rejected int64) {
+// settle sets the charge of a target to the memory that it keeps after a scrape.
+func (m *memoryBudget) settle(target targetKey, n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.response = min(c.response, response)
-	m.storeLocked(target, c)
-	m.rejectLocked(target, rejected)
-}
-
-func (m *memoryBudget) rejectLocked(target targetKey, size int64) {
-	delete(m.rejected, target)
-	if size > 0 && 2*size <= m.targetLimit {
-		m.rejected[target] = size
-	}
-}
-
-// succeeded lowers the charge of a target to that of a successful scrape, and reserves it. It ignores a decrease
-// of up to a sixteenth, because the size of a response varies with its values.
-func (m *memoryBudget) succeeded(target targetKey, labels int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.labels = min(c.maxLabels(), labels)
-	if n := c.needed(); n > c.reserved || n < c.reserved-c.reserved/16 {
-		c.reserved = n
-	}
-	c.failures = 0
-	m.storeLocked(target, c)
-}
-
-// failed counts a failed or empty scrape, and returns the new charge.
-func (m *memoryBudget) failed(target targetKey) charge {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.failures++
-	if c.failures >= maxFailedScrapes {
-		c.reserved = 0
-	}
-	m.storeLocked(target, c)
-	return c
-}
-
-// release lowers the charge of a target that has no cached series to the size of its metadata, or to its reservation.
-func (m *memoryBudget) release(target targetKey, metadata int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.charges[target]
-	c.response = min(c.response, metadata)
-	c.labels = 0
-	m.storeLocked(target, c)
-}
-
-func (m *memoryBudget) rejectedSize(t *scrape.Target) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.rejected[keyOf(t)]
+	m.used += n - m.charges[target]
+	m.charges[target] = n
 }
 
 // usedRatio is 1 when large targets start to fail.
@@ -244,26 +124,21 @@ func (m *memoryBudget) usedRatio() float64 {
 
 // retain releases the charges of all targets except the given ones, which are grouped by job. removed is the
 // memory that the other targets still use.
-func (m *memoryBudget) retain(active map[string][]*scrape.Target, removed int64) {
+func (m *memoryBudget) retain(active map[string][]*scrapeloop.Target, removed int64) {
 	keep := map[targetKey]bool{}
-	for job, targets := range active {
+	for _, targets := range active {
 		for _, t := range targets {
-			keep[newTargetKey(job, *t.URL())] = true
+			keep[keyOf(t)] = true
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.used += removed - m.removed
 	m.removed = removed
-	for target, c := range m.charges {
+	for target, charge := range m.charges {
 		if !keep[target] {
-			m.used -= c.total()
+			m.used -= charge
 			delete(m.charges, target)
-			delete(m.rejected, target)
 		}
 	}
 }
-
-// worthPooling reports whether a buffer should be reused. Otherwise, every buffer in a pool would
-// grow to the size of the largest target.
-func worthPooling(used, capacity int) bool { return capacity <= max(1<<20, 4*used) }

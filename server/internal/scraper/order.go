@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/prometheus/prometheus/scrape"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 )
 
 // The storage accepts samples in any order. A counter therefore appears to decrease if a value that was read later
@@ -12,7 +12,7 @@ import (
 
 const (
 	// timeTolerance is the maximum difference between Options.Now and a timestamp that is kept. The scrape
-	// package aligns timestamps by a few milliseconds, so that they compress better.
+	// loop aligns timestamps by a few milliseconds, so that they compress better.
 	timeTolerance = 50 * time.Millisecond
 	// maxClockSkew is the maximum difference between the results of Options.Now on two nodes.
 	maxClockSkew = 4 * time.Second
@@ -33,47 +33,27 @@ type scrapeStart struct {
 	exclusive   bool
 }
 
-func (s *Scraper) startScrape(target *scrape.Target) scrapeStart {
+func (s *Scraper) startScrape(target *scrapeloop.Target) scrapeStart {
 	start := scrapeStart{time: s.o.Now()}
-	if s.o.Cluster != nil && target != nil {
-		start.unit = unitOf(target)
+	if s.o.Cluster != nil {
+		start.unit = unitOf(target.Target)
 		start.grant = s.o.Cluster.Grant(start.unit)
 		start.after, start.exclusive = s.o.Cluster.Fence(start.unit)
 	}
 	return start
 }
 
-// correctTime replaces the timestamp that the scrape package has chosen if it differs from the start of the scrape.
-// That package uses the local clock even if it is wrong, and repeats one timestamp after the clock was set back.
-// Timestamps from the target remain.
-func (b *scrapeBatch) correctTime(start time.Time) {
-	if start.Sub(time.UnixMilli(b.time)).Abs() <= timeTolerance {
-		return
+// timestamp returns the time for the samples of a scrape that is due at a time of the local clock, which can be wrong.
+func (s scrapeStart) timestamp(due time.Time) time.Time {
+	if s.time.Sub(due).Abs() <= timeTolerance {
+		return due
 	}
-	wrong := b.time
-	correct := func(t *int64) {
-		if *t == wrong {
-			*t = start.UnixMilli()
-		}
-	}
-	correct(&b.time)
-	for i := range b.samples {
-		correct(&b.samples[i].time)
-	}
-	for i := range b.T {
-		correct(&b.T[i])
-	}
-	for i := range b.Hist {
-		correct(&b.Hist[i].T)
-	}
-	for i := range b.Exemplars {
-		correct(&b.Exemplars[i].T)
-	}
+	return s.time
 }
 
 // checkOrder returns an error if a scrape must not be stored, because it could be out of order with those of this
 // or another node. It must be called after the response has been read. state may be nil.
-func (t *term) checkOrder(target *scrape.Target, state *targetState, start scrapeStart, timestamp int64) error {
+func (t *term) checkOrder(target *scrapeloop.Target, state *targetState, start scrapeStart, timestamp int64) error {
 	if state != nil {
 		t.mu.Lock()
 		setback := state.lastScrape.Sub(time.UnixMilli(timestamp))
@@ -89,7 +69,7 @@ func (t *term) checkOrder(target *scrape.Target, state *targetState, start scrap
 	if start.grant == 0 || timestamp <= start.after {
 		return errMoved
 	}
-	interval := intervalOf(target)
+	interval := target.Interval()
 	if start.exclusive && o.Now().Sub(start.time)+maxClockSkew < interval {
 		return nil // Even if the target has moved since, the next scrape is not due on any node yet.
 	}

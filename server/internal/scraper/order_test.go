@@ -1,39 +1,34 @@
 package scraper
 
 import (
-	"context"
 	"testing"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/scrape"
-	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 )
 
-// scrapeAt commits a scrape with the given timestamps, of which the last is that of the scrape, and returns those
-// that it wrote. during runs while the request is in flight.
-func (f *termFixture) scrapeAt(target *scrape.Target, during func(), timestamps ...time.Time) []int64 {
-	a := f.scraper.AppenderV2(scrape.ContextWithTarget(context.Background(), target))
+// scrapeAt commits a scrape that is due at a time of the local clock, and returns the timestamps that it wrote. during runs while
+// the request is in flight.
+func (f *termFixture) scrapeAt(target *scrapeloop.Target, during func(), due time.Time, lines string) []int64 {
+	tx := f.scraper.Begin(target, due)
 	during()
-	for i, t := range timestamps {
-		_, _ = a.Append(0, labels.FromStrings("__name__", string(rune('a'+i))), 0, t.UnixMilli(), 1, nil, nil, storage.AppendV2Options{}) // never fails
-	}
-	_ = a.Commit() // never fails
+	f.commit(target, tx, lines)
 	defer f.take()
 	return f.times
 }
 
 func TestWrongTimestampsAreCorrected(t *testing.T) {
 	f, target := newTermFixture(t, nil), newTarget("a")
-	exposed := time.UnixMilli(7)
+	const lines = "a 1 7\nb 1\n"
 	for _, offset := range []time.Duration{10 * time.Minute, -17 * time.Second} {
 		f.now = f.now.Add(10 * time.Second)
-		require.Equal(t, []int64{7, f.now.UnixMilli()}, f.scrapeAt(target, func() {}, exposed, f.now.Add(offset)))
+		require.Equal(t, []int64{7000, f.now.UnixMilli()}, f.scrapeAt(target, func() {}, f.now.Add(offset), lines))
 	}
 	f.now = f.now.Add(10 * time.Second)
 	aligned := f.now.Add(-2 * time.Millisecond)
-	require.Equal(t, []int64{7, aligned.UnixMilli()}, f.scrapeAt(target, func() {}, exposed, aligned))
+	require.Equal(t, []int64{7000, aligned.UnixMilli()}, f.scrapeAt(target, func() {}, aligned, lines))
 }
 
 func TestScrapesAfterClockIsSetBack(t *testing.T) {
@@ -44,14 +39,13 @@ func TestScrapesAfterClockIsSetBack(t *testing.T) {
 	require.ErrorIs(t, f.term.storeError(target), errSetBack)
 	require.Equal(t, []string{"a"}, f.scrape(target, "a"))
 
-	stuck := f.now // the scrape package repeats this timestamp
 	f.now = f.now.Add(-10 * time.Minute)
-	require.Equal(t, []int64{f.now.UnixMilli()}, f.scrapeAt(target, func() {}, stuck))
+	require.Equal(t, []int64{f.now.UnixMilli()}, f.scrapeAt(target, func() {}, f.now, "a 1\n"))
 }
 
 func TestNewOwnerWritesAfterPreviousOne(t *testing.T) {
 	target := newTarget("a")
-	cluster := &granting{grants: map[uint64]uint64{unitOf(target): 1}}
+	cluster := &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}}
 	f := newTermFixture(t, cluster)
 	cluster.after = f.now.Add(10 * time.Second).UnixMilli()
 	require.Empty(t, f.scrape(target, "up"))
@@ -72,7 +66,7 @@ func TestPreviousOwnerStopsWriting(t *testing.T) {
 		"moved during a slow scrape": {during: func(g *granting) { clear(g.grants) }, duration: 7 * time.Second},
 		"slow scrape":                {duration: 7 * time.Second, stored: true},
 	} {
-		cluster := &granting{grants: map[uint64]uint64{unitOf(target): 1}}
+		cluster := &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}}
 		f := newTermFixture(t, cluster)
 		if c.before != nil {
 			c.before(cluster)
@@ -82,7 +76,7 @@ func TestPreviousOwnerStopsWriting(t *testing.T) {
 			if c.during != nil {
 				c.during(cluster)
 			}
-		}, f.now)
+		}, f.now, "a 1\n")
 		require.Equal(t, c.stored, len(written) > 0, name)
 	}
 }

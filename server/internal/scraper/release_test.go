@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/prometheus/discovery/targetgroup"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/promconfig"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -25,8 +25,7 @@ const (
 	cachedSeries = 2000
 	// The text of a series and its target labels are this long, so that they dominate the heap.
 	textBytes, targetLabelBytes = 1000, 1000
-	labelsSize                  = cachedSeries * (textBytes + targetLabelBytes)
-	cacheSize                   = labelsSize + cachedSeries*textBytes
+	cacheSize                   = cachedSeries * (textBytes + targetLabelBytes + 200)
 	// heapNoise is the memory of a scraper without series.
 	heapNoise = 1 << 20
 )
@@ -90,7 +89,7 @@ func (f *heapFixture) respond(h http.HandlerFunc) { f.handler.Store(&h) }
 
 func (f *heapFixture) apply(t *testing.T, targets string) {
 	c, err := load(t, promconfig.Sources{}, fmt.Sprintf(
-		"scrape_configs: [{job_name: a, scrape_interval: 1s, body_size_limit: 32MB, static_configs: [{targets: [%s], labels: {node: %s}}]}]",
+		"scrape_configs: [{job_name: a, scrape_interval: 500ms, body_size_limit: 32MB, static_configs: [{targets: [%s], labels: {node: %s}}]}]",
 		targets, strings.Repeat("n", targetLabelBytes)))
 	require.NoError(t, err)
 	require.NoError(t, f.scraper.Apply(c))
@@ -115,7 +114,7 @@ func (f *heapFixture) Append(context.Context, *model.Batch) (model.AppendResult,
 	return model.AppendResult{}, nil
 }
 
-func (f *heapFixture) target() *scrape.Target { return f.scraper.manager.TargetsActive()["a"][0] }
+func (f *heapFixture) target() *scrapeloop.Target { return f.scraper.loops.Active()["a"][0] }
 
 // scrape runs one scrape, and returns its error.
 func (f *heapFixture) scrape() error {
@@ -145,33 +144,21 @@ func (f *heapFixture) awaitHeap(t *testing.T, size int64) {
 		heap, charged := liveHeap()-f.baseline, f.scraper.TargetBytes()
 		require.InDelta(c, size, heap, float64(size/8+heapNoise), "heap")
 		require.GreaterOrEqual(c, charged, max(size, heap-heapNoise), "the charge covers the heap")
-		require.LessOrEqual(c, charged, size+size/5+2*labelStep, "the charge is close to the heap")
+		require.LessOrEqual(c, charged, size+size/5+32<<10, "the charge is close to the heap")
 	})
 }
 
-// awaitLoopExit waits until no scrape loop runs. It fails if a loop waits to write end-of-run stale markers.
-func awaitLoopExit(t *testing.T) {
-	t.Helper()
-	buf := make([]byte, 1<<20)
-	var stacks string
-	eventually(t, func(c *assert.CollectT) {
-		stacks = string(buf[:runtime.Stack(buf, true)])
-		require.True(c, !strings.Contains(stacks, "(*scrapeLoop).run") || strings.Contains(stacks, "endOfRunStaleness"), "the loop has stopped")
-	})
-	require.False(t, strings.Contains(stacks, "endOfRunStaleness"), "the loop of a removed target keeps its cache")
-}
-
-func TestRemovedTargetKeepsOnlyItsLabels(t *testing.T) {
+func TestRemovedTargetKeepsItsSeriesUntilTheirMarkers(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scrapeUntil(t, "")
 	f.awaitHeap(t, cacheSize)
 
 	f.move()
 	f.apply(t, "")
-	awaitLoopExit(t)
-	f.awaitHeap(t, labelsSize)
+	eventually(t, func(c *assert.CollectT) { require.Empty(c, f.scraper.loops.Active()["a"]) })
+	f.awaitHeap(t, cacheSize)
 
-	f.scraper.term.Load().markRemovedTargets(f.now.Add(time.Hour), f.scraper.manager.TargetsActive)
+	f.scraper.term.Load().markRemovedTargets(f.now.Add(time.Hour), f.scraper.loops.Active)
 	f.awaitHeap(t, 0)
 }
 
@@ -180,7 +167,6 @@ func TestNodeWithoutLeaseReleasesItsMemory(t *testing.T) {
 	f.scrapeUntil(t, "")
 	f.leader.Store(nil)
 	f.move()
-	awaitLoopExit(t)
 	f.awaitHeap(t, 0)
 }
 
@@ -188,10 +174,9 @@ func TestFailingTargetReleasesItsMemory(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scrapeUntil(t, "")
 	f.respond(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
-	for range maxFailedScrapes - 2 {
-		f.scraper.memory.failed(keyOf(f.target()))
+	for range scrapepage.MaxFailedScrapes - 1 {
+		require.Error(t, f.scrape())
 	}
-	require.Error(t, f.scrape())
 	f.awaitHeap(t, cacheSize)
 	require.Error(t, f.scrape())
 	f.awaitHeap(t, 0)
@@ -199,16 +184,15 @@ func TestFailingTargetReleasesItsMemory(t *testing.T) {
 	f.respond(writeSeries)
 	f.scrapeUntil(t, "")
 	f.awaitHeap(t, cacheSize)
-	require.Zero(t, f.scraper.memory.get(keyOf(f.target())).failures)
 }
 
 func TestResponseWithoutSeriesReleasesTheCache(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scrapeUntil(t, "")
-	for range maxFailedScrapes - 1 {
-		f.scraper.memory.failed(keyOf(f.target()))
-	}
 	f.respond(writeNothing)
+	for range scrapepage.MaxFailedScrapes - 1 {
+		_ = f.scrape() // a timeout also counts
+	}
 	f.scrapeUntil(t, "")
 	f.awaitHeap(t, 0)
 
@@ -233,39 +217,10 @@ func TestFlappingTargetRecoversWhenMemoryIsFull(t *testing.T) {
 	f.awaitHeap(t, cacheSize)
 }
 
-func TestResponseSizeCanVaryWhenMemoryIsFull(t *testing.T) {
-	s := New(Options{})
-	respond := func(response int64) error {
-		target := targetKey{"job", "http://a"}
-		err := s.memory.set(target, response)
-		if err == nil {
-			s.memory.succeeded(target, 100)
-		}
-		return err
-	}
-	require.NoError(t, respond(1000))
-	s.LimitTargetBytes(0)
-	require.NoError(t, respond(990))
-	require.NoError(t, respond(1000), "a small decrease is ignored")
-	require.NoError(t, respond(900))
-	require.ErrorIs(t, respond(1000), errNoMemory, "a large decrease releases memory")
-}
-
-func TestOutdatedTargetsAreSkipped(t *testing.T) {
-	f := startHeapFixture(t)
-	latest := make(chan map[string][]*targetgroup.Group, 2)
-	assigned := make(chan map[string][]*targetgroup.Group, 3)
-	latest <- map[string][]*targetgroup.Group{"outdated": nil}
-	latest <- map[string][]*targetgroup.Group{"newer": nil}
-	close(latest)
-	f.scraper.forwardTargets(latest, assigned)
-	require.Contains(t, <-assigned, "newer", "the first targets that the manager receives")
-}
-
 // The response fits, but not with its target labels.
 func TestTargetLabelsCannotExceedTheLimit(t *testing.T) {
 	f := startHeapFixture(t)
-	f.scraper.LimitTargetBytes(cacheSize)
+	f.scraper.LimitTargetBytes(cacheSize / 4 * 3)
 	f.scrapeUntil(t, "scrape memory limit exceeded")
 	f.awaitHeap(t, 0)
 
@@ -275,15 +230,10 @@ func TestTargetLabelsCannotExceedTheLimit(t *testing.T) {
 	require.Equal(t, writes+1, f.writes.Load(), "up is written even without memory")
 }
 
-func TestWaitingResponsesCountAsWrites(t *testing.T) {
+func TestLargeScrapesCountAsWrites(t *testing.T) {
 	s := New(Options{MemoryBytes: 50 << 20})
-	target := targetKey{"job", "http://a"}
-	require.NoError(t, s.memory.set(target, 8<<20))
-	first := s.memory.startWrite(target)
-	var wg sync.WaitGroup
-	wg.Go(func() { s.memory.endWrite(s.memory.startWrite(target)) })
-	eventually(t, func(c *assert.CollectT) { require.EqualValues(c, (16+4)<<20, s.WriteBytes()) })
-	s.memory.endWrite(first)
-	wg.Wait()
+	weight := s.memory.startWrite(8 << 20)
+	require.EqualValues(t, 16<<20, s.WriteBytes())
+	s.memory.endWrite(weight)
 	require.Zero(t, s.WriteBytes())
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/scrape"
 
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -65,8 +66,8 @@ func (t *term) markSavedTargets(now time.Time) {
 			return false
 		}
 		overdue := isOverdue(time.UnixMilli(saved.LastScrape), saved.Interval, now)
-		target := scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil)
-		unit := unitOf(target)
+		target := &scrapeloop.Target{Target: scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil), Job: saved.Job}
+		unit := unitOf(target.Target)
 		if index.units[unit] {
 			delete(t.missingSince, unit)
 			return overdue
@@ -86,15 +87,15 @@ func (t *term) markSavedTargets(now time.Time) {
 }
 
 // markSavedTarget returns false if it must be called again. It keeps the series in memory only during the call.
-func (t *term) markSavedTarget(target *scrape.Target, saved *savedTarget) (done bool) {
+func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget) (done bool) {
 	series, err := decodeSeries(saved.Series)
 	if err != nil {
 		t.scraper.o.Logger.Warn("failed to read a saved scrape target, so it gets no stale markers", "job", saved.Job, "err", err)
 		return true
 	}
-	state := &targetState{unit: unitOf(target), interval: saved.Interval, lastScrape: time.UnixMilli(saved.LastScrape), saved: true}
+	state := &targetState{unit: unitOf(target.Target), interval: saved.Interval, lastScrape: time.UnixMilli(saved.LastScrape), saved: true}
 	t.mu.Lock()
-	t.mu.table.adopt(&state.list, series)
+	t.mu.table.Adopt(&state.list, series)
 	t.mu.targets[target] = state
 	t.mu.Unlock()
 	if t.markStale(target, state) {

@@ -12,20 +12,19 @@ import (
 	"time"
 
 	"github.com/golang/snappy"
-	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/promqltest"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/providers"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // restart returns the fixture of the next process, whose discovery has synchronized and found the given targets.
-func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrape.Target) *termFixture {
+func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
 	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
 	f.scraper.saveTargets(f.term)
 	next := newTermFixture(t, cluster)
@@ -35,7 +34,7 @@ func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrape.
 	next.scraper.pendingObjects.Store(new([]providers.Pending))
 	index := &endpointIndex{units: map[uint64]bool{}}
 	for _, target := range targets {
-		index.units[unitOf(target)] = true
+		index.units[unitOf(target.Target)] = true
 	}
 	next.scraper.endpoints.Store(index)
 	return next
@@ -55,7 +54,7 @@ func (f *termFixture) awaitSaved(after time.Duration) []string {
 // savedFixture returns a fixture that has scraped the target a with the series m.
 func savedFixture(t *testing.T) *termFixture {
 	f := newTermFixture(t, nil)
-	f.scrape(scrape.NewTarget(labels.FromStrings("instance", "a", "__scrape_interval__", "10s", jobLabel, "j"), &config.ScrapeConfig{}, nil, nil), "m")
+	f.scrape(newTarget("a"), "m")
 	return f
 }
 
@@ -72,7 +71,7 @@ func TestTargetThatIsRemovedDuringRestart(t *testing.T) {
 	require.Equal(t, []int64{lastScrape.Add(10 * time.Second).UnixMilli()}, f.times, "the time of the marker")
 	require.Equal(t, []string{"ended stale"}, f.take())
 	require.Empty(t, f.scraper.saved)
-	require.Len(t, f.term.mu.table.byHash, 1, "the series in memory")
+	require.Equal(t, 1, f.term.mu.table.Len(), "the series in memory")
 }
 
 func TestSavedTargetWaitsForSuccessor(t *testing.T) {
@@ -90,7 +89,7 @@ func TestSavedTargetThatIsDiscoveredLate(t *testing.T) {
 	f.scrape(newTarget("a"), "m")
 	f = f.restart(t, nil)
 	require.Empty(t, f.checkSaved(time.Minute), "the first result of discovery is empty")
-	f.scraper.endpoints.Store(&endpointIndex{units: map[uint64]bool{unitOf(newTarget("a")): true}})
+	f.scraper.endpoints.Store(&endpointIndex{units: map[uint64]bool{unitOf(newTarget("a").Target): true}})
 	require.Empty(t, f.checkSaved(2*time.Minute))
 	require.Empty(t, f.scraper.saved)
 }
@@ -142,7 +141,7 @@ func TestSavedTargetIsComparedWithStorage(t *testing.T) {
 }
 
 func encodeOne(ls labels.Labels) []byte {
-	return encodeSeries(&seriesList{series: []*series{{labels: ls, tracked: true}}})
+	return encodeSeries(slices.Values([][]byte{model.AppendKey(nil, ls)}))
 }
 
 func TestFailedSaveLeavesNoTemporaryFile(t *testing.T) {
@@ -175,7 +174,7 @@ func TestSavedTargetIsRetried(t *testing.T) {
 	f := savedFixture(t).restart(t, nil)
 	f.failures = []error{model.ErrUnavailable}
 	require.Empty(t, f.awaitSaved(time.Minute))
-	require.Empty(t, f.term.mu.table.byHash, "the series in memory")
+	require.Zero(t, f.term.mu.table.Len(), "the series in memory")
 	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute))
 	require.Empty(t, f.awaitSaved(time.Minute))
 }
@@ -224,11 +223,11 @@ func TestCorruptStateFile(t *testing.T) {
 }
 
 func FuzzSavedTargets(f *testing.F) {
-	list := &seriesList{series: []*series{{labels: labels.FromStrings("__name__", "m"), tracked: true}}}
-	line, err := json.Marshal(&savedTarget{Labels: labels.FromStrings("instance", "a"), Series: encodeSeries(list)})
+	series := encodeOne(labels.FromStrings("__name__", "m"))
+	line, err := json.Marshal(&savedTarget{Labels: labels.FromStrings("instance", "a"), Series: series})
 	require.NoError(f, err)
 	f.Add(line)
-	f.Add(encodeSeries(list))
+	f.Add(series)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		blocks := [][]byte{data, snappy.Encode(nil, data)}
 		targets, _ := decodeSavedTargets(bytes.NewReader(data))
@@ -237,13 +236,9 @@ func FuzzSavedTargets(f *testing.F) {
 		}
 		for _, block := range blocks {
 			decoded, _ := decodeSeries(block)
-			var list seriesList
-			for _, ls := range decoded {
-				list.series = append(list.series, &series{labels: ls, tracked: true})
-			}
-			again, err := decodeSeries(encodeSeries(&list))
+			again, err := decodeSeries(encodeSeries(slices.Values(decoded)))
 			require.NoError(t, err)
-			require.True(t, slices.EqualFunc(decoded, again, labels.Equal), "the series after another encoding")
+			require.Equal(t, decoded, again, "the series after another encoding")
 		}
 	})
 }

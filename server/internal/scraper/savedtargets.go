@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"time"
 
@@ -30,14 +31,10 @@ type savedTarget struct {
 	Series     []byte        `json:"series"` // see encodeSeries
 }
 
-// encodeSeries returns the series that need stale markers as a Snappy block. Each key has its length as a uvarint prefix.
-func encodeSeries(list *seriesList) []byte {
-	var keys, key []byte
-	for _, s := range list.series {
-		if s.scrape != list.scrape || !s.tracked {
-			continue
-		}
-		key = model.AppendKey(key[:0], s.labels)
+// encodeSeries returns series keys as a Snappy block. Each key has its length as a uvarint prefix.
+func encodeSeries(series iter.Seq[[]byte]) []byte {
+	var keys []byte
+	for key := range series {
 		keys = binary.AppendUvarint(keys, uint64(len(key)))
 		keys = append(keys, key...)
 	}
@@ -45,7 +42,7 @@ func encodeSeries(list *seriesList) []byte {
 }
 
 // decodeSeries reverses encodeSeries. It omits the series with invalid labels, which the storage has rejected.
-func decodeSeries(block []byte) (series []labels.Labels, _ error) {
+func decodeSeries(block []byte) (series [][]byte, _ error) {
 	if n, err := snappy.DecodedLen(block); err != nil || n > maxSnappyRatio*len(block) {
 		return nil, errCorruptSeries
 	}
@@ -60,7 +57,7 @@ func decodeSeries(block []byte) (series []labels.Labels, _ error) {
 		}
 		keys = keys[prefix:]
 		if key := keys[:length]; model.CheckKey(key) == nil {
-			series = append(series, model.KeyLabels(key))
+			series = append(series, key)
 		}
 		keys = keys[length:]
 	}
@@ -90,11 +87,11 @@ func (t *term) encodeTargets(encoder *json.Encoder) error {
 	builder := labels.NewBuilder(labels.EmptyLabels())
 	for target, state := range t.mu.targets {
 		saved := &savedTarget{
-			Job:        keyOf(target).job,
+			Job:        target.Job,
 			Labels:     target.Labels(builder),
 			LastScrape: state.lastScrape.UnixMilli(),
 			Interval:   state.interval,
-			Series:     encodeSeries(&state.list),
+			Series:     encodeSeries(state.list.TrackedKeys()),
 		}
 		if err := encoder.Encode(saved); err != nil {
 			return err

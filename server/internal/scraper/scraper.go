@@ -2,8 +2,6 @@ package scraper
 
 import (
 	"context"
-	"errors"
-	"hash/maphash"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -11,11 +9,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	commonconfig "github.com/prometheus/common/config"
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
-	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
@@ -24,7 +19,10 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/promconfig"
 	"github.com/strandline-db/strandline/server/internal/providers"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -32,7 +30,7 @@ const (
 	reactionTime = 100 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
-	// minSlots is the minimum number of scrapes that can be parsed and written concurrently. It exceeds
+	// minSlots is the minimum number of scrapes that can be written concurrently. It exceeds
 	// the number of processors because most of them wait for the same fsync.
 	minSlots = 16
 )
@@ -86,22 +84,21 @@ type Options struct {
 
 // Scraper scrapes the targets of the last Config applied.
 type Scraper struct {
-	o                  Options
-	config             atomic.Pointer[promconfig.Config]
-	term               atomic.Pointer[term]          // nil while this node has no lease
-	units              atomic.Pointer[unitIndex]     // nil in standalone mode, and until discovery has reported
-	endpoints          atomic.Pointer[endpointIndex] // never nil
-	owned              atomic.Int64                  // number of the units that are granted to this node
-	metrics            metrics
-	batches, responses sync.Pool
-	memory             *memoryBudget
-	ctx                context.Context // canceled by Close
-	slots              chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
-	seed               maphash.Seed
-	writeWarnings      rate.Sometimes
-	inheritWarnings    rate.Sometimes
-	listings           singleflight.Group // see onLeader
-	providers          *providers.Factory
+	o               Options
+	config          atomic.Pointer[promconfig.Config]
+	term            atomic.Pointer[term]          // nil while this node has no lease
+	units           atomic.Pointer[unitIndex]     // nil in standalone mode, and until discovery has reported
+	endpoints       atomic.Pointer[endpointIndex] // never nil
+	owned           atomic.Int64                  // number of the units that are granted to this node
+	metrics         metrics
+	pages           *scrapepage.Pool
+	memory          *memoryBudget
+	ctx             context.Context // canceled by Close
+	slots           chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
+	writeWarnings   rate.Sometimes
+	inheritWarnings rate.Sometimes
+	listings        singleflight.Group // see onLeader
+	providers       *providers.Factory
 
 	// These determine whether discovery has synchronized; see syncstate.go.
 	targets        *providers.Set
@@ -113,7 +110,7 @@ type Scraper struct {
 	saved []savedTarget
 
 	// These are set by the first configuration if there is a job or a saved target, before any term starts.
-	manager   *scrape.Manager
+	loops     *scrapeloop.Manager
 	discovery *discovery.Manager
 	stop      func()
 }
@@ -143,7 +140,7 @@ func New(o Options) *Scraper {
 	if o.OtherPending == nil {
 		o.OtherPending = func() []providers.Pending { return nil }
 	}
-	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
+	s := &Scraper{o: o, writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
@@ -153,8 +150,7 @@ func New(o Options) *Scraper {
 	s.created = time.Now()
 	s.loadTargets()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
-	s.responses.New = func() any { return &response{} }
-	s.batches.New = func() any { return &scrapeBatch{} }
+	s.pages = scrapepage.NewPool(s.memory.targetLimit / 2)
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
 		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
 	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
@@ -175,7 +171,7 @@ func New(o Options) *Scraper {
 // metrics and its memory limit.
 func (s *Scraper) Providers() *providers.Factory { return s.providers }
 
-// Apply replaces the configuration. It waits for the scrapes in flight of the jobs that changed.
+// Apply replaces the configuration.
 func (s *Scraper) Apply(c *promconfig.Config) error {
 	defer s.pendingObjects.Store(&c.PendingObjects)
 	for _, warning := range c.Warnings {
@@ -189,44 +185,34 @@ func (s *Scraper) Apply(c *promconfig.Config) error {
 			return err
 		}
 	}
-	converted, err := forScrapeManager(c)
-	if err != nil {
-		return err
-	}
-	s.disableEndOfRunMarkers()
-	err = s.manager.ApplyConfig(converted)
+	s.loops.Apply(loopJobs(c), c.Global.ExternalLabels)
 	for job, client := range s.config.Swap(c).Clients {
 		if client != c.Clients[job] {
 			client.CloseIdleConnections()
 		}
 	}
-	return errors.Join(err, s.discovery.ApplyConfig(s.targets.Apply(discoveryConfigs(c), nil)))
+	return s.discovery.ApplyConfig(s.targets.Apply(discoveryConfigs(c), nil))
 }
 
-// start starts the scrape and discovery managers.
+// start starts discovery and the manager of the scrape loops.
 func (s *Scraper) start() (err error) {
-	log, agent := s.o.Logger.With("component", "scrape"), commonconfig.WithUserAgent(s.o.UserAgent)
-	options := &scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
-		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}
-	if s.o.Cluster != nil {
-		alignScrapes(options)
-	}
-	if s.manager, err = scrape.NewManager(options, log, nil, nil, s, s.o.Registerer); err != nil {
-		return err
-	}
+	log := s.o.Logger.With("component", "scrape")
 	ctx, cancel := context.WithCancel(context.Background())
-	if s.discovery, err = s.providers.NewManager(ctx, log, "scrape"); err != nil {
+	s.loops, err = scrapeloop.New(ctx, scrapeloop.Options{Storage: s, Pages: s.pages, UserAgent: s.o.UserAgent, Logger: log,
+		Registerer: s.o.Registerer, Host: s.scheduleHost()})
+	if err == nil {
+		s.discovery, err = s.providers.NewManager(ctx, log, "scrape")
+	}
+	if err != nil {
 		cancel()
 		return err
 	}
 	s.ctx = ctx
 	latest := make(chan map[string][]*targetgroup.Group, 1)
-	assigned := make(chan map[string][]*targetgroup.Group)
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.discovery.Run() })       // returns the error of ctx
-	wg.Go(func() { _ = s.manager.Run(assigned) }) // never fails
+	wg.Go(func() { _ = s.discovery.Run() }) // returns the error of ctx
 	wg.Go(func() { s.assign(ctx, latest) })
-	wg.Go(func() { s.forwardTargets(latest, assigned) })
+	wg.Go(func() { s.forwardTargets(ctx, latest) })
 	wg.Go(func() { s.watchMemory(ctx) })
 	if s.o.Cluster != nil {
 		wg.Go(func() { s.watchLeader(ctx) })
@@ -237,7 +223,7 @@ func (s *Scraper) start() (err error) {
 		wg.Wait()
 		s.saveTargets(last)
 		stopped := make(chan struct{})
-		go func() { s.manager.Stop(); close(stopped) }()
+		go func() { s.loops.Wait(); close(stopped) }()
 		select {
 		case <-stopped:
 		case <-time.After(closeWait):
@@ -254,22 +240,13 @@ func (s *Scraper) Close() {
 	}
 }
 
-// forwardTargets passes targets to the scrape manager until latest is closed. It is separate from assign, which
-// must end a term without waiting for scrapes.
-func (s *Scraper) forwardTargets(latest <-chan map[string][]*targetgroup.Group, assigned chan<- map[string][]*targetgroup.Group) {
+// forwardTargets passes targets to the scrape loops until latest is closed, at most once per reactionTime. It is separate
+// from assign, which must end a term without waiting for the relabeling of targets.
+func (s *Scraper) forwardTargets(ctx context.Context, latest <-chan map[string][]*targetgroup.Group) {
 	for groups := range latest {
-		s.disableEndOfRunMarkers()
-		select {
-		case newer, ok := <-latest: // arrived while the manager waited for scrapes
-			if ok {
-				groups = newer
-			}
-		default:
-		}
-		assigned <- groups
+		s.loops.Sync(groups)
+		clock.Sleep(ctx, clock.Real{}, reactionTime)
 	}
-	assigned <- nil // so that a pending update creates no pool after the manager has stopped
-	close(assigned)
 }
 
 // assign keeps the discovered targets in latest, which has a capacity of one: in a cluster, only those that are granted to

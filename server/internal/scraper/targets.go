@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/internal/redact"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -127,9 +128,10 @@ func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetRe
 	b, memory := labels.NewBuilder(labels.EmptyLabels()), budget.Meter{Read: budget.Of(ctx)}
 	if q.Active {
 		units := map[uint64]bool{}
-		for pool, targets := range s.manager.TargetsActive() {
+		for pool, targets := range s.loops.Active() {
 			for _, target := range targets {
-				if units[unitOf(target)] = true; q.Pool == "" || q.Pool == pool {
+				units[unitOf(target.Target)] = true
+				if q.Pool == "" || q.Pool == pool {
 					d := s.describe(t, pool, target, b)
 					if err := memory.Add(targetBytes + int(d.DiscoveredLabels.ByteSize()+d.Labels.ByteSize()) + len(d.ScrapeURL) + len(d.LastError)); err != nil {
 						return out, err
@@ -141,8 +143,8 @@ func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetRe
 		out.Units = len(units)
 	}
 	if q.Dropped {
-		out.DroppedCounts = s.manager.TargetsDroppedCounts()
-		dropped := s.manager.TargetsDropped()
+		out.DroppedCounts = s.loops.DroppedCounts()
+		dropped := s.loops.Dropped()
 		for _, pool := range slices.Sorted(maps.Keys(dropped)) {
 			if q.Pool == "" || q.Pool == pool {
 				for _, target := range dropped[pool] {
@@ -158,8 +160,8 @@ func (s *Scraper) localTargets(ctx context.Context, q api.TargetQuery) (targetRe
 	return out, nil
 }
 
-func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {
-	address := redact.Value(withoutProxyParams(*target.URL()).String())
+func (s *Scraper) describe(t *term, pool string, target *scrapeloop.Target, b *labels.Builder) api.Target {
+	address := redact.Value(target.String())
 	stored := target.Labels(b)
 	out := api.Target{
 		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), stored, s.rulesOf(pool)), Labels: redactLabels(stored, stored, nil),
@@ -168,7 +170,7 @@ func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *label
 		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
 	}
 	if err := cmp.Or(target.LastError(), t.storeError(target)); err != nil {
-		out.LastError = redact.Text(fmt.Sprintf("%.*v", maxErrorLength, err))
+		out.LastError = redact.Text(fmt.Sprintf("%.*v", scrapeloop.MaxErrorLength, err))
 	}
 	return out
 }
@@ -188,7 +190,7 @@ func (s *Scraper) localMetadata(ctx context.Context, q api.TargetMetadataQuery) 
 	if s.term.Load() == nil {
 		return nil, nil
 	}
-	b, active := labels.NewBuilder(labels.EmptyLabels()), s.manager.TargetsActive()
+	b, active := labels.NewBuilder(labels.EmptyLabels()), s.loops.Active()
 	memory := budget.Meter{Read: budget.Of(ctx)}
 	for _, pool := range slices.Sorted(maps.Keys(active)) {
 		for _, target := range active[pool] {

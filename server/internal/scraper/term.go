@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -26,6 +27,9 @@ const (
 	removalCheckInterval = 250 * time.Millisecond
 	// metadataInterval is how often a target's metadata is written if its size has not changed.
 	metadataInterval = 10 * time.Minute
+	// A scrape with many new series is written in up to maxParts parts, with about partKeyBytes of new labels each.
+	partKeyBytes = 1 << 20
+	maxParts     = 16
 )
 
 // errMoved means that a write was discarded because another node may have continued its series.
@@ -44,14 +48,14 @@ type term struct {
 
 	mu struct {
 		sync.Mutex
-		table   seriesTable
-		targets map[*scrape.Target]*targetState
+		table   *scrapepage.Table
+		targets map[*scrapeloop.Target]*targetState
 	}
 }
 
 // targetState is the state of a target that has been scraped. It is guarded by term.mu.
 type targetState struct {
-	list        seriesList
+	list        scrapepage.List
 	unit, grant uint64  // see Cluster.Grant
 	cost        float64 // samples per second of the last successful scrape
 	interval    time.Duration
@@ -67,7 +71,8 @@ type targetState struct {
 func newTerm(s *Scraper, epoch uint64) *term {
 	t := &term{scraper: s, epoch: epoch, missingSince: map[uint64]time.Time{}}
 	t.ctx, t.cancel = context.WithCancel(cmp.Or(s.ctx, context.Background()))
-	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
+	t.mu.table = scrapepage.NewTable()
+	t.mu.targets = map[*scrapeloop.Target]*targetState{}
 	return t
 }
 
@@ -78,34 +83,35 @@ func (t *term) watchRemovals() {
 		if cluster := t.scraper.o.Cluster; cluster != nil {
 			report.Do(func() { cluster.SetCosts(t.costs()) })
 		}
-		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.manager.TargetsActive)
+		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.loops.Active)
 		t.markSavedTargets(t.scraper.o.Now())
 	}
 }
 
-// commit stores a scrape, and records the outcome in the target's state.
-func (t *term) commit(target *scrape.Target, start scrapeStart, b *scrapeBatch) {
+// commit stores a scrape, and records the outcome in the target's state. b is an empty batch.
+func (t *term) commit(target *scrapeloop.Target, start scrapeStart, r *scrapepage.Result, b *scrapepage.Batch) {
 	up, metadataSize := target.Health() != scrape.HealthBad, target.SizeMetadata()
 	t.mu.Lock()
 	state := t.mu.targets[target]
 	t.mu.Unlock()
-	if err := t.checkOrder(target, state, start, b.time); err != nil {
-		t.discard(target, state, b, err)
+	if err := t.checkOrder(target, state, start, r.Time); err != nil {
+		t.discard(target, state, r, err)
 		return
 	}
 	if state == nil || start.grant != state.grant {
-		state = t.newTargetState(target, start.grant, up, b)
+		state = t.newTargetState(target, start.grant, up, r)
 	}
 	t.mu.Lock()
 	t.mu.targets[target] = state
-	state.lastScrape, state.writing = time.UnixMilli(b.time), true
+	state.lastScrape = time.UnixMilli(r.Time)
+	state.writing = true
 	if up {
-		state.cost = float64(scrapeOverhead+len(b.samples)) / state.interval.Seconds()
-	} else if size := t.scraper.memory.rejectedSize(target); size > 0 && state.cost == 0 {
+		state.cost = float64(scrapeOverhead+r.Samples()) / state.interval.Seconds()
+	} else if samples := t.scraper.rejectedSamples(r); samples > 0 && state.cost == 0 {
 		// Without a cost, a large target would count as an average one, and the cluster would never free memory for it.
-		state.cost = float64(scrapeOverhead+size/typicalSampleBytes) / state.interval.Seconds()
+		state.cost = float64(scrapeOverhead+samples) / state.interval.Seconds()
 	}
-	duplicates, markers := t.mu.table.resolve(&state.list, b, target.GetValue(trackTimestampsLabel) != "")
+	t.mu.table.Resolve(&state.list, r, b)
 	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
 	nextScrape := state.lastScrape.Add(state.interval)
 	t.mu.Unlock()
@@ -115,28 +121,30 @@ func (t *term) commit(target *scrape.Target, start scrapeStart, b *scrapeBatch) 
 			b.Metadata = append(b.Metadata, model.Metadata{Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
 		}
 	}
-	res, err := t.write(&b.Batch, state, !up || markers > 0, nextScrape)
-	problem := t.report(target, b, duplicates, res, err)
+	res, err := t.writeScrape(b, state, up, nextScrape)
+	problem := t.report(target, r.Samples(), b.Duplicates, res, err)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	state.writing, state.err = false, problem
+	state.writing = false
+	state.err = problem
 	if err != nil {
-		t.mu.table.failed(&state.list)
+		t.mu.table.Failed(&state.list)
 		return
 	}
-	t.mu.table.stored(&state.list)
+	t.mu.table.Stored(&state.list, b)
 	if describe {
-		state.metadataSize, state.metadataTime = metadataSize, time.Now()
+		state.metadataSize = metadataSize
+		state.metadataTime = time.Now()
 	}
 }
 
 // discard drops a scrape that checkOrder has rejected. state is nil if no scrape of the target has been stored.
-func (t *term) discard(target *scrape.Target, state *targetState, b *scrapeBatch, cause error) {
+func (t *term) discard(target *scrapeloop.Target, state *targetState, r *scrapepage.Result, cause error) {
 	if errors.Is(cause, errMoved) {
 		return // another node scrapes the target
 	}
-	problem := t.report(target, b, 0, model.AppendResult{}, cause)
+	problem := t.report(target, r.Samples(), 0, model.AppendResult{}, cause)
 	if state != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -144,15 +152,10 @@ func (t *term) discard(target *scrape.Target, state *targetState, b *scrapeBatch
 	}
 }
 
-// intervalOf returns the scrape interval of a target.
-func intervalOf(target *scrape.Target) time.Duration {
-	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
-	return time.Duration(interval)
-}
-
 // newTargetState returns the state of a target before its first scrape under a grant is stored.
-func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *scrapeBatch) *targetState {
-	state, o := &targetState{unit: unitOf(target), grant: grant, interval: intervalOf(target)}, &t.scraper.o
+func (t *term) newTargetState(target *scrapeloop.Target, grant uint64, up bool, r *scrapepage.Result) *targetState {
+	state := &targetState{unit: unitOf(target.Target), grant: grant, interval: target.Interval()}
+	o := &t.scraper.o
 	if grant != 0 { // Another node may have continued the series of earlier grants.
 		t.mu.Lock()
 		for earlier, s := range t.mu.targets {
@@ -171,7 +174,7 @@ func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *s
 	if index := t.scraper.units.Load(); index != nil && index.targets[state.unit] > 1 {
 		return state // The last stored scrape may be that of another target with the same labels.
 	}
-	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), b)
+	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), r)
 	if err != nil && t.ctx.Err() == nil {
 		t.scraper.inheritWarnings.Do(func() {
 			o.Logger.Warn("failed to find the earlier series of a target; those that have ended get no stale markers (logged at most once per minute)", "target", target, "err", err)
@@ -179,8 +182,32 @@ func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *s
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.table.adopt(&state.list, inherited)
+	t.mu.table.Adopt(&state.list, inherited)
 	return state
+}
+
+// writeScrape stores the batch of a scrape. The storage copies the labels of new series several times, so the first scrape of a
+// large target is split. A scrape with stale markers is not, because queries would see old and new series together.
+func (t *term) writeScrape(b *scrapepage.Batch, state *targetState, up bool, deadline time.Time) (total model.AppendResult, _ error) {
+	reportsAbsence := !up || b.Markers > 0
+	parts := min(b.NewKeyBytes/partKeyBytes, maxParts, len(b.Series))
+	if reportsAbsence || parts < 2 {
+		return t.write(&b.Batch, state, reportsAbsence, deadline)
+	}
+	part := b.Batch
+	for i := range parts {
+		from, to := i*len(b.Series)/parts, (i+1)*len(b.Series)/parts
+		part.Series = b.Series[from:to]
+		part.Refs = b.Refs[from:to]
+		res, err := t.write(&part, state, false, deadline)
+		if err != nil {
+			return total, err
+		}
+		total.Rejected = append(total.Rejected, res.Rejected...)
+		total.Undescribed = append(total.Undescribed, res.Undescribed...)
+		part.Metadata = nil
+	}
+	return total, nil
 }
 
 // write stores a batch, except for the series of unavailable shards, and retries temporary failures until the deadline.
@@ -214,7 +241,7 @@ func (t *term) awaitRetry(err error, deadline time.Time) bool {
 
 // report counts and logs the samples of a scrape that were not stored, and returns the reason. The
 // write path counts and logs the series that it rejects.
-func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res model.AppendResult, err error) (problem error) {
+func (t *term) report(target *scrapeloop.Target, samples, duplicates int, res model.AppendResult, err error) (problem error) {
 	s := t.scraper
 	s.metrics.duplicates.Add(float64(duplicates))
 	for _, r := range res.Rejected {
@@ -224,7 +251,7 @@ func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res
 	}
 	switch {
 	case err != nil:
-		s.metrics.unwritten.Add(float64(len(b.samples) - duplicates))
+		s.metrics.unwritten.Add(float64(samples - duplicates))
 		if t.ctx.Err() == nil && !errors.Is(err, errMoved) {
 			s.writeWarnings.Do(func() {
 				s.o.Logger.Warn("failed to store a scrape (logged at most once per minute)", "target", target, "err", err)
@@ -242,7 +269,7 @@ func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res
 }
 
 // storeError returns why the last scrape of a target was not stored completely, or nil.
-func (t *term) storeError(target *scrape.Target) error {
+func (t *term) storeError(target *scrapeloop.Target) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if state := t.mu.targets[target]; state != nil {
@@ -255,8 +282,8 @@ func (t *term) storeError(target *scrape.Target) error {
 // waits a little more than two intervals, because the target may return, and dates the markers at the
 // first missing scrape. It also waits for the first scrape of any new target with the same labels,
 // which takes over the series.
-func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string][]*scrape.Target) {
-	overdue := map[*scrape.Target]*targetState{}
+func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string][]*scrapeloop.Target) {
+	overdue := map[*scrapeloop.Target]*targetState{}
 	t.mu.Lock()
 	for target, state := range t.mu.targets {
 		if !state.writing && isOverdue(state.lastScrape, state.interval, now) {
@@ -294,37 +321,41 @@ func isOverdue(lastScrape time.Time, interval time.Duration, now time.Time) bool
 
 // markStale writes stale markers for all series that a removed target still owns, unless the target has
 // only moved to another node, and forgets it.
-func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
+func (t *term) markStale(target *scrapeloop.Target, state *targetState) (ok bool) {
 	t.mu.Lock()
 	if state.writing || t.mu.targets[target] != state { // its last scrape was slow, or it has returned
 		t.mu.Unlock()
 		return true
 	}
 	last := state.lastScrape.UnixMilli()
-	b := &scrapeBatch{time: last + state.interval.Milliseconds()}
-	t.mu.table.resolve(&state.list, b, false)
+	due := last + state.interval.Milliseconds()
+	b := t.scraper.pages.NewBatch()
+	defer b.Release()
+	t.mu.table.End(&state.list, due, b)
 	t.mu.Unlock()
 	if o := &t.scraper.o; (o.Cluster != nil || state.saved) && o.Storage != nil {
-		if err := t.removeFalseMarkers(target, b, last, state.saved); err != nil {
+		if err := t.removeFalseMarkers(target, &b.Batch, last, due, state.saved); err != nil {
 			return false
 		}
 	}
 	if len(b.Series) > 0 {
 		if res, err := t.write(&b.Batch, state, true, time.Time{}); err != nil && !errors.Is(err, errMoved) {
-			_ = t.report(target, b, 0, res, err) // the target is no longer listed
+			_ = t.report(target, 0, 0, res, err) // the target is no longer listed
 			return false
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.forgetLocked(target, state)
+	if state.lastScrape.UnixMilli() == last { // otherwise, a slow scrape has arrived meanwhile
+		t.forgetLocked(target, state)
+	}
 	return true
 }
 
 // forgetLocked removes a target and its series.
-func (t *term) forgetLocked(target *scrape.Target, state *targetState) {
-	t.mu.table.truncate(&state.list, 0)
-	if state.list.live = 0; t.mu.targets[target] == state {
+func (t *term) forgetLocked(target *scrapeloop.Target, state *targetState) {
+	t.mu.table.Forget(&state.list)
+	if t.mu.targets[target] == state {
 		delete(t.mu.targets, target)
 	}
 }

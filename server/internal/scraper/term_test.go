@@ -13,14 +13,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/config"
-	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/promqltest"
 	"github.com/prometheus/prometheus/scrape"
-	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -29,6 +29,7 @@ type recorder struct {
 	mu       sync.Mutex
 	written  []string
 	times    []int64
+	batches  int
 	failures []error // returned by the next calls
 	reject   error   // for the first series of each batch
 }
@@ -40,6 +41,7 @@ func (r *recorder) Append(_ context.Context, b *model.Batch) (res model.AppendRe
 		err, r.failures = r.failures[0], r.failures[1:]
 		return res, err
 	}
+	r.batches++
 	for _, s := range b.Series {
 		name := string(model.KeyValue(s.Key, "__name__"))
 		if s.To > s.From && value.IsStaleNaN(b.V[s.From]) {
@@ -63,16 +65,17 @@ func (r *recorder) take() (written []string) {
 	return written
 }
 
-// termFixture drives a term without a scrape manager, at times that the test chooses.
+// termFixture drives a term without scrape loops, at times that the test chooses.
 type termFixture struct {
 	*recorder
 	scraper *Scraper
 	term    *term
 	now     time.Time
+	pages   map[*scrapeloop.Target]*scrapepage.Page
 }
 
 func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
-	f := &termFixture{recorder: &recorder{}, now: time.UnixMilli(1e6)}
+	f := &termFixture{recorder: &recorder{}, now: time.UnixMilli(1e6), pages: map[*scrapeloop.Target]*scrapepage.Page{}}
 	f.scraper = New(Options{Appender: f.recorder, Cluster: cluster, Now: func() time.Time { return f.now }})
 	f.term = newTerm(f.scraper, 1)
 	f.scraper.term.Store(f.term)
@@ -80,37 +83,54 @@ func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
 	return f
 }
 
-func newTarget(instance string) *scrape.Target {
-	return scrape.NewTarget(labels.FromStrings("instance", instance, "__scrape_interval__", "10s"), &config.ScrapeConfig{}, nil, nil)
+// newTarget returns a target of the job j. pairs are the names and values of further labels.
+func newTarget(instance string, pairs ...string) *scrapeloop.Target {
+	ls := labels.FromStrings(append(pairs, "instance", instance, "__scrape_interval__", "10s")...)
+	return &scrapeloop.Target{Target: scrape.NewTarget(ls, &config.ScrapeConfig{}, nil, nil), Job: "j"}
 }
 
-// scrape commits one scrape, and returns what it wrote. A name that ends in + has an exemplar.
-func (f *termFixture) scrape(target *scrape.Target, names ...string) []string {
+// scrape commits one scrape, and returns what it wrote. The series get no target labels. One that ends in + has an exemplar.
+func (f *termFixture) scrape(target *scrapeloop.Target, series ...string) []string {
 	f.now = f.now.Add(10 * time.Second)
-	a := f.scraper.AppenderV2(scrape.ContextWithTarget(context.Background(), target))
-	for _, name := range names {
-		var o storage.AppendV2Options
-		name, hasExemplar := strings.CutSuffix(name, "+")
+	var text strings.Builder
+	for _, s := range series {
+		s, hasExemplar := strings.CutSuffix(s, "+")
+		text.WriteString(s + " 1")
 		if hasExemplar {
-			o.Exemplars = []exemplar.Exemplar{{Labels: labels.FromStrings("trace_id", "1"), Ts: f.now.UnixMilli()}}
+			text.WriteString(` # {trace_id="1"} 1`)
 		}
-		_, _ = a.Append(0, labels.FromStrings("__name__", name), 0, f.now.UnixMilli(), 1, nil, nil, o) // never fails
+		text.WriteString("\n")
 	}
-	_ = a.Commit() // never fails
+	f.commit(target, f.scraper.Begin(target, f.now), text.String())
 	return f.take()
 }
 
-func (f *termFixture) checkRemovals(after time.Duration, active ...*scrape.Target) {
+// commit completes a scrape with OpenMetrics lines, and without the series that describe it.
+func (f *termFixture) commit(target *scrapeloop.Target, tx scrapeloop.Transaction, lines string) {
+	if f.pages[target] == nil {
+		job := &config.ScrapeConfig{HonorTimestamps: true}
+		f.pages[target] = f.scraper.pages.NewPage(scrape.NewTarget(labels.EmptyLabels(), job, nil, nil), job)
+	}
+	res := scrapepage.Response{ContentType: "application/openmetrics-text", Body: strings.NewReader(lines + "# EOF\n")}
+	r := f.pages[target].Read(context.Background(), tx.Time().UnixMilli(), res, tx.Reserve)
+	defer r.Release()
+	if r.Err != nil {
+		panic(r.Err)
+	}
+	tx.Commit(r)
+}
+
+func (f *termFixture) checkRemovals(after time.Duration, active ...*scrapeloop.Target) {
 	defer func(now time.Time) { f.now = now }(f.now)
 	f.now = f.now.Add(after)
-	f.term.markRemovedTargets(f.now, func() map[string][]*scrape.Target { return map[string][]*scrape.Target{"job": active} })
+	f.term.markRemovedTargets(f.now, func() map[string][]*scrapeloop.Target { return map[string][]*scrapeloop.Target{"job": active} })
 }
 
 // TestMarkersMatchModel compares the markers with a simple model, for targets that share series,
 // expose them in any order, and whose writes sometimes fail.
 func TestMarkersMatchModel(t *testing.T) {
 	f, rng := newTermFixture(t, nil), rand.New(rand.NewPCG(1, 1))
-	targets, owner := []*scrape.Target{newTarget("a"), newTarget("b"), newTarget("c")}, map[string]int{}
+	targets, owner := []*scrapeloop.Target{newTarget("a"), newTarget("b"), newTarget("c")}, map[string]int{}
 	for range 3000 {
 		k := rng.IntN(len(targets))
 		var names []string
@@ -138,7 +158,7 @@ func TestMarkersMatchModel(t *testing.T) {
 			}
 		}
 		require.ElementsMatch(t, want, f.scrape(targets[k], names...))
-		require.Len(t, f.term.mu.table.byHash, len(owner))
+		require.Equal(t, len(owner), f.term.mu.table.Len())
 	}
 }
 
@@ -154,7 +174,7 @@ func TestRemovedTarget(t *testing.T) {
 	f.checkRemovals(time.Minute)
 	require.Equal(t, f.now.Add(10*time.Second).UnixMilli(), f.times[0])
 	require.Equal(t, []string{"m stale", "up stale"}, f.take())
-	require.Empty(t, f.term.mu.table.byHash)
+	require.Zero(t, f.term.mu.table.Len())
 	require.Empty(t, f.term.mu.targets)
 }
 
@@ -199,7 +219,7 @@ func TestRepeatedSamplesAndExemplars(t *testing.T) {
 	require.EqualValues(t, 2, testutil.ToFloat64(f.scraper.metrics.unwritten))
 	require.Equal(t, []string{"m exemplar", "up"}, f.scrape(target, "m+", "up"))
 	require.NoError(t, f.term.storeError(target))
-	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m+", "m", "up"))
+	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m+", "m{}", "up"))
 	require.ErrorContains(t, f.term.storeError(target), "more than once")
 	require.EqualValues(t, 1, testutil.ToFloat64(f.scraper.metrics.duplicates))
 	f.reject = model.ErrSeriesLimit
@@ -224,13 +244,34 @@ func TestTemporaryFailureIsRetried(t *testing.T) {
 	require.Equal(t, []string{"up"}, f.scrape(newTarget("a"), "up"))
 }
 
+func TestOnlyFirstScrapeOfLargeTargetIsSplit(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	scrape := func(prefix string) (batches, samples int) {
+		var series []string
+		for i := range 100 {
+			series = append(series, fmt.Sprintf("%s%d{a=%q}", prefix, i, strings.Repeat("x", 3*partKeyBytes/100)))
+		}
+		f.batches = 0
+		samples = len(f.scrape(target, series...))
+		return f.batches, samples
+	}
+	for _, want := range []struct {
+		prefix           string
+		batches, samples int
+	}{{"m", 3, 100}, {"m", 1, 100}, {"replaced", 1, 200}} {
+		batches, samples := scrape(want.prefix)
+		require.Equal(t, want.batches, batches)
+		require.Equal(t, want.samples, samples)
+	}
+}
+
 func TestPendingMarkersAreBounded(t *testing.T) {
 	f, target := newTermFixture(t, nil), newTarget("a")
 	for i := range 100 {
 		f.failures = []error{model.ErrReadOnly}
 		f.scrape(target, fmt.Sprint("m", i), "up")
 	}
-	require.LessOrEqual(t, len(f.term.mu.table.byHash), 4)
+	require.LessOrEqual(t, f.term.mu.table.Len(), 4)
 }
 
 // deposed is a cluster in which this node has been replaced, but does not know it yet.

@@ -2,7 +2,7 @@ package scraper
 
 import (
 	"fmt"
-	"reflect"
+	"os"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -32,12 +32,14 @@ func unitOf(t *scrape.Target) uint64 {
 	return labels.StableHash(t.Labels(labels.NewBuilder(labels.EmptyLabels())))
 }
 
-// alignScrapes makes all nodes scrape a target at the same times, so that a move leaves no gap. The scrape package
-// derives those times from the host name, and its option to replace that name is not exported.
-func alignScrapes(o *scrape.Options) {
-	if host := reflect.ValueOf(o).Elem().FieldByName("fqdn"); host.Kind() == reflect.String {
-		*(*string)(host.Addr().UnsafePointer()) = "cluster"
+// scheduleHost returns the name from which the times of the scrapes are derived. All nodes of a cluster scrape a target at
+// the same times, so that a move leaves no gap.
+func (s *Scraper) scheduleHost() string {
+	if s.o.Cluster != nil {
+		return "cluster"
 	}
+	host, _ := os.Hostname() // an empty name also works
+	return host
 }
 
 // unitIndex maps the discovered targets to units. It is immutable.

@@ -3,20 +3,14 @@ package scraper
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/promqltest"
-	"github.com/prometheus/prometheus/scrape"
-	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/promconfig"
@@ -105,39 +99,39 @@ func TestEachTargetIsInOneUnit(t *testing.T) {
 
 func TestMovedTargetGetsNoMarkers(t *testing.T) {
 	target := newTarget("a")
-	cluster := &granting{grants: map[uint64]uint64{unitOf(target): 1}}
+	cluster := &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}}
 	f := newTermFixture(t, cluster)
 	f.scrape(target, "m", "n", "up")
 	require.Equal(t, []string{"m", "up", "n stale"}, f.scrape(target, "m", "up"))
-	require.Equal(t, map[uint64]float64{unitOf(target): (scrapeOverhead + 2) / 10.0}, f.term.costs())
+	require.Equal(t, map[uint64]float64{unitOf(target.Target): (scrapeOverhead + 2) / 10.0}, f.term.costs())
 
-	cluster.grants[unitOf(target)] = 2 // it was on another node, which has marked m stale
+	cluster.grants[unitOf(target.Target)] = 2 // it was on another node, which has marked m stale
 	require.Equal(t, []string{"up"}, f.scrape(target, "up"))
 	clear(cluster.grants)
 	f.checkRemovals(time.Hour)
 	require.Empty(t, f.take())
 	require.Empty(t, f.term.mu.targets)
-	require.Empty(t, f.term.mu.table.byHash)
+	require.Zero(t, f.term.mu.table.Len())
 }
 
 func TestSeriesThatEndsDuringHandover(t *testing.T) {
 	target := newTarget("a")
-	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target): 1}})
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
   up{instance="a"} 1x10
   kept{instance="a"} 1x10
   ended{instance="a"} 1x10
 `)
-	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrapeSeries(target, labels.FromStrings("__name__", "kept", "instance", "a"), labels.FromStrings("__name__", "up", "instance", "a")))
+	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrape(target, `kept{instance="a"}`, `up{instance="a"}`))
 }
 
 func TestSeriesWithHonoredLabelThatEndsDuringHandover(t *testing.T) {
-	series := func(name, namespace string) labels.Labels {
-		return labels.FromStrings("__name__", name, "instance", "a", "metrics_path", "/cadvisor", "namespace", namespace)
+	series := func(name, namespace string) string {
+		return fmt.Sprintf(`%s{instance="a",metrics_path="/cadvisor",namespace=%q}`, name, namespace)
 	}
-	target := scrape.NewTarget(labels.FromStrings("instance", "a", "metrics_path", "/cadvisor", "namespace", "kube-system", "__scrape_interval__", "10s"), &config.ScrapeConfig{}, nil, nil)
-	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target): 1}})
+	target := newTarget("a", "metrics_path", "/cadvisor", "namespace", "kube-system")
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
   up{instance="a", metrics_path="/cadvisor", namespace="kube-system"} 1x10
@@ -145,11 +139,11 @@ load 100s
   ended{instance="a", metrics_path="/cadvisor", namespace="batch"} 1x10
   foreign{instance="a", metrics_path="/metrics", namespace="shop"} 1x10
 `)
-	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrapeSeries(target, series("kept", "shop"), series("up", "kube-system")))
+	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrape(target, series("kept", "shop"), series("up", "kube-system")))
 }
 
 func TestSeriesThatAnotherNodeContinues(t *testing.T) {
-	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a")): 1}, removed: true})
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a").Target): 1}, removed: true})
 	f.scrape(newTarget("a"), "continued", "ended")
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
@@ -172,20 +166,20 @@ func TestTargetsWithTheSameLabels(t *testing.T) {
 		discovered[name] = job.ServiceDiscoveryConfigs[0].(discovery.StaticConfig)
 	}
 	target := newTarget("a")
-	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target): 1}})
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
 	f.scraper.units.Store(newUnitIndex(c, discovered, nil))
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
   up{instance="a"} 1x10
   two{instance="a"} 1x10
 `)
-	require.Equal(t, []string{"one", "up"}, f.scrapeSeries(target, labels.FromStrings("__name__", "one", "instance", "a"), labels.FromStrings("__name__", "up", "instance", "a")))
+	require.Equal(t, []string{"one", "up"}, f.scrape(target, `one{instance="a"}`, `up{instance="a"}`))
 }
 
 // Markers of the earlier owner would be dated before the samples of the later one.
 func TestTargetIsRemovedSoonAfterItMoved(t *testing.T) {
-	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a")): 1}, removed: true})
-	f.scrapeSeries(newTarget("a"), labels.FromStrings("__name__", "up", "instance", "a"))
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(newTarget("a").Target): 1}, removed: true})
+	f.scrape(newTarget("a"), `up{instance="a"}`)
 	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
 load 100s
   up{instance="a"} 1x11
@@ -195,27 +189,6 @@ load 100s
 	require.Empty(t, f.term.mu.targets)
 }
 
-// TestScrapeTimesDoNotDependOnHost fails if a new version of the scrape package ignores alignScrapes.
 func TestScrapeTimesDoNotDependOnHost(t *testing.T) {
-	o := &scrape.Options{}
-	alignScrapes(o)
-	manager, err := scrape.NewManager(o, nil, nil, nil, New(Options{}), prometheus.NewRegistry())
-	require.NoError(t, err)
-	c, err := forScrapeManager(&promconfig.Config{})
-	require.NoError(t, err)
-	require.NoError(t, manager.ApplyConfig(c))
-	want := fnv.New64a()
-	fmt.Fprint(want, "cluster{}")
-	require.Equal(t, want.Sum64(), reflect.ValueOf(manager).Elem().FieldByName("offsetSeed").Uint())
-}
-
-// scrapeSeries is like scrape, for series with labels.
-func (f *termFixture) scrapeSeries(target *scrape.Target, series ...labels.Labels) []string {
-	f.now = f.now.Add(10 * time.Second)
-	a := f.scraper.AppenderV2(scrape.ContextWithTarget(context.Background(), target))
-	for _, ls := range series {
-		_, _ = a.Append(0, ls, 0, f.now.UnixMilli(), 1, nil, nil, storage.AppendV2Options{}) // never fails
-	}
-	_ = a.Commit() // never fails
-	return f.take()
+	require.Equal(t, "cluster", New(Options{Cluster: &granting{}}).scheduleHost(), "as in earlier releases")
 }
