@@ -9,10 +9,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -308,4 +310,26 @@ func requireNoFalseMarkers(t *testing.T, samples, up []rawSample) {
 			require.Contains(t, up, rawSample{s.time, "0"}, "a stale marker without a failed scrape")
 		}
 	}
+}
+
+// TestJobIsReplacedAfterKill checks that the series of the old job end, so that sums do not include them for five minutes.
+func TestJobIsReplacedAfterKill(t *testing.T) {
+	t.Parallel()
+	exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "steady 1\n") }))
+	t.Cleanup(exporter.Close)
+	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "prometheus.yml")
+	run := func(job string) *strandline {
+		write(t, config, fmt.Sprintf("scrape_configs: [{job_name: %s, scrape_interval: 1s, static_configs: [{targets: [%q]}]}]", job, exporter.Listener.Addr()))
+		s := serve(t, dir, "--scrape-config", config)
+		awaitValue(t, s.base, fmt.Sprintf("steady{job=%q}", job), "1")
+		return s
+	}
+	s := run("old")
+	require.Eventually(t, func() bool {
+		saved, _ := os.ReadFile(filepath.Join(dir, "scrape-targets.json"))
+		return len(saved) > 0
+	}, patience, 50*time.Millisecond)
+	s.signal(syscall.SIGKILL)
+	s.awaitExit(t)
+	awaitValue(t, run("new").base, `count({__name__=~"steady|up", job=~"old|new"})`, "2")
 }

@@ -8,7 +8,7 @@
 //   - The write of each scrape (transaction.go, term.go).
 //   - A limit on the memory of all targets (memory.go), which removed targets release (release.go).
 //   - Stale markers for removed targets (term.go), and for the series that end during a takeover (inherit.go).
-//   - Stale markers for the targets that are removed during a restart (restart.go, savedtargets.go).
+//   - Stale markers for the targets that are removed during a restart, also after a crash (restart.go, savedtargets.go).
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
 //     targets that the Cluster grants to it. It confirms that no other node has taken over a target before
 //     it writes a stale marker or an up sample of 0.

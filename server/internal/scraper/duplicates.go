@@ -20,7 +20,7 @@ const maxDuplicateReports = 20
 // endpointUses has the distinct targets of each endpoint.
 type endpointUses map[endpoint]map[endpointUse]bool
 
-// endpointUse is one scrape loop. The scrape package merges the targets of a job that have the same labels.
+// endpointUse is one scrape loop. Package scrapeloop merges the targets of a job that have the same labels.
 type endpointUse struct {
 	job  string
 	unit uint64

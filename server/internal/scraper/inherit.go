@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -25,27 +26,34 @@ const (
 	inheritTimeout = 5 * time.Second
 )
 
-// lastScrapedSeries returns the series keys of the last stored scrape of a target, if that scrape succeeded.
-// It is for a target that another node or process scraped before, and that may have lost series or
-// failed since. The series are those with the target's labels whose last sample has the same timestamp as
-// the last sample of up. r is the current scrape.
-func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, r *scrapepage.Result) (found [][]byte, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
-	defer cancel()
-	last, succeeded, err := lastScrape(ctx, q, target, r.Time-inheritWindow.Milliseconds(), r.Time)
-	if err != nil || !succeeded {
+// The series of a target that another node or a crashed process has scraped are found in the storage. They are those with the
+// target's labels whose last sample has the same timestamp as the last sample of up.
+
+// inheritedSeries returns the series keys of a target's last stored scrape before now, if that scrape succeeded. The target
+// may have lost series or failed since. overridden is targetState.overridden.
+func (t *term) inheritedSeries(target labels.Labels, overridden []string, now int64) ([][]byte, error) {
+	last, up, err := lastScrape(t.ctx, t.scraper.o.Storage, target, now-inheritWindow.Milliseconds(), now)
+	if err != nil || up != 1 {
 		return nil, err
 	}
-	// With honor_labels, series can override labels of the target, as cAdvisor does with namespace.
-	matchers := slices.DeleteFunc(matchersOf(target), func(m *labels.Matcher) bool {
-		return m.Name != commonmodel.JobLabel && m.Name != commonmodel.InstanceLabel && overrides(r, m.Name, m.Value)
-	})
+	return t.seriesOfScrape(target, overridden, last, now)
+}
+
+// seriesOfScrape returns the keys of the series that have no sample between a target's scrape at the time last and now.
+func (t *term) seriesOfScrape(target labels.Labels, overridden []string, last, now int64) (found [][]byte, _ error) {
+	o := &t.scraper.o
+	ctx, cancel := context.WithTimeout(t.ctx, inheritTimeout)
+	defer cancel()
+	matchers := slices.DeleteFunc(matchersOf(target), func(m *labels.Matcher) bool { return slices.Contains(overridden, m.Name) })
 	up, ambiguous := upSeries(target), false
-	err = lastSamples(ctx, q, matchers, last, r.Time, func(ls labels.Labels, t int64, v float64) {
-		if t == last && !value.IsStaleNaN(v) {
-			found = append(found, model.AppendKey(nil, ls))
-			// A target with additional labels was scraped in the same millisecond.
-			ambiguous = ambiguous || ls.Get(commonmodel.MetricNameLabel) == "up" && !labels.Equal(ls, up)
+	err := lastSamples(ctx, o.Storage, matchers, last, now, func(ls labels.Labels, at int64, v float64) {
+		if at != last || value.IsStaleNaN(v) {
+			return
+		}
+		// A target with additional labels was scraped in the same millisecond.
+		ambiguous = ambiguous || ls.Get(commonmodel.MetricNameLabel) == "up" && !labels.Equal(ls, up)
+		if key := model.AppendKey(nil, ls); bytes.Equal(o.StoredKey(key), key) { // otherwise, the marker would go to another series
+			found = append(found, key)
 		}
 	})
 	if err != nil || ambiguous {
@@ -54,27 +62,35 @@ func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.L
 	return found, nil
 }
 
-// overrides reports whether some series of a scrape lacks a label of its target.
-func overrides(r *scrapepage.Result, name, value string) bool {
-	for key := range r.Keys() {
-		if string(model.KeyValue(key, name)) != value {
-			return true
+// overriddenLabels returns the names of the target labels that some series of a scrape lack, except for job and instance.
+// With honor_labels, series can override them, as cAdvisor does with namespace.
+func overriddenLabels(target *scrapeloop.Target, r *scrapepage.Result) (names []string) {
+	target.LabelsRange(func(l labels.Label) {
+		if l.Name == commonmodel.JobLabel || l.Name == commonmodel.InstanceLabel {
+			return
 		}
-	}
-	return false
-}
-
-// lastScrape returns the time of a target's last stored scrape in a time range, or 0, and whether it succeeded.
-func lastScrape(ctx context.Context, q storage.Queryable, target labels.Labels, from, to int64) (last int64, succeeded bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
-	defer cancel()
-	up := upSeries(target)
-	err = lastSamples(ctx, q, matchersOf(up), from, to, func(ls labels.Labels, t int64, v float64) {
-		if labels.Equal(ls, up) {
-			last, succeeded = t, v == 1
+		for key := range r.Keys() {
+			if string(model.KeyValue(key, l.Name)) != l.Value {
+				names = append(names, l.Name)
+				return
+			}
 		}
 	})
-	return last, succeeded, err
+	return names
+}
+
+// lastScrape returns the time of a target's last stored scrape in a time range, or 0, and its value of up.
+func lastScrape(ctx context.Context, q storage.Queryable, target labels.Labels, from, to int64) (last int64, up float64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	series := upSeries(target)
+	err = lastSamples(ctx, q, matchersOf(series), from, to, func(ls labels.Labels, t int64, v float64) {
+		if labels.Equal(ls, series) {
+			last = t
+			up = v
+		}
+	})
+	return last, up, err
 }
 
 func upSeries(target labels.Labels) labels.Labels {

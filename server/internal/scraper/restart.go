@@ -5,19 +5,32 @@ import (
 	"slices"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/scrape"
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // On Kubernetes, a change of the configuration is a restart. If it replaces a job, the old series need stale markers, or
-// queries return them together with the new ones for five minutes. A Scraper therefore saves its targets when it is closed,
-// and the next one treats those that no longer exist as removed.
+// queries return them together with the new ones for five minutes. A Scraper therefore saves its targets, and the next one treats
+// those that no longer exist as removed. While it runs, it saves checkpoints without series, which are small. After a crash,
+// the series are found in the storage, as after a takeover. Close also saves the series, because that search misses those
+// with their own timestamps.
 
-// maxSavedAge limits how long after its last scrape a saved target can get stale markers.
-const maxSavedAge = time.Hour
+const (
+	// maxSavedAge limits how long after its last scrape a saved target can get stale markers.
+	maxSavedAge = time.Hour
+	// checkpointInterval is how often unchanged targets are saved, so that they do not reach maxSavedAge.
+	checkpointInterval = 10 * time.Minute
+	// A checkpoint after a change waits for the larger of these pauses since the previous one.
+	minCheckpointPause       = time.Second
+	checkpointPausePerTarget = 10 * time.Millisecond
+)
 
 // loadTargets reads the targets that the previous process has saved.
 func (s *Scraper) loadTargets() {
@@ -31,14 +44,35 @@ func (s *Scraper) loadTargets() {
 	s.expireSavedTargets(s.o.Now())
 }
 
-// saveTargets saves the targets of the last term, which may be nil, and those that markSavedTargets has not processed yet.
-func (s *Scraper) saveTargets(last *term) {
+// saveTargets saves the targets of a term, which may be nil, and those that markSavedTargets has not processed yet.
+func (s *Scraper) saveTargets(t *term, checkpoint bool) {
 	if s.o.StateFile == "" {
 		return
 	}
-	if err := writeSavedTargets(s.o.StateFile, s.saved, last); err != nil {
-		_ = os.Remove(s.o.StateFile + vfs.TempSuffix) // on a full disk, the storage needs that space
+	targets := s.saved
+	if t != nil {
+		targets = slices.Concat(targets, t.targetsToSave(checkpoint))
+	}
+	err := writeSavedTargets(s.o.StateFile, targets)
+	if err == nil {
+		return
+	}
+	_ = os.Remove(s.o.StateFile + vfs.TempSuffix) // on a full disk, the storage needs that space
+	s.saveWarnings.Do(func() {
 		s.o.Logger.Warn("failed to save the scrape targets; those that are removed before the next start get no stale markers", "file", s.o.StateFile, "err", err)
+	})
+}
+
+// checkpoint saves the targets if they have changed, or were last saved long ago.
+func (t *term) checkpoint(now time.Time) {
+	t.mu.Lock()
+	unsaved, targets := t.mu.unsaved, len(t.mu.targets)
+	t.mu.Unlock()
+	elapsed := now.Sub(t.checkpointed).Abs() // the clock can be set back
+	pause := max(minCheckpointPause, time.Duration(targets)*checkpointPausePerTarget)
+	if unsaved && elapsed >= pause || targets > 0 && elapsed >= checkpointInterval {
+		t.checkpointed = now
+		t.scraper.saveTargets(t, true)
 	}
 }
 
@@ -78,7 +112,7 @@ func (t *term) markSavedTargets(now time.Time) {
 		if failed || !overdue || !isOverdue(t.missingSince[unit], saved.Interval, now) {
 			return false
 		}
-		failed = !t.markSavedTarget(target, &saved)
+		failed = !t.markSavedTarget(target, &saved, now)
 		return !failed
 	})
 	if len(s.saved) == 0 {
@@ -87,13 +121,23 @@ func (t *term) markSavedTargets(now time.Time) {
 }
 
 // markSavedTarget returns false if it must be called again. It keeps the series in memory only during the call.
-func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget) (done bool) {
+func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget, now time.Time) (done bool) {
+	last := saved.LastScrape
 	series, err := decodeSeries(saved.Series)
 	if err != nil {
 		t.scraper.o.Logger.Warn("failed to read a saved scrape target, so it gets no stale markers", "job", saved.Job, "err", err)
 		return true
 	}
-	state := &targetState{unit: unitOf(target.Target), interval: saved.Interval, lastScrape: time.UnixMilli(saved.LastScrape), saved: true}
+	if saved.Checkpoint {
+		series, last, err = t.seriesAfterCrash(saved, now)
+		if err != nil || !isOverdue(time.UnixMilli(last), saved.Interval, now) {
+			return false
+		}
+	}
+	if len(series) == 0 {
+		return true
+	}
+	state := &targetState{unit: unitOf(target.Target), interval: saved.Interval, lastScrape: time.UnixMilli(last), saved: true}
 	t.mu.Lock()
 	t.mu.table.Adopt(&state.list, series)
 	t.mu.targets[target] = state
@@ -105,4 +149,21 @@ func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget) (d
 	defer t.mu.Unlock()
 	t.forgetLocked(target, state)
 	return false
+}
+
+// seriesAfterCrash returns the series and the time of the last stored scrape of a target from a checkpoint. It returns no series
+// if the target already has its stale markers.
+func (t *term) seriesAfterCrash(saved *savedTarget, now time.Time) (series [][]byte, last int64, _ error) {
+	o := &t.scraper.o
+	upKey := o.StoredKey(model.AppendKey(nil, upSeries(saved.Labels)))
+	if o.Storage == nil || upKey == nil {
+		return nil, 0, nil
+	}
+	stored := labels.NewBuilder(model.KeyLabels(upKey)).Del(commonmodel.MetricNameLabel).Labels()
+	last, up, err := lastScrape(t.ctx, o.Storage, stored, saved.LastScrape-inheritWindow.Milliseconds(), now.UnixMilli())
+	if err != nil || last == 0 || value.IsStaleNaN(up) {
+		return nil, 0, err
+	}
+	series, err = t.seriesOfScrape(stored, saved.Overridden, last, now.UnixMilli())
+	return series, last, err
 }

@@ -26,7 +26,12 @@ import (
 // restart returns the fixture of the next process, whose discovery has synchronized and found the given targets.
 func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
 	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
-	f.scraper.saveTargets(f.term)
+	f.scraper.saveTargets(f.term, false)
+	return f.crash(t, cluster, targets...)
+}
+
+// crash is like restart, but the process does not shut down.
+func (f *termFixture) crash(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
 	next := newTermFixture(t, cluster)
 	next.now = f.now
 	next.scraper.o.StateFile = f.scraper.o.StateFile
@@ -72,6 +77,61 @@ func TestTargetThatIsRemovedDuringRestart(t *testing.T) {
 	require.Equal(t, []string{"ended stale"}, f.take())
 	require.Empty(t, f.scraper.saved)
 	require.Equal(t, 1, f.term.mu.table.Len(), "the series in memory")
+}
+
+// The checkpoint is from 1010 s, and the process continues to scrape until 1100 s.
+func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
+	const up = `up{instance="a",namespace="system"} `
+	for name, test := range map[string]struct {
+		stored string
+		want   []string
+	}{
+		"up": {up + `1x11
+			later{instance="a",namespace="system"} 1x11
+			honored{instance="a",namespace="shop"} 1x11
+			ended{instance="a",namespace="system"} 1x10 stale
+			continued{instance="a",namespace="system"} 1x12
+			other{instance="b",namespace="system"} 1x11`, []string{"honored stale", "later stale", "up stale"}},
+		"down":           {up + "1x10 0", []string{"up stale"}},
+		"already marked": {up + "1x10 stale", nil},
+		"other data":     {"other 1x11", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newTermFixture(t, nil)
+			f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+			f.scrape(newTarget("a", "namespace", "system"), `honored{instance="a",namespace="shop"}`)
+			f.term.checkpoint(f.now)
+			f = f.crash(t, nil)
+			f.now = time.Unix(1200, 0)
+			f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 100s\n"+test.stored)
+			require.Empty(t, f.checkSaved(0))
+			f.term.markSavedTargets(f.now.Add(time.Minute))
+			for _, at := range f.times {
+				require.EqualValues(t, 1110_000, at, "the first missed scrape")
+			}
+			require.ElementsMatch(t, test.want, f.take())
+			require.Empty(t, f.scraper.saved)
+		})
+	}
+}
+
+func TestCheckpointsFollowChanges(t *testing.T) {
+	f, a := newTermFixture(t, nil), newTarget("a")
+	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+	checkpoint := func(after time.Duration) []savedTarget {
+		require.NoError(t, os.RemoveAll(f.scraper.o.StateFile))
+		f.term.checkpoint(f.now.Add(after))
+		saved, err := readSavedTargets(f.scraper.o.StateFile)
+		require.NoError(t, err)
+		return saved
+	}
+	f.scrape(a, "m")
+	require.Len(t, checkpoint(0), 1)
+	f.scrape(a, "other")
+	require.Empty(t, checkpoint(0), "only the series have changed")
+	f.scrape(newTarget("b"), "m")
+	require.Len(t, checkpoint(0), 2)
+	require.Len(t, checkpoint(checkpointInterval), 2)
 }
 
 func TestSavedTargetWaitsForSuccessor(t *testing.T) {
@@ -148,7 +208,7 @@ func TestFailedSaveLeavesNoTemporaryFile(t *testing.T) {
 	f := savedFixture(t)
 	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
 	require.NoError(t, os.Mkdir(f.scraper.o.StateFile, 0o700)) // so that the rename fails
-	f.scraper.saveTargets(f.term)
+	f.scraper.saveTargets(f.term, false)
 	require.NoFileExists(t, f.scraper.o.StateFile+vfs.TempSuffix)
 }
 

@@ -22,13 +22,16 @@ const maxSnappyRatio = 32
 
 var errCorruptSeries = errors.New("the saved series are corrupt")
 
-// savedTarget is a target that this node had scraped when it shut down. Options.StateFile has one per line, as JSON.
+// savedTarget is a target that this node had scraped when it saved its targets. Options.StateFile has one per line, as JSON.
 type savedTarget struct {
 	Job        string        `json:"job"` // the name of the job, which can differ from the label
 	Labels     labels.Labels `json:"labels"`
 	LastScrape int64         `json:"lastScrape"` // in Unix milliseconds
 	Interval   time.Duration `json:"interval"`
 	Series     []byte        `json:"series"` // see encodeSeries
+	// Checkpoint means that the process continued afterwards. Series is then empty, and LastScrape can be too early.
+	Checkpoint bool     `json:"checkpoint,omitempty"`
+	Overridden []string `json:"overridden,omitempty"` // see overriddenLabels
 }
 
 // encodeSeries returns series keys as a Snappy block. Each key has its length as a uvarint prefix.
@@ -64,8 +67,8 @@ func decodeSeries(block []byte) (series [][]byte, _ error) {
 	return series, nil
 }
 
-// writeSavedTargets replaces a file with the given targets and those of a term, which may be nil.
-func writeSavedTargets(name string, targets []savedTarget, t *term) error {
+// writeSavedTargets replaces a file with the given targets.
+func writeSavedTargets(name string, targets []savedTarget) error {
 	return vfs.WriteWith(vfs.OS{}, name, func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
 		for i := range targets {
@@ -73,31 +76,32 @@ func writeSavedTargets(name string, targets []savedTarget, t *term) error {
 				return err
 			}
 		}
-		if t == nil {
-			return nil
-		}
-		return t.encodeTargets(encoder)
+		return nil
 	})
 }
 
-// encodeTargets also encodes the targets that have moved or were removed, because they may still need stale markers.
-func (t *term) encodeTargets(encoder *json.Encoder) error {
+// targetsToSave includes the targets that have moved or were removed, because they may still need stale markers.
+func (t *term) targetsToSave(checkpoint bool) (targets []savedTarget) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.mu.unsaved = false
 	builder := labels.NewBuilder(labels.EmptyLabels())
 	for target, state := range t.mu.targets {
-		saved := &savedTarget{
+		series := state.list.TrackedKeys()
+		if checkpoint {
+			series = func(func([]byte) bool) {}
+		}
+		targets = append(targets, savedTarget{
 			Job:        target.Job,
 			Labels:     target.Labels(builder),
 			LastScrape: state.lastScrape.UnixMilli(),
 			Interval:   state.interval,
-			Series:     encodeSeries(state.list.TrackedKeys()),
-		}
-		if err := encoder.Encode(saved); err != nil {
-			return err
-		}
+			Series:     encodeSeries(series),
+			Checkpoint: checkpoint,
+			Overridden: state.overridden,
+		})
 	}
-	return nil
+	return targets
 }
 
 // readSavedTargets returns nothing if the file does not exist.

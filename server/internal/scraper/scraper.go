@@ -97,6 +97,7 @@ type Scraper struct {
 	slots           chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
 	writeWarnings   rate.Sometimes
 	inheritWarnings rate.Sometimes
+	saveWarnings    rate.Sometimes
 	listings        singleflight.Group // see onLeader
 	providers       *providers.Factory
 
@@ -140,7 +141,10 @@ func New(o Options) *Scraper {
 	if o.OtherPending == nil {
 		o.OtherPending = func() []providers.Pending { return nil }
 	}
-	s := &Scraper{o: o, writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
+	s := &Scraper{o: o}
+	s.writeWarnings.Interval = time.Minute
+	s.inheritWarnings.Interval = time.Minute
+	s.saveWarnings.Interval = time.Minute
 	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
@@ -221,7 +225,7 @@ func (s *Scraper) start() (err error) {
 		last := s.term.Load()
 		cancel()
 		wg.Wait()
-		s.saveTargets(last)
+		s.saveTargets(last, false)
 		stopped := make(chan struct{})
 		go func() { s.loops.Wait(); close(stopped) }()
 		select {

@@ -46,10 +46,13 @@ type term struct {
 	// missingSince has the time at which discovery first lacked the unit of a saved target. Only the watcher uses it.
 	missingSince map[uint64]time.Time
 
+	checkpointed time.Time // when the watcher last saved the targets
+
 	mu struct {
 		sync.Mutex
 		table   *scrapepage.Table
 		targets map[*scrapeloop.Target]*targetState
+		unsaved bool // targets has changed since the last checkpoint
 	}
 }
 
@@ -61,8 +64,10 @@ type targetState struct {
 	interval    time.Duration
 	lastScrape  time.Time
 	writing     bool
-	saved       bool  // an earlier process has scraped it; see restart.go
-	err         error // why the last scrape was not stored completely
+	succeeded   bool     // in some scrape
+	overridden  []string // see overriddenLabels; from the first successful scrape
+	saved       bool     // an earlier process has scraped it; see restart.go
+	err         error    // why the last scrape was not stored completely
 
 	metadataSize int
 	metadataTime time.Time // when the metadata was last stored
@@ -85,6 +90,7 @@ func (t *term) watchRemovals() {
 		}
 		t.markRemovedTargets(t.scraper.o.Now(), t.scraper.loops.Active)
 		t.markSavedTargets(t.scraper.o.Now())
+		t.checkpoint(t.scraper.o.Now())
 	}
 }
 
@@ -101,7 +107,11 @@ func (t *term) commit(target *scrapeloop.Target, start scrapeStart, r *scrapepag
 	if state == nil || start.grant != state.grant {
 		state = t.newTargetState(target, start.grant, up, r)
 	}
+	if up && !state.succeeded { // only this goroutine changes it
+		t.recordSuccess(state, overriddenLabels(target, r))
+	}
 	t.mu.Lock()
+	t.mu.unsaved = t.mu.unsaved || t.mu.targets[target] != state
 	t.mu.targets[target] = state
 	state.lastScrape = time.UnixMilli(r.Time)
 	state.writing = true
@@ -139,6 +149,15 @@ func (t *term) commit(target *scrapeloop.Target, start scrapeStart, r *scrapepag
 	}
 }
 
+// recordSuccess records the first successful scrape of a target.
+func (t *term) recordSuccess(state *targetState, overridden []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	state.succeeded = true
+	state.overridden = overridden
+	t.mu.unsaved = true
+}
+
 // discard drops a scrape that checkOrder has rejected. state is nil if no scrape of the target has been stored.
 func (t *term) discard(target *scrapeloop.Target, state *targetState, r *scrapepage.Result, cause error) {
 	if errors.Is(cause, errMoved) {
@@ -155,6 +174,9 @@ func (t *term) discard(target *scrapeloop.Target, state *targetState, r *scrapep
 // newTargetState returns the state of a target before its first scrape under a grant is stored.
 func (t *term) newTargetState(target *scrapeloop.Target, grant uint64, up bool, r *scrapepage.Result) *targetState {
 	state := &targetState{unit: unitOf(target.Target), grant: grant, interval: target.Interval()}
+	if up {
+		t.recordSuccess(state, overriddenLabels(target, r))
+	}
 	o := &t.scraper.o
 	if grant != 0 { // Another node may have continued the series of earlier grants.
 		t.mu.Lock()
@@ -174,7 +196,7 @@ func (t *term) newTargetState(target *scrapeloop.Target, grant uint64, up bool, 
 	if index := t.scraper.units.Load(); index != nil && index.targets[state.unit] > 1 {
 		return state // The last stored scrape may be that of another target with the same labels.
 	}
-	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), r)
+	inherited, err := t.inheritedSeries(target.Labels(labels.NewBuilder(labels.EmptyLabels())), state.overridden, r.Time)
 	if err != nil && t.ctx.Err() == nil {
 		t.scraper.inheritWarnings.Do(func() {
 			o.Logger.Warn("failed to find the earlier series of a target; those that have ended get no stale markers (logged at most once per minute)", "target", target, "err", err)
@@ -357,5 +379,6 @@ func (t *term) forgetLocked(target *scrapeloop.Target, state *targetState) {
 	t.mu.table.Forget(&state.list)
 	if t.mu.targets[target] == state {
 		delete(t.mu.targets, target)
+		t.mu.unsaved = true
 	}
 }
