@@ -402,7 +402,7 @@ bench-kubernetes: build peers ## compare ingestion and queries on Kubernetes dat
 bench-histograms: build setup ## compare native histograms with Prometheus: queries, disk, CPU time and memory
 	go run ./bench histograms $(call save,histograms)
 
-bench-scrape: build setup ## compare the CPU time and memory of scraping with Prometheus
+bench-scrape: build setup peers ## compare the CPU time and memory of scraping with VictoriaMetrics and Prometheus
 	go run ./bench scrape $(call save,scrape)
 
 bench-objects: build setup ## measure continuous backup and the object-store tier; DATA=DIR as for bench-months
