@@ -62,6 +62,7 @@ type Page struct {
 
 	lineBytes, metadataBytes int64
 	keyBytes                 int64 // of the complete keys of all lines
+	textBytes                int   // of the last response, if it was read completely before it was parsed
 	reserved                 int64 // bytes that the last successful scrape needed
 	failures                 int   // number of consecutive failed or empty scrapes
 }
@@ -112,6 +113,7 @@ func (p *Page) forgetLines() {
 	p.comments = lineTable[unique.Handle[comment]]{}
 	p.lineBytes = 0
 	p.keyBytes = 0
+	p.textBytes = 0
 }
 
 func (p *Page) forgetMetadata() {
@@ -237,6 +239,11 @@ func (s *scan) finish(err error) error {
 func (s *scan) commit() error {
 	p := s.page
 	p.format = s.format
+	if s.format == formatProtobuf || s.format == formatConverted {
+		p.textBytes = len(s.text)
+	} else {
+		p.textBytes = 0
+	}
 	commentsChanged := p.comments.commit()
 	if p.lines.commit() || commentsChanged {
 		p.measureLines()

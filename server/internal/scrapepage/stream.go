@@ -196,7 +196,7 @@ func (s *scan) parseRest(start []byte) error {
 
 // parseAll parses a response in one piece. start has its first bytes.
 func (s *scan) parseAll(start []byte, contentType string) error {
-	s.text = s.text[:0]
+	s.text = slices.Grow(s.text[:0], s.page.textBytes+s.page.textBytes/16+windowBytes) // the reservation covers it
 	if err := s.readRest(start); err != nil {
 		return err
 	}
