@@ -103,7 +103,7 @@ func FuzzStream(f *testing.F) {
 		"a 1 5", "a 1 5.5", "a 1 -5", "a 1 +5", "a 1 NaN", "a 1 1e300", "a 1 99999999999999999999", "a 1 5 6", "a 1 ", "a  1", "a\t1", " a 1", "a 1\r",
 		"a {b=\"c\"} 1", "a{b=\"} \"} 2 3", "a{b=\"} \"} 2 # {c=\"d\"} 1", "a 1\na 2", "a 1 1\na 2 2", "a{b=\"\n\"} 1", "a{b=\"1\",b=\"2\"} 1", "{\"c.d\"} 3",
 		"", "#", "# EOF", "\x00", "a 1\x00", "# HELP a Text.\n\x00a 1", "# TYPE h histogram\n\x00a 1",
-		"# HELP \"a\nb\" c", "# HELP a Other.\n# HELP a Text.",
+		"# HELP \"a\nb\" c", "# HELP a Other.\n# HELP a Text.", " # HELP a Other.", "\t#", " # EOF",
 		"# TYPE h histogram\nh_bucket{le=\"2\"} 1", "# TYPE s summary\na{b=\"\n\",quantile=\"1\"} 1", "h_bucket{le=\"1\"} 2",
 	} {
 		for formats := range uint8(4) {

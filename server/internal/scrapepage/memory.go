@@ -67,6 +67,17 @@ func (s *scan) growTemporary(bytes int64) error {
 	return s.requireCurrent()
 }
 
+// growRepeated accounts for a further sample of a series. Writing it costs as much as writing a sample of another series,
+// because the write path can copy the key for each entry of a batch.
+func (s *scan) growRepeated(repeated *series) error {
+	s.result.repeatedSamples++
+	s.result.repeatedKeyBytes += int64(repeated.key.len())
+	if err := s.checkKeyBytes(s.newKeyBytes); err != nil {
+		return err
+	}
+	return s.growTemporary(sampleBytes + batchEntryBytes)
+}
+
 // requireCurrent reserves the memory of a scrape in progress. It assumes that new lines replace up to a quarter of the
 // previous ones, so that a target with some churn keeps working when the memory is full.
 func (s *scan) requireCurrent() error {
@@ -91,9 +102,10 @@ func (s *scan) require(total int64) error {
 }
 
 // checkKeyBytes limits the memory of a Batch, which has the complete keys. Relabeling can multiply their size.
-func (s *scan) checkKeyBytes(bytes int64) error {
+// lineKeyBytes counts each line once.
+func (s *scan) checkKeyBytes(lineKeyBytes int64) error {
 	limit := s.page.pool.maxKeyBytes
-	if bytes <= limit {
+	if lineKeyBytes+s.result.repeatedKeyBytes <= limit {
 		return nil
 	}
 	s.outOfMemory = true
@@ -101,7 +113,10 @@ func (s *scan) checkKeyBytes(bytes int64) error {
 }
 
 // writeBytes estimates the memory for writing a sample or a stale marker for each line.
-func (p *Page) writeBytes() int64 { return 2*p.keyBytes + 2*batchEntryBytes*int64(len(p.lines.lines)) }
+func (p *Page) writeBytes() int64 { return writeBytes(int64(len(p.lines.lines)), p.keyBytes) }
+
+// writeBytes estimates the memory for writing a number of batch entries whose keys have a total size.
+func writeBytes(entries, keyBytes int64) int64 { return 2*keyBytes + 2*batchEntryBytes*entries }
 
 // keepReserved sets the reservation after a successful scrape. It ignores a decrease of up to a sixteenth, because the size
 // of a response varies.

@@ -140,6 +140,7 @@ func TestExpensiveResponsesFail(t *testing.T) {
 		"endless lines":     {&endless{text: strings.Repeat("a 1\n", 1000)}, ErrBodySize},
 		"endless line":      {&endless{text: strings.Repeat("a", 1000)}, ErrBodySize},
 		"repeated comments": {strings.NewReader(strings.Repeat("# TYPE a gauge\n", 1<<19)), errFull},
+		"indented comments": {strings.NewReader(strings.Repeat(" # HELP a "+strings.Repeat("b", 30)+"\n", 1<<18)), errFull},
 		"repeated samples":  {strings.NewReader(strings.Repeat("a 1 1\n", 1<<20)), errFull},
 		"short comments":    {strings.NewReader(strings.Repeat("#\n", 5<<20)), errFull},
 		"long line":         {strings.NewReader(`a{b="` + strings.Repeat("c", 2<<20) + "\"} 1\n"), ingest.ErrTooLarge},
@@ -161,6 +162,29 @@ func TestLinesBeyondSampleLimitAreLimited(t *testing.T) {
 	f.limit = 1 << 20
 	require.ErrorIs(t, f.readText(t, exposition(0, 1000)).Err, ErrSampleLimit)
 	require.ErrorIs(t, f.readText(t, exposition(0, 10_000)).Err, errFull)
+}
+
+// The write path copies the key of a new series for each of its samples.
+func TestRepeatedLinesCountWithTheirKeys(t *testing.T) {
+	const labelBytes = 10_000
+	job := &config.ScrapeConfig{HonorTimestamps: true}
+	target := scrape.NewTarget(labels.FromStrings("long", strings.Repeat("x", labelBytes)), job, nil, nil)
+	f := &fixture{page: NewPool(100*labelBytes).NewPage(target, job)}
+	history := func(name string, samples int) string {
+		var text strings.Builder
+		for time := range samples {
+			fmt.Fprintf(&text, "%s 1 %d\n", name, time)
+		}
+		return text.String()
+	}
+
+	r := f.readText(t, history("a", 90))
+	require.NoError(t, r.Err)
+	require.Greater(t, r.WriteBytes(), int64(90*labelBytes))
+
+	r = f.readText(t, history("a", 110))
+	require.ErrorContains(t, r.Err, "the labels total more than")
+	require.Zero(t, r.Samples())
 }
 
 func TestCorruptCompression(t *testing.T) {

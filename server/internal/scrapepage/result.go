@@ -28,6 +28,8 @@ type Result struct {
 
 	page               *Page
 	previousWriteBytes int64 // Page.writeBytes before the scrape
+	repeatedSamples    int64 // further samples of lines that have occurred before
+	repeatedKeyBytes   int64 // of the keys of those samples
 	samples            []sample
 	extras             []extra
 	exemplars          []model.Exemplar
@@ -101,8 +103,7 @@ func (r *Result) Memory() int64 { return max(r.page.reserved, r.page.retainedByt
 
 // WriteBytes estimates the memory for building and writing the batch, including its stale markers.
 func (r *Result) WriteBytes() int64 {
-	repeated := max(0, len(r.samples)-len(r.page.lines.lines))
-	return max(r.previousWriteBytes, r.page.writeBytes()) + 2*batchEntryBytes*int64(repeated)
+	return max(r.previousWriteBytes, r.page.writeBytes()) + writeBytes(r.repeatedSamples, r.repeatedKeyBytes)
 }
 
 func (r *Result) discardSamples() {
@@ -111,6 +112,8 @@ func (r *Result) discardSamples() {
 	r.samples = r.samples[:0]
 	r.extras = r.extras[:0]
 	r.exemplars = r.exemplars[:0]
+	r.repeatedSamples = 0
+	r.repeatedKeyBytes = 0
 }
 
 // Release returns the buffers of the Result to its Pool.

@@ -57,7 +57,7 @@ func (s *scan) addKnown(position int, p point, d *details) error {
 		return nil
 	}
 	if repeated {
-		if err := s.growTemporary(sampleBytes); err != nil {
+		if err := s.growRepeated(l.value); err != nil {
 			return err
 		}
 	}

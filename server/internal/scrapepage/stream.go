@@ -54,7 +54,7 @@ func (s *scan) streamLines(text []byte) (rest []byte, stuck bool, err error) {
 			return text, len(next) > 0, nil
 		}
 		var done bool
-		if text[0] == '#' {
+		if isComment(text[:end]) {
 			done, err = s.commentLine(text[:end])
 		} else {
 			done, err = s.sampleLine(text[:end])
@@ -66,7 +66,17 @@ func (s *scan) streamLines(text []byte) (rest []byte, stuck bool, err error) {
 	}
 }
 
-// sampleLine processes a line that does not start with #, without its newline.
+// isComment reports whether a line starts with #, which can be indented.
+func isComment(line []byte) bool {
+	for _, c := range line {
+		if c != ' ' && c != '\t' {
+			return c == '#'
+		}
+	}
+	return false
+}
+
+// sampleLine processes a line that is not a comment, without its newline.
 func (s *scan) sampleLine(text []byte) (done bool, err error) {
 	position, length := s.findSeries(text)
 	if position >= 0 {
@@ -95,7 +105,7 @@ func (s *scan) findSeries(text []byte) (position, length int) {
 	return lines.find(s.hasher.id(text[:length])), length
 }
 
-// commentLine processes a line that starts with #, without its newline.
+// commentLine processes a comment, without its newline.
 func (s *scan) commentLine(text []byte) (done bool, err error) {
 	if s.format == formatOpenMetrics && string(text) == "# EOF" {
 		return false, nil // the parser checks that nothing follows
