@@ -130,7 +130,7 @@ func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget, no
 	}
 	if saved.Checkpoint {
 		series, last, err = t.seriesAfterCrash(saved, now)
-		if err != nil || !isOverdue(time.UnixMilli(last), saved.Interval, now) {
+		if err != nil {
 			return false
 		}
 	}
@@ -152,7 +152,7 @@ func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget, no
 }
 
 // seriesAfterCrash returns the series and the time of the last stored scrape of a target from a checkpoint. It returns no series
-// if the target already has its stale markers.
+// if the target already has its stale markers, or if another node still scrapes it and therefore writes them.
 func (t *term) seriesAfterCrash(saved *savedTarget, now time.Time) (series [][]byte, last int64, _ error) {
 	o := &t.scraper.o
 	upKey := o.StoredKey(model.AppendKey(nil, upSeries(saved.Labels)))
@@ -163,6 +163,9 @@ func (t *term) seriesAfterCrash(saved *savedTarget, now time.Time) (series [][]b
 	last, up, err := lastScrape(t.ctx, o.Storage, stored, saved.LastScrape-inheritWindow.Milliseconds(), now.UnixMilli())
 	if err != nil || last == 0 || value.IsStaleNaN(up) {
 		return nil, 0, err
+	}
+	if !isOverdue(time.UnixMilli(last), saved.Interval, now) {
+		return nil, 0, nil
 	}
 	series, err = t.seriesOfScrape(stored, saved.Overridden, last, now.UnixMilli())
 	return series, last, err

@@ -95,6 +95,7 @@ func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
 		"down":           {up + "1x10 0", []string{"up stale"}},
 		"already marked": {up + "1x10 stale", nil},
 		"other data":     {"other 1x11", nil},
+		"another node":   {up + "1x12", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newTermFixture(t, nil)
@@ -102,10 +103,11 @@ func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
 			f.scrape(newTarget("a", "namespace", "system"), `honored{instance="a",namespace="shop"}`)
 			f.term.checkpoint(f.now)
 			f = f.crash(t, nil)
-			f.now = time.Unix(1200, 0)
+			f.now = time.Unix(1150, 0)
 			f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 100s\n"+test.stored)
 			require.Empty(t, f.checkSaved(0))
-			f.term.markSavedTargets(f.now.Add(time.Minute))
+			f.now = time.Unix(1205, 0)
+			f.term.markSavedTargets(f.now)
 			for _, at := range f.times {
 				require.EqualValues(t, 1110_000, at, "the first missed scrape")
 			}
