@@ -85,12 +85,18 @@ func (p *Page) reportKey(name string) []byte {
 // Samples returns the number of samples, including those of AddReport.
 func (r *Result) Samples() int { return len(r.samples) + len(r.report) }
 
-// Keys returns the series key of each sample, except for those of AddReport. Each is valid until the next one.
+// Keys returns the series key of each sample, including those of AddReport. Each is valid until the next one.
 func (r *Result) Keys() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var key []byte
 		for i := range r.samples {
 			key = r.page.lines.lines[r.samples[i].line].value.key.appendTo(key[:0])
+			if !yield(key) {
+				return
+			}
+		}
+		for _, s := range r.page.report[:len(r.report)] {
+			key = s.key.appendTo(key[:0])
 			if !yield(key) {
 				return
 			}

@@ -62,6 +62,21 @@ func (t *term) seriesOfScrape(target labels.Labels, overridden []string, last, n
 	return found, nil
 }
 
+// withoutRelabeled removes the inherited series that a scrape continues under another key, because the write path changes its
+// labels. They would seem to have disappeared, and their stale markers would overwrite the samples of the scrape.
+func withoutRelabeled(inherited [][]byte, r *scrapepage.Result, storedKey func([]byte) []byte) [][]byte {
+	if len(inherited) == 0 {
+		return nil
+	}
+	continued := map[string]bool{}
+	for key := range r.Keys() {
+		if stored := storedKey(key); !bytes.Equal(stored, key) {
+			continued[string(stored)] = true
+		}
+	}
+	return slices.DeleteFunc(inherited, func(key []byte) bool { return continued[string(key)] })
+}
+
 // overriddenLabels returns the names of the target labels that some series of a scrape lack, except for job and instance.
 // With honor_labels, series can override them, as cAdvisor does with namespace.
 func overriddenLabels(target *scrapeloop.Target, r *scrapepage.Result) (names []string) {

@@ -202,6 +202,7 @@ func (t *term) newTargetState(target *scrapeloop.Target, grant uint64, up bool, 
 			o.Logger.Warn("failed to find the earlier series of a target; those that have ended get no stale markers (logged at most once per minute)", "target", target, "err", err)
 		})
 	}
+	inherited = withoutRelabeled(inherited, r, o.StoredKey)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.table.Adopt(&state.list, inherited)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/promconfig"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // granting is a cluster in which the test sets the grants of this node.
@@ -124,6 +125,21 @@ load 100s
   ended{instance="a"} 1x10
 `)
 	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrape(target, `kept{instance="a"}`, `up{instance="a"}`))
+}
+
+func TestRelabeledSeriesContinuesAfterHandover(t *testing.T) {
+	target := newTarget("a")
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
+	f.scraper.o.StoredKey = func(key []byte) []byte {
+		return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Del("hash").Labels())
+	}
+	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
+load 100s
+  up{instance="a"} 1x10
+  kept{instance="a"} 1x10
+  ended{instance="a"} 1x10
+`)
+	require.Equal(t, []string{"up", "kept", "ended stale"}, f.scrape(target, `up{instance="a"}`, `kept{instance="a",hash="1"}`))
 }
 
 func TestSeriesWithHonoredLabelThatEndsDuringHandover(t *testing.T) {
