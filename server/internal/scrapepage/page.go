@@ -144,7 +144,7 @@ type scanState struct {
 
 	labels     labels.Labels          // of the current sample
 	metricType commonmodel.MetricType // of the last TYPE line
-	labelWork  int                    // see maxLabelWork
+	labelWork  int                    // see freeLabelWork
 	parsers    int                    // number of lines that were parsed separately
 	admitted   uint                   // number of samples that count against the sample limit
 	splitter   keySplitter

@@ -94,6 +94,20 @@ func TestResponseIsNotBuffered(t *testing.T) {
 	require.Less(t, f.peak, int64(2*reserveStep))
 }
 
+// cAdvisor copies the labels of each container to all of its series.
+func TestSeriesWithManyLabelsAreStreamed(t *testing.T) {
+	var containerLabels, text strings.Builder
+	for i := range 50 {
+		fmt.Fprintf(&containerLabels, `container_label_%d="value",`, i)
+	}
+	for i := range 2000 {
+		fmt.Fprintf(&text, "metric%d{%s} 1\n", i, &containerLabels)
+	}
+	f := newFixture(nil)
+	require.NoError(t, f.readText(t, text.String()).Err)
+	require.Less(t, f.peak, int64(text.Len()/2))
+}
+
 func TestShuffledLinesAreKnown(t *testing.T) {
 	f, lines := newFixture(nil), strings.SplitAfter(exposition(0, 1000), "\n")
 	f.readText(t, strings.Join(lines, "")).Release()

@@ -16,9 +16,10 @@ const (
 	// windowBytes is the size of the buffer through which a response passes.
 	windowBytes = 64 << 10
 	// Relabeling is quadratic in the number of labels. Lines with more than freeLabels are streamed until the sum of their
-	// squares reaches maxLabelWork. After that, ingest.CheckScraped decides.
-	freeLabels   = 32
-	maxLabelWork = 1 << 20
+	// squares reaches freeLabelWork plus labelWorkPerByte per byte of the response. After that, ingest.CheckScraped decides.
+	freeLabels       = 32
+	freeLabelWork    = 1 << 20
+	labelWorkPerByte = 4
 	// A parser for one line is expensive. Besides those for new lines, a response gets freeParsers, and one per bytesPerParser.
 	freeParsers    = 1024
 	bytesPerParser = 32
@@ -161,7 +162,9 @@ func (s *scan) parseLine(text []byte) (done bool, err error) {
 func (s *scan) isExpensive() bool {
 	lines, comments := &s.page.lines, &s.page.comments
 	newLines := len(lines.lines) - lines.known + len(comments.lines) - comments.known
-	return s.labelWork > maxLabelWork || int64(s.parsers-newLines) > freeParsers+s.body.size/bytesPerParser
+	maxLabelWork := freeLabelWork + labelWorkPerByte*s.body.size
+	maxParsers := freeParsers + s.body.size/bytesPerParser
+	return int64(s.labelWork) > maxLabelWork || int64(s.parsers-newLines) > maxParsers
 }
 
 // typeContext returns a line that puts a new parser into the state after the last TYPE line. The type determines whether the
