@@ -36,7 +36,7 @@ type Engine struct {
 	usage       *usage
 	batchPoints int // see evaluate
 
-	incompletePeriod func() (minT, maxT int64, ok bool) // see WarnAbout; may be nil
+	incompletePeriod *func() (minT, maxT int64, ok bool) // see WarnAbout; may be nil; a pointer keeps Engine comparable
 	failures         [NotFound + 1]atomic.Int64
 
 	session          uint64                    // see partial.Request.Session

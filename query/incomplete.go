@@ -18,7 +18,7 @@ const incompleteText = "may lack series, because retention has deleted older sam
 //
 // Server only.
 func (e *Engine) WarnAbout(incompletePeriod func() (minT, maxT int64, ok bool)) {
-	e.incompletePeriod = incompletePeriod
+	e.incompletePeriod = &incompletePeriod
 }
 
 // incompleteWarning returns the warning of WarnAbout for a query that has not been executed yet, or nil.
@@ -27,7 +27,7 @@ func (e *Engine) incompleteWarning(q promql.Query) error {
 	if !ok || e.incompletePeriod == nil {
 		return nil
 	}
-	minT, maxT, ok := e.incompletePeriod()
+	minT, maxT, ok := (*e.incompletePeriod)()
 	if !ok || len(parser.ExtractSelectors(stmt.Expr)) == 0 {
 		return nil
 	}

@@ -247,12 +247,14 @@ func (d *decoder) answer(memory *budget.Meter, op Op, steps, maxPoints int) (*An
 	}
 	for room := maxPoints; n > 0 && !d.Bad; n-- {
 		p := d.group(op, steps)
-		if isHistogram := version == histogramVersion && d.bool(); !isHistogram {
-			d.floats(p, op)
-		} else if room -= steps * nativehist.EmptySamples; room < 0 || !op.sums() {
-			return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
-		} else {
+		if isHistogram := version == histogramVersion && d.bool(); isHistogram {
+			room -= steps * nativehist.EmptySamples
+			if room < 0 || !op.sums() {
+				return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
+			}
 			d.histograms(p)
+		} else {
+			d.floats(p, op)
 		}
 		if err := memory.Add(p.bytes()); err != nil {
 			return nil, err
