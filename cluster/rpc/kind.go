@@ -69,7 +69,7 @@ const (
 	KindWrites     // the operations of a write for all groups that a node leads; write_batch.go
 	KindHeartbeats // the heartbeats of all groups for one node; internal/transport/heartbeat_batch.go
 
-	KindOpenSelect   // opens a read stream for selections; internal/wire/FORMAT.md has this and the following
+	KindOpenSelect   // opens a read stream for selections; ../internal/wire/FORMAT.md has this and the following
 	KindOpenFragment // opens a read stream for the result of a query fragment
 	KindOpenQuery    // opens a read stream for the result of a delegated query
 	KindNext         // the next page of a read stream
