@@ -245,8 +245,10 @@ func TestServeReloadsAccess(t *testing.T) {
 		t.Errorf("got %s", line)
 	}
 	status(401)
-	hangUp("log-level: info\n")
-	status(200)
+	if line := hangUp("log-level: info\n"); !strings.Contains(line, "a reload never turns authentication off") {
+		t.Errorf("got %s", line)
+	}
+	status(401)
 	p.stop()
 }
 
