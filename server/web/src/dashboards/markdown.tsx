@@ -1,4 +1,5 @@
-import MarkdownIt, { type Token } from 'markdown-it'
+import type { SyntaxNode } from '@lezer/common'
+import { Autolink, parser as commonMark, Table } from '@lezer/markdown'
 import { h, type ComponentChildren, type JSX } from 'preact'
 import { anchor } from '../format'
 
@@ -8,81 +9,114 @@ export const safe = (url: string): boolean => /^(https?:|mailto:|[^:]*([/?#]|$))
 /** Returns the target of a link with a given URL. */
 export type Leads = (url: string) => string
 
-// The parser only produces tokens. They become elements here, so no text is ever interpreted as HTML.
-const parser = new MarkdownIt({ html: false, linkify: true })
-parser.linkify.set({ fuzzyLink: false, fuzzyEmail: false })
+// The parser only produces a syntax tree. It becomes elements here, so no text is ever interpreted as HTML.
+const parser = commonMark.configure([Table, Autolink, { remove: ['HTMLBlock', 'LinkReference', 'Entity'] }])
 
-function link(token: Token, attribute: string, children: ComponentChildren[], leads: Leads): ComponentChildren {
-  const url = String(token.attrGet(attribute) ?? '')
-  if (!safe(url)) return children
-  return <a href={leads(url)}>{children.length === 0 ? url : children}</a>
+/** The nodes whose content is text. */
+const inlineTags: Partial<Record<string, string>> = { Paragraph: 'p', Emphasis: 'em', StrongEmphasis: 'strong' }
+/** The nodes whose content is other nodes. */
+const blockTags: Partial<Record<string, string>> = { Blockquote: 'blockquote', BulletList: 'ul', OrderedList: 'ol', HorizontalRule: 'hr', HardBreak: 'br' }
+
+function childrenOf(node: SyntaxNode): SyntaxNode[] {
+  const children = []
+  for (let child = node.firstChild; child; child = child.nextSibling) children.push(child)
+  return children
 }
 
-/** Renders the content between an opening token and its closing one. next is the token after the opening one. */
-function element(token: Token, next: Token | undefined, children: ComponentChildren[], leads: Leads): ComponentChildren {
-  if (token.hidden) return children // a paragraph in a tight list
-  switch (token.type) {
-    case 'link_open':
-      return link(token, 'href', children, leads)
-    case 'heading_open': // The page and the panel have the first two levels.
-      return h(['h1', 'h2'].includes(token.tag) ? 'h3' : 'h4', { id: anchor(next?.content ?? '') }, children)
-    case 'ordered_list_open':
-      return <ol start={Number(token.attrGet('start') ?? 1)}>{children}</ol>
-    case 'th_open':
-      return <th scope="col">{children}</th>
-    default:
-      return h(token.tag, null, children)
+class Renderer {
+  constructor(private readonly text: string, private readonly leads: Leads) {}
+
+  blocks(node: SyntaxNode): ComponentChildren[] {
+    return childrenOf(node).map(child => this.element(child))
   }
-}
 
-/** Renders a token that has no closing one. */
-function leaf(token: Token, leads: Leads): ComponentChildren {
-  switch (token.type) {
-    case 'inline':
-      return render(token.children ?? [], leads)
-    case 'image': // The Content-Security-Policy forbids images from other sites.
-      return link(token, 'src', render(token.children ?? [], leads), leads)
-    case 'code_inline':
-      return <code>{token.content}</code>
-    case 'fence':
-    case 'code_block':
-      return <pre tabIndex={0}><code>{token.content.replace(/\n$/, '')}</code></pre>
-    case 'softbreak':
-      return ' '
-    case 'hardbreak':
-      return <br />
-    case 'hr':
-      return <hr />
-    default:
-      return token.content
+  private source({ from, to }: { from: number, to: number }): string {
+    return this.text.slice(from, to)
   }
-}
 
-/** Deeper elements are omitted, but their content is shown. Rendering recurses once per level. */
-const maxDepth = 100
+  /** Renders the text and the children of a node, or of a part of it. */
+  private inline(node: SyntaxNode, { from, to }: { from: number, to: number } = node): ComponentChildren[] {
+    const content: ComponentChildren[] = []
+    for (const child of childrenOf(node).filter(child => child.from >= from && child.to <= to)) {
+      content.push(this.source({ from, to: child.from }), this.element(child))
+      from = child.to
+    }
+    return [...content, this.source({ from, to })]
+  }
 
-function render(tokens: Token[], leads: Leads): ComponentChildren[] {
-  const parents: { token: Token, next: Token | undefined, siblings: ComponentChildren[] }[] = []
-  let children: ComponentChildren[] = []
-  let depth = 0
-  for (const [i, token] of tokens.entries()) {
-    depth += token.nesting
-    if (token.nesting === 0) {
-      children.push(leaf(token, leads))
-    } else if (token.nesting > 0 && depth <= maxDepth) {
-      parents.push({ token, next: tokens[i + 1], siblings: children })
-      children = []
-    } else if (token.nesting < 0 && depth < maxDepth) {
-      const parent = parents.pop()
-      if (!parent) break
-      parent.siblings.push(element(parent.token, parent.next, children, leads))
-      children = parent.siblings
+  private element(node: SyntaxNode): ComponentChildren {
+    const inlineTag = inlineTags[node.name]
+    if (inlineTag !== undefined) return h(inlineTag, null, this.inline(node))
+    const blockTag = blockTags[node.name]
+    if (blockTag !== undefined) return h(blockTag, null, this.blocks(node))
+    if (node.name.includes('Heading')) return this.heading(node)
+    switch (node.name) {
+      case 'ListItem':
+        return <li>{childrenOf(node).map((child, i) => i === 1 && child.name === 'Paragraph' ? this.inline(child) : this.element(child))}</li>
+      case 'Table':
+        return <table><thead>{node.getChildren('TableHeader').map(row => this.row(row))}</thead>
+          <tbody>{node.getChildren('TableRow').map(row => this.row(row))}</tbody></table>
+      case 'FencedCode':
+      case 'CodeBlock':
+        return <pre tabIndex={0}><code>{node.getChildren('CodeText').map(part => this.source(part))}</code></pre>
+      case 'InlineCode':
+        return <code>{this.code(node)}</code>
+      case 'Link':
+      case 'Image': // The Content-Security-Policy forbids images from other sites.
+        return this.link(node)
+      case 'Autolink':
+        return this.blocks(node)
+      case 'URL':
+        return /^https?:/.test(this.source(node)) ? <a href={this.source(node)}>{this.source(node)}</a> : this.source(node)
+      case 'HTMLTag':
+      case 'Comment':
+      case 'ProcessingInstruction':
+        return this.source(node)
+      case 'Escape':
+        return this.source(node).slice(1)
+      default: // markup, such as the asterisks of emphasis
+        return null
     }
   }
-  return children
+
+  /** The page and the panel have the first two levels of headings. */
+  private heading(node: SyntaxNode): JSX.Element {
+    const title = this.source(node).split('\n')[0] ?? ''
+    return h(/[12]$/.test(node.name) ? 'h3' : 'h4', { id: anchor(title) }, this.inline(node))
+  }
+
+  /** The tree has no node for an empty cell, so each cell is what precedes a delimiter. */
+  private row(node: SyntaxNode): JSX.Element {
+    const cells = childrenOf(node).flatMap(child => {
+      if (child.name === 'TableCell') return [this.inline(child)]
+      return child.prevSibling?.name === 'TableDelimiter' ? [[]] : []
+    })
+    return <tr>{cells.map(cell => node.name === 'TableHeader' ? <th scope="col">{cell}</th> : <td>{cell}</td>)}</tr>
+  }
+
+  private code(node: SyntaxNode): string {
+    const code = this.source({ from: node.firstChild?.to ?? node.from, to: node.lastChild?.from ?? node.to })
+    return node.matchContext(['TableCell']) ? code.replaceAll('\\|', '|') : code
+  }
+
+  private link(node: SyntaxNode): ComponentChildren {
+    const [open, close, parenthesis] = node.getChildren('LinkMark')
+    const target = parenthesis?.nextSibling
+    if (!open || !close || target?.name !== 'URL') return this.source(node) // only brackets, as in rate(x[5m])
+    const url = this.source(target).replace(/^<|>$/g, '')
+    const label = open.to === close.from ? url : this.inline(node, { from: open.to, to: close.from })
+    return safe(url) ? <a href={this.leads(url)}>{label}</a> : label
+  }
 }
 
 /** Renders CommonMark with tables. HTML tags are shown as text. */
 export function Markdown({ text, leads = url => url }: { text: string, leads?: Leads }): JSX.Element {
-  return <div class="markdown">{render(parser.parse(text, {}), leads)}</div>
+  const source = text.replaceAll('\r', '')
+  let content: ComponentChildren
+  try {
+    content = new Renderer(source, leads).blocks(parser.parse(source).topNode)
+  } catch { // The text is nested too deeply.
+    content = <pre tabIndex={0}>{text}</pre>
+  }
+  return <div class="markdown">{content}</div>
 }

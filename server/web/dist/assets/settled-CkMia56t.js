@@ -1,1 +1,0 @@
-import{Bn as e,zn as t}from"./index-CyXv_rHj.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
