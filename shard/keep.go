@@ -48,6 +48,21 @@ func (h *head) keepLocked(k Keep, cut int64) {
 	}
 }
 
+// OldestSample returns a lower bound for the timestamps that reads can return, in milliseconds. It is never before the
+// retention cutoff, and is math.MaxInt64 for an empty shard. Expired samples do not count while they remain in a block,
+// even if the cutoff has been lowered since.
+func (s *Shard) OldestSample() int64 {
+	oldest := s.head.stats().HeadMinT
+	state := s.head.state()
+	for _, b := range s.blocks.durable.Load().Blocks {
+		minT, maxT := state.keeps.span(b.ToIndex, max(b.MinT, state.cut), b.MaxT)
+		if minT <= maxT {
+			oldest = min(oldest, minT)
+		}
+	}
+	return max(oldest, state.cut)
+}
+
 // keeps are in order of their entries.
 type keeps []Keep
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
@@ -99,4 +101,25 @@ func TestKeepIsForgotten(t *testing.T) {
 	}
 	w.apply(w.encode(scrapes(far, 5))) // what comes later stays
 	w.checkWhole(r)
+}
+
+func TestOldestSampleIgnoresExpiredSamplesAfterLowering(t *testing.T) {
+	const from = 120 * pair.Bucket
+	const cutoff = from + pair.Bucket
+	w := newPairWorld(t, 1, 1)
+	r := w.replicas[0]
+	require.EqualValues(t, int64(math.MaxInt64), r.OldestSample())
+	w.apply(w.encode(scrapes(from, 480)))
+	w.must2(r.Flush(t.Context()))
+	require.Less(t, r.OldestSample(), int64(cutoff))
+
+	w.apply(AppendCutOp(nil, cutoff))
+	require.EqualValues(t, cutoff, r.OldestSample())
+	w.apply(AppendKeepOp(nil, math.MinInt64, math.MaxInt64))
+	require.EqualValues(t, cutoff, r.OldestSample(), "the expired samples are still on disk")
+
+	w.apply(w.encode(scrapes(from, 1)))
+	require.Less(t, r.OldestSample(), int64(cutoff))
+	w.must2(r.Flush(t.Context()))
+	require.Less(t, r.OldestSample(), int64(cutoff))
 }

@@ -52,7 +52,7 @@ func (d *Deletions) add(reason, i int, cutoff, samples int64, counted bool) {
 // rule, and by the size limit, which narrows the time range to remains.
 func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, remains span) {
 	s := d.m.env.Shards.All()[i]
-	oldest := oldestSample(s)
+	oldest := s.OldestSample()
 	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
 		// Counting tiered samples would download their blocks every hour.
 		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
@@ -91,7 +91,7 @@ func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 
 // addDownsampled notes a downsampling of shard i. Counting its samples would read all of the history.
 func (d *Deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
-	oldest := oldestSample(d.m.env.Shards.All()[i])
+	oldest := d.m.env.Shards.All()[i].OldestSample()
 	for rule, c := range cs {
 		if oldest < c.T && d.mayHaveSeries(ctx, i, cs, rule, span{oldest, c.T - 1}) {
 			d.add(byDownsampling, i, c.T, 0, false)

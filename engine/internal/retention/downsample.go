@@ -66,7 +66,7 @@ func (m *Manager) overdueDownsampling(p *Policy, s *shard.Shard, now time.Time) 
 // mayDownsampleAbruptly reports whether countAbruptDownsampling may find samples. It reads no series.
 func (m *Manager) mayDownsampleAbruptly(from, to *Policy, s *shard.Shard, now time.Time) bool {
 	target := to.DownsamplingAt(now)
-	if len(target) == 0 || oldestSample(s) >= target.Latest() {
+	if len(target) == 0 || s.OldestSample() >= target.Latest() {
 		return false
 	}
 	overdue := m.overdueDownsampling(to, s, now)

@@ -46,20 +46,8 @@ type Withheld struct {
 func (m *Manager) mayNeedGrace(from, to *Policy, now time.Time) bool {
 	overdue := to.overdue(now)
 	return slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool {
-		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || m.mayDownsampleAbruptly(from, to, s, now)
+		return s.OldestSample() < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || m.mayDownsampleAbruptly(from, to, s, now)
 	})
-}
-
-// oldestSample returns a lower bound for the timestamps in a shard.
-func oldestSample(s *shard.Shard) int64 {
-	st := s.Stats()
-	oldest := st.HeadMinT
-	for _, b := range s.Blocks() {
-		if b.MaxT >= st.Cut {
-			oldest = min(oldest, b.MinT)
-		}
-	}
-	return max(oldest, st.Cut)
 }
 
 // needsGrace reports whether a policy needs a grace period. It compares the policy with the stored

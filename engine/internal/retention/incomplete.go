@@ -23,7 +23,7 @@ type appliedCutoffs struct {
 
 // shardStart describes the start of the data in a shard, in Unix milliseconds.
 type shardStart struct {
-	Oldest int64 `json:"oldest"` // see oldestSample; never before Cutoff
+	Oldest int64 `json:"oldest"` // see shard.Shard.OldestSample; never before Cutoff
 	Cutoff int64 `json:"cutoff"`
 }
 
@@ -58,7 +58,7 @@ func (m *Manager) localStarts() shardStarts {
 	starts := shardStarts{}
 	for i, s := range m.env.Shards.All() {
 		if m.env.Holds(i) {
-			starts[i] = shardStart{Oldest: oldestSample(s), Cutoff: s.Stats().Cut}
+			starts[i] = shardStart{Oldest: s.OldestSample(), Cutoff: s.Stats().Cut}
 		}
 	}
 	return starts

@@ -103,7 +103,7 @@ func (m *Manager) peerReports(ctx context.Context, shards bool) (map[string]*Rep
 func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
 	// Samples of any age are accepted until a policy is recorded, and the default must not delete them.
 	own, defaultCutoff := m.Settings(), now.Add(-Default).UnixMilli()
-	established := own.Retention == 0 && slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool { return oldestSample(s) < defaultCutoff })
+	established := own.Retention == 0 && slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool { return s.OldestSample() < defaultCutoff })
 	for _, r := range peers {
 		established = established || r != nil && !r.New
 	}
