@@ -125,7 +125,7 @@ func (c *compactor) planner() *compactionPlanner {
 		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}, tooLarge: map[string]bool{}, cutoff: c.head.state().cut}
 	p.retention, p.halve = c.widths.at(p.cutoff)
 	for _, b := range c.view.blocks {
-		if b.tooLarge {
+		if b.tooLarge.Load() {
 			p.tooLarge[b.ref.Name] = true
 		}
 		if b.outdated.Load() {
@@ -159,7 +159,7 @@ func (c *compactor) compact(ctx context.Context, job compaction) error {
 	c.opts.Logger.Error("cannot compact blocks because their labels are too large; the samples remain readable", "shard", c.opts.ID, "err", err)
 	for _, b := range c.view.blocks {
 		if slices.ContainsFunc(job.blocks, func(ref BlockRef) bool { return ref.Name == b.ref.Name }) {
-			b.tooLarge = true
+			b.tooLarge.Store(true)
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now t
 	case promotes && (into == Warm && end < cutoff(p.opts.WarmAfter) || into == Cold && end < cutoff(p.opts.ColdAfter)):
 		// The window is old enough for the tier. A single block moves too.
 		return p.withoutLargeBySamples(group, into)
-	case !promotes && len(Duplicates(group)) > 0:
+	case !promotes && len(duplicatesOf(group)) > 0:
 		// A repair has added blocks from a replica that divides the window differently.
 		return group
 	case !promotes && into == Cold && len(runsOf(group)) >= p.opts.MergeAt:

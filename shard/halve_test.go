@@ -90,3 +90,39 @@ func TestRepairOfHalvesFetchesWholeBlockOnce(t *testing.T) {
 	require.True(t, r.Sound())
 	w.sameHash()
 }
+
+func TestDuplicatesCountUnlessTheyCanBeCompacted(t *testing.T) {
+	const from = 120 * pair.Bucket
+	w := newPairWorld(t, 1, 2)
+	r, peer := w.replicas[0], w.replicas[1]
+	w.now = from + 40*pair.Bucket
+	w.apply(w.encode(scrapes(from, 480)))
+	for _, x := range w.replicas {
+		w.must2(x.Flush(t.Context()))
+		w.must(x.Maintain(t.Context(), time.UnixMilli(w.now)))
+	}
+	r.SetSizeLimit(SizeLimit{Halve: []string{r.Blocks()[0].Name}})
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	half := r.blocks.live.current().blocks[0]
+	require.Error(t, r.blocks.suspect(half, &model.CorruptionError{Path: half.path, Err: ErrManifest}))
+	offer, err := peer.Offer(t.Context())
+	w.must(err)
+	defer func() { w.must(offer.Release()) }()
+	w.must(r.Repair(t.Context(), half.ref.Name, offer.Data, offer.fetch))
+	require.Len(t, r.Blocks(), 2)
+	require.Len(t, r.BlocksWithoutDuplicates(), 1)
+
+	r.fs.SetFree(uint64(totalBytes(r.Blocks()) - 1))
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	require.Len(t, r.BlocksWithoutDuplicates(), 2, "the compaction lacks disk space")
+	r.fs.SetFree(1 << 40)
+
+	tooLarge := &r.blocks.live.current().blocks[0].tooLarge
+	tooLarge.Store(true)
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	require.Len(t, r.BlocksWithoutDuplicates(), 2, "the result would be too large")
+	tooLarge.Store(false)
+
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	require.Len(t, r.Blocks(), 1)
+}

@@ -1,9 +1,6 @@
 package shard
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // A blockRun is the result of one flush or compaction in one window: a block, or its parts (see width.go). The
 // planner counts a run as one block. Otherwise, it would merge the parts again and again.
@@ -25,27 +22,6 @@ func runsOf(blocks []BlockRef) (runs []blockRun) {
 func (r blockRun) accepts(b *BlockRef) bool {
 	overlaps := func(part BlockRef) bool { return part.MinT <= b.MaxT && b.MinT <= part.MaxT }
 	return b.Tier == r[0].Tier && b.ToIndex == r[0].ToIndex && !slices.ContainsFunc(r, overlaps)
-}
-
-// Duplicates returns the names of the blocks of one shard that may hold the same samples from the same log entries as a
-// larger block. They result from a repair, and remain until the next compaction of their window.
-func Duplicates(blocks []BlockRef) map[string]bool {
-	sorted := slices.SortedFunc(slices.Values(blocks), func(a, b BlockRef) int { return cmp.Compare(a.MinT, b.MinT) })
-	duplicates := map[string]bool{}
-	for i := range sorted {
-		a := &sorted[i]
-		for k := i + 1; k < len(sorted) && sorted[k].MinT <= a.MaxT; k++ {
-			b := &sorted[k]
-			switch {
-			case a.FromIndex > b.ToIndex || b.FromIndex > a.ToIndex || a.Object != nil || b.Object != nil:
-			case a.Bytes < b.Bytes:
-				duplicates[a.Name] = true
-			default:
-				duplicates[b.Name] = true
-			}
-		}
-	}
-	return duplicates
 }
 
 func totalBytes(blocks []BlockRef) (n int64) {

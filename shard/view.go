@@ -29,8 +29,8 @@ type liveBlock struct {
 	replicaLabel atomic.Pointer[labelPresence]
 	// outdated is set if the block is due to be rewritten, which only a new seal of its window can do.
 	outdated atomic.Bool
-	// tooLarge is set if a merge of the block has exceeded the limits of the format. Guarded by compactor.running.
-	tooLarge bool
+	// tooLarge is set if a merge of the block has exceeded the limits of the format.
+	tooLarge atomic.Bool
 	// The last Delete that was looked for in it, and how many samples are gone. Guarded by compactor.running.
 	looked  uint64
 	gone    int64

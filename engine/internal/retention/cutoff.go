@@ -84,12 +84,7 @@ func (m *Manager) retainedBlocks() (blocks []sizedBlock) {
 	for i, s := range m.env.Shards.All() {
 		manifest := s.Manifest()
 		obstacles := s.HalvingObstacles()
-		onDisk := s.BlocksOnDisk()
-		duplicates := shard.Duplicates(onDisk)
-		for _, b := range onDisk {
-			if duplicates[b.Name] { // The next compaction removes it.
-				continue
-			}
+		for _, b := range s.BlocksWithoutDuplicates() {
 			if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
 				b.Bytes += b.Object.Size
 			}
