@@ -167,18 +167,29 @@ func (r *scaleOutRun) write(ctx context.Context, s *senderBodies) error {
 	for sender, bodies := range s.bySender {
 		g.Go(func() error {
 			for i, body := range bodies {
-				status, err := load.Post(ctx, http.DefaultClient, r.base(sender+i*scaleOutSenders), body)
-				if err != nil {
+				if err := postWithRetries(ctx, r.base(sender+i*scaleOutSenders), body); err != nil {
 					return err
-				}
-				if status/100 != 2 {
-					return fmt.Errorf("a write returned status %d", status)
 				}
 			}
 			return nil
 		})
 	}
 	return g.Wait()
+}
+
+// postWithRetries repeats a write after the status 503, like a real sender. Twelve nodes can overload one machine.
+func postWithRetries(ctx context.Context, base string, body []byte) error {
+	const maxAttempts = 30
+	for attempt := 1; ; attempt++ {
+		status, err := load.Post(ctx, http.DefaultClient, base, body)
+		if err != nil || status/100 == 2 {
+			return err
+		}
+		if status != http.StatusServiceUnavailable || attempt == maxAttempts {
+			return fmt.Errorf("a write returned status %d", status)
+		}
+		clock.Sleep(ctx, clock.Real{}, time.Second)
+	}
 }
 
 // base returns the URL of the node for the ith client.
