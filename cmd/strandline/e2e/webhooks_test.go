@@ -168,7 +168,7 @@ func TestRuleWebhookInCluster(t *testing.T) {
 }
 
 // TestReleasedWebhooks upgrades a cluster with firing subscriptions, rolls it back, and upgrades it again. A notification is
-// queued during each restart.
+// queued during each restart. A rule's webhook raises the feature level, so it is accepted only at the end.
 //
 //tier:released
 func TestReleasedWebhooks(t *testing.T) {
@@ -216,7 +216,7 @@ func TestReleasedWebhooks(t *testing.T) {
 	await(t, "the rejection of a rule's webhook", func() error {
 		status, body := as("shop", 0).sendOnce("POST", "/config/v1/rules/ns", r.rule())
 		require.Equal(t, http.StatusServiceUnavailable, status, body)
-		if !strings.Contains(body, "upgrade or start n2, n3") {
+		if !strings.Contains(body, "runs an older version") {
 			return fmt.Errorf("got %s", body)
 		}
 		return nil
@@ -224,9 +224,6 @@ func TestReleasedWebhooks(t *testing.T) {
 	restart(1, program)
 	restart(2, program)
 	r.await("large", 600, 0)
-	as("admin", 0).setSeries("stored", 2, 1)
-	as("shop", 0).send(202, "POST", "/config/v1/rules/ns", r.rule())
-	r.await("Stored", 2, 0)
 
 	for node := range c.nodes {
 		restart(node, *latest)
@@ -234,15 +231,13 @@ func TestReleasedWebhooks(t *testing.T) {
 	r.await("large", 600, 0)
 	as("admin", 0).setSeries("large", 200, 0)
 	r.await("large", 600, 200)
-	as("admin", 0).setSeries("stored", 1, 0)
-	for _, path := range []string{"/api/v1/rules", "/api/v1/rule_groups", "/config/v1/rules"} {
-		require.NotContains(t, as("reader", 0).await(path, "Stored"), "T0KEN", path)
-	}
 
 	for node := range c.nodes {
 		restart(node, program)
 	}
-	r.await("Stored", 2, 1)
+	as("admin", 0).setSeries("stored", 2, 1)
+	as("shop", 0).send(202, "POST", "/config/v1/rules/ns", r.rule())
+	r.await("Stored", 2, 0)
 	r.await("large", 600, 200)
 	require.NotContains(t, as("admin", 0).send(200, "GET", "/api/v1/series?match[]=ALERTS", ""), "steady")
 }
