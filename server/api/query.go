@@ -67,13 +67,15 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 		return nil, err
 	}
 	o.NoCache = o.NoCache || f.Get("stats") != "" // the statistics must cover all steps
+	// An instant query costs less to evaluate than to delegate.
+	o.Delegate = f.Get("stats") == ""
 	expr := f.Get("query")
 	res, err := a.q.Range(ctx, expr, start, end, step, o)
 	return queryAnswer(f, expr, res, err)
 }
 
 func queryOptions(f *form, limit int) (query.QueryOptions, error) {
-	o := query.QueryOptions{Limit: limit, Client: quota.Client(f.rc), Stats: f.Get("stats") == "all", Delegate: f.Get("stats") == ""}
+	o := query.QueryOptions{Limit: limit, Client: quota.Client(f.rc), Stats: f.Get("stats") == "all"}
 	var err error
 	if s := f.Get("timeout"); s != "" {
 		if o.Timeout, err = parseDuration(s); err != nil {
