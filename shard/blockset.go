@@ -26,20 +26,23 @@ type blockSet struct {
 	// nextBlock is the number of the next new block. Each commit saves it as Manifest.NextBlock.
 	nextBlock atomic.Uint64
 
-	preempt preemption // see seize
+	// repairing is held during a repair, and is taken before maintain.
+	repairing turn
 
-	// maintain is held by every operation that changes blocks, but by the compactor only while it takes a
-	// snapshot or commits. It guards the fields below.
+	// maintain is held by every operation that changes blocks, but by the compactor and by a repair only while they
+	// plan or commit. It guards the fields below.
 	maintain turn
 	manifest *Manifest // replaced, never modified, once the blocks are open
 	failed   error     // a change of files failed, and the shard must be reopened
 	closed   bool
 	// cancelCompactor cancels the current run of the compactor, which then commits nothing more.
 	cancelCompactor context.CancelCauseFunc
+	// stopDownload cancels the current repair, and waits until it no longer writes files.
+	stopDownload func()
 }
 
 func newBlockSet(o *Options, h *head) *blockSet {
-	return &blockSet{opts: o, head: h, maintain: newTurn(), cancelCompactor: func(error) {}}
+	return &blockSet{opts: o, head: h, repairing: newTurn(), maintain: newTurn(), cancelCompactor: func(error) {}, stopDownload: func() {}}
 }
 
 // begin makes the manifest of a new shard, which is there before any block is. So blocks

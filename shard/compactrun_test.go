@@ -155,7 +155,7 @@ func TestOperationsDuringCompaction(t *testing.T) {
 				require.Error(w.t, r.Repair(ctx, r.Blocks()[0].Name, o.Data, garbage))
 				return nil
 			})
-		}, [3]int{Hot: 1}},
+		}, [3]int{Warm: 1}},
 		{"wipe", func(w *tierWorld, r *pairReplica) {
 			w.must(r.Wipe(w.t.Context()))
 			clear(w.model)

@@ -106,8 +106,8 @@
 // # Concurrency and memory
 //
 // Apply must be called by one goroutine at a time. Methods that change blocks, such as Flush and
-// Install, wait for each other. Maintain and Purge work on a snapshot instead, and delay them only while
-// they commit (compactrun.go). All other methods are safe for concurrent use. A shard copies any
+// Install, wait for each other. Maintain, Purge and Repair work on a snapshot instead, and delay them only
+// while they commit (compactrun.go). All other methods are safe for concurrent use. A shard copies any
 // argument buffer that it needs after the call returns.
 //
 // This package is not meant for embedders.

@@ -31,7 +31,7 @@ const (
 )
 
 // fetcher copies files from another replica for Install and Repair. The caller must hold
-// blockSet.maintain.
+// blockSet.maintain, except for the download of a repair; see blockSet.stopDownload.
 type fetcher struct {
 	opts   *Options
 	blocks *blockSet
@@ -41,9 +41,17 @@ type fetcher struct {
 // which must not keep them; its error is returned. It is called from several goroutines.
 type Fetch func(ctx context.Context, name string, off int64, n int, use func([]byte) error) error
 
-// fetchBlocks copies blocks here and makes them durable under names of ours. Those
-// that an earlier attempt has fetched are not fetched again.
+// fetchBlocks downloads blocks and adopts them.
 func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch) ([]BlockRef, error) {
+	sums, err := fe.download(ctx, refs, fetch)
+	if err != nil {
+		return nil, err
+	}
+	return fe.adopt(refs, sums)
+}
+
+// download copies and verifies blocks, and returns their checksums. It reuses the files of earlier attempts.
+func (fe *fetcher) download(ctx context.Context, refs []BlockRef, fetch Fetch) ([]Checksum, error) {
 	for _, ref := range refs {
 		budget.JobOf(ctx).AddTotal(ref.Bytes + ref.RollupBytes)
 	}
@@ -59,12 +67,15 @@ func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch
 			g.Go(func() error { return fe.fetchRollups(gctx, ref, fetch) })
 		}
 	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
+	return sums, g.Wait()
+}
+
+// adopt gives local names to downloaded blocks, durably, and returns their manifest entries.
+func (fe *fetcher) adopt(refs []BlockRef, sums []Checksum) ([]BlockRef, error) {
 	var added []BlockRef
 	for i, ref := range refs {
-		have, rollups := fe.fetchedName(ref), fe.fetchedRollups(ref)
+		have := fe.fetchedName(ref)
+		rollups := fe.fetchedRollups(ref)
 		ref.Name = fe.blocks.nextName()
 		if ref.Object == nil {
 			ref.Checksum = sums[i]

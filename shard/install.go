@@ -166,7 +166,7 @@ func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) e
 	if m.Applied < s.blocks.manifest.Applied {
 		return fmt.Errorf("%w: the snapshot at log index %d is older than the local state at index %d", ErrManifest, m.Applied, s.blocks.manifest.Applied)
 	}
-	s.blocks.cancelCompactor(errPreempted)
+	s.blocks.preemptLocked()
 	next := *from
 	table, err := s.fetcher.installTable(ctx, &next, rawTable, fetch)
 	if err != nil {

@@ -66,54 +66,110 @@ func (s *Shard) Sound() bool { return len(s.blocks.quarantined()) == 0 }
 // Repair replaces a corrupt block with all blocks of another replica's offer that overlap it in time. They
 // hold every entry up to the offer's index, so they include all of its samples. If they duplicate other local
 // blocks, the next compaction merges them. Repair returns ErrBehind unless each replica has reached the other's index.
-func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetch) error {
-	ctx, release, err := s.blocks.takePreemptibly(ctx)
-	if err != nil {
+//
+// Flushes and compactions continue during the download. A split, an installation or Wipe cancels it.
+func (s *Shard) Repair(ctx context.Context, name string, offer []byte, fetch Fetch) error {
+	if err := s.blocks.repairing.take(ctx); err != nil {
 		return err
 	}
-	defer release()
-	if s.blocks.failed != nil {
-		return s.blocks.failed
-	}
-	var broken *BlockRef
-	for i := range s.blocks.manifest.Blocks {
-		if s.blocks.manifest.Blocks[i].Name == name {
-			broken = &s.blocks.manifest.Blocks[i]
-		}
-	}
-	if broken == nil {
-		return nil // The block has been compacted or has expired.
-	}
-	from, _, err := decodeOffer(data)
-	switch {
-	case err != nil:
-		return err
-	case from.Shard != s.opts.ID:
-		return fmt.Errorf("%w: received a snapshot of shard %d, expected shard %d", ErrManifest, from.Shard, s.opts.ID)
-	case from.Applied < broken.ToIndex || s.Applied() < from.Applied:
-		return fmt.Errorf("%w: the snapshot is at log index %d, the block ends at index %d, and this replica has applied index %d", ErrBehind, from.Applied, broken.ToIndex, s.Applied())
-	}
-	if last := s.blocks.manifest.LastDelete; from.Applied < last { // its blocks would restore the samples
-		return fmt.Errorf("%w: the snapshot is at log index %d, before the deletion at index %d", ErrBehind, from.Applied, last)
-	}
-	want, removed, err := s.blocks.exchange(broken, from)
-	if err != nil {
-		return err
-	}
-	// A compaction cannot commit during the transfer, and would keep the slot that all shards share. It is canceled
-	// only when data arrives, so that a repair that cannot start does not prevent compactions.
-	cancelCompactor := s.blocks.cancelCompactor
-	added, err := s.fetcher.fetchBlocks(ctx, want, func(ctx context.Context, name string, off int64, n int, use func([]byte) error) error {
-		err := fetch(ctx, name, off, n, use)
-		if err == nil {
-			cancelCompactor(errPreempted)
-		}
-		return err
+	defer s.blocks.repairing.give()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	downloaded := make(chan struct{})
+	plan, err := s.beginRepair(ctx, name, offer, func() {
+		cancel(errPreempted)
+		<-downloaded
 	})
+	if plan == nil {
+		return err
+	}
+	sums, err := s.fetcher.download(ctx, plan.want, fetch)
+	close(downloaded)
+	if err == nil {
+		err = s.commitRepair(ctx, name, plan, sums)
+	}
+	if err != nil && errors.Is(context.Cause(ctx), errPreempted) {
+		return errPreempted
+	}
+	return err
+}
+
+// repairPlan describes the replacement of a corrupt block.
+type repairPlan struct {
+	from    *Manifest       // of the other replica
+	want    []BlockRef      // its blocks to add
+	removed map[string]bool // the names of the local blocks to remove
+}
+
+// beginRepair returns the plan of a repair, and registers the function that stops its download. It returns nil after
+// an error, and if the block no longer exists.
+func (s *Shard) beginRepair(ctx context.Context, name string, offer []byte, stopDownload func()) (*repairPlan, error) {
+	from, _, err := decodeOffer(offer)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.blocks.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer s.blocks.maintain.give()
+	plan, err := s.planRepairLocked(name, from)
+	if plan != nil {
+		s.blocks.stopDownload = stopDownload
+	}
+	return plan, err
+}
+
+// planRepairLocked returns the plan for the current manifest. It returns nil after an error, and if the block no longer exists.
+func (s *Shard) planRepairLocked(name string, from *Manifest) (*repairPlan, error) {
+	if s.blocks.failed != nil {
+		return nil, s.blocks.failed
+	}
+	local := s.blocks.manifest
+	i := slices.IndexFunc(local.Blocks, func(b BlockRef) bool { return b.Name == name })
+	if i < 0 {
+		return nil, nil
+	}
+	corrupt := &local.Blocks[i]
+	switch {
+	case from.Shard != s.opts.ID:
+		return nil, fmt.Errorf("%w: received a snapshot of shard %d, expected shard %d", ErrManifest, from.Shard, s.opts.ID)
+	case from.Applied < corrupt.ToIndex || s.Applied() < from.Applied:
+		return nil, fmt.Errorf("%w: the snapshot is at log index %d, the block ends at index %d, and this replica has applied index %d", ErrBehind, from.Applied, corrupt.ToIndex, s.Applied())
+	case from.Applied < local.LastDelete: // Its blocks would restore the samples.
+		return nil, fmt.Errorf("%w: the snapshot is at log index %d, before the deletion at index %d", ErrBehind, from.Applied, local.LastDelete)
+	}
+	want, removed, err := s.blocks.exchange(corrupt, from)
+	if err != nil {
+		return nil, err
+	}
+	return &repairPlan{from: from, want: want, removed: removed}, nil
+}
+
+// commitRepair replaces a corrupt block with the downloaded blocks. It plans again, because the manifest may have changed.
+func (s *Shard) commitRepair(ctx context.Context, name string, downloaded *repairPlan, sums []Checksum) error {
+	if err := s.blocks.lock(ctx); err != nil {
+		return err
+	}
+	defer s.blocks.maintain.give()
+	if err := ctx.Err(); err != nil { // The previous holder may have canceled the repair.
+		return err
+	}
+	from := downloaded.from
+	plan, err := s.planRepairLocked(name, from)
 	if err != nil {
 		return err
 	}
-	cancelCompactor(errPreempted) // An earlier attempt may have fetched everything.
+	if plan == nil {
+		return s.blocks.dropFetched()
+	}
+	if !slices.EqualFunc(plan.want, downloaded.want, func(a, b BlockRef) bool { return a.Name == b.Name }) {
+		return errPreempted
+	}
+	added, err := s.fetcher.adopt(plan.want, sums)
+	if err != nil {
+		return err
+	}
+	s.blocks.cancelCompactor(errPreempted)
 	s.opts.fail("repair-before-manifest")
 	next := *s.blocks.manifest
 	// The fetched blocks may still need operations that this replica has completed and removed from its manifest.
@@ -122,7 +178,7 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	next.Deletes = next.Deletes.join(from.Deletes)
 	next.Retention = next.Retention.withFormer(next.Retention.former(), from.Retention.former())
 	var wake []Sink
-	if err := s.blocks.commit(&next, added, removed, func() {
+	if err := s.blocks.commit(&next, added, plan.removed, func() {
 		s.head.changeAllLocked()
 		s.head.resetWatchesLocked()
 		wake = s.head.showLocked()

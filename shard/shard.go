@@ -204,6 +204,7 @@ func (s *Shard) Close() error {
 		return err
 	}
 	defer s.blocks.maintain.give()
+	s.blocks.stopDownload()
 	s.blocks.closed = true
 	old := s.blocks.live.swap(newView(nil))
 	if old == nil {

@@ -27,12 +27,12 @@ func (s *Shard) Split(ctx context.Context, p *Partition, at Mark, child *Shard) 
 		_, err := s.Apply(at.Applied, PayloadHeader(nil))
 		return false, err
 	}
-	if err := s.blocks.seize(ctx); err != nil {
+	if err := s.blocks.lock(ctx); err != nil {
 		return false, err
 	}
 	defer s.blocks.maintain.give()
 	if child != nil {
-		if err := child.blocks.seize(ctx); err != nil {
+		if err := child.blocks.lock(ctx); err != nil {
 			return false, err
 		}
 		defer child.blocks.maintain.give()
@@ -52,7 +52,7 @@ func (s *Shard) Split(ctx context.Context, p *Partition, at Mark, child *Shard) 
 // splitLocked commits the child's manifest before the parent's, so that every series is in a manifest
 // at all times.
 func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *Shard) error {
-	s.blocks.cancelCompactor(errPreempted)
+	s.blocks.preemptLocked()
 	frozen := s.head.freezeAll()
 	frozen.sortByKey()
 	s.opts.fail("split-start")

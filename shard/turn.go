@@ -3,7 +3,6 @@ package shard
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -47,37 +46,8 @@ func (bs *blockSet) lock(ctx context.Context) error {
 // errPreempted means that another change of the blocks has canceled background work. The work is still due.
 var errPreempted = fmt.Errorf("%w: interrupted by another change of the shard's blocks", model.ErrUnavailable)
 
-// preemption lets a split, during which writes wait, cancel a repair that is fetching blocks.
-type preemption struct {
-	mu struct {
-		sync.Mutex
-		waiting bool                    // a split is waiting for the turn
-		cancel  context.CancelCauseFunc // of the last holder that can be preempted
-	}
-}
-
-func (p *preemption) update(change func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if change(); p.mu.waiting && p.mu.cancel != nil {
-		p.mu.cancel(errPreempted)
-	}
-}
-
-// takePreemptibly takes bs.maintain, and returns a context that seize cancels.
-func (bs *blockSet) takePreemptibly(ctx context.Context) (_ context.Context, release func(), _ error) {
-	if err := bs.lock(ctx); err != nil {
-		return nil, nil, err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	bs.preempt.update(func() { bs.preempt.mu.cancel = cancel })
-	return ctx, func() { cancel(nil); bs.maintain.give() }, nil
-}
-
-// seize takes bs.maintain, and cancels the holders that used takePreemptibly until it has succeeded.
-func (bs *blockSet) seize(ctx context.Context) error {
-	p := &bs.preempt
-	p.update(func() { p.mu.waiting = true })
-	defer p.update(func() { p.mu.waiting = false })
-	return bs.lock(ctx)
+// preemptLocked cancels the work that runs without bs.maintain, before a change that does not continue the log.
+func (bs *blockSet) preemptLocked() {
+	bs.cancelCompactor(errPreempted)
+	bs.stopDownload()
 }

@@ -16,7 +16,7 @@ func (s *Shard) Wipe(ctx context.Context) error {
 	if s.blocks.failed != nil {
 		return s.blocks.failed
 	}
-	s.blocks.cancelCompactor(errPreempted)
+	s.blocks.preemptLocked()
 	next := Manifest{Shard: s.opts.ID, Term: 1, Cut: math.MinInt64, NextNo: 1}
 	removed := map[string]bool{}
 	for _, b := range s.blocks.manifest.Blocks {
@@ -30,5 +30,5 @@ func (s *Shard) Wipe(ctx context.Context) error {
 		s.blocks.failed = fmt.Errorf("shard %d: failed to delete the shard's data: %w", s.opts.ID, err)
 		return s.blocks.failed
 	}
-	return s.blocks.dropFetched() // by an install that broke off
+	return s.blocks.dropFetched()
 }
