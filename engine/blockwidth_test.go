@@ -101,6 +101,35 @@ func TestRetentionBytesDeletesLittleMoreThanNeeded(t *testing.T) {
 	}
 }
 
+// Each flush of a backfill repeats the labels of its series, so the blocks exceed the limit until they are merged.
+func TestRetentionBytesWaitsForMergeOfBackfill(t *testing.T) {
+	for name, tc := range map[string]struct {
+		free     uint64
+		wantKept bool
+	}{"merged": {1 << 30, true}, "no space to merge": {41_000, false}} {
+		t.Run(name, func(t *testing.T) {
+			f := newWidthFixture(t)
+			limit := f.retention.RetainedBytes() * 5 / 4
+			f.setRetention(RetentionSettings{Bytes: limit})
+			at := f.clock.Now().Add(-10 * oneDay)
+			for f.retention.RetainedBytes() < 2*limit {
+				at = at.Add(time.Second)
+				for series := range 200 {
+					name := labels.FromStrings("__name__", "backfilled", "s", fmt.Sprint(series))
+					_, err := f.Append(t.Context(), floats(name, []int64{at.UnixMilli()}, []float64{1}))
+					require.NoError(t, err)
+				}
+				require.NoError(t, f.Flush(t.Context()))
+			}
+			f.mem.SetFree(tc.free)
+			require.NoError(t, f.Maintain(t.Context()))
+			require.NoError(t, f.Maintain(t.Context()))
+			require.Equal(t, tc.wantKept, f.shards()[0].Stats().Cut == math.MinInt64)
+			require.LessOrEqual(t, f.retention.RetainedBytes(), limit)
+		})
+	}
+}
+
 func TestRetentionBytesHalvesIfSpaceIsFreedInTime(t *testing.T) {
 	f := newWidthFixture(t)
 	f.mem.SetFree(50_000)

@@ -182,6 +182,7 @@ func TestRetentionAndRulesChangeTogether(t *testing.T) {
 func TestPreviewOfSizeLimit(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(60)
+	w.must(w.Maintain(t.Context())) // The limit applies to merged blocks.
 	next := RetentionSettings{Bytes: w.retention.RetainedBytes() / 2}
 	effects, warnings, err := w.PreviewRetentionSettings(t.Context(), w.Reader(), next)
 	w.must(err)

@@ -24,6 +24,8 @@ type compactor struct {
 	widths widthPolicy
 
 	needed [3]atomic.Int64 // by tier; see Shard.SpaceNeeded
+	// examined is the log index up to which a run has completed all possible compactions; see Shard.UnmergedBlocks.
+	examined atomic.Uint64
 
 	// running is held during a run (compactrun.go), and is taken before blockSet.maintain. It guards the
 	// writer and the fields below.
@@ -59,7 +61,27 @@ func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
 	return err
 }
 
+// UnmergedBlocks returns the names of the blocks that Maintain will merge with others, and has had no opportunity to
+// merge yet. Each has its own index, so they can be much larger than the result.
+func (s *Shard) UnmergedBlocks(now time.Time) map[string]bool {
+	p := &compactionPlanner{opts: s.opts, manifest: s.blocks.durable.Load()}
+	examined := s.compactor.examined.Load()
+	names := map[string]bool{}
+	for _, into := range [...]Tier{Cold, Warm, Hot} {
+		for job := range p.compactions(into, now) {
+			for _, b := range job.blocks {
+				if len(job.blocks) > 1 && b.FromIndex > examined {
+					names[b.Name] = true
+				}
+			}
+		}
+	}
+	return names
+}
+
+// maintain runs the steps of Shard.Maintain.
 func (c *compactor) maintain(ctx context.Context, now time.Time) error {
+	firstEpoch := c.epoch
 	if err := c.dropExpired(ctx); err != nil {
 		return err
 	}
@@ -85,6 +107,9 @@ func (c *compactor) maintain(ctx context.Context, now time.Time) error {
 				return err
 			}
 		}
+	}
+	if c.epoch == firstEpoch { // Otherwise, a flush has ended a step early.
+		c.examined.Store(c.manifest.Applied)
 	}
 	if err := c.runRetention(ctx); err != nil {
 		return err

@@ -23,8 +23,9 @@ type span struct{ minT, maxT int64 }
 // retained returns the time range that a policy keeps of at least one series, and passes the size limit to the
 // shards. The cutoff by age moves in steps of an hour, because each step is a log entry.
 func (m *Manager) retained(ctx context.Context, p *Policy, now time.Time) span {
-	plan := m.planSizeLimit(p.bytes, now)
-	m.halving.Store(&plan.halve)
+	plan := planSize(m.blocksToEnforceOn(p.bytes, now), now.UnixMilli(), p.bytes)
+	awaited := slices.Concat(plan.halve, plan.merge)
+	m.awaited.Store(&awaited)
 	for i, s := range m.env.Shards.All() {
 		limit := shard.SizeLimit{Retention: plan.retention}
 		for _, b := range plan.halve {
@@ -42,20 +43,27 @@ func (m *Manager) retained(ctx context.Context, p *Policy, now time.Time) span {
 	return kept
 }
 
-// planSizeLimit returns the plan for this node's blocks. A limit that is not positive keeps everything.
-func (m *Manager) planSizeLimit(limit int64, now time.Time) sizePlan {
+// blocksToEnforceOn returns retainedBlocks, and marks the unmerged ones. It returns nil without a size limit.
+func (m *Manager) blocksToEnforceOn(limit int64, now time.Time) []sizedBlock {
 	if limit <= 0 {
-		all := span{math.MinInt64, math.MaxInt64}
-		return sizePlan{kept: all, eventual: all}
+		return nil
 	}
-	return planSize(m.retainedBlocks(), now.UnixMilli(), limit)
+	blocks := m.retainedBlocks()
+	var unmerged []map[string]bool
+	for _, s := range m.env.Shards.All() {
+		unmerged = append(unmerged, s.UnmergedBlocks(now))
+	}
+	for i, b := range blocks {
+		blocks[i].unmerged = unmerged[b.shard][b.Name]
+	}
+	return blocks
 }
 
 // SizeLimitUnblocked reports whether a block for which the last call of Ops postponed a deletion has been replaced.
 // It returns true at most once per call of Ops.
 func (m *Manager) SizeLimitUnblocked() bool {
-	halving := m.halving.Swap(nil)
-	return halving != nil && slices.ContainsFunc(*halving, func(b sizedBlock) bool {
+	awaited := m.awaited.Swap(nil)
+	return awaited != nil && slices.ContainsFunc(*awaited, func(b sizedBlock) bool {
 		live := m.env.Shards.All()[b.shard].Manifest().Blocks
 		return !slices.ContainsFunc(live, func(ref shard.BlockRef) bool { return ref.Name == b.Name })
 	})
@@ -65,7 +73,7 @@ func (m *Manager) SizeLimitUnblocked() bool {
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
 	limit = m.eventualLimit(limit)
-	kept = m.planSizeLimit(limit, now).eventual
+	kept = planSize(m.retainedBlocks(), now.UnixMilli(), limit).eventual
 	if c := m.env.Peers(); c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)
 		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {

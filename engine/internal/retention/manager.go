@@ -67,7 +67,7 @@ type Manager struct {
 	env      *Env
 	settings atomic.Pointer[Settings]
 	report   atomic.Pointer[Report]
-	halving  atomic.Pointer[[]sizedBlock] // see SizeLimitUnblocked
+	awaited  atomic.Pointer[[]sizedBlock] // see SizeLimitUnblocked
 	cache    atomic.Pointer[policyRecord]
 	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
 	warnings atomic.Pointer[[]string]
@@ -152,7 +152,8 @@ func (m *Manager) KeepsBefore(cutoff int64) bool {
 
 // SizeCutoff implements engine.Replicas.SizeCutoff.
 func (m *Manager) SizeCutoff(limit int64) int64 {
-	return m.planSizeLimit(limit, m.env.Ages.Now(m.env.Clock.Now())).eventual.minT
+	now := m.env.Ages.Now(m.env.Clock.Now())
+	return planSize(m.retainedBlocks(), now.UnixMilli(), limit).eventual.minT
 }
 
 func (m *Manager) writable() bool { return !m.env.ReadOnly() && !m.env.Failed() }

@@ -27,6 +27,7 @@ type sizedBlock struct {
 	shard.BlockRef
 	shard    int
 	obstacle shard.HalvingObstacle
+	unmerged bool // see shard.Shard.UnmergedBlocks
 }
 
 func totalBytes(blocks []sizedBlock) (n int64) {
@@ -40,15 +41,28 @@ func totalBytes(blocks []sizedBlock) (n int64) {
 type sizePlan struct {
 	kept      span          // the time range to keep for now
 	halve     []sizedBlock  // the blocks that must be halved before more is deleted
+	merge     []sizedBlock  // the blocks that count only after they have been merged
 	eventual  span          // an estimate of kept after all halvings
 	retention time.Duration // see shard.SizeLimit
 }
 
 // planSize returns the plan that reduces blocks to limit bytes. It first drops samples in the far future, because they
-// would never expire, and then the oldest blocks. It modifies blocks.
+// would never expire, and then the oldest blocks. It modifies blocks. A limit that is not positive keeps everything.
 func planSize(blocks []sizedBlock, now, limit int64) sizePlan {
+	if limit <= 0 {
+		all := span{math.MinInt64, math.MaxInt64}
+		return sizePlan{kept: all, eventual: all}
+	}
 	blocks, maxT := dropFarFuture(blocks, now, limit)
 	plan := sizePlan{retention: impliedRetention(blocks, now, limit)}
+	if totalBytes(blocks) > limit {
+		for _, b := range blocks {
+			if b.unmerged {
+				plan.merge = append(plan.merge, b)
+			}
+		}
+		blocks = slices.DeleteFunc(blocks, func(b sizedBlock) bool { return b.unmerged })
+	}
 	excess := totalBytes(blocks) - limit
 	tolerance := max(1, limit/toleranceShare)
 	for {
