@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,9 @@ const (
 	scaleOutSenders      = 6
 	scaleOutViewers      = 12 // a multiple of each default number of nodes
 	scaleOutWarmUpRounds = 3
-	scaleOutIdleTime     = 20 * time.Second
+	scaleOutIdlePeriods  = 7
+	scaleOutIdlePeriod   = 5 * time.Second
+	followerDelay        = 200 * time.Millisecond // Followers apply a write after it is acknowledged.
 )
 
 // clusterCost is what some work costs the nodes of a cluster.
@@ -195,14 +198,23 @@ func postWithRetries(ctx context.Context, base string, body []byte) error {
 // base returns the URL of the node for the ith client.
 func (r *scaleOutRun) base(i int) string { return r.cluster.nodes[i%len(r.cluster.nodes)].Base }
 
+// measureIdle records the median cost of several periods, because background jobs can run during some of them.
 func (r *scaleOutRun) measureIdle(ctx context.Context) error {
 	r.idle = clusterCost{}
-	cost, err := r.costOf(ctx, func() error {
-		clock.Sleep(ctx, clock.Real{}, scaleOutIdleTime)
-		return ctx.Err()
-	})
-	r.idle.add(cost, 1/scaleOutIdleTime.Seconds())
-	return err
+	var periods []clusterCost
+	for range scaleOutIdlePeriods {
+		cost, err := r.costOf(ctx, func() error {
+			clock.Sleep(ctx, clock.Real{}, scaleOutIdlePeriod)
+			return ctx.Err()
+		})
+		if err != nil {
+			return err
+		}
+		periods = append(periods, cost)
+	}
+	slices.SortFunc(periods, func(a, b clusterCost) int { return cmp.Compare(a.totalCPU(), b.totalCPU()) })
+	r.idle.add(periods[len(periods)/2], 1/(scaleOutIdlePeriod+followerDelay).Seconds())
+	return nil
 }
 
 // runRounds returns the mean costs of n rounds.
@@ -266,7 +278,6 @@ func (r *scaleOutRun) refreshDashboards(ctx context.Context) error {
 
 // costOf returns the cost of work, net of the idle cost.
 func (r *scaleOutRun) costOf(ctx context.Context, work func() error) (cost clusterCost, _ error) {
-	const followerDelay = 200 * time.Millisecond // followers apply a write after it is acknowledged
 	bytesBegan := time.Now()
 	sentBefore, err := r.sentBytes(ctx)
 	if err != nil {
