@@ -75,6 +75,9 @@ func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error) 
 	if err != nil {
 		return res, err
 	}
+	if b, err = db.prepareTemporality(ctx, b); err != nil {
+		return res, err
+	}
 	store := db.store
 	if model.IsHistory(ctx) {
 		store = db.storeHistory

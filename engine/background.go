@@ -40,6 +40,7 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, maintainTick, db.Maintain) })
 	db.wg.Go(func() { db.each(ctx, tick, db.sweep) })
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
+	db.wg.Go(func() { db.each(ctx, warnTick, db.retryTemporalityLevel) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limiter.Warner(db.opts.Clock, db.opts.Logger)) })
 	db.wg.Go(func() {
 		db.each(ctx, warnTick, func(context.Context) error {

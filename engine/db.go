@@ -51,17 +51,18 @@ type DB struct {
 	dir  string
 
 	// Storage.
-	claim      *datadir.Claim
-	disk       *diskspace.Monitor
-	log        *wal.Log
-	set        *shardset.Set
-	openedAt   []uint64 // see Tails.OpenedIndex
-	meta       *metastore.Store
-	symbols    shard.Symbols
-	indexCache *block.Cache
-	bucket     *block.Bucket // nil without Objects.Store
-	histograms histogramFormat
-	corrupt    chan Damage // quarantined blocks, for a Committer that can repair them
+	claim       *datadir.Claim
+	disk        *diskspace.Monitor
+	log         *wal.Log
+	set         *shardset.Set
+	openedAt    []uint64 // see Tails.OpenedIndex
+	meta        *metastore.Store
+	symbols     shard.Symbols
+	indexCache  *block.Cache
+	bucket      *block.Bucket // nil without Objects.Store
+	histograms  histogramFormat
+	temporality temporalityLevel
+	corrupt     chan Damage // quarantined blocks, for a Committer that can repair them
 
 	// Writes and reads.
 	early           *early      // nil unless opened by Start

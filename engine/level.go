@@ -23,9 +23,9 @@ const (
 	LevelDrops      = 8 // records may specify rules, and metrics and labels that every node must drop on ingestion
 	LevelVerified   = 9 // downsampling keeps the samples for which estimates would mislead
 
-	LevelRuleWebhooks = 10 // stored rules may have webhooks
+	LevelWebhooksAndTemporality = 10 // stored rules may have webhooks, and start timestamps may record a temporality
 
-	LevelNewest = LevelRuleWebhooks // highest level that this binary supports; equals datadir.LevelNewest
+	LevelNewest = LevelWebhooksAndTemporality // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
@@ -63,11 +63,11 @@ func (db *DB) EnableDrops(ctx context.Context) error { return db.enableLevel(ctx
 // Server only.
 func (db *DB) EnableStoredRules(ctx context.Context) error { return db.enableLevel(ctx, LevelDrops) }
 
-// EnableRuleWebhooks is EnableDrops for LevelRuleWebhooks. An older binary would not notify the webhook of a stored rule.
+// EnableRuleWebhooks is EnableDrops for the webhooks of stored rules, which an older binary would not notify.
 //
 // Server only.
 func (db *DB) EnableRuleWebhooks(ctx context.Context) error {
-	return db.enableLevel(ctx, LevelRuleWebhooks)
+	return db.enableLevel(ctx, LevelWebhooksAndTemporality)
 }
 
 // DropsEnabled reports whether the data directory has reached LevelDrops.

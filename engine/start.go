@@ -118,6 +118,9 @@ func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendRes
 	if b == nil || model.IsHistory(ctx) || db.writable() != nil || slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) || !db.meta.Has(b.Metadata) {
 		return res, errNotEarly
 	}
+	if b, err = db.prepareTemporalityEarly(b); err != nil {
+		return res, err
+	}
 	a, lim := newAppender(db.set), db.limits()
 	lim.MinT = max(lim.MinT, e.cut)
 	a.routeAll(b, &res)
@@ -129,7 +132,8 @@ func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendRes
 	if err := e.commit(ctx, a, lim); err != nil {
 		return res, err
 	}
-	if a.countStored(&lim, &res); len(res.Rejected) > 0 || a.pending() {
+	a.countStored(&lim, &res)
+	if len(res.Rejected) > 0 || a.pending() {
 		return res, errNotEarly
 	}
 	return res, nil

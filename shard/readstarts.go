@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // Chunk statistics and rollups have no start timestamps. A windowReader therefore checks the samples
@@ -31,9 +32,10 @@ func (r *windowReader) checkStarts(c *model.Columns) error {
 	case r.starts != model.ChangingStarts:
 		needed = slices.ContainsFunc(c.ST, func(st int64) bool { return st != 0 })
 	case len(c.ST) > 2:
-		needed = changesTwice(c.ST)
+		needed = suggestDeltas(c.ST)
 	default: // too few to compare, but a cumulative counter starts before its first sample
-		needed = slices.Max(c.ST) != 0 && slices.Max(c.ST) >= r.firstTimestamp(c)
+		latest := max(temporality.Start(c.ST[0]), temporality.Start(c.ST[len(c.ST)-1]))
+		needed = suggestDeltas(c.ST) || latest != 0 && latest >= r.firstTimestamp(c)
 	}
 	if needed {
 		return errNeedsStarts
@@ -46,7 +48,12 @@ func mayNeedStarts(c *model.Columns, starts model.Starts) bool {
 	if starts == model.NoStarts || len(c.ST) == 0 {
 		return false
 	}
-	return starts != model.ChangingStarts || len(c.ST) <= 2 || changesTwice(c.ST)
+	return starts != model.ChangingStarts || len(c.ST) <= 2 || suggestDeltas(c.ST)
+}
+
+// suggestDeltas reports whether start timestamps are those of deltas, or may be.
+func suggestDeltas(st []int64) bool {
+	return slices.ContainsFunc(st, temporality.IsDelta) || changesTwice(st)
 }
 
 // changesTwice reports whether two consecutive values each differ from the one before.
@@ -69,8 +76,8 @@ func (r *windowReader) firstTimestamp(c *model.Columns) int64 {
 }
 
 // checksSummarized reports whether the chunk at an index of r.order is checked even if it is summarized.
-// The first and the last chunk reveal deltas unless the temporality has changed twice. A tiered chunk
-// costs a request, so it is checked only if the metric is expected to have deltas.
+// That is every local chunk if the metric is expected to have deltas, and otherwise the first and the last one.
+// A tiered chunk costs a request, so it is checked only if it is the last one of such a metric.
 func (r *windowReader) checksSummarized(i int) bool {
 	last := i == len(r.order)-1
 	switch {
@@ -79,7 +86,7 @@ func (r *windowReader) checksSummarized(i int) bool {
 	case r.parts[r.order[i].part].b.r.Tiered():
 		return r.starts == model.ExpectedStarts && last
 	}
-	return r.starts == model.AllStarts || i == 0 || last
+	return r.starts >= model.ExpectedStarts || i == 0 || last
 }
 
 // checkChunk is checkStarts for a chunk, which it decodes only if it has start timestamps.

@@ -54,6 +54,7 @@ type Op struct {
 	counts   []Tally
 	Rejected []model.Rejection // samples outside the limits
 	moved    []Item
+	starts   deltaStarts
 }
 
 // Tally counts what a write operation brings or loses of one series.
@@ -65,7 +66,11 @@ func (o *Op) Reset() {
 	clear(o.items)
 	clear(o.moved)
 	clear(o.Rejected)
-	o.items, o.counts, o.moved, o.Rejected = o.items[:0], o.counts[:0], o.moved[:0], o.Rejected[:0]
+	o.items = o.items[:0]
+	o.counts = o.counts[:0]
+	o.moved = o.moved[:0]
+	o.Rejected = o.Rejected[:0]
+	o.starts.reset()
 }
 
 // Empty reports whether the operation holds no series.
@@ -86,6 +91,7 @@ func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown 
 	if l.MaxSeries != HistoryLimit && s.History().Series > 0 {
 		s.head.unnumberHistorical(items)
 	}
+	o.starts.head = s.head
 	return o.Add(b, items, l)
 }
 
@@ -110,9 +116,10 @@ func (o *Op) add(b *model.Batch, it *Item, l *Limits) {
 	}
 	outside, err := checkSummaries(b.Exemplars[bs.EFrom:bs.ETo], l)
 	if why := cmp.Or(err, outside); why != nil {
-		if o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: why}); err != nil {
-			return
-		}
+		o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: why})
+	}
+	if err != nil {
+		return
 	}
 	floats, out := 0, 0
 	var worst int64
@@ -148,11 +155,11 @@ func (o *Op) add(b *model.Batch, it *Item, l *Limits) {
 		w.time(t)
 		w.float(b.V[i])
 		if hasST {
-			w.startTime(t, b.ST[i])
+			w.startTime(t, o.starts.complete(it, t, b.ST[i]))
 		}
 	}
 	if hist > 0 {
-		o.addHistograms(b.Hist[bs.HFrom:bs.HTo], hist, l)
+		o.addHistograms(it, b.Hist[bs.HFrom:bs.HTo], hist, l)
 	}
 	if ex > 0 {
 		o.addExemplars(b.Exemplars[bs.EFrom:bs.ETo], ex, l)
@@ -195,12 +202,12 @@ func (w *writeOp) startTime(t, st int64) {
 	w.body = binary.AppendVarint(w.body, d)
 }
 
-func (o *Op) addHistograms(hs []model.HistogramSample, n int, l *Limits) {
+func (o *Op) addHistograms(it *Item, hs []model.HistogramSample, n int, l *Limits) {
 	o.w.body = binary.AppendUvarint(o.w.body, uint64(n))
 	for i := range hs {
 		if h := &hs[i]; h.T >= l.MinT && h.T <= l.MaxT {
 			o.blob = AppendHistogram(o.blob[:0], h)
-			o.w.blob(h.T, h.ST, o.blob)
+			o.w.blob(h.T, o.starts.complete(it, h.T, h.ST), o.blob)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type Batch struct {
 	// T and V are the timestamps (Unix milliseconds) and values of the float samples of all series.
 	T []int64
 	V []float64
-	// ST holds a start timestamp (or 0) for each element of T. It is empty if no sample has one.
+	// ST is empty, or holds a start timestamp (or 0) for each element of T, which may be a result of temporality.Record.
 	ST        []int64
 	Hist      []HistogramSample
 	Exemplars []Exemplar
@@ -58,7 +58,7 @@ type BatchSeries struct {
 // HistogramSample is a native histogram; exactly one of H and FH is set. A stale
 // marker is a histogram whose Sum is the stale NaN.
 type HistogramSample struct {
-	T, ST int64 // milliseconds; ST is 0 when not given
+	T, ST int64 // milliseconds; ST is 0 when not given, and is decoded with temporality.Start
 	H     *histogram.Histogram
 	FH    *histogram.FloatHistogram
 }

@@ -89,7 +89,7 @@ type FeedSeries struct {
 // FeedSample is one applied sample: a float, or a histogram if Hist is set.
 type FeedSample struct {
 	Series uint32
-	T, ST  int64 // milliseconds; ST is 0 when not given
+	T, ST  int64 // milliseconds; ST is 0 when not given, and is decoded with temporality.Start
 	V      float64
 	Hist   *HistogramSample
 }

@@ -128,7 +128,7 @@ type Series interface {
 type Columns struct {
 	T []int64 // milliseconds
 	V []float64
-	// ST holds start timestamps beside T (0: none); empty when the series has none.
+	// ST is empty, or holds a start timestamp (or 0) for each element of T. Decode it with temporality.Start.
 	ST   []int64
 	Hist []HistogramSample
 	// Histograms, if set by the caller, allows ReadWindows to return all samples of a series there

@@ -19,7 +19,7 @@ type Starts uint8
 // With ChangingStarts and ExpectedStarts, a reader may check only some of the chunks that it does not decode.
 const (
 	NoStarts       Starts = iota
-	ChangingStarts        // series in which consecutive samples change the start timestamp, as deltas do
+	ChangingStarts        // series with deltas, or in which consecutive samples change the start timestamp
 	ExpectedStarts        // series that have start timestamps, because the metric is expected to have deltas
 	AllStarts             // series that have start timestamps; no native histogram in a window is omitted either
 )

@@ -35,6 +35,11 @@ func (m *Store) Has(mds []model.Metadata) bool {
 	return len(m.Changed(toEntries(mds), func(int, *model.Metadata) error { return nil })) == 0
 }
 
+// DeclaresDeltas reports whether a metric has the entry that records deltas.
+func (m *Store) DeclaresDeltas(metric string) bool {
+	return len(m.entries(temporality.DeltaKey(metric))) > 0
+}
+
 func isDelta(md model.Metadata) bool { return md.Type == temporality.DeltaType && md.Metric != "" }
 
 func isUntyped(md model.Metadata) bool {

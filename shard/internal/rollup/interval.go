@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -39,7 +40,10 @@ func (iv *Interval) Start() int64 { return model.DownsampleStart(iv.T[0]) }
 // Replicas run this function independently, so its result is part of the log format. A change to it,
 // or to Series.Append, requires a new version of the downsampling operation.
 func Downsample(t []int64, v []float64, st []int64) (Interval, bool) {
-	if len(t) < 4 || len(st) > 0 && slices.Min(st) != slices.Max(st) || slices.ContainsFunc(v, model.Unusual) {
+	if len(t) < 4 || slices.ContainsFunc(v, model.Unusual) {
+		return Interval{}, false
+	}
+	if len(st) > 0 && (slices.Min(st) != slices.Max(st) || temporality.IsDelta(st[0])) {
 		return Interval{}, false
 	}
 	var s Series

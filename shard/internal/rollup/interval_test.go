@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // eachInterval calls fn with the samples of each interval of a test series that can be downsampled.
@@ -157,6 +158,11 @@ func TestSamplesThatStayRaw(t *testing.T) {
 		"infinity":        func(vs []float64, _ []int64) { vs[50] = math.Inf(1) },
 		"negative zero":   func(vs []float64, _ []int64) { vs[50] = math.Copysign(0, -1) },
 		"start timestamp": func(_ []float64, st []int64) { st[119] = 5 },
+		"deltas with one start": func(_ []float64, st []int64) {
+			for i := range st {
+				st[i] = temporality.Delta.Offset() + 5
+			}
+		},
 		"crash loop": func(vs []float64, _ []int64) {
 			for i := 30; i < len(vs); i++ {
 				vs[i] = float64(5 + i%3)

@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // Sample is one float sample.
@@ -41,8 +42,13 @@ const (
 	tailInteger     = 16
 	tailThousandths = 17
 	tailValue       = 0x1f // mask for the encoding of the value
-	tailStart       = 0x40
+	tailStart       = 0x60 // mask for the encoding of the start timestamp
 	tailStep        = 0x80
+
+	// A start timestamp is stored without the offset of these temporalities, which would double its size.
+	tailOtherStart      = 0x20
+	tailDeltaStart      = 0x40
+	tailCumulativeStart = 0x60
 
 	maxSampleBytes = 1 + 3*binary.MaxVarintLen64
 	tailUnit       = 32 // the buffer grows in steps of this many bytes
@@ -71,8 +77,9 @@ func (a *Tail) Add(x, last Sample) {
 		a.step = stepAfter(a.n, d)
 	}
 	if x.ST != 0 {
-		b[0] |= tailStart
-		b = binary.AppendVarint(b, x.T-x.ST)
+		encoding := startEncoding(x.ST)
+		b[0] |= encoding
+		b = binary.AppendVarint(b, x.T-x.ST+startOffset(encoding))
 	}
 	b = appendChange(b, x.V, last.V)
 	size := int(a.len) + len(b)
@@ -82,6 +89,26 @@ func (a *Tail) Add(x, last Sample) {
 	copy(a.bytes()[a.len:size], b)
 	a.len = uint16(size)
 	a.n++
+}
+
+func startEncoding(st int64) byte {
+	switch temporality.Of(st) {
+	case temporality.Delta:
+		return tailDeltaStart
+	case temporality.Cumulative:
+		return tailCumulativeStart
+	}
+	return tailOtherStart
+}
+
+func startOffset(encoding byte) int64 {
+	switch encoding {
+	case tailDeltaStart:
+		return temporality.Delta.Offset()
+	case tailCumulativeStart:
+		return temporality.Cumulative.Offset()
+	}
+	return 0
 }
 
 // grow enlarges the buffer to at least size bytes.
@@ -161,30 +188,36 @@ func (a *Tail) Prefetch() { prefetch(a.bytes(), int(a.len)) }
 func (a *Tail) Read(c *model.Columns) {
 	had, n := len(c.T), int(a.n)
 	c.T, c.V = slices.Grow(c.T, n)[:had+n], slices.Grow(c.V, n)[:had+n]
-	b, ts, vs := unsafe.Slice(a.at, a.len), c.T[had:], c.V[had:]
+	b := unsafe.Slice(a.at, a.len)
+	ts, vs := c.T[had:], c.V[had:]
 	var t, step, d, number int64 // number is v as an integer of the kind numberKind
 	var v float64
 	var numberKind byte
 	for i, at := 0, 0; i < len(ts); i++ {
 		head := b[at]
-		if at, t = at+1, t+step; head&tailStep != 0 {
+		at++
+		t += step
+		if head&tailStep != 0 {
 			d, at = varintAt(b, at)
-			t, step = t+d, int64(stepAfter(uint8(i), step+d))
+			t += d
+			step = int64(stepAfter(uint8(i), step+d))
 		}
 		if head&tailStart != 0 {
 			d, at = varintAt(b, at)
-			c.ST = append(padded(c.ST, had+i), t-d)
+			c.ST = append(padded(c.ST, had+i), t-d+startOffset(head&tailStart))
 		}
 		switch kind := head & tailValue; kind {
 		case 0:
 		case tailInteger:
-			if d, at = varintAt(b, at); numberKind != kind {
+			d, at = varintAt(b, at)
+			if numberKind != kind {
 				number, numberKind = int64(v), kind
 			}
 			number += d
 			v = float64(number)
 		case tailThousandths:
-			if d, at = varintAt(b, at); numberKind != kind {
+			d, at = varintAt(b, at)
+			if numberKind != kind {
 				number, numberKind = int64(math.RoundToEven(v*1000)), kind
 			}
 			number += d

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // TestTail checks that all kinds of samples are restored exactly, including from copies that were made
@@ -39,7 +40,7 @@ func TestTail(t *testing.T) {
 					last := x
 					x = Sample{T: at(last.T), V: value(last.V)}
 					if rnd.IntN(4) == 0 {
-						x.ST = x.T - rnd.Int64N(1<<40) + 10
+						x.ST = temporality.Record(temporality.Kind(rnd.IntN(4)), x.T, x.T-rnd.Int64N(1<<40)+10)
 					}
 					a.Add(x, last)
 					want, shared = append(want, x), append(shared, a)

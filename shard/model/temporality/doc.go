@@ -1,5 +1,16 @@
-// Package temporality defines how metric metadata records that a metric has deltas. The OTLP receiver
-// declares deltas, the engine stores the declaration, and queries read it. The package has no state.
+// Package temporality defines how the storage records whether samples are deltas. It has no state.
+//
+// # Samples
+//
+// The temporality of a sample is stored in the high bits of its start timestamp, so that it passes through
+// everything that preserves start timestamps. [Record] combines the two, and [Of] and [Start] separate them.
+// Code that computes with a start timestamp, or sends it to another system, must call [Start] first.
+// shard/FORMAT.md describes the encoding, which the engine stores only from feature level 10 on.
+//
+// # Metadata
+//
+// The metadata also records which metrics have deltas. That lets a query skip the search for deltas in other
+// metrics, and infer the temporality of samples that are [Unrecorded].
 //
 // Clients see the type unknown both for deltas and for untyped metrics, and a metric has one entry,
 // which the latest sender replaces. The engine therefore stores up to three entries per metric:
@@ -11,6 +22,4 @@
 // No write depends on an earlier one, so concurrent writes have the same result in any order. An entry
 // of the type unknown without an [UntypedKey] is from a release that did not record temporality. Such
 // releases replicate and back up the additional entries like any others.
-//
-// This package is not meant for embedders.
 package temporality

@@ -33,3 +33,13 @@ func Metric(name string) string {
 	}
 	return strings.TrimSuffix(name, untypedSuffix)
 }
+
+// HistogramFamily returns the name of the classic histogram that a metric may be a part of.
+func HistogramFamily(metric string) (family string, found bool) {
+	for _, suffix := range [...]string{"_bucket", "_sum", "_count"} {
+		if family, found := strings.CutSuffix(metric, suffix); found {
+			return family, true
+		}
+	}
+	return "", false
+}

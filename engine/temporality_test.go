@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"context"
+	"math"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
+)
+
+// withTemporality returns a float of the metric f_count and a histogram of the metric h. Times are relative to start.
+func withTemporality(kind temporality.Kind, from, to int64) *model.Batch {
+	t := start.UnixMilli() + to
+	st := temporality.Record(kind, t, start.UnixMilli()+from)
+	key := func(name string) []byte { return model.AppendKey(nil, labels.FromStrings("__name__", name)) }
+	return &model.Batch{
+		Series: []model.BatchSeries{{Key: key("f_count"), To: 1}, {Key: key("h"), HTo: 1}},
+		T:      []int64{t}, V: []float64{1}, ST: []int64{st},
+		Hist: []model.HistogramSample{{T: t, ST: st, H: tsdbutil.GenerateTestGaugeHistogram(1)}},
+	}
+}
+
+// storedStart is a start timestamp relative to start.
+type storedStart struct {
+	kind temporality.Kind
+	from int64
+}
+
+// requireStarts checks the start timestamps of both series of withTemporality.
+func (f *fixture) requireStarts(want ...storedStart) {
+	f.t.Helper()
+	sel, err := model.Select(context.Background(), f.DB, &model.SelectRequest{MinT: 0, MaxT: math.MaxInt64 / 2})
+	require.NoError(f.t, err)
+	defer sel.Close()
+	require.Len(f.t, sel.Series, 2)
+	for _, s := range sel.Series {
+		var c model.Columns
+		require.NoError(f.t, s.Read(&c))
+		for _, h := range c.Hist {
+			c.ST = append(c.ST, h.ST)
+		}
+		var got []storedStart
+		for _, st := range c.ST {
+			got = append(got, storedStart{temporality.Of(st), temporality.Start(st) - start.UnixMilli()})
+		}
+		require.Equal(f.t, want, got, s.Labels())
+	}
+}
+
+func TestTemporalityRequiresItsLevel(t *testing.T) {
+	f := newFixture(t, Options{MaxLevel: new(LevelWebhooksAndTemporality - 1)})
+	b := withTemporality(temporality.Delta, 0, 10)
+	f.append(b)
+	require.Equal(t, withTemporality(temporality.Delta, 0, 10), b, "the batch after Append")
+	require.True(t, f.meta.DeclaresDeltas("f") && f.meta.DeclaresDeltas("h"), "metadata of deltas that arrive without any")
+	f.close()
+	f.opts.MaxLevel = nil
+	f.open()
+	f.append(withTemporality(temporality.Unrecorded, 10, 20))
+	require.Less(t, f.set.Level(), LevelWebhooksAndTemporality)
+
+	f.append(withTemporality(temporality.Cumulative, 20, 30))
+	require.Equal(t, LevelWebhooksAndTemporality, f.set.Level())
+	f.append(withTemporality(temporality.Delta, 30, 40))
+	f.append(withTemporality(temporality.Unspecified, 40, 50))
+	want := []storedStart{{temporality.Unrecorded, 0}, {temporality.Unrecorded, 10}, {temporality.Cumulative, 20}, {temporality.Delta, 30}, {temporality.Unspecified, 40}}
+	f.requireStarts(want...)
+	f.flush()
+	f.close()
+	f.open()
+	f.requireStarts(want...)
+}
+
+func TestDeltaWithoutStartFollowsPreviousSample(t *testing.T) {
+	f := newFixture(t, Options{})
+	for _, at := range []int64{-400_000, -340_000, -340_000, -210_000, -210_000, -70_000, -70_000} { // with retries
+		f.append(withTemporality(temporality.Delta, at, at))
+	}
+	f.requireStarts(storedStart{temporality.Delta, -400_001}, storedStart{temporality.Delta, -400_000},
+		storedStart{temporality.Delta, -340_000}, storedStart{temporality.Delta, -70_001})
+}
