@@ -37,8 +37,9 @@ type deltaState struct {
 	declared deltas.Declaration
 	metadata deltas.Lookup
 	kinds    deltas.Series
+	terms    deltas.Terms
 	t, st    []int64   // of the current window
-	v        []float64 // used by kindWithoutStarts
+	v        []float64 // scratch
 }
 
 // call implements promql.FunctionCall.
@@ -55,8 +56,10 @@ func (f *deltaFunction) call(scalars []promql.Vector, matrix promql.Matrix, args
 	switch f.classify(state, &matrix[0]) {
 	case deltas.Deltas:
 		return f.ofDeltas(state, matrix[0], args, enh)
+	case deltas.Changed:
+		return f.ofChanged(state, matrix[0], args, enh)
 	case deltas.Mixed:
-		enh.StartTimestamps = &promql.StartTimestamps{Floats: state.st}
+		enh.StartTimestamps = &promql.StartTimestamps{Floats: state.kinds.Starts()}
 		out, _ := f.original(scalars, matrix, args, enh) // floats cause only the warning about overlaps
 		enh.StartTimestamps = nil
 		return out, nil
@@ -98,7 +101,7 @@ func (s *deltaState) load(window *promql.Series) bool {
 			}
 			s.add(p.T, c.ST[i])
 		}
-	case len(hists) > 0 && len(floats) == 0 && hists[len(hists)-1].H.CounterResetHint == histogram.GaugeType:
+	case len(hists) > 0 && len(floats) == 0 && slices.ContainsFunc(hists, isGauge):
 		i := sort.Search(len(c.Hist), func(i int) bool { return c.Hist[i].T >= hists[0].T })
 		for _, p := range hists {
 			for c.Hist[i].T < p.T {
@@ -109,6 +112,8 @@ func (s *deltaState) load(window *promql.Series) bool {
 	}
 	return len(s.t) > 0
 }
+
+func isGauge(p promql.HPoint) bool { return p.H.CounterResetHint == histogram.GaugeType }
 
 func (s *deltaState) add(t, st int64) {
 	s.t = append(s.t, t)
@@ -121,6 +126,9 @@ func (f *deltaFunction) classify(s *deltaState, window *promql.Series) deltas.Ki
 		if loaded && s.kinds.Reset(s.t, s.st, s.declared) {
 			return s.kinds.Kind(0, int32(len(s.t)))
 		}
+		if slices.ContainsFunc(s.st, func(start int64) bool { return start != 0 }) {
+			return deltas.Cumulative
+		}
 		return s.kindWithoutStarts(window.Floats)
 	}
 	if !loaded {
@@ -130,14 +138,11 @@ func (f *deltaFunction) classify(s *deltaState, window *promql.Series) deltas.Ki
 	if f.name == "irate" {
 		from = max(0, len(s.t)-2)
 	}
-	isCounter := func(p promql.HPoint) bool { return p.H.CounterResetHint != histogram.GaugeType }
-	if slices.ContainsFunc(window.Histograms[from:], isCounter) || !deltas.HaveOwnStarts(s.t[from:], s.st[from:]) {
-		return deltas.Cumulative
-	}
-	return deltas.Deltas
+	hists := window.Histograms[from:]
+	return deltas.KindOfHistograms(s.t[from:], s.st[from:], func(i int) bool { return isGauge(hists[i]) })
 }
 
-// kindWithoutStarts classifies floats whose start timestamps are missing or do not suggest deltas.
+// kindWithoutStarts classifies floats without start timestamps.
 func (s *deltaState) kindWithoutStarts(floats []promql.FPoint) deltas.Kind {
 	if !s.declared.MayHaveDeltas() {
 		return deltas.Cumulative
@@ -154,18 +159,26 @@ func (s *deltaState) kindWithoutStarts(floats []promql.FPoint) deltas.Kind {
 	return deltas.Cumulative
 }
 
+// within returns the loaded samples that are in the range of a selector, and the index of the first. The anchored and
+// smoothed modifiers add samples outside the range.
+func (s *deltaState) within(ms *parser.MatrixSelector, at int64) (w deltas.Window, lo int) {
+	w.End = at - ms.VectorSelector.(*parser.VectorSelector).Offset.Milliseconds()
+	w.Width = ms.Range.Milliseconds()
+	lo, _ = slices.BinarySearch(s.t, w.End-w.Width+1)
+	hi, _ := slices.BinarySearch(s.t, w.End+1)
+	w.T = s.t[lo:hi]
+	w.ST = s.st[lo:hi]
+	return w, lo
+}
+
 // ofDeltas computes a window of deltas, which has either floats or histograms.
 func (f *deltaFunction) ofDeltas(s *deltaState, window promql.Series, args parser.Expressions, enh *promql.EvalNodeHelper) (promql.Vector, annotations.Annotations) {
 	ms := args[0].(*parser.MatrixSelector)
-	vs := ms.VectorSelector.(*parser.VectorSelector)
-	end, width := enh.Ts-vs.Offset.Milliseconds(), ms.Range.Milliseconds()
-	// The anchored and smoothed modifiers add samples outside the range.
-	lo, _ := slices.BinarySearch(s.t, end-width+1)
-	hi, _ := slices.BinarySearch(s.t, end+1)
+	w, lo := s.within(ms, enh.Ts)
+	hi := lo + len(w.T)
 	if lo == hi {
 		return enh.Out, nil
 	}
-	prorated := len(window.Floats) > 0 && deltas.IsProrated(s.t, s.st, int32(lo), int32(hi), width)
 	instant := f.name == "irate" && hi-lo > 1
 	if instant {
 		lo = hi - 1
@@ -179,28 +192,64 @@ func (f *deltaFunction) ofDeltas(s *deltaState, window promql.Series, args parse
 	if len(out) == 0 {
 		return out, notes
 	}
-	if prorated {
-		notes = notes.Add(deltas.ProratedWarning(s.metadata.Metric()))
+	if reason := w.TooLong(); reason != nil && !instant {
+		notes = notes.Add(deltas.Warning(s.metadata.Metric(), reason))
 	}
-	if f.name == "irate" && len(window.Floats) > 0 {
-		out[0].F = window.Floats[0].F // a sum turns -0 into 0
-	}
+	reweigh := !instant && !ms.VectorSelector.(*parser.VectorSelector).Anchored
 	factor, divisor := 1.0, 1.0
-	switch {
-	case instant:
+	if instant {
 		divisor = float64(s.t[lo]-s.t[lo-1]) / 1000
-	case !vs.Anchored:
-		factor = deltas.Factor(s.t, s.st, int32(lo), int32(hi), end, width)
-	}
-	if !instant && f.name != "increase" {
+	} else if f.name != "increase" {
 		factor /= ms.Range.Seconds()
 	}
 	if h := out[0].H; h != nil {
-		h.Compact(0).Mul(factor).Div(divisor)
-	} else {
-		out[0].F = out[0].F * factor / divisor
+		h.Compact(0)
+		if reweigh && w.ReweighHistogram(h, window.Histograms[0].H) != nil {
+			return enh.Out, notes // sum has already added the same histograms
+		}
+		h.Mul(factor).Div(divisor)
+		return out, notes
 	}
+	first, weight := window.Floats[0].F, 1.0
+	if reweigh {
+		weight = w.FirstWeight()
+	}
+	increase := deltas.Reweigh(out[0].F, first, weight)
+	if f.name == "irate" {
+		increase = first * weight // a sum turns -0 into 0
+	}
+	out[0].F = increase * factor / divisor
 	return out, notes
+}
+
+// ofChanged computes a window in which the temporality changes.
+func (f *deltaFunction) ofChanged(s *deltaState, window promql.Series, args parser.Expressions, enh *promql.EvalNodeHelper) (promql.Vector, annotations.Annotations) {
+	w, lo := s.within(args[0].(*parser.MatrixSelector), enh.Ts)
+	if len(w.T) < 2 {
+		return enh.Out, nil
+	}
+	hi := lo + len(w.T)
+	if len(window.Histograms) > 0 {
+		hists := window.Histograms[lo:hi]
+		isDelta := func(i int) bool { return isGauge(hists[i]) }
+		s.terms.Reset(w, f.name, isDelta, func(previous, next int) bool { return hists[next].H.DetectReset(hists[previous].H) })
+		h, err := s.terms.OfHistograms(func(i int) *histogram.FloatHistogram { return hists[i].H })
+		if err != nil {
+			return enh.Out, annotations.New().Add(annotations.NewMixedExponentialCustomHistogramsWarning(s.metadata.Metric(), args[0].PositionRange()))
+		}
+		return append(enh.Out, promql.Sample{H: h}), nil
+	}
+	s.v = s.v[:0]
+	for _, p := range window.Floats[lo:hi] {
+		s.v = append(s.v, p.F)
+	}
+	var notes annotations.Annotations
+	isDelta, ambiguous := s.kinds.DeltasIn(int32(lo), int32(hi))
+	if ambiguous {
+		notes.Add(deltas.AmbiguousWarning(s.metadata.Metric()))
+	}
+	s.terms.Reset(w, f.name, isDelta, func(previous, next int) bool { return s.v[next] < s.v[previous] })
+	return append(enh.Out, promql.Sample{F: s.terms.OfFloats(s.v)}), notes
 }
 
 // counterMetrics returns the metric of each selector whose samples an expression may read as deltas. It

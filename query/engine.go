@@ -286,7 +286,10 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 			return nil, err
 		}
 	}
-	incomplete := e.incompleteWarning(qry)
+	warnings := e.subqueryWarnings(ctx, qry, &o)
+	if incomplete := e.incompleteWarning(qry); incomplete != nil {
+		warnings.Add(incomplete)
+	}
 	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
 	dq.tracer = trace.tracer
 	dq.noCache = o.NoCache
@@ -294,8 +297,8 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 	if res.Err == nil && !readable(res.Value) {
 		res.Err = errLongLabel
 	}
-	if incomplete != nil {
-		res.Warnings.Add(incomplete)
+	if len(warnings) > 0 {
+		res.Warnings.Merge(warnings)
 		dq.cacheHit = nil // An encoded result must depend only on the cached answer.
 	}
 	if res.Err == nil && e.opts.Budget != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // series is a selected series as Prometheus' engine wants it.
@@ -192,12 +193,12 @@ func (it *iterator) AtT() int64 { return it.t }
 // AtST implements chunkenc.Iterator.
 func (it *iterator) AtST() int64 {
 	if it.cur != chunkenc.ValFloat {
-		return it.cols.Hist[it.hi-1].ST
+		return temporality.Start(it.cols.Hist[it.hi-1].ST)
 	}
 	if len(it.cols.ST) == 0 {
 		return 0
 	}
-	return it.cols.ST[it.fi-1]
+	return temporality.Start(it.cols.ST[it.fi-1])
 }
 
 // Err implements chunkenc.Iterator.

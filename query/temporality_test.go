@@ -25,7 +25,8 @@ func (r releasedMetadata) Metadata(ctx context.Context, metric string) ([]model.
 	return slices.DeleteFunc(list, func(md model.Metadata) bool { return md.Metric == temporality.UntypedKey(temporality.Metric(metric)) }), err
 }
 
-// TestTemporalityOfWindows checks the value and the warning of increase for each combination of senders.
+// TestTemporalityOfWindows checks the value and the warning of increase for each combination of senders, if the
+// samples have no recorded temporality.
 func TestTemporalityOfWindows(t *testing.T) {
 	const (
 		delta, untyped, counter = temporality.DeltaType, "unknown", "counter"
@@ -55,7 +56,7 @@ func TestTemporalityOfWindows(t *testing.T) {
 		"two unchained deltas":              {types: []string{delta}, samples: restarted, want: 10},
 		"single delta of a bucket":          {types: []string{delta}, bucket: true, samples: single, want: 7},
 		"delta longer than the range":       {types: []string{delta}, samples: []sample{{-3400, 200, 120}}, want: 10, warns: true},
-		"restart without metadata":          {types: []string{delta}, samples: []sample{{-2800, 100, 97}, {150, 200, 3}}, want: 10, warns: true},
+		"restart without metadata":          {types: []string{delta}, samples: []sample{{-2800, 100, 97}, {150, 200, 3}}, want: 97*100.0/2900 + 3, warns: true},
 		"deltas imported without starts":    {types: []string{delta}, samples: varying, want: 7.5, warns: true},
 		"counter without metadata":          {types: []string{delta}, samples: oneReset, want: 7.5},
 		"single untyped sample":             {types: []string{untyped}, samples: single, want: none},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // startsFor returns the start timestamps that a range function needs, unless its metric is declared to
@@ -33,6 +34,8 @@ type counterKernel struct {
 	note       func(annotations.Annotations) // nil if annotations are not needed
 
 	kinds   deltas.Series
+	starts  []int64 // without their temporality
+	terms   deltas.Terms
 	values  []float64 // of each window, for one kind of window
 	resets  []int32   // the indexes of the samples that follow a reset
 	carried []float64 // the sum of the samples before those resets, up to each index
@@ -54,6 +57,8 @@ func withStarts(function string, width time.Duration, cumulative kernel, pos pos
 func (k *counterKernel) compute(w *windows, out []float64) {
 	switch {
 	case len(w.st) > 0 && w.starts == model.AllStarts:
+		k.starts = temporality.AppendStarts(k.starts[:0], w.st)
+		w.st = k.starts
 		k.withResets(w, out)
 		k.noteOverlaps(w)
 	case !k.kinds.Reset(w.t, w.st, w.declared):
@@ -61,17 +66,17 @@ func (k *counterKernel) compute(w *windows, out []float64) {
 		k.noteMissingStarts(w)
 	case k.kinds.AllDeltas():
 		k.ofDeltas(w, out)
-		k.noteProrated(w)
+		k.noteLongDeltas(w)
 	default:
 		k.byKind(w, out)
-		k.noteProrated(w)
+		k.noteLongDeltas(w)
 		k.noteMissingStarts(w)
 	}
 }
 
 // byKind computes each window as its kind requires.
 func (k *counterKernel) byKind(w *windows, out []float64) {
-	var present [deltas.Ambiguous + 1]bool
+	var present [deltas.Changed + 1]bool
 	for i, lo := range w.lo {
 		if lo < w.hi[i] {
 			present[k.kinds.Kind(lo, w.hi[i])] = true
@@ -92,9 +97,35 @@ func (k *counterKernel) byKind(w *windows, out []float64) {
 	}
 	replace(deltas.Cumulative, k.cumulative)
 	replace(deltas.Ambiguous, k.cumulative)
-	replace(deltas.Mixed, k.withResets)
+	replace(deltas.Mixed, k.withInferredResets)
+	replace(deltas.Changed, k.ofChanged)
 	if present[deltas.Ambiguous] {
 		k.warn(w, deltas.AmbiguousWarning(w.metric))
+	}
+}
+
+// withInferredResets is withResets for start timestamps that may include a temporality.
+func (k *counterKernel) withInferredResets(w *windows, out []float64) {
+	stored := w.st
+	w.st = k.kinds.Starts()
+	k.withResets(w, out)
+	w.st = stored
+}
+
+// ofChanged computes the windows in which the temporality changes, and skips all others.
+func (k *counterKernel) ofChanged(w *windows, out []float64) {
+	for i, lo := range w.lo {
+		hi := w.hi[i]
+		if lo == hi || k.kinds.Kind(lo, hi) != deltas.Changed {
+			continue
+		}
+		isDelta, ambiguous := k.kinds.DeltasIn(lo, hi)
+		if ambiguous {
+			k.warn(w, deltas.AmbiguousWarning(w.metric))
+		}
+		v := w.v[lo:hi]
+		k.terms.Reset(w.deltaWindow(i), k.function, isDelta, func(previous, next int) bool { return v[next] < v[previous] })
+		out[i] = k.terms.OfFloats(v)
 	}
 }
 
@@ -115,12 +146,20 @@ func (k *counterKernel) noteMissingStarts(w *windows) {
 	}
 }
 
-// noteProrated warns if the result of a window of deltas is only a mean over a much longer time.
-func (k *counterKernel) noteProrated(w *windows) {
+// noteLongDeltas warns if a window starts with a delta that is too long for it.
+func (k *counterKernel) noteLongDeltas(w *windows) {
+	var last error
 	for i, lo := range w.lo {
-		if hi := w.hi[i]; lo < hi && deltas.IsProrated(w.t, w.st, lo, hi, w.width) && k.kinds.Kind(lo, hi) == deltas.Deltas {
-			k.warn(w, deltas.ProratedWarning(w.metric))
-			return
+		hi := w.hi[i]
+		if lo == hi || k.function == "irate" && hi-lo > 1 {
+			continue
+		}
+		if w.t[lo]-temporality.Start(w.st[lo]) <= w.width || k.kinds.Kind(lo, hi) != deltas.Deltas {
+			continue
+		}
+		if reason := w.deltaWindow(i).TooLong(); reason != nil && reason != last {
+			k.warn(w, deltas.Warning(w.metric, reason))
+			last = reason
 		}
 	}
 }
@@ -143,23 +182,28 @@ func (k *counterKernel) ofDeltas(w *windows, out []float64) {
 		switch {
 		case lo == hi:
 			out[i] = absent
-		case !instant:
-			out[i] *= w.deltaFactor(i, k.seconds)
-		case hi-lo == 1:
-			out[i] = w.v[lo] * w.deltaFactor(i, k.seconds)
-		default:
+		case instant && hi-lo > 1:
 			out[i] = w.v[hi-1] / w.lastInterval(i)
+		case instant:
+			out[i] = w.v[lo] * w.deltaWindow(i).FirstWeight() * perSecond(k.seconds)
+		default:
+			out[i] = deltas.Reweigh(out[i], w.v[lo], w.deltaWindow(i).FirstWeight()) * perSecond(k.seconds)
 		}
 	}
 }
 
-// deltaFactor converts the sum of the deltas in a window to their increase, divided by seconds unless that is 0.
-func (w *windows) deltaFactor(i int, seconds float64) float64 {
-	factor := deltas.Factor(w.t, w.st, w.lo[i], w.hi[i], w.when.at(i), w.width)
-	if seconds != 0 {
-		factor /= seconds
+// deltaWindow returns the window at an index, which must have samples with start timestamps.
+func (w *windows) deltaWindow(i int) deltas.Window {
+	lo, hi := w.lo[i], w.hi[i]
+	return deltas.Window{T: w.t[lo:hi], ST: w.st[lo:hi], End: w.when.at(i), Width: w.width}
+}
+
+// perSecond returns the factor that divides an increase by seconds, unless that is 0.
+func perSecond(seconds float64) float64 {
+	if seconds == 0 {
+		return 1
 	}
-	return factor
+	return 1 / seconds
 }
 
 // lastInterval returns the seconds between the last two samples of a window.

@@ -13,22 +13,29 @@ import (
 // usesResets reports whether start timestamps mark counter resets, as with use-start-timestamps.
 func (w *windows) usesResets() bool { return w.starts == model.AllStarts && len(w.st) > 0 }
 
-// areDeltaHistograms reports whether the native histograms from index lo to before hi are added up.
-func (w *windows) areDeltaHistograms(lo, hi int32) bool {
-	isCounter := func(hint histogram.CounterResetHint) bool { return hint != histogram.GaugeType }
-	return len(w.st) > 0 && w.starts != model.AllStarts &&
-		!slices.ContainsFunc(w.hists.Hint[lo:hi], isCounter) && deltas.HaveOwnStarts(w.t[lo:hi], w.st[lo:hi])
+// changedTemporality is the reason for a fallback if a window has both delta and cumulative histograms.
+const changedTemporality = "native histograms whose temporality changes"
+
+// histogramKind classifies the native histograms from index lo to before hi.
+func (w *windows) histogramKind(lo, hi int32) deltas.Kind {
+	if len(w.st) == 0 || w.starts == model.AllStarts {
+		return deltas.Cumulative
+	}
+	hints := w.hists.Hint[lo:hi]
+	return deltas.KindOfHistograms(w.t[lo:hi], w.st[lo:hi], func(i int) bool { return hints[i] == histogram.GaugeType })
 }
 
 // rateOfHistograms is rate and increase. seconds is the divisor of the increase, or 0 if there is none.
 func rateOfHistograms(seconds float64, padded bool) histogramKernel {
 	cumulative, unpadded := extrapolatedHistogram(true, seconds, padded), extrapolatedHistogram(true, seconds, false)
 	return func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
-		switch {
+		switch kind := w.histogramKind(w.lo[i], w.hi[i]); {
 		case len(w.st) == 0:
 			return cumulative(x, w, i)
-		case w.areDeltaHistograms(w.lo[i], w.hi[i]):
+		case kind == deltas.Deltas:
 			return x.sumDeltas(w, i, seconds)
+		case kind == deltas.Changed:
+			return nil, unsupported(changedTemporality)
 		case w.usesResets() && w.startsInside(i):
 			return x.increaseFromStart(w, i, seconds)
 		}
@@ -41,8 +48,10 @@ func irateOfHistograms(seconds float64) histogramKernel {
 	cumulative := lastTwoHistograms(true)
 	return func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
 		lo, hi := w.lo[i], w.hi[i]
-		switch {
-		case !w.areDeltaHistograms(max(lo, hi-2), hi):
+		switch kind := w.histogramKind(max(lo, hi-2), hi); {
+		case kind == deltas.Changed:
+			return nil, unsupported(changedTemporality)
+		case kind == deltas.Cumulative:
 			return cumulative(x, w, i)
 		case hi-lo == 1:
 			return x.sumDeltas(w, i, seconds)
@@ -61,7 +70,15 @@ func (x *histogramScratch) sumDeltas(w *windows, i int, seconds float64) (*histo
 	}
 	sum.CopyTo(&x.out)
 	nativehist.Compact(&x.out)
-	return x.out.Mul(w.deltaFactor(i, seconds)), nil
+	w.hists.At(int(w.lo[i]), &x.cur)
+	window := w.deltaWindow(i)
+	if err := window.ReweighHistogram(&x.out, &x.cur); err != nil {
+		return nil, err
+	}
+	if reason := window.TooLong(); reason != nil && !slices.Contains(x.tooLong, reason) {
+		x.tooLong = append(x.tooLong, reason)
+	}
+	return x.out.Mul(perSecond(seconds)), nil
 }
 
 // increaseFromStart computes a window for which startsInside is true.

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/deltas"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
@@ -105,6 +106,7 @@ type histogramScratch struct {
 	sum       nativehist.Sum
 	reaches   reaches
 	notes     histogramNotes
+	tooLong   []error // the distinct results of deltas.Window.TooLong
 	// breaks[i] is the number of samples up to i that may follow a counter reset.
 	breaks []int32
 
@@ -114,7 +116,9 @@ type histogramScratch struct {
 
 // begin prepares x for the windows of a series.
 func (x *histogramScratch) begin(w *windows) {
-	x.breaks, x.notes = x.breaks[:0], 0
+	x.breaks = x.breaks[:0]
+	x.notes = 0
+	x.tooLong = x.tooLong[:0]
 	x.reaches = reaches{}
 	n := int32(0)
 	for i, hint := range w.hists.Hint {
@@ -140,11 +144,13 @@ func (x *histogramScratch) result(steps int) *histograms {
 func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m meter) error {
 	x, w := &r.scratch, &r.win
 	x.begin(w)
-	out.hists, w.computed = x.result(len(out.vals)), true
+	out.hists = x.result(len(out.vals))
+	w.computed = true
 	out.hists.from = out.from
 	out.hists.padded = f.padded && len(w.st) == 0
 	for i := range out.vals {
-		if out.vals[i] = absent; w.lo[i] == w.hi[i] {
+		out.vals[i] = absent
+		if w.lo[i] == w.hi[i] {
 			continue
 		}
 		h, err := f.kernel(x, w, i)
@@ -165,6 +171,9 @@ func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m 
 	}
 	if x.notes != 0 {
 		m.ev.note(x.notes.annotations(out.metric(""), f.pos))
+	}
+	for _, reason := range x.tooLong {
+		m.ev.note(annotations.New().Add(deltas.Warning(w.metric, reason)))
 	}
 	if f.overlaps && w.usesResets() {
 		m.ev.note(w.overlapWarnings(f.pos))

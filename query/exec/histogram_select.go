@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // useHistograms specifies how the selector processes native histograms. f is nil if its kernel does.
@@ -75,16 +76,27 @@ func (w *windows) useHistograms(c *model.HistogramColumns, keepStale bool) {
 		}
 	}
 	if !keepStale && slices.Contains(c.Layout, model.StaleLayout) {
-		c.T, c.N, c.Hint, c.Reset = dropStale(c.T, c), dropStale(c.N, c), dropStale(c.Hint, c), dropStale(c.Reset, c)
-		c.Count, c.Sum, c.ZeroCount, c.Offset = dropStale(c.Count, c), dropStale(c.Sum, c), dropStale(c.ZeroCount, c), dropStale(c.Offset, c)
+		c.T = dropStale(c.T, c)
+		c.N = dropStale(c.N, c)
+		c.Hint = dropStale(c.Hint, c)
+		c.Reset = dropStale(c.Reset, c)
+		c.Count = dropStale(c.Count, c)
+		c.Sum = dropStale(c.Sum, c)
+		c.ZeroCount = dropStale(c.ZeroCount, c)
+		c.Offset = dropStale(c.Offset, c)
 		c.ST = dropStale(c.ST, c)
 		c.Layout = dropStale(c.Layout, c)
 	}
 	w.st = nil
-	if w.starts == model.AllStarts || w.starts != model.NoStarts && slices.Contains(c.Hint, histogram.GaugeType) {
+	if w.starts == model.AllStarts {
+		w.st = temporality.AppendStarts(c.ST[:0], c.ST)
+	} else if w.starts != model.NoStarts && slices.Contains(c.Hint, histogram.GaugeType) {
 		w.st = c.ST
 	}
-	w.hists, w.t, w.v, w.n = c, c.T, c.Count, c.N
+	w.hists = c
+	w.t = c.T
+	w.v = c.Count
+	w.n = c.N
 	w.addUp()
 }
 

@@ -38,6 +38,20 @@ func arbitraryStarts(r *rand.Rand, prevStart, prevT, t int64) int64 {
 	return []int64{prevStart, prevStart, prevT, prevT, prevT, prevT, prevT + 1, prevT - 5, 0, t, t + 1}[r.IntN(11)]
 }
 
+// recordedStarts adds a temporality to a pattern, and changes it with a probability.
+func recordedStarts(pattern startPattern, kind temporality.Kind, changes float64) startPattern {
+	return func(r *rand.Rand, prevStart, prevT, t int64) int64 {
+		next := kind
+		if prevStart != 0 && changes > 0 {
+			next = temporality.Of(prevStart)
+		}
+		if r.Float64() < changes {
+			next = temporality.Kind(r.IntN(4))
+		}
+		return temporality.Record(next, t, pattern(r, temporality.Start(prevStart), prevT, t))
+	}
+}
+
 // setGauge makes a sample a gauge histogram, as a delta is, or a counter histogram.
 func setGauge(s *model.HistogramSample, gauge bool) {
 	var hint *histogram.CounterResetHint
@@ -116,7 +130,7 @@ func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 	by, all := evaluations{}, 0
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 7))
-		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts)
+		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts, recordedStarts(gappedStarts, temporality.Delta, 0.1))
 		e, err := query.New(db, &query.Options{StartTimestamps: true, ExperimentalFunctions: true, PerStepStats: true})
 		if err != nil {
 			t.Fatal(err)
@@ -140,7 +154,7 @@ func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 func TestCumulativeSeriesIgnoreStartTimestamps(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 8))
-		c := newComparison(t, storeWithStarts(t, r, cumulativeStarts, cumulativeStarts), evaluations{})
+		c := newComparison(t, storeWithStarts(t, r, cumulativeStarts, cumulativeStarts, recordedStarts(contiguousStarts, temporality.Cumulative, 0)), evaluations{})
 		c.repetitions = 3
 		for range 100 {
 			c.compare(fmt.Sprint("seed ", seed), (&expressionist{r: r}).counterFunction("floats_total", "counters"), randomTimes(r))
@@ -152,7 +166,9 @@ func TestCumulativeSeriesIgnoreStartTimestamps(t *testing.T) {
 func TestDeltasAgreeWithFallback(t *testing.T) {
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 9))
-		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts)
+		db := storeWithStarts(t, r, contiguousStarts, gappedStarts, cumulativeStarts, arbitraryStarts,
+			recordedStarts(contiguousStarts, temporality.Delta, 0), recordedStarts(arbitraryStarts, temporality.Delta, 0),
+			recordedStarts(gappedStarts, temporality.Delta, 0.1), recordedStarts(arbitraryStarts, temporality.Unspecified, 0.1))
 		c := newComparison(t, db, evaluations{})
 		prometheus, err := query.New(db, &query.Options{DelayedNameRemoval: true}) // which always falls back
 		if err != nil {

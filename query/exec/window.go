@@ -82,10 +82,14 @@ func (f *WindowFunction) OfHistograms(c *model.HistogramColumns, end int64) (v f
 		makeHintsExplicit(c)
 	}
 	w := &f.w
-	w.hi[0], w.when = int32(len(c.T)), when{first: end, n: 1}
+	w.hi[0] = int32(len(c.T))
+	w.when = when{first: end, n: 1}
 	w.useHistograms(c, false)
 	f.scratch.begin(w)
 	h, err = f.histograms.kernel(&f.scratch, w, 0)
+	if len(f.scratch.tooLong) > 0 { // The query engine adds the warning.
+		return absent, nil, ErrUnsupported
+	}
 	return absent, h, err
 }
 

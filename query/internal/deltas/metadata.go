@@ -39,7 +39,7 @@ func Declared(r model.Reader, metric string) Declaration {
 			s.kind = kind
 		}
 	}
-	if family, found := histogramFamily(metric); found {
+	if family, found := temporality.HistogramFamily(metric); found {
 		switch parent := sendersOf(r, family); {
 		case s != senders{}:
 			s.deltas = s.deltas || parent.deltas
@@ -50,15 +50,6 @@ func Declared(r model.Reader, metric string) Declaration {
 		}
 	}
 	return s.declaration()
-}
-
-func histogramFamily(metric string) (family string, found bool) {
-	for _, suffix := range [...]string{"_bucket", "_sum", "_count"} {
-		if family, found := strings.CutSuffix(metric, suffix); found {
-			return family, true
-		}
-	}
-	return "", false
 }
 
 // senders is what the entries that package temporality describes record about one name.
