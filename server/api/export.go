@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // export responds with all samples and exemplars of the series that match[] selects, in the JSON
@@ -144,11 +145,18 @@ type exporter struct {
 	maxRows     int
 	rename      func(labels.Labels) labels.Labels
 	write       func([]byte) error
-	temporality bool // whether lines record it; import --from copies it with the metadata
+	temporality bool // whether lines record that of the metric; import --from copies it with the metadata
+	plainStarts bool // lines omit the temporality of samples, because the client would reject it
 }
 
 // samples writes the samples of one series. It removes those outside the time range from cols.
 func (e *exporter) samples(ls labels.Labels, cols *model.Columns) error {
+	if e.plainStarts {
+		cols.ST = temporality.AppendStarts(cols.ST[:0], cols.ST)
+		for i := range cols.Hist {
+			cols.Hist[i].ST = temporality.Start(cols.Hist[i].ST)
+		}
+	}
 	for _, summary := range cols.Summarize() {
 		if err := e.writeLine(ingest.EncodeSummary(e.rename(ls), &summary)); err != nil {
 			return err

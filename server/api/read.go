@@ -59,7 +59,7 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 }
 
 // headerAcceptLines requests JSON lines as the response to a remote read, because only they can represent
-// downsampled data and start timestamps.
+// downsampled data and start timestamps. Clients that send the value 1 do not accept the temporality of samples.
 const headerAcceptLines = "X-Strandline-Accept-JSON-Lines"
 
 // readLines responds to a remote read with an export.
@@ -69,8 +69,9 @@ func (a *API) readLines(ctx context.Context, f *form, q *prompb.Query) (*answer,
 		return nil, badData(err)
 	}
 	a.q.UsedSelectors(ms)
+	e := exporter{r: query.Metered(a.r), rename: a.withExternal, plainStarts: string(f.rc.Request.Header.Peek(headerAcceptLines)) == "1"}
 	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
-		return exportLines(ctx, exporter{r: query.Metered(a.r), rename: a.withExternal}, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
+		return exportLines(ctx, e, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
 	})
 }
 

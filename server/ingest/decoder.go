@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // The memory that each element of a batch is charged, in bytes, including spare capacity in its slice.
@@ -183,7 +184,7 @@ func (d *decoder) sample(b []byte, v2 bool) error {
 			return nil
 		}
 	}
-	var bits, t, st uint64
+	var bits, t, st, recorded uint64
 	f := fields{b: b}
 	for f.next() {
 		switch {
@@ -193,13 +194,36 @@ func (d *decoder) sample(b []byte, v2 bool) error {
 			t = f.v
 		case f.num == 3 && v2 && f.is(typeVarint):
 			st = f.v
+		case f.num == temporality.RemoteWriteField && f.is(typeVarint):
+			recorded = f.v
 		}
 	}
 	if f.bad {
 		return fmt.Errorf("%w: sample", ErrMalformed)
 	}
-	d.add(int64(t), bits, int64(st))
+	d.add(int64(t), bits, storedStart(int64(t), int64(st), int64(recorded)))
 	return nil
+}
+
+// storedStart returns the start timestamp to store for a sample of remote write. recorded is the value of
+// temporality.RemoteWriteField, which is ignored unless it has a temporality.
+func storedStart(t, start, recorded int64) int64 {
+	if kind := temporality.Of(recorded); kind != temporality.Unrecorded {
+		return temporality.Record(kind, t, temporality.Start(recorded))
+	}
+	return start
+}
+
+// recordTemporality sets the temporality of the samples of a series that have a start timestamp without one.
+// kind must not be temporality.Delta.
+func (d *decoder) recordTemporality(s *model.BatchSeries, kind temporality.Kind) {
+	b := &d.batch
+	for i := s.From; i < min(s.To, len(b.ST)); i++ {
+		b.ST[i] = temporality.Record(kind, b.T[i], b.ST[i])
+	}
+	for i := s.HFrom; i < s.HTo; i++ {
+		b.Hist[i].ST = temporality.Record(kind, b.Hist[i].T, b.Hist[i].ST)
+	}
 }
 
 // hasName reports whether a key names its metric.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // Decoding a Metric message of empty buckets or exemplars takes this much memory per byte, and is
@@ -215,7 +216,7 @@ func (p *familyParser) addHistogram(h *dto.Histogram, hint histogram.CounterRese
 }
 
 func (p *familyParser) addNativeHistogram(h *dto.Histogram, hint histogram.CounterResetHint) error {
-	s := model.HistogramSample{T: p.t, ST: millisecondsOf(h.CreatedTimestamp)}
+	s := model.HistogramSample{T: p.t, ST: p.storedStart(h.CreatedTimestamp)}
 	positive, negative := spansOf(h.PositiveSpan), spansOf(h.NegativeSpan)
 	if h.GetSampleCountFloat() > 0 || h.GetZeroCountFloat() > 0 || len(h.PositiveCount)+len(h.NegativeCount) > 0 {
 		s.FH = &histogram.FloatHistogram{
@@ -256,6 +257,11 @@ func spansOf(spans []*dto.BucketSpan) (out []histogram.Span) {
 	return out
 }
 
+// storedStart returns the start timestamp to store for a sample of the current metric.
+func (p *familyParser) storedStart(created *timestamppb.Timestamp) int64 {
+	return temporality.Record(temporality.Cumulative, p.t, millisecondsOf(created))
+}
+
 func millisecondsOf(t *timestamppb.Timestamp) int64 {
 	return t.GetSeconds()*1000 + int64(t.GetNanos())/1e6
 }
@@ -276,7 +282,7 @@ func (p *familyParser) addFloat(suffix string, v float64, created *timestamppb.T
 	if ok, err := p.begin(suffix, extra...); !ok {
 		return err
 	}
-	p.out.d.add(p.t, math.Float64bits(v), millisecondsOf(created))
+	p.out.d.add(p.t, math.Float64bits(v), p.storedStart(created))
 	if e != nil {
 		p.addExemplar(e)
 	}

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 const typeFamilies = "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited"
@@ -94,10 +95,10 @@ func TestFamiliesMatchPrometheus(t *testing.T) {
 	require.NoError(t, parseFamilies(body, defaultTS, newTextBatch(func(b *model.Batch) error {
 		for _, s := range b.Series {
 			for i := s.From; i < s.To; i++ {
-				got = append(got, fmt.Sprintln(model.KeyLabels(s.Key), b.T[i], b.ST[i], b.V[i]))
+				got = append(got, fmt.Sprintln(model.KeyLabels(s.Key), b.T[i], temporality.Start(b.ST[i]), b.V[i]))
 			}
 			for _, h := range b.Hist[s.HFrom:s.HTo] {
-				got = append(got, fmt.Sprintln(model.KeyLabels(s.Key), h.T, h.ST, histogramText(h.H, h.FH)))
+				got = append(got, fmt.Sprintln(model.KeyLabels(s.Key), h.T, temporality.Start(h.ST), histogramText(h.H, h.FH)))
 			}
 		}
 		require.Len(t, b.Exemplars, 4)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // smallRequest has a histogram, an exemplar and samples in few bytes, which the
@@ -34,6 +35,7 @@ func FuzzV1(f *testing.F) {
 	}
 	f.Add([]byte("\x0a\x04\x12\x02\x10\x01"))
 	f.Add([]byte(" 0"))
+	f.Add([]byte("\x0a\x0d\x12\x0b\x10\x09\xc8\x3e\x85\x80\x80\x80\x80\x80\x08")) // a delta, in temporality.RemoteWriteField
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if messageOf(body, protocolV1) != protocolV1 { // it is read as what it is: see FuzzV2
 			return
@@ -71,6 +73,7 @@ func FuzzV2(f *testing.F) {
 	for range 5 {
 		f.Add(encodeV2(f, smallRequest(r)))
 	}
+	f.Add(requestWithTemporality(f, writev2.Metadata_METRIC_TYPE_COUNTER, temporality.Delta.Offset()+1000))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if messageOf(body, protocolV2) != protocolV2 { // see FuzzV1
 			return

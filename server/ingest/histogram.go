@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // wireHistogram is a Histogram message of either protocol, which differ only in
@@ -23,6 +24,7 @@ type wireHistogram struct {
 	schema           int32
 	hint             uint64
 	t, st            int64
+	recorded         int64 // see storedStart
 	nSpans, pSpans   []histogram.Span
 	nDeltas, pDeltas []int64
 	nCounts, pCounts []float64
@@ -139,6 +141,8 @@ func (w *wireHistogram) tail(f *fields, v2 bool) {
 		w.custom = appendDoubles(w.custom, f)
 	case f.num == 17 && v2 && f.is(typeVarint):
 		w.st = int64(f.v)
+	case f.num == temporality.RemoteWriteField && f.is(typeVarint):
+		w.recorded = int64(f.v)
 	}
 }
 
@@ -148,8 +152,9 @@ func (m *histogramBuffers) sample() model.HistogramSample {
 	if w.hint <= uint64(histogram.GaugeType) {
 		hint = histogram.CounterResetHint(w.hint)
 	}
-	s := model.HistogramSample{T: w.t, ST: w.st}
-	pSpans, nSpans, custom := m.spans.clone(w.pSpans...), m.spans.clone(w.nSpans...), m.counts.clone(w.custom...)
+	s := model.HistogramSample{T: w.t, ST: storedStart(w.t, w.st, w.recorded)}
+	pSpans, nSpans := m.spans.clone(w.pSpans...), m.spans.clone(w.nSpans...)
+	custom := m.counts.clone(w.custom...)
 	if !w.isFloat {
 		s.H = &m.ints.clone(histogram.Histogram{
 			CounterResetHint: hint, Schema: w.schema, ZeroThreshold: w.zeroWidth, Count: w.count, Sum: w.sum,

@@ -32,19 +32,21 @@ import (
 // bits of Go's math.NaN, else "NaN:" and its 64 bits in hexadecimal, so that stale
 // markers survive. null, which VictoriaMetrics writes for any NaN, is read as "NaN".
 //
-// Five fields are extensions and are omitted when empty: start_timestamps parallels timestamps
+// Six fields are extensions and are omitted when empty: start_timestamps parallels timestamps
 // (0: none), histograms holds remote write 2.0 Histogram messages in base64, timestamps included,
-// exemplars holds objects, downsampled makes the floats of the line a model.Summary, and temporality
-// records that the metric has deltas. A series may span several lines.
+// exemplars holds objects, downsampled makes the floats of the line a model.Summary, and sample_temporality
+// is the temporality.Kind of its floats and histograms. For samples without one, temporality records that
+// their metric has deltas. A series may span several lines.
 type jsonLine struct {
-	Metric      map[string]string `json:"metric"`
-	Values      jsonValues        `json:"values"`
-	Timestamps  []int64           `json:"timestamps"`
-	Starts      []int64           `json:"start_timestamps,omitempty"`
-	Histograms  []jsonHistogram   `json:"histograms,omitempty"`
-	Exemplars   []jsonExemplar    `json:"exemplars,omitempty"`
-	Downsampled *jsonSummary      `json:"downsampled,omitempty"`
-	Temporality string            `json:"temporality,omitempty"`
+	Metric            map[string]string `json:"metric"`
+	Values            jsonValues        `json:"values"`
+	Timestamps        []int64           `json:"timestamps"`
+	Starts            []int64           `json:"start_timestamps,omitempty"`
+	Histograms        []jsonHistogram   `json:"histograms,omitempty"`
+	Exemplars         []jsonExemplar    `json:"exemplars,omitempty"`
+	Downsampled       *jsonSummary      `json:"downsampled,omitempty"`
+	Temporality       string            `json:"temporality,omitempty"`
+	SampleTemporality string            `json:"sample_temporality,omitempty"`
 }
 
 // The values of jsonLine.Temporality.
@@ -334,6 +336,10 @@ func (l *jsonLine) addTo(out *textBatch) error {
 	if len(l.Values)+len(l.Histograms)+len(l.Exemplars) == 0 {
 		return nil
 	}
+	kind, err := l.sampleTemporality()
+	if err != nil {
+		return err
+	}
 	ls, err := labelsOfMap(l.Metric)
 	if err != nil {
 		return err
@@ -350,10 +356,12 @@ func (l *jsonLine) addTo(out *textBatch) error {
 	if d := l.Downsampled; d != nil {
 		s := model.Summary{T: l.Timestamps, V: l.Values, Dropped: d.Dropped, Excess: d.Excess, Gauge: d.Gauge, Before: d.Before}
 		if len(l.Starts) > 0 {
-			s.ST = l.Starts[0]
+			s.ST = temporality.Record(kind, l.Timestamps[0], l.Starts[0])
 		}
 		e := s.Exemplar()
-		out.d.batch.Exemplars, out.size, l.Timestamps = append(out.d.batch.Exemplars, e), out.size+len(e.Labels), nil
+		out.d.batch.Exemplars = append(out.d.batch.Exemplars, e)
+		out.size += len(e.Labels)
+		l.Timestamps = nil
 	}
 	for i, t := range l.Timestamps {
 		if i > 0 && i%batchSamples == 0 {
@@ -365,15 +373,33 @@ func (l *jsonLine) addTo(out *textBatch) error {
 		if len(l.Starts) > 0 {
 			st = l.Starts[i]
 		}
-		out.d.add(t, math.Float64bits(l.Values[i]), st)
+		out.d.add(t, math.Float64bits(l.Values[i]), temporality.Record(kind, t, st))
 	}
-	if err := out.addHistograms(l.Histograms); err != nil {
+	if err := out.addHistograms(l.Histograms, kind); err != nil {
 		return err
 	}
 	if err := out.addExemplars(l.Exemplars); err != nil {
 		return err
 	}
 	return out.end()
+}
+
+// sampleTemporality parses the field of that name.
+func (l *jsonLine) sampleTemporality() (temporality.Kind, error) {
+	switch l.SampleTemporality {
+	case "":
+		return temporality.Unrecorded, nil
+	case temporality.Cumulative.String():
+		return temporality.Cumulative, nil
+	case temporality.Unspecified.String():
+		return temporality.Unspecified, nil
+	case temporality.Delta.String():
+		if l.Downsampled != nil {
+			return 0, fmt.Errorf("%w: deltas cannot be downsampled", ErrMalformed)
+		}
+		return temporality.Delta, nil
+	}
+	return 0, fmt.Errorf("%w: sample_temporality must be delta, cumulative or unspecified", ErrMalformed)
 }
 
 // addTemporality adds the entries that record the temporality of the line's metric. Unlike
@@ -397,7 +423,7 @@ func (l *jsonLine) addTemporality(out *textBatch) error {
 }
 
 // addHistograms adds Histogram messages of remote write 2.0 to the current series.
-func (t *textBatch) addHistograms(messages []jsonHistogram) error {
+func (t *textBatch) addHistograms(messages []jsonHistogram, kind temporality.Kind) error {
 	d, added := t.d, 0
 	for _, b := range messages {
 		if added >= batchBytes {
@@ -410,13 +436,17 @@ func (t *textBatch) addHistograms(messages []jsonHistogram) error {
 		if err := t.budget.grow(&t.largestHistogram, int64(size)); err != nil {
 			return err
 		}
-		d.budget, added, t.size = size, added+size, t.size+size
+		d.budget = size
+		added += size
+		t.size += size
 		if err := d.histogram(b, true); err != nil {
 			return err
 		}
 		last := len(d.batch.Hist) - 1
-		if err := validate(&d.batch.Hist[last]); err != nil {
-			t.reject(t.key, errHistogram(&d.batch.Hist[last], err))
+		h := &d.batch.Hist[last]
+		h.ST = temporality.Record(kind, h.T, h.ST)
+		if err := validate(h); err != nil {
+			t.reject(t.key, errHistogram(h, err))
 			d.batch.Hist = d.batch.Hist[:last]
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // These limits keep a written line well below maxLine, and a typical one below the 10 MiB that
@@ -42,7 +43,8 @@ func EncodeJSONLines(ls labels.Labels, c *model.Columns, exemplars []model.Exemp
 	return encodeLines(lineSplitter{metric: ls.Map(), cols: *c, exemplars: exemplars}, maxRows)
 }
 
-// EncodeDeltaLines is like EncodeJSONLines for a metric that has deltas, and records that in each line.
+// EncodeDeltaLines is like EncodeJSONLines for a metric that has deltas, and records that in the lines whose samples
+// have no temporality.
 // hasOthers means that the metric also has other senders.
 func EncodeDeltaLines(ls labels.Labels, c *model.Columns, hasOthers bool, maxRows int) iter.Seq2[[]byte, error] {
 	s := lineSplitter{metric: ls.Map(), cols: *c, temporality: onlyDeltas}
@@ -71,10 +73,19 @@ func encodeLines(s lineSplitter, maxRows int) iter.Seq2[[]byte, error] {
 func EncodeSummary(ls labels.Labels, s *model.Summary) ([]byte, error) {
 	line := jsonLine{Metric: ls.Map(), Values: s.V, Timestamps: s.T, Downsampled: &jsonSummary{s.Dropped, s.Excess, s.Gauge, s.Before}}
 	if s.ST != 0 {
-		line.Starts = slices.Repeat([]int64{s.ST}, len(s.T))
+		line.Starts = slices.Repeat([]int64{temporality.Start(s.ST)}, len(s.T))
+		line.SampleTemporality = temporalityName(temporality.Of(s.ST))
 	}
 	b, err := json.Marshal(&line)
 	return append(b, '\n'), err
+}
+
+// temporalityName returns the value of jsonLine.SampleTemporality.
+func temporalityName(kind temporality.Kind) string {
+	if kind == temporality.Unrecorded {
+		return ""
+	}
+	return kind.String()
 }
 
 // lineSplitter holds the rows of a series that are not encoded yet.
@@ -85,25 +96,55 @@ type lineSplitter struct {
 	temporality string
 }
 
-// next encodes and removes up to the given number of rows.
+// nextTemporality returns the temporality of the next sample.
+func (s *lineSplitter) nextTemporality() temporality.Kind {
+	switch c := &s.cols; {
+	case len(c.T) > 0 && len(c.ST) > 0:
+		return temporality.Of(c.ST[0])
+	case len(c.T) == 0 && len(c.Hist) > 0:
+		return temporality.Of(c.Hist[0].ST)
+	}
+	return temporality.Unrecorded
+}
+
+// takeFloats moves up to the given number of floats with a temporality to a line.
+func (s *lineSplitter) takeFloats(line *jsonLine, kind temporality.Kind, rows int) {
+	c := &s.cols
+	n := min(rows, len(c.T))
+	if n == 0 {
+		return
+	}
+	if len(c.ST) > 0 {
+		if other := slices.IndexFunc(c.ST[:n], func(st int64) bool { return temporality.Of(st) != kind }); other >= 0 {
+			n = other
+		}
+		line.Starts = temporality.AppendStarts(nil, c.ST[:n])
+		c.ST = c.ST[n:]
+	}
+	line.Timestamps, c.T = c.T[:n], c.T[n:]
+	line.Values, c.V = c.V[:n], c.V[n:]
+}
+
+// next encodes and removes up to the given number of rows. The samples of a line have the same temporality.
 func (s *lineSplitter) next(rows int) ([]byte, error) {
 	c := &s.cols
-	line := jsonLine{Metric: s.metric, Timestamps: []int64{}, Temporality: s.temporality}
-	if n := min(rows, len(c.T)); n > 0 {
-		line.Timestamps, c.T = c.T[:n], c.T[n:]
-		line.Values, c.V = c.V[:n], c.V[n:]
-		if len(c.ST) > 0 {
-			line.Starts, c.ST = c.ST[:n], c.ST[n:]
-		}
-		rows -= n
+	kind := s.nextTemporality()
+	line := jsonLine{Metric: s.metric, Timestamps: []int64{}, SampleTemporality: temporalityName(kind)}
+	if kind == temporality.Unrecorded {
+		line.Temporality = s.temporality
 	}
+	s.takeFloats(&line, kind, rows)
+	rows -= len(line.Timestamps)
 	size := 0
-	for ; rows > 0 && size < maxLineBlobs && len(c.Hist) > 0; rows, c.Hist = rows-1, c.Hist[1:] {
+	for rows > 0 && size < maxLineBlobs && len(c.Hist) > 0 && temporality.Of(c.Hist[0].ST) == kind {
 		b, err := marshalHistogram(&c.Hist[0])
 		if err != nil {
 			return nil, err
 		}
-		line.Histograms, size = append(line.Histograms, b), size+len(b)
+		line.Histograms = append(line.Histograms, b)
+		size += len(b)
+		c.Hist = c.Hist[1:]
+		rows--
 	}
 	for ; rows > 0 && size < maxLineBlobs && len(s.exemplars) > 0; rows, s.exemplars = rows-1, s.exemplars[1:] {
 		e := &s.exemplars[0]
@@ -117,9 +158,9 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 func marshalHistogram(h *model.HistogramSample) ([]byte, error) {
 	var m writev2.Histogram
 	if h.H != nil {
-		m = writev2.FromIntHistogram(h.ST, h.T, h.H)
+		m = writev2.FromIntHistogram(temporality.Start(h.ST), h.T, h.H)
 	} else {
-		m = writev2.FromFloatHistogram(h.ST, h.T, h.FH)
+		m = writev2.FromFloatHistogram(temporality.Start(h.ST), h.T, h.FH)
 	}
 	b, err := m.Marshal()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // randomSeries is one series in a form that both protocols can carry.
@@ -188,7 +189,7 @@ func compare(t *testing.T, in []randomSeries, d *decoder, v2 bool) {
 		for j := range s.st {
 			want := int64(0)
 			if v2 {
-				want = s.st[j]
+				want = temporality.Record(temporality.Cumulative, s.t[j], s.st[j])
 			}
 			got := int64(0)
 			if len(b.ST) > 0 {
@@ -208,7 +209,7 @@ func compareHistograms(t *testing.T, want, got []model.HistogramSample, v2 bool)
 	for i, w := range want {
 		require.Equal(t, w.T, got[i].T)
 		if v2 {
-			require.Equal(t, w.ST, got[i].ST)
+			require.Equal(t, w.ST, temporality.Start(got[i].ST))
 		}
 		if w.H != nil {
 			require.True(t, w.H.Equals(got[i].H), "want %v, got %v", w.H, got[i].H)

@@ -208,6 +208,7 @@ func TestTextLimits(t *testing.T) {
 // FuzzJSONLines asks that whatever can be read is written and read again the same.
 func FuzzJSONLines(f *testing.F) {
 	f.Add([]byte(`{"metric":{"__name__":"up"},"values":[1,"NaN:7ff0000000000002"],"timestamps":[1,2]}`))
+	f.Add([]byte(`{"metric":{"__name__":"up"},"values":[1,2],"timestamps":[5,9],"start_timestamps":[0,5],"sample_temporality":"delta"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		_ = ParseJSONLines(bytes.NewReader(text), func(b *model.Batch) error {
 			sameThroughJSON(t, copyBatch(b))

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // decodeV2 reads an io.prometheus.write.v2.Request from d.body; see decodeV1.
@@ -118,6 +119,9 @@ func (d *decoder) finishV2(s *model.BatchSeries, meta *metaRef, hasMeta bool, ba
 		}
 		return nil
 	}
+	if hasMeta {
+		d.recordTemporality(s, meta.temporality())
+	}
 	d.checkHistograms(s)
 	if hasMeta {
 		meta.name = name
@@ -227,6 +231,14 @@ func (m *metaRef) read(f *fields) {
 		}
 	}
 	f.bad = f.bad || g.bad
+}
+
+// temporality returns that of the samples which the metadata describes. Prometheus forwards deltas without a type.
+func (m *metaRef) temporality() temporality.Kind {
+	if metadataType(m.typ) == temporality.UnknownType {
+		return temporality.Unspecified
+	}
+	return temporality.Cumulative
 }
 
 // addMetadataV2 keeps metadata that says something, once a request.

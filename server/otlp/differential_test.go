@@ -32,7 +32,7 @@ type recording struct {
 }
 
 func (r *recording) sample(key []byte, start, t int64, v float64, h *histogram.Histogram) {
-	line := fmt.Sprintf("%q %d %d %x", key, start, t, math.Float64bits(v))
+	line := fmt.Sprintf("%q %d %d %x", key, temporality.Start(start), t, math.Float64bits(v))
 	if h != nil {
 		line += fmt.Sprint(*h, math.Float64bits(h.Sum))
 	}

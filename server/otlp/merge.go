@@ -62,7 +62,7 @@ func (a *appender) appendSample(s sample) {
 		a.batch.Hist = append(a.batch.Hist, a.histogramSample(p))
 		return
 	}
-	a.appendFloat(p.t, p.start, s.v)
+	a.appendFloat(p.t, p.storedStart(), s.v)
 }
 
 // replace overwrites the sample of the series s.entry, which is in the batch.
@@ -75,15 +75,15 @@ func (a *appender) replace(s sample) {
 		return
 	}
 	b.V[b.Series[i].From] = s.v
-	b.ST[b.Series[i].From] = p.start
+	b.ST[b.Series[i].From] = p.storedStart()
 }
 
 func (a *appender) histogramSample(p *point) model.HistogramSample {
 	d := &a.distributions[p.distribution]
 	if d.total != nil {
-		return model.HistogramSample{T: p.t, ST: p.start, FH: d.total}
+		return model.HistogramSample{T: p.t, ST: p.storedStart(), FH: d.total}
 	}
-	return model.HistogramSample{T: p.t, ST: p.start, H: d.native}
+	return model.HistogramSample{T: p.t, ST: p.storedStart(), H: d.native}
 }
 
 // floatHistogram returns the value of a native sample.

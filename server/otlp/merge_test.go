@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 	seriesscope "github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // at returns a data point with the given fields, some nanoseconds after a fixed time.
@@ -108,7 +109,7 @@ func TestExponentialDeltasAreAdded(t *testing.T) {
 	var got []string
 	stored(t, s, func(_ string, x model.BatchSeries, b *model.Batch) {
 		for _, h := range b.Hist[x.HFrom:x.HTo] {
-			got = append(got, fmt.Sprint(h.FH, " ", h.T-h.ST))
+			got = append(got, fmt.Sprint(h.FH, " ", h.T-temporality.Start(h.ST)))
 		}
 	})
 	require.Equal(t, []string{"{count:8, sum:19, [-1e-128,1e-128]:1, (1,2]:3, (2,4]:4} 2000"}, got)
@@ -334,7 +335,7 @@ func TestDeltasHaveStartTimestamps(t *testing.T) {
 	var got []int64
 	in, err := ingest.New(appendFunc(func(b *model.Batch) error {
 		for i := range 4 {
-			got = append(got, b.T[i]-b.ST[i])
+			got = append(got, b.T[i]-temporality.Start(b.ST[i]))
 		}
 		return nil
 	}), nil)

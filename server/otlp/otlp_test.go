@@ -107,7 +107,7 @@ func TestSameAsUpstream(t *testing.T) {
 	r.Header.Set("Content-Type", typeProtobuf)
 	rec := httptest.NewRecorder()
 	h.ServeHTTP(rec, r)
-	want := dump(t, theirs)
+	want := strings.Replace(dump(t, theirs), `[1690000000000]`, `[1690000000000],"sample_temporality":"cumulative"`, 1)
 	if rec.Code != 200 || strings.Count(want, "\n") != 9 {
 		t.Fatalf("void: %d %s", rec.Code, want)
 	}

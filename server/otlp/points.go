@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 const (
@@ -29,6 +30,7 @@ type point struct {
 	attributes, exemplars span
 	metric, distribution  int32
 	hasValue, stale       bool
+	temporality           temporality.Kind
 
 	rejected bool // at least one of its samples was not stored
 	checked  bool // its series was checked for other senders
@@ -38,6 +40,9 @@ type point struct {
 	origin uint64 // a hash of its resource, scope and start timestamp, and for a delta also of its timestamp and labels
 	into   *point // the earlier point whose samples include this one, if any
 }
+
+// storedStart returns the start timestamp of the point's samples, with their temporality.
+func (p *point) storedStart() int64 { return temporality.Record(p.temporality, p.t, p.start) }
 
 // distribution has the additional fields of a histogram or summary.
 type distribution struct {
@@ -80,10 +85,14 @@ func (d *decoder) addPoint(b []byte, m *metric, in inherited) error {
 		p.t = milliseconds(p.tNano)
 	}
 	origin := [3]uint64{in.sender, p.startNano}
+	p.temporality = temporality.Cumulative
+	if m.delta {
+		p.temporality = temporality.Delta
+	}
 	if m.delta && !p.stale {
 		p.delta = d.deltaKind(within(d.bounds, p.dist.bounds))
 		origin[2] = p.tNano
-		if p.start <= 0 || p.start >= p.t { // Queries recognize a delta by its start timestamp.
+		if p.start <= 0 || p.start >= p.t { // as temporality.Record does, but before deltas are added up
 			p.start = p.t - 1
 		}
 	}

@@ -56,7 +56,7 @@ func (s *Server) remoteReadOf(ctx context.Context, match []*labels.Matcher, minT
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	req.Header.Set("Content-Encoding", "snappy")
 	req.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")
-	req.Header.Set("X-Strandline-Accept-JSON-Lines", "1")
+	req.Header.Set("X-Strandline-Accept-JSON-Lines", "2")
 	return s.o.Client.Read(ctx, req, func(res *http.Response) error {
 		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/stream+json") {
 			s.strandline = true // Its configuration may be hidden.

@@ -21,10 +21,11 @@ func (s *Terms) Reset(w Window, function string, isDelta func(i int) bool, isRes
 	}
 	s.addIncreases(w, 0, isDelta, isReset)
 	s.factor = 1
-	if isDelta(0) {
-		s.weights[0] = w.FirstWeight()
-	} else {
-		s.factor = w.extrapolation()
+	startsInside := isDelta(0) && w.start(0) > w.End-w.Width
+	if !startsInside && w.reachesBothEdges() { // The increase after the first sample is extrapolated.
+		s.factor = float64(w.Width) / float64(w.T[last]-w.T[0])
+	} else if isDelta(0) {
+		s.weights[0] = 1
 	}
 	if function == "rate" {
 		s.factor *= 1000 / float64(w.Width)
@@ -53,16 +54,11 @@ func (s *Terms) addIncreases(w Window, from int, isDelta func(i int) bool, isRes
 	}
 }
 
-// extrapolation returns the factor that extends the increase between the first and the last sample to the whole
-// window, if the samples reach both of its edges.
-func (w Window) extrapolation() float64 {
+// reachesBothEdges reports whether the first and the last sample are within their mean interval of the edges.
+func (w Window) reachesBothEdges() bool {
 	last := len(w.T) - 1
-	covered := w.T[last] - w.T[0]
-	interval := withJitter(covered / int64(last))
-	if w.T[0]-(w.End-w.Width) > interval || w.End-w.T[last] > interval {
-		return 1
-	}
-	return float64(w.Width) / float64(covered)
+	interval := withJitter((w.T[last] - w.T[0]) / int64(last))
+	return w.T[0]-(w.End-w.Width) <= interval && w.End-w.T[last] <= interval
 }
 
 // OfFloats returns the result for the values of the window.

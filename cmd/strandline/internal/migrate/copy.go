@@ -163,7 +163,7 @@ func (c copier) openDestination(ctx context.Context, destination *client.Client,
 		return nil, fmt.Errorf("cannot read the destination: %w; %s", err, queryURLRemedy)
 	}
 	if s.IsStrandline() {
-		fmt.Fprintln(errOut, "note: the destination is a Strandline server; import --from also preserves downsampled data and delta temporality")
+		fmt.Fprintln(errOut, "note: the destination is a Strandline server; import --from also preserves downsampled data")
 	}
 	dropExternalLabels(s)
 	return new(diffServer(s, c.IgnoreLabels, nil)), nil
@@ -187,12 +187,13 @@ func withCountSeries(match []*labels.Matcher) []*labels.Matcher {
 	return match
 }
 
-// copyMetadata sends the metric metadata, except for the entries that record delta temporality.
+// copyMetadata sends the metric metadata. Only Strandline gets the entries that record delta temporality.
 func (c copier) copyMetadata(ctx context.Context, source *remotedata.Server, sender *remotewrite.Sender, report *copyReport) error {
+	toStrandline := report.destination != nil && report.destination.HasTemporality
 	err := source.ReadMetadata(ctx, func(b *model.Batch) error {
 		var portable model.Batch
 		for _, m := range b.Metadata {
-			if temporality.IsDeltaKey(m.Metric) {
+			if temporality.IsDeltaKey(m.Metric) && !toStrandline {
 				report.deltaMetrics = append(report.deltaMetrics, temporality.Metric(m.Metric))
 			} else {
 				portable.Metadata = append(portable.Metadata, m)

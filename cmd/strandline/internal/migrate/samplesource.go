@@ -32,7 +32,7 @@ func dropExternalLabels(s *remotedata.Server) {
 
 // diffServer prepares a server for package samplediff. It ignores the named labels, and the given pairs.
 func diffServer(s *remotedata.Server, names []string, pairs map[string]string) samplediff.Server {
-	server := samplediff.Server{Source: s, IgnoreLabels: map[string]string{}}
+	server := samplediff.Server{Source: s, HasTemporality: s.IsStrandline(), IgnoreLabels: map[string]string{}}
 	for name, value := range pairs {
 		if value != "" {
 			server.IgnoreLabels[name] = value

@@ -7,6 +7,8 @@
 //
 // A request has about 1 MiB before compression. If it is rejected with 413, its halves are sent instead.
 //
+// The temporality of a sample is sent in an additional protobuf field, which other receivers skip (shard/FORMAT.md).
+//
 // # Protocol negotiation
 //
 // A receiver that supports only remote write 1.0 may decode a 2.0 request as an empty one, and respond with 204.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/remote"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // Field numbers of remote write messages. Samples are encoded by hand, because the generated code omits -0.
@@ -74,29 +75,44 @@ func (e *Encoder) endSeries() {
 	e.series = e.series[:0]
 }
 
-// AddSample adds a float. Its start timestamp is 0 if it has none, and is omitted in 1.0.
+// AddSample adds a float with its stored start timestamp, which is 0 if it has none.
 func (e *Encoder) AddSample(t, start int64, v float64) {
-	if e.protocol == V1 || start == 0 {
+	if start == 0 || e.protocol == V1 && !temporality.IsDelta(start) {
 		e.series = remote.AppendSample(e.series, t, v) // it is the same in both versions
 		return
 	}
 	e.item = appendPoint(e.item[:0], fieldValueV2, t, v)
-	e.item = appendTimestamp(e.item, fieldStartV2, start)
+	if e.protocol == V2 {
+		e.item = appendTimestamp(e.item, fieldStartV2, temporality.Start(start))
+	}
+	e.item = e.appendTemporality(e.item, start)
 	e.series = appendField(e.series, fieldSamplesV2, e.item)
 }
 
 // AddHistogram adds a native histogram.
 func (e *Encoder) AddHistogram(h model.HistogramSample) (err error) {
 	if e.protocol == V1 {
-		e.series, err = remote.AppendHistogram(e.series, histogramV1(h))
+		message := histogramV1(h)
+		message.XXX_unrecognized = e.appendTemporality(nil, h.ST)
+		e.series, err = remote.AppendHistogram(e.series, message)
 		return err
 	}
 	item, err := histogramV2(h).Marshal()
 	if err != nil {
 		return err
 	}
-	e.series = appendField(e.series, fieldHistogramsV2, item)
+	e.series = appendField(e.series, fieldHistogramsV2, e.appendTemporality(item, h.ST))
 	return nil
+}
+
+// appendTemporality appends the field from which Strandline reads a start timestamp with its temporality. In 1.0, only
+// deltas need it, because samples without a start timestamp are cumulative.
+func (e *Encoder) appendTemporality(dst []byte, start int64) []byte {
+	kind := temporality.Of(start)
+	if kind == temporality.Unrecorded || e.protocol == V1 && kind != temporality.Delta {
+		return dst
+	}
+	return appendTimestamp(dst, temporality.RemoteWriteField, start)
 }
 
 // AddExemplar adds an exemplar, or a summary of downsampled data, which only Strandline accepts.
@@ -190,9 +206,9 @@ func histogramV1(h model.HistogramSample) *prompb.Histogram {
 
 func histogramV2(h model.HistogramSample) *writev2.Histogram {
 	if h.H != nil {
-		return new(writev2.FromIntHistogram(h.ST, h.T, h.H))
+		return new(writev2.FromIntHistogram(temporality.Start(h.ST), h.T, h.H))
 	}
-	return new(writev2.FromFloatHistogram(h.ST, h.T, h.FH))
+	return new(writev2.FromFloatHistogram(temporality.Start(h.ST), h.T, h.FH))
 }
 
 func appendField(dst []byte, field protowire.Number, data []byte) []byte {

@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/prompb"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 func TestEncoderIsReusable(t *testing.T) {
@@ -27,6 +30,34 @@ func TestEncoderIsReusable(t *testing.T) {
 			require.Equal(t, []writev2.Sample{{Value: 1, Timestamp: int64(1000 + i), StartTimestamp: int64(i)}}, s.Samples)
 		}
 	}
+}
+
+// TestTemporalityIsValidForOtherReceivers decodes both versions as Prometheus does.
+func TestTemporalityIsValidForOtherReceivers(t *testing.T) {
+	delta := temporality.Record(temporality.Delta, 2000, 1000)
+	field := appendTimestamp(nil, temporality.RemoteWriteField, delta)
+	encode := func(p Protocol) []byte {
+		var e Encoder
+		e.Reset(p)
+		e.BeginSeries(model.AppendKey(nil, labels.FromStrings("__name__", "m")))
+		e.AddSample(2000, delta, 7)
+		e.AddSample(3000, temporality.Record(temporality.Cumulative, 3000, 2000), 8)
+		require.NoError(t, e.AddHistogram(model.HistogramSample{T: 2000, ST: delta, H: tsdbutil.GenerateTestGaugeHistogram(1)}))
+		return e.Finish()
+	}
+	var v1 prompb.WriteRequest
+	require.NoError(t, v1.Unmarshal(encode(V1)))
+	require.Equal(t, []prompb.Sample{{Value: 7, Timestamp: 2000, XXX_unrecognized: field}, {Value: 8, Timestamp: 3000}}, v1.Timeseries[0].Samples)
+	require.Equal(t, field, v1.Timeseries[0].Histograms[0].XXX_unrecognized)
+
+	var v2 writev2.Request
+	require.NoError(t, v2.Unmarshal(encode(V2)))
+	s := v2.Timeseries[0]
+	require.Equal(t, writev2.Sample{Value: 7, Timestamp: 2000, StartTimestamp: 1000, XXX_unrecognized: field}, s.Samples[0])
+	require.Equal(t, int64(2000), s.Samples[1].StartTimestamp)
+	require.NotEmpty(t, s.Samples[1].XXX_unrecognized)
+	require.Equal(t, int64(1000), s.Histograms[0].StartTimestamp)
+	require.Equal(t, field, s.Histograms[0].XXX_unrecognized)
 }
 
 func BenchmarkEncoder(b *testing.B) {

@@ -44,7 +44,8 @@ type Comparison struct {
 	Differences Differences `json:"differences"`
 }
 
-// Compare compares the samples of two servers. It does not compare start timestamps, exemplars and metadata.
+// Compare compares the samples of two servers, and between Strandline servers also which of them are deltas. It does
+// not compare start timestamps, exemplars and metadata.
 func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	o.ensureDefaults()
 	o.Reference.normalizeBounds = true
@@ -81,7 +82,9 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 }
 
 func (c *Comparison) addSeries(o *CompareOptions, identity string, want, got *series) {
-	p := match(want.samples, got.samples, toleranceFor(o.Tolerance, o.Reference.Fidelity, o.Tested.Fidelity, want.samples))
+	allowed := toleranceFor(o.Tolerance, o.Reference.Fidelity, o.Tested.Fidelity, want.samples)
+	allowed.deltasDiffer = o.Reference.HasTemporality && o.Tested.HasTemporality
+	p := match(want.samples, got.samples, allowed)
 	c.Equal += p.equal
 	c.Downsampled += remove(&p.missing, func(s sample) bool { return s.estimate || contains(got.downsampled, s.t) })
 	c.Downsampled += remove(&p.extra, func(s sample) bool { return s.estimate || contains(want.downsampled, s.t) })

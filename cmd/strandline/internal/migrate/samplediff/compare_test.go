@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 func compare(t *testing.T, reference, tested Server) *Comparison {
@@ -62,6 +63,18 @@ func TestCompareIgnoresLabelsButFindsSplitSeries(t *testing.T) {
 	c, err := Compare(t.Context(), CompareOptions{Options: halfDay(), Reference: reference, Tested: tested, IgnoreExtraSeries: true})
 	require.NoError(t, err)
 	require.Equal(t, map[Kind]int{Split: 60}, c.Differences.Samples)
+}
+
+func TestCompareFindsLostTemporality(t *testing.T) {
+	server := func(kind temporality.Kind, isStrandline bool) Server {
+		s := sample{t: 2000, st: temporality.Record(kind, 2000, 1000), v: 7}
+		return Server{Source: newFake(map[string][]sample{keyOf("m"): {s}}), HasTemporality: isStrandline}
+	}
+	primary := server(temporality.Delta, true)
+	require.Equal(t, 1, compare(t, primary, server(temporality.Delta, true)).Equal)
+	require.Equal(t, 1, compare(t, primary, server(temporality.Unrecorded, false)).Equal)
+	want := Difference{Kind: Value, Series: `{__name__="m"}`, Samples: 1, First: at(2000), Last: at(2000), Got: "7", Want: "7 (delta)"}
+	require.Equal(t, []Difference{want}, compare(t, primary, server(temporality.Unrecorded, true)).Differences.List)
 }
 
 func TestCompareAllowsForTheFidelityOfAServer(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // VictoriaMetrics stores about 12 significant digits of a value. The values of one block are then scaled to 64-bit
@@ -21,6 +23,7 @@ type tolerance struct {
 	relative, absolute float64
 	totalsOnly         bool // histograms are compared by their count and sum
 	countsOnly         bool // a histogram equals a float that is its count
+	deltasDiffer       bool // a delta equals only a delta
 }
 
 // toleranceFor returns the tolerance for comparing a series between two servers.
@@ -40,7 +43,7 @@ func toleranceFor(relative float64, a, b Fidelity, samples []sample) tolerance {
 
 func (t tolerance) equal(a, b sample) bool {
 	switch {
-	case !t.equalFloats(a.v, b.v):
+	case !t.equalFloats(a.v, b.v), t.deltasDiffer && a.isDelta() != b.isDelta():
 		return false
 	case t.countsOnly || a.histogram == nil && b.histogram == nil:
 		return true
@@ -76,8 +79,17 @@ func (s sample) floatHistogram() *histogram.FloatHistogram {
 	return s.histogram.FH.Copy().Compact(0)
 }
 
-// text formats the value of a sample.
+func (s sample) isDelta() bool { return temporality.IsDelta(s.st) && !s.isStale() }
+
+// text formats a sample without its timestamp.
 func (s sample) text() string {
+	if s.isDelta() {
+		return s.valueText() + " (delta)"
+	}
+	return s.valueText()
+}
+
+func (s sample) valueText() string {
 	switch {
 	case s.histogram != nil:
 		return s.floatHistogram().String()

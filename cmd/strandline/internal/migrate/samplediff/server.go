@@ -45,6 +45,8 @@ func (f Fidelity) omits(s sample) bool {
 type Server struct {
 	Source   Source
 	Fidelity Fidelity
+	// HasTemporality is set for Strandline, whose samples record whether they are deltas.
+	HasTemporality bool
 	// IgnoreLabels are removed from the series before they are paired. An empty value matches every value.
 	IgnoreLabels map[string]string
 	// normalizeBounds pairs series whose labels le or quantile differ only in format, such as "1" and "1.0".
