@@ -112,6 +112,7 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 		return nil, err
 	}
 	members := map[string]string{me.Name: me.Incarnation}
+	level := b.storage.newestLevel()
 	var others []self
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
 		switch peer, answers := unformed[name]; {
@@ -127,7 +128,9 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 			waits = append(waits, fmt.Sprintf("%s (whose data directory was created with %v, but that of this node with %v; empty the directory of the misconfigured node and restart it with the same settings)",
 				name, shardingOf(&peer), b.storage.sharding()))
 		default:
-			members[name], others = peer.Incarnation, append(others, peer.self)
+			members[name] = peer.Incarnation
+			others = append(others, peer.self)
+			level = min(level, peer.Level)
 		}
 	}
 	if waits == nil && len(without) > 0 {
@@ -136,7 +139,10 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 	if waits != nil || err != nil {
 		return waits, err
 	}
-	return nil, b.recordMembers(members)
+	if me.Restored != nil { // The backup has the record of the original store, if any.
+		level = 0
+	}
+	return nil, b.recordMembers(members, level)
 }
 
 // joinFormed joins the cluster that some peers have bootstrapped, with this node or an earlier incarnation of it.
@@ -160,7 +166,7 @@ func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (wa
 		if clusterID(peer.Members) != peer.Cluster {
 			return nil, fmt.Errorf("%w: node %s reports cluster ID %s, which does not match its members", ErrIdentity, peer.Name, peer.Cluster)
 		}
-		return nil, b.recordMembers(peer.Members)
+		return nil, b.recordMembers(peer.Members, peer.CreationLevel)
 	case !known && !peer.Grown && !slices.Contains(peer.Without, me.Name):
 		return nil, fmt.Errorf("%w: cluster %s was bootstrapped without node %s; start that node with cluster-join", ErrIdentity, peer.Cluster, me.Name)
 	}
@@ -174,8 +180,12 @@ func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (wa
 	return waits, nil
 }
 
-func (b *bootstrap) recordMembers(members map[string]string) error {
+func (b *bootstrap) recordMembers(members map[string]string, creationLevel int) error {
 	id := clusterID(members)
 	b.opts.Logger.Info("cluster: bootstrapped", "id", id, "members", len(members))
-	return b.storage.identity.change(func(s *self) { s.Cluster, s.Members = id, members })
+	return b.storage.identity.change(func(s *self) {
+		s.Cluster = id
+		s.Members = members
+		s.CreationLevel = creationLevel
+	})
 }

@@ -44,6 +44,9 @@ type self struct {
 	// name to incarnation.
 	Cluster string            `json:"cluster,omitempty"`
 	Members map[string]string `json:"members,omitempty"`
+	// CreationLevel is the feature level that all Members supported, if they bootstrapped the cluster without data.
+	// See engine.CreationLevel.
+	CreationLevel int `json:"creationLevel,omitempty"`
 	// Addresses are those of the nodes when this one entered.
 	Addresses map[string]string `json:"addresses,omitempty"`
 	// Grown says that the cluster began with the folder of a single node, its only one of

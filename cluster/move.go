@@ -8,6 +8,8 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Propose returns the moves that would restore redundancy and balance the replicas, and changes nothing.
@@ -94,10 +96,19 @@ func (g *group) Throttle(to string, entries []*raft.Log, size int, took time.Dur
 func (n *Node) moverOptions() mover.Options {
 	o := mover.Options{Map: n.clusterMap, Membership: n.membership, Peers: n.peers, Prober: prober{n},
 		HealAfter: n.opts.HealAfter, AutoAdd: n.opts.AutoAdd, Logger: n.opts.Logger, Tracer: n.opts.Tracer}
+	o.InitialRecords = n.initialRecords
 	if n.opts.onPhase != nil {
 		o.OnPhase = func(x *placement.Move) { n.opts.onPhase(n, x) }
 	}
 	return o
+}
+
+// initialRecords returns the records that a new cluster stores together with its first map.
+func (n *Node) initialRecords() []model.Change {
+	if level := n.identity.get().CreationLevel; level > 0 {
+		return []model.Change{engine.CreationRecord(level)}
+	}
+	return nil
 }
 
 // prober reports the state of the nodes to the mover and the settings watcher.

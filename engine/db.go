@@ -241,7 +241,7 @@ func (db *DB) openData() (err error) {
 	return db.startCommitter()
 }
 
-// openLog opens the log, unless that is done. Of the shards it needs the manifests alone.
+// openLog opens the WAL, unless it is already open. It requires only the manifests of the shards.
 func (db *DB) openLog() (err error) {
 	if db.log != nil {
 		return nil
@@ -250,6 +250,9 @@ func (db *DB) openLog() (err error) {
 		return err
 	}
 	if err := db.checkLogReaches(); err != nil {
+		return err
+	}
+	if err := db.recordCreation(); err != nil {
 		return err
 	}
 	db.noteLogEnds()

@@ -128,6 +128,9 @@ type Options struct {
 	// PostponeCrashingJobs records the running jobs in the data directory, and delays a job during which the
 	// process has died repeatedly. See budget.Jobs.TrackCrashes.
 	PostponeCrashingJobs bool
+	// RecordCreation records the CreationLevel of a new standalone store. The server sets it, because a store
+	// that another program has filled must not get the server's new defaults.
+	RecordCreation bool
 	// OnFailure is called once, from one of the engine's goroutines, if a WAL write or a file
 	// update fails. From then on, the engine returns model.ErrFailed, and the process should be
 	// restarted.

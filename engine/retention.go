@@ -12,7 +12,6 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal"
 )
 
 // RetentionSettings are the retention settings of one node. A zero field is not set, and keeps the value that the
@@ -215,10 +214,6 @@ func (db *DB) KeepLateSamples(ctx context.Context) error { return db.enableLevel
 // initRetention publishes the settings. It must run before any write reaches the WAL.
 func (db *DB) initRetention() {
 	s := RetentionSettings{Retention: db.opts.Retention, Rules: slices.Clone(db.opts.RetentionRules), Bytes: db.opts.RetentionBytes}
-	empty := true
-	for i, x := range db.shards() {
-		empty = empty && x.Manifest().Applied == 0 && db.log.Last(wal.StreamID(i)) == 0
-	}
 	env := &retention.Env{
 		Clock:                    db.opts.Clock,
 		Ages:                     db.ages,
@@ -239,7 +234,7 @@ func (db *DB) initRetention() {
 		RequireRulesLevel:        db.requiring(LevelRules),
 		RequireDownsamplingLevel: db.requiring(LevelVerified),
 	}
-	db.retention = retention.New(env, s, empty)
+	db.retention = retention.New(env, s, db.hasNoWrites())
 }
 
 func (db *DB) backupKeepUnknown() (unknown bool) {

@@ -72,6 +72,9 @@ func (c *coordinator) round(ctx context.Context) (again bool, _ error) {
 // seed stores the initial map, which is derived from the founding members.
 func (c *coordinator) seed(m *placement.Map) error {
 	return c.Map.Change(func(ch *model.RecordChange) error {
+		if c.InitialRecords != nil {
+			ch.Changes = append(ch.Changes, c.InitialRecords()...)
+		}
 		for i := range m.Shards {
 			if err := placement.Put(ch, placement.ShardKey(i), 0, &m.Shards[i]); err != nil {
 				return err

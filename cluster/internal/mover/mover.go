@@ -82,6 +82,9 @@ type Options struct {
 	Logger     *slog.Logger
 	Tracer     trace.Tracer
 	OnPhase    func(*placement.Move) // if set, called before the next phase of a move is recorded
+
+	// InitialRecords, if set, returns the records that are stored in the same change as the first map.
+	InitialRecords func() []model.Change
 }
 
 // Mover handles requests to change the placement, and runs plans while this node leads the metadata group.

@@ -40,6 +40,7 @@ func engineOptions(env *environment) *engine.Options {
 		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
 		ReplicateEarly: true,
+		RecordCreation: true,
 	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
 		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner

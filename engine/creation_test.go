@@ -1,0 +1,29 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCreationLevel(t *testing.T) {
+	levelAfterOpen := func(dir string, o Options) int {
+		o.Shards = 1
+		o.MinFreeBytes = -1
+		db, err := Open(dir, &o)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, db.Close()) }()
+		return CreationLevel(db)
+	}
+	created := t.TempDir()
+	require.Equal(t, LevelNewest, levelAfterOpen(created, Options{RecordCreation: true}))
+	require.Equal(t, LevelNewest, levelAfterOpen(created, Options{RecordCreation: true, MaxLevel: new(LevelDrops)}), "after a restart")
+
+	held := t.TempDir()
+	require.Equal(t, LevelDrops, levelAfterOpen(held, Options{RecordCreation: true, MaxLevel: new(LevelDrops)}))
+	require.Equal(t, LevelDrops, levelAfterOpen(held, Options{RecordCreation: true}), "after the limit was removed")
+
+	existing := t.TempDir()
+	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{}))
+	require.Equal(t, LevelFirst, levelAfterOpen(existing, Options{RecordCreation: true}), "an existing store")
+}
