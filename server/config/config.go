@@ -71,6 +71,8 @@ type Config struct {
 	ShardsAuto                                                bool // Shards is a lower bound, to be raised for a large cluster
 
 	OTLP *promconfig.OTLPConfig // nil if it is not set; see OTLPTranslation
+	// OTLPIdentifyResources is nil for the value auto; see OTLPIdentity.
+	OTLPIdentifyResources *bool
 
 	WriteRelabelConfigs    []*relabel.Config
 	WriteRelabelCacheBytes int64

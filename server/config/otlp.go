@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/otlptranslator"
 	promconfig "github.com/prometheus/prometheus/config"
@@ -66,6 +67,37 @@ func (c *Config) OTLPTranslation() promconfig.OTLPConfig {
 	return o
 }
 
+// otlpIdentifyResources reads the setting otlp-identify-resources.
+func otlpIdentifyResources(c *Config, s string) error {
+	switch strings.ToLower(s) {
+	case "auto":
+		c.OTLPIdentifyResources = nil
+	case "true":
+		c.OTLPIdentifyResources = new(true)
+	case "false":
+		c.OTLPIdentifyResources = new(false)
+	default:
+		return fmt.Errorf("%q is not true, false or auto", s)
+	}
+	return nil
+}
+
+// OTLPIdentity reports whether the attributes that identify a resource are promoted. If ok is false, the settings
+// leave that to the default of the store. An otlp section has the same meaning as in Prometheus, which promotes none.
+func (c *Config) OTLPIdentity() (identify, ok bool) {
+	if c.OTLPIdentifyResources != nil {
+		return *c.OTLPIdentifyResources, true
+	}
+	return false, c.OTLP != nil
+}
+
+func (c *Config) sharedOTLPIdentity() SharedValue {
+	if identify, ok := c.OTLPIdentity(); ok {
+		return sharedScalar(identify)
+	}
+	return sharedScalar("auto")
+}
+
 // otlpValues returns the value of every key of an otlp section, in a form that does not depend on its spelling.
 func otlpValues(o promconfig.OTLPConfig) map[string]any {
 	if o.TranslationStrategy == "" {
@@ -104,12 +136,12 @@ func sharedOTLP(o promconfig.OTLPConfig) SharedValue {
 	return sharedSet(changed)
 }
 
-// otlpYAML returns the otlp section as a YAML key with its value, or "" if it has only defaults.
+// otlpYAML returns the otlp section as a YAML key with its value, or "" if there is none.
 func (c *Config) otlpYAML() string {
-	changed := changedOTLPValues(c.otlpOrDefault())
-	if len(changed) == 0 {
+	if c.OTLP == nil {
 		return ""
 	}
+	changed := changedOTLPValues(*c.OTLP)
 	text, _ := yaml.Marshal(map[string]any{"otlp": changed}) // strings and booleans cannot fail
 	return string(text)
 }

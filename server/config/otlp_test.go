@@ -52,3 +52,21 @@ func TestOTLPSection(t *testing.T) {
 		require.ErrorContains(t, err, message)
 	}
 }
+
+func TestOTLPIdentity(t *testing.T) {
+	for file, want := range map[string]string{
+		"":                               "auto",
+		"otlp:":                          "auto",
+		"otlp-resource-attributes: a":    "auto",
+		"otlp: {}":                       "false",
+		"otlp-identify-resources: false": "false",
+		"otlp-identify-resources: true\notlp: {promote_scope_metadata: true}": "true",
+	} {
+		c, err := Load([]byte(file), nil)
+		require.NoError(t, err, file)
+		require.Equal(t, want, c.sharedOTLPIdentity().Contents, file)
+		c, err = Load([]byte(c.YAML()), nil)
+		require.NoError(t, err, file)
+		require.Equal(t, want, c.sharedOTLPIdentity().Contents, "%s after a round trip through YAML", file)
+	}
+}

@@ -58,6 +58,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"max-body-bytes":           sharedSize(c.MaxBodyBytes),
 		"otlp":                     sharedOTLP(c.otlpOrDefault()),
 		"otlp-resource-attributes": sharedSet(c.OTLPResourceAttributes),
+		"otlp-identify-resources":  c.sharedOTLPIdentity(),
 		"influx-bucket-label":      sharedScalar(c.InfluxBucketLabel),
 		"influx-value-suffix":      sharedScalar(c.InfluxValueSuffix),
 		"self-scrape-interval":     sharedDuration(c.SelfScrapeInterval),

@@ -78,6 +78,7 @@ func TestSharedValues(t *testing.T) {
 		"otlp": {"{promote_resource_attributes: [b, a]}", "{promote_resource_attributes: [a, b], promote_scope_metadata: false}",
 			"{promote_scope_metadata: true}", "promote_resource_attributes=[a b]", ""},
 		"otlp-resource-attributes": {"b,a", "[a, b, a]", "a", "a,b", ""},
+		"otlp-identify-resources":  {"true", "TRUE", "auto", "true", ""},
 		"influx-bucket-label":      {"true", "TRUE", "false", "true", ""},
 		"influx-value-suffix":      {"true", "TRUE", "false", "true", ""},
 		"self-scrape-interval":     {"0", "0s", "1s", "0s", ""},

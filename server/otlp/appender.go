@@ -26,6 +26,9 @@ type appender struct {
 	sources   []*point // per series of batch; nil for target_info
 	described map[description]bool
 	warning   string // about data points that were stored
+	merged    string // a warning that several resources or senders share a series
+	// resourceRemedy is the advice for the first two resources of the request that share a series.
+	resourceRemedy string
 
 	samples   sampleSet // of the whole request
 	flushed   int       // series in earlier batches

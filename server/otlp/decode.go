@@ -30,6 +30,7 @@ const (
 
 type resource struct {
 	attributes, scopes span
+	hash               uint64 // of the attributes
 }
 
 // scope is an instrumentation scope.
@@ -37,6 +38,7 @@ type scope struct {
 	name, version, schemaURL string
 	attributes, metrics      span
 	hash                     uint64 // of the fields that can become labels
+	resource                 int    // index
 }
 
 // instrument has the fields of a metric that determine its translated name and type.
@@ -133,9 +135,11 @@ func (d *decoder) resourceMetrics(b []byte) {
 	r.attributes.to = len(d.attributes)
 
 	attributes := within(d.attributes, r.attributes)
-	in := inherited{sender: d.hashAttributes(attributes)}
+	r.hash = d.hashAttributes(attributes)
+	in := inherited{sender: r.hash}
+	hasInstance := hasInstanceID(attributes)
 	for _, a := range attributes {
-		if isIdentifying(a.key) || d.settings.promotes(a.key) {
+		if isIdentifying(a.key) || d.settings.promotes(a.key, hasInstance) {
 			in.labelSize += a.size()
 		}
 	}
@@ -156,7 +160,7 @@ func (d *decoder) resourceMetrics(b []byte) {
 }
 
 func (d *decoder) scopeMetrics(b []byte, in inherited) {
-	s := scope{attributes: span{from: len(d.attributes)}, metrics: span{from: len(d.metrics)}}
+	s := scope{attributes: span{from: len(d.attributes)}, metrics: span{from: len(d.metrics)}, resource: len(d.resources)}
 	for f := d.fields(b); f.next(); {
 		switch f.number {
 		case 1:

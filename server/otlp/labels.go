@@ -166,8 +166,9 @@ func appendIdentity(labels []sharedLabel, attributes []attribute) []sharedLabel 
 
 // appendPromoted appends the labels of the promoted attributes of a resource.
 func (n *labelNames) appendPromoted(labels []sharedLabel, attributes []attribute) ([]sharedLabel, error) {
+	hasInstance := hasInstanceID(attributes)
 	for _, a := range attributes {
-		if !n.settings.promotes(a.key) {
+		if !n.settings.promotes(a.key, hasInstance) {
 			continue
 		}
 		name, err := n.translate(a.key)

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"math"
@@ -10,12 +11,6 @@ import (
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
-)
-
-const (
-	senderAdvice = "give each sender its own service.instance.id, and keep the attributes that distinguish " +
-		"the points in otlp-resource-attributes and write-relabel-configs"
-	scopeAdvice = "set `otlp: {promote_scope_metadata: true}` in the configuration file"
 )
 
 // merge adds a sample to the columns of the batch. If the request already has a sample with the same
@@ -95,32 +90,13 @@ func (a *appender) floatHistogram(s sample) *histogram.FloatHistogram {
 	return h.H.ToFloat(nil)
 }
 
-// checkSender warns if the values of several processes or libraries alternate in a series, which makes
-// rates meaningless. One series of a point is enough, because its series have the same attributes.
-func (a *appender) checkSender(id ingest.SampleID, p *point) {
-	p.checked = true
-	warning := func() string {
-		return fmt.Sprintf("metric %.200q: several senders write to the same series, so its values alternate; %s", a.metrics[p.metric].name, a.advice())
-	}
-	if a.request.Alternates(id, p.origin, warning) && a.warning == "" {
-		a.warn(warning())
-	}
-}
-
-// advice returns the remedies for merged series whose cause is unknown.
-func (a *appender) advice() string {
-	if a.settings.PromoteScopeMetadata {
-		return senderAdvice
-	}
-	return senderAdvice + "; if several libraries use this metric name, " + scopeAdvice
-}
-
 // combine adds old to s if both are deltas of the same kind. Otherwise, it rejects the point of old
 // unless its value is the same.
 func (a *appender) combine(key []byte, old sample, s *sample) error {
 	first, p := &a.points[old.point], &a.points[s.point]
 	alike := old.native == s.native && first.delta == p.delta
 	if !alike || p.delta == 0 {
+		a.checkResources(first, p)
 		if !first.rejected && !(alike && a.equal(old, *s)) {
 			a.reject(first, key, a.collision(first, p))
 		}
@@ -141,15 +117,6 @@ func (a *appender) combine(key []byte, old sample, s *sample) error {
 
 func (a *appender) equal(x, y sample) bool {
 	return math.Float64bits(x.v) == math.Float64bits(y.v) && (!x.native || a.floatHistogram(x).Equals(a.floatHistogram(y)))
-}
-
-// collision returns the reason for rejecting first, which p has replaced.
-func (a *appender) collision(first, p *point) error {
-	x, y := &a.scopes[a.metrics[first.metric].scope], &a.scopes[a.metrics[p.metric].scope]
-	if x.hash != y.hash && !a.settings.PromoteScopeMetadata {
-		return fmt.Errorf("%w; they are from the instrumentation scopes %.100q and %.100q, so %s", errCollision, x.name, y.name, scopeAdvice)
-	}
-	return fmt.Errorf("%w; %s", errCollision, senderAdvice)
 }
 
 // addHistogram adds the native histogram of s to that of old.
@@ -183,7 +150,8 @@ func (a *appender) overwritten() (n int, err error) {
 		}
 		points[s.point] = true
 		if err == nil {
-			err = fmt.Errorf("metric %.200q: a delta replaced one of an earlier request with the same series and millisecond; %s", name(), a.advice())
+			err = fmt.Errorf("metric %.200q: a delta replaced one of an earlier request with the same series and millisecond; %s", name(), a.advice(p))
+			a.merged = cmp.Or(a.merged, err.Error())
 		}
 	}
 	return len(points), err

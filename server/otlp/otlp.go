@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -23,7 +24,8 @@ type Handler struct {
 	in         *ingest.Handler
 	seed       maphash.Seed
 	schema     *jsonMessage
-	settings   atomic.Pointer[settings]
+	config     atomic.Pointer[configuration]
+	merged     atomic.Pointer[mergeReport] // the latest one
 	workspaces sync.Pool
 }
 
@@ -40,7 +42,16 @@ func New(in *ingest.Handler, attributes []string) *Handler {
 
 // Configure replaces the settings of the translation, including the attributes given to New, for all
 // later requests. c is the otlp section of a Prometheus configuration, and must be valid.
-func (h *Handler) Configure(c config.OTLPConfig) { h.settings.Store(newSettings(c)) }
+func (h *Handler) Configure(c config.OTLPConfig) {
+	h.ConfigureWithIdentity(c, func(context.Context) (bool, error) { return false, nil })
+}
+
+// ConfigureWithIdentity is like Configure, but a request also promotes the attributes that identify its resources if
+// identify returns true. identify is called concurrently, once per request. If it fails, the sender must retry.
+func (h *Handler) ConfigureWithIdentity(c config.OTLPConfig, identify func(context.Context) (bool, error)) {
+	h.config.Store(&configuration{plain: newSettings(c, false), identifying: newSettings(c, true), identify: identify})
+	h.merged.Store(nil)
+}
 
 // serveExport handles an export request. The status is 200 if any data point was stored,
 // with partial_success if others were rejected, and 400 if all were rejected.

@@ -1,6 +1,8 @@
 package otlp
 
 import (
+	"context"
+
 	"github.com/prometheus/otlptranslator"
 	"github.com/prometheus/prometheus/config"
 )
@@ -22,9 +24,25 @@ type settings struct {
 	listed      map[string]bool // the promoted resource attributes, or the ignored ones if all others are promoted
 	metricNamer otlptranslator.MetricNamer
 	labelNamer  otlptranslator.LabelNamer
+
+	identifiesResources bool // see identifiesResource
 }
 
-func newSettings(c config.OTLPConfig) *settings {
+// configuration has the settings with and without the identity of resources, and selects one for each request.
+type configuration struct {
+	plain, identifying *settings
+	identify           func(context.Context) (bool, error)
+}
+
+func (c *configuration) settings(ctx context.Context) (*settings, error) {
+	identify, err := c.identify(ctx)
+	if identify {
+		return c.identifying, err
+	}
+	return c.plain, err
+}
+
+func newSettings(c config.OTLPConfig, identifiesResources bool) *settings {
 	if c.TranslationStrategy == "" {
 		c.TranslationStrategy = config.DefaultOTLPConfig.TranslationStrategy
 	}
@@ -39,6 +57,7 @@ func newSettings(c config.OTLPConfig) *settings {
 			PreserveMultipleUnderscores: c.LabelNamePreserveMultipleUnderscores,
 		},
 	}
+	s.identifiesResources = identifiesResources
 	listed := c.PromoteResourceAttributes
 	if c.PromoteAllResourceAttributes {
 		listed = c.IgnoreResourceAttributes
@@ -49,8 +68,14 @@ func newSettings(c config.OTLPConfig) *settings {
 	return s
 }
 
-// promotes reports whether a resource attribute becomes a label of every series of its resource.
-func (s *settings) promotes(key string) bool { return s.listed[key] != s.PromoteAllResourceAttributes }
+// promotes reports whether a resource attribute becomes a label of every series of its resource. See
+// identifiesResource for hasInstance.
+func (s *settings) promotes(key string, hasInstance bool) bool {
+	if s.PromoteAllResourceAttributes {
+		return !s.listed[key]
+	}
+	return s.listed[key] || s.identifiesResources && identifiesResource(key, hasInstance)
+}
 
 // promotesScope reports whether the name, version and attributes of a scope become labels.
 func (s *settings) promotesScope(sc *scope) bool { return s.PromoteScopeMetadata && sc.name != "" }

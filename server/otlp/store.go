@@ -27,11 +27,11 @@ func newWorkspace() *workspace {
 	return w
 }
 
-func (h *Handler) acquire(r *ingest.Request, defaultTS int64) *workspace {
+func (h *Handler) acquire(r *ingest.Request, s *settings, defaultTS int64) *workspace {
 	w := h.workspaces.Get().(*workspace)
 	w.meter = meter{reserve: r.Reserve}
 	w.decoder.meter = &w.meter
-	w.decoder.settings = h.settings.Load()
+	w.decoder.settings = s
 	w.decoder.seed = h.seed
 	w.decoder.defaultTS = defaultTS
 	w.appender.request = r
@@ -71,7 +71,11 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 	if contentType != otlphttp.Protobuf && contentType != otlphttp.JSON {
 		return result{}, fmt.Errorf("%w: content type %q; expected %s or %s", ingest.ErrUnsupported, contentType, otlphttp.Protobuf, otlphttp.JSON)
 	}
-	w := h.acquire(r, defaultTS)
+	s, err := h.config.Load().settings(r.Context())
+	if err != nil {
+		return result{}, err
+	}
+	w := h.acquire(r, s, defaultTS)
 	defer h.release(w)
 	var unknown string
 	if contentType == otlphttp.JSON {
@@ -94,6 +98,7 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 		return result{}, err
 	}
 	res := w.result(r)
+	h.noteMerged(w.appender.merged)
 	if unknown != "" && res.reason == nil {
 		res.reason = fmt.Errorf("the unknown field %.100q was ignored; expected an OTLP metrics request, with labels in \"attributes\"", unknown)
 	}
@@ -103,7 +108,7 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 // result counts the data points of a request that was stored.
 func (w *workspace) result(r *ingest.Request) result {
 	d := &w.decoder
-	res := result{points: d.invalid + len(d.points), rejected: d.invalid, reason: cmp.Or(d.firstErr, r.FirstRejection()), warning: w.appender.warning}
+	res := result{points: d.invalid + len(d.points), rejected: d.invalid, reason: cmp.Or(d.firstErr, r.FirstRejection()), warning: cmp.Or(w.appender.merged, w.appender.warning)}
 	for i := range d.points {
 		if p := &d.points[i]; p.rejected || p.into != nil && p.into.rejected {
 			res.rejected++

@@ -40,6 +40,8 @@ type frontend struct {
 	otlp       *otlp.Handler
 	drops      *waste.DropWatcher
 	loops      forward.LoopGuard
+
+	identityDefault *identityDefault
 }
 
 // listen creates the HTTP server and starts serving.
@@ -152,7 +154,8 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	f.ingest.ReserveTeamLabel(f.server.Authenticator().HasTeams())
 	f.drops.Require(requiredLabels(env.cfg, env.cfg))
 	f.otlp = otlp.New(f.ingest, nil)
-	f.otlp.Configure(env.cfg.OTLPTranslation())
+	f.identityDefault = &identityDefault{db: db, clustered: env.cfg.ClusterNode != ""}
+	f.configureOTLP(env.cfg)
 	return f.server.MountWriteFeatures(f)
 }
 
@@ -177,7 +180,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	f.ingest.ReserveTeamLabel(a.HasTeams())
 	f.drops.Require(requiredLabels(c, initial))
 	f.ingest.SetRelabeling(c.WriteRelabelConfigs, boundMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
-	f.otlp.Configure(c.OTLPTranslation())
+	f.configureOTLP(c)
 	f.server.SetHosts(c.Hosts)
 	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
 	f.server.SetOrigins(allowedOrigins(c, initial))

@@ -14,12 +14,14 @@ type nodeFeature struct {
 	featureDefaults
 	env    *environment
 	server *server.Server
+	front  *frontend
 	store  *storage
 }
 
 func (f *nodeFeature) start(s *services) error {
 	f.env = s.env
 	f.server = s.front.server
+	f.front = s.front
 	f.store = s.store
 	return nil
 }
@@ -31,6 +33,7 @@ func (f *nodeFeature) Notifications() []api.Notification {
 		notifications(f.env, f.store.db),
 		teamNotifications(f.server.Authenticator(), loaded),
 		f.server.Notifications(),
+		f.front.otlpNotifications(),
 		settingNotifications(f.store),
 	)
 }

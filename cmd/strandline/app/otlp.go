@@ -1,0 +1,79 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// resourceIdentityLevel is the engine.CreationLevel from which otlp-identify-resources is true by default.
+	resourceIdentityLevel = 10
+	// creationLevelWait is how long a write waits for the records of a node that is starting.
+	creationLevelWait = 10 * time.Second
+)
+
+// identityDefault is the store's default for otlp-identify-resources. It is safe for concurrent use.
+type identityDefault struct {
+	db        *engine.Starting
+	clustered bool
+	known     atomic.Pointer[bool]
+}
+
+// get waits until the default is known. A guess would store samples under the wrong labels.
+func (d *identityDefault) get(ctx context.Context) (bool, error) {
+	if known := d.known.Load(); known != nil {
+		return *known, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, creationLevelWait)
+	defer cancel()
+	store, err := d.db.Records(ctx)
+	if err == nil && d.clustered {
+		err = awaitClusterMap(ctx, store)
+	}
+	if err != nil {
+		return false, fmt.Errorf("%w: the node is starting, and has not loaded the default of otlp-identify-resources yet", model.ErrOverloaded)
+	}
+	identify := engine.CreationLevel(store) >= resourceIdentityLevel
+	d.known.Store(&identify)
+	return identify, nil
+}
+
+// awaitClusterMap waits until a node has the first map of its cluster, or a later one.
+func awaitClusterMap(ctx context.Context, store model.WatchableRecordStore) error {
+	key := placement.ShardKey(0)
+	changed, stop := store.WatchRecords(key)
+	defer stop()
+	for len(store.Records(key)) == 0 {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (f *frontend) configureOTLP(c *config.Config) {
+	identify := f.identityDefault.get
+	if setting, ok := c.OTLPIdentity(); ok {
+		identify = func(context.Context) (bool, error) { return setting, nil }
+	}
+	f.otlp.ConfigureWithIdentity(c.OTLPTranslation(), identify)
+}
+
+// otlpNotifications reports the merged series that this node has detected.
+func (f *frontend) otlpNotifications() []api.Notification {
+	text, since := f.otlp.MergedSeries()
+	if text == "" {
+		return nil
+	}
+	return []api.Notification{{Text: fmt.Sprintf("OpenTelemetry series are merged, so their sums and rates are wrong: %s.", text), Date: since.UTC(), Active: true}}
+}

@@ -1,0 +1,73 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/wal/testport"
+)
+
+// exportHosts sends the value 100 from each of two hosts.
+func (f *fixture) exportHosts(metric string) {
+	f.t.Helper()
+	var body string
+	now := time.Now().Add(-time.Second).UnixNano()
+	for _, host := range []string{"a", "b"} {
+		body += fmt.Sprintf(`{"resourceMetrics":[{"resource":{"attributes":[{"key":"host.name","value":{"stringValue":%q}}]},
+			"scopeMetrics":[{"metrics":[{"name":%q,"gauge":{"dataPoints":[{"timeUnixNano":"%d","asInt":100}]}}]}]}]}`, host, metric, now)
+	}
+	res, err := http.Post(f.url+"/v1/metrics", "application/json", strings.NewReader(body))
+	require.NoError(f.t, err)
+	require.NoError(f.t, res.Body.Close())
+	require.Equal(f.t, http.StatusOK, res.StatusCode)
+}
+
+func TestResourceIdentityDependsOnTheStore(t *testing.T) {
+	const remedy = "otlp-identify-resources: true"
+	expect := func(dir, metric, sum string, flags ...string) {
+		addr, stop := runServer(t, testConfig(t, dir, flags...))
+		f := &fixture{t: t, url: "http://" + addr}
+		f.exportHosts(metric)
+		_, text := f.request(http.MethodGet, "/api/v1/query?query=sum("+metric+")", "")
+		require.Contains(t, text, `"`+sum+`"`, metric)
+		_, text = f.request(http.MethodGet, "/api/v1/notifications", "")
+		if sum == "100" {
+			require.Contains(t, text, remedy, metric)
+		} else {
+			require.NotContains(t, text, remedy, metric)
+		}
+		require.NoError(t, stop())
+	}
+	expect(t.TempDir(), "new", "200")
+	old := t.TempDir()
+	expect(old, "held", "100", "max-feature-level", "9")
+	expect(old, "upgraded", "100")
+	expect(old, "corrected", "200", "otlp-identify-resources", "true")
+}
+
+// TestClusterAgreesOnResourceIdentity writes to a node that could use the identity, whatever its peer supports.
+func TestClusterAgreesOnResourceIdentity(t *testing.T) {
+	for peerLevel, sum := range map[string]string{"9": "100", "10": "200"} {
+		t.Run(peerLevel, func(t *testing.T) {
+			t.Parallel()
+			peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
+			node := func(name, level string) Config {
+				return testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1", "max-feature-level", level)
+			}
+			for _, c := range []Config{node("n2", "10"), node("n3", peerLevel)} {
+				t.Cleanup(background(func(ctx context.Context) { _ = Run(ctx, c) }))
+			}
+			addr, _ := runServer(t, node("n1", "10"))
+			f := &fixture{t: t, url: "http://" + addr}
+			f.exportHosts("m")
+			_, text := f.request(http.MethodGet, "/api/v1/query?query=sum(m)&consistency=linearizable", "")
+			require.Contains(t, text, `"`+sum+`"`)
+		})
+	}
+}
