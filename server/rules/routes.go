@@ -52,7 +52,7 @@ func (r Ruler) Routes() []routing.Route {
 		},
 		{
 			Methods: []string{"GET"}, Path: api.RulerPrefix + "/{namespace}",
-			Summary: "Get the rule groups of a namespace. Append /GROUP to get one group",
+			Summary: "Get the rule groups of a namespace. Append /GROUP to get one group, which can be any that /api/v1/rules lists",
 			Role:    auth.Read, Scoped: true, Group: "ruler", Admission: routing.QueuedSeparately,
 			Params:  "team tenant",
 			Content: routing.YAML,

@@ -134,6 +134,9 @@ func selectGroups(c *Collection, namespace, name string) ([]*Document, error) {
 // that the result is also a valid rule file for other tools.
 func writeGroups(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
 	list, err := selectGroups(c, s.namespace, s.name)
+	if errors.Is(err, errNoDocument) {
+		return writeListedGroup(rc, c, s)
+	}
 	if err != nil {
 		return err
 	}
@@ -170,10 +173,14 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
 	if len(list) == 0 {
 		body = []byte("{}\n")
 	}
+	sendYAML(rc, body)
+	return nil
+}
+
+func sendYAML(rc *fasthttp.RequestCtx, body []byte) {
 	rc.SetContentType("application/yaml")
 	rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	rc.Response.SwapBody(body)
-	return nil
 }
 
 // comments returns a YAML comment for each reason why rules of the group are not evaluated, and for each webhook.
@@ -208,6 +215,9 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (_ changed
 	if err != nil {
 		return changedGroup{}, nil, invalid(err)
 	}
+	if err := c.checkNotReadOnly(selection{namespace, g.Name}); err != nil {
+		return changedGroup{}, nil, err
+	}
 	id := groupID(namespace, g.Name)
 	previous := &storedGroup{}
 	if d, err := c.Get(id); err == nil {
@@ -232,6 +242,9 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (_ changed
 
 func deleteGroups(c *Collection, namespace, name, version string) error {
 	if name != "" {
+		if err := c.checkNotReadOnly(selection{namespace, name}); err != nil {
+			return err
+		}
 		return c.Delete(groupID(namespace, name), version)
 	} else if version != "" {
 		return api.BadParam("version", errors.New("a namespace has no version"))

@@ -1,9 +1,13 @@
 package app
 
 import (
+	"encoding/json"
+	"net/url"
 	"testing"
 
+	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
 )
 
 // TestNamesWithSlashes sends the paths that a server receives from a proxy that decodes %2F.
@@ -54,4 +58,42 @@ func TestNamesWithSlashes(t *testing.T) {
 		expect(400, "DELETE", "/api/v1/slo/"+name, "")
 	}
 	expect(200, "DELETE", "/api/v1/slo/I/O", "")
+}
+
+// TestRulerReturnsEveryListedGroup sends the requests of Grafana's rule list.
+func TestRulerReturnsEveryListedGroup(t *testing.T) {
+	f := startFixture(t, "self-alerts", "true")
+	f.await("/api/v1/rules", `"Always"`)
+	_, text := f.request("GET", "/prometheus/api/v1/rules", "")
+	var listed struct {
+		Data struct {
+			Groups []struct {
+				File, Name string
+				Rules      []struct{ Name, Query string }
+			}
+		}
+	}
+	require.NoError(t, json.Unmarshal([]byte(text), &listed))
+	const root = "/prometheus/config/v1/rules/"
+	files := map[string]bool{}
+	for _, g := range listed.Data.Groups {
+		files[g.File] = true
+		namespace := root + url.PathEscape(g.File)
+		target := namespace + "/" + url.PathEscape(g.Name)
+		res, text := f.request("GET", target, "")
+		require.Equal(t, 200, res.StatusCode, "%s: %s", target, text)
+		var got rulefmt.RuleGroup
+		require.NoError(t, yaml.Unmarshal([]byte(text), &got))
+		require.Len(t, got.Rules, len(g.Rules), target)
+		for i, r := range g.Rules {
+			require.Equal(t, r.Name+" "+r.Query, got.Rules[i].Alert+got.Rules[i].Record+" "+got.Rules[i].Expr)
+		}
+		res, _ = f.request("POST", namespace, text)
+		require.Equal(t, 409, res.StatusCode, "saving %s", target)
+		res, _ = f.request("DELETE", target, "")
+		require.Equal(t, 409, res.StatusCode, "deleting %s", target)
+	}
+	require.Len(t, files, 3, "a rule file, an SLO and the built-in alerts")
+	_, text = f.request("GET", root, "")
+	require.Equal(t, "{}\n", text)
 }
