@@ -33,6 +33,11 @@ func (s *Server) handleCORS(ctx *fasthttp.RequestCtx, r *routing.Route) bool {
 	if origin == "" || !o.allow(origin, r) {
 		return false
 	}
+	// The page of another site must not read with the certificate of its visitor.
+	usesCertificate := isPlainRead(r) && credentials(&ctx.Request.Header, r) == "" && clientCertificate(ctx.Conn()) != nil
+	if usesCertificate && !ctx.IsOptions() {
+		return false
+	}
 	h.Set("Access-Control-Allow-Origin", origin)
 	h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Last-Event-ID, Origin, Traceparent, Tracestate, X-Request-Id, "+
 		headerOrgID+", "+headerThanosTenant+", "+headerLabelPolicy+", "+headerTeam)

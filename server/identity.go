@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"net"
@@ -25,14 +26,28 @@ func (s *Server) identify(h *fasthttp.RequestHeader, c net.Conn, r *routing.Rout
 	}
 	header := credentials(h, r)
 	// A browser also presents its certificate for the requests of other sites.
-	if origin := h.Peek("Origin"); header == "" && a.AcceptsCertificates() && (len(origin) == 0 || s.isOwnOrigin(origin, h)) {
-		if c, ok := c.(*secured); ok {
-			if chains := c.ConnectionState().VerifiedChains; len(chains) > 0 {
-				return a.IdentifyCertificate(chains[0][0])
-			}
-		}
+	origin := h.Peek("Origin")
+	mayUseCertificate := len(origin) == 0 || s.isOwnOrigin(origin, h) || isPlainRead(r)
+	if cert := clientCertificate(c); cert != nil && header == "" && mayUseCertificate && a.AcceptsCertificates() {
+		return a.IdentifyCertificate(cert)
 	}
 	return a.Identify(header)
+}
+
+// isPlainRead reports whether a route changes nothing, and a browser shows its responses to another site only with
+// CORS. That does not apply to WebSockets. Proxies such as that of Perses forward the Origin of their own page.
+func isPlainRead(r *routing.Route) bool { return r.Role == auth.Read && r.Group != groupLive }
+
+// clientCertificate returns the verified certificate of a connection, or nil. c may be nil.
+func clientCertificate(c net.Conn) *x509.Certificate {
+	conn, ok := c.(*secured)
+	if !ok {
+		return nil
+	}
+	if chains := conn.ConnectionState().VerifiedChains; len(chains) > 0 {
+		return chains[0][0]
+	}
+	return nil
 }
 
 // checkRole returns a rejection if identifying the caller has failed with err, or if the caller lacks the role.

@@ -69,7 +69,7 @@ func TestClientCertificates(t *testing.T) {
 	require.NoError(t, err)
 	c, err := config.Load(fmt.Appendf(nil, `tokens: [{name: t, sha256: "%x", role: read}]
 client-certificates: [{subject: agent, role: write}, {subject: "spiffe://example/a", role: write}, {group: staff, role: read}]`, sha256.Sum256([]byte("t"))),
-		testFlags(t.TempDir(), "tls-cert", save("CERTIFICATE", own.Leaf.Raw), "tls-key", save("PRIVATE KEY", key), "tls-client-ca", caFile))
+		testFlags(t.TempDir(), "tls-cert", save("CERTIFICATE", own.Leaf.Raw), "tls-key", save("PRIVATE KEY", key), "tls-client-ca", caFile, "cors-origin", ".*"))
 	require.NoError(t, err)
 	addr, _ := runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) { return c, nil }})
 
@@ -96,7 +96,23 @@ client-certificates: [{subject: agent, role: write}, {subject: "spiffe://example
 	require.Equal(t, [2]int{204, 403}, statuses(agent, none))
 	require.Equal(t, [2]int{204, 403}, statuses(issueCertificate(t, ca, &x509.Certificate{URIs: []*url.URL{{Scheme: "spiffe", Host: "example", Path: "/a"}}}), none))
 	require.Equal(t, [2]int{403, 200}, statuses(ann, none))
-	require.Equal(t, [2]int{403, 401}, statuses(ann, http.Header{"Origin": {"https://elsewhere.example"}}))
+	elsewhere := http.Header{"Origin": {"https://elsewhere.example"}}
+	require.Equal(t, [2]int{403, 200}, statuses(ann, elsewhere))
+	require.Equal(t, [2]int{403, 403}, statuses(agent, elsewhere))
+	get := func(path string, header http.Header) *http.Response {
+		req, err := http.NewRequest(http.MethodGet, "https://"+addr+"/api/v1/"+path, nil)
+		require.NoError(t, err)
+		req.Header = header
+		transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{*ann}}}
+		res, err := transport.RoundTrip(req)
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		return res
+	}
+	require.Equal(t, 401, get("live", elsewhere).StatusCode, "a WebSocket of another site")
+	require.Empty(t, get("query?query=m", elsewhere).Header.Get("Access-Control-Allow-Origin"), "another site can read with the certificate")
+	withToken := http.Header{"Origin": elsewhere["Origin"], "Authorization": {"Bearer t"}}
+	require.NotEmpty(t, get("query?query=m", withToken).Header.Get("Access-Control-Allow-Origin"))
 	require.Equal(t, [2]int{403, 403}, statuses(issueCertificate(t, ca, named("staff")), none))
 	require.Equal(t, [2]int{0, 0}, statuses(issueCertificate(t, issueCertificate(t, nil, named("CA")), named("agent")), none))
 	require.Equal(t, [2]int{401, 401}, statuses(&tls.Certificate{}, none))
