@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -128,10 +129,19 @@ func (h *Handler) SetRelabeling(rules []*relabel.Config, cacheBytes int64) {
 // KeyAfterRelabeling returns the key under which Append stores a series, or nil if the series is dropped.
 func (h *Handler) KeyAfterRelabeling(key []byte) []byte { return h.relabeler.Key(key) }
 
-// Handle answers one write request: 204 when everything is stored, 400 when
-// something never will be (the rest is stored), 503 with Retry-After when it is
-// worth trying again.
+// isHealthCheck reports whether a request is the GET with which Vector checks its endpoint. Other clients must not get
+// 200 for a GET: a redirect turns their POST into one, and they would take the status for a successful write.
+func isHealthCheck(ctx *fasthttp.RequestCtx) bool {
+	return ctx.IsGet() && bytes.HasPrefix(ctx.UserAgent(), []byte("Vector/"))
+}
+
+// Handle serves a remote write request. The status is 204 if everything is stored, 400 if a part is rejected
+// permanently and the rest is stored, and 503 with Retry-After if the sender should retry.
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
+	if isHealthCheck(ctx) {
+		ctx.SetStatusCode(fasthttp.StatusOK)
+		return
+	}
 	if !ctx.IsPost() {
 		ctx.Response.Header.Set("Allow", fasthttp.MethodPost)
 		h.answer(ctx, 0, fasthttp.StatusMethodNotAllowed, "write requests must use POST")
