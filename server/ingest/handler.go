@@ -37,6 +37,9 @@ const headerMerged = "X-Strandline-Samples-Merged"
 // headerStringFields is the number of InfluxDB string fields in a request, which are not stored.
 const headerStringFields = "X-Strandline-String-Fields-Ignored"
 
+// headerRejectedExemplars is Request.RejectedExemplars.
+const headerRejectedExemplars = "X-Strandline-Exemplars-Rejected"
+
 // The headers of 2.0 that tell what was written.
 const (
 	headerSamples    = "X-Prometheus-Remote-Write-Samples-Written"

@@ -17,7 +17,7 @@ type metrics struct {
 	bodyBytes prometheus.Counter
 	inFlight  prometheus.Gauge
 
-	overwritten, stringFields prometheus.Counter
+	overwritten, stringFields, rejectedExemplars prometheus.Counter
 
 	samples, histograms, exemplars prometheus.Counter // of written
 }
@@ -42,12 +42,15 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "strandline_ingest_requests_in_flight", Help: "Number of write requests in flight."}),
 	}
-	m.samples, m.histograms, m.exemplars = m.written.WithLabelValues("sample"), m.written.WithLabelValues("histogram"), m.written.WithLabelValues("exemplar")
+	m.rejectedExemplars = counter("rejected_exemplars_total", "Total number of exemplars that were not stored because they are older than the retention period or too far in the future.")
+	m.samples = m.written.WithLabelValues("sample")
+	m.histograms = m.written.WithLabelValues("histogram")
+	m.exemplars = m.written.WithLabelValues("exemplar")
 	if reg == nil {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.written, m.rejected, m.refused, m.malformed, m.wireBytes, m.bodyBytes, m.inFlight, m.overwritten, m.stringFields} {
+	for _, c := range []prometheus.Collector{m.requests, m.written, m.rejected, m.refused, m.malformed, m.wireBytes, m.bodyBytes, m.inFlight, m.overwritten, m.stringFields, m.rejectedExemplars} {
 		errs = append(errs, reg.Register(c))
 	}
 	return m, errors.Join(errs...)

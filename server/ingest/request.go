@@ -34,6 +34,8 @@ type Request struct {
 	relabelMemory int64 // reserved for relabeling one batch
 	stringFields  int   // of line protocol
 
+	rejectedExemplars int
+
 	beforeRules, afterRules policyStage // see setPolicy
 	teamLabel               policyStage // see rejectTeamLabel
 
@@ -77,6 +79,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Reque
 		report(headerMerged, r.dropped.Merged)
 		report(headerStringFields, r.stringFields)
 		report(headerReplaced, r.replaced)
+		report(headerRejectedExemplars, r.rejectedExemplars)
 		if len(r.applied) > 0 {
 			rc.Response.Header.SetBytesV(headerApplied, r.applied.Append(nil))
 		}
@@ -182,6 +185,9 @@ func (r *Request) FirstRejection() error {
 	}
 	return fmt.Errorf("%w (series %s)", r.firstErr, r.firstSeries)
 }
+
+// RejectedExemplars returns the number of exemplars that were not stored because of their timestamps.
+func (r *Request) RejectedExemplars() int { return r.rejectedExemplars }
 
 // rejections returns the error that reports everything that was not stored, or nil.
 func (r *Request) rejections() error {

@@ -74,6 +74,7 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 	// 9. Metrics, the log and the response headers.
 	res = w.complete(res)
 	r.count(&res, relabeled.Dropped)
+	r.countRejectedExemplars(b, &res, relabeled.Dropped)
 	h.refusals.noteAll(r.Context(), b, res.Rejected)
 	return res, nil
 }
@@ -135,6 +136,27 @@ func (r *Request) count(res *model.AppendResult, dropped relabeler.Dropped) {
 	r.h.metrics.samples.Add(float64(res.Samples))
 	r.h.metrics.histograms.Add(float64(res.Histograms))
 	r.h.metrics.exemplars.Add(float64(res.Exemplars))
+}
+
+// countRejectedExemplars counts the exemplars of b that are outside the accepted time range. The storage skips them
+// without rejecting their series, because an exemplar can be much older than its sample. If a series was rejected, the
+// response is already an error.
+func (r *Request) countRejectedExemplars(b *model.Batch, res *model.AppendResult, dropped relabeler.Dropped) {
+	if len(b.Exemplars) == 0 || len(res.Rejected) > 0 {
+		return
+	}
+	rejected := -res.Exemplars - dropped.Exemplars
+	for _, s := range b.Series {
+		for _, e := range b.Exemplars[s.EFrom:s.ETo] {
+			if !e.IsSummary() {
+				rejected++
+			}
+		}
+	}
+	if rejected > 0 {
+		r.rejectedExemplars += rejected
+		r.h.metrics.rejectedExemplars.Add(float64(rejected))
+	}
 }
 
 // mergeApplied returns the highest index of each shard in a and b.

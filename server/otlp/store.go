@@ -117,6 +117,9 @@ func (w *workspace) result(r *ingest.Request) result {
 	for range d.invalid + w.translator.untranslated { // The appender has counted and logged the other rejections.
 		r.Reject(nil, res.reason)
 	}
+	if n := r.RejectedExemplars(); n > 0 && res.warning == "" {
+		res.warning = fmt.Sprintf("%d exemplars were not stored, because their time_unix_nano is before the retention period or too far in the future", n)
+	}
 	var lost error
 	res.overwritten, lost = w.appender.overwritten()
 	res.reason = cmp.Or(res.reason, lost)

@@ -146,6 +146,9 @@ func (t *translator) key(name, bound []byte) []byte {
 func (t *translator) point(i int, kind metricKind, f *family) {
 	p := &t.points[i]
 	exemplars := within(t.exemplars, p.exemplars)
+	for k := range exemplars { // The timestamp is optional in some senders.
+		exemplars[k].T = cmp.Or(exemplars[k].T, p.t)
+	}
 	switch {
 	case kind == kindGauge || kind == kindSum:
 		t.float(i, t.key(f.name, nil), p.value, exemplars)

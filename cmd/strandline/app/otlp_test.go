@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -70,4 +71,21 @@ func TestClusterAgreesOnResourceIdentity(t *testing.T) {
 			require.Contains(t, text, `"`+sum+`"`)
 		})
 	}
+}
+
+func TestUndatedAndExpiredExemplars(t *testing.T) {
+	addr, _ := runServer(t, testConfig(t, t.TempDir()))
+	f := &fixture{t: t, url: "http://" + addr}
+	now := time.Now().Add(-time.Second)
+	body := fmt.Sprintf(`{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"name":"m","sum":{"aggregationTemporality":2,"dataPoints":[
+		{"timeUnixNano":"%d","asInt":1,"exemplars":[{"asInt":11},{"asInt":22,"timeUnixNano":"%d"}]}]}}]}]}]}`, now.UnixNano(), now.AddDate(-5, 0, 0).UnixNano())
+	res, err := http.Post(f.url+"/v1/metrics", "application/json", strings.NewReader(body))
+	require.NoError(t, err)
+	defer res.Body.Close()
+	response, err := io.ReadAll(res.Body)
+	require.NoError(t, err)
+	require.Contains(t, string(response), "1 exemplars were not stored")
+	require.Equal(t, "1", res.Header.Get("X-Strandline-Exemplars-Rejected"))
+	_, text := f.request(http.MethodGet, "/api/v1/query_exemplars?query=m", "")
+	require.Contains(t, text, fmt.Sprintf(`"value":"11","timestamp":%d`, now.Unix()))
 }
