@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/prometheus/prometheus/util/stats"
 	"github.com/strandline-db/strandline/query/internal/footprint"
+	"github.com/strandline-db/strandline/query/internal/pushed"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -34,6 +35,7 @@ type Engine struct {
 	delegation  *delegation     // nil: all queries are evaluated here
 	pairs       *PairReader     // what joins pairs of senders; nil: nothing does
 	usage       *usage
+	pushed      *pushed.Index
 	batchPoints int // see evaluate
 
 	incompletePeriod *func() (minT, maxT int64, ok bool) // see WarnAbout; may be nil; a pointer keeps Engine comparable
@@ -101,7 +103,8 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	p, ng := NewParser(opts), &dispatcher{opts: opts}
+	p := NewParser(opts)
+	ng := &dispatcher{opts: opts}
 	ng.subqueryStep.Store(opts.SubqueryStep.Milliseconds())
 	scatterer, pairs := scattererOf(r)
 	prometheus := promql.EngineOpts{
@@ -130,6 +133,7 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 		delegation:  newDelegation(scatterer, ng.cache),
 		pairs:       pairs,
 		usage:       newUsage(maxUsageBytes, opts.Clock.Now()),
+		pushed:      pushed.New(r, opts.LookbackDelta),
 		batchPoints: batchPoints,
 		cache:       ng.cache,
 		ng:          ng,
@@ -192,9 +196,13 @@ func (e *Engine) Upstream() promql.QueryEngine { return e.ng }
 
 // Instant evaluates expr at t. A failure is an *Error.
 func (e *Engine) Instant(ctx context.Context, expr string, t time.Time, o QueryOptions) (*Result, error) {
-	return e.run(ctx, ActiveQuery{Expr: expr, Start: t, End: t}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
+	r, err := e.run(ctx, ActiveQuery{Expr: expr, Start: t, End: t}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
 		return e.ng.NewInstantQuery(ctx, q, po, expr, t)
 	})
+	if err == nil {
+		e.warnAboutPushes(ctx, r)
+	}
+	return r, err
 }
 
 // Range evaluates expr from start to end, both inclusive, every step, which must

@@ -49,11 +49,11 @@ func useOf(ctx context.Context, hints *storage.SelectHints) use {
 }
 
 // EstimateNotes returns the warnings and info annotations of the result that concern downsampled data, and
-// the warnings about samples that may be deltas and about a period that only some shards have.
+// the warnings about samples that may be deltas, about a period that only some shards have, and about stale pushes.
 func (r *Result) EstimateNotes() (warnings, infos []string) {
 	warnings, infos = downsampled.Notes(r.Warnings)
 	for text := range r.Warnings {
-		if deltas.IsWarning(text) || isIncompleteWarning(text) {
+		if deltas.IsWarning(text) || isIncompleteWarning(text) || isPushedWarning(text) {
 			warnings = append(warnings, text)
 		}
 	}

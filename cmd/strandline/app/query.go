@@ -103,3 +103,8 @@ func registerPairMetrics(reg prometheus.Registerer, pairs *query.PairReader) {
 			func() float64 { return float64(c.of()) }))
 	}
 }
+
+// pushFeature warns about the series of Pushgateway clients that queries and rules no longer select.
+type pushFeature struct{ featureDefaults }
+
+func (pushFeature) startTasks(s *services) (stop func()) { return background(s.query.WatchPushes) }

@@ -55,6 +55,7 @@ func (s *services) features() []feature {
 		sessionFeature{},    // early, so that users can log in while other tasks take time to stop
 		selfScrapeFeature{}, // early, so that it records the shutdown of the others
 		backupFeature{},
+		pushFeature{},
 		&s.node,
 		&s.admin,
 		&s.tenants,
