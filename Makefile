@@ -241,6 +241,15 @@ test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the lat
 	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-health $(word 2,$(RELEASES)) \
 		-before-rules $(word 3,$(RELEASES)) -before-zones $(word 4,$(RELEASES))
 
+# Neither Debian nor conda-forge has the Collector. It is not optimized, because it is slow to compile.
+COLLECTOR := $(CACHE)/otelcol
+$(COLLECTOR): $(wildcard $(E2E)/testdata/collector/*)
+	$(LAZY_GC) go build -C $(E2E)/testdata/collector -buildvcs=false -gcflags='github.com/...=$(UNOPTIMIZED)' -gcflags='go.opentelemetry.io/...=$(UNOPTIMIZED)' -ldflags=-w -o $@ .
+
+.PHONY: test-collector
+test-collector: $(COLLECTOR) ## build an OpenTelemetry Collector, and check the results for its hostmetrics and spanmetrics; not part of CI
+	$(GO_TEST) -v ./$(E2E) -run TestCollector -collector $(COLLECTOR)
+
 PACKAGE := cmd/strandline/package
 KUBE := $(CACHE)/kubernetes
 WITH_KUBE := PATH=$(KUBE)/bin:$$PATH KUBECONFIG=/dev/null
