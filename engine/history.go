@@ -20,6 +20,9 @@ const (
 
 // storeHistory is store for a batch of an import. Series that would be inactive by now are stored as historical ones.
 func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+	if err := db.recordImport(ctx, b); err != nil {
+		return res, err
+	}
 	cutoff := db.writeTime().Add(-db.opts.IdleAfter).UnixMilli()
 	active, old := divideSeries(b, func(i int) bool { return !b.EndsBefore(i, cutoff) })
 	if len(active) > 0 {

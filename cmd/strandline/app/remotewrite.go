@@ -12,11 +12,13 @@ type remoteWriteFeature struct {
 }
 
 func (f *remoteWriteFeature) start(s *services) error {
-	env, store := s.env, s.store
+	env := s.env
+	store := s.store
 	o := forward.Options{Shards: store.db.Tails(), Store: store.db, Node: env.cfg.ClusterNode, Guard: &s.front.loops, ReplicaLabel: env.cfg.ReplicaLabel,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().remoteWrite, Budget: env.budget, Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
 		o.Now = store.cluster.Now
+		o.Sync = env.syncMetadata
 	}
 	if env.cfg.SelfScrapeInterval > 0 {
 		o.OwnTarget = newSelfScrape(env, s.front, store, s.query).Target()

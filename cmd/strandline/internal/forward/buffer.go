@@ -1,13 +1,9 @@
 package forward
 
 import (
-	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -31,14 +27,12 @@ type buffer struct {
 	keys  []byte
 	bytes int
 	lanes map[lane][]model.BatchSeries // of the last flush, whose memory the next one reuses
-
-	historyBefore int64 // older samples were imported
 }
 
-// hasHistory reports whether the buffer has imported samples. A standby must not count their series against its limits.
-func (b *buffer) hasHistory() bool {
-	return slices.ContainsFunc(b.batch.T, func(t int64) bool { return t < b.historyBefore }) ||
-		slices.ContainsFunc(b.batch.Hist, func(h model.HistogramSample) bool { return h.T < b.historyBefore })
+// hasSamplesBefore reports whether a batch has a float or a histogram that is older than t.
+func hasSamplesBefore(b *model.Batch, t int64) bool {
+	return slices.ContainsFunc(b.T, func(at int64) bool { return at < t }) ||
+		slices.ContainsFunc(b.Hist, func(h model.HistogramSample) bool { return h.T < t })
 }
 
 func (b *buffer) reset() {
@@ -47,50 +41,10 @@ func (b *buffer) reset() {
 	b.bytes = 0
 }
 
-// sendError is a failure of the receiver rather than of the storage.
-type sendError struct{ error }
-
-func (e sendError) Unwrap() error { return e.error }
-
-// transmit sends the samples that read passes to its argument. It returns nil only if the receiver has stored or
-// rejected all of them. since is cursor.Since.
-func (d *destination) transmit(ctx context.Context, since int64, read func(emit func(*model.Batch) error) error) error {
-	var b *buffer
-	select {
-	case b = <-d.buffers:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	defer func() {
-		b.reset()
-		d.buffers <- b
-	}()
-	b.historyBefore = since - historyAge
-	minT := int64(math.MinInt64)
-	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
-		minT = d.o.Now().Add(-limit).UnixMilli()
-	}
-	err := read(func(src *model.Batch) error {
-		now := time.Now()
-		for i := range src.Series {
-			d.add(b, src, &src.Series[i], minT, now)
-			if b.bytes < bufferBytes {
-				continue
-			}
-			if err := d.flush(ctx, b); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return d.flush(ctx, b)
-}
-
-// add copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
-func (d *destination) add(b *buffer, src *model.Batch, s *model.BatchSeries, minT int64, now time.Time) {
+// addSeries copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
+func (t *transmission) addSeries(src *model.Batch, s *model.BatchSeries, now time.Time) {
+	d := t.d
+	b := t.buffer
 	if b.keys == nil { // growing it would copy the keys several times
 		b.keys = make([]byte, 0, bufferBytes)
 	}
@@ -103,8 +57,11 @@ func (d *destination) add(b *buffer, src *model.Batch, s *model.BatchSeries, min
 	dst := &b.batch
 	entry := model.BatchSeries{Key: b.keys[start:], From: len(dst.T), HFrom: len(dst.Hist), EFrom: len(dst.Exemplars)}
 	for i := s.From; i < s.To; i++ {
-		if src.T[i] < minT {
+		if src.T[i] < t.minT {
 			d.metrics.tooOld.Inc()
+			continue
+		}
+		if d.withholds(t.withheld, src.T[i]) {
 			continue
 		}
 		dst.T = append(dst.T, src.T[i])
@@ -116,15 +73,15 @@ func (d *destination) add(b *buffer, src *model.Batch, s *model.BatchSeries, min
 		switch {
 		case !d.sendsHistograms:
 			d.dropHistogram()
-		case h.T < minT:
+		case h.T < t.minT:
 			d.metrics.tooOld.Inc()
-		default:
+		case !d.withholds(t.withheld, h.T):
 			dst.Hist = append(dst.Hist, h)
 			b.bytes += h.Size()
 		}
 	}
 	for _, e := range src.Exemplars[s.EFrom:s.ETo] {
-		if d.Config.SendExemplars && e.T >= minT {
+		if d.Config.SendExemplars && e.T >= t.minT && !d.withholds(t.withheld, e.T) {
 			dst.Exemplars = append(dst.Exemplars, e)
 			b.bytes += floatBytes + len(e.Labels)
 		}
@@ -158,36 +115,4 @@ func (b *buffer) divide(count int, replicaLabel string) {
 		b.lanes[key] = append(b.lanes[key], s)
 	}
 	maps.DeleteFunc(b.lanes, func(_ lane, series []model.BatchSeries) bool { return len(series) == 0 })
-}
-
-// flush sends a buffer and empties it. All samples of a series are in one lane. The senders of an HA pair have separate
-// lanes, because the HA tracker of Mimir and Cortex can accept or discard a request by its first series.
-func (d *destination) flush(ctx context.Context, b *buffer) error {
-	if len(b.batch.Series) == 0 {
-		return nil
-	}
-	defer b.reset()
-	queue := &d.Config.QueueConfig
-	concurrency := min(maxLanes, queue.MaxShards)
-	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
-	b.divide(count, d.o.ReplicaLabel)
-	sender := d.sender
-	if b.hasHistory() {
-		sender = d.historySender
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(concurrency)
-	for _, series := range b.lanes {
-		part := b.batch
-		part.Series = series
-		g.Go(func() error {
-			result, err := sender.Send(ctx, &part)
-			d.count(result)
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return sendError{err}
-	}
-	return nil
 }

@@ -37,6 +37,7 @@ type destination struct {
 	sendsOneReplica bool // of an HA pair
 	mixesOwnMetrics bool // with those of a Strandline receiver
 	allowsLoop      bool
+	sendsImports    bool
 	sendInterval    time.Duration
 
 	log     *slog.Logger
@@ -53,7 +54,11 @@ type destination struct {
 	lag          atomic.Pointer[lagStatus]
 	ownsMetadata atomic.Bool
 
-	histogramWarning, downsampledWarning, ownMetricsWarning sync.Once
+	// The responses set these.
+	hasResponded atomic.Bool // it has accepted or rejected a request
+	isStrandline atomic.Bool
+
+	histogramWarning, downsampledWarning, ownMetricsWarning, importWarning sync.Once
 
 	mu struct {
 		sync.Mutex
@@ -81,7 +86,9 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 	d.sendInterval = min(max(time.Duration(queue.BatchSendDeadline), o.tick/10), o.ticks(saveTicks))
 	for name, value := range e.Config.Headers {
 		d.allowsLoop = d.allowsLoop || strings.EqualFold(name, headerAllowLoop) && value == "true"
+		d.sendsImports = d.sendsImports || strings.EqualFold(name, headerSendImports) && value == "true"
 	}
+	d.isStrandline.Store(d.allowsLoop) // The receiver then does not identify itself.
 
 	options := d.senderOptions()
 	options.MaxSamples = queue.MaxSamplesPerSend
@@ -143,8 +150,14 @@ func (d *destination) prepare(r *http.Request) error {
 	return err
 }
 
-// learnChain passes a response to the LoopGuard.
+// learnChain records the kind of the receiver, and passes its response to the LoopGuard.
 func (d *destination) learnChain(ctx context.Context, a remotewrite.Attempt) {
+	if a.Header.Get(ingest.HeaderForwardsTo) != "" {
+		d.isStrandline.Store(true)
+	}
+	if a.Err == nil {
+		d.hasResponded.Store(true)
+	}
 	// An error response can come from a proxy, so only an accepted request proves that there is no chain.
 	if chain := a.Header.Get(ingest.HeaderForwardsTo); chain != "" || a.Status/100 == 2 && a.Err == nil {
 		if err := d.o.Guard.learn(ctx, d.prefix, chain, a.Status == http.StatusLoopDetected); err != nil {

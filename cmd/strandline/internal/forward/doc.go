@@ -13,7 +13,9 @@
 //
 // Retention and downsampling do not wait for a cursor. The worker reports the pending ranges that they have passed (expiry.go).
 //
-// Samples pass through a buffer (buffer.go), which relabels them (relabel.go) and passes them to a
+// Only a Strandline receiver gets imported history by default (imports.go).
+//
+// Each step (transmission.go) passes its samples through a buffer (buffer.go), which relabels them (relabel.go), to a
 // remotewrite.Sender. The number of buffers, not that of shards, determines the memory and the concurrency.
 //
 // # Ownership

@@ -41,7 +41,8 @@ type testReceiver struct {
 	url     string
 	status  atomic.Int32 // of all responses; 0 stores the samples
 	failed  atomic.Int32
-	history atomic.Int32 // requests that are marked as an import
+	history atomic.Int32           // requests that are marked as an import
+	id      atomic.Pointer[string] // if it is set, the receiver responds as a Strandline server
 	mu      struct {
 		sync.Mutex
 		samples []sample // in the order of arrival
@@ -59,6 +60,9 @@ func newTestReceiver(t *testing.T) *testReceiver {
 			r.failed.Add(1)
 			http.Error(w, "test failure", int(status))
 			return
+		}
+		if id := r.id.Load(); id != nil {
+			w.Header().Set(ingest.HeaderForwardsTo, *id)
 		}
 		if req.Header.Get(model.HeaderHistory) != "" {
 			r.history.Add(1)
@@ -114,10 +118,12 @@ type fixture struct {
 	db       *engine.DB
 	receiver *testReceiver
 	written  []sample
+	name     string // of the destination
+	headers  map[string]string
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, dir: t.TempDir(), receiver: newTestReceiver(t)}
+	f := &fixture{t: t, dir: t.TempDir(), receiver: newTestReceiver(t), name: "test"}
 	f.options = engine.Options{Shards: 2, MinFreeBytes: -1, Retention: -1}
 	f.open()
 	t.Cleanup(func() { assert.NoError(t, f.db.Close()) })
@@ -156,7 +162,8 @@ func (f *fixture) newForwarder(o Options) *Forwarder {
 func (f *fixture) addDestination(forwarder *Forwarder, url string) {
 	var c config.RemoteWriteConfig
 	require.NoError(f.t, yaml.UnmarshalStrict(fmt.Appendf(nil, "{url: %q, metadata_config: {send: false}, queue_config: {min_backoff: 1ms, max_backoff: 10ms}}", url), &c))
-	forwarder.Apply([]Endpoint{{Name: "test", Config: &c}}, labels.EmptyLabels())
+	c.Headers = f.headers
+	forwarder.Apply([]Endpoint{{Name: f.name, Contents: url, Config: &c}}, labels.EmptyLabels())
 }
 
 func parseRules(t *testing.T, text string) (rules []*relabel.Config) {
@@ -175,7 +182,7 @@ func (f *fixture) await(what string, condition func() bool) {
 func (f *fixture) awaitRecords(what string, condition func(record) bool) {
 	f.t.Helper()
 	f.await(what+" for every shard", func() bool {
-		records := loadRecords(f.db, prefixOf("test"))
+		records := loadRecords(f.db, prefixOf(f.name))
 		for i := range f.db.Tails().Layout().Shards {
 			if !condition(records[i]) {
 				return false
@@ -186,7 +193,9 @@ func (f *fixture) awaitRecords(what string, condition func(record) bool) {
 }
 
 // write writes one sample per series at each time.
-func (f *fixture) write(times ...time.Time) {
+func (f *fixture) write(times ...time.Time) { f.writeWith(f.t.Context(), times...) }
+
+func (f *fixture) writeWith(ctx context.Context, times ...time.Time) {
 	var b model.Batch
 	for _, at := range times {
 		for i := range testSeries {
@@ -195,7 +204,7 @@ func (f *fixture) write(times ...time.Time) {
 			f.written = append(f.written, sample{ls.String(), at.UnixMilli()})
 		}
 	}
-	res, err := f.db.Append(f.t.Context(), &b)
+	res, err := f.db.Append(ctx, &b)
 	require.NoError(f.t, err)
 	require.NoError(f.t, res.Err())
 }

@@ -23,6 +23,7 @@ type Shards interface {
 	Open(i, maxBytes int) *shard.Tail
 	OpenedIndex(i int) (uint64, bool)
 	RecoveredIndex(i int, rev uint64) uint64
+	Imported() []model.TimeRange
 }
 
 // Store is the part of engine.DB that a Forwarder uses. Its methods are called concurrently.
@@ -52,6 +53,8 @@ type Options struct {
 	Now          func() time.Time // must agree with the other nodes; default: time.Now
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer
+	// Sync waits until Store has all earlier changes of records. Default: it always has.
+	Sync func(context.Context) error
 
 	tick    time.Duration // the unit of the intervals below; default: 1s
 	created time.Time     // approximately when this process loaded its replicas
@@ -79,6 +82,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Sync == nil {
+		o.Sync = func(context.Context) error { return nil }
 	}
 	o.created = o.Now()
 	if o.Logger == nil {

@@ -149,7 +149,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 		return w.d.o.tick, nil
 	}
 	if len(c.Pending) > 0 {
-		return 0, w.sendSlice(ctx, c)
+		return 0, w.sendPending(ctx, c)
 	}
 	if err := w.sendTail(ctx, c); err != nil {
 		return 0, err
@@ -157,18 +157,44 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	return w.d.sendInterval, nil
 }
 
+// sendTail sends the samples in the buffer of the tail.
 func (w *worker) sendTail(ctx context.Context, c cursor) error {
-	err := w.d.transmit(ctx, c.Since, func(emit func(*model.Batch) error) (err error) {
-		c.Cutoffs = w.tail.Cutoffs()
-		c.Since = w.d.o.Now().UnixMilli()
-		c.Index, err = w.tail.Next(emit)
+	t := w.d.newTransmission(c)
+	if err := t.acquire(ctx); err != nil {
 		return err
-	})
-	if err == nil {
-		c.After = c.Index
-		w.advance(c, true)
 	}
-	return err
+	defer t.release()
+	c.Cutoffs = w.tail.Cutoffs()
+	c.Since = w.d.o.Now().UnixMilli()
+	index, err := w.tail.Next(func(b *model.Batch) error { return t.add(ctx, b) })
+	if err != nil {
+		return err
+	}
+	if err := t.flush(ctx); err != nil {
+		return err
+	}
+	c.Index = index
+	c.After = index
+	w.advance(c, true)
+	return nil
+}
+
+// sendPending sends the beginning of the first pending range, or skips it without a read if it was imported.
+func (w *worker) sendPending(ctx context.Context, c cursor) error {
+	first := c.Pending[0].MinT
+	if first >= c.Since-liveAge {
+		return w.sendSlice(ctx, c)
+	}
+	withheld, err := w.d.withheldRanges(ctx, c.Since)
+	if err != nil {
+		return err
+	}
+	if !w.d.withholds(withheld, first) {
+		return w.sendSlice(ctx, c)
+	}
+	imported, _ := rangeWith(withheld, first)
+	w.advance(c.withoutUpTo(imported.MaxT).updateSince(w.indexTime), false)
+	return nil
 }
 
 // sendSlice sends the beginning of the first pending range. A range can span centuries without samples, so the
@@ -184,18 +210,22 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 		slice.MaxT = slice.MinT + int64(width-1)
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
+	t := w.d.newTransmission(c)
+	if err := t.acquire(ctx); err != nil {
+		return err
+	}
+	defer t.release()
 	isEmpty := true
-	err := w.d.transmit(ctx, c.Since, func(emit func(*model.Batch) error) error {
-		ctx, read := w.d.o.Budget.Hold(ctx, budget.Request{Client: "remote write", What: w.d.Name})
-		defer read.Close()
-		return w.tail.Read(ctx, c.After, slice, func(b *model.Batch) error {
-			isEmpty = false
-			if isWide {
-				return errNotEmpty
-			}
-			return emit(b)
-		})
+	err := w.read(ctx, c.After, slice, func(b *model.Batch) error {
+		isEmpty = false
+		if isWide {
+			return errNotEmpty
+		}
+		return t.add(ctx, b)
 	})
+	if err == nil {
+		err = t.flush(ctx)
+	}
 	if errors.Is(err, errNotEmpty) {
 		w.skipWidth = distance(slice.MinT, slice.MaxT) / 2
 		return nil
@@ -212,4 +242,11 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	}
 	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime), !isEmpty)
 	return nil
+}
+
+// read is shard.Tail.Read within the budget of reads.
+func (w *worker) read(ctx context.Context, after uint64, within model.TimeRange, emit func(*model.Batch) error) error {
+	ctx, read := w.d.o.Budget.Hold(ctx, budget.Request{Client: "remote write", What: w.d.Name})
+	defer read.Close()
+	return w.tail.Read(ctx, after, within, emit)
 }

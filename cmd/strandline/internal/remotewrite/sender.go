@@ -183,6 +183,13 @@ func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
 	return result, nil
 }
 
+// Probe sends a request without samples, and reports whether the receiver has accepted it.
+func (s *Sender) Probe(ctx context.Context) (accepted bool, _ error) {
+	p := s.Protocol()
+	res, err := s.encodeAndPost(ctx, format{protocol: p}, func(e *Encoder) ([]byte, error) { return e.encode(&request{}, p) })
+	return err == nil && res.accepted(), err
+}
+
 // exchange sends a request, and records its result unless it must be halved.
 type exchange func(*request) (*response, error)
 

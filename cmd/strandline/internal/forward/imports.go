@@ -1,0 +1,69 @@
+package forward
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// headerSendImports is an entry of a destination's headers with which any receiver gets imported history.
+	headerSendImports = "X-Strandline-Send-Imports"
+	// liveAge is the age, in milliseconds, up to which a sample is always sent if it has that age when it is written.
+	// An import can reach the current time, and its period then also has new samples.
+	liveAge = 60 * 1000
+)
+
+// withheldRanges returns the times of the imported samples that the receiver must not get. Another kind of system is
+// often the source of the import, and would store these samples a second time with the external labels.
+//
+// It covers the samples that were applied before the call. since is cursor.Since.
+func (d *destination) withheldRanges(ctx context.Context, since int64) ([]model.TimeRange, error) {
+	if d.sendsImports || d.isStrandline.Load() {
+		return nil, nil
+	}
+	if err := d.o.Sync(ctx); err != nil {
+		return nil, err
+	}
+	ranges := rangesUpTo(d.o.Shards.Imported(), since-liveAge-1)
+	if len(ranges) > 0 && !d.hasResponded.Load() {
+		if _, err := d.sender.Probe(ctx); err != nil {
+			return nil, sendError{err}
+		}
+	}
+	if d.isStrandline.Load() {
+		return nil, nil
+	}
+	return ranges, nil
+}
+
+// rangesUpTo removes the times after t from sorted ranges, which it modifies.
+func rangesUpTo(ranges []model.TimeRange, t int64) []model.TimeRange {
+	ranges = slices.DeleteFunc(ranges, func(r model.TimeRange) bool { return r.MinT > t })
+	if last := len(ranges) - 1; last >= 0 {
+		ranges[last].MaxT = min(ranges[last].MaxT, t)
+	}
+	return ranges
+}
+
+// rangeWith returns the range that contains t.
+func rangeWith(ranges []model.TimeRange, t int64) (_ model.TimeRange, found bool) {
+	for _, r := range ranges {
+		if r.MinT <= t && t <= r.MaxT {
+			return r, true
+		}
+	}
+	return model.TimeRange{}, false
+}
+
+// withholds reports whether a timestamp is in one of the withheld ranges, and logs the first one that is.
+func (d *destination) withholds(withheld []model.TimeRange, t int64) bool {
+	_, found := rangeWith(withheld, t)
+	if found {
+		d.importWarning.Do(func() {
+			d.log.Warn("imported history is not forwarded to another kind of system; send it with strandline copy, or add the header " + headerSendImports)
+		})
+	}
+	return found
+}

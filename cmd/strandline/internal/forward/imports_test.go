@@ -1,0 +1,46 @@
+package forward
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestImportsReachOtherSystemsOnlyOnRequest(t *testing.T) {
+	for _, receiver := range []string{"other", "other on request", "Strandline"} {
+		for _, fromStorage := range []bool{false, true} {
+			t.Run(fmt.Sprint(receiver, ", from storage: ", fromStorage), func(t *testing.T) {
+				f := newFixture(t)
+				switch receiver {
+				case "other on request":
+					f.headers = map[string]string{headerSendImports: "true"}
+				case "Strandline":
+					f.receiver.id.Store(new("standby"))
+				}
+				forwarder := f.start(Options{}, f.receiver.url)
+				if fromStorage {
+					forwarder.Close()
+				}
+				f.writeWith(model.WithHistory(t.Context()), ago(30*24*time.Hour), ago(24*time.Hour))
+				f.writeWith(model.WithHistory(t.Context()), ago(10*time.Minute), ago(3*time.Minute))
+				if receiver == "other" {
+					f.written = nil
+				}
+				f.write(ago(time.Hour), time.Now()) // A late sample was not imported.
+				if fromStorage {
+					require.NoError(t, f.db.Flush(t.Context()))
+					require.NoError(t, f.db.Close())
+					f.open()
+					forwarder = f.start(Options{}, f.receiver.url)
+				}
+				f.awaitDelivery()
+				forwarder.Close()
+				require.Subset(t, f.written, f.receiver.received())
+			})
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package forward
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// sendError is a failure of the receiver rather than of the storage.
+type sendError struct{ error }
+
+func (e sendError) Unwrap() error { return e.error }
+
+// transmission sends the samples of one step of a worker. They are delivered once flush has succeeded.
+type transmission struct {
+	d      *destination
+	buffer *buffer // nil unless it has been acquired
+	since  int64   // cursor.Since
+	minT   int64   // older samples exceed sample_age_limit
+
+	withheld      []model.TimeRange // see withheldRanges
+	knowsWithheld bool
+}
+
+// newTransmission returns a transmission from a cursor. The caller must acquire and release its buffer.
+func (d *destination) newTransmission(c cursor) *transmission {
+	t := &transmission{d: d, since: c.Since, minT: math.MinInt64}
+	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
+		t.minT = d.o.Now().Add(-limit).UnixMilli()
+	}
+	return t
+}
+
+func (t *transmission) acquire(ctx context.Context) error {
+	select {
+	case t.buffer = <-t.d.buffers:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// release discards the samples that have not been flushed. It is idempotent.
+func (t *transmission) release() {
+	if t.buffer != nil {
+		t.buffer.reset()
+		t.d.buffers <- t.buffer
+		t.buffer = nil
+	}
+}
+
+// add adds a batch to the buffer, and flushes that whenever it is full.
+func (t *transmission) add(ctx context.Context, src *model.Batch) (err error) {
+	if !t.knowsWithheld && hasSamplesBefore(src, t.since-liveAge) {
+		if t.withheld, err = t.d.withheldRanges(ctx, t.since); err != nil {
+			return err
+		}
+		t.knowsWithheld = true
+	}
+	now := time.Now()
+	for i := range src.Series {
+		t.addSeries(src, &src.Series[i], now)
+		if t.buffer.bytes < bufferBytes {
+			continue
+		}
+		if err := t.flush(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flush sends the buffer and empties it. It returns nil only if the receiver has stored or rejected all samples.
+//
+// All samples of a series are in one lane. The senders of an HA pair have separate lanes, because the HA tracker of Mimir
+// and Cortex can accept or discard a request by its first series.
+func (t *transmission) flush(ctx context.Context) error {
+	b := t.buffer
+	if len(b.batch.Series) == 0 {
+		return nil
+	}
+	defer b.reset()
+	queue := &t.d.Config.QueueConfig
+	concurrency := min(maxLanes, queue.MaxShards)
+	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
+	b.divide(count, t.d.o.ReplicaLabel)
+	sender := t.d.sender
+	if hasSamplesBefore(&b.batch, t.since-historyAge) { // A standby must not count their series against its limits.
+		sender = t.d.historySender
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrency)
+	for _, series := range b.lanes {
+		part := b.batch
+		part.Series = series
+		g.Go(func() error {
+			result, err := sender.Send(ctx, &part)
+			t.d.count(result)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return sendError{err}
+	}
+	return nil
+}
