@@ -41,7 +41,7 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(explainMissingCommand)
-	root.AddCommand(newServe(), newQuery(), newLive(), newDashboard(), newImport(), newCompare(), newCopy(), newExport(), newDelete(), newBackfill(), newRetention(), newRelabel(), newCheck(), newInspect(), newBackup(), newRestore(), newRecover(), newCluster(), newManual(), newLicences(), newSelfAlerts(), newVersion(), newManPages())
+	root.AddCommand(newServe(), newQuery(), newLive(), newDashboard(), newImport(), newCompare(), newCopy(), newResend(), newExport(), newDelete(), newBackfill(), newRetention(), newRelabel(), newCheck(), newInspect(), newBackup(), newRestore(), newRecover(), newCluster(), newManual(), newLicences(), newSelfAlerts(), newVersion(), newManPages())
 	for _, cmd := range root.Commands() {
 		if !cmd.Runnable() { // for a misspelled subcommand, cobra would print help and exit with status 0
 			cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }

@@ -31,6 +31,7 @@ func remoteCommands(t *testing.T) map[string][]string {
 		"delete":    {"--match m"},
 		"recover":   {""},
 		"relabel":   {"m"},
+		"resend":    {""},
 		"retention": {""},
 		"compare":   {"--with URL", "--with WORKING --samples", "--with URL --samples --server WORKING"},
 		"copy":      {"--to WORKING/api/v1/write", "--to URL/api/v1/write --server WORKING", "--to URL/api/v1/write --server WORKING --no-verify"},

@@ -39,6 +39,9 @@ func (f *remoteWriteFeature) reload(_ *services, c *settings) {
 	f.forwarder.Apply(endpoints, c.ExternalLabels)
 }
 
+// Routes implements server.Feature.
+func (f *remoteWriteFeature) Routes() []api.Route { return f.forwarder.Routes() }
+
 // Notifications implements feature.
 func (f *remoteWriteFeature) Notifications() (list []api.Notification) {
 	for _, p := range f.forwarder.Problems() {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// remoteWriteFlags returns the flags for forwarding to a receiver that responds to all requests with a status.
+// remoteWriteFlags returns the flags for forwarding to a receiver that responds to all samples with a status.
 func remoteWriteFlags(t *testing.T, status int) []string {
 	return changingRemoteWriteFlags(t, func() int { return status })
 }
@@ -18,8 +18,10 @@ func remoteWriteFlags(t *testing.T, status int) []string {
 // changingRemoteWriteFlags is remoteWriteFlags for a status that can change.
 func changingRemoteWriteFlags(t *testing.T, status func() int) []string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.WriteHeader(status())
+		size, _ := io.Copy(io.Discard, r.Body)
+		if code := status(); size > 1 || code != http.StatusBadRequest { // An empty request has no invalid samples.
+			w.WriteHeader(code)
+		}
 	}))
 	t.Cleanup(server.Close)
 	file := filepath.Join(t.TempDir(), "prometheus.yml")

@@ -68,6 +68,7 @@ func worstParameters() []worstInput {
 	add(http.MethodPost, http.StatusBadRequest, "admin/tsdb/snapshot", "skip_head")
 	add(http.MethodPost, http.StatusBadRequest, "admin/recover", "block", "confirm")
 	add(http.MethodPost, http.StatusBadRequest, "admin/object_store/release", "store")
+	add(http.MethodPost, http.StatusBadRequest, "admin/remote_write/resend", "destination")
 	add(http.MethodPost, http.StatusBadRequest, "admin/retention/dry_run", "rules", "retention")
 	add(http.MethodPost, http.StatusBadRequest, "relabel/dry_run", "series[]")
 	inputs = append(inputs, worstInput{name: "relabel/dry_run many series", method: http.MethodGet, status: http.StatusOK,

@@ -21,6 +21,7 @@ type coordinator struct {
 	started      time.Time      // see startTime
 	firstIndexes map[int]uint64 // the end of each log when the destination was added
 	saved        time.Time
+	backlogSaved time.Time
 	shards       map[int]*shardState
 }
 
@@ -58,6 +59,8 @@ func (c *coordinator) run(ctx context.Context) {
 	c.supervise(records)
 	if err := c.save(context.WithoutCancel(ctx), records); err != nil {
 		c.log.Warn("failed to save the remote write cursors; some samples will be sent again", "err", err)
+	} else if err := c.saveBacklog(context.WithoutCancel(ctx), c.load(), true); err != nil {
+		c.log.Debug("failed to save the remote write backlog", "err", err)
 	}
 }
 
@@ -69,7 +72,7 @@ func (c *coordinator) round(ctx context.Context) {
 	saveErr := c.save(ctx, records)
 	records = c.load()
 	c.publish(records)
-	if err := errors.Join(saveErr, c.claim(ctx, records)); err != nil && ctx.Err() == nil {
+	if err := errors.Join(saveErr, c.saveBacklog(ctx, records, false), c.claim(ctx, records)); err != nil && ctx.Err() == nil {
 		c.log.Debug("failed to change the remote write cursors", "err", err)
 	}
 }
@@ -179,7 +182,7 @@ func (c *coordinator) release(s *shardState) {
 func (c *coordinator) publish(records map[int]record) {
 	now := c.o.Now().UnixMilli()
 	slowest := int64(math.MaxInt64)
-	lag := lagStatus{since: now}
+	lag := lagStatus{since: now, gaps: gapsOf(records)}
 	for i, s := range c.shards {
 		r := records[i]
 		if s.worker != nil {

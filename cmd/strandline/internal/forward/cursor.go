@@ -23,6 +23,8 @@ type cursor struct {
 	Since int64 `json:"since"`
 	// Cutoffs were in effect before the oldest undelivered sample was written. See expiredPart.
 	Cutoffs shard.TailCutoffs `json:"cutoffs"`
+	// Gaps cover the samples that were rejected or abandoned. Only Forwarder.Resend sends them. They are sorted and disjoint.
+	Gaps []model.TimeRange `json:"gaps,omitempty"`
 }
 
 // extend returns the cursor at another index, given the time ranges of the entries up to it. The index is lower than
@@ -34,6 +36,22 @@ func (c cursor) extend(index uint64, written []model.TimeRange) cursor {
 	c.After = min(c.After, index)
 	c.Index = index
 	c.Pending = joinRanges(slices.Concat(c.Pending, written))
+	return c
+}
+
+// withGaps returns the cursor with additional gaps.
+func (c cursor) withGaps(gaps []model.TimeRange) cursor {
+	if len(gaps) > 0 {
+		c.Gaps = joinRanges(slices.Concat(c.Gaps, gaps))
+	}
+	return c
+}
+
+// withGapsPending returns a cursor that sends the gaps again, whichever entries have written them.
+func (c cursor) withGapsPending() cursor {
+	c.Pending = joinRanges(slices.Concat(c.Pending, c.Gaps))
+	c.After = 0
+	c.Gaps = nil
 	return c
 }
 

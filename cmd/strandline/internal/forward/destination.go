@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -23,6 +24,8 @@ const (
 	messageV2 = "io.prometheus.write.v2.Request"
 	// logInterval is the minimum time between two log messages about the same problem.
 	logInterval = time.Minute
+
+	failureMessage = "remote write failed; the samples stay in storage and are sent later"
 )
 
 // destination is what the workers of one endpoint share. It is safe for concurrent use.
@@ -56,6 +59,7 @@ type destination struct {
 
 	// The responses set these.
 	hasResponded atomic.Bool // it has accepted or rejected a request
+	hasWritten   atomic.Bool // since the last checkReceiver
 	isStrandline atomic.Bool
 
 	histogramWarning, downsampledWarning, ownMetricsWarning, importWarning sync.Once
@@ -176,7 +180,7 @@ func (d *destination) observe(ctx context.Context, a remotewrite.Attempt) {
 		d.metrics.failedRequests.Inc()
 	}
 	if d.noteAttempt(a.Err) {
-		d.log.Warn("remote write failed; the samples stay in storage and are sent later", "err", a.Err)
+		d.log.Warn(failureMessage, "err", a.Err)
 	}
 }
 
@@ -213,16 +217,40 @@ func (d *destination) takeLastingFailure(duration time.Duration) error {
 	return failure
 }
 
-// count records what the receiver has done with samples. Rejected exemplars are ignored, because many receivers store none.
-func (d *destination) count(r remotewrite.Result) {
-	d.metrics.sent.Add(float64(r.Written.Samples + r.Written.Histograms))
-	rejected := r.Rejected.Samples + r.Rejected.Histograms
-	if rejected == 0 {
-		return
+// checkReceiver is called after all samples of a lane were rejected. It returns an error if the receiver also rejects a
+// request without samples, as VictoriaMetrics does for a wrong path. The samples are then not the cause, and stay pending.
+//
+// A receiver may reject all empty requests, so the check is skipped if it has stored samples since the last one.
+func (d *destination) checkReceiver(ctx context.Context, reason string) error {
+	if d.hasWritten.Swap(false) {
+		return nil
 	}
-	d.metrics.rejected.Add(float64(rejected))
-	if d.noteRejection(r.Reason) {
-		d.log.Warn("the remote write receiver rejected samples; they are not sent again", "samples", rejected, "err", r.Reason)
+	accepted, err := d.sender.Probe(ctx)
+	if accepted || err != nil {
+		return err
+	}
+	err = fmt.Errorf("the receiver rejects every request, so check its url; %s", reason)
+	d.metrics.failedRequests.Inc()
+	d.mu.Lock()
+	isDue := logIsDue(&d.mu.failureLogged)
+	d.mu.Unlock()
+	if isDue {
+		d.log.Warn(failureMessage, "err", err)
+	}
+	return err
+}
+
+func (d *destination) countWritten(samples int) {
+	if samples > 0 {
+		d.metrics.sent.Add(float64(samples))
+		d.hasWritten.Store(true)
+	}
+}
+
+func (d *destination) countRejected(samples int, reason string) {
+	d.metrics.rejected.Add(float64(samples))
+	if d.noteRejection(reason) {
+		d.log.Warn("the remote write receiver rejected samples; correct the cause and run strandline resend", "samples", samples, "err", reason)
 	}
 }
 

@@ -18,6 +18,12 @@
 // Each step (transmission.go) passes its samples through a buffer (buffer.go), which relabels them (relabel.go), to a
 // remotewrite.Sender. The number of buffers, not that of shards, determines the memory and the concurrency.
 //
+// # Gaps
+//
+// A cursor advances past rejected samples, but keeps their time ranges as gaps, which an operator can send again
+// (resend.go). It does not advance while the receiver rejects every request. A destination that has lost its cursors
+// gets its former backlog as gaps (backlog.go).
+//
 // # Ownership
 //
 // Only a replica can read by log index, so shards are not units of package assign. Instead, the record names its owner,
@@ -31,7 +37,7 @@
 // A recovery can shorten a log, whose indexes are then reused. It records where each log ended, and the next claim moves
 // the cursor back to that index. A standalone server also moves back the cursors that are ahead of its logs at startup (start.go).
 //
-// Older releases ignore the records, so no feature level is required. Backups omit them.
+// Older releases ignore the records, so no feature level is required. Backups omit the cursors.
 //
 // # Loops
 //

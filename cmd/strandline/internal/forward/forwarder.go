@@ -134,6 +134,9 @@ func (f *Forwarder) unusedRecords() *model.RecordChange {
 			change.Guards = append(change.Guards, model.Guard{Key: stored.Key, Rev: stored.Rev})
 			change.Changes = append(change.Changes, model.Change{Key: stored.Key, Delete: true})
 		}
+		if key := backlogKey(prefix); readValue(f.o.Store, key) != "" {
+			change.Changes = append(change.Changes, model.Change{Key: key, Delete: true})
+		}
 	}
 	return &change
 }

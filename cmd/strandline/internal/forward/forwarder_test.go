@@ -41,6 +41,7 @@ type testReceiver struct {
 	url     string
 	status  atomic.Int32 // of all responses; 0 stores the samples
 	failed  atomic.Int32
+	invalid atomic.Pointer[string] // if it is set, requests with samples are rejected with this text
 	history atomic.Int32           // requests that are marked as an import
 	id      atomic.Pointer[string] // if it is set, the receiver responds as a Strandline server
 	mu      struct {
@@ -59,6 +60,10 @@ func newTestReceiver(t *testing.T) *testReceiver {
 		if status := r.status.Load(); status != 0 {
 			r.failed.Add(1)
 			http.Error(w, "test failure", int(status))
+			return
+		}
+		if text := r.invalid.Load(); text != nil && len(compressed) > 1 {
+			http.Error(w, *text, http.StatusBadRequest)
 			return
 		}
 		if id := r.id.Load(); id != nil {
@@ -312,16 +317,6 @@ func TestShardWaitsForTheSlowestOne(t *testing.T) {
 	pause, err := w.step(t.Context()) // it has no buffers, so it would block if it tried to send
 	require.NoError(t, err)
 	require.Equal(t, time.Second, pause)
-}
-
-func TestRejectionIsReportedAndSkipped(t *testing.T) {
-	f := newFixture(t)
-	f.receiver.status.Store(http.StatusBadRequest)
-	forwarder := f.start(Options{}, f.receiver.url)
-	f.write(time.Now())
-	f.awaitRecords("a rejection and an advanced cursor", func(r record) bool { return r.Rejection != "" && len(r.Pending) == 0 })
-	f.await("the problem", func() bool { return len(forwarder.Problems()) > 0 })
-	require.Contains(t, forwarder.Problems()[0].Text, "test failure")
 }
 
 func TestOwnMetricsThatMixWithTheReceiversAreReported(t *testing.T) {

@@ -33,7 +33,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Help: "Estimated time since the oldest sample that has not been sent to the destination was written, in seconds. It covers all shards of a cluster.",
 		}, []string{destinationLabel}),
 		sent:           counter("strandline_remote_write_samples_total", "Total number of samples that this node has sent and the destination has accepted."),
-		rejected:       counter("strandline_remote_write_rejected_samples_total", "Total number of samples that the destination has rejected. They are not sent again."),
+		rejected:       counter("strandline_remote_write_rejected_samples_total", "Total number of samples that the destination has rejected. Only strandline resend sends them again."),
 		dropped:        counter("strandline_remote_write_dropped_samples_total", "Total number of samples that were not sent. The reason is the remote_write key that excludes them, or downsampled for imported downsampled data.", "reason"),
 		expired:        counter("strandline_remote_write_expired_seconds_total", "Total length of the time ranges in which retention or downsampling may have removed samples before they were sent, in seconds. It is divided by the number of shards."),
 		failedRequests: counter("strandline_remote_write_failed_requests_total", "Total number of remote write requests that failed and will be repeated."),

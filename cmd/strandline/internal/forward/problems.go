@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -11,8 +13,8 @@ const (
 	reportedLag = time.Minute
 	// reportedRejection is how long a rejection is a Problem.
 	reportedRejection = 10 * time.Minute
-	// reportedExpiry is how long expired samples are a Problem. It lasts until the morning after an outage.
-	reportedExpiry = 24 * time.Hour
+	// reportedGap is how long expired, rejected or abandoned samples are a Problem. It lasts until the morning after an outage.
+	reportedGap = 24 * time.Hour
 )
 
 // ownMetricsProblem is reported because two servers that listen on the same address have the same labels.
@@ -28,6 +30,8 @@ type Problem struct {
 // lagStatus summarizes the records of a destination.
 type lagStatus struct {
 	since int64 // the minimum of cursor.Since
+	start int64 // the maximum of record.Start
+	gaps  []model.TimeRange
 	status
 }
 
@@ -37,6 +41,7 @@ func (l *lagStatus) add(r record) {
 		l.Error = cmp.Or(r.Error, l.Error)
 	}
 	l.Error = cmp.Or(l.Error, r.Error)
+	l.start = max(l.start, r.Start)
 	if r.Rejected > l.Rejected {
 		l.Rejected = r.Rejected
 		l.Rejection = r.Rejection
@@ -66,9 +71,14 @@ func (f *Forwarder) Problems() (problems []Problem) {
 			problems = append(problems, Problem{text, since})
 		}
 		if at := time.UnixMilli(l.Rejected); now.Sub(at) < reportedRejection {
-			problems = append(problems, Problem{fmt.Sprintf("Remote write to %s has rejected samples, which are not sent again: %s.", d.Name, l.Rejection), at})
+			problems = append(problems, Problem{fmt.Sprintf("Remote write to %s has rejected samples: %s.", d.Name, l.Rejection), at})
 		}
-		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedExpiry {
+		if at := time.UnixMilli(max(l.Rejected, l.start)); len(l.gaps) > 0 && now.Sub(at) < reportedGap {
+			text := fmt.Sprintf("Remote write to %s may lack samples between %s, which were rejected, or abandoned by a restore or a renamed destination. "+
+				"To send them, run `strandline resend %[1]s`.", d.Name, model.Span(l.gaps[0].MinT, l.gaps[len(l.gaps)-1].MaxT))
+			problems = append(problems, Problem{text, at})
+		}
+		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedGap {
 			text := fmt.Sprintf("Remote write to %s has a gap, because retention or downsampling removed samples before they were sent, most recently between %s.", d.Name, l.Expiry)
 			problems = append(problems, Problem{text, at})
 		}

@@ -55,16 +55,21 @@ func (r record) exists() bool { return r.rev != 0 }
 
 func decodeRecord(stored model.Record) record {
 	var r record
-	if json.Unmarshal(stored.Value, &r) != nil || r.Version != recordVersion {
+	if json.Unmarshal(stored.Value, &r) != nil || r.Version != recordVersion || !areDisjoint(r.Pending) || !areDisjoint(r.Gaps) {
 		return record{rev: stored.Rev, err: errBadRecord}
-	}
-	for i, pending := range r.Pending {
-		if pending.MinT > pending.MaxT || i > 0 && pending.MinT <= r.Pending[i-1].MaxT {
-			return record{rev: stored.Rev, err: errBadRecord}
-		}
 	}
 	r.rev = stored.Rev
 	return r
+}
+
+// areDisjoint reports whether ranges are valid, sorted and disjoint.
+func areDisjoint(ranges []model.TimeRange) bool {
+	for i, r := range ranges {
+		if r.MinT > r.MaxT || i > 0 && r.MinT <= ranges[i-1].MaxT {
+			return false
+		}
+	}
+	return true
 }
 
 // loadRecords returns the records of a destination by shard.

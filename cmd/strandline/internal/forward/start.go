@@ -74,7 +74,7 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 		if begin, ok := c.firstIndexes[i]; ok && tail.LoadedIndex() <= begin {
 			first = first.rewind(begin)
 		}
-		return first, true
+		return first.withGaps(c.abandonedBefore(r.Start)), true
 	}
 	start := r.rewind(c.o.Shards.RecoveredIndex(i, r.rev))
 	// A leader does not wait for the index, because the log may have been shortened without a record of it.

@@ -3,10 +3,12 @@ package forward
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,6 +26,11 @@ type transmission struct {
 
 	withheld      []model.TimeRange // see withheldRanges
 	knowsWithheld bool
+
+	mu struct {
+		sync.Mutex
+		rejected []model.TimeRange // of the lanes of which any sample was rejected
+	}
 }
 
 // newTransmission returns a transmission from a cursor. The caller must acquire and release its buffer.
@@ -97,14 +104,56 @@ func (t *transmission) flush(ctx context.Context) error {
 	for _, series := range b.lanes {
 		part := b.batch
 		part.Series = series
-		g.Go(func() error {
-			result, err := sender.Send(ctx, &part)
-			t.d.count(result)
-			return err
-		})
+		g.Go(func() error { return t.sendLane(ctx, sender, &part) })
 	}
 	if err := g.Wait(); err != nil {
 		return sendError{err}
 	}
 	return nil
+}
+
+// sendLane sends a part of the buffer. It is safe for concurrent use.
+func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender, part *model.Batch) error {
+	result, err := sender.Send(ctx, part)
+	written := result.Written.Samples + result.Written.Histograms
+	rejected := result.Rejected.Samples + result.Rejected.Histograms // Many receivers store no exemplars.
+	t.d.countWritten(written)
+	if err != nil || rejected == 0 {
+		return err
+	}
+	if written == 0 {
+		if err := t.d.checkReceiver(ctx, result.Reason); err != nil {
+			return err
+		}
+	}
+	t.d.countRejected(rejected, result.Reason)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.rejected = joinRanges(append(t.mu.rejected, timeRangeOf(part)))
+	return nil
+}
+
+// gaps returns time ranges that cover the rejected samples.
+func (t *transmission) gaps() []model.TimeRange {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.rejected
+}
+
+// timeRangeOf returns the range of the floats and histograms of a batch's series.
+func timeRangeOf(b *model.Batch) model.TimeRange {
+	r := model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
+	include := func(t int64) {
+		r.MinT = min(r.MinT, t)
+		r.MaxT = max(r.MaxT, t)
+	}
+	for _, s := range b.Series {
+		for _, t := range b.T[s.From:s.To] {
+			include(t)
+		}
+		for _, h := range b.Hist[s.HFrom:s.HTo] {
+			include(h.T)
+		}
+	}
+	return r
 }

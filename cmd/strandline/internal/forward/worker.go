@@ -175,7 +175,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	}
 	c.Index = index
 	c.After = index
-	w.advance(c, true)
+	w.advance(c.withGaps(t.gaps()), true)
 	return nil
 }
 
@@ -240,7 +240,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	if isEmpty {
 		w.skipWidth = min(2*width, 1<<62)
 	}
-	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime), !isEmpty)
+	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime).withGaps(t.gaps()), !isEmpty)
 	return nil
 }
 

@@ -1,0 +1,83 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// resendAttempts limits the conflicts with the nodes that save their cursors.
+const resendAttempts = 10
+
+// Gap is a period in which a destination has rejected samples, or in which its backlog was abandoned.
+type Gap struct {
+	Destination string    `json:"destination"`
+	Start       time.Time `json:"start"`
+	End         time.Time `json:"end"`
+}
+
+// gapsOf returns the gaps of all shards, without the times that retention has removed.
+func gapsOf(records map[int]record) []model.TimeRange {
+	var gaps []model.TimeRange
+	for _, r := range records {
+		stored := cursor{Pending: r.Gaps}.withoutBefore(max(r.Cutoffs.Retention, 0))
+		gaps = append(gaps, stored.Pending...)
+	}
+	return joinRanges(gaps)
+}
+
+// Resend returns the gaps of the destination with a name, or of all if it is empty. Unless dryRun is set, their samples
+// are then sent again in the background.
+func (f *Forwarder) Resend(ctx context.Context, name string, dryRun bool) ([]Gap, error) {
+	destinations := slices.DeleteFunc(slices.Clone(*f.destinations.Load()), func(d *destination) bool { return name != "" && d.Name != name })
+	if name != "" && len(destinations) == 0 {
+		return nil, api.BadParam("destination", fmt.Errorf("remote_write has no entry with the name %.100q", name))
+	}
+	list := []Gap{}
+	for _, d := range destinations {
+		gaps, err := d.resend(ctx, dryRun)
+		if err != nil {
+			return nil, &query.Error{Kind: query.Unavailable, Err: err}
+		}
+		for _, r := range gaps {
+			list = append(list, Gap{Destination: d.Name, Start: dateOf(r.MinT), End: dateOf(r.MaxT)})
+		}
+	}
+	return list, nil
+}
+
+// dateOf returns a time that JSON can represent, whatever timestamp a sender has used.
+func dateOf(t int64) time.Time {
+	latest := time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+	return time.UnixMilli(min(t, latest.UnixMilli())).UTC()
+}
+
+// resend makes the gaps pending in the records. It also releases their shards, so that the owners restart from them.
+func (d *destination) resend(ctx context.Context, dryRun bool) (_ []model.TimeRange, err error) {
+	for range resendAttempts {
+		if err := d.o.Sync(ctx); err != nil {
+			return nil, err
+		}
+		records := loadRecords(d.o.Store, d.prefix)
+		var change model.RecordChange
+		for i, r := range records {
+			if len(r.Gaps) == 0 || dryRun {
+				continue
+			}
+			// The new revision would hide a recovery from the next owner.
+			r.cursor = r.withGapsPending().rewind(d.o.Shards.RecoveredIndex(i, r.rev))
+			r.Owner = ""
+			putRecord(&change, d.prefix, i, r)
+		}
+		if err = changeRecords(ctx, d.o.Store, &change); !errors.Is(err, model.ErrConflict) {
+			return gapsOf(records), err
+		}
+	}
+	return nil, err
+}

@@ -1,0 +1,89 @@
+package forward
+
+import (
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+func (f *fixture) awaitProblem(forwarder *Forwarder, text string) {
+	f.t.Helper()
+	f.await(text, func() bool {
+		return slices.ContainsFunc(forwarder.Problems(), func(p Problem) bool { return strings.Contains(p.Text, text) })
+	})
+}
+
+// resend waits until all shards have gaps, and checks that only a resend delivers them.
+func (f *fixture) resend(forwarder *Forwarder) {
+	f.t.Helper()
+	f.awaitRecords("a gap and an advanced cursor", func(r record) bool { return len(r.Gaps) > 0 && len(r.Pending) == 0 })
+	f.awaitProblem(forwarder, "strandline resend "+f.name)
+	f.receiver.invalid.Store(nil)
+	listed, err := forwarder.Resend(f.t.Context(), "", true)
+	require.NoError(f.t, err)
+	require.NotEmpty(f.t, listed)
+	require.Empty(f.t, f.receiver.received())
+
+	sent, err := forwarder.Resend(f.t.Context(), f.name, false)
+	require.NoError(f.t, err)
+	require.Equal(f.t, listed, sent)
+	f.awaitDelivery()
+	f.await("the end of the backlog", func() bool { return readValue(f.db, backlogKey(prefixOf(f.name))) == "" })
+}
+
+// startWithWrongURL writes samples to a receiver that rejects every request.
+func (f *fixture) startWithWrongURL() *Forwarder {
+	wrong := newTestReceiver(f.t)
+	wrong.status.Store(http.StatusBadRequest)
+	forwarder := f.start(Options{}, wrong.url)
+	f.write(ago(time.Hour), time.Now())
+	f.awaitRecords("an error", func(r record) bool { return strings.Contains(r.Error, "rejects every request") })
+	return forwarder
+}
+
+func TestWrongURLLosesNothing(t *testing.T) {
+	f := newFixture(t)
+	f.addDestination(f.startWithWrongURL(), f.receiver.url)
+	f.awaitDelivery()
+}
+
+func TestRejectedSamplesAreResent(t *testing.T) {
+	f := newFixture(t)
+	f.receiver.invalid.Store(new("too many series"))
+	forwarder := f.start(Options{}, f.receiver.url)
+	f.write(time.Now())
+	f.awaitProblem(forwarder, "too many series")
+	f.resend(forwarder)
+	_, err := forwarder.Resend(t.Context(), "misspelled", false)
+	require.ErrorContains(t, err, "no entry with the name")
+}
+
+func TestBacklogOfRenamedDestinationIsResent(t *testing.T) {
+	f := newFixture(t)
+	forwarder := f.startWithWrongURL()
+	f.name = "corrected"
+	f.addDestination(forwarder, f.receiver.url)
+	f.resend(forwarder)
+}
+
+func TestBacklogIsResentAfterRestore(t *testing.T) {
+	f := newFixture(t)
+	f.startWithWrongURL().Close()
+	backups := t.TempDir()
+	_, err := f.db.Backup(t.Context(), "b", &engine.BackupOptions{Dir: backups})
+	require.NoError(t, err)
+	require.NoError(t, f.db.Close())
+	f.dir = t.TempDir()
+	_, err = engine.Restore(t.Context(), vfs.OS{}, filepath.Join(backups, "b"), f.dir)
+	require.NoError(t, err)
+	f.open()
+	f.resend(f.start(Options{}, f.receiver.url))
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+)
+
+// resendFlags are the flags of the resend command.
+type resendFlags struct {
+	queryFlags
+	dryRun bool
+}
+
+func newResend() *cobra.Command {
+	var f resendFlags
+	cmd := &cobra.Command{
+		Use:   "resend [DESTINATION]",
+		Short: "Send rejected or abandoned samples to remote write destinations again",
+		Long: `List the periods in which a remote write destination has rejected samples, or in which a restore or a new name
+has abandoned its backlog. The server then sends all samples of these periods again, in the background.
+Without a destination, the command applies to all of them.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return runResend(cmd, &f, args) },
+	}
+	f.clusterFlags(cmd)
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "list the periods without sending them")
+	return cmd
+}
+
+func runResend(cmd *cobra.Command, f *resendFlags, args []string) error {
+	response, err := f.Change(cmd.Context(), forward.ResendPath, url.Values{"destination": args, "dry_run": {strconv.FormatBool(f.dryRun)}})
+	if err != nil {
+		return err
+	}
+	if f.format == "json" {
+		return writeJSON(cmd.OutOrStdout(), response)
+	}
+	var gaps []forward.Gap
+	if err := json.Unmarshal(response.Data, &gaps); err != nil {
+		return err
+	}
+	return writeGaps(cmd.OutOrStdout(), gaps, f.dryRun)
+}
+
+func writeGaps(w io.Writer, gaps []forward.Gap, dryRun bool) error {
+	if len(gaps) == 0 {
+		_, err := fmt.Fprintln(w, "No samples were rejected or abandoned.")
+		return err
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "DESTINATION\tSTART\tEND")
+	for _, g := range gaps {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", g.Destination, g.Start.Format(time.RFC3339), g.End.Format(time.RFC3339))
+	}
+	if !dryRun {
+		fmt.Fprintln(table, "These periods are sent in the background. If samples are rejected again, --dry-run lists them.")
+	}
+	return table.Flush()
+}
