@@ -62,7 +62,7 @@ func TestTailReturnsOnlyNewSamples(t *testing.T) {
 	var got []string
 	_, err := tail.Next(describeTo(&got))
 	require.NoError(t, err)
-	require.Equal(t, []string{"a float 1", "a float 5000"}, got)
+	require.Equal(t, []string{"a float 5000", "a float 1"}, got, "in time order")
 }
 
 func TestTailReadKeepsTimeOrderAndEmptiesItsRange(t *testing.T) {

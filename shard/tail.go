@@ -64,7 +64,8 @@ type Tail struct {
 	spare []byte // the buffer that Next has decoded
 }
 
-// OpenTail returns a Tail that has overflowed. It uses about twice maxBytes of memory, and must be closed.
+// OpenTail returns a Tail that has overflowed. It uses about twice maxBytes of memory, and a third time
+// that while Next sorts. It must be closed.
 func (s *Shard) OpenTail(maxBytes int) *Tail {
 	h := s.head
 	h.mu.Lock()
@@ -164,17 +165,13 @@ func (t *Tail) writtenLocked(after uint64) (index uint64, times []model.TimeRang
 	return h.mu.applied, times, nil
 }
 
-// Next passes the buffered samples to emit in log order, and returns the log index that they reach. It omits the retries
-// that the head has recognized. After any error, the Tail has overflowed.
+// Next passes the buffered samples to emit, and returns the log index that they reach. The samples of each series are in
+// time order. If the buffer spans more than a window, each batch is within one window, and the windows are in order; see
+// TailWindowStart. Next omits the retries that the head has recognized. After any error, the Tail has overflowed.
 func (t *Tail) Next(emit func(*model.Batch) error) (index uint64, err error) {
 	index, err = t.swapBuffers()
-	var b model.Batch
-	var keys []byte
-	for r := newReader(t.spare); err == nil && len(r.B) > 0; {
-		b.Reset()
-		if keys, err = t.decode(r, &b, keys[:0]); err == nil {
-			err = emit(&b)
-		}
+	if err == nil {
+		err = t.emitSpare(emit)
 	}
 	if err != nil {
 		defer t.q.hold().release()
@@ -182,6 +179,23 @@ func (t *Tail) Next(emit func(*model.Batch) error) (index uint64, err error) {
 		return 0, err
 	}
 	return index, nil
+}
+
+func (t *Tail) emitSpare(emit func(*model.Batch) error) (err error) {
+	var b model.Batch
+	var keys []byte
+	for records := range inTimeOrder(t.spare) {
+		for r := newReader(records); len(r.B) > 0; {
+			b.Reset()
+			if keys, err = t.decode(r, &b, keys[:0]); err != nil {
+				return err
+			}
+			if err := emit(&b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (t *Tail) swapBuffers() (index uint64, err error) {

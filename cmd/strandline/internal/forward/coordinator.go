@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -131,6 +132,7 @@ func (c *coordinator) save(ctx context.Context, records map[int]record) error {
 		r := records[i]
 		r.cursor = s.worker.checkpoint()
 		r.Saved = c.o.Now().UnixMilli()
+		r.Oldest = new(s.worker.oldestUndelivered())
 		if _, progressed := s.worker.progress(); progressed {
 			r.Error = ""
 			r.Unreadable = false
@@ -178,16 +180,20 @@ func (c *coordinator) release(s *shardState) {
 	}
 }
 
-// publish updates the lag, and the position of the slowest shard that can make progress.
+// publish updates the lag, and the positions of the shards that can make progress.
 func (c *coordinator) publish(records map[int]record) {
 	now := c.o.Now().UnixMilli()
 	slowest := int64(math.MaxInt64)
 	lag := lagStatus{since: now, gaps: gapsOf(records)}
+	var positions []position
 	for i, s := range c.shards {
 		r := records[i]
+		p := position{at: r.Saved, oldest: *cmp.Or(r.Oldest, new(int64(noSamples)))}
 		if s.worker != nil {
 			r.cursor, _ = s.worker.progress()
+			p = position{at: now, oldest: s.worker.oldestUndelivered()}
 		}
+		p.since = r.Since
 		switch {
 		case r.err != nil:
 			r.Error = r.err.Error()
@@ -196,10 +202,12 @@ func (c *coordinator) publish(records map[int]record) {
 			r.Since = now - time.Since(s.changed).Milliseconds()
 		case !r.Unreadable && (s.worker != nil || now-r.Saved < abandonedAfter || c.mayClaim(i, r)):
 			slowest = min(slowest, r.Since)
+			positions = append(positions, p)
 		}
 		lag.add(r)
 	}
 	c.slowest.Store(slowest)
+	c.positions.Store(&positions)
 	c.lag.Store(&lag)
 	c.metrics.lag.Set(float64(now-lag.since) / 1000)
 	c.ownsMetadata.Store(c.shards[0].worker != nil)

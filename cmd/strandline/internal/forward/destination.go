@@ -53,7 +53,8 @@ type destination struct {
 	sender, historySender *remotewrite.Sender
 
 	// The coordinator sets these.
-	slowest      atomic.Int64 // the minimum cursor.Since that workers wait for
+	slowest      atomic.Int64               // the minimum cursor.Since that workers wait for
+	positions    atomic.Pointer[[]position] // of the shards that can make progress
 	lag          atomic.Pointer[lagStatus]
 	ownsMetadata atomic.Bool
 

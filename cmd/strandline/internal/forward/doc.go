@@ -10,6 +10,7 @@
 // are. If the buffer overflows or the worker is new, it converts the entries above the index to time ranges, and reads
 // those from storage, oldest first. That can repeat delivered samples, but cannot miss any. The shards stay
 // within maxSkew of each other, because Prometheus and Mimir reject samples that are an hour older than their newest.
+// That applies to the write times of samples, and during a replay also to their timestamps (replay.go).
 //
 // Retention and downsampling do not wait for a cursor. The worker reports the pending ranges that they have passed (expiry.go).
 //

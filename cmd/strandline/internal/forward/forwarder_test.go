@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,7 +159,7 @@ func (f *fixture) newForwarder(o Options) *Forwarder {
 		o.Store = f.db
 	}
 	o.Logger = slog.New(slog.NewTextHandler(f.t.Output(), nil))
-	o.tick = 10 * time.Millisecond
+	o.tick = cmp.Or(o.tick, 10*time.Millisecond)
 	forwarder := New(o)
 	f.t.Cleanup(forwarder.Close)
 	return forwarder

@@ -35,6 +35,8 @@ type record struct {
 	Owner string `json:"owner,omitempty"` // "" if the shard has been released
 	Saved int64  `json:"saved"`
 	Start int64  `json:"start,omitempty"` // when the destination was added
+	// Oldest is position.oldest at the time of Saved. Earlier releases do not set it.
+	Oldest *int64 `json:"oldest,omitempty"`
 	status
 
 	rev uint64 // 0 if the record does not exist

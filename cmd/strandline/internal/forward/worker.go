@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -37,6 +38,9 @@ type worker struct {
 	// Only the worker's goroutine uses these.
 	indexTime int64  // when the tail was last restarted
 	skipWidth uint64 // of the next slice, while slices are empty
+	isPaced   bool   // the pending ranges are a replay; see replay.go
+
+	window atomic.Pointer[int64] // the start of the window of a replay that sendTail is sending, or nil
 
 	mu struct {
 		sync.Mutex
@@ -143,6 +147,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 			return 0, err
 		}
 		c = c.extend(index, written).updateSince(w.indexTime)
+		w.isPaced = isReplay(c.Pending) && c.Pending[0].MinT < c.Since-sliceWidth
 		w.advance(c, false)
 	}
 	if c.Since-maxSkew > w.d.slowest.Load() {
@@ -166,7 +171,12 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	defer t.release()
 	c.Cutoffs = w.tail.Cutoffs()
 	c.Since = w.d.o.Now().UnixMilli()
-	index, err := w.tail.Next(func(b *model.Batch) error { return t.add(ctx, b) })
+	add := t.add
+	if isReplay(w.checkpoint().Pending) {
+		add = w.pacedAdd(t, c.Since)
+		defer w.window.Store(nil)
+	}
+	index, err := w.tail.Next(func(b *model.Batch) error { return add(ctx, b) })
 	if err != nil {
 		return err
 	}
@@ -210,6 +220,9 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 		slice.MaxT = slice.MinT + int64(width-1)
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
+	if w.isPaced && !isWide {
+		w.isPaced = w.awaitOthers(ctx, slice.MinT, w.indexTime)
+	}
 	t := w.d.newTransmission(c)
 	if err := t.acquire(ctx); err != nil {
 		return err
