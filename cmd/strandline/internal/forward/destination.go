@@ -16,7 +16,6 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -99,6 +98,7 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 	options.MaxSamples = queue.MaxSamplesPerSend
 	options.RetryAll = true
 	options.Observe = d.observe
+	options.Describe = d.describe
 	if string(e.Config.ProtobufMessage) != messageV2 {
 		options.Protocol = remotewrite.V1
 	}
@@ -295,27 +295,4 @@ func (d *destination) dropDownsampled(samples int64) {
 	d.downsampledWarning.Do(func() {
 		d.log.Warn("imported downsampled data is not forwarded; transfer it with strandline import or strandline copy")
 	})
-}
-
-// sendMetadata sends all metric metadata at its interval while this node owns shard 0. A failure does not affect samples.
-func (d *destination) sendMetadata(ctx context.Context) {
-	options := d.senderOptions()
-	options.MaxSamples = d.Config.MetadataConfig.MaxSamplesPerSend
-	sender := remotewrite.NewSender(options)
-	var last time.Time
-	for clock.Sleep(ctx, clock.Real{}, d.o.tick) {
-		if !d.ownsMetadata.Load() || time.Since(last) < time.Duration(d.Config.MetadataConfig.SendInterval) {
-			continue
-		}
-		var result remotewrite.Result
-		list, err := d.o.Store.Metadata(ctx, "")
-		if err == nil {
-			result, err = sender.Send(ctx, &model.Batch{Metadata: list})
-		}
-		if ctx.Err() == nil && (err != nil || result.Reason != "") {
-			d.metrics.failedRequests.Inc()
-			d.log.Debug("failed to send metric metadata", "err", err, "rejection", result.Reason)
-		}
-		last = time.Now()
-	}
 }

@@ -37,6 +37,9 @@ type Encoder struct {
 	series    []byte            // the current one; empty if there is none
 	symbols   map[string]uint64 // of a 2.0 message
 
+	describe func(name string) (model.Metadata, bool) // see Options.Describe
+	metadata map[string][]byte                        // the encoded fields of a 2.0 message, by series name
+
 	item, refs, compressed []byte // scratch
 }
 
@@ -47,6 +50,7 @@ func (e *Encoder) Reset(p Protocol) {
 	e.allSeries = e.allSeries[:0]
 	e.series = e.series[:0]
 	clear(e.symbols)
+	clear(e.metadata)
 }
 
 // BeginSeries begins a TimeSeries. It must precede AddSample, AddHistogram and AddExemplar.
@@ -156,6 +160,7 @@ func (e *Encoder) encode(r *request, p Protocol) ([]byte, error) {
 		for i := s.EFrom; i < s.ETo; i++ {
 			e.AddExemplar(&b.Exemplars[i])
 		}
+		e.addSeriesMetadata(s.Key)
 	}
 	return e.compress(), nil
 }

@@ -52,6 +52,8 @@ type Options struct {
 	RetryAll               bool
 	MinBackoff, MaxBackoff time.Duration                  // defaults: 100ms and 5s
 	Observe                func(context.Context, Attempt) // is called after each attempt
+	// Describe, if set, returns the metadata for a series name, which 2.0 sends with each series.
+	Describe func(name string) (_ model.Metadata, ok bool)
 
 	policy *client.Policy // replaces Timeout and the options for retries
 }
@@ -137,7 +139,7 @@ type Sender struct {
 func NewSender(o Options) *Sender {
 	o.EnsureDefaults()
 	s := &Sender{o: o}
-	s.encoders.New = func() any { return new(Encoder) }
+	s.encoders.New = func() any { return &Encoder{describe: o.Describe, metadata: map[string][]byte{}} }
 	s.requests.New = func() any { return new(request) }
 	return s
 }
@@ -156,7 +158,7 @@ func (s *Sender) lacksV2() bool {
 }
 
 // Send sends a batch, whose keys must be canonical, in consecutive requests. Rejected samples are not an error. After
-// an error, the result covers only the completed requests. Metadata is always sent in 1.0.
+// an error, the result covers only the completed requests. Batch.Metadata is always sent in 1.0.
 func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
 	result := Result{Summaries: countSummaries(b)}
 	err := s.sendParts(&request{batch: b, series: b.Series}, s.o.MaxSamples, func(r *request) (*response, error) {

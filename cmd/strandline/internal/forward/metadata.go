@@ -1,0 +1,54 @@
+package forward
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// describe returns the metadata that a 2.0 request has for a series name. A Strandline receiver gets it from
+// sendMetadata instead, which is cheaper and preserves the names of the metric families.
+func (d *destination) describe(name string) (_ model.Metadata, ok bool) {
+	if !d.Config.MetadataConfig.Send || d.isStrandline.Load() {
+		return model.Metadata{}, false
+	}
+	for _, suffix := range []string{"", "_total", "_bucket", "_sum", "_count"} {
+		family, ok := strings.CutSuffix(name, suffix)
+		if !ok || family == "" {
+			continue
+		}
+		if list, err := d.o.Store.Metadata(context.Background(), family); err == nil && len(list) > 0 {
+			return list[0], true
+		}
+	}
+	return model.Metadata{}, false
+}
+
+// sendMetadata sends all metric metadata in 1.0 at its interval, while this node owns shard 0 and the series do not
+// include it. A failure does not affect samples.
+func (d *destination) sendMetadata(ctx context.Context) {
+	options := d.senderOptions()
+	options.MaxSamples = d.Config.MetadataConfig.MaxSamplesPerSend
+	sender := remotewrite.NewSender(options)
+	var last time.Time
+	for clock.Sleep(ctx, clock.Real{}, d.o.tick) {
+		isInSeries := d.sender.Protocol() == remotewrite.V2 && !d.isStrandline.Load()
+		if isInSeries || !d.ownsMetadata.Load() || time.Since(last) < time.Duration(d.Config.MetadataConfig.SendInterval) {
+			continue
+		}
+		var result remotewrite.Result
+		list, err := d.o.Store.Metadata(ctx, "")
+		if err == nil {
+			result, err = sender.Send(ctx, &model.Batch{Metadata: list})
+		}
+		if ctx.Err() == nil && (err != nil || result.Reason != "") {
+			d.metrics.failedRequests.Inc()
+			d.log.Debug("failed to send metric metadata", "err", err, "rejection", result.Reason)
+		}
+		last = time.Now()
+	}
+}
