@@ -27,7 +27,7 @@ func backlogOf(records map[int]record) []model.TimeRange {
 	var ranges []model.TimeRange
 	for _, r := range records {
 		ranges = append(ranges, r.Gaps...)
-		if r.Error != "" || r.Saved-r.Since >= reportedLag.Milliseconds() {
+		if r.isBehind() {
 			ranges = append(ranges, r.Pending...)
 			ranges = append(ranges, model.TimeRange{MinT: r.Since - liveAge, MaxT: math.MaxInt64})
 		}

@@ -25,6 +25,9 @@ type cursor struct {
 	Cutoffs shard.TailCutoffs `json:"cutoffs"`
 	// Gaps cover the samples that were rejected or abandoned. Only Forwarder.Resend sends them. They are sorted and disjoint.
 	Gaps []model.TimeRange `json:"gaps,omitempty"`
+	// RepeatsUntil is set from the crash of an owner that was up to date until Pending is empty. That owner has probably
+	// delivered the pending samples up to this timestamp.
+	RepeatsUntil int64 `json:"repeatsUntil,omitempty"`
 }
 
 // extend returns the cursor at another index, given the time ranges of the entries up to it. The index is lower than
@@ -52,6 +55,7 @@ func (c cursor) withGapsPending() cursor {
 	c.Pending = joinRanges(slices.Concat(c.Pending, c.Gaps))
 	c.After = 0
 	c.Gaps = nil
+	c.RepeatsUntil = 0
 	return c
 }
 

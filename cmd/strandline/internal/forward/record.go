@@ -55,6 +55,11 @@ type status struct {
 
 func (r record) exists() bool { return r.rev != 0 }
 
+// isBehind reports whether the owner was failing or had a backlog when it saved the record.
+func (r record) isBehind() bool {
+	return r.Error != "" || r.Saved-r.Since >= reportedLag.Milliseconds()
+}
+
 func decodeRecord(stored model.Record) record {
 	var r record
 	if json.Unmarshal(stored.Value, &r) != nil || r.Version != recordVersion || !areDisjoint(r.Pending) || !areDisjoint(r.Gaps) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
@@ -86,4 +87,22 @@ func TestBacklogIsResentAfterRestore(t *testing.T) {
 	require.NoError(t, err)
 	f.open()
 	f.resend(f.start(Options{}, f.receiver.url))
+}
+
+func TestRepeatsAfterCrashAreNotRejections(t *testing.T) {
+	for reason, isRepeat := range map[string]bool{"out of order sample": true, "too many series": false} {
+		f := newFixture(t)
+		store := &crashableStore{Store: f.db}
+		beforeCrash := time.Now()
+		crashing := f.start(Options{Store: store}, f.receiver.url)
+		store.crashed.Store(true)
+		crashing.Close()
+		f.write(beforeCrash) // The cursors do not show whether these samples were sent.
+
+		f.receiver.invalid.Store(&reason)
+		metrics := (*f.start(Options{}, f.receiver.url).destinations.Load())[0].metrics
+		counted := func() float64 { return testutil.ToFloat64(metrics.repeated) + testutil.ToFloat64(metrics.rejected) }
+		f.await("the repeats", func() bool { return counted() == testSeries })
+		require.Equal(t, isRepeat, testutil.ToFloat64(metrics.rejected) == 0, reason)
+	}
 }

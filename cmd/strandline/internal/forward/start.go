@@ -81,6 +81,9 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 	if index < start.Index && !c.o.Shards.Leads(i) {
 		return cursor{}, false
 	}
+	if hasCrashed := r.Owner != ""; hasCrashed && !r.isBehind() {
+		start.RepeatsUntil = r.Saved + c.o.ticks(takeoverTicks).Milliseconds()
+	}
 	start = withDroppedBlocks(start, r.Saved, tail)
 	if r.Saved <= c.o.created.UnixMilli() || index < start.Index {
 		start, err = withSamplesAfterSave(start, r.Saved, tail)

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ type transmission struct {
 	buffer *buffer // nil unless it has been acquired
 	since  int64   // cursor.Since
 	minT   int64   // older samples exceed sample_age_limit
+
+	mayRepeat bool // see cursor.RepeatsUntil
 
 	withheld      []model.TimeRange // see withheldRanges
 	knowsWithheld bool
@@ -121,6 +124,10 @@ func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender,
 	if err != nil || rejected == 0 {
 		return err
 	}
+	if t.mayRepeat && hasNewerSamples(result.Reason) {
+		t.d.metrics.repeated.Add(float64(rejected))
+		return nil
+	}
 	if written == 0 {
 		if err := t.d.checkReceiver(ctx, result.Reason); err != nil {
 			return err
@@ -131,6 +138,13 @@ func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender,
 	defer t.mu.Unlock()
 	t.mu.rejected = joinRanges(append(t.mu.rejected, timeRangeOf(part)))
 	return nil
+}
+
+// hasNewerSamples reports whether a rejection by Prometheus, Mimir or Thanos means that the receiver already has the
+// same or a later timestamp of a series.
+func hasNewerSamples(reason string) bool {
+	reason = strings.ReplaceAll(reason, "-", " ")
+	return strings.Contains(reason, "out of order") || strings.Contains(reason, "duplicate sample") || strings.Contains(reason, "duplicate timestamp")
 }
 
 // gaps returns time ranges that cover the rejected samples.

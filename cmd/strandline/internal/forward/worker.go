@@ -185,6 +185,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	}
 	c.Index = index
 	c.After = index
+	c.RepeatsUntil = 0
 	w.advance(c.withGaps(t.gaps()), true)
 	return nil
 }
@@ -228,6 +229,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 		return err
 	}
 	defer t.release()
+	t.mayRepeat = c.RepeatsUntil != 0 && slice.MinT <= c.RepeatsUntil
 	isEmpty := true
 	err := w.read(ctx, c.After, slice, func(b *model.Batch) error {
 		isEmpty = false
