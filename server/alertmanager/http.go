@@ -57,7 +57,7 @@ type changedSilences struct {
 
 func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
 	all, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(sync.OnceValue(a.activeAlerts)), nil })
-	sources := filterSilences(all.([]silenceSource), scope.Of(rc), a.withinScope(scope.Of(rc), auth.Of(rc).Team))
+	sources := a.filterSilences(rc, all.([]silenceSource))
 	limitAlerts(sources, budget.Of(api.Context(context.Background(), rc)))
 	succeed(rc, fasthttp.StatusOK, silenceList{sources, a.externalLabels()})
 }
@@ -65,19 +65,22 @@ func (a *SilenceAPI) list(rc *fasthttp.RequestCtx) {
 // ownedBy returns a function that reports whether a request can expire a silence that it sees.
 func (a *SilenceAPI) ownedBy(request context.Context) func(silence) bool {
 	team := auth.Of(request).Team
-	isOwned := a.withinScope(auth.OwnedBy(request), team)
-	return func(one silence) bool { return one.isOfTeam(team) || isOwned(one) }
+	owned := auth.OwnedBy(request)
+	isOwned := a.withinScope(owned)
+	return func(one silence) bool {
+		return owned == nil || one.isOfTeam(team) || !one.isOfOtherTeam(team) && isOwned(one)
+	}
 }
 
 func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 	one, err := parseSilence(rc.PostBody(), auth.Of(rc).Name, a.sender.o.Clock.Now())
-	if err == nil && !a.withinScope(auth.SilencedBy(rc), auth.Of(rc).Team)(one) {
+	if err == nil && !a.withinScope(auth.SilencedBy(rc))(one) {
 		err = errOutsideScope
 	}
 	value, isRestricted := auth.Of(rc).ResultLabel()
 	var warning string
 	if isRestricted && !slices.ContainsFunc(one.Matchers, func(m matcher) bool { return m.Name == auth.TeamLabel && m.Value != "" }) {
-		isShared := !a.withinScope(auth.OwnedBy(rc), auth.Of(rc).Team)(one)
+		isShared := !a.withinScope(auth.OwnedBy(rc))(one)
 		one.added = []matcher{teamMatcher(value, isShared)}
 		if isShared {
 			warning = sharedWarning
@@ -106,7 +109,7 @@ func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 
 func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx) {
 	id := routing.PathValue(rc)
-	err := a.sender.expireSilence(id, a.withinScope(scope.Of(rc), auth.Of(rc).Team), a.ownedBy(rc))
+	err := a.sender.expireSilence(id, a.withinScope(scope.Of(rc)), a.ownedBy(rc))
 	a.listing.Forget("")
 	switch {
 	case err == nil:

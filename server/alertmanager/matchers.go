@@ -17,6 +17,20 @@ func (m matcher) isEquality() bool { return !m.IsRegex && !m.isNegated() }
 
 func (m matcher) isNegated() bool { return m.IsEqual != nil && !*m.IsEqual }
 
+// compile returns the equivalent Prometheus matcher.
+func (m matcher) compile() (*labels.Matcher, error) {
+	kind := labels.MatchEqual
+	switch {
+	case m.IsRegex && m.isNegated():
+		kind = labels.MatchNotRegexp
+	case m.IsRegex:
+		kind = labels.MatchRegexp
+	case m.isNegated():
+		kind = labels.MatchNotEqual
+	}
+	return labels.NewMatcher(kind, m.Name, m.Value)
+}
+
 // requestedMatchers validates the labels and the matchers of a request for a silence. It returns the equality
 // matchers sorted by name, followed by the others.
 func requestedMatchers(equal map[string]string, matchers []matcher) ([]matcher, error) {

@@ -1,6 +1,7 @@
 package alertmanager
 
 import (
+	"context"
 	"errors"
 	"regexp"
 	"slices"
@@ -55,26 +56,86 @@ func (s silence) isOfTeam(team string) bool {
 	return team != "" && strings.HasPrefix(owner+"/", regexp.QuoteMeta(team)+"/")
 }
 
+// isOfOtherTeam reports whether a member of another team has created the silence for alerts that its team owns.
+func (s silence) isOfOtherTeam(team string) bool {
+	owner, isShared := s.owner()
+	return team != "" && owner != "" && !isShared && !s.isOfTeam(team)
+}
+
 // withinScope returns a function that reports whether a silence can match only alerts whose ALERTS series
 // is in s, apart from those with a team label that it does not specify. Alertmanager receives alerts with external
 // labels and after relabeling, so a matcher proves nothing if either could have produced its label.
-func (a *SilenceAPI) withinScope(s *scope.Scope, team string) func(silence) bool {
+func (a *SilenceAPI) withinScope(s *scope.Scope) func(silence) bool {
+	if s == nil {
+		return func(silence) bool { return true }
+	}
 	external, targets := a.externalLabels(), a.sender.targets()
 	return func(one silence) bool {
-		owner, isShared := one.owner()
-		if s != nil && team != "" && owner != "" && !isShared && !one.isOfTeam(team) {
-			return false
-		}
-		known := map[string]string{auth.TeamLabel: ""}
-		for _, m := range one.Matchers {
-			isExternal := m.Value != "" && external.Get(m.Name) == m.Value
-			if m.isEquality() && !isExternal && !slices.ContainsFunc(targets, func(t *target) bool { return t.group.Load().changesLabel(m.Name) }) {
-				known[m.Name] = m.Value
+		var proven []*labels.Matcher
+		team := ""
+		for _, given := range one.Matchers {
+			isRelabeled := slices.ContainsFunc(targets, func(t *target) bool { return t.group.Load().changesLabel(given.Name) })
+			if isRelabeled || given.Name == model.MetricNameLabel || given.Name == auth.TeamLabel && !given.isEquality() {
+				continue
+			}
+			m, err := given.compile()
+			switch {
+			case err != nil, external.Has(m.Name) && m.Matches(external.Get(m.Name)):
+			case m.Name == auth.TeamLabel:
+				team = m.Value
+			default:
+				proven = append(proven, m)
 			}
 		}
-		known[model.MetricNameLabel] = "ALERTS"
-		return s.Covers(known)
+		proven = append(proven, equalMatcher(auth.TeamLabel, team), equalMatcher(model.MetricNameLabel, "ALERTS"))
+		return isWithin(proven, s) || isEachValueWithin(proven, s)
 	}
+}
+
+func equalMatcher(name, value string) *labels.Matcher {
+	return &labels.Matcher{Type: labels.MatchEqual, Name: name, Value: value}
+}
+
+// isWithin reports whether it is certain that all series that satisfy the matchers are in s.
+func isWithin(matchers []*labels.Matcher, s *scope.Scope) bool {
+	isUnproven := func(required *labels.Matcher) bool {
+		return !slices.ContainsFunc(matchers, func(m *labels.Matcher) bool { return implies(m, required) })
+	}
+	for _, union := range s.Unions() {
+		if !slices.ContainsFunc(union, func(required []*labels.Matcher) bool { return !slices.ContainsFunc(required, isUnproven) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// isEachValueWithin is isWithin for a regex with alternatives, such as a|b, that are in different selectors of s.
+func isEachValueWithin(matchers []*labels.Matcher, s *scope.Scope) bool {
+	return slices.ContainsFunc(matchers, func(m *labels.Matcher) bool {
+		isOutside := func(value string) bool {
+			return !isWithin(append(slices.Clip(matchers), equalMatcher(m.Name, value)), s)
+		}
+		return m.Type == labels.MatchRegexp && len(m.SetMatches()) > 0 && !slices.ContainsFunc(m.SetMatches(), isOutside)
+	})
+}
+
+// implies reports whether it is certain that every value that m accepts satisfies required.
+func implies(m, required *labels.Matcher) bool {
+	switch {
+	case m.Name != required.Name:
+		return false
+	case m.Type == required.Type && m.Value == required.Value:
+		return true
+	case m.Type == labels.MatchEqual:
+		return required.Matches(m.Value)
+	case m.Type != labels.MatchRegexp:
+		return false
+	case len(m.SetMatches()) > 0:
+		return !slices.ContainsFunc(m.SetMatches(), func(value string) bool { return !required.Matches(value) })
+	}
+	prefix := required.Prefix()
+	acceptsAnySuffix := required.Type == labels.MatchRegexp && (required.Value == prefix+".*" || required.Value == regexp.QuoteMeta(prefix)+".*")
+	return acceptsAnySuffix && strings.HasPrefix(m.Prefix(), prefix)
 }
 
 // changesLabel reports whether the relabeling rules of g could set or remove a label.
@@ -87,20 +148,35 @@ func (g *Group) changesLabel(name string) bool {
 	})
 }
 
-// filterSilences returns a copy of sources, which concurrent requests share, with only the visible silences and
-// their alerts in s and warnings.
-func filterSilences(sources []silenceSource, s *scope.Scope, visible func(silence) bool) []silenceSource {
+// filterSilences returns a copy of sources, which concurrent requests share, with the silences that a request can see.
+// These are the silences within its scope, and those of any team that mute an active alert in its scope.
+func (a *SilenceAPI) filterSilences(request context.Context, sources []silenceSource) []silenceSource {
+	reads := scope.Of(request)
+	isReadable, isOwned := a.withinScope(reads), a.ownedBy(request)
+	isHidden := func(alert labels.Labels) bool {
+		return !reads.Matches(labels.NewBuilder(alert).Set(model.MetricNameLabel, "ALERTS").Labels())
+	}
 	filter := func(all []silence) []silence {
-		kept := slices.DeleteFunc(slices.Clone(all), func(one silence) bool { return !visible(one) })
-		for i := range kept {
-			if _, isShared := kept[i].owner(); isShared {
-				kept[i].Warning = sharedWarning
+		kept := all[:0:0]
+		for _, one := range all {
+			if reads != nil {
+				one.Alerts = slices.DeleteFunc(slices.Clone(one.Alerts), isHidden)
 			}
-		}
-		for i := 0; s != nil && i < len(kept); i++ {
-			kept[i].Alerts = slices.DeleteFunc(slices.Clone(kept[i].Alerts), func(alert labels.Labels) bool {
-				return !s.Matches(labels.NewBuilder(alert).Set(model.MetricNameLabel, "ALERTS").Labels())
-			})
+			owner, isShared := one.owner()
+			switch {
+			case isReadable(one):
+				one.ReadOnly = !isOwned(one)
+			case owner != "" && len(one.Alerts) > 0:
+				one.ReadOnly = true
+				// Unlike equality matchers, the others can contain values that no visible alert has.
+				one.Matchers = slices.DeleteFunc(slices.Clone(one.Matchers), func(m matcher) bool { return !m.isEquality() && m.Name != auth.TeamLabel })
+			default:
+				continue
+			}
+			if isShared {
+				one.Warning = sharedWarning
+			}
+			kept = append(kept, one)
 		}
 		return kept
 	}

@@ -1,6 +1,7 @@
 package alertmanager_test
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -40,7 +41,7 @@ func TestScopedSilences(t *testing.T) {
 	sender.Set([]alertmanager.Group{group})
 	api := alertmanager.NewSilenceAPI(sender, func() labels.Labels { return labels.FromStrings("external", "x") })
 	call := func(selector, method, path, body string) (int, string) {
-		s, err := scope.Parse([]string{selector})
+		s, err := scope.FromString(selector)
 		require.NoError(t, err)
 		var rc fasthttp.RequestCtx
 		rc.SetUserValue(scope.Key{}, s)
@@ -73,6 +74,31 @@ func TestScopedSilences(t *testing.T) {
 		require.Contains(t, body, "outside your scope")
 	}
 	require.Empty(t, changes)
+	for _, c := range []struct {
+		scope, name, operator, value string
+		isWithin                     bool
+	}{
+		{shop, "ns", "=~", "shop-.*", true},
+		{shop, "ns", "=~", "shop-prod-[0-9]+", true},
+		{shop, "ns", "=~", "shop-(a|b)", true},
+		{shop, "ns", "=~", "shop.*", false},
+		{shop, "ns", "=~", "shop-.*|bank", false},
+		{shop, "ns", "=~", "(?i)shop-.*", false},
+		{shop, "ns", "!~", "shop-.*", false},
+		{`{ns=~"shop-.*-prod"}`, "ns", "=~", "shop-a.*", false},
+		{`({ns="a"} or {ns="b"})`, "ns", "=~", "a|b", true},
+		{`({ns="a"} or {ns="b"})`, "ns", "=~", "a|c", false},
+		{`({ns="a"} or {ns="b"})`, "ns", "!~", "a|b", false},
+		{`{ns!="bank"}`, "ns", "!=", "bank", true},
+		{`{external=~"x.*"}`, "external", "=~", "x.*", false},
+	} {
+		m := fmt.Sprintf(`{"name": %q, "value": %q, "isRegex": %t, "isEqual": %t}`, c.name, c.value, c.operator[1] == '~', c.operator[0] == '=')
+		code, body := call(c.scope, "POST", "", `{"labels": {"alertname": "A"}, "matchers": [`+m+`], "duration": "1h", "comment": "c"}`)
+		require.Equal(t, c.isWithin, code == http.StatusCreated, "%+v: %s", c, body)
+		if c.isWithin {
+			<-changes
+		}
+	}
 
 	code, body := create(shop, `"ns": "shop-2", "external": "x"`)
 	require.Equal(t, http.StatusCreated, code, body)

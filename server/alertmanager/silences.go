@@ -50,8 +50,9 @@ type silence struct {
 	Comment   string    `json:"comment"`
 	// Alerts is not part of that API. It has the active alerts that match, if the source is Relabeled or a matcher is a regex.
 	Alerts []labels.Labels `json:"alerts,omitempty"`
-	// Warning is not part of that API either.
-	Warning string `json:"warning,omitempty"`
+	// Warning and ReadOnly are not part of that API either. ReadOnly means that the client's team cannot expire the silence.
+	Warning  string `json:"warning,omitempty"`
+	ReadOnly bool   `json:"readOnly,omitempty"`
 	// added are matchers that a new silence gets after the others have been translated.
 	added []matcher
 }

@@ -130,6 +130,8 @@ type alertJSON struct {
 	ActiveAt        time.Time     `json:"activeAt"`
 	KeepFiringSince time.Time     `json:"keepFiringSince,omitzero"`
 	Value           string        `json:"value"`
+	// CannotSilence is set for a client with a scope that can see the alert, but does not own it.
+	CannotSilence bool `json:"cannotSilence,omitempty"`
 }
 
 type activeAlertsJSON struct {
@@ -213,8 +215,8 @@ type recordingJSON struct {
 func alertsJSON(list []Alert) []alertJSON {
 	out := make([]alertJSON, 0, len(list))
 	for _, a := range list {
-		out = append(out, alertJSON{a.Labels, a.Annotations, a.State.String(), a.ActiveAt, a.KeepFiringSince,
-			strconv.FormatFloat(a.Value, 'e', -1, 64)})
+		out = append(out, alertJSON{Labels: a.Labels, Annotations: a.Annotations, State: a.State.String(), ActiveAt: a.ActiveAt,
+			KeepFiringSince: a.KeepFiringSince, Value: strconv.FormatFloat(a.Value, 'e', -1, 64)})
 	}
 	return out
 }

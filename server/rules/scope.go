@@ -34,6 +34,7 @@ func (a *API) restrict(request context.Context, reports []groupReport, warnings 
 	if reads == nil {
 		return reports, warnings
 	}
+	silences := auth.SilencedBy(request)
 	var kept []groupReport
 	for _, r := range reports {
 		var origin *Origin
@@ -55,6 +56,12 @@ func (a *API) restrict(request context.Context, reports []groupReport, warnings 
 		}
 		r.Group.Rules = visible
 		r.Alerts = restrictAlerts(s, r.Alerts)
+		markUnsilenceable(silences, r.Alerts)
+		for _, rule := range visible {
+			if alerting, ok := rule.(alertingJSON); ok {
+				markUnsilenceable(silences, alerting.Alerts)
+			}
+		}
 		if len(visible)+len(r.Alerts) > 0 {
 			kept = append(kept, r)
 		}
@@ -70,6 +77,15 @@ func restrictAlerts(s *scope.Scope, list []alertJSON) []alertJSON {
 	return slices.DeleteFunc(list, func(a alertJSON) bool {
 		return !s.Matches(labels.NewBuilder(a.Labels).Set(commonmodel.MetricNameLabel, alertsMetric).Set(stateLabel, a.State).Labels())
 	})
+}
+
+// markUnsilenceable sets CannotSilence for the alerts whose labels do not keep a silence within s.
+func markUnsilenceable(s *scope.Scope, list []alertJSON) {
+	for i, a := range list {
+		known := a.Labels.Map()
+		known[commonmodel.MetricNameLabel] = alertsMetric
+		list[i].CannotSilence = !coversOrdinary(s, known)
+	}
 }
 
 // restrictRule returns an element of a ruleList as a scope sees it. Any rule is visible if it has an active alert in
