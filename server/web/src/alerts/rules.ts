@@ -33,7 +33,7 @@ export interface Rule {
   keepFiringFor?: number
   annotations?: Labels
   webhook?: { target?: string, queuedMessages?: number, lastError?: string } // empty if the user cannot see its details
-  alerts?: { labels: Labels, annotations: Labels, state: 'firing' | 'pending', activeAt: string, value: string }[]
+  alerts?: { labels: Labels, annotations: Labels, state: 'firing' | 'pending', activeAt: string, value: string, cannotSilence?: boolean }[]
 }
 
 /** A rule with the group that it belongs to. */
@@ -56,6 +56,7 @@ export interface Alert {
   began: number | null // when the condition began to hold; Unix time
   ended: number | null
   from: Placed | null // null: the rule is gone
+  cannotSilence?: boolean // the user's team does not own it
 }
 
 /** The labels of an alert; its series have two more. */
@@ -92,7 +93,7 @@ export function active(groups: Group[]): Alert[] {
     const unit = unitOfRule(rule)
     return rule.alerts.map(a => ({
       id: idOf(a.labels), state: a.state, labels: a.labels, annotations: a.annotations, value: number(a.value), unit,
-      began: Date.parse(a.activeAt) / 1000, ended: null, from: { rule, group },
+      began: Date.parse(a.activeAt) / 1000, ended: null, from: { rule, group }, cannotSilence: a.cannotSilence === true,
     }))
   }))
 }

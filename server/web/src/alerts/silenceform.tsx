@@ -9,7 +9,7 @@ import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { useCurrent } from './current'
-import type { Alert } from './rules'
+import { idOf, type Alert } from './rules'
 import { isEquality, matcherFields, matcherHelp, matcherText, operatorOf, parseMatchers, type Matcher, type Silenced, type Silences } from './silences'
 
 interface Props { labels: Labels, active: Alert[], silenced: Silenced, silences: Polled<Silences> }
@@ -27,6 +27,8 @@ export function AlertSilences(props: Props): JSX.Element | null {
     wasEditing.current = editing
   }, [editing])
   if (!silences.data?.alertmanagers.length) return null
+  const alertId = idOf(props.labels)
+  const isShared = props.active.some(a => a.id === alertId && a.cannotSilence === true)
   const expire = (id: string): void => {
     fail('')
     restoreFocus('.silence-action button')
@@ -36,13 +38,14 @@ export function AlertSilences(props: Props): JSX.Element | null {
     {silenced.by.map(s => <p key={s.id} class="silenced-by">
       <b>Silenced until {time(Date.parse(s.endsAt) / 1000)}</b> by {s.createdBy}: {s.comment} <i>{s.matchers.map(matcherText).join(', ')}</i>{' '}
       {s.warning && <span class="warning">Warning: {s.warning}. </span>}
-      {session.may('editor') && <button onClick={() => expire(s.id)}>Expire silence</button>}
+      {session.may('editor') && s.readOnly !== true && <button onClick={() => expire(s.id)}>Expire silence</button>}
     </p>)}
     {silenced.partial && <p class="warning">Some Alertmanagers have no matching silence and still send notifications.</p>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {!session.may('editor') ? <p class="note">Creating or expiring a silence requires the editor role.</p>
-      : editing ? <SilenceForm {...props} done={() => edit(false)} />
-        : <p class="silence-action"><button ref={opener} class={silenced.by.length > 0 ? '' : 'primary'} onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
+      : isShared ? <p class="note">This alert is shared, so only the team that owns it or an administrator can silence it.</p>
+        : editing ? <SilenceForm {...props} done={() => edit(false)} />
+          : <p class="silence-action"><button ref={opener} class={silenced.by.length > 0 ? '' : 'primary'} onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
   </>
 }
 

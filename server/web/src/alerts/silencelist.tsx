@@ -46,7 +46,7 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
         <span class="badge">{managers.some(m => m.pending?.includes(s)) ? 'planned' : 'active'}</span><code>{s.matchers.map(matcherText).join(', ')}</code>{' '}
         from {time(start)} to {time(Date.parse(s.endsAt) / 1000)} by {s.createdBy}: {s.comment}{' '}
         {s.warning && <span class="warning">Warning: {s.warning}. </span>}
-        {session.may('editor') && <button onClick={() => run(session.server.change('DELETE', `silences/${encodeURIComponent(s.id)}`))}>Expire silence</button>}
+        {session.may('editor') && s.readOnly !== true && <button onClick={() => run(session.server.change('DELETE', `silences/${encodeURIComponent(s.id)}`))}>Expire silence</button>}
       </p>
     })}
   </>

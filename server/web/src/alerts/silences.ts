@@ -4,7 +4,7 @@ import { parseTimes } from '../timeinput'
 import { idOf } from './rules'
 
 export interface Matcher { name: string, value: string, isRegex: boolean, isEqual?: boolean }
-export interface Silence { id: string, matchers: Matcher[], startsAt?: string, endsAt: string, createdBy: string, comment: string, warning?: string, alerts?: Labels[] }
+export interface Silence { id: string, matchers: Matcher[], startsAt?: string, endsAt: string, createdBy: string, comment: string, warning?: string, readOnly?: boolean, alerts?: Labels[] }
 
 /** The response of /api/v1/silences. */
 export interface Silences {
