@@ -116,6 +116,7 @@ func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	if r.Group == groupLive {
 		rc.QueryArgs().Del(paramTeam) // It has been applied, and the handlers reject unknown parameters.
 	}
+	s.replaceTeamName(rc)
 	if s.audited(r) { // before the action, which may never finish
 		s.audit(rc, "admin", id, "method", string(rc.Method()), "path", path)
 	}

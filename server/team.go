@@ -26,6 +26,15 @@ func (s *Server) chooseTeam(h *fasthttp.RequestHeader, r *routing.Route, id auth
 	return a.ChooseTeam(id, team)
 }
 
+// replaceTeamName replaces the name of a renamed team in the parameter team with its ID, which all handlers use.
+func (s *Server) replaceTeamName(rc *fasthttp.RequestCtx) {
+	args := rc.QueryArgs()
+	name := string(args.Peek(paramTeam))
+	if id := s.auth.Load().TeamID(name); id != name {
+		args.Set(paramTeam, id)
+	}
+}
+
 // requestedTeam returns the value of headerTeam or paramTeam.
 func requestedTeam(h *fasthttp.RequestHeader, r *routing.Route) string {
 	team := string(h.Peek(headerTeam))

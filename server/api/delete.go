@@ -55,13 +55,13 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	}
 	d := &Deletion{MinT: millis(start), MaxT: millis(end)}
 	for _, ms := range sets {
-		owned, err := auth.OwnedBy(f.rc).Restrict(ms)
+		owned, err := auth.DeletedBy(f.rc).Restrict(ms)
 		if err != nil {
 			return nil, err
 		}
 		d.Selectors = append(d.Selectors, owned...)
 	}
-	if err := a.checkOwned(ctx, auth.OwnedBy(f.rc), &Deletion{Selectors: sets, MinT: d.MinT, MaxT: d.MaxT}); err != nil {
+	if err := a.checkOwned(ctx, auth.DeletedBy(f.rc), &Deletion{Selectors: sets, MinT: d.MinT, MaxT: d.MaxT}); err != nil {
 		return nil, err
 	}
 	if !dry {

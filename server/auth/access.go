@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -51,13 +52,23 @@ func ScopeOf(request context.Context) *scope.Scope {
 	return id.Scope.Narrow(id.narrowing)
 }
 
-// OwnedBy returns the series that a request owns, and can therefore delete.
+// OwnedBy returns the series that a request owns, alone or together with other teams.
 func OwnedBy(request context.Context) *scope.Scope {
 	id := Of(request)
 	if id.membership == nil {
 		return scope.Of(request)
 	}
 	return id.resultScopes().owns.Narrow(id.narrowing)
+}
+
+// DeletedBy returns the series that a request can delete. These are its own, unless its team lists them as read-only.
+func DeletedBy(request context.Context) *scope.Scope {
+	m := Of(request).membership
+	if m == nil {
+		return OwnedBy(request)
+	}
+	results := selector{present(TeamLabel)}
+	return OwnedBy(request).Narrow(m.team.outsideAlsoReads(m.listed, results))
 }
 
 // SilencedBy returns the series of the alerts that a request can silence. A team without a definition can also silence
@@ -87,7 +98,11 @@ type Access struct {
 	// earlier determines the labels of the results of the rules in exemption. It is nil if there are none.
 	earlier   *Access
 	exemption exemption
-	// These are the selectors of the team; see its fields with the same names.
+	// byRule has the access for the results of the rules with an earlier decision. ownership encodes all decisions.
+	byRule    map[string]*Access
+	ownership string
+	// own and shared are the selectors of the team. foreign are those of other teams, of which nested are within one of
+	// own, and crossing contain none of own.
 	own, shared, foreign, nested, crossing []selector
 	neighbors                              []neighbor
 }
@@ -97,6 +112,7 @@ func NewAccess(team string, s *scope.Scope) *Access {
 	return &Access{Team: team, Scope: s, Reads: s, Owns: s, Caller: &quota.Caller{}}
 }
 
+// newAccess returns the access of work with the scope s that only reads the shared selectors.
 func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 	a := NewAccess(t.Name, s)
 	a.Tenant = s.Fixed().Get(t.tenantLabel)
@@ -109,12 +125,7 @@ func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 		a.ownsNow = a.Owns
 		a.tenantLabel = t.tenantLabel
 		a.ownFixed = fixedWithout(s, shared)
-		a.own = t.own
 		a.shared = shared
-		a.foreign = t.foreign
-		a.nested = t.nested
-		a.crossing = t.crossing
-		a.neighbors = t.neighbors
 	case t.hasTeams: // A team's results must not change those of the operator.
 		a.Reads = s.Narrow(scope.New(selector{equal(TeamLabel, "")}))
 		a.Owns = a.Reads
@@ -123,19 +134,51 @@ func (t *team) newAccess(s *scope.Scope, shared []selector) *Access {
 	return a
 }
 
+// decidedAccess returns the access of the rules to which a decision applies.
+func (t *team) decidedAccess(s *scope.Scope, d decision, exempt exemption) *Access {
+	a := t.newAccess(s, slices.Concat(selectorsOf(t.AlsoReads), d.Shared))
+	a.own = d.Own
+	a.foreign = d.Foreign
+	for _, ms := range d.Foreign {
+		other := scope.New(ms)
+		if slices.ContainsFunc(without(d.Own, []selector{ms}), func(own selector) bool { return scope.New(own).Contains(other) }) {
+			a.nested = append(a.nested, ms)
+		}
+		if !slices.ContainsFunc(d.Own, func(own selector) bool { return other.Contains(scope.New(own)) }) {
+			a.crossing = append(a.crossing, ms)
+		}
+	}
+	for _, n := range d.Neighbors {
+		if t.Scope != nil {
+			n.Tolerated = nil
+		}
+		a.neighbors = append(a.neighbors, n)
+	}
+	if t.Scope == nil && exempt.hasRules() {
+		a.exemption = exempt
+		a.earlier = t.newAccess(s, nil) // for the series that it had before the upgrade
+		a.earlier.foreign = d.Foreign
+		a.Owns = a.earlier.Owns
+	}
+	return a
+}
+
 // ResultLabel returns the value of TeamLabel for the results that the work does not own, or "" if they get no label.
 func (a *Access) ResultLabel() string { return a.resultLabels.Get(TeamLabel) }
 
 // For returns the access for evaluating an expression. Work without a scope reads the results with TeamLabel only if
-// its expression names that label.
+// its expression names that label, or is a condition on individual SLO series.
 func (a *Access) For(expr string) *Access {
-	if a.Scope != nil || a.Reads == nil || !strings.Contains(expr, TeamLabel) {
+	if a.Scope != nil || a.Reads == nil {
 		return a
 	}
-	unfiltered := *a
-	unfiltered.Reads = nil
-	unfiltered.Owns = nil
-	return &unfiltered
+	if strings.Contains(expr, TeamLabel) {
+		unfiltered := *a
+		unfiltered.Reads = nil
+		unfiltered.Owns = nil
+		return &unfiltered
+	}
+	return a
 }
 
 type accessKey struct{}

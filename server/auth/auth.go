@@ -66,6 +66,7 @@ type User struct {
 	Limits     quota.Limits
 	Team       string       // owns what is stored with it; may be empty
 	Scope      *scope.Scope // nil: that of the team, or all series
+	Everything bool         // confirms that Scope is meant to be nil
 }
 
 func (u *User) entry() entry { return entryOf("user", u.Name, u.Hash) }
@@ -77,6 +78,7 @@ type Token struct {
 	Limits     quota.Limits
 	Team       string       // owns what is stored with it; may be empty
 	Scope      *scope.Scope // nil: that of the team, or all series
+	Everything bool         // confirms that Scope is meant to be nil
 	Expires    time.Time    // zero: never
 }
 
@@ -118,6 +120,7 @@ type Identity struct {
 	expires int64   // Unix seconds; 0: never
 	session session // zero: the secret itself was shown
 
+	everything bool         // see User.Everything
 	matches    *matches     // nil if only one mapping matches, or none; see Authenticator.Choices
 	membership *membership  // nil unless an Authenticator has returned the identity
 	narrowing  *scope.Scope // see Narrow
@@ -172,9 +175,12 @@ type Authenticator struct {
 	nobody   User // whose hash stands in for that of an unknown user
 	tokens   map[[sha256.Size]byte]Token
 	known    map[entry]Identity
-	teams    map[string]*team    // by name, including the empty one
+	teams    map[string]*team    // by ID, including the empty one
 	claims   map[string][]string // see SharedSelectors
 	operator *Access
+
+	teamIDs      map[string]string // by the name and the ID of each team in Options.Teams
+	removedTeams map[string]bool   // by ID
 
 	providers      map[string]*provider // by issuer
 	signIn         *provider            // nil without single sign-on
@@ -197,7 +203,8 @@ type Authenticator struct {
 }
 
 // New returns an Authenticator. It reports all invalid options at once. Each error wraps ErrBadOptions and names the
-// entry, but never its hash. It is an error if a team loses the scope that it has in Options.Previous; see Team.Everything.
+// entry, but never its hash. It is an error if a team or a credential loses the scope that it has in Options.Previous;
+// see Team.Everything.
 func New(o *Options) (*Authenticator, error) {
 	a := &Authenticator{users: map[string]User{}, tokens: map[[sha256.Size]byte]Token{}, known: map[entry]Identity{}, clock: o.Clock}
 	if a.clock == nil {
@@ -226,7 +233,7 @@ func New(o *Options) (*Authenticator, error) {
 		}
 		a.users[u.Name] = u
 		a.nobody = u
-		a.known[u.entry()] = Identity{Name: u.Name, Role: u.Role, Limits: u.Limits, Team: u.Team, Scope: u.Scope, entry: u.entry()}
+		a.known[u.entry()] = Identity{Name: u.Name, Role: u.Role, Limits: u.Limits, Team: u.Team, Scope: u.Scope, everything: u.Everything, entry: u.entry()}
 	}
 	for _, t := range o.Tokens {
 		sum, err := hex.DecodeString(t.Hash)
@@ -235,7 +242,7 @@ func New(o *Options) (*Authenticator, error) {
 			continue
 		}
 		a.tokens[[sha256.Size]byte(sum)] = t
-		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, entry: t.entry()}
+		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, everything: t.Everything, entry: t.entry()}
 		if !t.Expires.IsZero() {
 			id.expires = max(1, t.Expires.Unix())
 		}

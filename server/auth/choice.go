@@ -57,6 +57,7 @@ func (a *Authenticator) Choices(id Identity) (choices []Identity) {
 
 // ChooseTeam returns the caller as a member of a team, or only its name and ErrNotMember.
 func (a *Authenticator) ChooseTeam(id Identity, team string) (Identity, error) {
+	team = a.TeamID(team)
 	if team == id.Team {
 		return id, nil
 	}

@@ -4,7 +4,8 @@
 // password, a token or a sign-in at a provider for a browser token that expires and can be revoked.
 //
 // Credentials belong to teams (teams.go). Stored work has an Owner (owner.go), from which the current settings
-// determine its Access: the series that it reads (access.go), and the labels that its results get (results.go).
+// of its team determine its Access: the series that it reads (access.go), and the labels that its results get
+// (results.go). The effect of other teams on those labels is recorded when a rule is created (ownership.go).
 //
 // The package stores no plaintext passwords or tokens, and includes no secrets in its errors. It connects
 // only to the configured providers. An Authenticator is safe for concurrent use; a configuration reload

@@ -28,6 +28,8 @@ func (o *Owner) exemption() exemption {
 	}
 }
 
+func (e exemption) hasRules() bool { return e.all || len(e.rules) > 0 }
+
 func (e exemption) isExempt(rule string) bool { return e.all || slices.Contains(e.rules, rule) }
 
 // filter returns the exempt ones of some rules in the format of Owner.Earlier.

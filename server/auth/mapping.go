@@ -18,6 +18,7 @@ type Mapping struct {
 	Limits         quota.Limits // for each subject
 	Team           string
 	Scope          *scope.Scope // nil: all series
+	Everything     bool         // confirms that Scope is meant to be nil
 }
 
 // source is where an Identity comes from.
@@ -49,7 +50,7 @@ func (a *Authenticator) addMappings(list []Mapping, from source, issuer, seed st
 			return nil, fmt.Errorf("mapping %d repeats an earlier one and would never apply; list all selectors in one scope", i+1)
 		}
 		e = entryOf("mapping", string(e[:]), name)
-		a.known[e] = Identity{Role: m.Role, Limits: m.Limits, Team: m.Team, Scope: m.Scope, entry: e, source: from, mapping: name}
+		a.known[e] = Identity{Role: m.Role, Limits: m.Limits, Team: m.Team, Scope: m.Scope, everything: m.Everything, entry: e, source: from, mapping: name}
 		added = append(added, mapping{m, e})
 	}
 	return added, nil

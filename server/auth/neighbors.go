@@ -2,7 +2,6 @@ package auth
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,28 +13,11 @@ import (
 
 // This file finds the results that a team owns by one label, and that another team would read because of another label.
 
-// neighbor is another team.
+// neighbor is another team, as a decision has recorded it.
 type neighbor struct {
-	selectors []selector // that it owns or reads
-	// tolerated are those that it owns while neither team is defined. Released configurations depend on such overlaps.
-	tolerated []selector
-}
-
-// findNeighbors sets the neighbors of a team, once all selectors are divided. Teams that only have read-only
-// credentials are observers, and expect to see the results of others.
-func (t *team) findNeighbors(teams map[string]*team, claims []claim) {
-	for _, name := range slices.Sorted(maps.Keys(teams)) {
-		other := teams[name]
-		canChange := func(c claim) bool { return c.team == name && c.strength > claimToRead }
-		if other == t || !slices.ContainsFunc(claims, canChange) {
-			continue
-		}
-		n := neighbor{selectors: slices.Concat(other.own, other.shared)}
-		if t.Scope == nil && other.Scope == nil {
-			n.tolerated = other.own
-		}
-		t.neighbors = append(t.neighbors, n)
-	}
+	Selectors selectorList `json:"selectors"` // that it owns or reads
+	// Tolerated are those that it owns while neither team is defined. Released configurations depend on such overlaps.
+	Tolerated selectorList `json:"tolerated,omitempty"`
 }
 
 // selectsEverything reports whether a matcher is one of the usual ways to select all series, such as job=~".+".
@@ -52,12 +34,15 @@ func usesLabelsOf(s, other selector) bool {
 	return !slices.ContainsFunc(s, func(m *labels.Matcher) bool { return !selectsEverything(m) && !names(other, m.Name) })
 }
 
-// isGranted reports whether a selector of another team is meant to include a series that the team owns. That is the case
-// if it selects by the same labels as the team's own selector, or a part of that selector.
+// grants reports whether a selector of another team is meant to include series of a team's own selector. That is the
+// case if it selects by the same labels, or a part of the own selector.
+func grants(s, own selector) bool {
+	return usesLabelsOf(s, own) || scope.New(own).Contains(scope.New(s))
+}
+
+// isGranted reports whether a selector of another team is meant to include a series that the team owns.
 func (a *Access) isGranted(s selector, ls labels.Labels) bool {
-	return slices.ContainsFunc(a.own, func(own selector) bool {
-		return labels.Selector(own).Matches(ls) && (usesLabelsOf(s, own) || scope.New(own).Contains(scope.New(s)))
-	})
+	return slices.ContainsFunc(a.own, func(own selector) bool { return labels.Selector(own).Matches(ls) && grants(s, own) })
 }
 
 // overlap returns a selector by which another team would read a series without a grant, or nil. If the overlap is
@@ -65,7 +50,7 @@ func (a *Access) isGranted(s selector, ls labels.Labels) bool {
 func (a *Access) overlap(ls labels.Labels) (found selector, tolerated bool) {
 	for _, n := range a.neighbors {
 		var matching []selector
-		for _, s := range n.selectors {
+		for _, s := range n.Selectors {
 			if labels.Selector(s).Matches(ls) {
 				matching = append(matching, s)
 			}
@@ -73,7 +58,7 @@ func (a *Access) overlap(ls labels.Labels) (found selector, tolerated bool) {
 		if len(matching) == 0 || slices.ContainsFunc(matching, func(s selector) bool { return a.isGranted(s, ls) }) {
 			continue
 		}
-		if rejected := without(matching, n.tolerated); len(rejected) > 0 {
+		if rejected := without(matching, n.Tolerated); len(rejected) > 0 {
 			return rejected[0], false
 		}
 		found = matching[0]
@@ -103,13 +88,16 @@ func (a *Access) overlappingLabels(s selector, ls labels.Labels) string {
 }
 
 // MayWarn reports whether Warning can return a text for any result.
-func (a *Access) MayWarn() bool { return a.earlier != nil || len(a.neighbors) > 0 }
+func (a *Access) MayWarn() bool { return a.earlier != nil || len(a.neighbors)+len(a.byRule) > 0 }
 
 // Warning returns why a series that a rule has written can affect another team, or has TeamLabel although the team
 // owns it. Otherwise it returns "".
 func (a *Access) Warning(ls labels.Labels) string {
 	if a.resultLabels.IsEmpty() {
 		return ""
+	}
+	if decided := a.byRule[ruleOf(ls)]; decided != nil {
+		return decided.Warning(ls)
 	}
 	if ls.Has(TeamLabel) {
 		return a.labeledWarning(ls)
@@ -127,8 +115,7 @@ func (a *Access) Warning(ls labels.Labels) string {
 		"or keep the results private by adding %s: %s to the labels of the rule, group or SLO", ls, a.overlappingLabels(s, ls), TeamLabel, a.ResultLabel())
 }
 
-// labeledWarning is Warning for a series with TeamLabel. The label can appear because another team was added, which
-// changes the series of a recording rule that nobody has edited.
+// labeledWarning is Warning for a series with TeamLabel. The author of the rule cannot see the selector that causes the label.
 func (a *Access) labeledWarning(ls labels.Labels) string {
 	plain := labels.NewBuilder(ls).Del(TeamLabel).Labels()
 	if isAlertSeries(ls) || !a.keepsLabels(plain, false) {

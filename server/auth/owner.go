@@ -17,6 +17,8 @@ var (
 	ErrNoTeamScope = errors.New("cannot create rules for another team")
 	// ErrSuspended means that stored work has no scope with which it could be evaluated.
 	ErrSuspended = errors.New("evaluation is suspended")
+	// ErrTeamMissing accompanies ErrSuspended if the settings lack a team, and do not confirm that it was removed.
+	ErrTeamMissing = errors.New("not configured")
 	// ErrNarrowScope means that a request would change stored work that can read more series than the request. 403.
 	ErrNarrowScope = errors.New("it is evaluated with series outside the scope of this request; use a credential with the whole scope of its team and tenant")
 )
@@ -66,6 +68,11 @@ type Owner struct {
 	Within string `json:"within,omitempty"`
 	// Earlier has the names of the rules that are unchanged since Basis was empty, one per line; see OwnerAfter.
 	Earlier string `json:"earlier,omitempty"`
+	// Ownership records how other teams affect the labels of the results. If it is empty, the current settings
+	// determine that; see Authenticator.UpdatedOwner.
+	Ownership string `json:"ownership,omitempty"`
+	// Listed means that the team has been in Options.Teams, so deleting it from there removes it.
+	Listed bool `json:"listed,omitempty"`
 }
 
 // The values of Owner.Basis.
@@ -86,6 +93,7 @@ func OwnerOf(request context.Context) *Owner {
 	}
 	if m := id.membership; m != nil {
 		m.team.setBasis(&o, id.Scope, m.listed.Narrow(id.narrowing), ScopeOf(request))
+		m.team.record(&o, ScopeOf(request))
 	}
 	return &o
 }
@@ -93,16 +101,17 @@ func OwnerOf(request context.Context) *Owner {
 // OwnerFor returns the owner of the work that an admin stores for a team, within the scope of the request.
 func OwnerFor(request context.Context, team string) (*Owner, error) {
 	id := Of(request)
-	if id.membership == nil || id.membership.teams[team] == nil {
+	if id.membership == nil || id.membership.team.all[team] == nil {
 		return nil, fmt.Errorf("%w: team %q is not configured", ErrNoTeamScope, team)
 	}
-	t := id.membership.teams[team]
+	t := id.membership.team.all[team]
 	within := ScopeOf(request)
 	if !t.uniform {
 		return nil, fmt.Errorf("%w: the editors of team %q do not have one scope; define it in teams, or use a credential of that team", ErrNoTeamScope, team)
 	}
 	o := &Owner{Author: Author{Name: id.Name, Team: team}, Scope: t.whole.Narrow(within).String()}
 	t.setBasis(o, t.whole, within, t.whole.Narrow(within))
+	t.record(o, t.whole.Narrow(within))
 	return o, nil
 }
 
@@ -133,13 +142,17 @@ func (a *Authenticator) AccessOf(o *Owner) (*Access, error) {
 		return &Access{}, nil
 	case o == nil:
 		return a.operator, nil
-	case a == nil:
+	}
+	if err := a.checkTeam(o); err != nil {
+		return nil, err
+	}
+	if a == nil {
 		return (&team{}).access(o)
 	}
 	a.mu.Lock()
 	cached := a.mu.accesses[*o]
 	a.mu.Unlock()
-	t := cmp.Or(a.teams[o.Author.Team], &team{})
+	t := a.teams[o.Author.Team]
 	original := t.original.Load()
 	if cached != nil && cached.original == original {
 		return cached, nil
@@ -152,10 +165,8 @@ func (a *Authenticator) AccessOf(o *Owner) (*Access, error) {
 	return access, err
 }
 
+// access returns the access of stored work of the team.
 func (t *team) access(o *Owner) (*Access, error) {
-	if t.Name != o.Author.Team {
-		return nil, fmt.Errorf("%w because team %q is not configured; add it to teams or to a credential", ErrSuspended, o.Author.Team)
-	}
 	s, err := t.currentScope(o)
 	if err != nil {
 		return nil, fmt.Errorf("%w because %w", ErrSuspended, err)
@@ -163,17 +174,29 @@ func (t *team) access(o *Owner) (*Access, error) {
 	if s.IsEmpty() {
 		return nil, fmt.Errorf("%w because it was saved for %.300s, which is now outside the scope of its team; save it again", ErrSuspended, o.Scope)
 	}
-	access := t.newAccess(s, t.shared)
-	exempt := o.exemption()
-	if t.Scope != nil || !exempt.all && len(exempt.rules) == 0 {
-		return access, nil
+	if t.Name == "" || s == nil { // Its results get no label.
+		return t.newAccess(s, nil), nil
 	}
-	access.exemption = exempt
-	access.earlier = t.newAccess(s, nil) // for the series that it had before the upgrade
-	access.earlier.nested = nil
-	access.earlier.crossing = nil
-	access.earlier.neighbors = nil
-	access.Owns = access.earlier.Owns
+	decisions, err := t.decisionsOf(o, s)
+	if err != nil {
+		return nil, fmt.Errorf("%w because its stored ownership is invalid: %w", ErrSuspended, err)
+	}
+	last := len(decisions) - 1
+	exempt := o.exemption()
+	access := t.decidedAccess(s, decisions[last], exempt)
+	access.ownership = encode(decisions)
+	access.byRule = map[string]*Access{}
+	shared := access.shared // in all decisions
+	for _, d := range decisions[:last] {
+		decided := t.decidedAccess(s, d, exempt)
+		for _, rule := range d.Rules {
+			access.byRule[rule] = decided
+		}
+		shared = without(shared, without(shared, decided.shared))
+	}
+	if access.earlier == nil {
+		access.Owns = t.withResults(s, shared, access.resultLabels)
+	}
 	return access, nil
 }
 
@@ -184,7 +207,7 @@ func (o *Owner) SavedAccess() (*Access, error) {
 		return &Access{}, nil
 	}
 	saved, err := scope.FromString(o.Scope)
-	t := &team{Team: Team{Name: o.Author.Team}, widest: saved, own: selectorsOf(saved)}
+	t := &team{Team: Team{Name: o.Author.Team}, widest: saved}
 	return t.newAccess(saved, nil), err
 }
 

@@ -26,6 +26,10 @@ func equal(name, value string) *labels.Matcher {
 	return labels.MustNewMatcher(labels.MatchEqual, name, value) // Only a regular expression can be invalid.
 }
 
+func present(name string) *labels.Matcher {
+	return labels.MustNewMatcher(labels.MatchNotEqual, name, "")
+}
+
 func equalTo(ls labels.Labels) (s selector) {
 	ls.Range(func(l labels.Label) { s = append(s, equal(l.Name, l.Value)) })
 	return s
@@ -160,6 +164,9 @@ func (a *Access) confine(result *labels.Builder, isAlert bool) error {
 	rule := result.Get(model.MetricNameLabel)
 	if isAlert {
 		rule = result.Get(model.AlertNameLabel)
+	}
+	if decided := a.byRule[rule]; decided != nil {
+		return decided.confine(result, isAlert)
 	}
 	if a.exemption.isExempt(rule) {
 		return a.earlier.confine(result, isAlert)

@@ -18,6 +18,8 @@ import (
 // Team defines a team to which credentials refer by name.
 type Team struct {
 	Name string
+	// ID identifies the team in stored work, in labels and in responses, so that Name can change. The default is Name.
+	ID string
 	// Scope has the series that the team owns. If it is nil, each credential has its own scope.
 	Scope *scope.Scope
 	// AlsoReads has further series that the team can only read. It requires Scope.
@@ -26,12 +28,14 @@ type Team struct {
 	Limits quota.Limits
 	// Everything confirms that a team without a Scope is meant to have all series. See Authenticator.UnscopedTeams.
 	Everything bool
+	// Removed confirms that the team no longer exists, although it has stored work. No credential may refer to it.
+	Removed bool
 }
 
 type selector = []*labels.Matcher
 
 // team is a Team with what follows from its credentials and from the other teams. A team that only credentials name
-// has one too, and so have the credentials without a team. Only original changes after addTeams has returned.
+// has one too, and so have the credentials without a team. Its Name is the ID. Only original changes after addTeams has returned.
 type team struct {
 	Team
 	isListed    bool // in Options.Teams
@@ -43,15 +47,15 @@ type team struct {
 	widest *scope.Scope
 	// uniform means that whole is defined, or that all editors have it.
 	uniform bool
-	// own and shared are the selectors of the team. It only reads the shared ones.
+	// own and shared are the selectors of the team. It only reads the shared ones, which start with those of AlsoReads.
+	// They apply to requests. Stored work has its own division; see decision.
 	own, shared []selector
-	// foreign are the selectors of other teams. nested are those within one of own, and crossing are those that
-	// contain none of own.
-	foreign, nested, crossing []selector
+	// changes are the selectors of its definition, or of the credentials that can change something.
+	changes []selector
 	// ownedByOthers are the shared selectors that another team owns.
 	ownedByOthers []selector
-	neighbors     []neighbor
-	hasTeams      bool // any team is configured, so that series can have TeamLabel
+	all           map[string]*team // Authenticator.teams
+	hasTeams      bool             // any team is configured, so that series can have TeamLabel
 	// original is the scope that all editors once had, if it must keep the team's name as its value of TeamLabel although
 	// it no longer contains widest. It is usually nil.
 	original atomic.Pointer[scope.Scope]
@@ -68,20 +72,14 @@ func selectorText(s selector) string { return scope.New(s).String() }
 // addTeams connects the credentials in a.known to their teams, and gives them their effective scopes.
 func (a *Authenticator) addTeams(o *Options) error {
 	a.teams = map[string]*team{"": {tenantLabel: o.TenantLabel}}
-	var errs []error
-	for _, t := range o.Teams {
-		switch {
-		case a.teams[t.Name] != nil:
-			errs = append(errs, fmt.Errorf("the name %q is empty or listed twice", t.Name))
-		case t.Scope == nil && t.AlsoReads != nil:
-			errs = append(errs, fmt.Errorf("team %q has also-reads, which requires a scope", t.Name))
-		case len(t.Scope.Unions()) > 1 || len(t.AlsoReads.Unions()) > 1:
-			errs = append(errs, fmt.Errorf("the scopes of team %q must be lists of selectors", t.Name))
-		}
-		a.teams[t.Name] = &team{Team: t, isListed: true, tenantLabel: o.TenantLabel}
-	}
-	for _, id := range a.known {
-		if a.teams[id.Team] == nil && id.Scope == nil && len(o.Teams) > 0 { // A typing error must not grant access to all series.
+	errs := a.defineTeams(o)
+	listsTeams := len(a.teams) > 1
+	for key, id := range a.known {
+		id.Team = a.TeamID(id.Team)
+		a.known[key] = id
+		if a.removedTeams[id.Team] {
+			errs = append(errs, fmt.Errorf("%s belongs to the removed team %q; delete it, or change its team", id.credential(), id.Team))
+		} else if a.teams[id.Team] == nil && id.Scope == nil && listsTeams { // A typing error must not grant access to all series.
 			errs = append(errs, fmt.Errorf("%s has no scope, and its team %q is not listed in teams", id.credential(), id.Team))
 		}
 	}
@@ -92,6 +90,7 @@ func (a *Authenticator) addTeams(o *Options) error {
 	}
 	a.divideSelectors()
 	for _, t := range a.teams {
+		t.all = a.teams
 		t.hasTeams = a.HasTeams()
 		t.findScope(a.known)
 	}
@@ -109,8 +108,8 @@ func (a *Authenticator) addTeams(o *Options) error {
 	return errors.Join(errs...)
 }
 
-// HasTeams reports whether any team is defined, or named by a credential.
-func (a *Authenticator) HasTeams() bool { return a != nil && len(a.teams) > 1 }
+// HasTeams reports whether any team is defined, even as removed, or named by a credential.
+func (a *Authenticator) HasTeams() bool { return a != nil && len(a.teams)+len(a.removedTeams) > 1 }
 
 // claim is a selector in the scope of a team.
 type claim struct {
@@ -165,6 +164,9 @@ func (a *Authenticator) divideSelectors() {
 	a.claims = map[string][]string{}
 	for _, c := range claims {
 		t := a.teams[c.team]
+		if c.strength > claimToRead {
+			t.changes = append(t.changes, c.selector)
+		}
 		rival := func(other claim) bool { return other.team != c.team && other.strength >= c.strength }
 		if !slices.ContainsFunc(byText[c.text], rival) {
 			t.own = append(t.own, c.selector)
@@ -178,33 +180,15 @@ func (a *Authenticator) divideSelectors() {
 			a.claims[c.text] = append(a.claims[c.text], c.team)
 		}
 	}
-	for _, t := range a.teams {
-		t.findForeign(claims)
-		t.findNeighbors(a.teams, claims)
-	}
 }
+
+// disputed returns the shared selectors that are not in AlsoReads. Another team has at least the same claim to them.
+func (t *team) disputed() []selector { return t.shared[len(selectorsOf(t.AlsoReads)):] }
 
 // hasOwner reports whether one of the claims to a selector is stronger than all others.
 func hasOwner(claims []claim) bool {
 	strongest := slices.MaxFunc(claims, func(x, y claim) int { return x.strength - y.strength })
 	return !slices.ContainsFunc(claims, func(c claim) bool { return c.team != strongest.team && c.strength == strongest.strength })
-}
-
-// findForeign sets the selectors of other teams, once the team's own are known.
-func (t *team) findForeign(claims []claim) {
-	for _, c := range claims {
-		if c.team == t.Name || c.strength == claimToRead {
-			continue
-		}
-		t.foreign = append(t.foreign, c.selector)
-		other := scope.New(c.selector)
-		if slices.ContainsFunc(t.own, func(own selector) bool { return selectorText(own) != c.text && scope.New(own).Contains(other) }) {
-			t.nested = append(t.nested, c.selector)
-		}
-		if !slices.ContainsFunc(t.own, func(own selector) bool { return other.Contains(scope.New(own)) }) {
-			t.crossing = append(t.crossing, c.selector)
-		}
-	}
 }
 
 // SharedSelectors returns the selectors that are in the scope of several teams, with the names of the teams that
@@ -259,8 +243,7 @@ func (t *team) findScope(known map[entry]Identity) {
 // membership is what a credential can do as a member of its team.
 type membership struct {
 	team         *team
-	teams        map[string]*team // all of them, for an admin who acts for one
-	listed       *scope.Scope     // the credential's own scope, if that narrows the scope of a defined team
+	listed       *scope.Scope // the credential's own scope, if that narrows the scope of a defined team
 	writes       *scope.Scope
 	results      resultScopes // while team.original is nil
 	sharesLimits bool         // it has no limits of its own, and is charged to the team
@@ -299,7 +282,7 @@ func (i Identity) resultScopes() resultScopes {
 // member returns a credential with the scopes and limits that it has in its team.
 func (a *Authenticator) member(id Identity) Identity {
 	t := a.teams[id.Team]
-	m := &membership{team: t, teams: a.teams, writes: t.Scope.Narrow(id.Scope)}
+	m := &membership{team: t, writes: t.Scope.Narrow(id.Scope).Narrow(t.outsideAlsoReads(id.Scope))}
 	if t.Scope != nil {
 		m.listed = id.Scope
 		id.Scope = t.whole.Narrow(id.Scope)
@@ -340,7 +323,7 @@ func (t *team) ruleLimits() *quota.Caller {
 func (a *Authenticator) TeamScopes() map[string][][]*labels.Matcher {
 	scopes := map[string][][]*labels.Matcher{}
 	for name, t := range a.teams {
-		selectors := slices.Concat(t.own, t.shared[len(selectorsOf(t.AlsoReads)):])
+		selectors := slices.Concat(t.own, t.disputed())
 		if len(selectors) > 0 {
 			scopes[name] = append(selectors, selector{equal(TeamLabel, name)})
 		}

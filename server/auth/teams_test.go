@@ -156,6 +156,7 @@ func TestInvalidTeams(t *testing.T) {
 		"empty":                    {Teams: []Team{{}}},
 		"requires a scope":         {Teams: []Team{{Name: "a", AlsoReads: shop.Scope}}},
 		`"shpo" is not listed`:     {Teams: []Team{shop}, Tokens: []Token{editorToken(t, "ci", "shpo", "")}},
+		"id of another team":       {Teams: []Team{shop, {Name: "store", ID: "shop"}}},
 		"outside that of its team": {Teams: []Team{shop}, Tokens: []Token{editorToken(t, "ci", "shop", `{ns="bank"}`)}},
 	} {
 		_, err := New(o)

@@ -91,9 +91,9 @@ func parseScope(n *yaml.Node) (*scope.Scope, error) {
 	if n.Decode(&selectors) != nil || len(selectors) != len(n.Content) {
 		return nil, errors.New(`expected a list of quoted selectors, such as ['{namespace="shop"}']`)
 	}
-	if slices.Contains(selectors, "everything") {
+	if slices.Contains(selectors, everything) {
 		return nil, errors.New("in a list, everything would select only the metric of that name; " +
-			"to give a team all series, write `scope: everything` without brackets")
+			"to grant all series, write `scope: everything` without brackets")
 	}
 	return scope.Parse(selectors)
 }

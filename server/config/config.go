@@ -127,6 +127,8 @@ type Config struct {
 	ignored        []string          // see Ignored
 	tokenEntries   []tokenEntry      // the source of Tokens
 	providerFiles  []string          // whose contents are in OIDCProviders
+
+	hasFileSettings bool
 }
 
 // source is where a setting was given.
@@ -216,6 +218,9 @@ func (c *Config) relations() (errs []error) {
 
 // IsSet reports whether a setting was given in the file or as a flag.
 func (c *Config) IsSet(name string) bool { return c.sources[name] != 0 }
+
+// FileIsEmpty reports whether the configuration file has nothing but comments, or was not given.
+func (c *Config) FileIsEmpty() bool { return !c.hasFileSettings }
 
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }

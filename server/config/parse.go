@@ -23,6 +23,7 @@ func (c *Config) parse(data []byte) []error {
 	if len(doc.Content) == 0 || doc.Content[0].Tag == "!!null" {
 		return nil
 	}
+	c.hasFileSettings = true
 	table := map[string]func(*yaml.Node) []error{}
 	for _, s := range Settings() {
 		if !s.FileOnly {
@@ -31,13 +32,14 @@ func (c *Config) parse(data []byte) []error {
 	}
 	table["users"] = func(n *yaml.Node) []error {
 		return list(n, "users", func(m map[string]string) {
-			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m)})
+			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"],
+				Scope: scopeOf(m), Everything: m[everything] != ""})
 		}, userFault, append(limitKeys(), "name", "password-hash", "role", "team?", "scope?")...)
 	}
 	table["tokens"] = func(n *yaml.Node) []error {
 		return list(n, "tokens", func(m map[string]string) {
 			expires, _ := expiryOf(m) // tokenFault has accepted it
-			token := auth.Token{Name: m["name"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Expires: expires}
+			token := auth.Token{Name: m["name"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Everything: m[everything] != "", Expires: expires}
 			c.addTokenEntry(tokenEntry{token: token, file: m["file"], hashes: strings.Split(m["sha256"], ",")})
 		}, tokenFault, append(limitKeys(), "name", "sha256?", "file?", "expires?", "role", "team?", "scope?")...)
 	}
@@ -130,8 +132,8 @@ func joined(n *yaml.Node) (string, bool) {
 	return strings.Join(items, ","), true
 }
 
-// list reads a YAML list of mappings that have exactly the given keys, those with a ? perhaps. Values
-// stay out of the errors: they may be secret.
+// list reads a YAML list of mappings with the given keys, of which those that end in ? are optional. The errors
+// contain no values, because they can be secret.
 func list(n *yaml.Node, name string, add func(map[string]string), judge func(map[string]string) error, keys ...string) (errs []error) {
 	if n.Kind != yaml.SequenceNode {
 		return []error{fmt.Errorf("line %d: %s: %w: expected a list", n.Line, name, ErrBadValue)}
@@ -142,6 +144,10 @@ func list(n *yaml.Node, name string, add func(map[string]string), judge func(map
 		for _, k := range keys {
 			k = strings.TrimSuffix(k, "?")
 			table[k] = func(v *yaml.Node) []error {
+				if k == "scope" && isEverything(v) {
+					got[everything] = v.Value
+					return nil
+				}
 				if k == "scope" {
 					s, err := parseScope(v)
 					if err != nil {

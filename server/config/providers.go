@@ -107,7 +107,8 @@ func providerValue(v *yaml.Node, key string, field any) (err error) {
 func mappings(name string, into *[]auth.Mapping) func(*yaml.Node) []error {
 	return func(n *yaml.Node) []error {
 		return list(n, name, func(m map[string]string) {
-			*into = append(*into, auth.Mapping{Group: m["group"], Subject: m["subject"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m)})
+			*into = append(*into, auth.Mapping{Group: m["group"], Subject: m["subject"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"],
+				Scope: scopeOf(m), Everything: m[everything] != ""})
 		}, func(m map[string]string) error {
 			if (m["group"] == "") == (m["subject"] == "") {
 				return errors.New("set either group or subject")

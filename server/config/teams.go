@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -11,6 +12,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
+// everything is the scope that confirms access to all series. It is also the key that list sets for such a credential.
+const everything = "everything"
+
 // teams reads the setting teams.
 func (c *Config) teams(n *yaml.Node) (errs []error) {
 	if n.Kind != yaml.SequenceNode {
@@ -20,6 +24,8 @@ func (c *Config) teams(n *yaml.Node) (errs []error) {
 		var t auth.Team
 		errs = append(errs, mapping(item, "teams: ", map[string]func(*yaml.Node) []error{
 			"name":       teamValue("name", func(v *yaml.Node) error { return v.Decode(&t.Name) }),
+			"id":         teamValue("id", func(v *yaml.Node) error { return v.Decode(&t.ID) }),
+			"removed":    teamValue("removed", func(v *yaml.Node) error { return v.Decode(&t.Removed) }),
 			"scope":      ownScope(&t),
 			"also-reads": teamScope("also-reads", &t.AlsoReads),
 			"limits":     teamLimits(&t.Limits),
@@ -42,7 +48,7 @@ func teamValue(key string, read func(*yaml.Node) error) func(*yaml.Node) []error
 // ownScope returns the reader of a team's scope, which is a list of selectors or the word everything.
 func ownScope(t *auth.Team) func(*yaml.Node) []error {
 	return func(v *yaml.Node) []error {
-		if v.Kind == yaml.ScalarNode && v.Value == "everything" {
+		if isEverything(v) {
 			t.Everything = true
 			return nil
 		}
@@ -50,20 +56,20 @@ func ownScope(t *auth.Team) func(*yaml.Node) []error {
 	}
 }
 
-// teamWarnings describes the teams that have access to all series because their scope is missing.
-func (c *Config) teamWarnings() (warnings []string) {
+// isEverything reports whether a scope is the word everything instead of a list.
+func isEverything(v *yaml.Node) bool { return v.Kind == yaml.ScalarNode && v.Value == everything }
+
+// teamWarnings returns auth.Authenticator.Warnings.
+func (c *Config) teamWarnings() []string {
 	o := c.AuthOptions()
-	if o == nil || len(c.Teams) == 0 {
+	if o == nil {
 		return nil
 	}
 	a, err := auth.New(o)
 	if err != nil { // Load has rejected such options.
 		return nil
 	}
-	for _, team := range a.UnscopedTeams() {
-		warnings = append(warnings, fmt.Sprintf("team %q has no scope, so it has access to all series; add its scope, or confirm this with `scope: everything`", team))
-	}
-	return warnings
+	return a.Warnings()
 }
 
 func teamScope(key string, into **scope.Scope) func(*yaml.Node) []error {
@@ -84,7 +90,11 @@ func teamLimits(into *quota.Limits) func(*yaml.Node) []error {
 func (c *Config) sharedTeams() SharedValue {
 	items := map[string]string{}
 	for _, t := range c.Teams {
-		items[auth.TeamSetting(t.Name)] = strings.Join([]string{t.Scope.String(), t.AlsoReads.String(), limitsContents(t.Limits)}, " ")
+		contents := []string{t.Scope.String(), t.AlsoReads.String(), limitsContents(t.Limits)}
+		if t.Removed {
+			contents = []string{"removed"}
+		}
+		items[auth.TeamSetting(cmp.Or(t.ID, t.Name))] = strings.Join(contents, " ")
 	}
 	return sharedItems(items, "team")
 }

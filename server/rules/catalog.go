@@ -273,7 +273,10 @@ func ownersOf(documents []*Document) (owners []*auth.Owner) {
 
 // twinLocked returns the document with the same ID and tenant as d, but another key, or nil. A release that ignores
 // the tenant in a credential's scope creates one if it saves the document again.
-func (c *Catalog) twinLocked(d *Document) *Document {
+func (c *Catalog) twinLocked(d *Document) *Document { return twinIn(c.mu.byKey, d) }
+
+// twinIn is Catalog.twinLocked for any documents by their keys.
+func twinIn(byKey map[string]*Document, d *Document) *Document {
 	if d.tenant == "" {
 		return nil
 	}
@@ -282,7 +285,7 @@ func (c *Catalog) twinLocked(d *Document) *Document {
 	if d.Tenant == "" {
 		other.Tenant = d.tenant
 	}
-	if twin := c.mu.byKey[other.key()]; twin != nil && twin.tenant == d.tenant {
+	if twin := byKey[other.key()]; twin != nil && twin.tenant == d.tenant {
 		return twin
 	}
 	return nil

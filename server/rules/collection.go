@@ -179,9 +179,11 @@ func (c *Collection) nextOrigin(id string, sameExpressions bool) (*Origin, error
 		return nil, fmt.Errorf("cannot change %.200q: %w", id, auth.ErrNarrowScope)
 	}
 	if previous == nil || !c.keepsOwner(previous, sameExpressions) {
-		origin.Owner, err = c.newOwner(&origin, ruleNames(previous))
-		return &origin, err
+		if origin.Owner, err = c.newOwner(&origin, ruleNames(previous)); err != nil {
+			return nil, err
+		}
 	}
+	origin.Owner = c.keepOwnership(origin.Owner, previous)
 	return &origin, nil
 }
 

@@ -111,7 +111,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		}
 		at := g.o.Clock.Now()
 		n := 0
-		o := outcome{health: HealthGood, at: at, invalid: denied != nil}
+		o := outcome{health: HealthGood, at: at, invalid: denied != nil && !isOrphaned(denied)}
 		if err == nil {
 			var applied model.Applied
 			n, applied, err = g.evaluateRule(context.WithValue(ruleCtx, notesKey{}, &o.notes), r, ts, partial, &written)

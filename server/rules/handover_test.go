@@ -106,7 +106,10 @@ func (n *testNode) set(file string) {
 
 // assign grants a group to a node, or removes it from the cluster if that is -1.
 func (c *testCluster) assign(name string, owner int) {
-	id := (&GroupSpec{Name: name}).unit()
+	c.assignUnit((&GroupSpec{Name: name}).unit(), owner)
+}
+
+func (c *testCluster) assignUnit(id uint64, owner int) {
 	c.mu.Lock()
 	c.last, c.owner[id] = c.last+1, owner
 	for i, n := range c.nodes {

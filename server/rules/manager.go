@@ -207,7 +207,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	}
 	ctx, cancel := context.WithCancel(m.ctx)
 	done := make(chan struct{})
-	restore := !s.local && s.subscription == nil && (m.first || s.Late && was == nil)
+	restore := !s.local && s.subscription == nil && (m.first || s.Late && was == nil || was != nil && was.isRestoring())
 	go func() {
 		defer close(done)
 		if o.Cluster != nil {

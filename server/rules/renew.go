@@ -25,6 +25,7 @@ func (m *Manager) renew() {
 		if !m.o.Leased() {
 			m.renewUnassigned()
 		}
+		m.renewOrphaned()
 	}
 }
 

@@ -45,6 +45,11 @@ func (g *group) advanceRestore(ctx context.Context, r *rule) {
 	}
 }
 
+// isRestoring reports whether a group has stopped before it had restored all of its alerts.
+func (g *group) isRestoring() bool {
+	return slices.ContainsFunc(g.rules, func(r *rule) bool { return r.restoreStep == 1 || r.restoreStep == 2 })
+}
+
 // restore reads the start times of the active alerts from ALERTS_FOR_STATE, as it was before
 // a restart, and lets the rule write its series from now on. It returns false if it must be repeated.
 func (g *group) restore(ctx context.Context, r *rule, now time.Time) bool {

@@ -11,19 +11,23 @@ import (
 func TestReloadDoesNotOpenAccess(t *testing.T) {
 	t.Parallel()
 	tokens := "tokens:\n" + token("shop", "read", "team: shop")
-	c := startCompany(t, `teams: [{name: shop, scope: ['{namespace="shop"}']}]`+"\n"+tokens)
+	const teams = `teams: [{name: shop, scope: ['{namespace="shop"}']}]` + "\n"
+	c := startCompany(t, teams+tokens)
 	c.as("admin").write(`load{namespace="shop"} 1`, `load{namespace="pay"} 2`)
 	for file, reason := range map[string]string{
 		"":                                 "a reload never turns authentication off",
 		"teams: [{name: shop}]\n" + tokens: "no longer has a scope",
 		tokens:                             "no longer has a scope",
+		teams + "tokens:\n" + token("shop", "read", ""): "no longer has a scope or a team",
 	} {
-		c.files[0].Store(&file)
-		require.Contains(t, c.as("admin").expect(500, "POST", "/-/reload", ""), reason)
+		require.Contains(t, c.refuseReload(0, file), reason)
 		c.as("unknown").expect(401, "GET", "/api/v1/query?query=load", "")
 		c.as("shop").awaitResult("sum(load)", "{} 1")
 	}
 
+	c.reload(0, teams+"tokens:\n"+token("shop", "read", "scope: everything"))
+	c.as("shop").awaitResult("sum(load)", "{} 3")
+	c.reload(0, teams+tokens)
 	c.reload(0, "teams: [{name: shop, scope: everything}]\n"+tokens)
 	c.as("shop").awaitResult("sum(load)", "{} 3")
 	require.NotContains(t, c.as("admin").get("/api/v1/notifications"), "has no scope")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,11 +125,23 @@ func (m member) view() map[string]string {
 		"series":        strings.Join(m.query(`{__name__=~".+",__name__!="ALERTS_FOR_STATE",slo=""}`), "\n"),
 		"rules":         string(rules),
 		"notifications": strings.Join(m.am.notified(m.token), "\n"),
+		"silences":      m.ownSilences(),
 	}
-	for _, target := range []string{"/api/v1/alerts", "/api/v1/slo", "/api/v1/silences", "/api/v1/rule_groups", "/config/v1/rules"} {
+	for _, target := range []string{"/api/v1/alerts", "/api/v1/slo", "/api/v1/rule_groups", "/config/v1/rules"} {
 		view[target] = volatileFields.ReplaceAllString(m.get(target), "")
 	}
 	return view
+}
+
+// ownSilences returns the silences that a team can expire. It also sees those of other teams for the shared alerts that it reads.
+func (m member) ownSilences() string {
+	var response struct {
+		Data struct {
+			Alertmanagers []struct{ Silences []map[string]any }
+		}
+	}
+	require.NoError(m.t, json.Unmarshal([]byte(m.get("/api/v1/silences")), &response))
+	return fmt.Sprint(slices.DeleteFunc(response.Data.Alertmanagers[0].Silences, func(s map[string]any) bool { return s["readOnly"] == true }))
 }
 
 // TestIsolationOfChanges requires that each team sees and receives the same as on a server on which the other teams

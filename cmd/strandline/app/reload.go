@@ -49,6 +49,9 @@ func (in *instance) reload() error {
 	if err == nil && in.services != nil { // the data directory may have another replica label than the settings
 		err = in.services.store.db.CheckRetentionRules(next.RetentionRules)
 	}
+	if err == nil && in.services != nil {
+		err = in.services.prepareTeamChange(next.Config)
+	}
 	if err == nil {
 		err = in.front.apply(next.Config, env.cfg)
 	}

@@ -86,7 +86,12 @@ func (r *ruleFeature) Routes() []api.Route {
 // Calls implements feature.
 func (r *ruleFeature) Calls() []httpjson.CallHandler { return append(r.api.Calls(), r.cutoff) }
 
-func (r *ruleFeature) reload(_ *services, c *settings) { r.catalog.SetDefaults(ruleDefaults(c.Config)) }
+func (r *ruleFeature) reload(s *services, c *settings) {
+	if s.store.cluster == nil { // A new owner restarts a group, which would interrupt the restoration of its alerts.
+		s.updateOwners(context.Background())
+	}
+	r.catalog.SetDefaults(ruleDefaults(c.Config))
+}
 
 // start starts the rule manager, which has no rules and no Alertmanagers until the first reload.
 func (r *ruleFeature) start(s *services) (err error) {
@@ -167,8 +172,8 @@ func (r *ruleFeature) start(s *services) (err error) {
 	return nil
 }
 
-func (r *ruleFeature) startTasks(*services) (stop func()) {
-	stopCatalog := background(r.catalog.Run)
+func (r *ruleFeature) startTasks(s *services) (stop func()) {
+	stopCatalog := background(r.catalog.Run, s.updateOwnersPeriodically)
 	return func() {
 		r.backfills.Close()
 		stopCatalog()

@@ -164,6 +164,12 @@ func (c *company) reload(node int, file string) {
 	c.as("admin").on(node).expect(200, "POST", "/-/reload", "")
 }
 
+// refuseReload requires that a reload fails, and returns the error.
+func (c *company) refuseReload(node int, file string) string {
+	c.files[node].Store(&file)
+	return c.as("admin").on(node).expect(500, "POST", "/-/reload", "")
+}
+
 // member sends requests to one node of a company.
 type member struct {
 	*company

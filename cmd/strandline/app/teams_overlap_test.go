@@ -32,8 +32,8 @@ tokens:
 	require.Contains(t, bank.get("/api/v1/slo"), `"objectives":[]`)
 }
 
-// TestAddingATeamStopsNoRule adds the owner of kube-state-metrics next to a team that owns namespaces.
-func TestAddingATeamStopsNoRule(t *testing.T) {
+// TestAddingATeamChangesNoResult adds the owner of kube-state-metrics next to a team that owns namespaces.
+func TestAddingATeamChangesNoResult(t *testing.T) {
 	t.Parallel()
 	const shopTeam = `teams:
 - {name: shop, scope: ['{namespace=~"shop-.*"}']}
@@ -43,17 +43,76 @@ func TestAddingATeamStopsNoRule(t *testing.T) {
 	shop, platform := c.as("shop"), c.as("platform")
 	c.as("admin").write(`restarts{job="ksm",namespace="shop-a"} 3`, `limit{job="ksm",namespace="shop-a"} 1`, `restarts{job="ksm",namespace="system"} 5`)
 	shop.save(202, "g", `{record: copy, expr: restarts}, {alert: Restarts, expr: copy > limit}`)
-	const alert = `{alertname="Restarts", job="ksm", namespace="shop-a"`
-	c.awaitNotified("", alert+"}")
+	const alert = `{alertname="Restarts", job="ksm", namespace="shop-a"}`
+	c.awaitNotified("", alert)
 
 	c.reload(0, shopTeam+`- {name: platform, scope: ['{job="ksm"}']}`+"\n"+tokens+token("platform", "editor", "team: platform"))
-	shop.awaitResult("copy", `{__name__="copy", job="ksm", namespace="shop-a", strandline_team="shop"} 3`)
+	shop.save(202, "g", `{record: copy, expr: 2 * restarts}, {alert: Restarts, expr: copy > limit}, {record: added, expr: restarts}`)
+	shop.awaitResult("added", `{__name__="added", job="ksm", namespace="shop-a", strandline_team="shop"} 3`)
 	shop.await("/api/v1/rules", "because of the label job, so it is stored with strandline_team=")
-	c.awaitNotified("", alert+`, strandline_team="shop"}`)
+	require.Equal(t, []string{`{__name__="copy", job="ksm", namespace="shop-a"} 6`}, shop.query("copy"), "an edited rule keeps its series")
+	require.Equal(t, []string{alert}, c.am.notified(""))
 	platform.save(202, "g", `{record: total, expr: sum by (namespace) (restarts)}`)
 	platform.awaitResult("sum(total)", "{} 8")
 	require.Empty(t, shop.query("total"), "shop reads no result of platform")
-	require.Empty(t, platform.query("copy"), "platform reads no result of shop")
+	require.Empty(t, platform.query("added"), "platform reads no result of a newer rule")
+}
+
+func TestRenamingAndRemovingATeam(t *testing.T) {
+	t.Parallel()
+	agent := token("agent", "write", `team: shop, scope: ['{namespace="shop-a"}']`)
+	file := func(name, more string) string {
+		return fmt.Sprintf("teams: [{name: %s, scope: ['{namespace=~\"shop-.*\"}'], %s}]\ntokens:\n", name, more) + token("ci", "editor", "team: "+name)
+	}
+	c := startCompany(t, file("shop", "")+agent)
+	ci, admin := c.as("ci"), c.as("admin")
+	c.as("agent").write(`errors 7`)
+	ci.save(202, "g", `{record: total, expr: sum(errors)}, {alert: Errors, expr: total > 1}`)
+	ci.expect(200, "PUT", "/api/v1/dashboards/d", "title: Checkout")
+	ci.expect(200, "PUT", "/api/v1/slo/s", `{"target":99,"error_ratio":"sum(last_over_time(errors[$window])) / 1000000"}`)
+	const alert = `{alertname="Errors", strandline_team="shop"}`
+	c.awaitNotified("", alert)
+
+	require.Contains(t, c.refuseReload(0, file("store", "")), "set `id: shop`")
+	require.Contains(t, c.refuseReload(0, "tokens:\n"+agent), "removed: true", "an agent does not keep a team in existence")
+	require.Contains(t, c.refuseReload(0, "teams: [{name: shop, removed: true}]\ntokens:\n"+agent), "belongs to the removed team")
+
+	c.reload(0, file("store", "id: shop")+agent)
+	c.awaitEvaluations(1)
+	require.Equal(t, []string{alert}, c.am.notified(""))
+	require.Equal(t, []string{`{__name__="total", strandline_team="shop"} 7`}, ci.query("total"))
+	require.Contains(t, ci.get("/api/v1/slo"), `"name":"s"`)
+	for target, want := range map[string]string{"/config/v1/rules": "Errors", "/api/v1/dashboards": "Checkout"} {
+		require.Contains(t, ci.get(target), want)
+		require.Contains(t, admin.get(target+"?team=store"), want)
+		require.Contains(t, admin.get(target+"?team=shop"), want)
+	}
+}
+
+func TestTeamSilencesItsScope(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop")+token("platform", "editor", "team: platform"))
+	shop, platform, admin := c.as("shop"), c.as("platform"), c.as("admin")
+	admin.write(`load{job="node"} 1`, `restarts{job="node",namespace="shop-a"} 1`)
+	admin.save(202, "g", `{alert: Shared, expr: load}, {alert: Own, expr: restarts}`)
+	c.awaitNotified("", `{alertname="Own", job="node", namespace="shop-a"}`, `{alertname="Shared", job="node"}`)
+	require.Contains(t, shop.get("/api/v1/rules?rule_name[]=Shared"), `"cannotSilence":true`)
+	require.NotContains(t, shop.get("/api/v1/rules?rule_name[]=Own"), "cannotSilence")
+	require.NotContains(t, platform.get("/api/v1/alerts"), "cannotSilence")
+
+	const silence = `{"duration":"1h","comment":"%s","matchers":[{"name":"namespace","value":%q,"isRegex":true}]}`
+	shop.expect(400, "POST", "/api/v1/silences", fmt.Sprintf(silence, "wide", "shop-.*|pay"))
+	shop.expect(201, "POST", "/api/v1/silences", fmt.Sprintf(silence, "private", "shop-b.*"))
+	shop.expect(201, "POST", "/api/v1/silences", fmt.Sprintf(silence, "deploy", "shop-.*"))
+	c.awaitNotified("", `{alertname="Shared", job="node"}`)
+	list := platform.get("/api/v1/silences")
+	require.Contains(t, list, `"comment":"deploy"`, "the silence mutes an alert that platform owns too")
+	require.Contains(t, list, `"readOnly":true`)
+	require.NotContains(t, list, "private")
+	require.NotContains(t, list, "shop-.*")
+	require.NotContains(t, shop.get("/api/v1/silences"), "readOnly")
+	platform.expect(404, "DELETE", "/api/v1/silences/deploy", "")
+	shop.expect(200, "DELETE", "/api/v1/silences/deploy", "")
 }
 
 func TestSilencesOfUndefinedTeams(t *testing.T) {

@@ -63,13 +63,18 @@ func TestTeamCannotChangeSharedSeries(t *testing.T) {
 	admin.expect(201, "POST", "/api/v1/silences", fmt.Sprintf(silence, "of-admin", ""))
 	shop.expect(400, "POST", "/api/v1/silences", fmt.Sprintf(silence, "shared", ""))
 	shop.expect(201, "POST", "/api/v1/silences", fmt.Sprintf(silence, "of-shop", `,"strandline_team":"shop"`))
-	shop.expect(404, "DELETE", "/api/v1/silences/of-platform", "")
+	require.Contains(t, shop.get("/api/v1/silences"), "of-platform", "shop sees why the alerts that it reads are muted")
+	shop.expect(403, "DELETE", "/api/v1/silences/of-platform", "")
 	shop.expect(403, "DELETE", "/api/v1/silences/of-admin", "")
 	platform.expect(404, "DELETE", "/api/v1/silences/of-shop", "")
 	platform.expect(200, "DELETE", "/api/v1/silences/of-platform", "")
 
 	shop.expect(400, "POST", "/api/v1/import/prometheus", `load{job="node",instance="a"} 9`+"\n")
-	require.Contains(t, shop.expect(400, "POST", "/api/v1/admin/tsdb/delete_series?match[]=load", ""), "does not own")
+	shop.expect(400, "POST", "/api/v1/import/prometheus", `load{job="node",namespace="shop-a"} 9`+"\n")
+	admin.write(`disk{job="node",namespace="shop-a"} 1`)
+	for _, metric := range []string{"load", "disk"} {
+		require.Contains(t, shop.expect(400, "POST", "/api/v1/admin/tsdb/delete_series?match[]="+metric, ""), "does not own")
+	}
 	shop.expect(204, "POST", `/api/v1/admin/tsdb/delete_series?match[]=load{strandline_team="shop"}`, "")
 	require.Equal(t, []string{"{} 1"}, admin.query("sum(max_over_time(load[5m]))"), "shop has deleted only its own results")
 
@@ -171,8 +176,9 @@ func TestRulesFollowTheirTeam(t *testing.T) {
 	admin.expect(202, "POST", "/config/v1/rules/ns?team=shop", `{name: h, rules: [{record: created, expr: sum(load)}]}`)
 	c.as("deploy").awaitResult("sum(created)", "{} 3")
 
-	c.reload(0, "tokens:\n")
-	const reason = `is not configured`
+	require.Contains(t, c.refuseReload(0, "tokens:\n"), "removed: true")
+	c.reload(0, "teams: [{name: shop, removed: true}]\ntokens:\n")
+	const reason = `was removed`
 	for _, target := range []string{"/api/v1/rules", "/api/v1/rule_groups", "/config/v1/rules?team=shop", "/api/v1/alerts/subscribe", "/api/v1/notifications"} {
 		require.Contains(t, admin.get(target), reason, target)
 	}

@@ -261,7 +261,7 @@ func removeTeam(t *testing.T, d *drill) {
 	})
 	status, body := call{"/config/v1/rules/ns", "application/yaml", "{name: g, rules: [{record: r, expr: up}]}"}.send(t, d.inside)
 	require.Equal(t, http.StatusAccepted, status, body)
-	reloadWith(t, s, file, users("renamed"))
+	reloadWith(t, s, file, users("other")+"teams: [{name: shop, removed: true}]\n")
 	d.fires(t)
 	reloadWith(t, s, file, users("shop"))
 }

@@ -74,3 +74,36 @@ func TestReleasedTeams(t *testing.T) {
 	as("shop", 0).await("/api/v1/query?query=copy", `"job":"node","strandline_team":"shop"`)
 	require.NotContains(t, as("platform", 0).send(200, "GET", "/api/v1/query?query=copy", ""), `"100"`, "a changed rule must not write shared series")
 }
+
+// TestReleasedOwnership upgrades a server on which another team has caused the label strandline_team for one result,
+// and restarts it with other teams. The series must stay the same, and the release must still read the records.
+//
+//tier:released
+func TestReleasedOwnership(t *testing.T) {
+	t.Parallel()
+	needRelease(t, *latest)
+	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "config.yml")
+	const before = `{name: shop, scope: ['{namespace=~"shop-.*"}']}, {name: pay, scope: ['{namespace="pay"}'], also-reads: ['{job="node"}']}`
+	const after = `{name: store, id: shop, scope: ['{namespace=~"shop-.*"}']}, {name: ksm, scope: ['{job="ksm"}']}`
+	want := []string{
+		`{"__name__":"ALERTS","alertname":"Loaded","alertstate":"firing","job":"ksm","namespace":"shop-a"}`,
+		`{"__name__":"ALERTS","alertname":"Loaded","alertstate":"firing","job":"node","namespace":"shop-a","strandline_team":"shop"}`,
+		`{"__name__":"copy","job":"ksm","namespace":"shop-a"}`,
+		`{"__name__":"copy","job":"node","namespace":"shop-a","strandline_team":"shop"}`,
+	}
+	for i, step := range []struct{ binary, teams string }{{*latest, before}, {program, before}, {program, after}, {*latest, before}} {
+		write(t, config, adminConfig()+"rule-interval: 1s\nquery-lookback-delta: 30m\nteams: ["+step.teams+"]\n")
+		addr := freeAddr(t)
+		s := &strandline{child: start(t, step.binary, serveArgs(addr, dir, "--config", config)...), base: "http://" + addr}
+		awaitReady(t, s.child, s.base+"/-/ready")
+		admin := rulerClient{t: t, s: s, token: secret("admin")}
+		if i == 0 {
+			admin.send(204, "POST", "/api/v1/import/prometheus", "load{job=\"node\",namespace=\"shop-a\"} 1\nload{job=\"ksm\",namespace=\"shop-a\"} 1\n")
+			admin.send(202, "POST", "/config/v1/rules/ns?team=shop", `{name: g, rules: [{record: copy, expr: load}, {alert: Loaded, expr: load}]}`)
+		}
+		admin.await(fmt.Sprintf("/api/v1/query?query=count(timestamp(copy)>%d+or+timestamp(ALERTS)>%[1]d)", time.Now().Unix()), `"4"`)
+		series := regexp.MustCompile(`\{"__name__[^}]*\}`).FindAllString(admin.send(200, "GET", "/api/v1/series?match[]=copy&match[]=ALERTS", ""), -1)
+		require.ElementsMatch(t, want, series, "step %d", i)
+		s.terminate(t)
+	}
+}

@@ -95,7 +95,7 @@ func TestStoredRules(t *testing.T) {
 	admin.send(200, "POST", "/api/v1/admin/backup?name=b", "")
 	setTeam("renamed")
 	s.signal(syscall.SIGHUP)
-	admin.await("/api/v1/rules", "evaluation is suspended")
+	admin.await("/metrics", "\nstrandline_config_last_reload_successful 0\n")
 	s.terminate(t)
 
 	out, err := run(t, "restore", "--from", filepath.Join(backups, "b"), "--data", restored)

@@ -131,13 +131,16 @@ func SavedAt(value []byte) int64 {
 }
 
 // Pack compresses a document, with the current time in the gzip header.
-func Pack(text []byte) ([]byte, error) {
+func Pack(text []byte) ([]byte, error) { return PackAt(text, time.Now()) }
+
+// PackAt is Pack for a document that was saved at another time.
+func PackAt(text []byte, saved time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {
 		return nil, err
 	}
-	w.ModTime = time.Now()
+	w.ModTime = saved
 	if _, err := w.Write(text); err != nil {
 		return nil, err
 	}
