@@ -178,6 +178,12 @@ func (a *Access) For(expr string) *Access {
 		unfiltered.Owns = nil
 		return &unfiltered
 	}
+	if reads := sloConditionScope(expr); reads != nil {
+		withSLOs := *a
+		withSLOs.Reads = reads
+		withSLOs.Owns = scope.New(selector{equal(TeamLabel, "")}, selector{present(sloTeamLabel)}) // Its results keep their labels.
+		return &withSLOs
+	}
 	return a
 }
 

@@ -217,3 +217,28 @@ func TestOverlapWarnings(t *testing.T) {
 		require.Contains(t, warnings[0], c.want)
 	}
 }
+
+func TestOperatorReadsTeamSLOsOnlyInConditions(t *testing.T) {
+	operator, err := withTeams(t, []Team{{Name: "shop"}}).AccessOf(nil)
+	require.NoError(t, err)
+	for expr, want := range map[string]bool{
+		`slo:a < 0.25`: true,
+		`(100 * min_over_time(slo:a[1h])) < 25 and slo:b > 1`: true,
+		`slo:a < 0.25 unless on () maintenance`:               true,
+		`slo:a * on (slo) group_left (owner) owners < 0.25`:   true,
+		`slo:a`:                          false,
+		`slo:a < bool 0.25`:              false,
+		`sum(slo:a) < 0.25`:              false,
+		`count(slo:a < 0.25)`:            false,
+		`absent(slo:a < 0.25)`:           false,
+		`slo:a < on (slo) slo:b`:         false,
+		`up unless on () slo:a < 0.25`:   false,
+		`slo:a < 0.25 or sum({job="x"})`: false,
+		`slo:a < 0.25 * scalar(slo:a)`:   false,
+		`other:slo:a < 0.25`:             false,
+	} {
+		reads := operator.For(expr).Reads
+		require.Equal(t, want, reads.Matches(seriesFrom(t, `slo:a{slo_team="shop",strandline_team="shop"}`)), expr)
+		require.False(t, reads.Matches(seriesFrom(t, `slo:a{strandline_team="shop"}`)), "%s must not read a copy", expr)
+	}
+}

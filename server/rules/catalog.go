@@ -249,7 +249,7 @@ func (c *Catalog) refreshLocked(changed bool) {
 	}
 	groups := slices.Clone(c.mu.configured)
 	recorded := recordedNames(documents)
-	c.m.teamMetrics.byTeam.Store(&recorded)
+	c.m.teamMetrics.set(documents)
 	for _, d := range documents {
 		for _, g := range d.Groups {
 			groups = append(groups, g.withOwnResults(recorded[d.Team]))

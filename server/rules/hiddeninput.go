@@ -3,50 +3,87 @@ package rules
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 	"unicode"
 
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// teamMetrics has the metrics that each team records. It is safe for concurrent use.
+// teamMetrics has the metrics that the rules and SLOs of teams record. It is safe for concurrent use.
 type teamMetrics struct {
-	byTeam atomic.Pointer[map[string]map[string]bool]
+	names atomic.Pointer[map[string]bool]
 }
 
-// usedBy returns a metric of any team that occurs in an expression, or "". m may be nil.
-func (m *teamMetrics) usedBy(expr string) string {
-	if m == nil || m.byTeam.Load() == nil {
-		return ""
-	}
-	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' && r != ':' }
-	for word := range strings.FieldsFuncSeq(expr, isSeparator) {
-		for _, recorded := range *m.byTeam.Load() {
-			if recorded[word] {
-				return word
+func (m *teamMetrics) set(documents []*Document) {
+	names := map[string]bool{}
+	for _, d := range documents {
+		for _, g := range d.Groups {
+			for _, r := range g.Rules {
+				if d.Team != "" && !r.Alerting {
+					names[r.Name] = true
+				}
 			}
 		}
 	}
-	return ""
+	m.names.Store(&names)
 }
 
-// hiddenInput returns a warning if a rule without a scope reads a metric that exists only with auth.TeamLabel, which it
+// selectedBy returns the selectors of an expression that name one of the metrics. m may be nil.
+func (m *teamMetrics) selectedBy(text string) (selectors [][]*labels.Matcher) {
+	if m == nil || m.names.Load() == nil {
+		return nil
+	}
+	names := *m.names.Load()
+	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' && r != ':' }
+	if !slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(word string) bool { return names[word] }) {
+		return nil // Most expressions need not be parsed.
+	}
+	expr, err := query.NewParser(&query.Options{ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true}).ParseExpr(text)
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(parser.ExtractSelectors(expr), func(ms []*labels.Matcher) bool { return !names[metricOf(ms)] })
+}
+
+// metricOf returns the metric name that a selector requires, or "".
+func metricOf(ms []*labels.Matcher) string {
+	return scope.New(ms).Fixed().Get(commonmodel.MetricNameLabel)
+}
+
+// hiddenInput returns a warning if a rule without a scope selects a series that exists only with auth.TeamLabel, which it
 // does not see. ctx must have no scope.
 func (g *group) hiddenInput(ctx context.Context, r *rule, access *auth.Access, ts time.Time) []string {
-	if access.Scope != nil || access.Reads == nil {
+	if access.Scope != nil || access.Reads == nil || g.spec.File == SLOFile {
 		return nil
 	}
-	metric := g.teamMetrics.usedBy(r.spec.Query)
-	if metric == "" {
-		return nil
+	for _, ms := range g.teamMetrics.selectedBy(r.spec.Query) {
+		metric := metricOf(ms)
+		readsSLOs := access.Reads.Matches(labels.FromStrings(commonmodel.MetricNameLabel, metric, SLOTeamLabel, "any", auth.TeamLabel, "any"))
+		if !readsSLOs && g.existsOnlyLabeled(ctx, r, ms, ts) {
+			return []string{fmt.Sprintf(`at least one series of %s exists only as the results of a team, which this rule ignores; to include them, select %[1]s{%s=~".*"}`,
+				metric, auth.TeamLabel)}
+		}
 	}
-	check := fmt.Sprintf(`count({%q,%s!=""}) unless count({%[1]q,%[2]s=""})`, metric, auth.TeamLabel)
+	return nil
+}
+
+// existsOnlyLabeled reports whether a selector matches a series with auth.TeamLabel that is not a copy of one without it.
+func (g *group) existsOnlyLabeled(ctx context.Context, r *rule, ms []*labels.Matcher, ts time.Time) bool {
+	with := func(t labels.MatchType) *scope.Scope {
+		return scope.New(append(slices.Clip(ms), labels.MustNewMatcher(t, auth.TeamLabel, "")))
+	}
+	check := fmt.Sprintf("count(%s unless ignoring (%s) %s)", with(labels.MatchNotEqual), auth.TeamLabel, with(labels.MatchEqual))
 	ctx, read := g.spec.party().Hold(ctx, g.o.Budget, "rules: "+r.spec.Name, check)
 	defer read.Close()
-	if v, err := g.o.Query(ctx, check, ts); err != nil || len(v) == 0 { // The next evaluation checks again.
-		return nil
-	}
-	return []string{fmt.Sprintf(`%s exists only as the results of a team, which this rule ignores; to read them, select %[1]s{%s!=""}`, metric, auth.TeamLabel)}
+	v, err := g.o.Query(ctx, check, ts)
+	return err == nil && len(v) > 0 // After an error, the next evaluation checks again.
 }

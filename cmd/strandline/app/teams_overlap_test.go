@@ -115,6 +115,21 @@ func TestTeamSilencesItsScope(t *testing.T) {
 	shop.expect(200, "DELETE", "/api/v1/silences/deploy", "")
 }
 
+func TestOperatorRulesOverTeamSLOs(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop"))
+	admin := c.as("admin")
+	c.as("shop").expect(200, "PUT", "/api/v1/slo/s", `{"target":99,"error_ratio":"sum(last_over_time(errors[$window]))"}`)
+	admin.write(`slo:error_budget_left:ratio{slo="s",slo_team="shop",strandline_team="shop"} 0.1`) // The SLO itself is too slow.
+	admin.save(202, "g", `{alert: Low, expr: 'slo:error_budget_left:ratio < 0.25'}, {alert: Lowest, expr: 'min(slo:error_budget_left:ratio) < 0.25'},
+	  {alert: Healthy, expr: 'slo:error_budget_left:ratio < 0'}, {alert: Other, expr: 'min(slo:error_budget_left:ratio{slo="other"}) < 0.25'}`)
+	c.awaitNotified("", `{alertname="Low", slo="s", slo_team="shop", strandline_team="shop"}`)
+	const warning = "exists only as the results of a team"
+	admin.await("/api/v1/rules?rule_name[]=Lowest", warning)
+	c.awaitEvaluations(1)
+	require.NotContains(t, admin.get("/api/v1/rules?rule_name[]=Healthy&rule_name[]=Other"), warning)
+}
+
 func TestSilencesOfUndefinedTeams(t *testing.T) {
 	t.Parallel()
 	const scope = `team: %s, scope: ['{namespace="%[1]s"}', '{job="node"}', '{job="db"}']`
