@@ -76,6 +76,9 @@ to serve. FILE can be omitted if --config.file names a Prometheus configuration 
 			if err != nil {
 				return err
 			}
+			if file != "" && c.FileIsEmpty() {
+				return fmt.Errorf("%s: the file has no settings, so the server would run with its defaults and without authentication", file)
+			}
 			if err := app.Check(c); err != nil {
 				if file != "" {
 					err = fmt.Errorf("%s: %w", file, err)

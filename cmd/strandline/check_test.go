@@ -55,6 +55,18 @@ func TestCheckConfigTakesFlags(t *testing.T) {
 	}
 }
 
+func TestCheckConfigRejectsEmptyFile(t *testing.T) {
+	for _, text := range []string{"", "# teams:\n"} {
+		file := filepath.Join(t.TempDir(), "config.yml")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := runCheckConfig(file); err == nil || !strings.Contains(err.Error(), "has no settings") {
+			t.Errorf("%q: got %v: %s", text, err, out)
+		}
+	}
+}
+
 // TestTwoPeersOfARunningCluster: the folder of a node that has formed a cluster goes with a list of
 // two, to which the cluster may have shrunk.
 func TestTwoPeersOfARunningCluster(t *testing.T) {
