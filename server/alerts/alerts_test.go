@@ -310,18 +310,34 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// Leadership moves between two nodes, and for a while both believe to have it.
 // The first evaluations after downtime find no recent samples, which is not a recovery.
 func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
 	inBubble(t, func(w *world) {
-		n := w.open(true, nil)
+		dir := w.t.TempDir()
+		start := func() (n *node, stop func()) {
+			o := &rules.Options{Query: rules.EngineQuery(w.engine, "rules"), Queryable: noSeries{}, Appender: noSeries{}, StateDir: dir,
+				Outages: &rules.Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}}
+			m, err := rules.New(o)
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(w.t.Context())
+			go o.Outages.Watch(ctx, clock.Real{}, func(context.Context) error { return nil })
+			n = w.open(true, func(o *Options) { o.Manager = m })
+			return n, func() {
+				cancel()
+				n.Close()
+				m.Close()
+			}
+		}
+		n, stop := start()
 		w.subscribe(n, subscribe)
 		w.values = map[string]float64{"x": 11, "y": 11}
 		w.until(2 * time.Minute)
-		n.Close()
+		stop()
 		w.values = nil
 		w.until(8 * time.Minute)
-		n = w.open(true, nil)
+		_, stop = start()
 		w.until(9 * time.Minute)
 		w.values = map[string]float64{"x": 11}
 		w.until(13 * time.Minute)
@@ -329,14 +345,16 @@ func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
 		w.until(15 * time.Minute)
 		w.expect("afterwards", w.told()[1:], []string{"2: resolved y 11"})
 
-		n.Close()
-		w.open(true, nil)
+		stop()
+		_, stop = start()
+		defer stop()
 		w.values["x"] = 0
-		w.until(15*time.Minute + 15*time.Second)
+		w.until(15*time.Minute + 30*time.Second)
 		w.expect("after a quick restart", w.told()[2:], []string{"3: resolved x 11"})
 	})
 }
 
+// Leadership moves between two nodes, and for a while both act as the leader.
 func TestTakeoverTellsOnce(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.open(true, nil), w.open(false, nil)
@@ -406,7 +424,7 @@ func TestDeleteEndsAll(t *testing.T) {
 		code, _ := w.call(n, "DELETE", pathSubscribe+"/"+id, "")
 		w.expect("code", code, 200)
 		w.until(3 * time.Minute)
-		w.expect("records", len(w.store.Records(""))-len(w.store.Records(heartbeatKey)), 0)
+		w.expect("records", len(w.store.Records("")), 0)
 		code, _ = w.call(n, "DELETE", pathSubscribe+"/"+id, "")
 		w.expect("code", code, 404)
 		code, _ = w.call(n, "GET", pathSubscribe+"/"+id, "")

@@ -117,7 +117,6 @@ func (s *Service) load(rec *model.Record) (*assigned, error) {
 		Interval: time.Duration(sub.Interval),
 		Party:    s.partyOf(sub),
 		Query:    s.o.Query,
-		Stopped:  s.stoppedAt(),
 		Access:   func() (*auth.Access, error) { return s.accessOf(sub) },
 		Evaluated: func(ts time.Time, err error) {
 			a.last.Store(&evaluation{ts, err})

@@ -173,7 +173,6 @@ func New(opts *Options) (*Service, error) {
 	s.cancel = cancel
 	s.done.Go(func() { s.follow(ctx) })
 	s.done.Go(func() { s.deleteOrphans(ctx) })
-	s.done.Go(func() { s.writeHeartbeats(ctx) })
 	return s, nil
 }
 

@@ -61,7 +61,9 @@ type Alert struct {
 	LastSentAt      time.Time
 	ValidUntil      time.Time // when a receiver that hears nothing may take it as resolved
 
-	interrupted bool // see notePartialResult
+	// These describe a pending alert; see notePendingResult.
+	returnedAt  time.Time
+	interrupted bool
 }
 
 // due reports whether the alert must be sent at ts.
@@ -122,19 +124,14 @@ func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 // Evaluate queries the expression at ts minus offset, and updates the alerts. It returns the samples of ALERTS and
 // ALERTS_FOR_STATE. More than limit alerts are an error that discards all of them; 0 means no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
-	data := completeData
-	if r.env.Outages.affects(ts) {
-		data = missingSamples
-	}
-	return r.evaluate(ctx, ts, offset, limit, data)
+	return r.evaluate(ctx, ts, offset, limit, newMissingData(r.spec, r.env.Outages.gapsAt(ts), offset))
 }
 
-// evaluate implements Evaluate. If the data is not complete, alerts that the query does not return keep their state.
-func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, data completeness) (promql.Vector, error) {
+// evaluate implements Evaluate. Missing data neither ends nor causes an alert.
+func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, missing missingData) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
 	env := *r.env
-	incomplete := data != completeData
-	if data == missingSeries {
+	if missing.partial {
 		env.Query = env.partialQuery
 	}
 	res, err := env.Query(ctx, r.spec.expression(ctx), ts.Add(-offset))
@@ -156,7 +153,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	for _, key := range slices.Sorted(maps.Keys(now)) { // so that the same alerts fit after a restart
 		a := now[key]
 		old := r.mu.active[key]
-		if data == missingSeries {
+		if missing.partial {
 			a.Annotations = labels.NewBuilder(a.Annotations).Set(partialAnnotation, partialNote).Labels()
 		}
 		if len(now) > r.exempt && !r.charge.grow(r.bytes(a)-r.bytes(old)) {
@@ -183,13 +180,12 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	alive := 0
 	for key, a := range r.mu.active {
 		a.rewind(ts, r.spec.For)
-		if data == missingSeries && a.State == Pending {
-			a.notePartialResult(ts, now[key] != nil)
-		} else {
-			a.interrupted = false
+		returned := now[key] != nil && a.State != Inactive
+		if a.State == Pending {
+			a.notePendingResult(ts, returned, missing.partial)
 		}
-		kept := incomplete && now[key] == nil && a.State != Inactive
-		if !kept && !r.step(key, a, ts, now[key] != nil && a.State != Inactive) {
+		held := !returned && a.State != Inactive && missing.holds(a)
+		if !held && !r.step(key, a, ts, returned, missing) {
 			continue
 		}
 		alive++
@@ -198,7 +194,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 			out = append(out, r.stateSample(a, t), r.forSample(a, t))
 		}
 	}
-	if limit > 0 && alive > limit && (!incomplete || len(now) > limit) {
+	if limit > 0 && alive > limit && (!missing.incomplete() || len(now) > limit) {
 		r.mu.active = map[string]*Alert{}
 		return nil, fmt.Errorf("%w of %d with %d alerts", ErrLimit, limit, alive)
 	}
@@ -254,9 +250,8 @@ func (r *Alerts) instances(ctx context.Context, env *Environment, res promql.Vec
 	return now, nil
 }
 
-// step moves one alert on, given whether its expression holds at ts, and reports
-// whether it is active.
-func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool) bool {
+// step updates the state of an alert, given whether its expression holds at ts, and reports whether it is active.
+func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool, missing missingData) bool {
 	switch {
 	case holds:
 		a.KeepFiringSince = time.Time{}
@@ -266,7 +261,8 @@ func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool) bool {
 			delete(r.mu.active, key)
 		}
 		if a.State != Inactive {
-			a.State, a.ResolvedAt = Inactive, ts
+			a.State = Inactive
+			a.ResolvedAt = ts
 		}
 		return false
 	}
@@ -276,17 +272,22 @@ func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool) bool {
 	if continues && !r.mu.silent && ts.Sub(a.ActiveAt) < r.spec.For { // its start time could not be restored
 		a.ActiveAt = p.FiredAt.Add(-r.spec.For)
 	}
-	ripe := ts.Sub(a.ActiveAt) >= r.spec.For
+	elapsed := ts.Sub(a.ActiveAt) >= r.spec.For
 	switch {
-	case a.State == Pending && ripe:
-		a.State, a.FiredAt = Firing, ts
+	case a.State == Pending && elapsed && (continues || !missing.postpones(a)):
+		a.State = Firing
+		a.FiredAt = ts
 		if continues {
-			a.FiredAt, a.LastSentAt, a.ValidUntil = p.FiredAt, p.LastSentAt, p.ValidUntil
+			a.FiredAt = p.FiredAt
+			a.LastSentAt = p.LastSentAt
+			a.ValidUntil = p.ValidUntil
 		}
 		delete(r.mu.prior, key)
-	case a.State == Firing && !ripe: // the rule's "for" has become longer
+	case a.State == Firing && !elapsed: // the rule's "for" has become longer
 		a.State = Pending
-		a.FiredAt, a.LastSentAt, a.KeepFiringSince = time.Time{}, time.Time{}, time.Time{}
+		a.FiredAt = time.Time{}
+		a.LastSentAt = time.Time{}
+		a.KeepFiringSince = time.Time{}
 	}
 	return true
 }

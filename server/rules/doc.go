@@ -13,7 +13,7 @@
 //     Prometheus resends the former and never sends the latter.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
-//  3. An outage of the storage does not resolve alerts or let them expire (outage.go, renew.go).
+//  3. An outage of the storage does not resolve alerts, let them expire or cause them (outage.go, missing.go, renew.go).
 //  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
 //
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of

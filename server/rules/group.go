@@ -170,19 +170,15 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 	}
 	var v *results
 	var alerts promql.Vector
-	data := completeData
-	if partial {
-		data = missingSeries
-	} else if !r.spec.constant && (g.o.Outages.affects(ts) || r.outage.affects(ts, g.o.OutageTolerance)) {
-		data = missingSamples
-	}
+	var missing missingData
 	start := g.o.Clock.Now()
 	evaluation := fair.Evaluation{Rule: "rules: " + r.spec.Name, Expr: r.spec.Query, Interval: g.spec.Interval}
 	read, err := g.spec.party().Evaluate(ctx, g.o.Budget, evaluation, func(ctx context.Context) (err error) {
 		if r.alerts == nil {
 			v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
 		} else {
-			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, data)
+			missing = g.missingData(r, ts, partial)
+			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, missing)
 		}
 		return err
 	})
@@ -197,7 +193,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 			r.evaluated = true
 		}
 		r.adopted = nil
-		r.incomplete = data != completeData
+		r.incomplete = missing.incomplete()
 		if g.spec.subscription == nil {
 			g.notify(r, ts)
 		}
@@ -236,9 +232,6 @@ func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.T
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
 		return nil, nil
 	}
-	if ctx.Err() == nil {
-		r.outage.observe(ts, !isOutage(err) && !partial, g.o.ForGracePeriod)
-	}
 	if partial && isOutage(err) { // the alerts were evaluated and sent, although some of their series cannot be stored
 		err = nil
 	}
@@ -261,12 +254,13 @@ func (g *group) markGone(ctx context.Context, ts time.Time, written writtenSerie
 	g.staleCharge.set(0)
 }
 
-// inherit takes over what the same group knew before a reload. Rules are the same if
-// name and labels are; of several alike, the first is the first. It returns the predecessor of each rule that has one.
+// inherit takes over the state of the same group from before a reload. Rules are matched by name and labels, and then
+// by their order. It returns the predecessor of each rule that has one.
 func (g *group) inherit(old *group) map[*rule]*rule {
 	took, at := old.timing()
 	g.mu.Lock()
-	g.mu.took, g.mu.at = took, at
+	g.mu.took = took
+	g.mu.at = at
 	g.mu.Unlock()
 	predecessors := map[*rule]*rule{}
 	g.sentRecord = old.sentRecord
@@ -284,7 +278,6 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 		left[id] = left[id][1:]
 		r.wrote = was.wrote.clone()
 		predecessors[r] = was
-		r.outage = was.outage
 		if r.alerts != nil && was.alerts != nil {
 			r.alerts.Put(was.alerts.All())
 		}

@@ -143,8 +143,7 @@ type ruleState struct {
 	Took            time.Duration
 	RestoreStep     int
 	Silent, Skipped bool
-	Invalid         bool   `json:",omitempty"`
-	Outage          outage `json:",omitzero"`
+	Invalid         bool `json:",omitempty"`
 	Active, Prior   []alertState
 }
 
@@ -160,7 +159,7 @@ func (g *group) state() *groupState {
 	for _, r := range g.rules {
 		o := r.outcome()
 		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took,
-			RestoreStep: r.restoreStep, Skipped: r.skipped, Invalid: o.invalid, Outage: r.outage}
+			RestoreStep: r.restoreStep, Skipped: r.skipped, Invalid: o.invalid}
 		if r.alerts != nil {
 			r.alerts.mu.Lock()
 			for _, a := range r.alerts.mu.active {
@@ -227,18 +226,21 @@ func (g *group) sentSince(s *groupState) bool {
 
 // resume applies the state of a group, whose rules may differ as after a reload.
 func (g *group) resume(s *groupState) {
-	old, states := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent}, map[*rule]ruleState{}
-	old.mu.took, old.mu.at = s.Took, s.At
+	old := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent}
+	old.mu.took = s.Took
+	old.mu.at = s.At
+	states := map[*rule]ruleState{}
 	for _, rs := range s.Rules {
 		r := newRule(&rs.Spec, nil)
-		r.outage = rs.Outage
 		r.wrote.add(rs.Series)
 		for _, a := range rs.Active {
-			if a.Alert.Value = math.Float64frombits(a.Value); r.alerts != nil {
+			a.Alert.Value = math.Float64frombits(a.Value)
+			if r.alerts != nil {
 				r.alerts.Put([]Alert{a.Alert})
 			}
 		}
-		old.rules, states[r] = append(old.rules, r), rs
+		old.rules = append(old.rules, r)
+		states[r] = rs
 	}
 	for r, was := range g.inherit(old) {
 		rs := states[was]
@@ -246,10 +248,13 @@ func (g *group) resume(s *groupState) {
 		if rs.Err != "" {
 			o.err = errors.New(rs.Err)
 		}
-		if r.setOutcome(o); r.alerts != nil {
-			r.restoreStep, r.skipped = rs.RestoreStep, rs.Skipped
+		r.setOutcome(o)
+		if r.alerts != nil {
+			r.restoreStep = rs.RestoreStep
+			r.skipped = rs.Skipped
 			r.alerts.mu.Lock()
-			r.alerts.mu.silent, r.alerts.mu.prior = rs.Silent, map[string]Alert{}
+			r.alerts.mu.silent = rs.Silent
+			r.alerts.mu.prior = map[string]Alert{}
 			for _, a := range rs.Prior {
 				r.alerts.mu.prior[labelKey(a.Labels)] = a.Alert
 			}

@@ -38,6 +38,7 @@ type testCluster struct {
 // testNode implements Cluster.
 type testNode struct {
 	c              *testCluster
+	name, dir      string
 	api            *API
 	changed        chan struct{}
 	offers, grants map[uint64]uint64
@@ -80,21 +81,39 @@ func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
 		c := &testCluster{p: p, owner: map[uint64]int{}}
 		for range 3 {
 			n := &testNode{c: c, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
-			o := *p.m.o
-			o.Leadership, o.Registerer, o.Cluster = nil, nil, n
-			o.Leased = func() bool { return !n.unleased.Load() }
-			o.Clock, o.Notifier = n, n
-			o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace, Cluster: n}
-			n.reg = prometheus.NewRegistry()
-			o.Gatherer, o.Target = n.reg, labels.FromStrings("instance", fmt.Sprint("n", len(c.nodes)))
-			m, err := New(&o)
-			require.NoError(p.t, err)
-			defer m.Close()
-			n.api, c.nodes = NewAPI(m, p.engine.Parser(), nil), append(c.nodes, n)
+			n.name = fmt.Sprint("n", len(c.nodes))
+			n.dir = p.t.TempDir()
+			n.start()
+			defer func() { n.api.m.Close() }()
+			c.nodes = append(c.nodes, n)
 			n.set(file)
 		}
 		f(p, c)
 	})
+}
+
+// start starts the manager of a node, with an empty registry.
+func (n *testNode) start() {
+	p := n.c.p
+	n.reg = prometheus.NewRegistry()
+	o := *p.m.o
+	o.Leadership = nil
+	o.Registerer = nil
+	o.Cluster = n
+	o.Leased = func() bool { return !n.unleased.Load() }
+	o.Clock = n
+	o.Notifier = n
+	o.Outages = &Outages{Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace, Cluster: n}
+	o.StateDir = n.dir
+	o.Gatherer = n.reg
+	o.Target = labels.FromStrings("instance", n.name)
+	m, err := New(&o)
+	require.NoError(p.t, err)
+	p.watchOutages(m)
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.api = NewAPI(m, p.engine.Parser(), nil)
+	n.down = false
 }
 
 func (n *testNode) set(file string) {

@@ -41,7 +41,7 @@ type running struct {
 	stop func() // ends it and waits; nil: it does not work
 }
 
-// New returns a Manager without groups; Set gives it some.
+// New returns a Manager without groups; see Set.
 func New(o *Options) (*Manager, error) {
 	opts := Options{}
 	if o != nil {
@@ -60,7 +60,9 @@ func New(o *Options) (*Manager, error) {
 	if opts.StateBytes > 0 {
 		m.pool = newStatePool(opts.StateBytes)
 	}
-	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
+	m.mu.groups = map[string]*running{}
+	m.mu.released = map[string]*group{}
+	opts.Outages.resume(opts.StateDir)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.done.Go(m.control)
 	m.done.Go(m.renew)

@@ -39,6 +39,7 @@ type process struct {
 	reg     *prometheus.Registry
 	m       *Manager
 	start   time.Time
+	dir     string
 	leads   atomic.Bool
 	moved   chan struct{}
 	slow    atomic.Int64 // how long each query takes
@@ -116,7 +117,7 @@ func (p *process) sent() []string {
 // inBubble runs f with a manager in a bubble, where time is the test's.
 func inBubble(t *testing.T, f func(*process)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &process{t: t, data: querytest.New(), store: hooktest.NewStore(), start: time.Now(), moved: make(chan struct{}, 1)}
+		p := &process{t: t, data: querytest.New(), store: hooktest.NewStore(), start: time.Now(), dir: t.TempDir(), moved: make(chan struct{}, 1)}
 		p.leads.Store(true)
 		p.mu.ends = map[string]time.Time{}
 		var err error
@@ -135,7 +136,7 @@ func (p *process) open() {
 	q := EngineQuery(p.engine, "rules")
 	var err error
 	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
-		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg,
+		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir,
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
@@ -148,6 +149,7 @@ func (p *process) open() {
 	if err != nil {
 		p.t.Fatal(err)
 	}
+	p.watchOutages(p.m)
 }
 
 func (p *process) restart(file string) {

@@ -36,7 +36,7 @@ func (g *group) refreshOutbox(r *rule, ts time.Time) error {
 	}
 	state, err := r.outbox.Refresh(ts)
 	if err == nil && g.spec.subscription != nil && !r.continued {
-		g.continueSubscription(r, state.Alerts(), ts)
+		r.continueSubscription(state.Alerts())
 	}
 	return err
 }

@@ -75,6 +75,8 @@ type Options struct {
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
+	// StateDir, if set, is a directory for the state that this node needs after a restart even without the storage.
+	StateDir string
 	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
 	Partial *Partial
 	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every

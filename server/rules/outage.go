@@ -3,6 +3,10 @@ package rules
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,8 +16,12 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// probeInterval is how often Outages.Watch checks the storage, and how long one check may take.
-const probeInterval = 5 * time.Second
+const (
+	// probeInterval is how often Outages.Watch checks the storage, and how long one check may take.
+	probeInterval = 5 * time.Second
+	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last successful check.
+	availableFile = "last-available"
+)
 
 // isOutage reports whether an error of a query or a write is caused by the storage, and not by the rule.
 func isOutage(err error) bool {
@@ -24,37 +32,9 @@ func isOutage(err error) bool {
 	return kind != query.Execution && kind != query.BadData || errors.Is(err, model.ErrReadOnly)
 }
 
-// outage is the period in which samples may be missing because they could not be stored. It continues after
-// the storage has recovered, because scrapes must refill the ranges of queries, and senders must catch up.
-type outage struct {
-	Start time.Time // of the first of several failures with overlapping periods
-	Since time.Time // when the storage became unavailable; zero while it is available
-	Until time.Time // when the samples should be complete again
-}
-
-// observe records the state of the storage at t. The time for catching up is as long as the outage, but at most grace.
-func (o *outage) observe(t time.Time, available bool, grace time.Duration) {
-	switch {
-	case !available && o.Since.IsZero():
-		o.Since = t
-		if t.After(o.Until) {
-			o.Start = t
-		}
-	case available && !o.Since.IsZero():
-		if until := t.Add(min(t.Sub(o.Since), grace)); until.After(o.Until) {
-			o.Until = until
-		}
-		o.Since = time.Time{}
-	}
-}
-
-// affects reports whether a query at t may lack samples. It returns false once the period has lasted for tolerance.
-func (o *outage) affects(t time.Time, tolerance time.Duration) bool {
-	return (!o.Since.IsZero() || t.Before(o.Until)) && t.Sub(o.Start) <= tolerance
-}
-
-// Outages tracks whether this node can store and read samples. During an outage and for some time afterwards, an
-// alert does not end when its expression stops returning it. It is safe for concurrent use.
+// Outages tracks the periods in which samples may be missing because the storage was unavailable or this node was
+// not running. A period continues after the recovery, because scrapes must refill the ranges of queries, and senders
+// must catch up. It is safe for concurrent use.
 type Outages struct {
 	// Tolerance is the maximum duration for which an outage keeps alerts active.
 	Tolerance time.Duration
@@ -65,59 +45,109 @@ type Outages struct {
 
 	mu struct {
 		sync.Mutex
-		outage
+		file    string    // see availableFile; can be empty
+		ongoing bool      // the storage is unavailable
+		latest  time.Time // when it last became unavailable
+		start   time.Time // of the first of several outages with overlapping periods
+		until   time.Time // when the samples should be complete again
 		// The first and last of the latest series of successful checks. Both are zero after a failed one.
 		first, last time.Time
 	}
 }
 
+// resume treats the time since the last successful check of the previous process as an outage.
+func (o *Outages) resume(dir string) {
+	if o == nil || dir == "" {
+		return
+	}
+	file := filepath.Join(dir, availableFile)
+	if info, err := os.Stat(file); err == nil {
+		o.recordFailure(info.ModTime())
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mu.file = file
+}
+
 // Watch calls check periodically until ctx ends. An error means that the storage is unavailable.
 func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.Context) error) {
 	for clock.Sleep(ctx, c, probeInterval) {
-		start := c.Now()
+		now := c.Now()
 		limited, cancel := context.WithTimeout(ctx, probeInterval)
 		err := check(limited)
 		cancel()
-		if err == nil {
-			o.forgetIfLocal(ctx, start)
+		if err != nil {
+			o.recordFailure(now)
+			continue
 		}
-		o.record(start, err == nil)
+		if o.ongoing() {
+			o.endOutage(o.recoveryTime(ctx, now))
+		}
+		if file := o.recordSuccess(now); file != "" {
+			_ = touch(file, now) // an older time only makes the next downtime seem longer
+		}
 	}
 }
 
-func (o *Outages) record(t time.Time, available bool) {
+func (o *Outages) recordFailure(t time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mu.observe(t, available, o.Grace)
-	if !available {
-		o.mu.first = time.Time{}
-		o.mu.last = time.Time{}
+	o.mu.first = time.Time{}
+	o.mu.last = time.Time{}
+	if o.mu.ongoing {
 		return
 	}
+	o.mu.ongoing = true
+	o.mu.latest = t
+	if t.After(o.mu.until) {
+		o.mu.start = t
+	}
+}
+
+// recordSuccess returns the file in which the caller must save t.
+func (o *Outages) recordSuccess(t time.Time) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if t.Sub(o.mu.last) > 3*probeInterval { // a check has failed, or the process was paused
 		o.mu.first = t
 	}
 	o.mu.last = t
+	return o.mu.file
 }
 
-// forgetIfLocal discards an outage that has ended at now if another node has had the storage available throughout.
-// That node has then done the work of this one, so no samples are missing.
-func (o *Outages) forgetIfLocal(ctx context.Context, now time.Time) {
-	o.mu.Lock()
-	since := o.mu.Since
-	o.mu.Unlock()
-	if o.Cluster == nil || since.IsZero() {
-		return
+// recoveryTime returns since when the storage has been available to any node. That node has done the work of this one.
+func (o *Outages) recoveryTime(ctx context.Context, now time.Time) time.Time {
+	if o.Cluster == nil {
+		return now
 	}
+	ctx, cancel := context.WithTimeout(ctx, probeInterval)
+	defer cancel()
 	durations, _, _ := callAvailable.OnPeers(ctx, o.Cluster, httpjson.NoQuery{})
-	for _, available := range durations {
-		if available > now.Sub(since)+probeInterval {
-			o.mu.Lock()
-			o.mu.Since = time.Time{}
-			o.mu.Unlock()
-			return
-		}
+	// The outage can have begun one interval before a check noticed it.
+	return now.Add(probeInterval - slices.Max(append(durations, probeInterval)))
+}
+
+// endOutage starts the time for catching up at t. It is as long as the outage, but at most Grace.
+func (o *Outages) endOutage(t time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mu.ongoing = false
+	until := t.Add(min(t.Sub(o.mu.latest), o.Grace))
+	if t.After(o.mu.latest) && until.After(o.mu.until) {
+		o.mu.until = until
 	}
+}
+
+// touch sets the modification time of a file, which it creates if necessary.
+func touch(file string, t time.Time) error {
+	err := os.Chtimes(file, t, t)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		return err
+	}
+	return os.Chtimes(file, t, t)
 }
 
 // availableFor returns how long all checks have succeeded. It returns 0 if o is nil.
@@ -130,12 +160,26 @@ func (o *Outages) availableFor() time.Duration {
 	return o.mu.last.Sub(o.mu.first)
 }
 
-// affects reports whether a query at t may lack samples. It returns false if o is nil.
-func (o *Outages) affects(t time.Time) bool {
+// ongoing reports whether the storage is unavailable. It returns false if o is nil.
+func (o *Outages) ongoing() bool {
 	if o == nil {
 		return false
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.mu.affects(t, o.Tolerance)
+	return o.mu.ongoing
+}
+
+// gapsAt returns the gap that an outage may have left for a query at t. There is none if o is nil, or once the period has
+// lasted for Tolerance.
+func (o *Outages) gapsAt(t time.Time) []gap {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.mu.ongoing && !t.Before(o.mu.until) || t.Sub(o.mu.start) > o.Tolerance {
+		return nil
+	}
+	return []gap{{since: o.mu.latest}}
 }

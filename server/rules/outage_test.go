@@ -35,21 +35,17 @@ func (p *process) firing() []string {
 	return names
 }
 
-// watchOutages detects failures of Sync until the test ends.
-func (p *process) watchOutages() {
-	go p.m.o.Outages.Watch(p.t.Context(), clock.Real{}, func(ctx context.Context) error { return p.sync(ctx, nil) })
-}
-
-// watchOutages detects failures of Sync and the loss of each node's lease until the test ends.
-func (c *testCluster) watchOutages() {
-	for _, n := range c.nodes {
-		go n.api.m.o.Outages.Watch(c.p.t.Context(), clock.Real{}, func(ctx context.Context) error {
-			if n.unleased.Load() {
+// watchOutages runs the checks of a manager until it is closed.
+func (p *process) watchOutages(m *Manager) {
+	leased := m.o.Leased
+	m.done.Go(func() {
+		m.o.Outages.Watch(m.ctx, clock.Real{}, func(ctx context.Context) error {
+			if p.readOnly.Load() || !leased() {
 				return model.ErrUnavailable
 			}
-			return c.p.sync(ctx, nil)
+			return p.sync(ctx, nil)
 		})
-	}
+	})
 }
 
 // listedAlerts returns the states and labels of the alerts in an API.
@@ -140,7 +136,6 @@ func TestMissingSamplesAreNotARecovery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(p *process) {
-				p.watchOutages()
 				p.set(outageRules)
 				p.until(2*time.Minute, "a=0", "b=0")
 				fault(p, true)
@@ -155,13 +150,76 @@ func TestMissingSamplesAreNotARecovery(t *testing.T) {
 	}
 }
 
+// Each spike is seen by one evaluation.
+func TestSpikesAroundAnOutageDoNotFire(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [{alert: Slow, expr: up == 0, for: 30s}, {alert: Fast, expr: 'up{instance="late"} == 0'}]}]`)
+		p.until(50*time.Second, "early=1", "late=1")
+		p.until(time.Minute, "early=0", "late=1")
+		p.unsynced.Store(true)
+		p.until(150 * time.Second)
+		p.until(160*time.Second, "early=1", "late=1")
+		p.unsynced.Store(false)
+		p.until(170*time.Second, "early=1", "late=1")
+		p.until(180*time.Second, "early=1", "late=0")
+		require.Equal(p.t, []string{"Fast late"}, p.firing())
+		p.until(200*time.Second, "early=1", "late=1")
+		require.Empty(p.t, p.firing(), "an alert that has started after the outage is not held")
+		p.until(210*time.Second, "early=0", "late=0")
+		p.mu.lapses = nil
+		require.Equal(p.t, []string{"Fast late"}, p.firing())
+	})
+}
+
+// The group moves to a node that was not running during the outage. The scrapes of "a" resume late, and those of "gone" never.
+func TestGapOfAnOutageCausesNoAlert(t *testing.T) {
+	const file = `groups: [{name: g, rules: [
+		{alert: Absent, expr: 'absent_over_time(up{instance="a"}[30s])'},
+		{alert: Absent, expr: 'absent_over_time(up{instance="gone"}[30s])'},
+		{alert: Few, expr: 'count_over_time(up{instance="a"}[1m]) < 10', for: 10s},
+		{alert: Down, expr: up == 0}]}]`
+	for owner := range 2 {
+		inCluster(t, file, func(p *process, c *testCluster) {
+			p.until(time.Minute, "a=1", "gone=1")
+			c.assign("g", 1)
+			p.until(2*time.Minute, "a=1", "gone=1")
+			p.unsynced.Store(true)
+			c.assign("g", len(c.nodes))
+			c.nodes[1].api.m.Close()
+			p.until(5 * time.Minute)
+			c.nodes[1].start()
+			c.nodes[1].set(file)
+			p.unsynced.Store(false)
+			c.assign("g", owner)
+			p.until(5*time.Minute+30*time.Second, "b=0")
+			require.Equal(p.t, []string{"Down b"}, p.firing(), "a gap cannot cause this alert, so it is not delayed")
+			p.until(9*time.Minute, "a=1", "b=0")
+			require.Equal(p.t, []string{"Absent gone", "Down b"}, p.firing())
+			require.Len(p.t, p.mu.ends, 2, "no other alert was ever sent")
+		})
+	}
+}
+
+func TestRestartOfOneNodeDelaysNoAlert(t *testing.T) {
+	const file = "groups: [{name: g, rules: [{alert: Absent, expr: 'absent_over_time(up[30s])'}]}]"
+	inCluster(t, file, func(p *process, c *testCluster) {
+		p.until(time.Minute, "a=1")
+		c.nodes[0].api.m.Close()
+		p.until(10*time.Minute, "a=1")
+		c.nodes[0].start()
+		c.nodes[0].set(file)
+		c.assign("g", 0)
+		p.until(11 * time.Minute)
+		require.Equal(p.t, []string{"Absent other"}, p.firing())
+	})
+}
+
 // The owner of h fails together with the quorum, so only its record has its alert.
 func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 	inCluster(t, `groups:
 - {name: g, rules: [{alert: Own, expr: up == 0, for: 30s}, {alert: Watchdog, expr: vector(1)}]}
 - {name: h, rules: [{alert: Other, expr: up == 0, for: 30s}]}
 `, func(p *process, c *testCluster) {
-		c.watchOutages()
 		c.assign("g", 0)
 		c.assign("h", 1)
 		p.until(2*time.Minute, "a=0")
@@ -186,7 +244,6 @@ func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 
 func TestOutageOfOneNodeDelaysNoResolution(t *testing.T) {
 	inCluster(t, outageRules, func(p *process, c *testCluster) {
-		c.watchOutages()
 		c.assign("g", 1)
 		p.until(time.Minute, "a=0")
 		c.nodes[0].unleased.Store(true)

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"strings"
-	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -44,25 +43,4 @@ func toleratesMissingSeries(expr parser.Expr, templates labels.Labels) bool {
 // reads the results of its team is not, because another expression replaces the one that was analyzed.
 func (g *group) evaluatesPartially(r *rule) bool {
 	return r.spec.toleratesMissing && r.spec.withOwnResults == "" && g.o.Partial != nil && g.o.Partial.Active()
-}
-
-// completeness describes the data of an evaluation.
-type completeness int
-
-const (
-	completeData completeness = iota
-	// missingSamples means that samples may not have been stored because of an outage.
-	missingSamples
-	// missingSeries means that the evaluation uses Partial.
-	missingSeries
-)
-
-// notePartialResult updates a pending alert after a partial evaluation at ts, which has returned it or not. An alert that
-// was not returned may be in an unavailable shard, so it keeps its start time. If a later partial evaluation returns
-// it, its condition was probably false in between, so it starts again.
-func (a *Alert) notePartialResult(ts time.Time, returned bool) {
-	if returned && a.interrupted {
-		a.ActiveAt = ts
-	}
-	a.interrupted = !returned
 }

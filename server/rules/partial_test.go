@@ -53,7 +53,11 @@ func TestPartialEvaluationRestartsInterruptedAlerts(t *testing.T) {
 		require.Empty(t, p.firing())
 		p.loseShard(false)
 		p.until(7*time.Minute, "a=0", "b=0")
-		require.Equal(t, []string{"Down a"}, p.firing(), "an alert of the lost shard keeps its start time")
+		require.Empty(t, p.firing(), "the time in which the shard was lost does not count")
+		p.until(8*time.Minute+40*time.Second, "a=0", "b=0")
+		require.Empty(t, p.firing())
+		p.until(10*time.Minute, "a=0", "b=0")
+		require.Equal(t, []string{"Down a", "Down b"}, p.firing(), "an alert of the lost shard keeps its progress")
 	})
 }
 

@@ -63,12 +63,7 @@ func (g *group) restore(ctx context.Context, r *rule, now time.Time) bool {
 			return false
 		}
 	}
-	newest := r.alerts.restore(last, g.o, now, g.takeoverTime())
-	// The rule has been evaluated twice since it was started. Any longer gap was downtime, without scrapes.
-	if stopped := newest.Add(g.spec.Offset + 3*g.spec.Interval); !newest.IsZero() && stopped.Before(now) && r.alerts.recallsFiring() {
-		r.outage.observe(stopped, false, g.o.ForGracePeriod)
-		r.outage.observe(now, true, g.o.ForGracePeriod)
-	}
+	r.alerts.restore(last, g.o, now, g.takeoverTime())
 	r.alerts.mu.Lock()
 	defer r.alerts.mu.Unlock()
 	r.alerts.mu.silent = false
@@ -176,13 +171,8 @@ func (r *Alerts) recallsFiring() bool {
 	return false
 }
 
-// restore sets the start times of the active alerts. It returns the time of the newest stored sample, if there is one.
-func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, takeover time.Duration) (newest time.Time) {
-	for _, l := range last {
-		if t := time.UnixMilli(l.t); t.After(newest) {
-			newest = t
-		}
-	}
+// restore sets the start times of the active alerts.
+func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, takeover time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, a := range r.mu.active {
@@ -195,7 +185,6 @@ func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, 
 			}
 		}
 	}
-	return newest
 }
 
 // storedState calls Alerts.stored with the same priority in the budget as an evaluation of the rule.

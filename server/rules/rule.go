@@ -38,7 +38,6 @@ type rule struct {
 	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
 	incomplete  bool            // that query may have lacked samples because of an outage
 	wasQuick    bool            // the last evaluation; see ruleSlots
-	outage      outage          // of the rule's own writes, which can fail on shards whose state this node does not know
 	continued   bool            // a subscription has restored its alerts from outbox
 	outbox      *outbox.Outbox  // nil: the rule has no webhook
 	mu          struct {

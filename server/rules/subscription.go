@@ -25,8 +25,6 @@ type Subscription struct {
 	For, Interval time.Duration
 	Party         fair.Party
 	Query         QueryFunc
-	// Stopped is when subscriptions were last evaluated, if they have been interrupted. Samples may be missing since then.
-	Stopped time.Time
 	// Access returns what the subscription can read now, or an error if it is suspended.
 	Access func() (*auth.Access, error)
 	// Evaluated receives the outcome of each evaluation.
@@ -60,17 +58,12 @@ func subscriptionOptions(shared *Options, s *Subscription) *Options {
 	return &o
 }
 
-// continueSubscription restores the alerts of a subscription before its first evaluation, which is at ts. After downtime, they
-// stay active until scrapes and senders have had time to catch up.
-func (g *group) continueSubscription(r *rule, stored []outbox.Alert, ts time.Time) {
+// continueSubscription restores the alerts of a subscription before its first evaluation.
+func (r *rule) continueSubscription(stored []outbox.Alert) {
 	r.alerts.exempt = exemptAlerts
 	r.alerts.continueFrom(stored)
 	r.continued = true
 	r.updateCharge()
-	if stopped := g.spec.subscription.Stopped; !stopped.IsZero() && r.alerts.state() == Firing {
-		r.outage.observe(stopped, false, g.o.ForGracePeriod)
-		r.outage.observe(ts, true, g.o.ForGracePeriod)
-	}
 }
 
 // forgetResolved removes the resolved alerts, which only Alertmanager receives repeatedly.

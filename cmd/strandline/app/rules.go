@@ -111,6 +111,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 		TeamDiffers: func(team string) bool { return env.accessDiffers(auth.TeamSetting(team), false) },
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
+		StateDir: c.Data,
 		Starting: s.collector.Starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
 		Clock: env.clock(), Logger: env.log, Registerer: env.reg}

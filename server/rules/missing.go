@@ -1,0 +1,99 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules/internal/monotone"
+)
+
+// gap is a period in which Strandline itself may have failed to store samples.
+type gap struct {
+	since time.Time
+	// target has the job and instance of the affected series. It is empty if all series are affected.
+	target labels.Labels
+}
+
+// concerns reports whether an alert can depend on the series of the gap, because none of its labels contradicts them.
+func (g gap) concerns(a *Alert) bool {
+	concerns := true
+	g.target.Range(func(l labels.Label) {
+		if value := a.Labels.Get(l.Name); value != "" && value != l.Value {
+			concerns = false
+		}
+	})
+	return concerns
+}
+
+// missingData describes what an evaluation may lack. The zero value means that its data is complete.
+type missingData struct {
+	partial bool // the evaluation uses Partial
+	gaps    []gap
+	// lag is the time after which an evaluation has seen the last samples before a gap.
+	lag time.Duration
+	// firesOnGap means that the gaps can make the expression true.
+	firesOnGap bool
+}
+
+// newMissingData returns the missingData of a rule whose query can encounter the given gaps.
+func newMissingData(s *Spec, gaps []gap, lag time.Duration) missingData {
+	if len(gaps) == 0 {
+		return missingData{}
+	}
+	expr, err := s.parse()
+	return missingData{gaps: gaps, lag: lag, firesOnGap: err == nil && monotone.FiresOnGap(expr)}
+}
+
+// parse returns the expression of a rule. It is only needed during a gap, so rules do not keep it in memory.
+func (s *Spec) parse() (parser.Expr, error) {
+	return query.NewParser(&query.Options{ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true}).ParseExpr(s.Query)
+}
+
+// missingData returns what the evaluation of a rule at ts may lack.
+func (g *group) missingData(r *rule, ts time.Time, partial bool) missingData {
+	if partial || r.spec.constant {
+		return missingData{partial: partial}
+	}
+	return newMissingData(r.spec, g.o.Outages.gapsAt(ts), g.spec.Interval+g.spec.Offset)
+}
+
+func (m missingData) incomplete() bool { return m.partial || len(m.gaps) > 0 }
+
+// holds reports whether an active alert keeps its state although the query has not returned it. An alert that has started
+// after a gap began does not, because its samples are evidently stored.
+func (m missingData) holds(a *Alert) bool {
+	started := a.ActiveAt
+	if a.State == Firing && a.FiredAt.Before(started) { // it continues an alert of an earlier run
+		started = a.FiredAt
+	}
+	return m.partial || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) && started.Sub(g.since) <= m.lag })
+}
+
+// postpones reports whether a pending alert must not start to fire, because a gap can be its cause.
+func (m missingData) postpones(a *Alert) bool {
+	return m.firesOnGap && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
+}
+
+// notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. The time for which it
+// was only held does not count toward its "for" duration. If it disappears and returns during partial evaluations,
+// its shard is available and its condition was false in between, so it starts again.
+func (a *Alert) notePendingResult(ts time.Time, returned, partial bool) {
+	if a.returnedAt.IsZero() { // it is new, or comes from another node
+		a.returnedAt = ts
+	}
+	if !returned {
+		a.interrupted = true
+		return
+	}
+	if a.interrupted && partial {
+		a.ActiveAt = ts
+	} else if a.interrupted {
+		a.ActiveAt = a.ActiveAt.Add(ts.Sub(a.returnedAt))
+	}
+	a.interrupted = false
+	a.returnedAt = ts
+}
