@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/health"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -366,25 +367,18 @@ func (g *group) status(now time.Time) GroupStatus {
 	return s
 }
 
-// Down returns the nodes that are to be told of as down, by name with their HTTP addresses: those
-// that no node has a connection to, as the one that leads the metadata finds. Others return none.
+// Down returns the HTTP addresses of the nodes that are down or still starting, by name. It returns none unless this
+// node leads the metadata group.
 func (n *Node) Down() map[string]string {
 	if !n.LeadsMetadata() {
 		return nil
 	}
-	m, down := n.clusterMap.Current(), map[string]string{}
+	m := n.clusterMap.Current()
+	records := n.Health()
+	down := map[string]string{}
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
-		if name != n.name && !n.peers.Reachable(name) {
+		if name != n.name && records[name].Has(health.CauseDown) {
 			down[name] = m.Nodes[name].HTTP
-		}
-	}
-	if len(down) == 0 {
-		return nil
-	}
-	_, there := n.askStatuses(n.ctx, n.peers.Connected())
-	for _, hello := range there {
-		for _, name := range hello.Connected {
-			delete(down, name)
 		}
 	}
 	return down

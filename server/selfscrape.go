@@ -34,6 +34,9 @@ type SelfScrape struct {
 	// Down returns the nodes that this node must report as down, as a map from node name to
 	// instance label. It is optional.
 	Down func() map[string]string
+	// Members returns the names of the cluster's nodes. If it and Storage are set, the up series of a node that is
+	// removed gets a stale marker.
+	Members func() map[string]bool
 	// Storage, if set, is searched for the series that the previous process stored within Lookback, so that
 	// those that no longer exist get stale markers.
 	Storage  storage.Queryable
@@ -52,10 +55,16 @@ func (s *SelfScrape) Run(ctx context.Context) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	live, start, marked := seriesKeys{}, c.Now(), s.Storage == nil
+	live := seriesKeys{}
+	members := map[string]bool{}
+	start := c.Now()
+	marked := s.Storage == nil
 	for {
 		if err := s.scrape(ctx, c.Now(), live); err != nil && ctx.Err() == nil {
 			log.Warn("failed to store the server's own metrics", "err", err)
+		}
+		if err := s.markRemoved(ctx, c.Now(), members); err != nil && ctx.Err() == nil {
+			log.Warn("failed to store a stale marker for a removed node", "err", err)
 		}
 		if !marked {
 			err := s.markPrevious(ctx, start, live)

@@ -132,3 +132,34 @@ func TestSelfScrapeMarksEndedSeriesAsStale(t *testing.T) {
 		require.ElementsMatch(t, []string{"from a rule", "remains"}, present())
 	})
 }
+
+// Another node has reported n2 and n3 as down.
+func TestSelfScrapeMarksRemovedNodeAsStale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := querytest.New()
+		engine, err := query.New(store, nil)
+		require.NoError(t, err)
+		var b model.Batch
+		for _, node := range []string{"n2", "n3"} {
+			b.Add(labels.FromStrings("__name__", "up", "instance", "i", "job", "strandline", "node", node), time.Now(), 0)
+		}
+		_, err = store.Append(t.Context(), &b)
+		require.NoError(t, err)
+		removal := time.Now().Add(15 * time.Second)
+		s := &SelfScrape{Gatherer: prometheus.NewRegistry(), Appender: store, Storage: engine.Queryable(), Lookback: 5 * time.Minute,
+			Interval: 10 * time.Second, Instance: "i", Node: "n1"}
+		s.Members = func() map[string]bool {
+			if time.Now().Before(removal) {
+				return map[string]bool{"n1": false, "n2": false, "n3": false}
+			}
+			return map[string]bool{"n1": false, "n2": false}
+		}
+		go s.Run(t.Context())
+		time.Sleep(25 * time.Second)
+		res, err := engine.Instant(t.Context(), "up == 0", time.Now(), query.QueryOptions{})
+		require.NoError(t, err)
+		defer res.Close()
+		require.Len(t, res.Value, 1)
+		require.Equal(t, "n2", res.Value.(promql.Vector)[0].Metric.Get("node"))
+	})
+}

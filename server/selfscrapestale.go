@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"maps"
 	"math"
 	"time"
 
@@ -58,6 +59,11 @@ func (s *SelfScrape) markPrevious(ctx context.Context, start time.Time, live ser
 			ended = append(ended, key)
 		}
 	}
+	return s.mark(ctx, ended, t)
+}
+
+// mark stores stale markers at t.
+func (s *SelfScrape) mark(ctx context.Context, ended []string, t int64) error {
 	if len(ended) == 0 {
 		return nil
 	}
@@ -68,6 +74,47 @@ func (s *SelfScrape) markPrevious(ctx context.Context, start time.Time, live ser
 		return err
 	}
 	return res.Err()
+}
+
+// markRemoved stores a stale marker for the up series of each known node that is no longer a member, and updates known.
+// Every node does this, because the one that has reported the removed node as down may have stopped.
+func (s *SelfScrape) markRemoved(ctx context.Context, now time.Time, known map[string]bool) error {
+	if s.Members == nil || s.Storage == nil {
+		return nil
+	}
+	members := s.Members()
+	maps.Copy(known, members)
+	for node := range known {
+		if _, isMember := members[node]; isMember || node == s.Node {
+			continue
+		}
+		keys, err := s.upSeries(ctx, node, now)
+		if err == nil {
+			err = s.mark(ctx, keys, now.UnixMilli())
+		}
+		if err != nil {
+			return err
+		}
+		delete(known, node)
+	}
+	return nil
+}
+
+// upSeries returns the keys of a node's recent up series. There are several if its address has changed.
+func (s *SelfScrape) upSeries(ctx context.Context, node string, now time.Time) (keys []string, err error) {
+	q, err := s.Storage.Querier(now.Add(-s.Lookback).UnixMilli(), now.UnixMilli())
+	if err != nil {
+		return nil, err
+	}
+	defer q.Close()
+	set := q.Select(ctx, false, nil,
+		&labels.Matcher{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"},
+		&labels.Matcher{Type: labels.MatchEqual, Name: "job", Value: "strandline"},
+		&labels.Matcher{Type: labels.MatchEqual, Name: "node", Value: node})
+	for set.Next() {
+		keys = append(keys, string(model.AppendKey(nil, set.At().Labels())))
+	}
+	return keys, set.Err()
 }
 
 // previousSeries returns the keys of the series whose last sample is from a scrape of this server. Other series, such

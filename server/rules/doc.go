@@ -27,8 +27,8 @@
 //
 // In a cluster, each node evaluates the groups that Options.Cluster grants to it. A group's new owner fetches
 // its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
-// API merges the groups of all nodes (reports.go). Every node evaluates the built-in alerts about availability,
-// without storage (local.go).
+// API merges the groups of all nodes (reports.go). Every node evaluates the built-in alerts about its own state,
+// without storage (local.go, localalerts.go).
 //
 // In a cluster, rule queries use the read consistency "leader", so each rule sees all previously
 // acknowledged writes.

@@ -26,6 +26,7 @@ type group struct {
 	rules       []*rule
 	log         *slog.Logger
 	teamMetrics *teamMetrics // of the Manager
+	local       *localAlerts // nil unless the group is local
 	slots       *ruleSlots   // of the Manager; the operator's groups do not use it
 	// allGroups returns a copy of the Manager's groups, including those that other nodes evaluate.
 	allGroups func() []GroupSpec
@@ -340,6 +341,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 			return
 		}
 		g.remember(ctx)
+		g.saveLocalAlerts()
 		g.next = g.next.Add(g.spec.Interval)
 		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
 			missed := late / g.spec.Interval

@@ -204,6 +204,10 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	if grant == 0 {
 		return r
 	}
+	if s.local {
+		r.local = newLocalAlerts(m.o)
+		r.loadLocalAlerts()
+	}
 	if was != nil && was.grant == grant {
 		r.inherit(was.group)
 	}

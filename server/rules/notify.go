@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/util/strutil"
 
@@ -34,15 +33,8 @@ func (g *group) notify(r *rule, ts time.Time) {
 	}
 	g.sending.Lock()
 	defer g.sending.Unlock()
-	var due []Alert
-	for _, a := range r.alerts.Due(ts, g.o.ResendDelay, g.validity()/validPeriods) {
-		// Every node sends the local alerts that have no instance. One node must not resolve them for the others,
-		// so they end by expiring.
-		if !g.spec.local || a.ResolvedAt.IsZero() || a.Labels.Has(commonmodel.InstanceLabel) {
-			due = append(due, a)
-		}
-	}
-	g.send(r, due, g.source(), false)
+	due := r.alerts.Due(ts, g.o.ResendDelay, g.validity()/validPeriods)
+	g.send(r, g.local.outgoing(due), g.source(), false)
 }
 
 // send passes alerts to the notifier. The caller holds g.sending.

@@ -80,7 +80,7 @@ type Options struct {
 	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
 	Partial *Partial
 	// Gatherer has the metrics of this process, and Target the labels that a scrape adds to them. They let every
-	// node evaluate the built-in alerts about availability without storage. Without a Gatherer, these are
+	// node evaluate the built-in alerts about its own state without storage. Without a Gatherer, these are
 	// evaluated like other rules.
 	Gatherer prometheus.Gatherer
 	Target   labels.Labels

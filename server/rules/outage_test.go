@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -341,9 +342,9 @@ func TestBuiltInAlertsNeedNoQuorumAndNoStorage(t *testing.T) {
 			gauge(i, "peer_connected", "peer").WithLabelValues("x").Set(float64(min(1, 2-i))) // n2 is isolated
 		}
 		report := func() {
-			unhealthy[0].WithLabelValues("n2", "down").Set(1)
-			unhealthy[1].WithLabelValues("n2", "down").Set(1)
-			unhealthy[2].WithLabelValues("n0", "down").Set(1)
+			unhealthy[0].WithLabelValues("n2", "clock").Set(1)
+			unhealthy[1].WithLabelValues("n2", "clock").Set(1)
+			unhealthy[2].WithLabelValues("n0", "clock").Set(1)
 		}
 		report()
 		p.until(35 * time.Second) // a restart
@@ -356,20 +357,69 @@ func TestBuiltInAlertsNeedNoQuorumAndNoStorage(t *testing.T) {
 		report()
 		p.until(time.Minute + 50*time.Second)
 		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
-		require.Equal(p.t, "Node n2 is unhealthy (cause: down).", p.mu.last.Annotations.Get("summary"))
-		require.Equal(p.t, []string{`firing firing {alertname="StrandlineNodeUnhealthy", cause="down", member="n2", severity="warning"}`}, listedAlerts(c.nodes[2].api))
+		require.Equal(p.t, "Node n2 is unhealthy (cause: clock).", p.mu.last.Annotations.Get("summary"))
+		require.Equal(p.t, []string{`firing firing {alertname="StrandlineNodeUnhealthy", cause="clock", member="n2", severity="warning"}`}, listedAlerts(c.nodes[2].api))
 		unhealthy[0].Reset() // n1 still reports it
 
 		gauge(2, "groups_without_leader").WithLabelValues().Set(3)
+		readOnly := prometheus.GaugeOpts{Name: "strandline_read_only"}
+		c.nodes[0].reg.MustRegister(prometheus.NewGaugeFunc(readOnly, func() float64 { return 1 }))
 		for _, name := range []string{"evaluation_failures", "group_iterations_missed"} {
 			opts := prometheus.CounterOpts{Name: "strandline_rule_" + name + "_total"}
 			c.nodes[1].reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return time.Since(p.start).Minutes() }))
 		}
 		p.until(13 * time.Minute)
-		require.Equal(p.t, "StrandlineNoLeader n2, StrandlineNodeUnhealthy other, StrandlineRuleEvaluationsMissed n1, StrandlineRulesFail n1", strings.Join(p.firing(), ", "))
-		require.Len(p.t, listedAlerts(c.nodes[0].api), 4)
+		require.Equal(p.t, "StrandlineNoLeader other, StrandlineNodeUnhealthy other, StrandlineReadOnly n0, StrandlineRuleEvaluationsMissed n1, StrandlineRulesFail n1", strings.Join(p.firing(), ", "))
+		require.Len(p.t, listedAlerts(c.nodes[0].api), 5)
+
 		unhealthy[1].Reset()
-		p.until(14 * time.Minute)
+		p.until(17 * time.Minute)
 		require.NotContains(p.t, p.firing(), "StrandlineNodeUnhealthy other")
+	})
+}
+
+func TestBuiltInAlertOutlastsARestartWithoutQuorum(t *testing.T) {
+	inCluster(t, "groups: []", func(p *process, c *testCluster) {
+		own, err := Own(p.engine.Parser(), Defaults{Interval: time.Minute})
+		require.NoError(p.t, err)
+		n := c.nodes[0]
+		leaderless := prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_cluster_groups_without_leader"})
+		leaderless.Set(3)
+		p.unsynced.Store(true)
+		n.reg.MustRegister(leaderless)
+		n.api.m.Set(own)
+		p.until(90 * time.Second)
+		require.Equal(p.t, []string{"StrandlineNoLeader other"}, p.firing())
+
+		n.api.m.Close()
+		p.until(4*time.Minute + 30*time.Second)
+		n.start()
+		n.reg.MustRegister(leaderless)
+		n.api.m.Set(own)
+		p.until(10 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineNoLeader other"}, p.firing())
+		require.Len(p.t, slices.Compact(p.sent()), 1, "the start time must not change")
+
+		leaderless.Set(0)
+		p.until(11 * time.Minute)
+		require.Empty(p.t, p.sent(), "another node may see other shards without a leader")
+		p.unsynced.Store(false)
+		p.until(11*time.Minute + 30*time.Second)
+		require.Empty(p.t, p.firing())
+		p.until(15 * time.Minute)
+		require.Len(p.t, p.sent(), 1, "it is resolved only once")
+	})
+}
+
+func FuzzLoadLocalAlerts(f *testing.F) {
+	f.Add(`[{"rule":"A","labels":{"alertname":"A"},"fired":"2026-01-01T00:00:00Z","sent":"2999-01-01T00:00:00Z","extended":true}]`)
+	f.Fuzz(func(t *testing.T, text string) {
+		o := &Options{StateDir: t.TempDir()}
+		o.EnsureDefaults()
+		g := newGroup(&GroupSpec{Rules: []Spec{{Name: "A", Alerting: true}}}, o, nil)
+		g.local = newLocalAlerts(o)
+		require.NoError(t, os.WriteFile(g.local.file, []byte(text), 0o600))
+		g.loadLocalAlerts()
+		g.saveLocalAlerts()
 	})
 }

@@ -2,12 +2,15 @@ package rules
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/promql/promqltest"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -73,7 +76,7 @@ func TestOwnAlerts(t *testing.T) {
 	faults := map[string]string{ // what is added by a fault, from a second instance
 		"StrandlineNodeDown":          "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
 		"StrandlineNoLeader":          `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
-		"StrandlinePeerUnreachable":   `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
+		"StrandlinePeerUnreachable":   `strandline_cluster_node_unhealthy{instance="a",member="n2",cause="link"} 1x360`,
 		"StrandlineReplicaBehind":     `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
 		"StrandlineReplicaIncomplete": `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
 		"StrandlineUnderReplicated":   `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
@@ -130,6 +133,38 @@ func TestOwnAlerts(t *testing.T) {
 	for fault, series := range faults {
 		cases = append(cases, [2]string{fault, series})
 	}
+	// One cause raises one alert, although all nodes observe it and it has symptoms.
+	unhealthy := func(member, cause string) string {
+		return fmt.Sprintf(`strandline_cluster_node_unhealthy{instance="c",member=%q,cause=%q} 1x360`, member, cause)
+	}
+	onTwoNodes := func(alert string) string {
+		return faults[alert] + "\n\t" + strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d"`)
+	}
+	outage := strings.Join([]string{faults["StrandlineWritesFail"], faults["StrandlineQueriesFail"], faults["StrandlineRulesFail"],
+		faults["StrandlineRuleEvaluationsMissed"], faults["StrandlineReplicaBehind"]}, "\n\t")
+	for alert, series := range map[string][]string{
+		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineMoveFailing"], faults["StrandlineUnderReplicated"],
+			`strandline_cluster_peer_connected{job="strandline",instance="c",peer="n3"} 0x360`},
+		"NoLeader": {onTwoNodes("StrandlineNoLeader"), unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
+		"ReadOnly": {faults["StrandlineReadOnly"], unhealthy("n3", "disk"), outage, faults["StrandlineMetricsMissing"],
+			faults["StrandlineTierFull"], faults["StrandlineDiskFillsUp"], faults["StrandlineDiskTooSmall"], faults["StrandlineKafkaLag"]},
+		"PeerUnreachable":    {unhealthy("n1", "link"), unhealthy("n2", "link"), faults["StrandlineReplicaBehind"]},
+		"NodeUnhealthy":      {unhealthy("n1", "alertmanager"), faults["StrandlineAlertsNotSent"]},
+		"UnderReplicated":    {faults["StrandlineUnderReplicated"], `strandline_cluster_replicas_incomplete{job="strandline",instance="c"} 1x360`, `strandline_cluster_peer_connected{job="strandline",instance="c",peer="n2"} 1x360`},
+		"BlocksDamaged":      {faults["StrandlineBlocksDamaged"], faults["StrandlineQueriesFail"]},
+		"BackupBehind":       {onTwoNodes("StrandlineBackupBehind"), onTwoNodes("StrandlineUploadsFail"), faults["StrandlineObjectTierFails"], faults["StrandlineObjectCleanupFails"]},
+		"UploadsFail":        {onTwoNodes("StrandlineUploadsFail"), faults["StrandlineObjectCleanupFails"]},
+		"ObjectTierFails":    {onTwoNodes("StrandlineObjectTierFails"), faults["StrandlineUploadsFail"]},
+		"KafkaUnreachable":   {onTwoNodes("StrandlineKafkaUnreachable"), faults["StrandlineKafkaLag"]},
+		"KubernetesAPIFails": {onTwoNodes("StrandlineKubernetesAPIFails"), unhealthy("n1", "discovery")},
+		"SettingsNotRead":    {onTwoNodes("StrandlineSettingsNotRead"), faults["StrandlineSettingsDiffer"]},
+		"AlertsNotSent":      {onTwoNodes("StrandlineAlertsNotSent")},
+		"OIDCProviderFails":  {onTwoNodes("StrandlineOIDCProviderFails")},
+		"SamplesRefused":     {onTwoNodes("StrandlineSamplesRefused")},
+		"SeriesLimitNear":    {onTwoNodes("StrandlineSeriesLimitNear")},
+	} {
+		cases = append(cases, [2]string{"Strandline" + alert, strings.Join(series, "\n\t")})
+	}
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
 	for _, c := range cases {
 		fault := c[0]
@@ -137,20 +172,16 @@ func TestOwnAlerts(t *testing.T) {
 		store := promqltest.LoadedStorage(t, sound+"\t"+series)
 		var firing []string
 		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules) {
-			if _, known := faults[r.Name]; !known {
-				t.Errorf("%s is not provoked", r.Name)
-			}
+			require.Contains(t, faults, r.Name)
 			q, err := engine.NewInstantQuery(context.Background(), store, nil, r.Query, time.Unix(6*3600, 0))
 			require.NoError(t, err)
 			v, err := q.Exec(context.Background()).Vector()
 			require.NoError(t, err, r.Name)
-			if len(v) > 0 {
+			for range v {
 				firing = append(firing, r.Name)
 			}
 			q.Close()
 		}
-		if want := slices.DeleteFunc([]string{fault}, func(s string) bool { return s == "" }); !slices.Equal(firing, want) {
-			t.Errorf("with the fault of %q there fire %q", fault, firing)
-		}
+		assert.Equal(t, fault, strings.Join(firing, ", "), "the alerts for:\n\t%s", series)
 	}
 }

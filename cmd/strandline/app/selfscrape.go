@@ -17,6 +17,7 @@ func newSelfScrape(env *environment, front *frontend, store *storage, q *query.E
 		Clock: env.clock(), Logger: env.log}
 	if store.cluster != nil {
 		s.Down = store.cluster.Down
+		s.Members = store.cluster.Members
 	}
 	return s
 }

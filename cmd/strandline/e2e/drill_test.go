@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
 )
 
 // drill watches servers with their own alerts while the fault of one is made. Both who can evaluate
@@ -30,10 +32,8 @@ func newDrill(t *testing.T, alert string) *drill {
 	t.Helper()
 	d := &drill{alert: alert, rules: filepath.Join(t.TempDir(), "alerts.yaml"),
 		excused: []string{"DiskFillsUp"}} // other programs write to the same disk
-	for _, general := range []string{"NodeUnhealthy", "RuleEvaluationsMissed"} { // these accompany many faults
-		if alert != general {
-			d.excused = append(d.excused, general)
-		}
+	if alert != "RuleEvaluationsMissed" { // the shortened intervals cause it
+		d.excused = append(d.excused, "RuleEvaluationsMissed")
 	}
 	write(t, d.rules, hastened(strand(t, "self-alerts")))
 	return d
@@ -48,6 +48,15 @@ func hastened(rules string) string {
 		d, _ := model.ParseDuration(m[2]) // the pattern is that of one
 		return m[1] + min(max(time.Duration(d)/60, 3*time.Second), 20*time.Second).String()
 	})
+}
+
+// replaceInRules edits the alerts. The servers must not have started yet.
+func (d *drill) replaceInRules(t *testing.T, from, to string) {
+	t.Helper()
+	rules, err := os.ReadFile(d.rules)
+	require.NoError(t, err)
+	require.Contains(t, string(rules), from)
+	write(t, d.rules, strings.ReplaceAll(string(rules), from, to))
 }
 
 // flags are those of a server that watches itself, and more.

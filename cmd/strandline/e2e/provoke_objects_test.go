@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,12 +50,10 @@ func unmountStore(t *testing.T, d *drill) {
 
 func unmountStoreForLong(t *testing.T, d *drill) {
 	const threshold = 70 * time.Second // the age reaches a minute in normal operation
-	rules, err := os.ReadFile(d.rules)
-	require.NoError(t, err)
-	write(t, d.rules, strings.Replace(string(rules), "age_seconds > 300", "age_seconds > 70", 1))
+	d.replaceInRules(t, "age_seconds > 300", "age_seconds > 70")
 	defer newStoreDrill(t, d, keepBackups).unmount(t)()
 	time.Sleep(threshold)
-	d.fires(t, "UploadsFail")
+	d.fires(t)
 }
 
 func unmountTier(t *testing.T, d *drill) {
@@ -65,7 +62,7 @@ func unmountTier(t *testing.T, d *drill) {
 	fill(t, x.server.base, newLedger(), time.Now().AddDate(0, 0, -100).UnixMilli(), 5)
 	mount := x.unmount(t)
 	x.restart(t, tier, x.url())
-	d.fires(t, "UploadsFail")
+	d.fires(t)
 	mount()
 	x.restart(t, tier, x.url())
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"encoding/base64"
@@ -20,6 +21,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 var provoke = flag.Bool("provoke", false, "make the faults of TestProvokedAlerts")
@@ -31,15 +34,15 @@ func TestProvokedAlerts(t *testing.T) {
 	faults := map[string]func(*testing.T, *drill){
 		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": cutLinkForLong,
 		"ReplicaIncomplete": loseFolder, "MoveFailing": killTargetOfMove, "LogDamaged": damageLog, "CertificateEnds": ageCertificate,
-		"ReadOnly": fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
+		"ReadOnly": fillMostOfDisk, "MetricsMissing": disableSelfScrape, "WritesFail": forwardWithoutID, "DiskFillsUp": fillDiskSlowly,
 		"DiskSlow": delaySyncs, "BlocksDamaged": damageBlock, "SamplesRefused": sendFromFuture, "SeriesLimitNear": sendManySeries,
 		"MemoryShort": outgrowMemory, "QueriesFail": askTooMuch, "RulesFail": addFailingRule, "AlertsNotSent": breakAlertmanager,
-		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk, "UnderReplicated": keepNodeDown,
+		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk, "UnderReplicated": removeByForce,
 		"UploadsFail": unmountStore, "BackupBehind": unmountStoreForLong, "ObjectTierFails": unmountTier, "StoreIDChanged": emptyStore,
 		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
-		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": killOneNode, "RuleEvaluationsMissed": addSlowRule,
+		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": pauseOften, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
 		"WebhookBehind": breakWebhook,
@@ -80,9 +83,10 @@ func keepSending(t *testing.T, s *strandline, ahead time.Duration) (stop func())
 }
 
 func fillMostOfDisk(t *testing.T, d *drill) {
-	_, disk := onSmallDisk(t, d)
+	s, disk := onSmallDisk(t, d)
+	keepSending(t, s, 0)
 	fillDisk(t, disk, 100<<20)
-	d.fires(t, "RulesFail") // their results are writes too
+	d.fires(t)
 	makeRoom(t, disk)
 }
 
@@ -94,21 +98,32 @@ func fillColdDisk(t *testing.T, d *drill) {
 	makeRoom(t, disk)
 }
 
-func fillAllOfDisk(t *testing.T, d *drill) {
-	_, disk := onSmallDisk(t, d)
-	fillDisk(t, disk, 8<<20)
+func disableSelfScrape(t *testing.T, d *drill) {
+	dir := t.TempDir()
+	s := d.single(t, dir)
+	s.terminate(t)
 	d.outside = "" // it has the metrics
+	s = serveAt(t, s.addr(), dir, d.flags("--self-scrape-interval=0s")...)
 	d.fires(t)
-	makeRoom(t, disk)
+	s.terminate(t)
+	serveAt(t, s.addr(), dir, d.flags()...)
 }
 
-func writeToFullDisk(t *testing.T, d *drill) {
-	s, disk := onSmallDisk(t, d)
-	keepSending(t, s, 0)
-	d.silent(t)
-	fillDisk(t, disk, 100<<20)
-	d.fires(t, "ReadOnly", "RulesFail")
-	makeRoom(t, disk)
+// forwardWithoutID sends writes as a Strandline server does whose proxy removes the receiver's ID from the responses.
+func forwardWithoutID(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir())
+	stop := repeat(t, func(ctx context.Context) {
+		body, _ := newLedger().request(0, 1, time.Now().UnixMilli())
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.base+"/api/v1/write", bytes.NewReader(body))
+		req.Header.Set("Content-Type", "application/x-protobuf")
+		req.Header.Set("Content-Encoding", "snappy")
+		req.Header.Set(ingest.HeaderForwardedBy, "sender,")
+		if res, err := http.DefaultClient.Do(req); err == nil {
+			_ = res.Body.Close()
+		}
+	})
+	defer stop()
+	d.fires(t)
 }
 
 func fillDiskSlowly(t *testing.T, d *drill) {
@@ -325,11 +340,18 @@ func addSlowRule(t *testing.T, d *drill) {
 	reloadWith(t, s, file, fmt.Sprintf(rules, "1m"))
 }
 
-func killOneNode(t *testing.T, d *drill) {
+func pauseOften(t *testing.T, d *drill) {
 	c, _ := d.cluster(t)
-	c.nodes[2].kill(t)
-	d.fires(t, "NodeDown", "UnderReplicated")
-	c.launch(t, 2)
+	d.outside = "" // its scrapes of the node time out
+	stop := repeat(t, func(context.Context) {
+		c.nodes[2].pause()
+		time.Sleep(2 * time.Second)
+		c.nodes[2].signal(syscall.SIGCONT)
+		time.Sleep(2 * time.Second)
+	})
+	d.fires(t)
+	stop()
+	c.restart(t, 2)
 }
 
 func breakAlertmanager(t *testing.T, d *drill) {

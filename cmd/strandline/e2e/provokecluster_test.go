@@ -42,17 +42,27 @@ func stopNode(t *testing.T, d *drill) {
 		i := c.awaitEvaluator(t)
 		d.inside = c.nodes[(i+1)%3].base
 		mend := f.do(t, c, i)
-		d.fires(t, "UnderReplicated") // the node's replicas are down too
+		d.fires(t)
 		mend()
 		d.silent(t)
 	}
 }
 
-func keepNodeDown(t *testing.T, d *drill) {
-	c, _ := d.cluster(t)
+func removeByForce(t *testing.T, d *drill) {
+	c := newTrio(t, func(string) []string { return d.flags() })
+	d.watch(t, c.nodes[:]...)
+	d.outside = "" // it would keep scraping the removed node
 	c.nodes[2].kill(t)
-	d.fires(t, "NodeDown")
-	c.launch(t, 2)
+	await(t, "the removal", func() error {
+		_, err := clusterCommand(t, c.nodes[0], "remove", "n3", "--force", "--yes")
+		return err
+	})
+	d.fires(t)
+	c.fourth(t)
+	await(t, "the rebalancing", func() error {
+		_, err := clusterCommand(t, c.nodes[0], "rebalance", "--yes")
+		return err
+	})
 }
 
 func killMajority(t *testing.T, d *drill) {
@@ -60,7 +70,7 @@ func killMajority(t *testing.T, d *drill) {
 	c.nodes[1].kill(t)
 	c.nodes[2].kill(t)
 	d.inside = "" // a minority evaluates no rules
-	d.fires(t, "NodeDown", "UnderReplicated")
+	d.fires(t, "NodeDown")
 	c.launch(t, 1)
 	c.launch(t, 2)
 	d.inside = c.nodes[0].base
@@ -82,7 +92,9 @@ func cutLink(t *testing.T, d *drill) {
 	d.sees(t, "min(min_over_time(up[3s])) == 1")
 }
 
+// cutLinkForLong lets a failing link raise the alert, because no other fault makes a replica lag reliably.
 func cutLinkForLong(t *testing.T, d *drill) {
+	d.replaceInRules(t, `"link|inbound|outbound"`, `"inbound|outbound"`)
 	defer cutFromEvaluator(t, d)()
 	d.sees(t, "strandline_cluster_staleness_seconds > 40") // no one wait is longer than a minute
 	d.fires(t, "PeerUnreachable")

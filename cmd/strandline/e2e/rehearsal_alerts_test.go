@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -216,7 +217,7 @@ func (l *alertLedger) hasBuiltIn(want builtInAlert) error {
 	defer l.mu.Unlock()
 	var others []map[string]string
 	for _, a := range l.mu.active {
-		namesNode := want.members == nil || slices.Contains(want.members, a.Labels["member"])
+		namesNode := want.members == nil || slices.Contains(want.members, cmp.Or(a.Labels["member"], a.Labels["node"]))
 		if a.Labels["alertname"] == want.name && a.Labels["cause"] == want.cause && namesNode {
 			return nil
 		}

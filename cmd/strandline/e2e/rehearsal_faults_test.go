@@ -148,7 +148,6 @@ func (s *scene) killQuorum() (heal func()) {
 	down := []*rehearsalNode{s.pick(replicas), s.pick(replicas)}
 	for _, n := range down {
 		s.kill(n)
-		s.expectUnhealthy("down", n)
 	}
 	s.serving = nil
 	s.expected = append(s.expected, builtInAlert{name: "StrandlineNoLeader"})
@@ -187,7 +186,7 @@ func (s *scene) cutOneLink() (heal func()) {
 	others := slices.DeleteFunc(slices.Clone(s.nodes), func(n *rehearsalNode) bool { return n.zone == a.zone })
 	b := others[s.rng.IntN(len(others))]
 	s.logf("cutting the link between %v and %v", a, b)
-	s.expectUnhealthy("link", a, b)
+	s.expected = append(s.expected, builtInAlert{name: "StrandlinePeerUnreachable"})
 	return s.network.drop(s.t, peers.Flow{From: a.host, To: b.host}, peers.Flow{From: b.host, To: a.host})
 }
 
@@ -219,7 +218,7 @@ func (s *scene) blockAlertmanager() (heal func()) {
 // fillNodeDisk uses all free space of a node, as another program on its disk would.
 func (s *scene) fillNodeDisk() (heal func()) {
 	n := s.pickReplica()
-	s.expectUnhealthy("disk", n)
+	s.expected = append(s.expected, builtInAlert{name: "StrandlineReadOnly", members: []string{n.name}})
 	var disk unix.Statfs_t
 	require.NoError(s.t, unix.Statfs(n.disk.dir, &disk))
 	filler := filepath.Join(n.disk.dir, "filler")

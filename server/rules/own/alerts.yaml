@@ -2,7 +2,11 @@
 # self-alerts setting is enabled. Prometheus and vmalert can also load this file, provided that the
 # scrape job is named strandline. Summaries prefer the node label, because all nodes that listen on
 # 0.0.0.0 have the same instance label.
+#
+# One cause raises one alert. An alert about a symptom has an "unless" for each cause with its own alert,
+# and an alert about something that the nodes share has no instance and no node label.
 groups:
+# These alerts are about the whole cluster, and read the stored metrics of all nodes.
 - name: strandline
   interval: 30s
   rules:
@@ -18,56 +22,202 @@ groups:
       absent(up{job="strandline"})
       or (present_over_time(up{job="strandline"}[1d]) unless on (node) up{job="strandline"})
       and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected) == 1, "node", "$1", "peer", "(.+)")
+      unless on (node) label_replace(strandline_cluster_node_unhealthy, "node", "$1", "member", "(.+)")
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: Metrics from {{ or $labels.node "the server" }} are missing, so other alerts cannot fire for it.
-      description: Its disk may be full. Check the server log, then the self-scrape-interval setting or the strandline scrape job in Prometheus.
-  - alert: StrandlinePeerUnreachable
-    expr: >-
-      strandline_cluster_peer_connected == 0
-      and on (peer) last_over_time(strandline_cluster_peer_connected[2m]) == 1
-    for: 3m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} cannot connect to node {{ $labels.peer }}, although other nodes can.'
-      description: Check the network and firewalls between the two nodes, and their certificates (cluster-tls-cert). Until then, requests are relayed through a third node.
-  - alert: StrandlineReplicaBehind
-    expr: strandline_cluster_staleness_seconds > 60
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: Replication on {{ or $labels.node $labels.instance }} is lagging by {{ $value | humanizeDuration }}.
-      description: Its disk or network may be too slow, or it may be catching up after a restart. Do not stop another node until it has caught up.
-  - alert: StrandlineReplicaIncomplete
-    expr: strandline_cluster_replicas_incomplete > 0
-    for: 1h
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ $value }} replicas on {{ or $labels.node $labels.instance }} have been incomplete or missing for more than an hour.'
-      description: The server log of that node shows what they are waiting for. The cluster-fetch-rate setting may be too low for their size. After a node was removed by force, run `strandline cluster rebalance`.
+      summary: Metrics from {{ or $labels.node "the server" }} are missing, so its dashboards and some alerts do not work.
+      description: Check the server log, then the self-scrape-interval setting or the strandline scrape job in Prometheus.
+  # Without a spare node, this would only repeat StrandlineNodeDown.
   - alert: StrandlineUnderReplicated
-    expr: min by (job) (strandline_cluster_shards_under_replicated) > 0
+    expr: >-
+      min by (job) (strandline_cluster_shards_under_replicated) > 0
+      unless on (job) (min without (peer) (strandline_cluster_peer_connected) == 0 and count without (peer) (strandline_cluster_peer_connected) < 3)
     for: 1h
     labels: {severity: warning}
     annotations:
       summary: '{{ $value }} shards have had fewer than three available replicas for more than an hour.'
-      description: Another failure can make them unavailable. Run `strandline cluster status` to see why they are not being rebuilt.
+      description: Another failure can make them unavailable. Run `strandline cluster status` to see why they are not being rebuilt. After a node was removed by force, run `strandline cluster rebalance`.
   - alert: StrandlineMoveFailing
     expr: >-
       max(strandline_cluster_moves{state="failing"}) > 0
       unless sum(rate(strandline_cluster_fetched_bytes_total[5m])) > 0
+      unless on () up{job="strandline"} == 0
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: '{{ $value }} shard moves are not making progress.'
       description: Run `strandline cluster status` to see the moves and their errors.
+  # This needs hours of history, which must outlast a restart.
+  - alert: StrandlineDiskFillsUp
+    expr: >-
+      min without (tier) (predict_linear(strandline_disk_free_bytes[6h], 4 * 86400)) < 0
+      unless (strandline_read_only == 1 or max without (tier) (strandline_tier_full) == 1)
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: A disk on {{ or $labels.node $labels.instance }} is predicted to be full within four days.
+      description: Enlarge the disk, or store less data by lowering retention or retention-bytes.
+  - alert: StrandlineTokenExpires
+    expr: min without (instance, node) (strandline_token_expiry_timestamp_seconds) < time() + 14 * 86400
+    labels: {severity: warning}
+    annotations:
+      summary: Token {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}.
+      description: Give its clients a new token, and then remove it from the configuration. Writers drop the samples that are rejected after it expires.
+  - alert: StrandlineSamplesRefused
+    expr: sum without (instance, node, reason) (rate(strandline_ingest_refused_series_total[10m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Samples are being rejected, and senders will not retry them.
+      description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual troubleshooting`.
+  - alert: StrandlineKafkaLag
+    expr: >-
+      max without (instance, node) (strandline_kafka_lag_seconds) > 60
+      unless on (job) (strandline_kafka_up == 0 or strandline_read_only == 1)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
+      description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
+  - alert: StrandlineKafkaRecordsSkipped
+    expr: sum without (instance, node) (rate(strandline_kafka_skipped_records_total[10m])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: 'Strandline has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
+      description: The web UI and the server log show an offset and the error. For invalid records, check the format in kafka-topics. For deleted records, increase the retention of the topic.
+  - alert: StrandlineRemoteWriteBehind
+    expr: max without (instance, node) (strandline_remote_write_lag_seconds) > 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Remote write to {{ $labels.destination }} is behind by {{ $value | humanizeDuration }}.
+      description: The Cluster page of the web UI shows the last error. The samples are sent later, unless retention or downsampling removes them first. See `strandline manual remote-write`.
+  - alert: StrandlineRemoteWriteRejected
+    expr: sum without (instance, node) (rate(strandline_remote_write_rejected_samples_total[10m])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: The remote write destination {{ $labels.destination }} has rejected samples, which are not sent again.
+      description: The Cluster page of the web UI and the server log show the reason. See `strandline manual remote-write`.
+  - alert: StrandlineSeriesLimitNear
+    expr: max without (instance, node) (strandline_series_limit_used_ratio) >= 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: 'The series are at {{ $value | humanizePercentage }} of the {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
+      description: New series are rejected once the limit is reached. Look for high-cardinality labels in the web UI under Metrics > Cardinality, or raise the limit.
+  - alert: StrandlineScrapeMemoryLow
+    expr: >-
+      sum by (job) (strandline_scrape_memory_used_ratio)
+      / clamp_min(count by (job) (last_over_time(strandline_scrape_memory_used_ratio[1h])) - 1, 1) > 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Scrape targets need {{ $value | humanizePercentage }} of the memory for scraping. In a cluster, this assumes that one node is down.
+      description: Targets that do not fit are reported as down, for example during a rolling restart. Raise the memory limit or scrape-memory-bytes, add nodes, or scrape fewer series.
+  - alert: StrandlineWebhookBehind
+    expr: >-
+      max without (instance, node) (strandline_webhook_lag_seconds > 60
+      or rate(strandline_rule_webhook_messages_dropped_total[10m]) > 0
+      or rate(strandline_alert_subscription_messages_dropped_total[10m]) > 0)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The webhook of a rule or an alert subscription is failing or too slow, so its notifications are late or lost.
+      description: The web UI shows the queued messages and the error under Alerts > Rules, and the server log shows the receiver. Messages are retried for 24 hours. See `strandline manual webhooks`.
+  # A cluster assigns a group to the nodes that can evaluate it, if there are any.
+  - alert: StrandlineRulesSuspended
+    expr: min without (instance, node) (strandline_rules_suspended) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} stored rule groups, SLOs or alert subscriptions are not evaluated, so their alerts cannot fire.'
+      description: Their team was removed or renamed, or they are invalid with the current settings. See the notifications in the web UI, and Alerts > Rules.
+  - alert: StrandlineStoreIDChanged
+    expr: max without (instance, node) (strandline_object_store_id_changed) == 1
+    labels: {severity: warning}
+    annotations:
+      summary: Strandline has switched to a new store ID in the object store.
+      description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual object-storage`. The alert resolves after 24 hours.
+  - alert: StrandlineObjectDeletionPending
+    expr: max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1
+    labels: {severity: warning}
+    annotations:
+      summary: An unusually large part of the object-store tier or of the backups will be deleted.
+      description: The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.
+  - alert: StrandlineKubernetesObjectInvalid
+    expr: max without (instance, node) (strandline_kubernetes_object_invalid) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is invalid, so its targets are not scraped or its rules are not evaluated.'
+      description: The Targets page of the web UI shows the cause.
+  - alert: StrandlineSettingsDiffer
+    expr: >-
+      max without (instance, node) (strandline_cluster_setting_differs) == 1
+      unless on (job) strandline_config_last_reload_successful == 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The setting {{ $labels.setting }} on node {{ $labels.member }} has differed from other nodes for more than an hour.
+      description: Run `strandline cluster status` to see the values. Give all nodes the same value, then reload or restart them.
+# Every node evaluates this group on the last minutes of its own metrics, which it keeps in memory. These
+# alerts are therefore also sent without a quorum and without storage.
+- name: strandline-availability
+  interval: 10s
+  query_offset: 0s
+  rules:
+  - alert: StrandlineNoLeader
+    expr: max without (instance, node) (strandline_cluster_groups_without_leader > 0)
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: '{{ range query "topk(1, strandline_cluster_groups_without_leader > 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
+      description: A quorum of nodes must be running and able to reach each other. Run `strandline cluster status` to find unreachable nodes.
+  # The omitted causes have their own alerts. A node that reaches no peer cannot judge the others.
+  - alert: StrandlineNodeUnhealthy
+    expr: >-
+      max by (member, cause) (strandline_cluster_node_unhealthy{cause!~"down|disk|link|isolated"} == 1
+      unless on (instance, node) max by (instance, node) (strandline_cluster_peer_connected) == 0
+      unless (strandline_cluster_node_unhealthy{cause="discovery"} and on (instance, node) strandline_kubernetes_api_failing == 1))
+    for: 40s
+    labels: {severity: warning}
+    annotations:
+      summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
+      description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
+  - alert: StrandlinePeerUnreachable
+    expr: max by (job) (strandline_cluster_node_unhealthy{cause="link"})
+    for: 40s
+    labels: {severity: warning}
+    annotations:
+      summary: 'These nodes cannot connect to each other, although other nodes reach them:{{ range query "max by (member) (strandline_cluster_node_unhealthy{cause=`link`})" | sortByLabel "member" }} {{ .Labels.member }}{{ end }}.'
+      description: Check the network and firewalls between them, and their certificates (cluster-tls-cert). Until then, requests are relayed through a third node.
   - alert: StrandlineReadOnly
     expr: strandline_read_only == 1
     labels: {severity: critical}
     annotations:
       summary: '{{ or $labels.node $labels.instance }} is rejecting writes because its disk is almost full.'
       description: Free up space, enlarge the disk or shorten the retention period. Writes resume automatically.
+  - alert: StrandlineReplicaBehind
+    expr: >-
+      strandline_cluster_staleness_seconds > 60
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or strandline_cluster_node_unhealthy{cause=~"link|inbound|outbound"})
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Replication on {{ or $labels.node $labels.instance }} is lagging by {{ $value | humanizeDuration }}.
+      description: Its disk or network may be too slow, or it may be catching up after a restart. Do not stop another node until it has caught up.
+  # StrandlineUnderReplicated reports the replicas that are missing although all nodes are up.
+  - alert: StrandlineReplicaIncomplete
+    expr: >-
+      strandline_cluster_replicas_incomplete > 0
+      unless (strandline_cluster_shards_under_replicated > 0 and min without (peer) (strandline_cluster_peer_connected) == 1)
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} replicas on {{ or $labels.node $labels.instance }} have been incomplete for more than an hour.'
+      description: The server log of that node shows what they are waiting for. The cluster-fetch-rate setting may be too low for their size.
   - alert: StrandlineTierFull
     expr: max without (tier) (strandline_tier_full) == 1 unless strandline_read_only == 1
     for: 10m
@@ -81,13 +231,6 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} has postponed a {{ $labels.kind }} job because it crashed repeatedly while the job was running.'
       description: Find the cause in the server log, and raise the memory limit if the server was OOM-killed. A clean restart retries the job immediately.
-  - alert: StrandlineDiskFillsUp
-    expr: min without (tier) (predict_linear(strandline_disk_free_bytes[6h], 4 * 86400)) < 0
-    for: 1h
-    labels: {severity: warning}
-    annotations:
-      summary: A disk on {{ or $labels.node $labels.instance }} is predicted to be full within four days.
-      description: Enlarge the disk, or store less data by lowering retention or retention-bytes.
   - alert: StrandlineDiskTooSmall
     expr: min without (tier) (strandline_disk_full_in_seconds) < 30 * 86400 unless strandline_read_only == 1
     for: 1h
@@ -121,84 +264,33 @@ groups:
     annotations:
       summary: Certificate {{ $labels.file }} on {{ or $labels.node $labels.instance }} expires in {{ $value | humanizeDuration }}.
       description: Replace the file. The server reloads certificates and CAs automatically. To change a CA, see `strandline manual security`.
-  - alert: StrandlineTokenExpires
-    expr: min without (instance, node) (strandline_token_expiry_timestamp_seconds) < time() + 14 * 86400
-    labels: {severity: warning}
-    annotations:
-      summary: Token {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}.
-      description: Give its clients a new token, and then remove it from the configuration. Writers drop the samples that are rejected after it expires.
   - alert: StrandlineOIDCProviderFails
-    expr: rate(strandline_oidc_request_failures_total[15m]) / rate(strandline_oidc_requests_total[15m]) > 0.5
+    expr: >-
+      max without (instance, node, endpoint) (
+      rate(strandline_oidc_request_failures_total[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: 'Most requests from {{ or $labels.node $labels.instance }} to the OpenID Connect provider {{ $labels.issuer }} are failing (endpoint: {{ $labels.endpoint }}).'
+      summary: Most requests to an endpoint of the OpenID Connect provider {{ $labels.issuer }} are failing.
       description: Users may be unable to sign in, and JWTs with a new key are rejected. The server log has the cause. Check the provider, the network, its CA certificate and the client secret.
   - alert: StrandlineWritesFail
     expr: >-
       sum without (code, protocol) (rate(strandline_ingest_requests_total{code=~"5.."}[5m]))
       > 0.05 * sum without (code, protocol) (rate(strandline_ingest_requests_total[5m]))
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
     for: 10m
     labels: {severity: critical}
     annotations:
       summary: More than 5% of write requests to {{ or $labels.node $labels.instance }} are failing.
       description: Check the server log for the cause. Senders buffer the samples and retry for a limited time.
-  - alert: StrandlineSamplesRefused
-    expr: sum without (reason) (rate(strandline_ingest_refused_series_total[10m])) > 0
-    for: 15m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} is rejecting samples, and senders will not retry them.'
-      description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual troubleshooting`.
-  - alert: StrandlineKafkaLag
-    expr: max without (instance, node) (strandline_kafka_lag_seconds) > 60
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
-      description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
   - alert: StrandlineKafkaUnreachable
-    expr: strandline_kafka_up == 0
+    expr: max without (instance, node) (strandline_kafka_up == 0)
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ or $labels.node $labels.instance }} cannot read the offsets of its Kafka topics.'
+      summary: '{{ range query "topk(1, strandline_kafka_up == 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot read the offsets of its Kafka topics.'
       description: The web UI and the server log show the error. Check the brokers, the credentials, and that every topic in kafka-topics exists.
-  - alert: StrandlineKafkaRecordsSkipped
-    expr: rate(strandline_kafka_skipped_records_total[10m]) > 0
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
-      description: The web UI and the server log show an offset and the error. For invalid records, check the format in kafka-topics. For deleted records, increase the retention of the topic.
-  - alert: StrandlineRemoteWriteBehind
-    expr: max without (instance, node) (strandline_remote_write_lag_seconds) > 60
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: Remote write to {{ $labels.destination }} is behind by {{ $value | humanizeDuration }}.
-      description: The Cluster page of the web UI shows the last error. The samples are sent later, unless retention or downsampling removes them first. See `strandline manual remote-write`.
-  - alert: StrandlineRemoteWriteRejected
-    expr: sum without (instance, node) (rate(strandline_remote_write_rejected_samples_total[10m])) > 0
-    labels: {severity: warning}
-    annotations:
-      summary: The remote write destination {{ $labels.destination }} has rejected samples, which are not sent again.
-      description: The Cluster page of the web UI and the server log show the reason. See `strandline manual remote-write`.
-  - alert: StrandlineSeriesLimitNear
-    expr: strandline_series_limit_used_ratio >= 0.8
-    for: 10m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} is at {{ $value | humanizePercentage }} of its {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
-      description: New series are rejected once the limit is reached. Look for high-cardinality labels in the web UI under Metrics > Cardinality, or raise the limit.
-  - alert: StrandlineScrapeMemoryLow
-    expr: >-
-      sum by (job) (strandline_scrape_memory_used_ratio)
-      / clamp_min(count by (job) (last_over_time(strandline_scrape_memory_used_ratio[1h])) - 1, 1) > 0.8
-    for: 10m
-    labels: {severity: warning}
-    annotations:
-      summary: Scrape targets need {{ $value | humanizePercentage }} of the memory for scraping. In a cluster, this assumes that one node is down.
-      description: Targets that do not fit are reported as down, for example during a rolling restart. Raise the memory limit or scrape-memory-bytes, add nodes, or scrape fewer series.
   - alert: StrandlineMemoryShort
     expr: process_resident_memory_bytes{job="strandline"} > 0.95 * go_gc_gomemlimit_bytes{job="strandline"}
     for: 15m
@@ -210,36 +302,23 @@ groups:
     expr: >-
       sum without (error) (rate(strandline_query_failures_total{error=~"internal|timeout|unavailable"}[5m]))
       > 0.05 * sum without (engine) (rate(strandline_queries_total[5m]))
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
+      unless on (instance, node) strandline_blocks_quarantined > 0
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: More than 5% of queries on {{ or $labels.node $labels.instance }} are failing.
       description: The error label of strandline_query_failures_total shows the type of failure, and the server log shows the cause. Use `strandline query --trace` to analyze slow queries.
   - alert: StrandlineAlertsNotSent
-    expr: rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0
+    expr: >-
+      max without (instance, node) (rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0)
+      unless on (job) strandline_cluster_node_unhealthy{cause="alertmanager"}
     for: 10m
     labels: {severity: critical}
     annotations:
-      summary: '{{ or $labels.node $labels.instance }} is failing to send alerts to {{ $labels.alertmanager }}.'
+      summary: Alerts cannot be sent to {{ $labels.alertmanager }}.
       description: Check the URL in the alertmanagers setting, and that Alertmanager is running. The server log shows the error.
-  - alert: StrandlineWebhookBehind
-    expr: >-
-      max without (instance, node) (strandline_webhook_lag_seconds > 60
-      or rate(strandline_rule_webhook_messages_dropped_total[10m]) > 0
-      or rate(strandline_alert_subscription_messages_dropped_total[10m]) > 0)
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: The webhook of a rule or an alert subscription is failing or too slow, so its notifications are late or lost.
-      description: The web UI shows the queued messages and the error under Alerts > Rules, and the server log shows the receiver. Messages are retried for 24 hours. See `strandline manual webhooks`.
-  # A cluster assigns a group to the nodes that can evaluate it, if there are any.
-  - alert: StrandlineRulesSuspended
-    expr: min without (instance, node) (strandline_rules_suspended) > 0
-    for: 1m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ $value }} stored rule groups, SLOs or alert subscriptions are not evaluated, so their alerts cannot fire.'
-      description: Their team was removed or renamed, or they are invalid with the current settings. See the notifications in the web UI, and Alerts > Rules.
   - alert: StrandlineBackupFails
     expr: strandline_backup_last_successful == 0
     labels: {severity: warning}
@@ -247,106 +326,68 @@ groups:
       summary: The last scheduled backup on {{ or $labels.node $labels.instance }} failed.
       description: The server log shows the cause. Check the backup-dir setting and the free space on its disk.
   - alert: StrandlineBackupBehind
-    expr: strandline_backup_recovery_point_age_seconds > 300
+    expr: max without (instance, node) (strandline_backup_recovery_point_age_seconds > 300)
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.node $labels.instance }}.
+      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ range query "topk(1, strandline_backup_recovery_point_age_seconds > 300)" }}{{ or .Labels.node .Labels.instance }}{{ end }}.
       description: The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.
   - alert: StrandlineUploadsFail
-    expr: strandline_object_store_failing == 1
+    expr: >-
+      max without (instance, node) (strandline_object_store_failing == 1)
+      unless on (job) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.
+      summary: Uploads from {{ range query "topk(1, strandline_object_store_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} to the object store are failing.
       description: The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.
   - alert: StrandlineObjectTierFails
-    expr: strandline_object_tier_failing == 1
+    expr: >-
+      max without (instance, node) (strandline_object_tier_failing == 1)
+      unless on (job) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: The object-store tier on {{ or $labels.node $labels.instance }} cannot move or find blocks.
+      summary: The object-store tier on {{ range query "topk(1, strandline_object_tier_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot move or find blocks.
       description: The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.
-  - alert: StrandlineStoreIDChanged
-    expr: max without (instance, node) (strandline_object_store_id_changed) == 1
-    labels: {severity: warning}
-    annotations:
-      summary: Strandline has switched to a new store ID in the object store.
-      description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual object-storage`. The alert resolves after 24 hours.
   - alert: StrandlineObjectCleanupFails
-    expr: strandline_object_store_gc_failing == 1
-    labels: {severity: warning}
-    annotations:
-      summary: Garbage collection in the object store failed on {{ or $labels.node $labels.instance }}.
-      description: Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.
-  - alert: StrandlineObjectDeletionPending
-    expr: max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1
-    labels: {severity: warning}
-    annotations:
-      summary: An unusually large part of the object-store tier or of the backups will be deleted.
-      description: The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.
-  - alert: StrandlineKubernetesAPIFails
-    expr: strandline_kubernetes_api_failing == 1
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
-      description: The web UI shows the cause. Check the API server, the network policies and the permissions of the service account.
-  - alert: StrandlineKubernetesObjectInvalid
-    expr: max without (instance, node) (strandline_kubernetes_object_invalid) == 1
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is invalid, so its targets are not scraped or its rules are not evaluated.'
-      description: The Targets page of the web UI shows the cause.
-  - alert: StrandlineSettingsNotRead
-    expr: strandline_config_last_reload_successful == 0
-    for: 5m
-    labels: {severity: warning}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} failed to reload its configuration and is using the previous one.'
-      description: Run `strandline check config FILE` to find the error, fix it, and reload again.
-  - alert: StrandlineSettingsDiffer
-    expr: max without (instance, node) (strandline_cluster_setting_differs) == 1
-    for: 1h
-    labels: {severity: warning}
-    annotations:
-      summary: The setting {{ $labels.setting }} on node {{ $labels.member }} has differed from other nodes for more than an hour.
-      description: Run `strandline cluster status` to see the values. Give all nodes the same value, then reload or restart them.
-# Every node evaluates this group on the last minutes of its own metrics, which it keeps in memory. These
-# alerts are therefore also sent without a quorum and without storage.
-- name: strandline-availability
-  interval: 10s
-  query_offset: 0s
-  rules:
-  - alert: StrandlineNoLeader
-    expr: strandline_cluster_groups_without_leader > 0
-    for: 1m
-    labels: {severity: critical}
-    annotations:
-      summary: '{{ or $labels.node $labels.instance }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
-      description: A quorum of nodes must be running and able to reach each other. Run `strandline cluster status` to find unreachable nodes.
-  # A node that reaches no peer cannot judge the others. StrandlineNoLeader reports it.
-  - alert: StrandlineNodeUnhealthy
     expr: >-
-      max by (member, cause) (strandline_cluster_node_unhealthy == 1
-      unless on (instance, node) max by (instance, node) (strandline_cluster_peer_connected) == 0)
-    for: 40s
+      max without (instance, node) (strandline_object_store_gc_failing == 1)
+      unless on (job) strandline_object_store_failing == 1
     labels: {severity: warning}
     annotations:
-      summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
-      description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
+      summary: Garbage collection in the object store failed on {{ range query "topk(1, strandline_object_store_gc_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }}.
+      description: Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.
+  - alert: StrandlineKubernetesAPIFails
+    expr: max without (instance, node) (strandline_kubernetes_api_failing == 1)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ range query "topk(1, strandline_kubernetes_api_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
+      description: The web UI shows the cause. Check the API server, the network policies and the permissions of the service account.
+  - alert: StrandlineSettingsNotRead
+    expr: max without (instance, node) (strandline_config_last_reload_successful == 0)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ range query "topk(1, strandline_config_last_reload_successful == 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} failed to reload its configuration and is using the previous one.'
+      description: Run `strandline check config FILE` to find the error, fix it, and reload again.
   - alert: StrandlineRulesFail
     expr: >-
-      sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
-      or rate(strandline_alert_subscription_evaluation_failures_total[5m]) > 0
+      (sum without (rule_group) (rate(strandline_rule_evaluation_failures_total[5m])) > 0
+      or rate(strandline_alert_subscription_evaluation_failures_total[5m]) > 0)
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
     for: 10m
     labels: {severity: warning}
     annotations:
       summary: Rule evaluations on {{ or $labels.node $labels.instance }} are failing, so some alerts may not fire.
       description: See the error of each rule and alert subscription in the web UI under Alerts > Rules, or at /api/v1/rules and /api/v1/alerts/subscribe.
   - alert: StrandlineRuleEvaluationsMissed
-    expr: sum without (rule_group) (rate(strandline_rule_group_iterations_missed_total[5m])) > 0
+    expr: >-
+      sum without (rule_group) (rate(strandline_rule_group_iterations_missed_total[5m])) > 0
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
     for: 10m
     labels: {severity: warning}
     annotations:

@@ -20,8 +20,7 @@ type History struct {
 	gatherer  prometheus.Gatherer
 	target    labels.Labels
 	engine    *promql.Engine
-	names     map[string]bool
-	retention time.Duration
+	retention map[string]time.Duration // by the names of the metrics that the queries read
 	series    map[string]*promql.Series // by the bytes of the labels
 	gathered  time.Time                 // the time of the last samples
 }
@@ -29,7 +28,7 @@ type History struct {
 // New returns a History for the given queries. It adds the labels of target to each series.
 func New(g prometheus.Gatherer, target labels.Labels, queries []string) *History {
 	p := parser.NewParser(parser.Options{})
-	h := &History{gatherer: g, target: target, names: map[string]bool{}, series: map[string]*promql.Series{}}
+	h := &History{gatherer: g, target: target, retention: map[string]time.Duration{}, series: map[string]*promql.Series{}}
 	// Each evaluation has samples at its own time, so a series without one has ended.
 	h.engine = promql.NewEngine(promql.EngineOpts{Parser: p, LookbackDelta: time.Millisecond, MaxSamples: math.MaxInt32, Timeout: time.Minute})
 	for _, q := range queries {
@@ -40,14 +39,18 @@ func New(g prometheus.Gatherer, target labels.Labels, queries []string) *History
 		parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 			switch n := node.(type) {
 			case *parser.VectorSelector:
-				h.names[n.Name] = true
+				h.retain(n, 0)
 			case *parser.MatrixSelector:
-				h.retention = max(h.retention, n.Range)
+				h.retain(n.VectorSelector.(*parser.VectorSelector), n.Range)
 			}
 			return nil
 		})
 	}
 	return h
+}
+
+func (h *History) retain(s *parser.VectorSelector, d time.Duration) {
+	h.retention[s.Name] = max(h.retention[s.Name], d)
 }
 
 // Query evaluates an expression that returns an instant vector. The current values of the metrics count as
@@ -77,7 +80,7 @@ func (h *History) gather(t time.Time) error {
 	h.expire(t)
 	b := labels.NewBuilder(labels.EmptyLabels())
 	for _, family := range families {
-		if !h.names[family.GetName()] {
+		if _, read := h.retention[family.GetName()]; !read {
 			continue
 		}
 		for _, m := range family.GetMetric() {
@@ -106,8 +109,9 @@ func (h *History) add(ls labels.Labels, p promql.FPoint) {
 
 // expire removes the samples that no query at t needs, and those from before the clock was set back.
 func (h *History) expire(t time.Time) {
-	from, to := t.Add(-h.retention).UnixMilli(), t.UnixMilli()
+	to := t.UnixMilli()
 	for key, s := range h.series {
+		from := to - h.retention[s.Metric.Get(model.MetricNameLabel)].Milliseconds()
 		s.Floats = slices.DeleteFunc(s.Floats, func(p promql.FPoint) bool { return p.T < from || p.T >= to })
 		if len(s.Floats) == 0 {
 			delete(h.series, key)
