@@ -18,7 +18,7 @@ type KubernetesObject struct {
 	Kind      string   `json:"kind"`
 	Namespace string   `json:"namespace"` // empty for a built-in job
 	Name      string   `json:"name"`
-	Error     string   `json:"error,omitempty"`    // why the object is not used
+	Error     string   `json:"error,omitempty"`    // why the current version of the object is not used
 	Reason    string   `json:"reason,omitempty"`   // the class of Error, as in strandline_kubernetes_object_invalid
 	Warnings  []string `json:"warnings,omitempty"` // about fields that have no effect or are probably mistakes, and targets that are not scraped
 }

@@ -17,15 +17,31 @@ type loadedObject struct {
 	kube.Object
 	jobs   *promconfig.Config
 	groups []rules.GroupSpec
-	err    error // of the translation or of loading; the object is not used if it is set
-	since  time.Time
+	err    error // of the translation or of loading; jobs and groups are then those of lastValid
+	// lastValid is the version that is used in place of an invalid one. It is nil if there is none.
+	lastValid *loadedObject
+	since     time.Time
 }
 
 // rulePosition matches the start of an error in a rule file. The author of an object never sees that file.
 var rulePosition = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(rules.ErrBadRules.Error()) + `: [^ ]+ (\d+:\d+: )*`)
 
-// loadObject loads the jobs or the rules of an object, with the same defaults as for files.
+// loadObject loads an object. Like a file, an invalid one keeps the jobs and rules of its last valid version.
 func loadObject(source kube.Object, file *promconfig.Config, r Rules) *loadedObject {
+	o := loadVersion(source, file, r)
+	if o.err == nil || source.LastValid == nil {
+		return o
+	}
+	if previous := loadVersion(*source.LastValid, file, r); previous.err == nil {
+		o.lastValid = previous
+		o.jobs = previous.jobs
+		o.groups = previous.groups
+	}
+	return o
+}
+
+// loadVersion loads the jobs or the rules of one version of an object, with the same defaults as for files.
+func loadVersion(source kube.Object, file *promconfig.Config, r Rules) *loadedObject {
 	o := &loadedObject{Object: source, err: source.Err, since: time.Now()}
 	switch jobs, err := source.ScrapeConfigs(); {
 	case err != nil:

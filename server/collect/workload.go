@@ -3,6 +3,7 @@ package collect
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,10 +46,10 @@ func newWorkload(o *Options, s *scraper.Scraper) (_ *workload, err error) {
 		w.clientLog.Install(o.Logger)
 	}
 	w.invalid = prometheus.NewDesc("strandline_kubernetes_object_invalid",
-		"1 for each Kubernetes object that is not used because of an error.", []string{"kind", "namespace", "name", "reason"}, nil)
+		"1 for each Kubernetes object whose current version is not used because of an error.", []string{"kind", "namespace", "name", "reason"}, nil)
 	w.objects.Store(new([]*loadedObject))
 	if settings.Objects {
-		if w.watcher, err = kube.NewWatcher(settings, o.UserAgent); err != nil {
+		if w.watcher, err = kube.NewWatcher(settings, o.UserAgent, filepath.Join(o.Settings.Data, "kubernetes-objects.json"), o.Logger); err != nil {
 			return nil, err
 		}
 		w.mu.pending = []providers.Pending{{Source: "the list of Kubernetes objects"}}
@@ -103,8 +104,11 @@ func (w *workload) combineLocked(previous []*loadedObject) (*promconfig.Config, 
 		if o == nil || !o.Equal(source) {
 			o = loadObject(source, w.mu.file, w.mu.rules)
 			if o.err != nil {
-				w.log.Warn("a Kubernetes object is invalid and is not used", "object", o.ID.String(), "err", o.err)
+				w.log.Warn("a Kubernetes object is invalid", "object", o.ID.String(), "uses_last_valid_version", o.lastValid != nil, "err", o.err)
 			}
+		}
+		if o.err == nil && !o.IsBuiltIn() {
+			w.watcher.MarkValid(source)
 		}
 		objects = append(objects, o)
 		groups = append(groups, o.groups...)

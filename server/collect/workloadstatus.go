@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,8 +34,12 @@ func (w *workload) targetWarnings(o *loadedObject) (warnings []string) {
 func (w *workload) status() (list []api.KubernetesObject) {
 	for _, o := range *w.objects.Load() {
 		status := api.KubernetesObject{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, Warnings: o.Warnings}
-		if o.jobs != nil {
-			status.Warnings = slices.Concat(o.Warnings, o.jobs.Warnings, w.targetWarnings(o))
+		used := cmp.Or(o.lastValid, o)
+		if used.jobs != nil {
+			status.Warnings = slices.Concat(used.Warnings, used.jobs.Warnings, w.targetWarnings(used))
+		}
+		if o.lastValid != nil {
+			status.Warnings = slices.Concat([]string{"the last valid version is used until the error is corrected"}, status.Warnings)
 		}
 		if o.err != nil {
 			status.Error = redact.Text(fmt.Sprintf("%.2000v", o.err))
@@ -71,7 +76,7 @@ func (w *workload) notifications() (list []api.Notification) {
 	invalid := slices.DeleteFunc(slices.Clone(*w.objects.Load()), func(o *loadedObject) bool { return o.err == nil })
 	if len(invalid) > 0 {
 		cause, _, _ := strings.Cut(invalid[0].err.Error(), "\n")
-		problems = append(problems, kube.Problem{Since: invalid[0].since, Text: fmt.Sprintf("Kubernetes: %s invalid and not used; see the Targets page. %s: %.500s",
+		problems = append(problems, kube.Problem{Since: invalid[0].since, Text: fmt.Sprintf("Kubernetes: %s invalid; see the Targets page. %s: %.500s",
 			english.Plural(len(invalid), "object is", "objects are"), invalid[0].ID, cause)})
 	}
 	for _, p := range problems {

@@ -130,6 +130,9 @@ func TestKubernetesObjects(t *testing.T) {
 	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, interval: 1ms, rules: [{record: r, expr: up}]}]")
 	f.await("/api/v1/kubernetes/objects", `"name":"bad","error":"group \"g\": interval is 1ms, and the minimum is 1s"`)
 	f.await("/api/v1/rules", `"name":"copied"`)
+	f.await("/api/v1/kubernetes/objects", "the last valid version is used")
+	_, text = f.request("GET", "/api/v1/rules", "")
+	require.Contains(t, text, `"name":"repaired"`, "a bad edit keeps the working version")
 }
 
 func TestKubernetesDiscoveryInFile(t *testing.T) {

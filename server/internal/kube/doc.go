@@ -2,6 +2,7 @@
 // configurations and into rule files. The caller applies the defaults of the server to the result.
 //
 //   - watcher.go and store.go list and watch the objects.
+//   - validspecs.go keeps the last valid version of each object, for use after a bad edit.
 //   - types.go declares the supported fields. An object with any other field is rejected.
 //   - translate.go, monitors.go and probe.go translate the objects, so that targets get the operator's labels.
 //   - scrapeconfigobject.go and discovery.go declare and translate ScrapeConfig objects.

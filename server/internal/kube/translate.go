@@ -46,11 +46,17 @@ type Object struct {
 	// EnforcedLabel is set if the object is confined to its namespace. It is the name of the label that all its series
 	// must have. The jobs set it, but the caller must confine the rules.
 	EnforcedLabel string
-	jobs          []job // see ScrapeConfigs
+	// LastValid is the version that was last passed to Watcher.MarkValid, if the object has been edited since.
+	LastValid *Object
+	jobs      []job  // see ScrapeConfigs
+	spec      []byte // nil for a built-in job
 }
 
 // Equal reports whether two objects have the same ID and translation.
 func (o Object) Equal(other Object) bool {
+	if (o.LastValid == nil) != (other.LastValid == nil) || o.LastValid != nil && !o.LastValid.Equal(*other.LastValid) {
+		return false
+	}
 	return o.ID == other.ID && reflect.DeepEqual(o.jobs, other.jobs) && o.Rules == other.Rules && o.EnforcedLabel == other.EnforcedLabel &&
 		fmt.Sprint(o.Err) == fmt.Sprint(other.Err) && slices.Equal(o.Warnings, other.Warnings)
 }

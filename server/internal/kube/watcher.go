@@ -1,9 +1,11 @@
 package kube
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -48,6 +50,8 @@ type Watcher struct {
 	client   dynamic.Interface
 	stores   []*store
 	changed  chan struct{}
+	log      *slog.Logger
+	valid    validSpecs
 	outdated atomic.Pointer[Problem] // see references.outdated
 }
 
@@ -59,8 +63,9 @@ func Check(c *config.Kubernetes) error {
 	return nil
 }
 
-// NewWatcher returns a Watcher. It does not connect to the API server.
-func NewWatcher(c *config.Kubernetes, userAgent string) (*Watcher, error) {
+// NewWatcher returns a Watcher, which keeps the last valid version of each object in stateFile. It does not connect to
+// the API server.
+func NewWatcher(c *config.Kubernetes, userAgent, stateFile string, log *slog.Logger) (*Watcher, error) {
 	if err := Check(c); err != nil {
 		return nil, err
 	}
@@ -68,7 +73,10 @@ func NewWatcher(c *config.Kubernetes, userAgent string) (*Watcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kubernetes-objects requires a pod with a service account, or a valid kubernetes-kubeconfig: %w", err)
 	}
-	w := &Watcher{settings: c, client: client, changed: make(chan struct{}, 1)}
+	w := &Watcher{settings: c, client: client, changed: make(chan struct{}, 1), log: log, valid: validSpecs{file: stateFile}}
+	if err := w.valid.load(); err != nil {
+		log.Warn("failed to read the last valid versions of Kubernetes objects; invalid objects are not used", "file", stateFile, "err", err)
+	}
 	namespaces := slices.Compact(slices.Sorted(slices.Values(c.Namespaces)))
 	if len(namespaces) == 0 {
 		namespaces = []string{""}
@@ -129,8 +137,14 @@ func (w *Watcher) Run(ctx context.Context, update func([]Object, []Pending)) {
 			lastPending = pending
 			first = false
 		}
+		if err := w.valid.save(); err != nil {
+			w.log.Debug("failed to save the last valid versions of Kubernetes objects", "err", err) // A full or failing disk is reported elsewhere.
+		}
 	}
 }
+
+// MarkValid records that the caller has loaded an object without an error.
+func (w *Watcher) MarkValid(o Object) { w.valid.set(o.ID, o.spec) }
 
 func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Object, pending []Pending) {
 	specs := map[ID][]byte{}
@@ -145,10 +159,14 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 	}
 	refs.startRound()
 	for id, spec := range specs {
-		t := translator{ID: id, kubeconfig: w.settings.Kubeconfig, trusted: slices.Contains(w.settings.TrustedNamespaces, id.Namespace),
-			enforcedLabel: enforcedLabel(w.settings, id.Namespace),
-			read:          func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
-		objects = append(objects, t.translate(spec))
+		o := w.translateSpec(ctx, refs, id, spec)
+		if valid := w.valid.get(id); valid != nil && !bytes.Equal(valid, spec) {
+			o.LastValid = new(w.translateSpec(ctx, refs, id, valid))
+		}
+		objects = append(objects, o)
+	}
+	if len(pending) == 0 {
+		w.valid.retain(objects)
 	}
 	if refs.unavailable() {
 		pending = append(pending, Pending{Source: "a Secret or ConfigMap that a Kubernetes object refers to", Failed: true})
@@ -161,6 +179,15 @@ func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Ob
 	}
 	slices.SortFunc(objects, func(x, y Object) int { return strings.Compare(x.String(), y.String()) })
 	return objects, pending
+}
+
+func (w *Watcher) translateSpec(ctx context.Context, refs *references, id ID, spec []byte) Object {
+	t := translator{ID: id, kubeconfig: w.settings.Kubeconfig, trusted: slices.Contains(w.settings.TrustedNamespaces, id.Namespace),
+		enforcedLabel: enforcedLabel(w.settings, id.Namespace),
+		read:          func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
+	o := t.translate(spec)
+	o.spec = spec
+	return o
 }
 
 // Notices returns at most one notice, that ScrapeConfigs are ignored. It is not one of the Problems.

@@ -4,6 +4,7 @@
 //
 //   - Whether a provider has delivered all its initial targets (syncprogress.go). One that has not is no evidence that
 //     a target is gone, so it keeps the targets of the provider that it replaces (providers.go).
+//   - The targets from before a restart, for a provider that fails afterwards (saved.go).
 //   - The current errors of each provider, which Prometheus only logs (failures.go).
 //   - A limit on the size of the responses to HTTP discovery (limit.go).
 //

@@ -30,6 +30,7 @@ type Set struct {
 		providers []*provider
 		jobs      map[string][]*subscription
 		lastID    int
+		saved     map[position][]*targetgroup.Group // see Load; until a job adopts them
 	}
 }
 
@@ -38,7 +39,8 @@ type subscription struct {
 	*provider
 	// inherited has the targets of the providers that this one has replaced. They remain until it has synchronized.
 	inherited map[*targetgroup.Group]bool
-	published bool // the consumer has received the targets of the synchronized provider
+	saved     []*targetgroup.Group // see Set.Load
+	published bool                 // the consumer has received the targets of the synchronized provider
 }
 
 // provider is a discovery configuration, which all jobs with an equal one share.
@@ -51,6 +53,7 @@ type provider struct {
 	// These are guarded by set.mu.
 	groups       map[string]*targetgroup.Group // by source
 	synchronized bool
+	stalled      bool // it has failed or was slow before it synchronized
 	invalid      bool // its discoverer could not be created
 }
 
@@ -102,6 +105,7 @@ func (s *Set) Apply(jobs map[string]discovery.Configs, previousNames map[string]
 			old = previous[name]
 		}
 		s.mu.jobs[job] = resubscribe(old, providers)
+		s.adoptSavedLocked(job)
 	}
 	s.mu.providers = slices.DeleteFunc(s.mu.providers, func(p *provider) bool { return !used[p] })
 	s.notify()
@@ -150,6 +154,15 @@ func resubscribe(old []*subscription, providers []*provider) (subscriptions []*s
 }
 
 func (sub *subscription) groupsLocked() []*targetgroup.Group {
+	saved := sub.savedLocked()
+	if !sub.stalled {
+		return sub.discoveredLocked()
+	}
+	return append(sub.discoveredLocked(), saved...)
+}
+
+// discoveredLocked returns the targets that this process has discovered.
+func (sub *subscription) discoveredLocked() []*targetgroup.Group {
 	if sub.synchronized {
 		sub.inherited = nil
 	}
@@ -272,7 +285,11 @@ func (r *providerRunner) Run(ctx context.Context, up chan<- []*targetgroup.Group
 			case <-ctx.Done():
 			}
 		case <-ticker.C:
-			if progress == nil || !progress.complete(r) {
+			if progress == nil {
+				continue
+			}
+			if !progress.complete(r) {
+				r.checkStalled()
 				continue
 			}
 			progress = nil

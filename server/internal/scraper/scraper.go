@@ -153,6 +153,7 @@ func New(o Options) *Scraper {
 	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
 	s.loadTargets()
+	s.loadDiscovered()
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.pages = scrapepage.NewPool(s.memory.targetLimit / 2)
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
@@ -222,6 +223,7 @@ func (s *Scraper) start() (err error) {
 		wg.Go(func() { s.watchLeader(ctx) })
 	}
 	s.stop = sync.OnceFunc(func() {
+		s.saveDiscovered()
 		last := s.term.Load()
 		cancel()
 		wg.Wait()

@@ -150,7 +150,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is invalid, so its targets are not scraped or its rules are not evaluated.'
+      summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is invalid. Its last valid version is used, if there is one.'
       description: The Targets page of the web UI shows the cause.
   - alert: StrandlineSettingsDiffer
     expr: >-

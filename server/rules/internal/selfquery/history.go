@@ -20,7 +20,7 @@ type History struct {
 	gatherer  prometheus.Gatherer
 	target    labels.Labels
 	engine    *promql.Engine
-	retention map[string]time.Duration // by the names of the metrics that the queries read
+	retention map[string]time.Duration  // by the names of the metrics that the queries read
 	series    map[string]*promql.Series // by the bytes of the labels
 	gathered  time.Time                 // the time of the last samples
 }
