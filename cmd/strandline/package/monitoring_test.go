@@ -268,10 +268,15 @@ func longestRun(points []promql.FPoint, step time.Duration) (longest time.Durati
 func TestEveryChartAlertHasTestAndRunbook(t *testing.T) {
 	tests, err := os.ReadFile("charttest/testdata/alerts.yaml")
 	require.NoError(t, err)
+	gaps, err := os.ReadFile("charttest/testdata/gaps.yaml")
+	require.NoError(t, err)
 	runbooks, err := os.ReadFile("../manual/kubernetes-alerts.md")
 	require.NoError(t, err)
 	for _, a := range chartAlerts(t) {
 		require.Contains(t, string(tests), "\n  - alertname: "+a.Alert+"\n", "the test of %s", a.Alert)
+		if a.Alert != "Watchdog" { // it has no source
+			require.Contains(t, string(gaps), "\n- name: "+a.Alert+"\n", "the test of %s with a gap", a.Alert)
+		}
 		require.Contains(t, string(runbooks), "\n### "+a.Alert+"\n", "the runbook of %s", a.Alert)
 	}
 }

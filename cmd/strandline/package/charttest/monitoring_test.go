@@ -13,7 +13,7 @@ import (
 
 func TestAlertRules(t *testing.T) {
 	needTools(t)
-	out, err := output("promtool", "test", "rules", "testdata/alerts.yaml")
+	out, err := output("promtool", "test", "rules", "testdata/alerts.yaml", "testdata/gaps.yaml")
 	require.NoError(t, err, out)
 }
 

@@ -1,4 +1,5 @@
 # For `promtool test rules`. Each alert must be silent one evaluation before it fires, and must ignore the similar series.
+# gaps.yaml tests the same alerts with a gap in their sources.
 rule_files: [../../chart/rules/kubernetes.yaml]
 evaluation_interval: 5m
 tests:
@@ -135,6 +136,12 @@ tests:
   - {series: 'kube_pod_status_phase{namespace="shop",pod="done",phase="Succeeded"}', values: 1x15}
   - {series: 'kube_pod_status_phase{namespace="shop",pod="batch",phase="Running"}', values: 1x15}
   - {series: 'kube_pod_owner{namespace="shop",pod="batch",owner_kind="Job"}', values: 1x15}
+  - {series: 'kube_pod_status_phase{namespace="shop",pod="creating",phase="Pending"}', values: 1x15}
+  - {series: 'kube_pod_status_phase{namespace="shop",pod="creating",phase="Running"}', values: 0x15}
+  - {series: 'kube_pod_owner{namespace="shop",pod="creating",owner_kind="Job"}', values: 1x15}
+  - {series: 'kube_pod_status_phase{namespace="shop",pod="initializing",phase="Pending"}', values: 1x15}
+  - {series: 'kube_pod_init_container_status_running{namespace="shop",pod="initializing"}', values: 1x15}
+  - {series: 'kube_pod_owner{namespace="shop",pod="initializing",owner_kind="Job"}', values: 1x15}
   alert_rule_test:
   - {alertname: PodNotReady, eval_time: 10m}
   - alertname: PodNotReady
@@ -142,6 +149,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: shop, pod: a}
       exp_annotations: {summary: 'Pod shop/a is not ready.'}
+    - exp_labels: {severity: warning, namespace: shop, pod: creating}
+      exp_annotations: {summary: 'Pod shop/creating is not ready.'}
 
 - name: ContainerOOMKilled
   interval: 1m
@@ -516,6 +525,7 @@ tests:
 - name: APIClientCertificateExpiring
   interval: 1m
   input_series:
+  - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="86400.0"}', values: 7x25}
   - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="604800.0"}', values: 7x7 8+1x17}
   - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="+Inf"}', values: 7+100x25}
   alert_rule_test:
@@ -525,6 +535,27 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations: {summary: 'A client of the API server uses a certificate that expires within seven days.'}
+
+- name: APIClientCertificateExpiring ignores short-lived certificates
+  interval: 1m
+  input_series:
+  - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="86400.0"}', values: 0+9x60}
+  - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="604800.0"}', values: 0+9x60}
+  alert_rule_test:
+  - {alertname: APIClientCertificateExpiring, eval_time: 60m}
+
+- name: APIClientCertificateExpiring continues on the last day
+  interval: 1m
+  input_series:
+  - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="86400.0"}', values: 0x19 0+1x60 60x20}
+  - {series: 'apiserver_client_certificate_expiration_seconds_bucket{le="604800.0"}', values: 0+1x80 80x20}
+  alert_rule_test:
+  - alertname: APIClientCertificateExpiring
+    eval_time: 80m
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations: {summary: 'A client of the API server uses a certificate that expires within seven days.'}
+  - {alertname: APIClientCertificateExpiring, eval_time: 100m}
 
 # A certificate that has not been issued has the time 0.
 - name: CertificateRenewalOverdue
@@ -551,6 +582,19 @@ tests:
   - {alertname: APIServerDown, eval_time: 10m}
   - alertname: APIServerDown
     eval_time: 15m
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations: {summary: 'No API server can be scraped.'}
+
+- name: APIServerDown after a clean stop
+  interval: 1m
+  input_series:
+  - {series: 'up{job="apiserver",instance="a"}', values: _x10 1x9 stale}
+  alert_rule_test:
+  - {alertname: APIServerDown, eval_time: 5m}
+  - {alertname: APIServerDown, eval_time: 20m}
+  - alertname: APIServerDown
+    eval_time: 25m
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations: {summary: 'No API server can be scraped.'}
