@@ -178,7 +178,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 		if r.alerts == nil {
 			v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
 		} else {
-			missing = g.missingData(r, ts, partial)
+			missing = g.missingData(ctx, r, ts, partial)
 			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, missing)
 		}
 		return err

@@ -47,6 +47,7 @@ type process struct {
 	// These make Sync, the writes of rules and the lookups of ALERTS_FOR_STATE fail.
 	unsynced, readOnly, unrestorable atomic.Bool
 	partial                          atomic.Bool // Options.Partial is active
+	skipped                          atomic.Pointer[[]labels.Labels]
 	mu                               struct {
 		sync.Mutex
 		sent []string
@@ -119,6 +120,7 @@ func inBubble(t *testing.T, f func(*process)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &process{t: t, data: querytest.New(), store: hooktest.NewStore(), start: time.Now(), dir: t.TempDir(), moved: make(chan struct{}, 1)}
 		p.leads.Store(true)
+		p.skipped.Store(&[]labels.Labels{})
 		p.mu.ends = map[string]time.Time{}
 		var err error
 		if p.engine, err = query.New(p.data, nil); err != nil {
@@ -137,6 +139,7 @@ func (p *process) open() {
 	var err error
 	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
 		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir,
+		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -54,11 +55,12 @@ func (s *Spec) parse() (parser.Expr, error) {
 }
 
 // missingData returns what the evaluation of a rule at ts may lack.
-func (g *group) missingData(r *rule, ts time.Time, partial bool) missingData {
+func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial bool) missingData {
 	if partial || r.spec.constant {
 		return missingData{partial: partial}
 	}
-	return newMissingData(r.spec, g.o.Outages.gapsAt(ts), g.spec.Interval+g.spec.Offset)
+	gaps := append(g.o.Outages.gapsAt(ts), g.skippedInputs(ctx, r.spec, ts)...)
+	return newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
 }
 
 func (m missingData) incomplete() bool { return m.partial || len(m.gaps) > 0 }

@@ -75,6 +75,9 @@ type Options struct {
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
+	// SkippedTargets returns the job and instance labels of the targets that some node cannot scrape or store. It
+	// requires Outages, and must not block. Nil means none.
+	SkippedTargets func() []labels.Labels
 	// StateDir, if set, is a directory for the state that this node needs after a restart even without the storage.
 	StateDir string
 	// Partial, if set, lets some alerts fire while Sync fails because of unavailable shards.
@@ -115,7 +118,7 @@ type nobody struct{}
 
 func (nobody) Send([]alertmanager.Alert) {}
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults replaces zero values with the defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Notifier == nil {
 		o.Notifier = nobody{}
@@ -134,6 +137,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Starting == nil {
 		o.Starting = func() bool { return false }
+	}
+	if o.SkippedTargets == nil {
+		o.SkippedTargets = func() []labels.Labels { return nil }
 	}
 	if o.Leased == nil {
 		o.Leased = func() bool { return true }

@@ -1,0 +1,33 @@
+package rules
+
+import (
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+)
+
+func TestSkippedScrapesNeitherEndNorCauseAlerts(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.until(10*time.Second, "a=0", "b=0", "c=1")
+		p.set(`groups: [{name: g, rules: [
+			{record: 'all:down', expr: 'count(up{instance="a"} == 0)'},
+			{alert: Down, expr: up == 0},
+			{alert: Aggregated, expr: 'count(up{instance="a"} == 0)'},
+			{alert: Recorded, expr: 'all:down'},
+			{alert: Unrelated, expr: 'count(up{instance="b"} == 0)'},
+			{alert: Absent, expr: 'absent(up{instance="a"})'},
+			{alert: Absent, expr: 'absent(up{instance="c"})'}]}]`)
+		p.until(time.Minute, "a=0", "b=0", "c=1")
+		p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "a")})
+		p.until(30*time.Minute, "b=1")
+		require.Equal(t, []string{"Absent c", "Aggregated other", "Down a", "Recorded other"}, p.firing())
+
+		p.until(31*time.Minute, "a=1", "b=1")
+		p.skipped.Store(&[]labels.Labels{})
+		p.until(32*time.Minute, "a=1", "b=1")
+		require.Equal(t, []string{"Absent c"}, p.firing())
+		require.NotContains(t, p.mu.ends, "Absent a")
+	})
+}
