@@ -42,6 +42,10 @@ type appenders struct{ sync.Pool }
 
 // routeAll assigns the valid series of a batch to their shards as pending items.
 func (a *appender) routeAll(b *model.Batch, res *model.AppendResult) {
+	perShard := len(b.Series) / len(a.items)
+	for k := range a.items {
+		a.items[k] = slices.Grow(a.items[k], perShard+perShard/8)
+	}
 	for i := range b.Series {
 		if err := b.CheckSeries(i); err != nil {
 			res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: err})

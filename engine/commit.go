@@ -148,9 +148,10 @@ type logBatch struct {
 }
 
 const (
-	maxWaiting    = 256     // requests in the queue
-	maxLogBatch   = 4 << 20 // bytes of operations joined into one batch
-	batchesBehind = 2       // batches durable and not yet applied
+	maxWaiting    = 256       // requests in the queue
+	maxLogBatch   = 4 << 20   // bytes of operations joined into one batch
+	batchesBehind = 2         // batches durable and not yet applied
+	smallLogBatch = 256 << 10 // bytes of buffers that a batch always keeps
 )
 
 // localLog commits to the log of this node. Two goroutines form a pipeline: one
@@ -351,9 +352,27 @@ func (b *logBatch) grow() *wal.Entry {
 	return &b.entries[len(b.entries)-1]
 }
 
-// apply is the goroutine that brings durable batches into the shards and answers.
+// trim releases the buffers if they are much larger than recent batches, as after a burst of new series. usual is the slowly
+// decaying maximum of the sizes of earlier batches, and trim returns it for the next one.
+func (b *logBatch) trim(usual int) int {
+	var size, capacity int
+	for _, e := range b.entries {
+		size += len(e.Data)
+	}
+	for _, e := range b.entries[:cap(b.entries)] {
+		capacity += cap(e.Data)
+	}
+	usual = max(size, usual-usual/16)
+	if capacity > smallLogBatch+4*usual {
+		b.entries = nil
+	}
+	return usual
+}
+
+// apply is the goroutine that applies durable batches to the shards, and completes their requests.
 func (l *localLog) apply() {
 	defer l.wg.Done()
+	usual := 0
 	for b := range l.durable {
 		err := l.applyBatch(b)
 		if err != nil {
@@ -364,6 +383,7 @@ func (l *localLog) apply() {
 			r.done <- err
 		}
 		clear(b.requests)
+		usual = b.trim(usual)
 		l.free <- b
 	}
 }

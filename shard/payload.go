@@ -59,10 +59,19 @@ const (
 
 // writeOp builds one write operation. Its buffers are reused.
 type writeOp struct {
-	body  []byte
+	body  []byte // starts with maxWriteHeader bytes, unless it is empty
 	n     int
 	prevT int64
-	out   []byte
+}
+
+// maxWriteHeader is the maximum size of the fields of a write operation that precede its series.
+const maxWriteHeader = 1 + 2*binary.MaxVarintLen64
+
+// reserveHeader leaves space for the header, so that finish need not copy the series.
+func (w *writeOp) reserveHeader() {
+	if len(w.body) == 0 {
+		w.body = append(w.body, make([]byte, maxWriteHeader)...)
+	}
 }
 
 func (w *writeOp) reset() {
@@ -70,6 +79,7 @@ func (w *writeOp) reset() {
 }
 
 func (w *writeOp) series(no uint32, key []byte) {
+	w.reserveHeader()
 	w.n++
 	w.body = binary.AppendUvarint(w.body, uint64(no))
 	if no == 0 {
@@ -110,11 +120,13 @@ func (w *writeOp) blob(t, st int64, b []byte) {
 
 // finish returns the operation's bytes, valid until the next reset.
 func (w *writeOp) finish(maxSeries int) []byte {
-	w.out = append(w.out[:0], opWrite)
-	w.out = binary.AppendUvarint(w.out, uint64(maxSeries))
-	w.out = binary.AppendUvarint(w.out, uint64(w.n))
-	w.out = append(w.out, w.body...)
-	return w.out
+	w.reserveHeader()
+	header := append(make([]byte, 0, maxWriteHeader), opWrite)
+	header = binary.AppendUvarint(header, uint64(maxSeries))
+	header = binary.AppendUvarint(header, uint64(w.n))
+	op := w.body[maxWriteHeader-len(header):]
+	copy(op, header)
+	return op
 }
 
 // AppendCutOp appends an operation that drops all samples before t (milliseconds).

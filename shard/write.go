@@ -97,6 +97,8 @@ func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown 
 
 // Add is Encode for items that no shard has looked at: all go with their labels.
 func (o *Op) Add(b *model.Batch, items []Item, l *Limits) (unknown []Item) {
+	o.items = slices.Grow(o.items, len(items))
+	o.counts = slices.Grow(o.counts, len(items))
 	for i := range items {
 		it := &items[i]
 		if it.no == 0 && model.CheckKey(it.Key) != nil {

@@ -38,17 +38,18 @@ type Log struct {
 
 	// write holds a token of the one caller that writes; it guards what follows. It is a
 	// channel and no mutex: a test on virtual time must see that who waits for a disk waits.
-	write   chan struct{}
-	pacer   pacer
-	f       vfs.File
-	seq     uint64
-	off     int64
-	number  uint64 // of the last batch; changed under stMu too
-	oldest  uint64 // segment
-	spare   []byte
-	scanBuf []byte
-	offline bool // being verified, not opened
-	healing bool // opened once more, after a quarantine
+	write      chan struct{}
+	pacer      pacer
+	f          vfs.File
+	seq        uint64
+	off        int64
+	number     uint64 // of the last batch; changed under stMu too
+	oldest     uint64 // segment
+	spare      []byte
+	usualBytes int // the slowly decaying maximum of the sizes of batches
+	scanBuf    []byte
+	offline    bool // being verified, not opened
+	healing    bool // opened once more, after a quarantine
 
 	opened  time.Time
 	writing atomic.Int64 // when what is asked of the disk now was begun, in nanoseconds since opened; 0: nothing is
@@ -265,11 +266,20 @@ func (l *Log) await(b *batch) error {
 	if failed == nil {
 		failed = l.writeBatch(b)
 	}
-	l.spare = b.buf
+	l.keepSpare(b.buf)
 	b.buf = nil
 	b.err = failed
 	close(b.done)
 	return failed
+}
+
+// keepSpare keeps a written buffer for a later batch, unless it is much larger than recent batches.
+func (l *Log) keepSpare(buf []byte) {
+	const alwaysKept = 256 << 10
+	l.usualBytes = max(len(buf), l.usualBytes-l.usualBytes/16)
+	if cap(buf) <= alwaysKept+4*l.usualBytes {
+		l.spare = buf
+	}
 }
 
 func (l *Log) unlock() { <-l.write }
