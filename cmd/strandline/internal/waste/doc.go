@@ -18,6 +18,7 @@
 //   - After an undo, a series without the label ends in the same way, unless both series are being written.
 //
 // A node does the same for a change without a record, such as the suspension of a drop, from the time that it applies it.
+// After a restart, that includes each drop of a label that recent series still have, because the restart may have resumed it.
 //
 // A marker is always later than the last sample of its series, so it replaces none. One millisecond before a sample is
 // also not a timestamp that the same sender is about to write through another node. Searches keep no state, so any

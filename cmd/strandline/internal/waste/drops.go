@@ -156,6 +156,22 @@ func (w *DropWatcher) observeLocked(set ingest.Drops) {
 	w.mu.inEffect = set
 }
 
+// current returns the drops in effect, which must not be modified, and whether Watch has loaded them.
+func (w *DropWatcher) current() (drops ingest.Drops, loaded bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.inEffect, w.mu.inEffect != nil
+}
+
+// observe records that drops have started to apply. Watch must have loaded them.
+func (w *DropWatcher) observe(targets []api.DropTarget) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, target := range targets {
+		w.mu.observed[target] = time.Now()
+	}
+}
+
 // observedChanges returns the changes that this node has applied within maxAge, and discards older ones.
 func (w *DropWatcher) observedChanges(maxAge time.Duration) (changes []dropChange) {
 	w.mu.Lock()

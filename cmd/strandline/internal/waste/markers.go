@@ -31,8 +31,10 @@ const (
 // MarkStaleSeries writes stale markers for the series that recent changes of drops have ended, until ctx is canceled.
 func (s *Service) MarkStaleSeries(ctx context.Context) {
 	var searched, logged, cleaned time.Time
+	checkedResumed := false
 	for pause := markInterval; clock.Sleep(ctx, clock.Real{}, pause); {
 		pause = markInterval
+		checkedResumed = checkedResumed || s.observeResumedDrops(ctx)
 		changes := s.recentChanges()
 		if len(changes) == 0 {
 			searched = time.Now()
@@ -56,6 +58,20 @@ func (s *Service) MarkStaleSeries(ctx context.Context) {
 				"(logged at most once per minute)", "err", err)
 		}
 	}
+}
+
+// observeResumedDrops treats the drops that a restart may have resumed as changes. It returns false if it must be called again.
+func (s *Service) observeResumedDrops(ctx context.Context) (done bool) {
+	drops, loaded := s.o.Drops.current()
+	if !loaded || len(drops) == 0 {
+		return loaded
+	}
+	err := s.read(ctx, func(ctx context.Context) error {
+		resumed, err := newTransition(drops, nil, time.Now(), s.lookback()).resumedDrops(ctx, s.o.Reader)
+		s.o.Drops.observe(resumed)
+		return err
+	})
+	return err == nil
 }
 
 // dropsInEffect returns the drops that are not suspended.

@@ -69,8 +69,29 @@ func (t *transition) metrics(ctx context.Context, r model.Reader) ([]string, err
 	return slices.Sorted(maps.Keys(set)), nil
 }
 
-func (t *transition) request(m *labels.Matcher) *model.SelectRequest {
-	return &model.SelectRequest{MinT: t.minT, MaxT: t.maxT, Matchers: []*labels.Matcher{m}}
+// resumedDrops returns the drops of labels that recent series still have. Only such drops can be suspended.
+func (t *transition) resumedDrops(ctx context.Context, r model.Reader) (resumed []api.DropTarget, _ error) {
+	for d := range t.drops {
+		if d.Label == "" {
+			continue
+		}
+		matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, d.Label, "")}
+		if d.Metric != "" {
+			matchers = append(matchers, labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, d.Metric))
+		}
+		names, err := r.LabelValues(ctx, commonmodel.MetricNameLabel, t.request(matchers...))
+		if err != nil {
+			return resumed, err
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return d.Metric != "" || !d.Exempts(name) }) {
+			resumed = append(resumed, d)
+		}
+	}
+	return resumed, nil
+}
+
+func (t *transition) request(matchers ...*labels.Matcher) *model.SelectRequest {
+	return &model.SelectRequest{MinT: t.minT, MaxT: t.maxT, Matchers: matchers}
 }
 
 // candidate is a series that a change may have ended, and whose last sample is not a stale marker.

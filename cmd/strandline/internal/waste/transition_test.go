@@ -138,3 +138,12 @@ func FuzzDropChange(f *testing.F) {
 		}
 	})
 }
+
+func TestDropsThatARestartHasResumed(t *testing.T) {
+	store := storeOf(t, samples{`m{a="1",b="1"}`: {200}, `n`: {200}, `ALERTS{c="1"}`: {200}})
+	resumed := []api.DropTarget{{Label: "a"}, {Metric: "m", Label: "b"}}
+	drops := ingest.Drops{resumed[0]: true, resumed[1]: true, {Metric: "n", Label: "b"}: true, {Label: "c"}: true, {Metric: "n"}: true}
+	found, err := newTransition(drops, nil, time.UnixMilli(250), time.Minute).resumedDrops(t.Context(), store)
+	require.NoError(t, err)
+	require.ElementsMatch(t, resumed, found)
+}
