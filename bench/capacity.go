@@ -72,7 +72,8 @@ defaults in a container. Memory is in MiB. RSS includes mapped files, which the 
 	if *clusterLimit == 0 || specs[0].Name != strandlineName {
 		return nil
 	}
-	return measureScrapingCluster(ctx, out, specs[0].Binary, servers.serveArgs, *clusterLimit<<20, dir)
+	_, err = measureScrapingCluster(ctx, out, specs[0].Binary, servers.serveArgs, *clusterLimit<<20, dir)
+	return err
 }
 
 // withinLimit returns a server that is configured as in a container with a memory limit. dir contains the rule file.

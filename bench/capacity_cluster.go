@@ -27,7 +27,7 @@ const (
 	// The number of targets that await their first scrape is limited, so that the cluster grows only as fast as the machine
 	// allows. It is one per earlyBytesPerTarget of the limit until the cluster has one target per nearlyFullBytesPerTarget,
 	// and then one per lateBytesPerTarget.
-	earlyBytesPerTarget, nearlyFullBytesPerTarget, lateBytesPerTarget = 64 << 20, 15 << 20, 256 << 20
+	earlyBytesPerTarget, nearlyFullBytesPerTarget, lateBytesPerTarget = 48 << 20, 9 << 20, 256 << 20
 	clusterScrapeInterval                                             = time.Minute
 	targetsTimeout                                                    = 5 * clusterScrapeInterval
 	targetsPollInterval                                               = 5 * time.Second
@@ -102,21 +102,22 @@ func (t *podTargets) close() (err error) {
 	return err
 }
 
-// measureScrapingCluster adds targets to three nodes until a series or a target is rejected, and then kills a node.
-func measureScrapingCluster(ctx context.Context, out *report, binary, serveArgs string, limit int64, dir string) (err error) {
+// measureScrapingCluster adds targets to three nodes until a series or a target is rejected, and then kills a node. It
+// returns the number of series. dir must contain the rule file.
+func measureScrapingCluster(ctx context.Context, out *report, binary, serveArgs string, limit int64, dir string) (series int, err error) {
 	targets := &podTargets{pods: workload.NewPods(int(limit/minBytesPerPod), time.Now(), clusterScrapeInterval), file: filepath.Join(dir, "targets.json")}
 	defer func() { err = errors.Join(err, targets.close()) }()
 	if err := targets.add(1); err != nil {
-		return err
+		return 0, err
 	}
 	config := filepath.Join(dir, "scrape.yml")
 	jobs := fmt.Sprintf("scrape_configs:\n- {job_name: kubelet, scrape_interval: %v, scrape_timeout: %[1]v, file_sd_configs: [{files: [%q]}]}\n", clusterScrapeInterval, targets.file)
 	if err := os.WriteFile(config, []byte(jobs), 0o644); err != nil {
-		return err
+		return 0, err
 	}
 	c, err := prepareTrio(&clusterOptions{serveArgs: serveArgs}, binary, dir, 8)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	c.adjust = func(_ int, s peers.Spec) peers.Spec {
 		return withinLimit(s, limit, dir).WithArgs("--scrape-config", config,
@@ -124,27 +125,27 @@ func measureScrapingCluster(ctx context.Context, out *report, binary, serveArgs 
 	}
 	defer func() { err = errors.Join(err, c.kill()) }()
 	if err := c.start(ctx); err != nil {
-		return err
+		return 0, err
 	}
 	if err := fillByScraping(ctx, c.nodes[0], targets, limit); err != nil {
-		return err
+		return 0, err
 	}
 	up, err := awaitScrapes(ctx, c.nodes[0], len(targets.groups))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	series, err := headSeries(ctx, c.nodes[0])
+	series, err = headSeries(ctx, c.nodes[0])
 	if err != nil {
-		return err
+		return 0, err
 	}
 	served, rules := requestPanels(ctx, c.nodes[0]), awaitRules(ctx, c.nodes[0])
 	if err := c.nodes[2].Kill(); err != nil {
-		return err
+		return 0, err
 	}
 	c.nodes[2] = nil
 	upAfterLoss, err := awaitScrapes(ctx, c.nodes[0], len(targets.groups))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	rss0, err0 := c.nodes[0].PeakRSS()
 	rss1, err1 := c.nodes[1].PeakRSS()
@@ -158,7 +159,7 @@ Because they share one machine, they have a cluster-heartbeat of %v and a cluste
 	out.table("Limit", "Series", "Targets", "Up", "Up with two nodes", "Peak anonymous memory", "Peak RSS", "Panels served", "Rules")
 	out.printf("| %.0f | %d | %d | %d | %d | %.0f | %.0f | %s | %s |\n", mib(limit), series, len(targets.groups), up, upAfterLoss,
 		mib(max(c.nodes[0].PeakAnon(), c.nodes[1].PeakAnon())), mib(max(rss0, rss1)), served, rules)
-	return errors.Join(err0, err1)
+	return series, errors.Join(err0, err1)
 }
 
 // fillByScraping adds targets until a series or a target is rejected for lack of memory. It fails if

@@ -13,7 +13,7 @@
 //	go run ./bench aging [--only LIST] [--data DIR]     memory, CPU time and disk usage with 500,000 and 5 million ended series
 //	go run ./bench aged-store --data DIR [--ended N]    only writes a data directory with years of pod churn
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
-//	go run ./bench scrape [--scenarios LIST]            CPU time and memory of scraping, compared with VictoriaMetrics and Prometheus
+//	go run ./bench scrape [--scenarios LIST]            CPU time, memory and capacity of scraping, compared with VictoriaMetrics and Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster [--only sick]                three nodes: CPU time, fsyncs, latency, failover and one sick node
 //	go run ./bench scale-out [--sizes LIST]             CPU time and traffic of rules, writes and idling on 1 to 12 nodes

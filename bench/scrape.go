@@ -22,6 +22,8 @@ type scrapeRun struct {
 	dir                              string
 	interval                         time.Duration
 	scrapes                          int
+	serveArgs                        string
+	summary                          []string // the rows of the last table
 }
 
 // scrapeCost is the result of one server.
@@ -40,6 +42,7 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.DurationVar(&run.interval, "interval", 10*time.Second, "scrape interval")
 	fs.IntVar(&run.scrapes, "scrapes", 18, "number of intervals to measure in each scenario, after three intervals of warm-up")
 	selected := fs.String("scenarios", "steady,churn,protobuf", "comma-separated list of scenarios to run")
+	clusterLimit := fs.Int64("cluster-limit", 2048, "memory limit of each node of the cluster whose capacity is measured, in MiB; 0 skips the cluster")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -59,6 +62,7 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	run.victoria = specs[1]
 	run.prometheus = specs[2]
 	run.dir = dir
+	run.serveArgs = servers.serveArgs
 
 	out.begin("Scraping")
 	out.printf("- Workload: 41 targets with %d series, scraped every %v for %v after %v of warm-up\n",
@@ -71,7 +75,30 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 			return fmt.Errorf("%s: %w", scenario.name, err)
 		}
 	}
+	if *clusterLimit > 0 {
+		if err := run.measureCapacity(ctx, out, *clusterLimit); err != nil {
+			return fmt.Errorf("capacity: %w", err)
+		}
+	}
+	out.printf("\n## Summary\n")
+	out.table("Strandline", "Result", "Target")
+	out.printf("%s", strings.Join(run.summary, ""))
 	return nil
+}
+
+// measureCapacity fills a scraping cluster whose nodes have a memory limit in MiB.
+func (r *scrapeRun) measureCapacity(ctx context.Context, out *report, limit int64) error {
+	if err := os.WriteFile(filepath.Join(r.dir, capacityRulesFile), []byte(capacityRules), 0o644); err != nil {
+		return err
+	}
+	series, err := measureScrapingCluster(ctx, out, r.strandline.Binary, r.serveArgs, limit<<20, r.dir)
+	r.summarize("Series in a scraping cluster with %d MiB per node | %d | 2000000 with 2048 MiB", limit, series)
+	return err
+}
+
+// summarize adds a row to the summary.
+func (r *scrapeRun) summarize(format string, args ...any) {
+	r.summary = append(r.summary, "| "+fmt.Sprintf(format, args...)+" |\n")
 }
 
 // scrapeScenarios returns the scenarios in a comma-separated list.
@@ -81,7 +108,7 @@ func scrapeScenarios(names string) (selected []scrapeScenario, _ error) {
 		{name: "churn", description: "Text format, a tenth of the series change per scrape", churn: true},
 		{name: "protobuf", description: "Protobuf, constant series", protobuf: true},
 	}
-	for name := range strings.SplitSeq(names, ",") {
+	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(all, func(s scrapeScenario) bool { return s.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown scenario %q: use steady, churn or protobuf", name)
@@ -98,7 +125,7 @@ func scrapedSeries() (series int) {
 	return series
 }
 
-// compare runs one scenario, and prints its tables.
+// compare runs one scenario, and prints its table.
 func (r *scrapeRun) compare(ctx context.Context, out *report, scenario scrapeScenario) (err error) {
 	config, stop := serveTargets(scenario, r.interval)
 	defer stop()
@@ -128,13 +155,12 @@ func (r *scrapeRun) compare(ctx context.Context, out *report, scenario scrapeSce
 	if err != nil {
 		return err
 	}
-	out.table("Strandline", "Result", "Target")
 	if !withVictoria {
-		out.printf("| CPU time per sample, relative to %s | %.2f | 1.0 |\n", r.prometheus.Name, costs[0].cpuPerSample/costs[1].cpuPerSample)
+		r.summarize("CPU time per sample with %s, relative to %s | %.2f | 1.0", scenario.name, r.prometheus.Name, costs[0].cpuPerSample/costs[1].cpuPerSample)
 		return nil
 	}
-	out.printf("| CPU time per sample, relative to %s | %.2f | 0.33 |\n", r.victoria.Name, costs[0].cpuPerSample/costs[2].cpuPerSample)
-	out.printf("| Resident memory per series, relative to %s | %.2f | 0.8 |\n", r.victoria.Name, costs[0].rss/costs[2].rss)
+	r.summarize("CPU time per sample, relative to %s | %.2f | 0.33", r.victoria.Name, costs[0].cpuPerSample/costs[2].cpuPerSample)
+	r.summarize("Resident memory per series, relative to %s | %.2f | 0.8", r.victoria.Name, costs[0].rss/costs[2].rss)
 	return nil
 }
 
