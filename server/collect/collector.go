@@ -2,9 +2,12 @@ package collect
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"path/filepath"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/internal/alertmanagersd"
@@ -59,7 +62,6 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 	options := scraper.Options{
 		Appender:          o.Ingest,
 		StoredKey:         o.Ingest.KeyAfterRelabeling,
-		Storage:           o.Storage,
 		Node:              o.Settings.ClusterNode,
 		UserAgent:         o.UserAgent,
 		StateFile:         filepath.Join(o.Settings.Data, "scrape-targets.json"),
@@ -69,6 +71,10 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 		Registerer:        o.Registerer,
 		DiscoveryFailures: func() []string { return c.workload.failureTexts() },
 		OtherPending:      func() []providers.Pending { return c.alertmanagers.Pending() },
+	}
+	if o.Appender != nil {
+		options.Storage = o.Storage
+		options.DirectAppender = o.Appender
 	}
 	if o.Cluster != nil {
 		options.Cluster = o.Cluster
@@ -80,12 +86,15 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 
 // Reload replaces the Alertmanagers, the rules and the scrape jobs, in this order, so that the first alerts of a rule
 // have a destination. It waits for the scrapes in flight of the jobs that have changed. Load has rejected invalid
-// configurations, so the remaining failures are only logged. Reload has no effect after Close.
+// configurations, so the remaining failures are only logged. The caller must have applied write-relabel-configs to
+// Options.Ingest. Reload has no effect after Close.
 func (c *Collector) Reload(next *Config, r Rules) {
 	if c.closed {
 		return
 	}
 	settings := next.Settings
+	relabeling, _ := json.Marshal(settings.WriteRelabelConfigs) // strings and numbers cannot fail
+	c.scraper.SetRelabeling(xxhash.Sum64(relabeling))
 	static := alertmanager.StaticGroup(settings.Alertmanagers, settings.AlertmanagerUser, settings.AlertmanagerPasswordFile)
 	if err := c.alertmanagers.Apply(next.file.Alerting, static); err != nil {
 		c.log.Error("failed to start the discovery of Alertmanagers", "err", err)

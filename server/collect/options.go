@@ -23,14 +23,16 @@ import (
 // Options configure a Collector. Settings and Ingest are required.
 type Options struct {
 	// Settings supply the values that require a restart: data, cluster-node, max-body-bytes, and the Kafka and
-	// Kubernetes settings. The data directory must exist. The Collector saves its targets there when it closes.
+	// Kubernetes settings. The data directory must exist. The Collector saves its targets there.
 	Settings *config.Config
 	// Ingest stores all samples.
 	Ingest *ingest.Handler
 	// OTLP converts the records of Kafka topics in that format. It is required if there are such topics.
 	OTLP *otlp.Handler
-	// Storage is used to find the series that a target had before this node took it over.
-	Storage storage.Queryable
+	// Storage is used to find the series that a target had before a restart, a takeover or a change of write-relabel-configs.
+	// Appender stores their stale markers, and must not relabel them. Without both, such series expire instead.
+	Storage  storage.Queryable
+	Appender ingest.Appender
 	// Cluster distributes the targets. It is nil in standalone mode.
 	Cluster Cluster
 
@@ -103,11 +105,10 @@ type Cluster interface {
 	// Changed receives a value after the result of Grant may have changed.
 	Changed() <-chan struct{}
 	// Fence returns the time in Unix milliseconds up to which earlier owners of a unit may have written samples, and
-	// whether the unit certainly has no later owner.
+	// whether the leader has renewed the grant within the last second.
 	Fence(id uint64) (after int64, exclusive bool)
-	// Superseded reports whether another node may have scraped a unit since this one received the grant.
-	Superseded(ctx context.Context, id, grant uint64) (bool, error)
-	// Confirm reports whether this node may record that a unit or some of its series are absent.
+	// Confirm reports whether this node may store samples and stale markers of a unit: it still has the grant, or no node has
+	// the unit. It must not rely on this node's clock.
 	Confirm(ctx context.Context, id, grant uint64) (bool, error)
 
 	// Now returns the time for the timestamps of samples.

@@ -3,6 +3,8 @@ package collect
 import (
 	"slices"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/kube"
@@ -38,6 +40,10 @@ func (c *Collector) Synchronized() bool { return c.scraper.Synchronized() }
 // does not block.
 func (c *Collector) DiscoveryProblem() string { return c.scraper.DiscoveryProblem() }
 
+// SkippedTargets returns the job and instance labels of the targets whose scrapes some node currently cannot perform or store.
+// The absence of their series is no evidence about them. A target remains until two further scrapes are stored. It does not block.
+func (c *Collector) SkippedTargets() []labels.Labels { return c.scraper.SkippedTargets() }
+
 // Memory lets a memory pool observe and limit the scraper. All sizes are in bytes.
 type Memory interface {
 	// WriteBytes returns the memory of the scrapes that are being stored.
@@ -46,7 +52,7 @@ type Memory interface {
 	TargetBytes() int64
 	// MaxTargetBytes returns the limit for targets that follows from [Options.ScrapeMemoryBytes].
 	MaxTargetBytes() int64
-	// LimitTargetBytes sets a limit of at most MaxTargetBytes. New or growing targets that exceed it fail.
+	// LimitTargetBytes sets a limit of at most MaxTargetBytes. New or growing targets that exceed it are skipped.
 	LimitTargetBytes(bytes int64)
 }
 

@@ -35,15 +35,39 @@ func CheckScraped(ctx context.Context, body []byte, wireSize, maxSize int64, pro
 	} else {
 		c.addText(body, nhcb, limit)
 	}
-	if c.longest > model.MaxLabels {
-		return 0, fmt.Errorf("%w: a line or metric is longer than %d bytes", ErrTooLarge, model.MaxLabels)
-	} else if c.emptyFamilies > maxEmptyFamilies {
-		return 0, fmt.Errorf("%w: more than %d metric families have no metrics", ErrTooLarge, maxEmptyFamilies)
-	} else if c.expansion() > limit {
-		return 0, fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; expose fewer labels or histogram buckets", ErrTooLarge, limit)
+	if err := c.check(limit); err != nil {
+		return 0, err
 	}
 	// A target keeps the metadata of 11 scrapes. The first MiB is assumed not to change.
 	return memory + int64(2*max(len(body), c.labels)+scrapedSeriesMemory*c.series+11*max(0, c.metadata-1<<20)), ctx.Err()
+}
+
+// ScrapedFamilies applies the limits of CheckScraped to a protobuf response that is parsed in parts. The zero value is ready for use.
+//
+// Server only.
+type ScrapedFamilies struct{ cost scrapeCost }
+
+// Check adds metric families with their length prefixes. wireSize and size are the bytes of the response so far, before and after
+// decompression. It returns the estimated memory for parsing the largest metric, in bytes.
+func (f *ScrapedFamilies) Check(ctx context.Context, families []byte, wireSize, size, maxSize int64) (memory int64, _ error) {
+	f.cost.addFamilies(families)
+	if err := f.cost.check((&budget{maxBody: maxSize, wire: wireSize, decoded: size}).expansionLimit()); err != nil {
+		return 0, err
+	}
+	return metricMemoryPerByte * int64(f.cost.longest), ctx.Err()
+}
+
+// check returns an error if the response exceeds a limit. limit is that of its expansion.
+func (c *scrapeCost) check(limit int64) error {
+	switch {
+	case c.longest > model.MaxLabels:
+		return fmt.Errorf("%w: a line or metric is longer than %d bytes", ErrTooLarge, model.MaxLabels)
+	case c.emptyFamilies > maxEmptyFamilies:
+		return fmt.Errorf("%w: more than %d metric families have no metrics", ErrTooLarge, maxEmptyFamilies)
+	case c.expansion() > limit:
+		return fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; expose fewer labels or histogram buckets", ErrTooLarge, limit)
+	}
+	return nil
 }
 
 func (c *scrapeCost) expansion() int64 { return int64(c.work + c.labels + costRecord*c.series) }

@@ -20,6 +20,7 @@ func (s *services) startCollector() (err error) {
 		Ingest:            s.front.ingest,
 		OTLP:              s.front.otlp,
 		Storage:           s.query.Queryable(),
+		Appender:          s.store.db,
 		SetRules:          func(groups []rules.GroupSpec) { s.rules.catalog.SetConfigured(groups) },
 		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,

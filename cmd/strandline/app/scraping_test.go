@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,8 +31,10 @@ func TestScrapeReload(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	flags := testFlags(t.TempDir(), "scrape-config", file, "max-series-per-metric", "20", "self-scrape-interval", "0")
+	var moreRules atomic.Value
+	moreRules.Store("")
 	settings := func() (*config.Config, error) {
-		return config.Load(fmt.Appendf(nil, "write-relabel-configs: [{source_labels: [__name__], regex: unwanted, action: drop}]"), flags)
+		return config.Load(fmt.Appendf(nil, "write-relabel-configs: [{source_labels: [__name__], regex: unwanted, action: drop}, %s]", moreRules.Load()), flags)
 	}
 	setJob("first", "")
 	addr, stop := runServer(t, Config{Log: t.Output(), Settings: settings})
@@ -57,5 +61,9 @@ func TestScrapeReload(t *testing.T) {
 	f.await("/api/v1/scrape_pools", `["second"]`)
 	f.await("/api/v1/query?query=kept", `"job":"second"`)
 	f.await("/api/v1/query?query=absent(kept{job=%22first%22})", `"1"`)
+
+	moreRules.Store("{target_label: site, replacement: east}")
+	f.mustSucceed("POST", "/-/reload", "")
+	f.await("/api/v1/query?query="+url.QueryEscape(`kept{site="east"} unless on () kept{site=""}`), `"value"`)
 	require.NoError(t, stop())
 }

@@ -193,10 +193,10 @@ func sendManySeries(t *testing.T, d *drill) {
 }
 
 func scrapeLargeTargets(t *testing.T, d *drill) {
-	dir, targets := t.TempDir(), make([]string, 3) // one target can use only a third of the memory
+	dir, targets := t.TempDir(), make([]string, 4) // the labels of one target are limited too
 	for i := range targets {
 		exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			for n := range 6000 {
+			for n := range 10_500 {
 				fmt.Fprintf(w, "m{n=\"%d\"} 1\n", n)
 			}
 		}))

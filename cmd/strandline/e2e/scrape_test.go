@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -315,11 +316,13 @@ func requireNoFalseMarkers(t *testing.T, samples, up []rawSample) {
 // TestJobIsReplacedAfterKill checks that the series of the old job end, so that sums do not include them for five minutes.
 func TestJobIsReplacedAfterKill(t *testing.T) {
 	t.Parallel()
-	exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "steady 1\n") }))
+	exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, "steady 1\ntimestamped 1 %d\n", time.Now().Add(-time.Second).UnixMilli())
+	}))
 	t.Cleanup(exporter.Close)
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "prometheus.yml")
 	run := func(job string) *strandline {
-		write(t, config, fmt.Sprintf("scrape_configs: [{job_name: %s, scrape_interval: 1s, static_configs: [{targets: [%q]}]}]", job, exporter.Listener.Addr()))
+		write(t, config, fmt.Sprintf("scrape_configs: [{job_name: %s, scrape_interval: 1s, track_timestamps_staleness: true, static_configs: [{targets: [%q]}]}]", job, exporter.Listener.Addr()))
 		s := serve(t, dir, "--scrape-config", config)
 		awaitValue(t, s.base, fmt.Sprintf("steady{job=%q}", job), "1")
 		return s
@@ -331,5 +334,36 @@ func TestJobIsReplacedAfterKill(t *testing.T) {
 	}, patience, 50*time.Millisecond)
 	s.signal(syscall.SIGKILL)
 	s.awaitExit(t)
-	awaitValue(t, run("new").base, `count({__name__=~"steady|up", job=~"old|new"})`, "2")
+	awaitValue(t, run("new").base, `count({__name__=~"steady|timestamped|up", job=~"old|new"})`, "3")
+}
+
+// TestReleasedScrapesContinue checks that an upgrade and a rollback neither split nor end the series of a real node_exporter.
+//
+//tier:released
+func TestReleasedScrapesContinue(t *testing.T) {
+	t.Parallel()
+	needRelease(t, *latest)
+	node, e := freeAddr(t), newPhasedExporter(t)
+	awaitReady(t, start(t, needNodeExporter(t), "--web.listen-address="+node, "--web.disable-exporter-metrics", "--collector.disable-defaults",
+		"--collector.cpu", "--collector.meminfo", "--collector.uname"), "http://"+node+"/metrics")
+	dir, config, target := t.TempDir(), filepath.Join(t.TempDir(), "prometheus.yml"), e.Listener.Addr().String()
+	write(t, config, fmt.Sprintf(differentialScrapeConfig, target, node))
+	write(t, filepath.Join(filepath.Dir(config), "targets.json"), fmt.Sprintf(`[{"targets": [%q]}]`, target))
+	var want map[string]string
+	for _, binary := range []string{*latest, program, *latest} {
+		addr, began := freeAddr(t), time.Now()
+		base := "http://" + addr
+		s := &strandline{child: start(t, binary, serveArgs(addr, dir, "--scrape-config", config)...), base: base}
+		awaitReady(t, s.child, base+"/-/ready")
+		awaitValue(t, base, fmt.Sprintf("sum(up and timestamp(up) > %d)", began.Unix()+1), "7")
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			got := latestValues(c, base)
+			maps.DeleteFunc(got, func(series, _ string) bool { return strings.Contains(series, `"scrape_series_added"`) })
+			if want == nil {
+				want = got
+			}
+			require.Equal(c, want, got)
+		}, patience, 200*time.Millisecond, binary)
+		s.terminate(t)
+	}
 }

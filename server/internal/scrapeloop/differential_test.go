@@ -108,6 +108,8 @@ func (s *memoryStorage) Begin(_ *Target, due time.Time) Transaction {
 func (s *memoryStorage) Time() time.Time     { return s.due }
 func (s *memoryStorage) Reserve(int64) error { return nil }
 
+func (s *memoryStorage) Skip(*scrapepage.Result) bool { return false }
+
 func (s *memoryStorage) Commit(r *scrapepage.Result) {
 	s.Lock()
 	defer s.Unlock()

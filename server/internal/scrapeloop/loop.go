@@ -107,7 +107,7 @@ func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
 	page.Configure(s.Config)
 	r := l.fetch(page, s, tx)
 	defer r.Release()
-	if l.shared.ctx.Err() != nil {
+	if l.shared.ctx.Err() != nil || r.Err != nil && tx.Skip(r) {
 		return
 	}
 	var lastError error

@@ -36,6 +36,8 @@ type Transaction interface {
 	Time() time.Time
 	// Reserve raises the memory of the target to a total in bytes. An error fails the scrape.
 	Reserve(total int64) error
+	// Skip is called if the scrape has failed. It returns true if the target is not the cause. The scrape then ends without Commit.
+	Skip(*scrapepage.Result) bool
 	// Commit stores a successful or failed scrape. It must not use the result after it returns.
 	Commit(*scrapepage.Result)
 }

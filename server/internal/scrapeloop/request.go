@@ -1,7 +1,6 @@
 package scrapeloop
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
@@ -48,9 +46,8 @@ func (l *loop) fetch(page *scrapepage.Page, s *settings, tx Transaction) *scrape
 	}
 	ctx, cancel := context.WithCancelCause(l.shared.ctx)
 	defer cancel(nil)
-	start := time.Now()
-	timer := time.AfterFunc(l.timeout, func() { cancel(context.DeadlineExceeded) })
-	defer timer.Stop()
+	timer := newTimeout(l.timeout, cancel)
+	defer timer.stop()
 	res, err := l.send(ctx, s)
 	if err != nil {
 		return page.Fail(timestamp, err)
@@ -60,8 +57,8 @@ func (l *loop) fetch(page *scrapepage.Page, s *settings, tx Transaction) *scrape
 		_, _ = io.CopyN(io.Discard, res.Body, maxErrorBody) // the status is the error
 		return page.Fail(timestamp, fmt.Errorf("server returned HTTP status %.200s", res.Status))
 	}
-	timer.Stop()
-	body := &timedBody{ctx: ctx, body: res.Body, timer: timer, remaining: l.timeout - time.Since(start)}
+	timer.stop()
+	body := &timedBody{ctx: ctx, body: res.Body, timer: timer}
 	response := scrapepage.Response{ContentType: res.Header.Get("Content-Type"), ContentEncoding: res.Header.Get("Content-Encoding"), Body: body}
 	return page.Read(l.shared.ctx, timestamp, response, tx.Reserve)
 }
@@ -85,30 +82,6 @@ func (l *loop) send(ctx context.Context, s *settings) (*http.Response, error) {
 	req.Header.Set("X-Prometheus-Scrape-Timeout-Seconds", strconv.FormatFloat(l.timeout.Seconds(), 'f', -1, 64))
 	res, err := client.Do(req)
 	return res, withCause(ctx, err)
-}
-
-// timedBody runs the timer of the scrape timeout only while it waits for the target. The time for parsing does not count,
-// so that a busy server does not report healthy targets as down.
-type timedBody struct {
-	ctx       context.Context // canceled by timer
-	body      io.Reader
-	timer     *time.Timer
-	remaining time.Duration
-}
-
-func (b *timedBody) Read(p []byte) (int, error) {
-	if b.remaining <= 0 {
-		return 0, context.DeadlineExceeded
-	}
-	start := time.Now()
-	b.timer.Reset(b.remaining)
-	n, err := b.body.Read(p)
-	b.timer.Stop()
-	b.remaining -= time.Since(start)
-	if errors.Is(err, context.Canceled) {
-		err = cmp.Or(context.Cause(b.ctx), err)
-	}
-	return n, err
 }
 
 // withCause replaces the cause of a canceled request with that of its context. HTTP/2 does not report it.

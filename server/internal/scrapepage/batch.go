@@ -67,27 +67,25 @@ func (b *Batch) grow(samples, markers int) {
 
 // key returns the key of a series in the memory of the batch.
 func (b *Batch) key(s *series) []byte {
-	n := s.key.len()
+	n := s.keyLen()
 	if n > keyChunkBytes/8 {
-		return s.key.appendTo(make([]byte, 0, n))
+		return s.appendKey(make([]byte, 0, n))
 	}
 	if n > len(b.free) {
 		chunk := b.pool.keyChunks.Get().(*keyChunk)
 		b.chunks = append(b.chunks, chunk)
 		b.free = chunk[:]
 	}
-	key := s.key.appendTo(b.free[:0:n])
+	key := s.appendKey(b.free[:0:n])
 	b.free = b.free[n:]
 	return key
 }
 
-// addSeries lists a series, and returns a reference to it.
+// addSeries lists a series, and returns a reference to it without a number.
 func (b *Batch) addSeries(s *series) *model.SeriesRef {
 	b.listed = append(b.listed, s)
 	b.refs = append(b.refs, model.NewSeriesRef(asString(b.key(s))))
-	ref := &b.refs[len(b.refs)-1]
-	ref.SetNumber(s.numbering, s.number)
-	return ref
+	return &b.refs[len(b.refs)-1]
 }
 
 // timeOf returns the timestamp of an entry, each of which has one sample.

@@ -10,11 +10,14 @@
 //  4. [Table.Resolve] drops duplicates and adds stale markers (series.go). The [Batch] refers to each series with a
 //     model.SeriesRef that has its number, so that the storage need not look it up (batch.go).
 //
-// Protobuf, and text whose classic histograms are converted, are read completely before they are parsed. So is the rest
-// of a text response after a line that cannot be parsed separately, such as one with a newline in a label value.
+// Protobuf passes through the buffer one metric family at a time (protobuf.go). Known counters, gauges and untyped metrics
+// are decoded directly (protowire.go), and all others go to Prometheus' parser.
+//
+// Text whose classic histograms are converted is read completely before it is parsed. So is the rest of a text response after
+// a line that cannot be parsed separately, such as one with a newline in a label value.
 //
 // A batch also has the key of each series, because the stages of the write path and remote shards require it. Between
-// scrapes, series share the parts of their keys (keys.go). Deletes, splits and evictions invalidate nothing here, because
+// scrapes, series share their labels (keys.go). Deletes, splits and evictions invalidate nothing here, because
 // the storage validates each number.
 //
 // The results differ from those of Prometheus in three ways:

@@ -89,7 +89,7 @@ func describeResult(r *Result) (samples []string) {
 		if x.extra > 0 {
 			exemplars = r.extras[x.extra-1].to - r.extras[x.extra-1].from
 		}
-		samples = append(samples, describeSample(string(r.page.lines.lines[x.line].value.key.appendTo(nil)), x.time, x.value, exemplars))
+		samples = append(samples, describeSample(string(r.page.lines.lines[x.line].value.appendKey(nil)), x.time, x.value, exemplars))
 	}
 	return samples
 }
@@ -113,30 +113,41 @@ func FuzzStream(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, first, second []byte, formats, window uint8) {
 		target, ref := newFixture(nil), &reference{}
-		newScan := target.page.pool.scans.New
-		target.page.pool.scans.New = func() any {
-			s := newScan().(*scan)
-			s.window = make([]byte, 0, 1+int(window))
-			return s
-		}
+		target.setWindow(1 + int(window))
 		for i, body := range [][]byte{first, second, second} {
-			contentType := []string{textType, openMetricsType}[formats>>min(i, 1)&1]
-			r := target.read(t, Response{ContentType: contentType, Body: bytes.NewReader(body)})
-			if errors.Is(r.Err, ingest.ErrTooLarge) {
+			if !target.matches(t, ref, body, []string{textType, openMetricsType}[formats>>min(i, 1)&1], i) {
 				return
 			}
-			ref.help = map[string]string{}
-			want, ok := ref.parse(body, contentType, r.Time)
-			require.Equal(t, ok, r.Err == nil, "response %d: %v", i, r.Err)
-			require.Equal(t, want, describeResult(r), "response %d", i)
-			if !ok {
-				clear(ref.help)
-			}
-			for family, help := range ref.help {
-				m, _ := target.page.Metadata().GetMetadata(family)
-				require.Equal(t, help, m.Help, family)
-			}
-			r.Release()
 		}
 	})
+}
+
+func (f *fixture) setWindow(bytes int) {
+	newScan := f.page.pool.scans.New
+	f.page.pool.scans.New = func() any {
+		s := newScan().(*scan)
+		s.window = make([]byte, 0, bytes)
+		return s
+	}
+}
+
+// matches requires that the response with a number has the same result as in the reference. It returns false if it is too large.
+func (f *fixture) matches(t *testing.T, ref *reference, body []byte, contentType string, number int) bool {
+	r := f.read(t, Response{ContentType: contentType, Body: bytes.NewReader(body)})
+	defer r.Release()
+	if errors.Is(r.Err, ingest.ErrTooLarge) {
+		return false
+	}
+	ref.help = map[string]string{}
+	want, ok := ref.parse(body, contentType, r.Time)
+	require.Equal(t, ok, r.Err == nil, "response %d: %v", number, r.Err)
+	require.Equal(t, want, describeResult(r), "response %d", number)
+	if !ok {
+		clear(ref.help)
+	}
+	for family, help := range ref.help {
+		m, _ := f.page.Metadata().GetMetadata(family)
+		require.Equal(t, help, m.Help, family)
+	}
+	return true
 }

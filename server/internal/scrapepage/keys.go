@@ -1,119 +1,176 @@
 package scrapepage
 
 import (
-	"strings"
+	"bytes"
+	"encoding/binary"
+	"hash/maphash"
+	"slices"
 	"unsafe"
-
-	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Most series of a target differ from many others only in their metric name or bucket bound. A key is therefore stored as two
-// parts, each of which series share.
+// The series of a target share most of their labels. The keys of the new series of one scrape are therefore stored in a
+// dictionary that has each label once.
 
-// keyPart is two pieces of a key. It is immutable.
-type keyPart struct{ first, second string }
+// maxDictionaries is the number of dictionaries above which the keys of a Page are moved to a single one.
+const maxDictionaries = 64
 
-// splitKey is a series key, in the order metric.first, labels.first, metric.second, labels.second.
-type splitKey struct {
-	metric *keyPart // the labels up to __name__, and the label le
-	labels *keyPart // the other labels before and after le
+// dictionary has the keys of some series. It is immutable once a Table has one of them.
+type dictionary struct {
+	text  []byte // distinct labels, encoded as in a key
+	parts []span // distinct runs of labels in text
+	// codes has these uvarints for each key: its length, and then the position of each of its parts.
+	codes  []byte
+	series int
 }
 
-func (p *keyPart) len() int { return len(p.first) + len(p.second) }
+type span struct{ from, to uint32 }
 
-// bytes returns the memory of a part. The allocator rounds the size of its text up.
-func (p *keyPart) bytes() int64 { return int64(keyPartBytes + p.len() + p.len()/8) }
-
-func (k splitKey) len() int { return k.metric.len() + k.labels.len() }
-
-func (k splitKey) equal(other splitKey) bool {
-	return *k.metric == *other.metric && *k.labels == *other.labels
+// bytes returns the memory of the dictionary. The allocator rounds sizes up.
+func (d *dictionary) bytes() int64 {
+	size := len(d.text) + spanBytes*len(d.parts) + len(d.codes)
+	return int64(dictionaryBytes + size + min(size/8, 16<<10))
 }
 
-func (k splitKey) appendTo(dst []byte) []byte {
-	dst = append(dst, k.metric.first...)
-	dst = append(dst, k.labels.first...)
-	dst = append(dst, k.metric.second...)
-	return append(dst, k.labels.second...)
+// uvarint decodes the number at an offset in codes, and returns the offset after it.
+func (d *dictionary) uvarint(offset int) (number, next int) {
+	for shift := 0; ; shift += 7 {
+		b := d.codes[offset]
+		offset++
+		number |= int(b&0x7f) << shift
+		if b < 0x80 {
+			return number, offset
+		}
+	}
 }
 
-// keySplitter shares the parts of the keys that it has split. It lives for one scrape, in which the series of an object
-// usually appear together. The zero value is ready for use.
-type keySplitter struct {
-	parts map[keyPart]*keyPart
-	bytes int64 // of all parts
+func (s *series) keyLen() int {
+	length, _ := s.dictionary.uvarint(int(s.code))
+	return length
 }
 
-// split returns a copy of a key.
-func (s *keySplitter) split(key []byte) splitKey {
-	var afterName, beforeBound, afterBound int
+func (s *series) appendKey(dst []byte) []byte {
+	d := s.dictionary
+	missing, next := d.uvarint(int(s.code))
+	for missing > 0 {
+		var position int
+		position, next = d.uvarint(next)
+		part := d.parts[position]
+		dst = append(dst, d.text[part.from:part.to]...)
+		missing -= int(part.to - part.from)
+	}
+	return dst
+}
+
+// keyEncoder fills a dictionary. The zero value is ready for use.
+type keyEncoder struct {
+	dictionary *dictionary // nil until the first key
+	seed       maphash.Seed
+	offsets    map[uint32]uint32 // of the labels in text, by hash
+	positions  map[span]uint32   // in parts
+}
+
+// newSeries returns a series with a copy of a key.
+func (e *keyEncoder) newSeries(key []byte) *series {
+	if e.dictionary == nil {
+		*e = keyEncoder{dictionary: &dictionary{}, seed: maphash.MakeSeed(), offsets: map[uint32]uint32{}, positions: map[span]uint32{}}
+	}
+	d := e.dictionary
+	s := &series{dictionary: d, code: uint32(len(d.codes))}
+	d.series++
+	d.codes = binary.AppendUvarint(d.codes, uint64(len(key)))
+	var from, to int // the current part
 	for rest := key; len(rest) > 0; {
-		name, _, next, ok := model.NextKeyLabel(rest)
-		if !ok || string(name) > commonmodel.BucketLabel {
-			break
-		}
+		_, _, next, _ := model.NextKeyLabel(rest) // the key is well-formed
+		label := rest[:len(rest)-len(next)]
 		rest = next
-		afterBound = len(key) - len(rest)
-		if string(name) != commonmodel.BucketLabel {
-			beforeBound = afterBound
+		if !bytes.HasPrefix(d.text[to:], label) {
+			if offset := e.offsetOf(label); offset != to {
+				e.addPart(from, to)
+				from = offset
+				to = offset
+			}
 		}
-		if string(name) <= commonmodel.MetricNameLabel {
-			afterName = afterBound
-		}
+		to += len(label)
 	}
-	text := asString(key)
-	return splitKey{
-		metric: s.share(keyPart{text[:afterName], text[beforeBound:afterBound]}),
-		labels: s.share(keyPart{text[afterName:beforeBound], text[afterBound:]}),
-	}
+	e.addPart(from, to)
+	return s
 }
 
-// share returns a copy of a part.
-func (s *keySplitter) share(part keyPart) *keyPart {
-	if known := s.parts[part]; known != nil {
-		return known
+// offsetOf returns the offset of a label in the text, to which it adds a new one.
+func (e *keyEncoder) offsetOf(label []byte) int {
+	d := e.dictionary
+	hash := uint32(maphash.Bytes(e.seed, label))
+	offset, ok := e.offsets[hash]
+	if !ok || !bytes.HasPrefix(d.text[offset:], label) {
+		offset = uint32(len(d.text))
+		d.text = append(d.text, label...)
+		e.offsets[hash] = offset
 	}
-	var text strings.Builder
-	text.Grow(part.len())
-	text.WriteString(part.first)
-	text.WriteString(part.second)
-	shared := &keyPart{text.String()[:len(part.first)], text.String()[len(part.first):]}
-	if s.parts == nil {
-		s.parts = map[keyPart]*keyPart{}
-	}
-	s.parts[*shared] = shared
-	s.bytes += shared.bytes()
-	return shared
+	return int(offset)
 }
 
-// keyMeter adds up the memory of keys, counting each part once. The zero value is ready for use.
-type keyMeter struct {
-	counted  map[*keyPart]struct{}
-	previous splitKey
-	bytes    int64
-}
-
-func (m *keyMeter) add(key splitKey) {
-	if key.metric != m.previous.metric {
-		m.addPart(key.metric)
-	}
-	if key.labels != m.previous.labels {
-		m.addPart(key.labels)
-	}
-	m.previous = key
-}
-
-func (m *keyMeter) addPart(part *keyPart) {
-	if _, ok := m.counted[part]; ok {
+// addPart adds a run of labels, which can be empty, to the last key.
+func (e *keyEncoder) addPart(from, to int) {
+	if from == to {
 		return
 	}
-	if m.counted == nil {
-		m.counted = map[*keyPart]struct{}{}
+	d, part := e.dictionary, span{uint32(from), uint32(to)}
+	position, ok := e.positions[part]
+	if !ok {
+		position = uint32(len(d.parts))
+		d.parts = append(d.parts, part)
+		e.positions[part] = position
 	}
-	m.counted[part] = struct{}{}
-	m.bytes += part.bytes()
+	d.codes = binary.AppendUvarint(d.codes, uint64(position))
+}
+
+// bytes returns the memory that the dictionary will have after finish.
+func (e *keyEncoder) bytes() int64 {
+	if e.dictionary == nil {
+		return 0
+	}
+	return e.dictionary.bytes()
+}
+
+// finish releases the spare capacity of the dictionary. No key may be added afterwards.
+func (e *keyEncoder) finish() {
+	if d := e.dictionary; d != nil {
+		d.text = bytes.Clone(d.text)
+		d.parts = slices.Clone(d.parts)
+		d.codes = bytes.Clone(d.codes)
+	}
+}
+
+// keyMeter adds up the memory of keys. A dictionary counts completely as long as one of its series exists. The zero value is
+// ready for use.
+type keyMeter struct {
+	counted  map[*dictionary]struct{}
+	previous *dictionary
+	bytes    int64
+	share    float64 // of one series in previous, in bytes
+	needed   float64 // the sum of the shares
+}
+
+func (m *keyMeter) add(s *series) {
+	if d := s.dictionary; d != m.previous {
+		m.previous = d
+		m.share = float64(d.bytes()) / float64(d.series)
+		if m.counted == nil {
+			m.counted = map[*dictionary]struct{}{}
+		}
+		if _, ok := m.counted[d]; !ok {
+			m.counted[d] = struct{}{}
+			m.bytes += d.bytes()
+		}
+	}
+	m.needed += m.share
+}
+
+// fragmented reports whether a single new dictionary for the keys would probably be much smaller.
+func (m *keyMeter) fragmented() bool {
+	return len(m.counted) > maxDictionaries || float64(m.bytes) > 2*m.needed
 }
 
 // asString converts bytes without copying them. They must not change while the result is in use.

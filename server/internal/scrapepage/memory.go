@@ -4,10 +4,11 @@ import "fmt"
 
 // The memory of the parts of a Page and a Result, in bytes.
 const (
-	droppedLineBytes = 40  // a line and its share of the index
+	droppedLineBytes = 32  // a line
 	sampleBytes      = 32  // a sample
-	seriesBytes      = 104 // a series without its key, with its entries in a List and the Table
-	keyPartBytes     = 40  // a keyPart without its text
+	seriesBytes      = 56  // a series without its key, with its entries in a List and the Table
+	spanBytes        = 8   // a span
+	dictionaryBytes  = 80  // a dictionary without its contents
 	batchEntryBytes  = 152 // a sample in a Batch, without its key
 	commentBytes     = 40  // a comment without its text
 	familyBytes      = 112 // a family without its texts
@@ -24,7 +25,7 @@ const (
 )
 
 // seriesLineBytes is the memory of a line that relabeling keeps, without its key.
-const seriesLineBytes = droppedLineBytes + sampleBytes + seriesBytes
+const seriesLineBytes = droppedLineBytes + seriesBytes
 
 // lineBytes returns the memory of a line with this comment, and of its copy in a scan.
 func (c comment) lineBytes() int64 {
@@ -34,7 +35,7 @@ func (c comment) lineBytes() int64 {
 // retainedBytes returns the memory that a Page uses between scrapes.
 func (p *Page) retainedBytes() int64 { return p.lineBytes + p.metadataBytes }
 
-// measureLines updates lineBytes and keyBytes.
+// measureLines updates the sizes of the lines and their keys.
 func (p *Page) measureLines() {
 	p.lineBytes = 0
 	p.keyBytes = 0
@@ -46,10 +47,12 @@ func (p *Page) measureLines() {
 			continue
 		}
 		p.lineBytes += seriesLineBytes
-		p.keyBytes += int64(s.key.len())
-		keys.add(s.key)
+		p.keyBytes += int64(s.keyLen())
+		keys.add(s)
 	}
 	p.lineBytes += keys.bytes
+	p.wastedBytes = max(0, keys.bytes-int64(keys.needed))
+	p.fragmented = keys.fragmented()
 	for i := range p.comments.lines {
 		p.lineBytes += p.comments.lines[i].value.Value().lineBytes()
 	}
@@ -71,7 +74,7 @@ func (s *scan) growTemporary(bytes int64) error {
 // because the write path can copy the key for each entry of a batch.
 func (s *scan) growRepeated(repeated *series) error {
 	s.result.repeatedSamples++
-	s.result.repeatedKeyBytes += int64(repeated.key.len())
+	s.result.repeatedKeyBytes += int64(repeated.keyLen())
 	if err := s.checkKeyBytes(s.newKeyBytes); err != nil {
 		return err
 	}
@@ -81,7 +84,7 @@ func (s *scan) growRepeated(repeated *series) error {
 // requireCurrent reserves the memory of a scrape in progress. It assumes that new lines replace up to a quarter of the
 // previous ones, so that a target with some churn keeps working when the memory is full.
 func (s *scan) requireCurrent() error {
-	return s.require(s.page.retainedBytes()/4*3 + s.newLineBytes + s.splitter.bytes + s.temporaryBytes)
+	return s.require(s.page.retainedBytes()/4*3 + s.newLineBytes + s.keys.bytes() + s.temporaryBytes)
 }
 
 // require raises the reservation of the target to at least a total.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"unique"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -18,6 +19,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/textparse"
 	"github.com/prometheus/prometheus/scrape"
+
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 // unlimitedBody replaces a body_size_limit of 0. Multiples of it do not overflow.
@@ -27,12 +30,13 @@ const unlimitedBody = math.MaxInt64 >> 12
 type Pool struct {
 	hasher                             hasher
 	maxKeyBytes                        int64
+	readBytes                          atomic.Int64
 	scans, results, batches, keyChunks sync.Pool
 }
 
 // NewPool returns a Pool with random seeds. A scrape fails if the keys of its series total more than maxKeyBytes.
 func NewPool(maxKeyBytes int64) *Pool {
-	p := &Pool{hasher: hasher{maphash.MakeSeed(), maphash.MakeSeed()}, maxKeyBytes: maxKeyBytes}
+	p := &Pool{hasher: hasher{maphash.MakeSeed(), maphash.MakeSeed()}, maxKeyBytes: min(maxKeyBytes, math.MaxInt32)} // a dictionary has 32-bit offsets
 	p.batches.New = func() any { return &Batch{} }
 	p.keyChunks.New = func() any { return &keyChunk{} }
 	p.results.New = func() any { return &Result{} }
@@ -42,6 +46,9 @@ func NewPool(maxKeyBytes int64) *Pool {
 	}
 	return p
 }
+
+// ReadBytes returns the memory of the samples of known lines in all unreleased results, which Result.Memory does not include.
+func (p *Pool) ReadBytes() int64 { return p.readBytes.Load() }
 
 // Page is what is remembered about the responses of one target.
 type Page struct {
@@ -62,6 +69,8 @@ type Page struct {
 
 	lineBytes, metadataBytes int64
 	keyBytes                 int64 // of the complete keys of all lines
+	wastedBytes              int64 // the part of lineBytes for the keys of series that have ended
+	fragmented               bool  // see keyMeter.fragmented
 	textBytes                int   // of the last response, if it was read completely before it was parsed
 	reserved                 int64 // bytes that the last successful scrape needed
 	failures                 int   // number of consecutive failed or empty scrapes
@@ -113,6 +122,8 @@ func (p *Page) forgetLines() {
 	p.comments = lineTable[unique.Handle[comment]]{}
 	p.lineBytes = 0
 	p.keyBytes = 0
+	p.wastedBytes = 0
+	p.fragmented = false
 	p.textBytes = 0
 }
 
@@ -147,15 +158,18 @@ type scanState struct {
 	labelWork  int                    // see freeLabelWork
 	parsers    int                    // number of lines that were parsed separately
 	admitted   uint                   // number of samples that count against the sample limit
-	splitter   keySplitter
+	keys       keyEncoder
 	limitErr   error
-	rejected   bool // by ingest.CheckScraped
+	metric     metricDecoder
+	families   ingest.ScrapedFamilies
+	rejected   bool // by families or ingest.CheckScraped
 
 	reserve                      func(total int64) error
 	reserved                     int64
 	newLineBytes, temporaryBytes int64
 	newKeyBytes                  int64
 	estimate                     int64 // of ingest.CheckScraped
+	copiedBytes, decodedBytes    int64 // see holdForParser
 	outOfMemory                  bool
 }
 
@@ -164,11 +178,16 @@ type scanState struct {
 func (p *Page) Read(ctx context.Context, time int64, res Response, reserve func(total int64) error) *Result {
 	r := p.newResult(time)
 	r.samples = slices.Grow(r.samples, len(p.lines.lines))
+	r.readBytes = sampleBytes * int64(len(p.lines.lines))
+	p.pool.readBytes.Add(r.readBytes)
 	s := p.pool.scans.Get().(*scan)
 	s.scanState = scanState{ctx: ctx, page: p, result: r, hasher: p.pool.hasher, reserve: reserve, reserved: p.reserved}
 	s.body.open(res, cmp.Or(int64(p.job.BodySizeLimit), unlimitedBody))
 	err := s.read(res.ContentType)
-	s.body.discard(s.window) // an incomplete or oversized body takes precedence over its contents
+	s.body.discard(s.window)                // an incomplete or oversized body takes precedence over its contents
+	if s.outOfMemory && s.limitErr != nil { // the scrape would also fail with more memory
+		err = s.limitErr
+	}
 	r.Err = s.finish(cmp.Or(s.body.failure(), err, s.limitErr))
 	if r.Err != nil {
 		r.discardSamples()
@@ -193,6 +212,9 @@ func (s *scan) read(contentType string) (err error) {
 	s.format, err = formatOf(contentType, s.page.parserOptions)
 	if err != nil {
 		return err
+	}
+	if s.format == formatProtobuf {
+		return s.streamFamilies(start)
 	}
 	isText := s.format == formatText || s.format == formatOpenMetrics
 	// A line that is valid in one format can be invalid in another.
@@ -239,11 +261,12 @@ func (s *scan) finish(err error) error {
 func (s *scan) commit() error {
 	p := s.page
 	p.format = s.format
-	if s.format == formatProtobuf || s.format == formatConverted {
+	if s.format == formatConverted {
 		p.textBytes = len(s.text)
 	} else {
 		p.textBytes = 0
 	}
+	s.keys.finish()
 	commentsChanged := p.comments.commit()
 	if p.lines.commit() || commentsChanged {
 		p.measureLines()
@@ -252,6 +275,12 @@ func (s *scan) commit() error {
 		return err
 	}
 	needed := max(s.estimate, p.retainedBytes()+s.temporaryBytes)
+	if needed > s.reserved && p.wastedBytes > 0 && s.reserve(needed) != nil { // Table.Resolve releases the waste.
+		p.lineBytes -= p.wastedBytes
+		p.wastedBytes = 0
+		p.fragmented = true
+		needed = max(s.estimate, p.retainedBytes()+s.temporaryBytes)
+	}
 	if err := s.require(needed); err != nil {
 		return err
 	}

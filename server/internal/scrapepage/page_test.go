@@ -175,7 +175,9 @@ func TestLinesBeyondSampleLimitAreLimited(t *testing.T) {
 	f.page.Configure(&config.ScrapeConfig{SampleLimit: 1})
 	f.limit = 1 << 20
 	require.ErrorIs(t, f.readText(t, exposition(0, 1000)).Err, ErrSampleLimit)
-	require.ErrorIs(t, f.readText(t, exposition(0, 10_000)).Err, errFull)
+	r := f.readText(t, exposition(0, 20_000))
+	require.ErrorIs(t, r.Err, ErrSampleLimit, "the target's own limit takes precedence")
+	require.Zero(t, r.scraped, "the lines were not counted to the end")
 }
 
 // The write path copies the key of a new series for each of its samples.

@@ -20,6 +20,8 @@ var reportNames = [...]string{
 type Result struct {
 	// Time is the timestamp of the scrape, in Unix milliseconds.
 	Time int64
+	// Number counts the results of the Page, starting at 1.
+	Number uint64
 	// Err is the reason why the scrape has failed. The Result then has no samples except those of AddReport.
 	Err error
 	// BodyBytes is the decompressed size of the response. It is -1 after ErrBodySize, and 0 if there is no complete response.
@@ -27,6 +29,7 @@ type Result struct {
 	counts
 
 	page               *Page
+	readBytes          int64 // its part of Pool.ReadBytes
 	previousWriteBytes int64 // Page.writeBytes before the scrape
 	repeatedSamples    int64 // further samples of lines that have occurred before
 	repeatedKeyBytes   int64 // of the keys of those samples
@@ -53,6 +56,7 @@ func (p *Page) newResult(time int64) *Result {
 	r := p.pool.results.Get().(*Result)
 	r.page = p
 	r.Time = time
+	r.Number = p.scrapes
 	r.previousWriteBytes = p.writeBytes()
 	return r
 }
@@ -68,12 +72,13 @@ func (r *Result) AddReport(duration, timeout time.Duration) {
 	if p.job.ExtraScrapeMetricsEnabled() {
 		r.report = append(r.report, timeout.Seconds(), float64(p.job.SampleLimit), float64(r.BodyBytes))
 	}
-	var splitter keySplitter
+	var encoder keyEncoder
 	for i := range r.report {
 		if p.report[i] == nil {
-			p.report[i] = splitter.newSeries(p.reportKey(reportNames[i]))
+			p.report[i] = encoder.newSeries(p.reportKey(reportNames[i]))
 		}
 	}
+	encoder.finish()
 }
 
 func (p *Page) reportKey(name string) []byte {
@@ -85,23 +90,43 @@ func (p *Page) reportKey(name string) []byte {
 // Samples returns the number of samples, including those of AddReport.
 func (r *Result) Samples() int { return len(r.samples) + len(r.report) }
 
-// Keys returns the series key of each sample, including those of AddReport. Each is valid until the next one.
-func (r *Result) Keys() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		var key []byte
-		for i := range r.samples {
-			key = r.page.lines.lines[r.samples[i].line].value.key.appendTo(key[:0])
-			if !yield(key) {
-				return
-			}
+// Keys returns the series key of each sample, including those of AddReport, and whether the sample has its own timestamp
+// although its series gets stale markers. Each key is valid until the next one.
+func (r *Result) Keys() iter.Seq2[[]byte, bool] {
+	return func(yield func([]byte, bool) bool) {
+		if !r.yieldKeys(func(*sample) bool { return true }, yield) {
+			return
 		}
 		for _, s := range r.page.report[:len(r.report)] {
-			key = s.key.appendTo(key[:0])
-			if !yield(key) {
+			if !yield(s.appendKey(nil), false) {
 				return
 			}
 		}
 	}
+}
+
+// NewKeys is like Keys, but only for the lines that the Page did not know.
+func (r *Result) NewKeys() iter.Seq2[[]byte, bool] {
+	return func(yield func([]byte, bool) bool) {
+		if r.added > 0 {
+			r.yieldKeys(func(x *sample) bool { return x.isNew }, yield)
+		}
+	}
+}
+
+func (r *Result) yieldKeys(selected func(*sample) bool, yield func([]byte, bool) bool) (completed bool) {
+	var key []byte
+	for i := range r.samples {
+		x := &r.samples[i]
+		if !selected(x) {
+			continue
+		}
+		key = r.page.lines.lines[x.line].value.appendKey(key[:0])
+		if !yield(key, x.tracked && x.time != r.Time) {
+			return false
+		}
+	}
+	return true
 }
 
 // Memory returns the number of bytes that must remain reserved for the target until its next scrape.
@@ -124,10 +149,11 @@ func (r *Result) discardSamples() {
 
 // Release returns the buffers of the Result to its Pool.
 func (r *Result) Release() {
+	pool := r.page.pool
+	pool.readBytes.Add(-r.readBytes)
 	if !worthPooling(sampleBytes * cap(r.samples)) {
 		return
 	}
-	pool := r.page.pool
 	r.discardSamples()
 	*r = Result{samples: r.samples, extras: r.extras, exemplars: r.exemplars, report: r.report[:0]}
 	pool.results.Put(r)

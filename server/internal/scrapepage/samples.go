@@ -23,6 +23,7 @@ type sample struct {
 	line    int32 // position in Page.lines after the scrape
 	extra   int32 // position in Result.extras plus 1; 0 for a float without exemplars
 	tracked bool  // its series gets a stale marker when it disappears
+	isNew   bool  // it has added its line
 }
 
 // extra is the histogram and the exemplars of a sample.
@@ -95,11 +96,13 @@ func (s *scan) addNew(id lineID, exposed labels.Labels, p point, d *details) err
 	if err := s.checkKeyBytes(s.newKeyBytes); err != nil {
 		return err
 	}
-	position := lines.add(id, s.splitter.newSeries(s.key))
+	position := lines.add(id, s.keys.newSeries(s.key))
 	if err := s.growLines(seriesLineBytes); err != nil {
 		return err
 	}
-	return s.store(lines.lines[position].rank, p, d)
+	err = s.store(lines.lines[position].rank, p, d)
+	r.samples[len(r.samples)-1].isNew = true
+	return err
 }
 
 // withTime gives a point the time of the scrape, unless it has a timestamp that is honored.

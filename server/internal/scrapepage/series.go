@@ -1,7 +1,7 @@
 package scrapepage
 
 import (
-	"iter"
+	"math"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -9,22 +9,18 @@ import (
 // Prometheus writes stale markers speculatively, and relies on its storage to reject those that are out of order.
 // Strandline accepts samples in any order, so only the target that last had a series marks it stale.
 
-// series is a series of some target. Its key and hash are immutable, and only the Table uses the other fields.
+// series is a series of some target. Its key is immutable, and only the Table uses the other fields.
 type series struct {
-	key       splitKey
-	hash      uint64
-	numbering any // with number, the state of a model.SeriesRef
-	number    uint32
-	scrape    uint32 // ID of the last scrape that had the series; that scrape's target owns it
-	exemplars uint32 // fingerprint of the last exemplars written
+	dictionary *dictionary
+	code       uint32 // offset of its key in dictionary.codes
+	hash       uint32 // see seriesIndex
+	// scrape is the ID of the last scrape that had the series, whose target owns it. It is 0 unless the Table has the series.
+	scrape    uint32
 	entry     int32  // position of its last sample in the batch of that scrape
+	number    uint32 // with numbering, the state of a model.SeriesRef
+	numbering uint16 // position in Table.numberings
 	tracked   bool   // gets a stale marker when it disappears
 	current   bool   // that scrape has a sample with the scrape's own timestamp
-	indexed   bool   // it is in Table.byHash
-}
-
-func (s *keySplitter) newSeries(key []byte) *series {
-	return &series{key: s.split(key), hash: model.HashKey(key)}
 }
 
 // List has the series of one target. The zero value is empty.
@@ -41,42 +37,33 @@ func (l *List) Bytes() (bytes int64) {
 	for _, s := range l.series {
 		if s.scrape == l.scrape {
 			bytes += seriesBytes
-			keys.add(s.key)
+			keys.add(s)
 		}
 	}
 	return bytes + keys.bytes
 }
 
-// TrackedKeys returns the keys of the series that need stale markers if the target ends. Each is valid until the next one.
-func (l *List) TrackedKeys() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		var key []byte
-		for _, s := range l.series {
-			if s.scrape != l.scrape || !s.tracked {
-				continue
-			}
-			key = s.key.appendTo(key[:0])
-			if !yield(key) {
-				return
-			}
-		}
-	}
-}
-
 // Table has the series of all targets. It is shared because a series can move between targets, for example when a reload
 // changes a target's URL.
 type Table struct {
-	byHash     map[uint64]*series
+	index      seriesIndex
+	exemplars  map[*series]uint32 // fingerprint of the last exemplars written
+	numberings []any              // of the storage; the first is nil
+	positions  map[any]uint16     // in numberings
 	lastScrape uint32
+	key        []byte
 }
 
 // NewTable returns an empty Table.
 func NewTable() *Table {
-	return &Table{byHash: map[uint64]*series{}}
+	return &Table{index: newSeriesIndex(), exemplars: map[*series]uint32{}, numberings: []any{nil}, positions: map[any]uint16{nil: 0}}
 }
 
 // Len returns the number of series.
-func (t *Table) Len() int { return len(t.byHash) }
+func (t *Table) Len() int { return t.index.len }
+
+// Has reports whether some list has the series with a key.
+func (t *Table) Has(key []byte) bool { return t.index.find(key, t.index.hash(key)) != nil }
 
 // Resolve fills an empty batch with a scrape of the list's target. It omits repeated samples and exemplars, and adds stale
 // markers for the series that have disappeared. The caller must call Stored or Failed after it has written the batch.
@@ -84,6 +71,9 @@ func (t *Table) Resolve(list *List, r *Result, b *Batch) {
 	p := r.page
 	if p.table != t {
 		p.moveTo(t)
+	}
+	if p.fragmented && len(r.samples) > 0 {
+		t.compact(r)
 	}
 	id := t.nextID()
 	b.grow(r.Samples(), max(0, len(list.series)+r.added-r.Samples()))
@@ -113,7 +103,7 @@ func (t *Table) End(list *List, time int64, b *Batch) {
 func (p *Page) moveTo(t *Table) {
 	renew := func(s **series) {
 		if *s != nil {
-			*s = &series{key: (*s).key, hash: (*s).hash}
+			*s = &series{dictionary: (*s).dictionary, code: (*s).code}
 		}
 	}
 	if p.table != nil {
@@ -127,10 +117,48 @@ func (p *Page) moveTo(t *Table) {
 	p.table = t
 }
 
+// compact moves the keys of the series of a scrape to a new dictionary. It replaces the series, because other pages can be
+// reading their keys. The scrape must take them afterwards, because the lists still have the old ones.
+func (t *Table) compact(r *Result) {
+	var encoder keyEncoder
+	for i := range r.samples {
+		slot := &r.page.lines.lines[r.samples[i].line].value
+		t.key = (*slot).appendKey(t.key[:0])
+		old := t.index.find(t.key, t.index.hash(t.key))
+		if old != nil && old.dictionary == encoder.dictionary { // an earlier sample has the same series
+			*slot = old
+			continue
+		}
+		s := encoder.newSeries(t.key)
+		*slot = s
+		if old != nil {
+			t.succeed(old, s)
+		}
+	}
+	encoder.finish()
+	r.page.measureLines()
+	r.page.fragmented = false // even if lines without a sample remain in other dictionaries
+}
+
+// succeed replaces a series of the Table with a new one that has the same key.
+func (t *Table) succeed(old, s *series) {
+	encoded := *s
+	*s = *old
+	s.dictionary = encoded.dictionary
+	s.code = encoded.code
+	t.index.replace(old, s)
+	if fingerprint, ok := t.exemplars[old]; ok {
+		t.exemplars[s] = fingerprint
+		delete(t.exemplars, old)
+	}
+	old.scrape = 0
+	old.tracked = false
+}
+
 // add adds a sample of the scrape with an ID to its batch. It replaces the series in slot if the Table has an equal one.
 func (t *Table) add(list *List, id uint32, slot **series, x *sample, r *Result, b *Batch) {
 	s := *slot
-	if !s.indexed {
+	if s.scrape == 0 {
 		s = t.intern(s)
 		*slot = s
 	}
@@ -138,7 +166,7 @@ func (t *Table) add(list *List, id uint32, slot **series, x *sample, r *Result, 
 	var ref *model.SeriesRef
 	switch {
 	case s.scrape != id:
-		ref = take(list, id, s, x.tracked, b)
+		ref = t.take(list, id, s, x.tracked, b)
 	case isCurrent && s.current, x.time == b.timeOf(s.entry): // as in Prometheus, the first sample wins
 		b.Duplicates++
 		return
@@ -160,16 +188,16 @@ func (t *Table) add(list *List, id uint32, slot **series, x *sample, r *Result, 
 	} else {
 		b.addFloat(key, x.time, x.value)
 	}
-	if e.fingerprint != 0 && e.fingerprint != s.exemplars {
-		s.exemplars = e.fingerprint
+	if e.fingerprint != 0 && e.fingerprint != t.exemplars[s] {
+		t.exemplars[s] = e.fingerprint
 		b.addExemplars(r.exemplars[e.from:e.to])
 	}
 }
 
 // take makes the scrape with an ID the owner of a series, and adds that to its batch. tracked is that of its first sample.
-func take(list *List, id uint32, s *series, tracked bool, b *Batch) *model.SeriesRef {
+func (t *Table) take(list *List, id uint32, s *series, tracked bool, b *Batch) *model.SeriesRef {
 	if s.scrape == 0 {
-		b.NewKeyBytes += s.key.len()
+		b.NewKeyBytes += s.keyLen()
 	}
 	if s.tracked && !tracked && s.scrape == list.scrape {
 		b.untracked = append(b.untracked, s)
@@ -177,7 +205,9 @@ func take(list *List, id uint32, s *series, tracked bool, b *Batch) *model.Serie
 	s.scrape = id
 	s.tracked = false
 	s.current = false
-	return b.addSeries(s)
+	ref := b.addSeries(s)
+	ref.SetNumber(t.numberings[s.numbering], s.number)
+	return ref
 }
 
 // replace replaces the series of a list with those of the scrape with an ID, and marks the others stale.
@@ -203,31 +233,15 @@ func (t *Table) nextID() uint32 {
 	return t.lastScrape
 }
 
-// Adopt fills an empty list with those of the given series keys that no other target owns.
-func (t *Table) Adopt(list *List, keys [][]byte) {
-	list.scrape = t.nextID()
-	var splitter keySplitter
-	for _, key := range keys {
-		if s := t.intern(splitter.newSeries(key)); s.scrape == 0 {
-			s.scrape = list.scrape
-			s.tracked = true
-			list.series = append(list.series, s)
-		}
-	}
-	list.live = len(list.series)
-	list.written = len(list.series)
-}
-
-// intern returns the series of the Table that has the same key as s, and adds s if there is none. After a hash collision, the
-// second series is only in its target's list.
+// intern returns the series of the Table that has the same key as s, and adds s if there is none. The caller must take it.
 func (t *Table) intern(s *series) *series {
-	known := t.byHash[s.hash]
-	if known == nil {
-		s.indexed = true
-		t.byHash[s.hash] = s
-	} else if known.key.equal(s.key) {
+	t.key = s.appendKey(t.key[:0])
+	hash := t.index.hash(t.key)
+	if known := t.index.find(t.key, hash); known != nil {
 		return known
 	}
+	s.hash = hash
+	t.index.add(s)
 	return s
 }
 
@@ -236,10 +250,25 @@ func (t *Table) intern(s *series) *series {
 func (t *Table) Stored(list *List, b *Batch) {
 	for i := range b.refs {
 		s := b.listed[i]
-		s.numbering, s.number = b.refs[i].LastNumber()
+		var numbering any
+		numbering, s.number = b.refs[i].LastNumber()
+		if numbering != t.numberings[s.numbering] {
+			s.numbering = t.positionOf(numbering)
+		}
 	}
 	t.truncate(list, list.live)
 	list.written = list.live
+}
+
+// positionOf returns the position of a numbering in t.numberings. If that is full, the storage must look the series up.
+func (t *Table) positionOf(numbering any) uint16 {
+	position, ok := t.positions[numbering]
+	if !ok && len(t.numberings) <= math.MaxUint16 {
+		position = uint16(len(t.numberings))
+		t.positions[numbering] = position
+		t.numberings = append(t.numberings, numbering)
+	}
+	return position
 }
 
 // Failed makes the next scrape write the stale markers and exemplars again. It bounds the number of pending markers, so
@@ -247,7 +276,7 @@ func (t *Table) Stored(list *List, b *Batch) {
 func (t *Table) Failed(list *List) {
 	t.truncate(list, min(len(list.series), 2*(list.live+list.written)))
 	for _, s := range list.series {
-		s.exemplars = 0
+		delete(t.exemplars, s)
 	}
 }
 
@@ -263,10 +292,8 @@ func (t *Table) truncate(list *List, n int) {
 		if s.scrape != list.scrape {
 			continue
 		}
-		if s.indexed {
-			delete(t.byHash, s.hash)
-		}
-		s.indexed = false
+		t.index.remove(s)
+		delete(t.exemplars, s)
 		s.tracked = false
 		s.scrape = 0
 	}

@@ -207,7 +207,7 @@ func (s *scan) parseRest(start []byte) error {
 	return err
 }
 
-// parseAll parses a response in one piece. start has its first bytes.
+// parseAll parses a text response in one piece. start has its first bytes.
 func (s *scan) parseAll(start []byte, contentType string) error {
 	s.text = slices.Grow(s.text[:0], s.page.textBytes+s.page.textBytes/16+windowBytes) // the reservation covers it
 	if err := s.readRest(start); err != nil {
@@ -238,7 +238,7 @@ func (s *scan) readRest(start []byte) error {
 		return err
 	}
 	converts := s.page.parserOptions.ConvertClassicHistogramsToNHCB
-	estimate, err := ingest.CheckScraped(s.ctx, s.text, s.body.wireSize(), s.body.limit, s.format == formatProtobuf, converts)
+	estimate, err := ingest.CheckScraped(s.ctx, s.text, s.body.wireSize(), s.body.limit, false, converts)
 	if err != nil {
 		s.rejected = true
 		return err

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/api"
@@ -27,6 +28,9 @@ var (
 	// These are sent by the leader, and return the data of one node.
 	callLocalTargets  = newCall[api.TargetQuery, targetReport]("/scrape/local-targets")
 	callLocalMetadata = newCall[api.TargetMetadataQuery, []api.TargetMetadata]("/scrape/local-metadata")
+
+	// This is sent by every node, and returns the job and instance labels of the skipped targets of one node.
+	callLocalSkipped = newCall[httpjson.NoQuery, []labels.Labels]("/scrape/local-skipped")
 )
 
 func newCall[Q, R any](path string) httpjson.Call[Q, R] {
@@ -41,6 +45,7 @@ func (s *Scraper) Calls() []httpjson.CallHandler {
 		callPools.Handle(func(context.Context, httpjson.NoQuery) ([]string, error) { return s.Pools(), nil }),
 		callLocalTargets.Handle(s.localTargets),
 		callLocalMetadata.Handle(s.localMetadata),
+		callLocalSkipped.Handle(func(context.Context, httpjson.NoQuery) ([]labels.Labels, error) { return s.skips.identities(), nil }),
 	}
 	for i, h := range handlers {
 		handlers[i] = h.ChargedTo(s.o.Budget).Shared()

@@ -134,13 +134,13 @@ func TestMemoryLimit(t *testing.T) {
 		}
 		return text
 	}
-	bodies := map[string][]byte{"/metrics": exposition(100, strings.Repeat("x", 5000)), "/many": exposition(20_000, "")}
+	bodies := map[string][]byte{"/metrics": exposition(100, strings.Repeat("x", 1000)), "/many": exposition(25_000, "")}
 	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(bodies[r.URL.Path]) })
-	s, _, _ := startScraper(t, Options{MemoryBytes: 15 << 20}, fmt.Sprintf(`
+	s, _, _ := startScraper(t, Options{MemoryBytes: 3 << 20}, fmt.Sprintf(`
 global: {scrape_interval: 2s}
 scrape_configs:
 - {job_name: ordinary, static_configs: &all [{targets: [%q]}]}
-- {job_name: many, metrics_path: /many, static_configs: *all}
+- {job_name: many, metrics_path: /many, static_configs: *all, metric_relabel_configs: [{action: drop}]}
 - job_name: multiplied
   static_configs: *all
   metric_relabel_configs:

@@ -64,8 +64,8 @@ func (m *memoryBudget) endWrite(weight int64) {
 	m.writes.Release(weight)
 }
 
-// WriteBytes returns the memory of the large scrapes that are being written.
-func (s *Scraper) WriteBytes() int64 { return 2 * s.memory.writing.Load() }
+// WriteBytes returns the memory of the samples that have been read, and of the large scrapes that are being written.
+func (s *Scraper) WriteBytes() int64 { return s.pages.ReadBytes() + 2*s.memory.writing.Load() }
 
 // TargetBytes returns the memory that is charged for all targets.
 func (s *Scraper) TargetBytes() int64 {
@@ -115,7 +115,7 @@ func (m *memoryBudget) settle(target targetKey, n int64) {
 	m.charges[target] = n
 }
 
-// usedRatio is 1 when large targets start to fail.
+// usedRatio is 1 when large targets start to be skipped.
 func (m *memoryBudget) usedRatio() float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,10 +1,13 @@
 package scraper
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // The storage accepts samples in any order. A counter therefore appears to decrease if a value that was read later
@@ -14,8 +17,10 @@ const (
 	// timeTolerance is the maximum difference between Options.Now and a timestamp that is kept. The scrape
 	// loop aligns timestamps by a few milliseconds, so that they compress better.
 	timeTolerance = 50 * time.Millisecond
-	// maxClockSkew is the maximum difference between the results of Options.Now on two nodes.
-	maxClockSkew = 4 * time.Second
+	// renewalTime is the maximum age of a lease for which Cluster.Fence reports that a unit has no later owner.
+	renewalTime = time.Second
+	// confirmTimeout limits one request for the confirmation of a grant.
+	confirmTimeout = 2 * time.Second
 	// maxSetback is the largest step back of the clock after which scrapes are discarded until the clock has caught
 	// up. After a larger one, the outage would do more harm than samples that overlap with earlier ones.
 	maxSetback = time.Minute
@@ -24,13 +29,15 @@ const (
 // errSetBack means that a scrape was discarded because its timestamp precedes that of the previous one.
 var errSetBack = errors.New("the clock was set back, so the target already has later samples")
 
+// errUnconfirmed means that a write was discarded because it is unknown whether another node has taken over.
+var errUnconfirmed = errors.New("cannot confirm that this node still has the target")
+
 // scrapeStart is the state of this node before it sends the request of a scrape.
 type scrapeStart struct {
 	time time.Time
 	// These are only set in a cluster. See Cluster.Grant and Cluster.Fence.
 	unit, grant uint64
 	after       int64
-	exclusive   bool
 }
 
 func (s *Scraper) startScrape(target *scrapeloop.Target) scrapeStart {
@@ -38,7 +45,7 @@ func (s *Scraper) startScrape(target *scrapeloop.Target) scrapeStart {
 	if s.o.Cluster != nil {
 		start.unit = unitOf(target.Target)
 		start.grant = s.o.Cluster.Grant(start.unit)
-		start.after, start.exclusive = s.o.Cluster.Fence(start.unit)
+		start.after, _ = s.o.Cluster.Fence(start.unit)
 	}
 	return start
 }
@@ -52,15 +59,16 @@ func (s scrapeStart) timestamp(due time.Time) time.Time {
 }
 
 // checkOrder returns an error if a scrape must not be stored, because it could be out of order with those of this
-// or another node. It must be called after the response has been read. state may be nil.
-func (t *term) checkOrder(target *scrapeloop.Target, state *targetState, start scrapeStart, timestamp int64) error {
-	if state != nil {
-		t.mu.Lock()
-		setback := state.lastScrape.Sub(time.UnixMilli(timestamp))
-		t.mu.Unlock()
-		if setback > 0 && setback <= maxSetback {
-			return errSetBack
-		}
+// or another node. It must be called after the response has been read.
+func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestamp int64) error {
+	var setback time.Duration
+	t.mu.Lock()
+	if state := t.mu.targets[target]; state != nil {
+		setback = state.lastScrape.Sub(time.UnixMilli(timestamp))
+	}
+	t.mu.Unlock()
+	if setback > 0 && setback <= maxSetback {
+		return errSetBack
 	}
 	o := &t.scraper.o
 	if o.Cluster == nil {
@@ -69,17 +77,33 @@ func (t *term) checkOrder(target *scrapeloop.Target, state *targetState, start s
 	if start.grant == 0 || timestamp <= start.after {
 		return errMoved
 	}
-	interval := target.Interval()
-	if start.exclusive && o.Now().Sub(start.time)+maxClockSkew < interval {
-		return nil // Even if the target has moved since, the next scrape is not due on any node yet.
-	}
+	untilNext := start.time.Add(target.Interval()).Sub(o.Now())
+	return t.confirmGrant(start.unit, start.grant, max(untilNext, renewalTime))
+}
+
+// confirmGrant returns nil if this node had a unit at some time after the call, within a timeout of at least renewalTime. The
+// age of the lease is no evidence of that, because the clocks of a suspended machine stand still.
+func (t *term) confirmGrant(unit, grant uint64, timeout time.Duration) error {
+	cluster := t.scraper.o.Cluster
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	defer cancel()
 	for {
-		superseded, err := o.Cluster.Superseded(t.ctx, start.unit, start.grant)
-		if superseded {
+		attempt, cancelAttempt := context.WithTimeout(ctx, confirmTimeout)
+		confirmed, err := cluster.Confirm(attempt, unit, grant)
+		cancelAttempt()
+		if err == nil && confirmed {
+			return nil
+		}
+		if err == nil || t.ctx.Err() != nil || cluster.Grant(unit) != grant {
 			return errMoved
 		}
-		if !t.awaitRetry(err, start.time.Add(interval)) {
-			return err
+		if _, exclusive := cluster.Fence(unit); exclusive && time.Since(began) >= renewalTime {
+			return nil // The leader has renewed the lease since the call.
 		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", errUnconfirmed, err)
+		}
+		clock.Sleep(ctx, clock.Real{}, retryDelay)
 	}
 }

@@ -2,11 +2,13 @@ package scraper
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // scrapeAt commits a scrape that is due at a time of the local clock, and returns the timestamps that it wrote. during runs while
@@ -36,7 +38,7 @@ func TestScrapesAfterClockIsSetBack(t *testing.T) {
 	f.scrape(target, "a")
 	f.now = f.now.Add(-17 * time.Second)
 	require.Empty(t, f.scrape(target, "a"))
-	require.ErrorIs(t, f.term.storeError(target), errSetBack)
+	require.ErrorIs(t, f.scraper.skips.last(target).err, errSetBack)
 	require.Equal(t, []string{"a"}, f.scrape(target, "a"))
 
 	f.now = f.now.Add(-10 * time.Minute)
@@ -55,28 +57,45 @@ func TestNewOwnerWritesAfterPreviousOne(t *testing.T) {
 func TestPreviousOwnerStopsWriting(t *testing.T) {
 	target := newTarget("a")
 	for name, c := range map[string]struct {
-		before, during func(*granting)
-		duration       time.Duration
-		stored         bool
+		before granting
+		moves  bool // during the scrape
+		stored bool
 	}{
-		"stopped before the scrape":  {before: func(g *granting) { clear(g.grants) }},
-		"replaced while unreachable": {before: func(g *granting) { g.doubtful, g.replaced = true, true }},
-		"during an election":         {before: func(g *granting) { g.doubtful = true }, stored: true},
-		"moved during a fast scrape": {during: func(g *granting) { clear(g.grants) }, duration: time.Second, stored: true},
-		"moved during a slow scrape": {during: func(g *granting) { clear(g.grants) }, duration: 7 * time.Second},
-		"slow scrape":                {duration: 7 * time.Second, stored: true},
+		"owner":                       {stored: true},
+		"moved during the scrape":     {moves: true},
+		"replaced while unreachable":  {before: granting{doubtful: true, replaced: true}},
+		"replaced while suspended":    {before: granting{replaced: true}},
+		"after an election":           {before: granting{doubtful: true}, stored: true},
+		"no leader":                   {before: granting{doubtful: true, err: model.ErrUnavailable}},
+		"only the leader can connect": {before: granting{err: model.ErrUnavailable}, stored: true},
 	} {
-		cluster := &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}}
-		f := newTermFixture(t, cluster)
-		if c.before != nil {
-			c.before(cluster)
-		}
-		written := f.scrapeAt(target, func() {
-			f.now = f.now.Add(c.duration)
-			if c.during != nil {
-				c.during(cluster)
-			}
-		}, f.now, "a 1\n")
-		require.Equal(t, c.stored, len(written) > 0, name)
+		synctest.Test(t, func(t *testing.T) {
+			cluster := &c.before
+			cluster.grants = map[uint64]uint64{unitOf(target.Target): 1}
+			f := newTermFixture(t, cluster)
+			written := f.scrapeAt(target, func() {
+				if c.moves {
+					clear(cluster.grants)
+				}
+			}, f.now, "a 1\n")
+			require.Equal(t, c.stored, len(written) > 0, name)
+		})
 	}
+}
+
+// resumed is the cluster of a machine that has just been resumed. The leader is unreachable, and the lease seems to be recent.
+type resumed struct {
+	granting
+	since time.Time
+}
+
+func (r *resumed) Fence(uint64) (int64, bool) { return 0, time.Since(r.since) < renewalTime }
+
+func TestResumedMachineDoesNotTrustItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := newTarget("a")
+		f := newTermFixture(t, &resumed{granting{grants: map[uint64]uint64{unitOf(target.Target): 1}, err: model.ErrUnavailable}, time.Now()})
+		require.Empty(t, f.scrape(target, "a"))
+		require.Equal(t, skipUnconfirmed, f.scraper.skips.last(target).reason)
+	})
 }

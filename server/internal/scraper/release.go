@@ -15,6 +15,7 @@ const releaseInterval = 5 * time.Second
 func (s *Scraper) watchMemory(ctx context.Context) {
 	for clock.Sleep(ctx, clock.Real{}, releaseInterval) {
 		s.releaseRemoved()
+		s.skips.retain(s.loops.Active())
 	}
 }
 

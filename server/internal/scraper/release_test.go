@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -23,9 +24,9 @@ import (
 
 const (
 	cachedSeries = 2000
-	// The text of a series and its target labels are this long, so that they dominate the heap.
-	textBytes, targetLabelBytes = 1000, 1000
-	cacheSize                   = cachedSeries * (textBytes + targetLabelBytes + 200)
+	// The text of a series is this long, so that it dominates the heap. All series share the target labels.
+	textBytes, targetLabelBytes = 2000, 1000
+	cacheSize                   = cachedSeries * (textBytes + 60)
 	// heapNoise is the memory of a scraper without series.
 	heapNoise = 1 << 20
 )
@@ -120,7 +121,7 @@ func (f *heapFixture) target() *scrapeloop.Target { return f.scraper.loops.Activ
 func (f *heapFixture) scrape() error {
 	f.resumed <- struct{}{}
 	<-f.paused
-	return f.target().LastError()
+	return cmp.Or(f.scraper.skips.last(f.target()).err, f.target().LastError())
 }
 
 // scrapeUntil repeats a scrape until its error contains cause, or until it succeeds if that is empty. A loaded
@@ -217,8 +218,7 @@ func TestFlappingTargetRecoversWhenMemoryIsFull(t *testing.T) {
 	f.awaitHeap(t, cacheSize)
 }
 
-// The response fits, but not with its target labels.
-func TestTargetLabelsCannotExceedTheLimit(t *testing.T) {
+func TestSkippedTargetKeepsNoMemory(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scraper.LimitTargetBytes(cacheSize / 4 * 3)
 	f.scrapeUntil(t, "scrape memory limit exceeded")
@@ -227,7 +227,7 @@ func TestTargetLabelsCannotExceedTheLimit(t *testing.T) {
 	f.scraper.LimitTargetBytes(0)
 	writes := f.writes.Load()
 	require.Error(t, f.scrape())
-	require.Equal(t, writes+1, f.writes.Load(), "up is written even without memory")
+	require.Equal(t, writes, f.writes.Load(), "the target is not reported as down")
 }
 
 func TestLargeScrapesCountAsWrites(t *testing.T) {

@@ -1,13 +1,12 @@
 package scraper
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/scrape"
 
@@ -18,9 +17,7 @@ import (
 
 // On Kubernetes, a change of the configuration is a restart. If it replaces a job, the old series need stale markers, or
 // queries return them together with the new ones for five minutes. A Scraper therefore saves its targets, and the next one treats
-// those that no longer exist as removed. While it runs, it saves checkpoints without series, which are small. After a crash,
-// the series are found in the storage, as after a takeover. Close also saves the series, because that search misses those
-// with their own timestamps.
+// those that no longer exist as removed. It finds their series in the storage, as after a takeover, so a crash makes no difference.
 
 const (
 	// maxSavedAge limits how long after its last scrape a saved target can get stale markers.
@@ -38,20 +35,49 @@ func (s *Scraper) loadTargets() {
 		return
 	}
 	var err error
-	if s.saved, err = readSavedTargets(s.o.StateFile); err != nil {
+	s.saved, err = readSavedTargets(s.o.StateFile)
+	if err != nil {
 		s.o.Logger.Warn("failed to read the saved scrape targets; those that no longer exist get no stale markers", "file", s.o.StateFile, "err", err)
 	}
 	s.expireSavedTargets(s.o.Now())
+	footprints, counts := map[uint64]footprint{}, map[uint64]int{}
+	for _, saved := range s.saved {
+		unit := unitOf(saved.target().Target)
+		footprints[unit] = s.footprintOf(&saved)
+		counts[unit]++
+	}
+	// The stored scrapes of targets with the same labels cannot be distinguished.
+	maps.DeleteFunc(footprints, func(unit uint64, _ footprint) bool { return counts[unit] > 1 })
+	s.savedFootprints.Store(&footprints)
+}
+
+// savedFootprint returns the footprint that a unit had in the previous process, if this one has started recently.
+func (s *Scraper) savedFootprint(unit uint64) (f footprint, ok bool) {
+	if footprints := s.savedFootprints.Load(); footprints != nil {
+		f, ok = (*footprints)[unit]
+	}
+	return f, ok
+}
+
+func (s *Scraper) footprintOf(saved *savedTarget) footprint {
+	if saved.Footprint == nil {
+		return s.assumedFootprint(saved.Labels)
+	}
+	return *saved.Footprint
+}
+
+func (saved *savedTarget) target() *scrapeloop.Target {
+	return &scrapeloop.Target{Target: scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil), Job: saved.Job}
 }
 
 // saveTargets saves the targets of a term, which may be nil, and those that markSavedTargets has not processed yet.
-func (s *Scraper) saveTargets(t *term, checkpoint bool) {
+func (s *Scraper) saveTargets(t *term) {
 	if s.o.StateFile == "" {
 		return
 	}
 	targets := s.saved
 	if t != nil {
-		targets = slices.Concat(targets, t.targetsToSave(checkpoint))
+		targets = slices.Concat(targets, t.targetsToSave())
 	}
 	err := writeSavedTargets(s.o.StateFile, targets)
 	if err == nil {
@@ -72,11 +98,14 @@ func (t *term) checkpoint(now time.Time) {
 	pause := max(minCheckpointPause, time.Duration(targets)*checkpointPausePerTarget)
 	if unsaved && elapsed >= pause || targets > 0 && elapsed >= checkpointInterval {
 		t.checkpointed = now
-		t.scraper.saveTargets(t, true)
+		t.scraper.saveTargets(t)
 	}
 }
 
 func (s *Scraper) expireSavedTargets(now time.Time) {
+	if time.Since(s.created) > inheritWindow {
+		s.savedFootprints.Store(nil)
+	}
 	s.saved = slices.DeleteFunc(s.saved, func(saved savedTarget) bool {
 		return now.Sub(time.UnixMilli(saved.LastScrape)) > maxSavedAge
 	})
@@ -100,8 +129,7 @@ func (t *term) markSavedTargets(now time.Time) {
 			return false
 		}
 		overdue := isOverdue(time.UnixMilli(saved.LastScrape), saved.Interval, now)
-		target := &scrapeloop.Target{Target: scrape.NewTarget(saved.Labels, &config.ScrapeConfig{}, nil, nil), Job: saved.Job}
-		unit := unitOf(target.Target)
+		unit := unitOf(saved.target().Target)
 		if index.units[unit] {
 			delete(t.missingSince, unit)
 			return overdue
@@ -112,7 +140,7 @@ func (t *term) markSavedTargets(now time.Time) {
 		if failed || !overdue || !isOverdue(t.missingSince[unit], saved.Interval, now) {
 			return false
 		}
-		failed = !t.markSavedTarget(target, &saved, now)
+		failed = !t.markSavedTarget(&saved, now)
 		return !failed
 	})
 	if len(s.saved) == 0 {
@@ -120,53 +148,29 @@ func (t *term) markSavedTargets(now time.Time) {
 	}
 }
 
-// markSavedTarget returns false if it must be called again. It keeps the series in memory only during the call.
-func (t *term) markSavedTarget(target *scrapeloop.Target, saved *savedTarget, now time.Time) (done bool) {
-	last := saved.LastScrape
-	series, err := decodeSeries(saved.Series)
-	if err != nil {
-		t.scraper.o.Logger.Warn("failed to read a saved scrape target, so it gets no stale markers", "job", saved.Job, "err", err)
-		return true
-	}
-	if saved.Checkpoint {
-		series, last, err = t.seriesAfterCrash(saved, now)
-		if err != nil {
-			return false
-		}
-	}
-	if len(series) == 0 {
-		return true
-	}
-	state := &targetState{unit: unitOf(target.Target), interval: saved.Interval, lastScrape: time.UnixMilli(last), saved: true}
-	t.mu.Lock()
-	t.mu.table.Adopt(&state.list, series)
-	t.mu.targets[target] = state
-	t.mu.Unlock()
-	if t.markStale(target, state) {
-		return true
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.forgetLocked(target, state)
-	return false
-}
-
-// seriesAfterCrash returns the series and the time of the last stored scrape of a target from a checkpoint. It returns no series
-// if the target already has its stale markers, or if another node still scrapes it and therefore writes them.
-func (t *term) seriesAfterCrash(saved *savedTarget, now time.Time) (series [][]byte, last int64, _ error) {
+// markSavedTarget returns false if it must be called again. It writes nothing if the target already has its stale markers, or if
+// another node still scrapes it and therefore writes them.
+func (t *term) markSavedTarget(saved *savedTarget, now time.Time) (done bool) {
 	o := &t.scraper.o
-	upKey := o.StoredKey(model.AppendKey(nil, upSeries(saved.Labels)))
-	if o.Storage == nil || upKey == nil {
-		return nil, 0, nil
+	if o.Storage == nil {
+		return true
 	}
-	stored := labels.NewBuilder(model.KeyLabels(upKey)).Del(commonmodel.MetricNameLabel).Labels()
-	last, up, err := lastScrape(t.ctx, o.Storage, stored, saved.LastScrape-inheritWindow.Milliseconds(), now.UnixMilli())
-	if err != nil || last == 0 || value.IsStaleNaN(up) {
-		return nil, 0, err
+	f := t.scraper.footprintOf(saved)
+	last, up, err := lastScrape(t.ctx, o.Storage, f.Labels, saved.LastScrape-inheritWindow.Milliseconds(), now.UnixMilli())
+	if err != nil {
+		return false
 	}
-	if !isOverdue(time.UnixMilli(last), saved.Interval, now) {
-		return nil, 0, nil
+	if last == 0 && o.StoredKey(model.AppendKey(nil, upSeries(saved.Labels))) == nil { // relabeling drops up
+		last = saved.LastScrape
 	}
-	series, err = t.seriesOfScrape(stored, saved.Overridden, last, now.UnixMilli())
-	return series, last, err
+	if last == 0 || value.IsStaleNaN(up) || !isOverdue(time.UnixMilli(last), saved.Interval, now) {
+		return true
+	}
+	due := last + saved.Interval.Milliseconds()
+	series, err := t.unmarkedSeries(&seriesSearch{footprint: &f, scrapes: []int64{last}, before: due})
+	if err != nil {
+		return false
+	}
+	markers, target := t.staleMarkers(series, due), saved.target()
+	return markers == nil || t.writeEnd(target, write{batch: markers, unit: unitOf(target.Target), relabeled: true})
 }

@@ -2,18 +2,18 @@ package scraper
 
 import (
 	"bytes"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/golang/snappy"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/promqltest"
+	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -23,17 +23,16 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// restart returns the fixture of the next process, whose discovery has synchronized and found the given targets.
+// restart returns the fixture of the next process after a crash. It has the same storage, and its discovery has synchronized and
+// found the given targets.
 func (f *termFixture) restart(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
-	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
-	f.scraper.saveTargets(f.term, false)
-	return f.crash(t, cluster, targets...)
-}
-
-// crash is like restart, but the process does not shut down.
-func (f *termFixture) crash(t *testing.T, cluster Cluster, targets ...*scrapeloop.Target) *termFixture {
+	if f.scraper.o.StateFile == "" {
+		f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+		f.term.checkpoint(f.now)
+	}
 	next := newTermFixture(t, cluster)
 	next.now = f.now
+	next.samples = f.samples
 	next.scraper.o.StateFile = f.scraper.o.StateFile
 	next.scraper.loadTargets()
 	next.scraper.pendingObjects.Store(new([]providers.Pending))
@@ -45,10 +44,10 @@ func (f *termFixture) crash(t *testing.T, cluster Cluster, targets ...*scrapeloo
 	return next
 }
 
-// checkSaved returns what is written for the saved targets after some time.
+// checkSaved returns the stale markers that are written for the saved targets after some time.
 func (f *termFixture) checkSaved(after time.Duration) []string {
 	f.term.markSavedTargets(f.now.Add(after))
-	return f.take()
+	return f.takeMarkers()
 }
 
 // awaitSaved is checkSaved for targets that discovery has lacked since the start.
@@ -59,28 +58,33 @@ func (f *termFixture) awaitSaved(after time.Duration) []string {
 // savedFixture returns a fixture that has scraped the target a with the series m.
 func savedFixture(t *testing.T) *termFixture {
 	f := newTermFixture(t, nil)
-	f.scrape(newTarget("a"), "m")
+	f.scrapeFully(newTarget("a"), "m 1")
 	return f
 }
 
 func TestTargetThatIsRemovedDuringRestart(t *testing.T) {
-	f := newTermFixture(t, nil)
-	f.scrape(newTarget("kept"), "kept")
-	f.scrape(newTarget("removed"), "ended", "continued")
-	lastScrape := f.now
+	for tracks, want := range map[bool][]string{false: {"detached", "ended", "honored", "up"}, true: {"detached", "ended", "honored", "timestamped", "up"}} {
+		f := newTermFixture(t, nil)
+		f.job.TrackTimestampsStaleness = tracks
+		f.scrapeFully(newTarget("kept"), "kept 1")
+		f.scrapeFully(newTarget("removed", "namespace", "system", "path", "other"), "timestamped 1 1001")
+		f.scrapeFully(newTarget("removed", "namespace", "system"), "ended 1", `honored{namespace="shop"} 1`, "timestamped 1 1002",
+			`detached{instance="b"} 1`, `continued{instance="b"} 1`)
+		lastScrape := f.now
+		f.store(labels.FromStrings("__name__", "recorded", "instance", "removed", "namespace", "system"), lastScrape.UnixMilli()-1)
 
-	f = f.restart(t, nil, newTarget("kept"), newTarget("added"))
-	f.scrape(newTarget("added"), "continued")
-	require.Empty(t, f.awaitSaved(21*time.Second), "the target may still return")
-	f.term.markSavedTargets(f.now.Add(22 * time.Second))
-	require.Equal(t, []int64{lastScrape.Add(10 * time.Second).UnixMilli()}, f.times, "the time of the marker")
-	require.Equal(t, []string{"ended stale"}, f.take())
-	require.Empty(t, f.scraper.saved)
-	require.Equal(t, 1, f.term.mu.table.Len(), "the series in memory")
+		f = f.restart(t, nil, newTarget("kept"), newTarget("removed", "namespace", "system", "path", "other"))
+		f.scrapeFully(newTarget("added", "namespace", "system"), `continued{instance="b"} 1`)
+		require.Empty(t, f.awaitSaved(21*time.Second), "the target may still return")
+		f.term.markSavedTargets(f.now.Add(22 * time.Second))
+		require.Equal(t, lastScrape.Add(10*time.Second).UnixMilli(), f.times[0], "the time of the markers")
+		require.ElementsMatch(t, want, f.takeMarkers())
+		require.Empty(t, f.scraper.saved)
+	}
 }
 
 // The checkpoint is from 1010 s, and the process continues to scrape until 1100 s.
-func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
+func TestSavedTargetIsComparedWithStorage(t *testing.T) {
 	const up = `up{instance="a",namespace="system"} `
 	for name, test := range map[string]struct {
 		stored string
@@ -91,18 +95,16 @@ func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
 			honored{instance="a",namespace="shop"} 1x11
 			ended{instance="a",namespace="system"} 1x10 stale
 			continued{instance="a",namespace="system"} 1x12
-			other{instance="b",namespace="system"} 1x11`, []string{"honored stale", "later stale", "up stale"}},
-		"down":           {up + "1x10 0", []string{"up stale"}},
+			other{instance="b",namespace="system"} 1x11`, []string{"honored", "later", "up"}},
+		"down":           {up + "1x10 0", []string{"up"}},
 		"already marked": {up + "1x10 stale", nil},
 		"other data":     {"other 1x11", nil},
 		"another node":   {up + "1x12", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newTermFixture(t, nil)
-			f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
-			f.scrape(newTarget("a", "namespace", "system"), `honored{instance="a",namespace="shop"}`)
-			f.term.checkpoint(f.now)
-			f = f.crash(t, nil)
+			f.scrapeFully(newTarget("a", "namespace", "system"), `honored{namespace="shop"} 1`)
+			f = f.restart(t, nil)
 			f.now = time.Unix(1150, 0)
 			f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 100s\n"+test.stored)
 			require.Empty(t, f.checkSaved(0))
@@ -111,9 +113,83 @@ func TestTargetThatIsRemovedDuringCrash(t *testing.T) {
 			for _, at := range f.times {
 				require.EqualValues(t, 1110_000, at, "the first missed scrape")
 			}
-			require.ElementsMatch(t, test.want, f.take())
+			require.ElementsMatch(t, test.want, f.takeMarkers())
 			require.Empty(t, f.scraper.saved)
 		})
+	}
+}
+
+func TestFileOfEarlierRelease(t *testing.T) {
+	f := newTermFixture(t, nil)
+	f.scrapeFully(newTarget("a", "namespace", "system"), `honored{namespace="shop"} 1`)
+	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
+	const line = `{"job":"j","labels":{"instance":"a","namespace":"system"},"lastScrape":1010000,"interval":10000000000,"series":"AA=="}`
+	require.NoError(t, os.WriteFile(f.scraper.o.StateFile, []byte(line), 0o600))
+	require.ElementsMatch(t, []string{"honored", "up"}, f.restart(t, nil).awaitSaved(time.Minute))
+}
+
+func TestSeriesThatEndDuringRestart(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	f.job.TrackTimestampsStaleness = true
+	f.scrapeFully(target, "kept 1", "ended 1")
+	f.scrapeFully(target, "kept 1", "ended 1", "timestamped 1 1001")
+	f = f.restart(t, nil, target)
+	f.failures = []error{model.ErrReadOnly}
+	require.Empty(t, f.scrapeFully(target, "kept 1"))
+	f.failures = []error{nil, model.ErrReadOnly}
+	require.Empty(t, f.scrapeFully(target, "kept 1"), "only the markers fail")
+	require.ElementsMatch(t, []string{"ended", "timestamped"}, f.scrapeFully(target, "kept 1"))
+	require.Empty(t, f.scrapeFully(target, "kept 1"))
+}
+
+func TestTargetIsDownAfterTakeover(t *testing.T) {
+	down, sibling := newTarget("a", "namespace", "system"), newTarget("b", "namespace", "system")
+	lines := []string{`timestamped{namespace="shop"} 1 1001`, "m 1"}
+	previous := newTermFixture(t, nil)
+	previous.job.TrackTimestampsStaleness = true
+	previous.scrapeFully(down, lines...)
+
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(down.Target): 1, unitOf(sibling.Target): 1}})
+	f.now = previous.now
+	f.samples = previous.samples
+	f.job = previous.job
+	f.scrapeFully(sibling, lines...)
+	require.ElementsMatch(t, []string{"m", "timestamped"}, f.fail(down, errors.New("unreachable")))
+}
+
+// setRelabeling makes the write path add a label to the metrics m and up.
+func (f *termFixture) setRelabeling(version uint64) {
+	f.scraper.o.StoredKey = func(key []byte) []byte {
+		ls := model.KeyLabels(key)
+		if name := ls.Get("__name__"); name != "m" && name != "up" {
+			return key
+		}
+		return model.AppendKey(nil, labels.NewBuilder(ls).Set("version", fmt.Sprint(version)).Labels())
+	}
+}
+
+func TestRelabelingEndsSeries(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	scrape := func() []string { return f.scrapeFully(target, "m 1", "unchanged 1") }
+	want := []string{"m", "up"}
+	scrape()
+	f.setRelabeling(1)
+	f.scraper.SetRelabeling(1)
+	require.ElementsMatch(t, want, scrape(), "a reload")
+	require.Empty(t, scrape())
+
+	f.setRelabeling(2)
+	require.Empty(t, scrape())
+	f.scraper.SetRelabeling(2)
+	require.ElementsMatch(t, want, scrape(), "a scrape during the reload")
+
+	f = f.restart(t, nil, target)
+	f.setRelabeling(3)
+	require.ElementsMatch(t, want, scrape(), "a restart")
+	for key, samples := range f.samples {
+		ls := model.KeyLabels([]byte(key))
+		continues := ls.Get("version") == "3" || ls.Get("__name__") != "m" && ls.Get("__name__") != "up"
+		require.Equal(t, continues, !value.IsStaleNaN(samples[len(samples)-1].F()), ls.String())
 	}
 }
 
@@ -127,90 +203,41 @@ func TestCheckpointsFollowChanges(t *testing.T) {
 		require.NoError(t, err)
 		return saved
 	}
-	f.scrape(a, "m")
+	f.scrapeFully(a, "m 1")
 	require.Len(t, checkpoint(0), 1)
-	f.scrape(a, "other")
+	f.scrapeFully(a, "other 1")
 	require.Empty(t, checkpoint(0), "only the series have changed")
-	f.scrape(newTarget("b"), "m")
+	f.scrapeFully(a, `other{instance="honored"} 1`)
+	require.Len(t, checkpoint(0), 1, "the footprint has changed")
+	f.scrapeFully(newTarget("b"), "m 1")
 	require.Len(t, checkpoint(0), 2)
 	require.Len(t, checkpoint(checkpointInterval), 2)
 }
 
 func TestSavedTargetWaitsForSuccessor(t *testing.T) {
+	const continued = `continued{instance="b"} 1`
 	f := newTermFixture(t, nil)
-	f.scrape(newTarget("removed"), "ended", "continued")
+	f.scrapeFully(newTarget("removed"), "ended 1", continued)
 	f = f.restart(t, nil, newTarget("added"))
 	f.now = f.now.Add(time.Minute)
 	require.Empty(t, f.checkSaved(0), "after a long downtime, the new target has not been scraped yet")
-	f.scrape(newTarget("added"), "continued")
-	require.Equal(t, []string{"ended stale"}, f.checkSaved(12*time.Second))
+	f.scrapeFully(newTarget("added"), continued)
+	require.ElementsMatch(t, []string{"ended", "up"}, f.checkSaved(12*time.Second))
 }
 
 func TestSavedTargetThatIsDiscoveredLate(t *testing.T) {
-	f := newTermFixture(t, nil)
-	f.scrape(newTarget("a"), "m")
-	f = f.restart(t, nil)
+	f := savedFixture(t).restart(t, nil)
 	require.Empty(t, f.checkSaved(time.Minute), "the first result of discovery is empty")
 	f.scraper.endpoints.Store(&endpointIndex{units: map[uint64]bool{unitOf(newTarget("a").Target): true}})
 	require.Empty(t, f.checkSaved(2*time.Minute))
 	require.Empty(t, f.scraper.saved)
 }
 
-// The saved target was last scraped at 1010 s, so its markers are due at 1020 s.
-func TestSavedTargetIsComparedWithStorage(t *testing.T) {
-	dropHash := func(key []byte) []byte {
-		return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Del("hash").Labels())
-	}
-	dropUp := func(key []byte) []byte {
-		if string(model.KeyValue(key, "__name__")) == "up" {
-			return nil
-		}
-		return key
-	}
-	const up = `up{instance="a",hash="1"} 1x202` + "\n"
-	for _, test := range []struct {
-		name, stored string
-		storedKey    func([]byte) []byte
-		want         []string
-	}{
-		{"ended", up + `m{instance="a",hash="1"} 1x202`, nil, []string{"m stale"}},
-		{"timestamp after the start of the scrape", up + `m{instance="a",hash="1"} 1x203`, nil, []string{"m stale"}},
-		{"continued with the same instance", up + `m{instance="a",hash="1"} 1x206`, nil, nil},
-		{"file of another server", `other 1x206`, nil, nil},
-		{"up is dropped", `m{instance="a",hash="1"} 1x202`, dropUp, []string{"m stale"}},
-		{"ended after relabeling", `up{instance="a"} 1x202`, dropHash, []string{"m stale"}},
-		{"target continued after relabeling", `up{instance="a"} 1x206`, dropHash, nil},
-		{"series continued after relabeling", `up{instance="a"} 1x202` + "\n" + `m{instance="a"} 1x206`, dropHash, nil},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			series := labels.FromStrings("__name__", "m", "instance", "a", "hash", "1")
-			f := newTermFixture(t, nil).restart(t, nil)
-			f.scraper.saved = []savedTarget{{
-				Labels:     labels.FromStrings("instance", "a", "hash", "1"),
-				LastScrape: 1010_000,
-				Interval:   10 * time.Second,
-				Series:     encodeOne(series),
-			}}
-			f.now = time.Unix(1040, 0)
-			f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 5s\n"+test.stored)
-			if test.storedKey != nil {
-				f.scraper.o.StoredKey = test.storedKey
-			}
-			require.Equal(t, test.want, f.awaitSaved(time.Minute))
-			require.Empty(t, f.scraper.saved)
-		})
-	}
-}
-
-func encodeOne(ls labels.Labels) []byte {
-	return encodeSeries(slices.Values([][]byte{model.AppendKey(nil, ls)}))
-}
-
 func TestFailedSaveLeavesNoTemporaryFile(t *testing.T) {
 	f := savedFixture(t)
 	f.scraper.o.StateFile = filepath.Join(t.TempDir(), "targets.json")
 	require.NoError(t, os.Mkdir(f.scraper.o.StateFile, 0o700)) // so that the rename fails
-	f.scraper.saveTargets(f.term, false)
+	f.scraper.saveTargets(f.term)
 	require.NoFileExists(t, f.scraper.o.StateFile+vfs.TempSuffix)
 }
 
@@ -225,7 +252,7 @@ func TestSavedTargetWaitsForDiscovery(t *testing.T) {
 	f.scraper.endpoints.Store(&endpointIndex{jobs: map[string]*jobEndpoints{"j": {}}})
 	require.Empty(t, f.awaitSaved(time.Minute), "its job has not synchronized")
 	f.scraper.endpoints.Store(&endpointIndex{jobs: map[string]*jobEndpoints{"j": {synchronized: true}, "other": {}}})
-	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute))
+	require.ElementsMatch(t, []string{"m", "up"}, f.awaitSaved(time.Minute))
 
 	f = savedFixture(t).restart(t, nil)
 	require.Empty(t, f.checkSaved(maxSavedAge+time.Second), "it has expired")
@@ -236,8 +263,7 @@ func TestSavedTargetIsRetried(t *testing.T) {
 	f := savedFixture(t).restart(t, nil)
 	f.failures = []error{model.ErrUnavailable}
 	require.Empty(t, f.awaitSaved(time.Minute))
-	require.Zero(t, f.term.mu.table.Len(), "the series in memory")
-	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute))
+	require.ElementsMatch(t, []string{"m", "up"}, f.awaitSaved(time.Minute))
 	require.Empty(t, f.awaitSaved(time.Minute))
 }
 
@@ -247,13 +273,7 @@ func TestSavedTargetThatWasContinued(t *testing.T) {
 	require.Empty(t, f.scraper.saved)
 
 	f = savedFixture(t).restart(t, &granting{removed: true})
-	require.Equal(t, []string{"m stale"}, f.awaitSaved(time.Minute), "no node has the target")
-
-	f = savedFixture(t).restart(t, nil)
-	f.now = f.now.Add(2 * time.Minute)
-	f.scraper.o.Storage = promqltest.LoadedStorage(t, "load 100s\n  up{instance=\"a\"} 1x11")
-	require.Empty(t, f.awaitSaved(time.Minute), "a process that did not replace the file has scraped it later")
-	require.Empty(t, f.scraper.saved)
+	require.ElementsMatch(t, []string{"m", "up"}, f.awaitSaved(time.Minute), "no node has the target")
 }
 
 func TestRestartWithOtherJobs(t *testing.T) {
@@ -262,8 +282,11 @@ func TestRestartWithOtherJobs(t *testing.T) {
 		return fmt.Sprintf("\n- {job_name: %s, metrics_path: /%[1]s, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}", name, addr)
 	}
 	o := Options{StateFile: filepath.Join(t.TempDir(), "targets.json")}
+	r := &recorder{samples: map[string][]chunks.Sample{}}
+	o.Appender = r
+	o.Storage = r
 	run := func(jobs string, want ...string) (written []string) {
-		s, r, _ := startScraper(t, o, "scrape_configs:"+jobs)
+		s, _, _ := startScraper(t, o, "scrape_configs:"+jobs)
 		eventually(t, func(c *assert.CollectT) {
 			written = append(written, r.take()...)
 			require.Subset(c, written, want)
@@ -285,22 +308,14 @@ func TestCorruptStateFile(t *testing.T) {
 }
 
 func FuzzSavedTargets(f *testing.F) {
-	series := encodeOne(labels.FromStrings("__name__", "m"))
-	line, err := json.Marshal(&savedTarget{Labels: labels.FromStrings("instance", "a"), Series: series})
-	require.NoError(f, err)
-	f.Add(line)
-	f.Add(series)
+	f.Add([]byte(`{"labels":{"instance":"a"},"lastScrape":1010000,"interval":10000000000,
+		"footprint":{"labels":{"instance":"a"},"overridden":["instance"],"timestamped":["m"],"detached":["m"]}}`))
+	f.Add([]byte(`{"series":"AA==","footprint":{}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		blocks := [][]byte{data, snappy.Encode(nil, data)}
 		targets, _ := decodeSavedTargets(bytes.NewReader(data))
+		fixture := savedFixture(t)
 		for _, saved := range targets {
-			blocks = append(blocks, saved.Series)
-		}
-		for _, block := range blocks {
-			decoded, _ := decodeSeries(block)
-			again, err := decodeSeries(encodeSeries(slices.Values(decoded)))
-			require.NoError(t, err)
-			require.Equal(t, decoded, again, "the series after another encoding")
+			require.True(t, fixture.term.markSavedTarget(&saved, fixture.now.Add(time.Minute)))
 		}
 	})
 }

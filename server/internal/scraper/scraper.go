@@ -44,7 +44,6 @@ type Cluster interface {
 	Epoch() uint64
 	SetCosts(costs map[uint64]float64)
 	Fence(id uint64) (after int64, exclusive bool)
-	Superseded(ctx context.Context, id, grant uint64) (bool, error)
 	Confirm(ctx context.Context, id, grant uint64) (bool, error)
 	httpjson.Peers
 
@@ -67,6 +66,8 @@ type Options struct {
 	Budget      *budget.Budget // for the listings that other nodes request
 	Logger      *slog.Logger   // receives the URLs of targets; see redact.Logs
 	Registerer  prometheus.Registerer
+	// DirectAppender stores the stale markers of series that were found in Storage, without relabeling them. The default is Appender.
+	DirectAppender ingest.Appender
 	// Now returns the time for the timestamps of samples. The default is time.Now.
 	Now func() time.Time
 	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
@@ -93,9 +94,12 @@ type Scraper struct {
 	metrics         metrics
 	pages           *scrapepage.Pool
 	memory          *memoryBudget
+	skips           *skipLedger
+	relabeling      atomic.Uint64   // see SetRelabeling
 	ctx             context.Context // canceled by Close
 	slots           chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
 	writeWarnings   rate.Sometimes
+	skipWarnings    rate.Sometimes
 	inheritWarnings rate.Sometimes
 	saveWarnings    rate.Sometimes
 	listings        singleflight.Group // see onLeader
@@ -109,6 +113,8 @@ type Scraper struct {
 
 	// saved has the targets of earlier processes that may need stale markers. While a term exists, only its watcher uses it.
 	saved []savedTarget
+	// savedFootprints has their footprints by unit. The map is immutable, and nil once their series have expired.
+	savedFootprints atomic.Pointer[map[uint64]footprint]
 
 	// These are set by the first configuration if there is a job or a saved target, before any term starts.
 	loops     *scrapeloop.Manager
@@ -126,6 +132,9 @@ func New(o Options) *Scraper {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
+	if o.DirectAppender == nil {
+		o.DirectAppender = o.Appender
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -141,7 +150,8 @@ func New(o Options) *Scraper {
 	if o.OtherPending == nil {
 		o.OtherPending = func() []providers.Pending { return nil }
 	}
-	s := &Scraper{o: o}
+	s := &Scraper{o: o, skips: newSkipLedger(o.Registerer)}
+	s.skipWarnings.Interval = time.Minute
 	s.writeWarnings.Interval = time.Minute
 	s.inheritWarnings.Interval = time.Minute
 	s.saveWarnings.Interval = time.Minute
@@ -166,7 +176,7 @@ func New(o Options) *Scraper {
 		}
 		return 1
 	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_memory_used_ratio",
-		Help: "Fraction of the memory for scrape targets that is in use on this node. At 1, new or growing targets fail."}, s.memory.usedRatio))
+		Help: "Fraction of the memory for scrape targets that is in use on this node. At 1, new or growing targets are skipped."}, s.memory.usedRatio))
 	o.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_duplicate_endpoints",
 		Help: "Number of URLs that more than one target scrapes. Every node of a cluster counts all of them."}, s.duplicateEndpoints))
 	return s
@@ -175,6 +185,10 @@ func New(o Options) *Scraper {
 // Providers returns the factory of the scraper's service discovery, with which other discovery can share its
 // metrics and its memory limit.
 func (s *Scraper) Providers() *providers.Factory { return s.providers }
+
+// SetRelabeling sets a digest of the rules with which Options.Appender relabels series. It must be called soon after they
+// have changed, so that the series that they have ended get stale markers.
+func (s *Scraper) SetRelabeling(digest uint64) { s.relabeling.Store(digest) }
 
 // Apply replaces the configuration.
 func (s *Scraper) Apply(c *promconfig.Config) error {
@@ -221,13 +235,14 @@ func (s *Scraper) start() (err error) {
 	wg.Go(func() { s.watchMemory(ctx) })
 	if s.o.Cluster != nil {
 		wg.Go(func() { s.watchLeader(ctx) })
+		wg.Go(func() { s.watchSkippedOfPeers(ctx) })
 	}
 	s.stop = sync.OnceFunc(func() {
 		s.saveDiscovered()
 		last := s.term.Load()
 		cancel()
 		wg.Wait()
-		s.saveTargets(last, false)
+		s.saveTargets(last)
 		stopped := make(chan struct{})
 		go func() { s.loops.Wait(); close(stopped) }()
 		select {

@@ -2,6 +2,7 @@ package scraper
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/promconfig"
 	"github.com/strandline-db/strandline/server/internal/redact"
 	"github.com/strandline-db/strandline/shard/model"
@@ -56,7 +58,8 @@ func (b *syncBuffer) String() string {
 
 func startScraper(t *testing.T, o Options, config string) (*Scraper, *recorder, *syncBuffer) {
 	r, log := &recorder{}, &syncBuffer{}
-	o.Appender, o.Logger = r, slog.New(redact.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	o.Appender = cmp.Or[ingest.Appender](o.Appender, r)
+	o.Logger = slog.New(redact.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	s := New(o)
 	t.Cleanup(s.Close)
 	c, err := load(t, promconfig.Sources{}, config)
@@ -163,8 +166,6 @@ func (m member) SetCosts(map[uint64]float64) {}
 func (m member) OfferUnits(map[uint64]uint64, map[uint64][]uint64, map[uint64]bool) {}
 
 func (m member) Fence(uint64) (int64, bool) { return 0, m.Leads() }
-
-func (m member) Superseded(context.Context, uint64, uint64) (bool, error) { return !m.Leads(), nil }
 
 func (m member) Confirm(context.Context, uint64, uint64) (bool, error) { return m.Leads(), nil }
 

@@ -169,7 +169,13 @@ func (s *Scraper) describe(t *term, pool string, target *scrapeloop.Target, b *l
 		Health: string(target.Health()), LastScrape: target.LastScrape(), LastScrapeDuration: target.LastScrapeDuration().Seconds(),
 		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
 	}
-	if err := cmp.Or(target.LastError(), t.storeError(target)); err != nil {
+	skipped := s.skips.last(target)
+	err := cmp.Or(target.LastError(), skipped.err, t.storeError(target))
+	if skipped.incomplete {
+		out.Health = string(scrape.HealthUnknown)
+		err = skipped.err
+	}
+	if err != nil {
 		out.LastError = redact.Text(fmt.Sprintf("%.*v", scrapeloop.MaxErrorLength, err))
 	}
 	return out

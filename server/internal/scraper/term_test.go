@@ -7,16 +7,16 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql/promqltest"
 	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
@@ -24,63 +24,64 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// recorder is an appender that records each sample as "name", "name stale" or "name exemplar".
-type recorder struct {
-	mu       sync.Mutex
-	written  []string
-	times    []int64
-	batches  int
-	failures []error // returned by the next calls
-	reject   error   // for the first series of each batch
-}
-
-func (r *recorder) Append(_ context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.failures) > 0 {
-		err, r.failures = r.failures[0], r.failures[1:]
-		return res, err
-	}
-	r.batches++
-	for _, s := range b.Series {
-		name := string(model.KeyValue(s.Key, "__name__"))
-		if s.To > s.From && value.IsStaleNaN(b.V[s.From]) {
-			name += " stale"
-		}
-		if s.ETo > s.EFrom {
-			name += " exemplar"
-		}
-		r.written, r.times = append(r.written, name), append(r.times, b.T[s.From])
-	}
-	if r.reject != nil {
-		res.Rejected = []model.Rejection{{Err: r.reject}}
-	}
-	return res, nil
-}
-
-func (r *recorder) take() (written []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	written, r.written, r.times = r.written, nil, nil
-	return written
-}
-
 // termFixture drives a term without scrape loops, at times that the test chooses.
 type termFixture struct {
 	*recorder
 	scraper *Scraper
 	term    *term
 	now     time.Time
+	job     *config.ScrapeConfig // of scrapeFully
 	pages   map[*scrapeloop.Target]*scrapepage.Page
 }
 
 func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
-	f := &termFixture{recorder: &recorder{}, now: time.UnixMilli(1e6), pages: map[*scrapeloop.Target]*scrapepage.Page{}}
-	f.scraper = New(Options{Appender: f.recorder, Cluster: cluster, Now: func() time.Time { return f.now }})
+	f := &termFixture{recorder: &recorder{samples: map[string][]chunks.Sample{}}, now: time.UnixMilli(1e6),
+		job: &config.ScrapeConfig{HonorTimestamps: true, HonorLabels: true}, pages: map[*scrapeloop.Target]*scrapepage.Page{}}
+	f.scraper = New(Options{Appender: f, DirectAppender: f.recorder, Storage: f.recorder, Cluster: cluster, Now: func() time.Time { return f.now }})
 	f.term = newTerm(f.scraper, 1)
 	f.scraper.term.Store(f.term)
 	t.Cleanup(f.term.cancel)
 	return f
+}
+
+// Append applies Options.StoredKey, like the write path.
+func (f *termFixture) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	relabeled := *b
+	relabeled.Series = slices.Clone(b.Series)
+	for i := range relabeled.Series {
+		relabeled.Series[i].Key = f.scraper.o.StoredKey(b.Series[i].Key)
+	}
+	return f.recorder.Append(ctx, &relabeled)
+}
+
+// scrapeFully is like the scrape loop: the series get the target's labels, and up is added. It returns the result of takeMarkers.
+func (f *termFixture) scrapeFully(target *scrapeloop.Target, lines ...string) []string {
+	return f.run(target, func(page *scrapepage.Page, tx scrapeloop.Transaction) *scrapepage.Result {
+		body := strings.NewReader(strings.Join(lines, "\n") + "\n# EOF\n")
+		return page.Read(context.Background(), tx.Time().UnixMilli(), scrapepage.Response{ContentType: "application/openmetrics-text", Body: body}, tx.Reserve)
+	})
+}
+
+// fail is scrapeFully for a request that fails.
+func (f *termFixture) fail(target *scrapeloop.Target, err error) []string {
+	return f.run(target, func(page *scrapepage.Page, tx scrapeloop.Transaction) *scrapepage.Result {
+		return page.Fail(tx.Time().UnixMilli(), err)
+	})
+}
+
+func (f *termFixture) run(target *scrapeloop.Target, fetch func(*scrapepage.Page, scrapeloop.Transaction) *scrapepage.Result) []string {
+	f.now = f.now.Add(10 * time.Second)
+	if f.pages[target] == nil {
+		f.pages[target] = f.scraper.pages.NewPage(target.Target, f.job)
+	}
+	tx := f.scraper.Begin(target, f.now)
+	r := fetch(f.pages[target], tx)
+	defer r.Release()
+	if r.Err == nil || !tx.Skip(r) {
+		r.AddReport(0, 0)
+		tx.Commit(r)
+	}
+	return f.takeMarkers()
 }
 
 // newTarget returns a target of the job j. pairs are the names and values of further labels.
@@ -204,10 +205,9 @@ load 100s
   scraped{instance="c", module="other"} 1x10
 `)
 	f.scraper.o.Storage = stored
-	for instance, want := range map[string][]string{"a": {"histogram stale", "scraped stale", "up stale"}, "b": nil, "c": nil, "new": nil} {
-		target := newTarget(instance)
-		target.Report(f.now, 0, errors.New("unreachable"))
-		require.ElementsMatch(t, append(want, "report"), f.scrape(target, "report"), instance)
+	for instance, want := range map[string][]string{"a": {"histogram", "scraped"}, "b": nil, "c": nil, "new": nil} {
+		f.now = time.Unix(1000, 0)
+		require.ElementsMatch(t, want, f.fail(newTarget(instance), errors.New("unreachable")), instance)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestRepeatedSamplesAndExemplars(t *testing.T) {
 	f, target := newTermFixture(t, nil), newTarget("a")
 	f.failures = []error{model.ErrReadOnly}
 	f.scrape(target, "m+", "up")
-	require.ErrorIs(t, f.term.storeError(target), model.ErrReadOnly)
+	require.ErrorIs(t, f.scraper.skips.last(target).err, model.ErrReadOnly)
 	require.EqualValues(t, 2, testutil.ToFloat64(f.scraper.metrics.unwritten))
 	require.Equal(t, []string{"m exemplar", "up"}, f.scrape(target, "m+", "up"))
 	require.NoError(t, f.term.storeError(target))
@@ -244,25 +244,34 @@ func TestTemporaryFailureIsRetried(t *testing.T) {
 	require.Equal(t, []string{"up"}, f.scrape(newTarget("a"), "up"))
 }
 
+// largeSeries returns 100 series with a prefix, whose first scrape has three parts.
+func largeSeries(prefix string) (series []string) {
+	for i := range 100 {
+		series = append(series, fmt.Sprintf("%s%d{a=%q}", prefix, i, strings.Repeat("x", 3*partKeyBytes/100)))
+	}
+	return series
+}
+
 func TestOnlyFirstScrapeOfLargeTargetIsSplit(t *testing.T) {
 	f, target := newTermFixture(t, nil), newTarget("a")
-	scrape := func(prefix string) (batches, samples int) {
-		var series []string
-		for i := range 100 {
-			series = append(series, fmt.Sprintf("%s%d{a=%q}", prefix, i, strings.Repeat("x", 3*partKeyBytes/100)))
-		}
-		f.batches = 0
-		samples = len(f.scrape(target, series...))
-		return f.batches, samples
-	}
 	for _, want := range []struct {
 		prefix           string
 		batches, samples int
 	}{{"m", 3, 100}, {"m", 1, 100}, {"replaced", 1, 200}} {
-		batches, samples := scrape(want.prefix)
-		require.Equal(t, want.batches, batches)
-		require.Equal(t, want.samples, samples)
+		f.batches = 0
+		require.Len(t, f.scrape(target, largeSeries(want.prefix)...), want.samples)
+		require.Equal(t, want.batches, f.batches)
 	}
+}
+
+func TestSplitScrapeIsStoredCompletelyOrNotAtAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTermFixture(t, nil)
+		f.failures = []error{model.ErrReadOnly}
+		require.Empty(t, f.scrape(newTarget("a"), largeSeries("a")...))
+		f.failures = append([]error{nil}, slices.Repeat([]error{model.ErrReadOnly}, 100)...)
+		require.Len(t, f.scrape(newTarget("b"), largeSeries("b")...), 100)
+	})
 }
 
 func TestPendingMarkersAreBounded(t *testing.T) {
@@ -296,14 +305,17 @@ func TestRegainedLeaseStartsANewTerm(t *testing.T) {
 	require.True(t, s.setEpoch(0))
 }
 
-func TestDeposedNodeReportsNoAbsence(t *testing.T) {
-	f, target, down := newTermFixture(t, deposed{}), newTarget("a"), newTarget("b")
+func TestDeposedNodeWritesNothing(t *testing.T) {
+	target := newTarget("a")
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target.Target): 1}})
 	require.Equal(t, []string{"m", "up"}, f.scrape(target, "m", "up"))
+	f.scraper.o.Cluster = deposed{}
+	require.Empty(t, f.scrape(target, "m", "up"))
 	require.Empty(t, f.scrape(target, "up"))
-	down.Report(f.now, 0, errors.New("unreachable"))
-	require.Empty(t, f.scrape(down, "up"))
+	f.fail(newTarget("b"), errors.New("unreachable"))
 	f.checkRemovals(time.Hour)
-	require.Empty(t, f.take())
+	require.Equal(t, 1, f.batches)
+	require.Empty(t, f.scraper.SkippedTargets(), "another node scrapes them")
 }
 
 func TestEndedTermWritesNothing(t *testing.T) {

@@ -2,6 +2,7 @@ package scraper
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/scrapeloop"
@@ -31,12 +32,48 @@ func (tx *transaction) Time() time.Time { return tx.time }
 // Reserve implements scrapeloop.Transaction.
 func (tx *transaction) Reserve(total int64) error { return tx.scraper.memory.reserve(tx.key, total) }
 
+// Skip implements scrapeloop.Transaction.
+func (tx *transaction) Skip(r *scrapepage.Result) bool {
+	reason := fetchSkipReason(r.Err)
+	if reason == "" {
+		return false
+	}
+	s := tx.scraper
+	s.memory.settle(tx.key, r.Memory())
+	s.recordSkip(tx.target, skip{reason: reason, err: fmt.Errorf("the scrape was skipped: %w", r.Err), incomplete: true})
+	s.skipWarnings.Do(func() {
+		s.o.Logger.Warn("skipped a scrape (logged at most once per minute)", "target", tx.target, "err", r.Err)
+	})
+	if tx.term != nil {
+		tx.term.skip(tx.target, tx.start.grant, r)
+	}
+	return true
+}
+
 // Commit implements scrapeloop.Transaction.
 func (tx *transaction) Commit(r *scrapepage.Result) {
 	s := tx.scraper
 	defer s.memory.settle(tx.key, r.Memory())
-	if tx.term == nil {
+	err := tx.store(r)
+	if err == nil {
+		s.skips.recordStored(tx.target)
 		return
+	}
+	reason := storeSkipReason(err)
+	s.recordSkip(tx.target, skip{reason: reason, err: fmt.Errorf("the scrape was not stored: %w", err)})
+	if reason != skipMoved {
+		s.metrics.unwritten.Add(float64(r.Samples()))
+		s.warnOfFailedWrite(tx.target, err)
+	}
+}
+
+func (tx *transaction) store(r *scrapepage.Result) error {
+	s := tx.scraper
+	if tx.term == nil {
+		return errMoved
+	}
+	if err := tx.term.checkOrder(tx.target, tx.start, r.Time); err != nil {
+		return err
 	}
 	defer s.memory.endWrite(s.memory.startWrite(r.WriteBytes()))
 	s.slots <- struct{}{}
@@ -44,7 +81,13 @@ func (tx *transaction) Commit(r *scrapepage.Result) {
 
 	b := s.pages.NewBatch()
 	defer b.Release()
-	tx.term.commit(tx.target, tx.start, r, b)
+	return tx.term.commit(tx.target, tx.start.grant, r, b)
+}
+
+func (s *Scraper) warnOfFailedWrite(target *scrapeloop.Target, err error) {
+	s.writeWarnings.Do(func() {
+		s.o.Logger.Warn("failed to store a scrape (logged at most once per minute)", "target", target, "err", err)
+	})
 }
 
 // rejectedSamples estimates the samples of a response that failed only because other targets use the memory. Otherwise, it returns 0.

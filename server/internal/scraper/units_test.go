@@ -26,18 +26,15 @@ type granting struct {
 	after    int64 // see Cluster.Fence
 	doubtful bool  // the lease has not been renewed recently
 	replaced bool  // the leader has granted the targets to another node
+	err      error // of Confirm
 }
 
 func (g *granting) Grant(id uint64) uint64 { return g.grants[id] }
 
 func (g *granting) Fence(uint64) (int64, bool) { return g.after, !g.doubtful }
 
-func (g *granting) Superseded(_ context.Context, id, grant uint64) (bool, error) {
-	return g.replaced || grant != g.grants[id], nil
-}
-
 func (g *granting) Confirm(_ context.Context, id, grant uint64) (bool, error) {
-	return g.removed || grant != 0 && grant == g.grants[id], nil
+	return g.removed || !g.replaced && grant != 0 && grant == g.grants[id], g.err
 }
 
 // indexOf returns the index of one job with static targets.

@@ -1,0 +1,108 @@
+package scraper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/scrapeloop"
+	"github.com/strandline-db/strandline/server/internal/scrapepage"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// grow scrapes a response that requires more memory than the target has.
+func (f *termFixture) grow(target *scrapeloop.Target) []string {
+	var lines []string
+	for i := range 1000 {
+		lines = append(lines, fmt.Sprintf("new%d 1", i))
+	}
+	return f.scrapeFully(target, lines...)
+}
+
+func TestOwnFailureIsNoEvidence(t *testing.T) {
+	target := newTarget("a", "job", "j", "namespace", "system")
+	for reason, scrape := range map[skipReason]func(*termFixture){
+		skipMemory: func(f *termFixture) {
+			f.scraper.LimitTargetBytes(0)
+			f.grow(target)
+			f.scraper.LimitTargetBytes(1 << 30)
+		},
+		skipWriteFailed: func(f *termFixture) {
+			f.failures = []error{model.ErrReadOnly}
+			f.scrapeFully(target, "m 1", "ended 1")
+		},
+		skipOpenFiles: func(f *termFixture) { f.fail(target, &net.OpError{Err: syscall.EMFILE}) },
+		skipPaused:    func(f *termFixture) { f.fail(target, scrapeloop.ErrPaused) },
+	} {
+		for _, scrapes := range []int{1, scrapepage.MaxFailedScrapes + 1} {
+			f := newTermFixture(t, nil)
+			f.scrapeFully(target, "m 1", "ended 1")
+			for range scrapes {
+				scrape(f)
+			}
+			skips := f.scraper.skips
+			require.Equal(t, 1, f.batches, reason)
+			require.EqualValues(t, scrapes, testutil.ToFloat64(skips.total.WithLabelValues(string(reason))), reason)
+			require.EqualValues(t, 1, skips.count(reason), reason)
+			require.Regexp(t, "^the scrape was (skipped|not stored): ", f.scraper.describe(f.term, "j", target, labels.NewBuilder(labels.EmptyLabels())).LastError)
+
+			require.Equal(t, []string{"ended"}, f.scrapeFully(target, "m 1"), reason)
+			require.Zero(t, skips.count(reason))
+			require.Equal(t, []labels.Labels{labels.FromStrings("instance", "a", "job", "j")}, f.scraper.SkippedTargets())
+			f.scrapeFully(target, "m 1")
+			require.Empty(t, f.scraper.SkippedTargets())
+		}
+	}
+}
+
+func TestOwnLimitOfTargetFailsEvenWithoutMemory(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	f.job.SampleLimit = 1
+	f.scrapeFully(target, "m 1")
+	f.scraper.LimitTargetBytes(0)
+	require.Equal(t, []string{"m"}, f.scrapeFully(target, "m 1", "a 1", "b 1"))
+	require.Empty(t, f.scraper.SkippedTargets())
+}
+
+func TestSkippedSuccessorEndsNoSeries(t *testing.T) {
+	f, old, successor := newTermFixture(t, nil), newTarget("a"), newTarget("a", "__metrics_path__", "/other")
+	f.scrapeFully(old, "m 1", "ended 1")
+	f.fail(successor, scrapeloop.ErrPaused)
+	f.checkRemovals(time.Minute, successor)
+	require.Empty(t, f.take())
+	require.Zero(t, f.term.mu.table.Len(), "the series in memory")
+	require.Equal(t, []string{"ended"}, f.scrapeFully(successor, "m 1"))
+	require.Equal(t, []string{"m"}, f.fail(successor, errors.New("unreachable")))
+}
+
+// pair is a cluster with one other node.
+type pair struct {
+	Cluster
+	other *Scraper
+}
+
+func (p pair) AskPeers(ctx context.Context, path, query string) ([][]byte, []string) {
+	_, body := httpjson.NewCallMux(p.other.Calls()).Serve(ctx, path, query)
+	return [][]byte{body}, nil
+}
+
+func TestSkippedTargetsOfOtherNodes(t *testing.T) {
+	other := newTermFixture(t, nil)
+	other.fail(newTarget("a"), scrapeloop.ErrPaused)
+	s := New(Options{Cluster: pair{other: other.scraper}})
+	s.pollSkippedOfPeers(t.Context())
+	require.Equal(t, []labels.Labels{labels.FromStrings("instance", "a")}, s.SkippedTargets())
+
+	other.scraper.skips.retain(nil)
+	s.pollSkippedOfPeers(t.Context())
+	require.Empty(t, s.SkippedTargets(), "the target was removed")
+}
