@@ -114,6 +114,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineObjectCleanupFails":      `strandline_object_store_gc_failing{instance="c"} 1x360`,
 		"StrandlineObjectDeletionPending":   `strandline_object_store_gc_unusual_deletion{instance="c"} 1x360`,
 		"StrandlineKafkaLag":                `strandline_kafka_lag_seconds{instance="c",topic="metrics"} 0+1x360`,
+		"StrandlineScrapesSkipped":          `strandline_scrape_skipped_targets{instance="c",reason="memory"} 2x360`,
 		"StrandlineKafkaUnreachable":        `strandline_kafka_up{instance="c"} 0x360`,
 		"StrandlineKafkaRecordsSkipped":     `strandline_kafka_skipped_records_total{instance="c",topic="metrics",reason="invalid"} 0+1x360`,
 		"StrandlineRemoteWriteBehind":       `strandline_remote_write_lag_seconds{instance="c",destination="d"} 0+60x360`,
@@ -141,7 +142,7 @@ func TestOwnAlerts(t *testing.T) {
 		return faults[alert] + "\n\t" + strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d"`)
 	}
 	outage := strings.Join([]string{faults["StrandlineWritesFail"], faults["StrandlineQueriesFail"], faults["StrandlineRulesFail"],
-		faults["StrandlineRuleEvaluationsMissed"], faults["StrandlineReplicaBehind"]}, "\n\t")
+		faults["StrandlineRuleEvaluationsMissed"], faults["StrandlineReplicaBehind"], faults["StrandlineScrapesSkipped"]}, "\n\t")
 	for alert, series := range map[string][]string{
 		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineMoveFailing"], faults["StrandlineUnderReplicated"],
 			`strandline_cluster_peer_connected{job="strandline",instance="c",peer="n3"} 0x360`},

@@ -115,6 +115,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 		Starting: s.collector.Starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
 		Clock: env.clock(), Logger: env.log, Registerer: env.reg}
+	o.SkippedTargets = s.collector.SkippedTargets
 	if c.Isolated {
 		o.Leadership = neverLeads{}
 	} else if store.cluster != nil {

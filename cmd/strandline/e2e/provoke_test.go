@@ -45,7 +45,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": pauseOften, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
-		"WebhookBehind": breakWebhook,
+		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -209,6 +209,25 @@ func scrapeLargeTargets(t *testing.T, d *drill) {
 	d.fires(t)
 	s.terminate(t)
 	serveAt(t, s.addr(), dir, d.flags()...)
+}
+
+func scrapeTooManyTargets(t *testing.T, d *drill) {
+	exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		for n := range 6000 {
+			fmt.Fprintf(w, "m{n=\"%d\"} 1\n", n)
+		}
+	}))
+	t.Cleanup(exporter.Close)
+	jobs := "global: {scrape_interval: 1s}\nscrape_configs:\n"
+	for i := range 12 {
+		jobs += fmt.Sprintf("- {job_name: j%d, static_configs: [{targets: [%q]}]}\n", i, exporter.Listener.Addr())
+	}
+	file := filepath.Join(t.TempDir(), "prometheus.yml")
+	write(t, file, "scrape_configs: []")
+	s := d.single(t, t.TempDir(), "--scrape-config", file, "--scrape-memory-bytes=10MiB")
+	reloadWith(t, s, file, jobs)
+	d.fires(t, "ScrapeMemoryLow") // the early warning
+	reloadWith(t, s, file, "scrape_configs: []")
 }
 
 // outgrowMemory lowers the memory limit below what the process needs, because a flood of series is

@@ -114,7 +114,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Scrape targets need {{ $value | humanizePercentage }} of the memory for scraping. In a cluster, this assumes that one node is down.
-      description: Targets that do not fit are reported as down, for example during a rolling restart. Raise the memory limit or scrape-memory-bytes, add nodes, or scrape fewer series.
+      description: The scrapes of targets that do not fit are skipped, for example during a rolling restart. Raise the memory limit or scrape-memory-bytes, add nodes, or scrape fewer series.
   - alert: StrandlineWebhookBehind
     expr: >-
       max without (instance, node) (strandline_webhook_lag_seconds > 60
@@ -284,6 +284,16 @@ groups:
     annotations:
       summary: More than 5% of write requests to {{ or $labels.node $labels.instance }} are failing.
       description: Check the server log for the cause. Senders buffer the samples and retry for a limited time.
+  - alert: StrandlineScrapesSkipped
+    expr: >-
+      max without (instance, node) (max_over_time(strandline_scrape_skipped_targets[1m]) > 0
+      unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1))
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: 'Strandline cannot scrape or store some targets (reason: {{ $labels.reason }}), so their alerts can neither fire nor resolve.'
+      description: The Targets page of the web UI shows the error of each target. If the reason is memory, raise the memory limit or scrape-memory-bytes, or add nodes. See `strandline manual scraping`.
   - alert: StrandlineKafkaUnreachable
     expr: max without (instance, node) (strandline_kafka_up == 0)
     for: 5m
