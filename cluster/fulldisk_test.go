@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -65,6 +68,37 @@ func TestRemediesWithAllDisksFull(t *testing.T) {
 				return nil
 			})
 		}
+		c.checkAll()
+	})
+}
+
+// TestMostDisksNearlyFull checks that clients are not all sent to the only node that has space.
+func TestMostDisksNearlyFull(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		full := map[string]*atomic.Bool{"n1": {}, "n2": {}, "n3": {}}
+		c := emptyTrio(t, Options{}, func(name string) vfs.FS { return nearlyFullFS{full: full[name]} })
+		c.engine = func(_ string, o *engine.Options) { o.MinFreeBytes = 5 << 20 }
+		c.startAll()
+		c.mustWrite("n1", 0, 10)
+		n1 := c.nodes["n1"].node
+		fill := func(name string) {
+			full[name].Store(true)
+			c.awaitReadOnly(name)
+			time.Sleep(5 * time.Second)
+		}
+
+		fill("n1")
+		require.ErrorIs(t, n1.Ready(), model.ErrReadOnly)
+		require.ErrorIs(t, c.write("n1", 10, 10), model.ErrReadOnly)
+
+		fill("n2")
+		require.NoError(t, n1.Ready())
+		require.Zero(t, n1.Penalty("n2", DutyScrape))
+		c.mustWrite("n1", 10, 10)
+		c.mustWrite("n2", 20, 10)
+
+		fill("n3")
+		require.ErrorIs(t, c.write("n1", 30, 10), model.ErrReadOnly)
 		c.checkAll()
 	})
 }

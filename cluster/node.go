@@ -210,6 +210,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.settings.Set(n.opts.Settings)
 	n.health = newHealthMonitor(n)
 	r.SetWriteClock(n.Now)
+	r.TolerateLowDisk(n.keepsWriting)
 	n.shards = &localShards{opts: &n.opts, storage: n.storage, groups: &n.groups, clusterMap: n.clusterMap}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}

@@ -21,7 +21,8 @@ type (
 	// Duty is a responsibility that only healthy nodes should have.
 	Duty = health.Duty
 	// Conditions are the problems that a node detects outside of its storage: why no Alertmanager accepts its
-	// alerts, and why its service Discovery has not synchronized. An empty string means that there is no problem.
+	// alerts, why its service Discovery has not synchronized, and which scrape Targets only other nodes can reach.
+	// An empty string means that there is no problem.
 	Conditions = health.Conditions
 )
 
@@ -99,3 +100,6 @@ func (n *Node) probeHealth(ctx context.Context, node string, own health.Report) 
 	}
 	return response.Health, time.UnixMilli(response.Now), nil
 }
+
+// keepsWriting reports whether this node accepts samples although its disk is nearly full.
+func (n *Node) keepsWriting() bool { return health.KeepsWriting(n.Health()[n.name]) }

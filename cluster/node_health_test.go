@@ -147,13 +147,14 @@ func TestNodeThatCannotConnectIsNotReady(t *testing.T) {
 	})
 }
 
-func TestSlowNodeDoesNotLead(t *testing.T) {
+func TestDistantNodeIsHealthyButDoesNotLead(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		s.delay.Store(int64(55 * time.Millisecond))
-		c.awaitCauses(health.CauseSlow)
-		time.Sleep(time.Second) // A node that noticed the delay later than n1 may be transferring a group back to it.
+		time.Sleep(15 * time.Second) // A node that noticed the delay later than n1 may be transferring a group back to it.
+		c.awaitCauses()
 		c.leads("n1", false)
 		c.holdsFor(20*time.Second, "n1 does not lead", func() bool { return c.leading("n1") == 0 })
+		require.Zero(t, c.nodes["n2"].node.Penalty("n1", DutyScrape))
 		s.delay.Store(0)
 		c.awaitCauses()
 		c.leads("n1", true)
@@ -186,7 +187,7 @@ func TestWrongClock(t *testing.T) {
 		c.checkAll()
 
 		c.awaitCauses(health.CauseClock)
-		require.ErrorContains(t, sick.Ready(), "this node has a clock that is 5m0s behind the cluster's median")
+		require.NoError(t, sick.CheckHealth())
 		c.await("another metadata leader", func() error {
 			if sick.LeadsMetadata() {
 				return errors.New("n1 leads")
@@ -201,7 +202,8 @@ func TestReadinessDoesNotWaitForAnUnhealthyNode(t *testing.T) {
 		for _, name := range []string{"n2", "n3"} {
 			c.nodes[name].node.ReportConditions(func() Conditions { return Conditions{Discovery: "pods"} })
 		}
-		s.clock.Store(int64(10 * time.Minute))
+		s.inbound.Store(true)
+		c.net.end(func(_, to string) bool { return to == "n1:1" })
 		time.Sleep(20 * time.Second)
 		require.Error(t, c.nodes["n1"].node.Ready())
 		require.NoError(t, c.nodes["n2"].node.Ready())

@@ -37,7 +37,11 @@ func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResul
 
 // appendable returns the reason why Append rejects writes, or nil.
 func (db *DB) appendable() error {
-	if err := db.writable(); err != nil {
+	err := db.writable()
+	if tolerate := db.tolerateLowDisk.Load(); err != nil && tolerate != nil && (*tolerate)() {
+		err = db.urgentlyWritable()
+	}
+	if err != nil {
 		return err
 	}
 	if db.limiter.ExcessSampleBytes()/2 > db.opts.HeadBytes {

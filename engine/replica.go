@@ -58,6 +58,12 @@ func (r *Replicas) Now() time.Time { return r.db.opts.Clock.Now() }
 // Senders do not retry those, so a node whose own clock is wrong must use that of its cluster.
 func (r *Replicas) SetWriteClock(now func() time.Time) { r.db.writeClock.Store(&now) }
 
+// TolerateLowDisk sets a function that is called for each Append while the disk is nearly full. If it returns true,
+// Append may use half of Options.MinFreeBytes, as replication does.
+//
+// Cluster only.
+func (r *Replicas) TolerateLowDisk(tolerate func() bool) { r.db.tolerateLowDisk.Store(&tolerate) }
+
 // ScrubRate returns Options.ScrubRate.
 func (r *Replicas) ScrubRate() int64 { return r.db.opts.ScrubRate }
 

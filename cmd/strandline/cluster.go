@@ -210,7 +210,7 @@ func writeRedundancy(w io.Writer, s *cluster.Status) {
 	}
 	for i := range s.Nodes {
 		if s.Nodes[i].DiskFull {
-			fmt.Fprintf(w, "\nwarning: node %s has less than min-free-bytes of disk space and rejects writes; free some space\n", s.Nodes[i].Name)
+			fmt.Fprintf(w, "\nwarning: node %s has less than min-free-bytes of disk space; free some, or it rejects writes\n", s.Nodes[i].Name)
 		}
 	}
 	if len(s.Nodes) == 1 {

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,10 +9,11 @@ import (
 	"time"
 )
 
-// A node is slow if its round-trip time exceeds the typical one by both the margin and the factor.
+// A node is distant or slow if its round-trip time exceeds the typical one by both the margin and the factor.
 const (
-	slowMargin = 50 * time.Millisecond
-	slowFactor = 3
+	distantMargin   = 50 * time.Millisecond
+	slowMargin      = 250 * time.Millisecond // more than the distance between most regions
+	roundTripFactor = 3
 )
 
 // snapshot is what one node knows at one time.
@@ -42,9 +44,10 @@ func diagnose(s snapshot) map[string]Record {
 	running := d.findDown()
 	d.collectLinks(running)
 	d.findFailingLinks()
-	d.findUnstable()
+	d.findUnstable(running)
 	d.findSlow(running)
 	d.findWrongClocks(running)
+	d.findFullDisks(running)
 	d.copyConditions(running)
 
 	out := make(map[string]Record, len(d.records))
@@ -132,11 +135,45 @@ func (d *diagnosis) findFailingLinks() {
 	}
 }
 
-func (d *diagnosis) findUnstable() {
-	culprits, _ := blame(d.members, d.links, func(l Link) bool { return l.Flapping })
+// findUnstable compares each link with the typical one, so that no node is blamed if most are overloaded alike.
+func (d *diagnosis) findUnstable(running []string) {
+	_, typical := measureInbound(d, running, func(l Link) (int, bool) {
+		return l.Outages, l.Outages > 0 || !l.Flapping // the previous release does not count them
+	})
+	culprits, _ := blame(d.members, d.links, func(l Link) bool {
+		return l.Flapping && max(l.Outages, flappingOutages) >= flappingOutages+2*typical
+	})
 	for _, c := range culprits {
 		d.add(c.node, CauseUnstable, "has paused, restarted or lost its connections repeatedly")
 	}
+}
+
+// measureInbound returns the median of a measure over the links to each node, and the median of those. It skips the
+// links for which measure returns false.
+func measureInbound[T cmp.Ordered](d *diagnosis, running []string, measure func(Link) (T, bool)) (byNode map[string]T, typical T) {
+	byNode = map[string]T{}
+	for _, to := range running {
+		var values []T
+		for _, from := range running {
+			link, known := d.links[edge{from, to}]
+			if value, ok := measure(link); known && ok {
+				values = append(values, value)
+			}
+		}
+		if len(values) > 0 {
+			byNode[to] = lowMedian(values)
+		}
+	}
+	if len(byNode) > 0 {
+		typical = lowMedian(slices.Collect(maps.Values(byNode)))
+	}
+	return byNode, typical
+}
+
+// lowMedian requires at least one value. It sorts the slice.
+func lowMedian[T cmp.Ordered](values []T) T {
+	slices.Sort(values)
+	return values[(len(values)-1)/2]
 }
 
 // culprit is a node most of whose links in one direction are bad.
@@ -155,18 +192,37 @@ func (c *culprit) edgeWith(peer string) edge {
 	return edge{c.node, peer}
 }
 
+// compareGuilt orders culprits by their share of bad links. If the shares are equal, the inbound one is greater,
+// because a port that is blocked on most nodes also spoils most outbound links of the others.
+func compareGuilt(a, b culprit) int {
+	if order := cmp.Compare(len(a.peers)*b.total, len(b.peers)*a.total); order != 0 || a.inbound == b.inbound {
+		return order
+	}
+	if a.inbound {
+		return 1
+	}
+	return -1
+}
+
 // blame explains the bad links with as few nodes as possible, and returns the bad links that remain. It starts with
-// the node that has the largest share of them, because a bad node also spoils one link of each healthy one.
+// the nodes that have the largest share of them, because a bad node also spoils one link of each healthy one. Equally
+// bad nodes are blamed together, so the result does not depend on their names.
 func blame(nodes []string, links map[edge]Link, bad func(Link) bool) (culprits []culprit, rest []edge) {
 	links = maps.Clone(links)
 	for {
-		worst := worstNode(nodes, links, bad)
-		if len(worst.peers) == 0 {
+		suspects := findSuspects(nodes, links, bad)
+		if len(suspects) == 0 {
 			break
 		}
-		culprits = append(culprits, worst)
-		for _, peer := range nodes {
-			delete(links, worst.edgeWith(peer))
+		worst := slices.MaxFunc(suspects, compareGuilt)
+		for _, c := range suspects {
+			if compareGuilt(c, worst) < 0 {
+				continue
+			}
+			culprits = append(culprits, c)
+			for _, peer := range nodes {
+				delete(links, c.edgeWith(peer))
+			}
 		}
 	}
 	for e, link := range links {
@@ -177,10 +233,9 @@ func blame(nodes []string, links map[edge]Link, bad func(Link) bool) (culprits [
 	return culprits, rest
 }
 
-// worstNode returns the node with the largest share of bad links in one direction, if that is more than half. A single
-// bad link is not enough, because either end can be at fault.
-func worstNode(nodes []string, links map[edge]Link, bad func(Link) bool) culprit {
-	worst := culprit{total: 1}
+// findSuspects returns the nodes of which more than half of the links in one direction are bad. A single bad link is
+// not enough, because either end can be at fault.
+func findSuspects(nodes []string, links map[edge]Link, bad func(Link) bool) (suspects []culprit) {
 	for _, node := range nodes {
 		for _, inbound := range []bool{true, false} {
 			c := culprit{node: node, inbound: inbound}
@@ -194,36 +249,26 @@ func worstNode(nodes []string, links map[edge]Link, bad func(Link) bool) culprit
 					c.peers = append(c.peers, peer)
 				}
 			}
-			isMajority := len(c.peers) >= 2 && 2*len(c.peers) > c.total
-			if isMajority && len(c.peers)*worst.total > len(worst.peers)*c.total {
-				worst = c
+			if len(c.peers) >= 2 && 2*len(c.peers) > c.total {
+				suspects = append(suspects, c)
 			}
 		}
 	}
-	return worst
+	return suspects
 }
 
 // findSlow compares each node with the typical one, so that a cluster whose links are all slow is healthy.
 func (d *diagnosis) findSlow(running []string) {
-	roundTrips := map[string]time.Duration{}
-	for _, to := range running {
-		var measured []time.Duration
-		for _, from := range running {
-			if link, ok := d.links[edge{from, to}]; ok && !link.Failing {
-				measured = append(measured, link.RoundTrip)
-			}
-		}
-		if len(measured) > 0 {
-			roundTrips[to] = medianOf(measured).low
-		}
-	}
-	if len(roundTrips) == 0 {
-		return
-	}
-	typical := medianOf(slices.Collect(maps.Values(roundTrips))).low
+	roundTrips, typical := measureInbound(d, running, func(l Link) (time.Duration, bool) { return l.RoundTrip, !l.Failing })
 	for node, roundTrip := range roundTrips {
 		d.records[node].RoundTrip = roundTrip.Seconds()
-		if roundTrip > typical+slowMargin && roundTrip > slowFactor*typical {
+		if roundTrip <= roundTripFactor*typical {
+			continue
+		}
+		if roundTrip > typical+distantMargin {
+			d.add(node, causeDistant, "")
+		}
+		if roundTrip > typical+slowMargin {
 			d.add(node, CauseSlow, fmt.Sprintf("has a round-trip time of %s, compared with %s for the other nodes",
 				roundTrip.Round(time.Millisecond), typical.Round(100*time.Microsecond)))
 		}
@@ -244,20 +289,43 @@ func (d *diagnosis) findWrongClocks(running []string) {
 	}
 }
 
+// findFullDisks adds the state of the disks. It is not a comparison, so all nodes can have this problem.
+func (d *diagnosis) findFullDisks(running []string) {
+	withSpace := 0
+	for _, node := range running {
+		if !d.reports[node].DiskFull {
+			withSpace++
+		}
+	}
+	spaceIsScarce := withSpace > 0 && 2*withSpace < len(d.members)
+	for _, node := range running {
+		report := d.reports[node]
+		record := d.records[node]
+		record.SpareBytes = report.SpareBytes
+		record.DiskCritical = report.DiskCritical
+		if report.DiskFull {
+			d.add(node, CauseDisk, "has less free disk space than min-free-bytes")
+			record.keepsWriting = spaceIsScarce && !report.DiskCritical
+		}
+	}
+}
+
 // copyConditions adds the problems that the nodes have detected themselves.
 func (d *diagnosis) copyConditions(running []string) {
+	d.copyCondition(running, CauseAlertmanager, "cannot deliver alerts: ", func(r Report) string { return r.Alertmanager })
+	d.copyCondition(running, CauseDiscovery, "has incomplete service discovery: ", func(r Report) string { return r.Discovery })
+	d.copyCondition(running, CauseTargets, "cannot reach scrape targets that other nodes reach: ", func(r Report) string { return r.Targets })
+}
+
+// copyCondition adds one condition, unless all nodes report it. Its cause is then outside of the cluster.
+func (d *diagnosis) copyCondition(running []string, cause Cause, prefix string, condition func(Report) string) {
+	anyUnaffected := slices.ContainsFunc(running, func(node string) bool {
+		r, ok := d.reports[node]
+		return ok && condition(r) == ""
+	})
 	for _, node := range running {
-		r := d.reports[node]
-		d.records[node].SpareBytes = r.SpareBytes
-		d.records[node].DiskCritical = r.DiskCritical
-		if r.DiskFull {
-			d.add(node, CauseDisk, "has less free disk space than min-free-bytes")
-		}
-		if r.Alertmanager != "" {
-			d.add(node, CauseAlertmanager, "cannot deliver alerts: "+r.Alertmanager)
-		}
-		if r.Discovery != "" {
-			d.add(node, CauseDiscovery, "has incomplete service discovery: "+r.Discovery)
+		if text := condition(d.reports[node]); text != "" && anyUnaffected {
+			d.add(node, cause, prefix+text)
 		}
 	}
 }

@@ -13,6 +13,8 @@
 //  3. Record.Penalty ranks a node for one Duty (duty.go). A duty goes to the candidates with the lowest penalty,
 //     so it is still performed if all nodes have the same problem.
 //
+// The result does not depend on the names of the nodes, and a symptom that all nodes share is attributed to none.
+//
 // Each node decides for itself. The decisions of different nodes can differ for a few seconds, so they affect
 // only availability, and never safety.
 //

@@ -14,32 +14,48 @@ const (
 
 // obstacles returns the causes that impair a duty, most severe first.
 //
-// A single failing link does not move work, because a third node relays the requests. A slow or unstable node
-// stays ready, because it still serves correct results, and a node that is not ready blocks rollouts. Incomplete
-// discovery does not move work, because a node offers only the targets and groups that it knows.
+// Work and clients leave a node only if it cannot handle them, because moving them loads the other nodes:
+//
+//   - A third node relays the requests of a single failing link.
+//   - A slow or unstable node loses its work only if it misses the renewal of its lease.
+//   - A node with a wrong clock uses Monitor.Time. It only avoids the metadata leadership, which a node of the
+//     previous release would otherwise receive and return indefinitely.
+//   - A node is assigned only the targets and groups that it has discovered and can reach.
 func (d Duty) obstacles() []Cause {
 	causes := []Cause{CauseDown, CauseIsolated, CauseOutbound, CauseInbound}
 	switch d {
 	case DutyLead:
-		return append(causes, CauseDisk, CauseUnstable, CauseSlow, CauseLink)
+		return append(causes, CauseDisk, CauseUnstable, causeDistant, CauseLink)
 	case DutyCoordinate:
-		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseLink, CauseSlow)
-	case DutyServe:
-		return append(causes, CauseDisk, CauseClock)
-	case DutyScrape:
-		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseSlow)
+		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseLink, causeDistant)
 	case DutyRules:
-		return append(causes, CauseAlertmanager, CauseClock, CauseDisk, CauseUnstable, CauseSlow)
+		return append(causes, CauseAlertmanager, CauseDisk)
 	}
-	return causes
+	return append(causes, CauseDisk)
 }
+
+// impairs reports whether the node has one of the obstacles of a duty.
+func (r Record) impairs(d Duty, cause Cause) bool {
+	switch {
+	case cause == causeDistant:
+		return r.distant || r.Has(CauseSlow)
+	case cause == CauseDisk && r.keepsWriting:
+		return d != DutyServe && d != DutyScrape
+	}
+	return r.Has(cause)
+}
+
+// KeepsWriting reports whether a node should accept samples although its disk is nearly full. That is the case while
+// only a minority of the nodes has space. They could not serve all clients and targets, and the node would replicate
+// their samples anyway.
+func KeepsWriting(r Record) bool { return r.keepsWriting }
 
 // Penalty ranks a node for a duty. It is 0 if nothing impairs the duty. One cause outweighs all less severe ones together.
 func (r Record) Penalty(d Duty) int {
 	penalty := 0
 	for _, cause := range d.obstacles() {
 		penalty *= 2
-		if r.Has(cause) && !(cause == CauseUnstable && r.overloaded) {
+		if r.impairs(d, cause) {
 			penalty++
 		}
 	}
@@ -50,7 +66,8 @@ func (r Record) Penalty(d Duty) int {
 func (r Record) Obstacle(d Duty) (Problem, bool) {
 	for _, cause := range d.obstacles() {
 		for _, p := range r.Problems {
-			if p.Cause == cause {
+			isObstacle := p.Cause == cause || p.Cause == CauseSlow && cause == causeDistant
+			if isObstacle && r.impairs(d, cause) {
 				return p, true
 			}
 		}
@@ -63,7 +80,8 @@ func (r Record) Obstacle(d Duty) (Problem, bool) {
 // Neither does being down: whether that costs a quorum depends on the placement of the replicas.
 func (r Record) BlocksRestartOf(other Record) (Problem, bool) {
 	for _, p := range r.Problems {
-		if p.Cause != CauseDown && p.Cause != CauseSlow && !other.Has(p.Cause) {
+		harmless := p.Cause == CauseDown || p.Cause == CauseSlow || p.Cause == CauseClock || p.Cause == CauseTargets
+		if !harmless && !other.Has(p.Cause) {
 			return p, true
 		}
 	}

@@ -18,9 +18,9 @@ func (c Cause) delays() (onset, recovery time.Duration) {
 		return 2 * time.Second, 10 * time.Second
 	case CauseClock:
 		return time.Second, 10 * time.Second
-	case CauseLink, CauseAlertmanager:
+	case CauseLink, CauseAlertmanager, CauseTargets:
 		return 5 * time.Second, 10 * time.Second
-	case CauseSlow:
+	case CauseSlow, causeDistant:
 		return 5 * time.Second, 20 * time.Second
 	case CauseUnstable:
 		return time.Second, 10 * time.Second
@@ -73,27 +73,17 @@ func confirm(previous history, diagnosed map[string]Record, now time.Time) (hist
 		records[node] = r
 	}
 	for key, f := range next {
-		if f.confirmed {
-			r := records[key.node]
+		if !f.confirmed {
+			continue
+		}
+		r := records[key.node]
+		if key.cause == causeDistant {
+			r.distant = true
+		} else {
 			r.Problems = append(r.Problems, Problem{Cause: key.cause, Detail: f.detail, Since: f.first.UTC()})
 			slices.SortFunc(r.Problems, func(a, b Problem) int { return cmp.Compare(a.Cause, b.Cause) })
-			records[key.node] = r
 		}
+		records[key.node] = r
 	}
-	markOverload(records)
 	return next, records
-}
-
-// markOverload sets Record.overloaded.
-func markOverload(records map[string]Record) {
-	unstable := 0
-	for _, r := range records {
-		if r.Has(CauseUnstable) {
-			unstable++
-		}
-	}
-	for node, r := range records {
-		r.overloaded = 2*unstable > len(records)
-		records[node] = r
-	}
 }

@@ -81,7 +81,8 @@ func (p *peer) recentOutages(now time.Time) []time.Time {
 
 // link returns the state of the link to the peer, and whether it is known.
 func (p *peer) link(now time.Time) (Link, bool) {
-	l := Link{Failing: p.failures >= failingProbes, Flapping: len(p.recentOutages(now)) >= flappingOutages}
+	outages := len(p.recentOutages(now))
+	l := Link{Failing: p.failures >= failingProbes, Flapping: outages >= flappingOutages, Outages: outages}
 	if len(p.roundTrips) > 0 {
 		l.RoundTrip = slices.Min(p.roundTrips)
 	}

@@ -23,6 +23,7 @@ type Report struct {
 type Conditions struct {
 	Alertmanager string `json:"alertmanager,omitempty"` // why no Alertmanager accepts its alerts
 	Discovery    string `json:"discovery,omitempty"`    // why its service discovery has not synchronized
+	Targets      string `json:"targets,omitempty"`      // the scrape targets that it cannot reach, although other nodes can
 	// Discovering is set while Discovery is expected to improve, because the node has just started. It distinguishes
 	// such a node from the others if one provider fails on all of them.
 	Discovering bool `json:"discovering,omitempty"`
@@ -32,6 +33,7 @@ type Conditions struct {
 type Link struct {
 	Failing   bool          `json:"failing,omitempty"`
 	Flapping  bool          `json:"flapping,omitempty"`  // it has been interrupted repeatedly
+	Outages   int           `json:"outages,omitempty"`   // the number of recent interruptions
 	RoundTrip time.Duration `json:"roundTrip,omitempty"` // the minimum of the recent probes
 }
 
@@ -51,7 +53,12 @@ const (
 	CauseDisk         Cause = "disk"         // its disk is nearly full
 	CauseAlertmanager Cause = "alertmanager" // see Conditions
 	CauseDiscovery    Cause = "discovery"    // see Conditions
+	CauseTargets      Cause = "targets"      // see Conditions
 )
+
+// causeDistant means that a node is so far from the others that it should not lead. That can be intended, so
+// it is not reported as a problem.
+const causeDistant Cause = "distant"
 
 // Problem is a reason why a node is unhealthy.
 type Problem struct {
@@ -75,8 +82,8 @@ type Record struct {
 	// Deprecated: Every release that can share a cluster with this one reports its health.
 	Legacy bool `json:"legacy,omitempty"`
 
-	// overloaded is set if most nodes are unstable. Moving their duties would then overload the others too.
-	overloaded bool
+	distant      bool // see causeDistant
+	keepsWriting bool // see KeepsWriting
 }
 
 // Has reports whether the node has a problem with the cause.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -59,17 +60,17 @@ type world struct {
 }
 
 type faults struct {
-	stopped  map[string]bool
-	local    map[string]Report
-	clocks   map[string]time.Duration
-	delays   map[string]time.Duration
-	blocked  map[edge]bool
-	flapping map[edge]bool
+	stopped map[string]bool
+	local   map[string]Report
+	clocks  map[string]time.Duration
+	delays  map[string]time.Duration
+	blocked map[edge]bool
+	outages map[edge]int
 }
 
 func (w *world) heal() {
 	w.faults = faults{stopped: map[string]bool{}, local: map[string]Report{}, clocks: map[string]time.Duration{},
-		delays: map[string]time.Duration{}, blocked: map[edge]bool{}, flapping: map[edge]bool{}}
+		delays: map[string]time.Duration{}, blocked: map[edge]bool{}, outages: map[edge]int{}}
 }
 
 func (w *world) run(command string, args []string) []string {
@@ -86,9 +87,15 @@ func (w *world) run(command string, args []string) []string {
 			w.faults.stopped[node] = true
 		}
 	case "block": // FROM>TO...: connections fail; either end can be *
-		w.mark(w.faults.blocked, args)
-	case "flap": // FROM>TO...
-		w.mark(w.faults.flapping, args)
+		for _, e := range w.match(args) {
+			w.faults.blocked[e] = true
+		}
+	case "flap": // COUNT FROM>TO...: the links have had that many recent outages
+		count, err := strconv.Atoi(args[0])
+		require.NoError(w.t, err)
+		for _, e := range w.match(args[1:]) {
+			w.faults.outages[e] = count
+		}
 	case "delay": // NODE DURATION: adds to the round trips from and to the node
 		w.faults.delays[args[0]] = w.duration(args[1])
 	case "clock": // NODE OFFSET
@@ -123,6 +130,11 @@ func (w *world) withCondition(r Report, condition string) Report {
 		r.Starting = true
 	case "disk":
 		r.DiskFull = true
+	case "critical":
+		r.DiskFull = true
+		r.DiskCritical = true
+	case "targets":
+		r.Targets = "2 targets"
 	case "alertmanager":
 		r.Alertmanager = "timeout"
 	case "discovery":
@@ -133,16 +145,17 @@ func (w *world) withCondition(r Report, condition string) Report {
 	return r
 }
 
-func (w *world) mark(edges map[edge]bool, patterns []string) {
+func (w *world) match(patterns []string) (edges []edge) {
 	for _, pattern := range patterns {
 		for _, from := range w.nodes {
 			for _, to := range w.nodes {
 				if matched, _ := filepath.Match(pattern, from+">"+to); matched {
-					edges[edge{from, to}] = true
+					edges = append(edges, edge{from, to})
 				}
 			}
 		}
 	}
+	return edges
 }
 
 func (w *world) connects(from, to string) bool {
@@ -154,7 +167,8 @@ func (w *world) report(node string) Report {
 	r.Links = map[string]Link{}
 	for _, to := range w.nodes {
 		if to != node {
-			r.Links[to] = Link{Failing: !w.connects(node, to), Flapping: w.faults.flapping[edge{node, to}],
+			outages := w.faults.outages[edge{node, to}]
+			r.Links[to] = Link{Failing: !w.connects(node, to), Flapping: outages >= flappingOutages, Outages: outages,
 				RoundTrip: time.Millisecond + w.faults.delays[node] + w.faults.delays[to]}
 		}
 	}

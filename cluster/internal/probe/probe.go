@@ -83,10 +83,12 @@ func putHealth(b []byte, r *health.Report) []byte {
 	b = putOptional(b, r.SpareBytes)
 	b = wire.PutBytes(b, r.Alertmanager)
 	b = wire.PutBytes(b, r.Discovery)
+	b = wire.PutBytes(b, r.Targets)
 	b = wire.PutUvarints(b, uint64(len(r.Links)))
 	for node, link := range r.Links {
 		b = wire.PutBytes(b, node)
 		b = putFlags(b, link.Failing, link.Flapping)
+		b = binary.AppendVarint(b, int64(link.Outages))
 		b = binary.AppendVarint(b, int64(link.RoundTrip))
 	}
 	return b
@@ -98,11 +100,13 @@ func decodeHealth(d *wire.Decoder) (r health.Report) {
 	r.SpareBytes = decodeOptional(d)
 	r.Alertmanager = string(d.Bytes())
 	r.Discovery = string(d.Bytes())
+	r.Targets = string(d.Bytes())
 	r.Links = map[string]health.Link{}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		node := string(d.Bytes())
 		var link health.Link
 		decodeFlags(d, &link.Failing, &link.Flapping)
+		link.Outages = int(d.Varint())
 		link.RoundTrip = time.Duration(d.Varint())
 		r.Links[node] = link
 	}

@@ -14,15 +14,15 @@ import (
 
 // The encodings of sampleRequest and sampleResponse in version 1.
 const (
-	healthV1   = "\x07\x15\x01\x09\x02am\x02sd\x01\x02n2\x02\xd0\x0f"
+	healthV1   = "\x07\x15\x01\x09\x02am\x02sd\x01t\x01\x02n2\x02\x08\xd0\x0f"
 	requestV1  = "\x01" + healthV1 + "\x01"
 	responseV1 = "\x01" + healthV1 + "\x06\x09\x01\x01\x01\x0c" + `{"new":true}`
 )
 
 func sampleRequest() Request {
 	return Request{Retention: true, Health: health.Report{Life: 7, Starting: true, WrongClock: true, SpareBytes: new(int64(-5)),
-		Conditions: health.Conditions{Alertmanager: "am", Discovery: "sd", Discovering: true},
-		Links:      map[string]health.Link{"n2": {Flapping: true, RoundTrip: time.Microsecond}}}}
+		Conditions: health.Conditions{Alertmanager: "am", Discovery: "sd", Targets: "t", Discovering: true},
+		Links:      map[string]health.Link{"n2": {Flapping: true, Outages: 4, RoundTrip: time.Microsecond}}}}
 }
 
 func sampleResponse() Response {
