@@ -118,6 +118,11 @@ func (p prober) Addresses(name string) []string { return p.n.addresses.Lookup(na
 func (p prober) Draining() bool                 { return p.n.wantsNoLeadership() }
 func (p prober) RetentionBytes() int64          { return p.n.replicas.RetentionBytes() }
 
+func (p prober) LimitsMemory() bool {
+	_, limit := p.n.replicas.SeriesMemory()
+	return limit > 0
+}
+
 func (p prober) Ping(ctx context.Context, name string) error {
 	_, err := p.n.hello(ctx, name)
 	return err
@@ -127,7 +132,8 @@ func (p prober) Survey(ctx context.Context, names []string) *mover.Survey {
 	s := &mover.Survey{Nodes: map[string]mover.NodeReport{}, Limit: p.RetentionBytes()}
 	statuses, hellos := p.n.askStatuses(ctx, names)
 	for name, h := range hellos {
-		r := mover.NodeReport{Responds: h.Name != "", Running: statuses[name] != nil, Connected: h.Connected, Placement: h.Placement}
+		r := mover.NodeReport{Responds: h.Name != "", Running: statuses[name] != nil, Connected: h.Connected, Placement: h.Placement,
+			FreeSeriesBytes: h.FreeSeriesBytes}
 		for _, g := range statuses[name] {
 			r.Replicas = append(r.Replicas, mover.ReplicaReport{Group: g.Group, Leads: g.Leads, Bytes: g.Bytes, TierBytes: g.TierBytes})
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -71,6 +72,30 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 		c.awaitMap("healing", func(m *placement.Map) bool { return m.Replicas("n4") == 0 })
 		c.checkReplicated()
 	})
+}
+
+// TestSeriesMemoryLimitsMoves: neither healing nor a move gives a node more series than fit in its memory.
+func TestSeriesMemoryLimitsMoves(t *testing.T) {
+	t.Parallel()
+	limitMemory := func(o *engine.Options) { o.SeriesBytes = 1 << 30 }
+	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+		replicas := c.first().clusterMap.Current().Shards[0].Replicas
+		spare := slices.DeleteFunc(c.names(), func(name string) bool { return slices.Contains(replicas, name) })[0]
+		used, _ := c.nodes[replicas[0]].node.replicas.SeriesMemory()
+		c.nodes[spare].db.LimitSeriesBytes(used, 1<<20)
+
+		err := c.first().MoveShard(t.Context(), 0, replicas[0], spare)
+		require.ErrorIs(t, err, ErrRefused)
+		require.ErrorContains(t, err, "raise its memory limit")
+		_, err = c.first().DrainNode(t.Context(), replicas[0], "")
+		require.ErrorContains(t, err, "raise its memory limit")
+
+		c.stop(replicas[0])
+		c.awaitHealing("memory for the series")
+		c.nodes[spare].db.LimitSeriesBytes(2*used, 1<<20)
+		c.awaitMap("healing", func(m *placement.Map) bool { return m.Replicas(replicas[0]) == 0 })
+		c.checkReplicated()
+	}, oneShard, limitMemory)
 }
 
 // TestAutomaticPlanLosesDestination: a plan that waits for a failed destination ends, and healing continues.

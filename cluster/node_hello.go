@@ -89,6 +89,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a.Advertised = n.addresses.Advertised(n.name, n.addr)
 	a.PreferredShards = n.storage.preferredShards()
 	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
+	a.Placement.SeriesBytes = n.replicas.SeriesMemoryByShard()
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()
 		a.Split = &split

@@ -243,7 +243,15 @@ func without(names []string, excluded ...string) []string {
 // bytes of the shards that can be copied, and spare is the disk space of the members that can receive
 // them. A replica is left in place if no member has space for it within the zone limit.
 func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64) []Move {
-	l, used := newLayout(m, &Request{Down: []string{down}}), map[string]int64{}
+	return ReplaceWithinMemory(m, down, sizes, spare, nil, nil)
+}
+
+// ReplaceWithinMemory is like Replace, but a member also needs free memory for the series of the shard. A member that
+// is missing in freeMemory has no limit.
+func ReplaceWithinMemory(m *Map, down string, sizes map[int]int64, spare map[string]int64, memory map[int]int64, freeMemory map[string]int64) []Move {
+	l := newLayout(m, &Request{Down: []string{down}})
+	used := map[string]int64{}
+	usedMemory := map[string]int64{}
 	for _, s := range slices.Clone(l.held[down]) {
 		size, ok := sizes[s]
 		if !ok {
@@ -251,12 +259,15 @@ func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64) [
 		}
 		l.remove(s, down)
 		to := l.place(s, func(name string) bool {
-			return name != down && spare[name]-used[name] > size && m.InZoneOf(name, l.shards[s]) < l.limit
+			free, limited := freeMemory[name]
+			fits := spare[name]-used[name] > size && (!limited || free-usedMemory[name] >= memory[s])
+			return name != down && fits && m.InZoneOf(name, l.shards[s]) < l.limit
 		})
 		if to == "" {
 			l.add(s, down)
 		}
 		used[to] += size
+		usedMemory[to] += memory[s]
 	}
 	return l.moves()
 }

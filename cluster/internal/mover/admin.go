@@ -104,7 +104,7 @@ func (mv *Mover) start(ctx context.Context, c change, id, why string) (*placemen
 	if err := cmp.Or(checkProposal(p, id), checkDestinations(m, p, nodes.down)); err != nil {
 		return nil, err
 	}
-	if err := mv.checkRetentionBytes(ctx, m, p.Moves); err != nil {
+	if err := mv.checkCapacity(ctx, m, p.Moves); err != nil {
 		return nil, err
 	}
 	node := m.Nodes[c.node]
@@ -184,7 +184,7 @@ func (mv *Mover) MoveShard(ctx context.Context, shard int, from, to string) erro
 		return fmt.Errorf("%w: the move would leave the shard without a replica; specify a destination node", wire.ErrRefused)
 	}
 	moves := []placement.Move{{Shard: shard, From: from, To: to, Phase: placement.PhasePlanned}}
-	if err := mv.checkRetentionBytes(ctx, m, moves); err != nil {
+	if err := mv.checkCapacity(ctx, m, moves); err != nil {
 		return err
 	}
 	return mv.beginPlan(ctx, m, &placement.Proposal{Moves: moves}, "manual move", nil)

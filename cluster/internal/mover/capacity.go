@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,6 +27,8 @@ type NodeReport struct {
 	Replicas  []ReplicaReport
 	Connected []string         // the nodes that it can reach
 	Placement *PlacementReport // nil unless Responds is set
+	// FreeSeriesBytes is the memory left for new series. It is nil if there is no limit, or if that is unknown.
+	FreeSeriesBytes *int64
 }
 
 // ReplicaReport has the fields of cluster.GroupStatus that plans depend on.
@@ -118,9 +121,9 @@ func (s *Survey) hasSpaceFor(m *placement.Map, moves []placement.Move) bool {
 	return true
 }
 
-// checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.
-func (mv *Mover) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
-	if mv.Prober.RetentionBytes() <= 0 {
+// checkCapacity fails with ErrRefused if moves would take a node above retention-bytes or its memory for series.
+func (mv *Mover) checkCapacity(ctx context.Context, m *placement.Map, moves []placement.Move) error {
+	if mv.Prober.RetentionBytes() <= 0 && !mv.Prober.LimitsMemory() {
 		return nil
 	}
 	var names []string
@@ -128,7 +131,16 @@ func (mv *Mover) checkRetentionBytes(ctx context.Context, m *placement.Map, move
 		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
 	}
 	s := mv.Prober.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
-	sizes, used := s.Sizes(m), map[string]int64{}
+	return cmp.Or(s.checkRetentionBytes(m, moves), s.checkMemory(moves))
+}
+
+// checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.
+func (s *Survey) checkRetentionBytes(m *placement.Map, moves []placement.Move) error {
+	if s.Limit <= 0 {
+		return nil
+	}
+	sizes := s.Sizes(m)
+	used := map[string]int64{}
 	for _, x := range moves {
 		if _, known := sizes[x.Shard]; x.To != "" && (!known || !s.Nodes[x.To].Running) {
 			return wire.Unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
@@ -180,6 +192,8 @@ type PlacementReport struct {
 	Topology placement.Topology `json:"topology"`          // as configured, which the map may not have yet
 	Spare    int64              `json:"spare"`             // bytes of disk space above min-free-bytes
 	Healing  string             `json:"healing,omitempty"` // from the coordinator: see Status.Healing
+	// SeriesBytes has the memory of the series of each local shard. The previous release does not report it.
+	SeriesBytes map[int]int64 `json:"seriesBytes,omitempty"`
 }
 
 // SameTopology reports whether two records are equal except for their revisions.

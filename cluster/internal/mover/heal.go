@@ -189,7 +189,7 @@ func (c *coordinator) rebalance(ctx context.Context, m *placement.Map, s *Survey
 	case err != nil || !ready:
 		return err
 	case p != nil:
-		if err := c.checkRetentionBytes(ctx, m, p.Moves); err != nil {
+		if err := c.checkCapacity(ctx, m, p.Moves); err != nil {
 			c.healing.Store(&healingReport{text: fmt.Sprintf("the automatic rebalance cannot start: %v", err)})
 			return err
 		}

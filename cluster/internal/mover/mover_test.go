@@ -75,6 +75,7 @@ func (c *fakeCluster) AsLeader(ctx context.Context) (*placement.Map, error) { re
 func (*fakeCluster) Draining() bool                                         { return false }
 func (*fakeCluster) Term() uint64                                           { return 1 }
 func (*fakeCluster) Self() string                                           { return "n2" }
+func (*fakeCluster) LimitsMemory() bool                                     { return false }
 func (*fakeCluster) RetentionBytes() int64                                  { return 0 }
 
 func (*fakeCluster) IgnoreConflictIf(_ context.Context, err error, _ func(*placement.Map) bool) error {

@@ -51,10 +51,11 @@ func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Mo
 			x.Phase = placement.PhaseHandover
 			return nil, nil
 		}
-		if err := c.checkRetentionBytes(ctx, m, arrivals(m, x)); err != nil {
+		if err := c.checkCapacity(ctx, m, arrivals(m, x)); err != nil {
 			return nil, err
 		}
-		x.Phase, s.Learner = placement.PhaseAdding, x.To
+		x.Phase = placement.PhaseAdding
+		s.Learner = x.To
 		return &s, nil
 	case placement.PhaseAdding:
 		return nil, c.addTarget(ctx, x, to, v)

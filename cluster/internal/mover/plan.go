@@ -31,11 +31,11 @@ type availability struct {
 }
 
 // proposeWithinSpace returns the plan for a request. Forming copysets makes nodes exchange replicas, so a rebalance
-// omits that if a node lacks the temporary space.
+// omits that if a node lacks the temporary disk space or memory.
 func proposeWithinSpace(m *placement.Map, r placement.Request, s *Survey) (*placement.Proposal, error) {
 	r.Full = s.fullNodes()
 	p, err := r.Propose(m)
-	if err != nil || s.hasSpaceFor(m, p.Moves) {
+	if err != nil || s.hasSpaceFor(m, p.Moves) && s.checkMemory(p.Moves) == nil {
 		return p, err
 	}
 	r.FewestMoves = true
@@ -255,7 +255,8 @@ func (s *snapshot) healNode(name string, healed time.Time) (_ []placement.Move, 
 	if m.Zone(name) != "" && m.InZoneOf(name, s.membersUp()) == 0 {
 		return nil, notRebuilt + "all of zone " + m.Zone(name) + " is down"
 	}
-	sizes, movable := s.survey.Sizes(m), false
+	sizes := s.survey.Sizes(m)
+	movable := false
 	for i := range m.Shards {
 		if !s.hasQuorum(i) {
 			delete(sizes, i)
@@ -266,10 +267,10 @@ func (s *snapshot) healNode(name string, healed time.Time) (_ []placement.Move, 
 	if !movable {
 		return nil, notRebuilt + "their shards have no quorum"
 	}
-	moves := placement.Replace(m, name, sizes, s.survey.spare())
+	moves := placement.ReplaceWithinMemory(m, name, sizes, s.survey.spare(), s.survey.memoryNeeds(), s.survey.freeMemory())
 	if len(moves) == 0 {
 		return nil, notRebuilt + "no other node can receive them: " +
-			"it needs enough space, on disk and within retention-bytes, and a suitable zone, and the shard needs a leader"
+			"it needs enough space, on disk and within retention-bytes, memory for the series and a suitable zone, and the shard needs a leader"
 	}
 	wait := s.downLimit(moves) - s.now.Sub(s.down[name])
 	followsOtherNode := m.Plan != nil && m.Plan.State == placement.PlanDone && strings.HasPrefix(m.Plan.Why, WhyHeal) && m.Plan.Why != WhyHeal+name

@@ -46,6 +46,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the results in testdata")
 //	down NODE DURATION             the node has been unreachable for that long
 //	healed DURATION                a healing plan was last seen that long ago
 //	spare NODE BYTES               the node's free disk space
+//	memory NODE BYTES              the node's free memory for series, of which each shard uses 80 bytes
 //	silent NODE                    the node does not respond to the hello
 //	retention-bytes BYTES
 //	returned, paused, initial, auto-add
@@ -105,10 +106,11 @@ func (s *scenario) describeMap(directive string, args []string) {
 	case "nodes":
 		for _, arg := range args {
 			name, zone, _ := strings.Cut(arg, "/")
-			if m.Nodes[name] = (placement.NodeRecord{Name: name, State: placement.StateMember}); zone != "" {
+			m.Nodes[name] = placement.NodeRecord{Name: name, State: placement.StateMember}
+			if zone != "" {
 				m.Topology[name] = placement.Topology{Zone: zone}
 			}
-			s.survey.Nodes[name] = NodeReport{Responds: true, Running: true, Placement: &PlacementReport{Topology: m.Topology[name], Spare: 1 << 30}}
+			s.survey.Nodes[name] = NodeReport{Responds: true, Running: true, Placement: &PlacementReport{Topology: m.Topology[name], Spare: 1 << 30, SeriesBytes: map[int]int64{}}}
 		}
 	case "shards":
 		for i, arg := range args {
@@ -116,6 +118,7 @@ func (s *scenario) describeMap(directive string, args []string) {
 			for k, name := range m.Shards[i].Replicas {
 				node := s.survey.Nodes[name]
 				node.Replicas = append(node.Replicas, ReplicaReport{Group: wire.GroupName(uint64(i)), Leads: k == 0, Bytes: 100})
+				node.Placement.SeriesBytes[i] = 80
 				s.survey.Nodes[name] = node
 			}
 		}
@@ -148,11 +151,16 @@ func (s *scenario) describeNodes(directive string, args []string) {
 	case "worker":
 		s.running[s.number(args[0])] = runningMove{age: s.duration(args[1]), blocked: slices.Contains(args, "blocked")}
 	case "down":
-		s.down[args[0]], s.survey.Nodes[args[0]] = s.now.Add(-s.duration(args[1])), NodeReport{}
+		s.down[args[0]] = s.now.Add(-s.duration(args[1]))
+		s.survey.Nodes[args[0]] = NodeReport{}
 	case "healed":
 		s.healed = s.now.Add(-s.duration(args[0]))
 	case "spare":
 		s.survey.Nodes[args[0]].Placement.Spare = int64(s.number(args[1]))
+	case "memory":
+		node := s.survey.Nodes[args[0]]
+		node.FreeSeriesBytes = new(int64(s.number(args[1])))
+		s.survey.Nodes[args[0]] = node
 	case "silent":
 		s.survey.Nodes[args[0]] = NodeReport{Running: true}
 	case "retention-bytes":
