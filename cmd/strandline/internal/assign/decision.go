@@ -80,7 +80,7 @@ func (m move) empty() bool  { return !m.starts() && len(m.stop[Targets])+len(m.s
 
 // moveOf compares the decision with the current state of a peer, which can be newer than the decision. The peer always
 // stops the units that it does not own, so that a renewed lease never covers a unit of another node. It starts nothing
-// if its fitness has changed, because it may have given up its units for that reason.
+// if its fitness has changed, because the next decision may move those units.
 func (d *decision) moveOf(p *peer) (m move) {
 	a := d.assignments[p.name]
 	for kind, owned := range a.units {

@@ -10,10 +10,12 @@
 // Reports and grants contain only changes (list.go, delta.go, FORMAT.md). Plans run in the background (planner.go), and
 // the rounds meanwhile renew the leases according to the previous decision (decision.go).
 //
-// A unit runs on the fittest nodes that offer it, so it leaves an unhealthy node, but still runs if all nodes are
-// unhealthy. A node whose discovery has not synchronized is no evidence that a unit is gone. If only a Source has
-// not, this applies to the units that other nodes have from that source. A node whose clock becomes wrong gives up
-// its units immediately, and gets only those that no other node can run.
+// Memory is a constraint, and everything else is a preference. A unit runs on the most preferred nodes that offer it
+// and have memory for it (limits.go). Those are the nodes with the most common version, and then the healthiest ones. A
+// node that is shutting down, or cannot reach a unit, gets it only if there is no other node.
+//
+// A node whose discovery has not synchronized is no evidence that a unit is gone. If only a Source has not, this
+// applies to the units that other nodes have from that source.
 //
 // Nothing is stored: a new leader continues with the units that the nodes report as running.
 //

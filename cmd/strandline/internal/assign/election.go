@@ -1,6 +1,7 @@
 package assign
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -8,26 +9,53 @@ import (
 
 // vote is what one node knows about a unit.
 type vote struct {
-	version int  // 1 + the index of the offered version in election.versions; 0 if the node lacks the unit
-	mayLack bool // the node's discovery may have missed the unit, or a part of it
+	version     int  // 1 + the index of the offered version in election.versions; 0 if the node lacks the unit
+	mayLack     bool // the node's discovery may have missed the unit, or a part of it
+	unreachable bool // see unreachableList
 }
 
 // outcome is the result of a combination of votes. All units with the same votes share it.
 type outcome struct {
-	version    int     // see vote
-	candidates []*node // the fittest nodes that offer that version; none if the unit must not run
-	byName     map[string]*node
+	// tiers has the nodes that can run the unit, grouped by preference, best first. It is empty if the unit must not run.
+	tiers      [][]*node
+	candidates map[string]candidate // the same nodes, by name
+}
+
+// candidate is a node that can run a unit.
+type candidate struct {
+	*node
+	vote
+	outvoted bool // most nodes have another version
+	tier     int
+}
+
+// byPreference orders the better candidate first.
+func byPreference(a, b candidate) int {
+	x, y := a.fitness, b.fitness
+	return cmp.Or(compareBools(x.leaving, y.leaving), compareBools(a.outvoted, b.outvoted),
+		cmp.Compare(x.penalty, y.penalty), compareBools(x.spared, y.spared))
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // election decides which units run, in which version, and which nodes can run them. It merges the sorted offers of
 // the nodes. Nodes rarely disagree, so it counts each distinct combination of votes only once.
 type election struct {
-	nodes      []*node
-	leader     string
-	offers     []entries        // of each node, without the units that have been visited
-	discovered entries          // likewise, the source lists of all nodes; empty if all sources are complete
-	incomplete map[uint64][]int // the indexes of the nodes on which a source is incomplete
-	outcomes   map[string]*outcome
+	nodes       []*node
+	leader      string
+	offers      []entries        // of each node, without the units that have been visited
+	unreachable []entries        // likewise
+	discovered  entries          // likewise, the source lists of all nodes; empty if all sources are complete
+	incomplete  map[uint64][]int // the indexes of the nodes on which a source is incomplete
+	outcomes    map[string]*outcome
 
 	// The current unit.
 	versions []uint64
@@ -39,6 +67,7 @@ func newElection(nodes []*node, leader string) *election {
 	e := &election{nodes: nodes, leader: leader, incomplete: map[uint64][]int{}, outcomes: map[string]*outcome{}, votes: make([]vote, len(nodes))}
 	for i, n := range nodes {
 		e.offers = append(e.offers, n.share[offerList].entries)
+		e.unreachable = append(e.unreachable, n.share[unreachableList].entries)
 		for _, source := range n.share[incompleteList].entries {
 			e.incomplete[source.key] = append(e.incomplete[source.key], i)
 		}
@@ -59,8 +88,8 @@ func (e *election) run() (units []*placement) {
 			return units
 		}
 		e.collectVotes(id)
-		if o := e.outcome(); len(o.candidates) > 0 {
-			units = append(units, &placement{id: id, version: e.versions[o.version-1], outcome: o})
+		if o := e.outcome(); len(o.tiers) > 0 {
+			units = append(units, &placement{id: id, versions: slices.Clone(e.versions), outcome: o})
 		}
 	}
 }
@@ -92,6 +121,9 @@ func (e *election) collectVotes(id uint64) {
 		}
 		e.votes[i].version = index + 1
 		e.offers[i] = offers[1:]
+		if len(e.unreachable[i]) > 0 {
+			_, e.votes[i].unreachable = e.unreachable[i].seek(id)
+		}
 	}
 	for len(e.discovered) > 0 && e.discovered[0].key <= id {
 		if found := e.discovered[0]; found.key == id {
@@ -107,9 +139,12 @@ func (e *election) collectVotes(id uint64) {
 func (e *election) outcome() *outcome {
 	key := e.key[:0]
 	for _, v := range e.votes {
-		code := 2 * uint64(v.version)
+		code := uint64(v.version) << 2
 		if v.mayLack {
-			code++
+			code |= 1
+		}
+		if v.unreachable {
+			code |= 2
 		}
 		key = binary.AppendUvarint(key, code)
 	}
@@ -126,16 +161,27 @@ func (e *election) countVotes() *outcome {
 	if !e.mustRun() {
 		return &outcome{}
 	}
-	o := &outcome{version: e.electVersion(), byName: map[string]*node{}}
+	elected := e.electVersion()
+	var candidates []candidate
 	for i, v := range e.votes {
-		if v.version == o.version {
-			o.candidates = append(o.candidates, e.nodes[i])
+		if v.version != 0 {
+			candidates = append(candidates, candidate{node: e.nodes[i], vote: v, outvoted: v.version != elected})
 		}
 	}
-	fittest := slices.MinFunc(o.candidates, byFitness)
-	o.candidates = slices.DeleteFunc(o.candidates, func(n *node) bool { return byFitness(n, fittest) > 0 })
-	for _, n := range o.candidates {
-		o.byName[n.name] = n
+	usable := func(c candidate) bool { return !c.fitness.leaving && !c.unreachable }
+	if slices.ContainsFunc(candidates, usable) {
+		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return !usable(c) })
+	}
+	slices.SortStableFunc(candidates, byPreference)
+
+	o := &outcome{candidates: make(map[string]candidate, len(candidates))}
+	for i, c := range candidates {
+		if i == 0 || byPreference(candidates[i-1], c) != 0 {
+			o.tiers = append(o.tiers, nil)
+		}
+		c.tier = len(o.tiers) - 1
+		o.tiers[c.tier] = append(o.tiers[c.tier], c.node)
+		o.candidates[c.name] = c
 	}
 	return o
 }

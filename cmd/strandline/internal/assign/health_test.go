@@ -161,44 +161,6 @@ func TestStartingNodeTakesNoRunningWork(t *testing.T) {
 	})
 }
 
-func TestWrongClockStopsWorkImmediately(t *testing.T) {
-	for name, want := range map[string]string{"n1": "0 15 15", "n3": "15 15 0"} {
-		for _, offset := range []time.Duration{10 * time.Minute, -17 * time.Second} {
-			simulate(t, func(t *testing.T, n *network) {
-				n.setClock(name, offset) // no penalty reflects it yet
-				require.Empty(t, n.grants(name))
-				n.after(time.Second, want)
-				n.after(time.Minute, want)
-				n.setClock(name, 0)
-				n.after(2*time.Second, "10 10 10")
-			})
-		}
-	}
-}
-
-func TestWrongClockIsLastResort(t *testing.T) {
-	simulate(t, func(t *testing.T, n *network) {
-		n.setClock("n1", time.Hour)
-		n.work("n2").Offer(nil)
-		n.work("n3").Offer(nil)
-		n.after(time.Second, "30 0 0")
-		id, grant := firstGrant(n.grants("n1"))
-		n.setClock("n1", 0)
-		n.after(time.Second, "30 0 0")
-		require.NotEqual(t, grant, n.work("n1").Grant(id), "the schedules must be restarted")
-	})
-}
-
-func TestGrantFromBeforeClockStepIsIgnored(t *testing.T) {
-	n := &network{offsets: map[string]time.Duration{}}
-	m := New(Options{Cluster: endpoint{n, "n1"}})
-	m.Work(Targets).Offer(offers(1))
-	r := m.report(reportQuery{})
-	n.setClock("n1", time.Hour)
-	m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: 1}}})
-	require.Zero(t, m.Work(Targets).Grant(0))
-}
-
 func TestFenceCoversClockOfPreviousOwner(t *testing.T) {
 	const ahead = 1900 * time.Millisecond
 	for name, handOver := range map[string]func(*network){

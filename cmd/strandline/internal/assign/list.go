@@ -45,6 +45,17 @@ func (s entries) without(other entries, compare func(a, b entry) int) (rest entr
 	return rest
 }
 
+// seek removes the entries with lower keys from the front. It returns the value for the key, and whether there is one.
+func (s *entries) seek(key uint64) (value uint64, ok bool) {
+	for len(*s) > 0 && (*s)[0].key < key {
+		*s = (*s)[1:]
+	}
+	if len(*s) == 0 || (*s)[0].key != key {
+		return 0, false
+	}
+	return (*s)[0].value, true
+}
+
 // merge returns the entries of s and other.
 func (s entries) merge(other entries) entries {
 	if len(other) == 0 {
@@ -83,10 +94,12 @@ func newList(s entries) list {
 
 // The lists of a share. Their numbers are part of the protocol.
 const (
-	offerList      = iota // the ID and the version of each offered unit
-	runningList           // the ID and the cost of each granted unit; the cost is 0 until it is measured
-	sourceList            // the ID of a unit, and the ID of a Source that has discovered it
-	incompleteList        // the ID of each incomplete Source, and 0
+	offerList       = iota // the ID and the version of each offered unit
+	runningList            // the ID and the cost of each granted unit; the cost is 0 until it is measured
+	sourceList             // the ID of a unit, and the ID of a Source that has discovered it
+	incompleteList         // the ID of each incomplete Source, and 0
+	sizeList               // the ID of each granted unit that has been measured, and its memory in bytes
+	unreachableList        // the ID of each offered unit that only other nodes can reach, and 0
 	listsPerShare
 )
 

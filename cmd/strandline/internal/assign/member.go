@@ -40,9 +40,7 @@ type Cluster interface {
 	SyncMetadata(ctx context.Context) error
 	// Penalty returns 0 if a member is fit for a kind of work, and otherwise the severity of its problems. It does not block.
 	Penalty(node string, kind Kind) int
-	// ClockIsWrong reports whether this node's clock differs from those of the others. It does not block.
-	ClockIsWrong() bool
-	// Now returns the time that this node uses for timestamps. It does not block.
+	// Now returns the time for timestamps, which is correct even if the local clock is not. It does not block.
 	Now() time.Time
 	// Members returns whether each member should be spared work, for example because it is being drained.
 	Members() map[string]bool
@@ -82,8 +80,7 @@ type Member struct {
 		token        uint64 // of the latest report
 		reported     time.Time
 		leaving      bool
-		handover     int // while leaving, the number of reports until the units have moved
-		wrongClock   bool
+		handover     int          // while leaving, the number of reports until the units have moved
 		synchronized time.Time    // since when Discovery.Synchronized is true; zero if it is not
 		starting     bool         // see Discovery.Starting
 		epoch        uint64       // 0 without a lease
@@ -185,15 +182,9 @@ func (m *Member) Leave() {
 	}
 }
 
-// lock acquires m.mu and checks the lease, because the process may have been paused or its clock set.
+// lock acquires m.mu and checks the lease, because the process may have been paused.
 func (m *Member) lock() {
 	m.mu.Lock()
-	if wrong := m.o.Cluster.ClockIsWrong(); wrong != m.mu.wrongClock {
-		// The leader must decide again, and units must be restarted, because their schedules depend on the clock.
-		m.mu.wrongClock = wrong
-		m.mu.reported = time.Time{}
-		m.mu.renewed = time.Time{}
-	}
 	if m.mu.epoch != 0 && time.Since(m.mu.renewed) >= m.leaseDuration() {
 		m.mu.epoch = 0
 		m.revokeAllLocked()
@@ -239,6 +230,7 @@ func (m *Member) report(q reportQuery) report {
 	r := report{nodeState: m.reportStateLocked(), Nodes: m.mu.nodesDigest}
 	for kind, w := range m.work {
 		w.updateListsLocked(q.Costs)
+		r.Capacity[kind] = w.reportedMemory.capacity
 		for i, base := range q.Bases[kind] {
 			r.Deltas[kind][i] = w.lists[i].since(base)
 		}
@@ -254,7 +246,6 @@ func (m *Member) reportStateLocked() nodeState {
 	return nodeState{
 		Token:          m.mu.token,
 		Leaving:        m.mu.leaving,
-		WrongClock:     m.mu.wrongClock,
 		Unsynchronized: m.mu.synchronized.IsZero() || time.Since(m.mu.synchronized) < offerDelay,
 		Starting:       m.mu.starting,
 		Time:           m.o.Cluster.Now().UnixMilli(),

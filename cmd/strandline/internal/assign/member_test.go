@@ -168,14 +168,7 @@ func (e endpoint) offset() (offset time.Duration) {
 	return offset
 }
 
-func (e endpoint) ClockIsWrong() bool { return e.offset().Abs() > 2*time.Second }
-
-func (e endpoint) Now() time.Time {
-	if e.ClockIsWrong() {
-		return time.Now()
-	}
-	return time.Now().Add(e.offset())
-}
+func (e endpoint) Now() time.Time { return time.Now().Add(e.offset()) }
 
 func (e endpoint) Synchronized() bool {
 	fault, _, _ := e.state(e.name)

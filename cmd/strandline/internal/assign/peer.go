@@ -43,6 +43,7 @@ type status struct {
 	live, settled  bool
 	unsynchronized bool // see report
 	fitness        [kinds]fitness
+	capacity       [kinds]int64 // see report
 }
 
 // response is the result of a request to a peer.
@@ -168,9 +169,9 @@ func (p *peer) reported(response *response) {
 		p.costsFetched = now
 	}
 	s := status{live: true, settled: now.Sub(p.since) >= settleTime && !r.Starting, unsynchronized: r.Unsynchronized, fitness: p.status.fitness}
+	s.capacity = r.Capacity
 	for kind := range kinds {
 		s.fitness[kind].leaving = r.Leaving
-		s.fitness[kind].wrongClock = r.WrongClock
 	}
 	p.setStatus(s)
 }
@@ -205,7 +206,7 @@ func (p *peer) sending(m move) {
 
 // node returns the peer's input to the plan for one kind of work.
 func (p *peer) node(kind Kind) *node {
-	n := &node{share: p.shares[kind], name: p.name, fitness: p.status.fitness[kind],
+	n := &node{share: p.shares[kind], name: p.name, fitness: p.status.fitness[kind], capacity: float64(p.status.capacity[kind]),
 		unsynchronized: p.status.unsynchronized, settled: p.status.settled, renewed: p.renewed}
 	n.share[runningList] = list{entries: p.running[kind]} // a plan needs no digests
 	return n

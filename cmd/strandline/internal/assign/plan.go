@@ -12,6 +12,9 @@ const (
 	tolerance = 1.2
 	// moveMargin inflates the cost of a unit at its destination, so that noise does not move it back.
 	moveMargin = 1.25
+	// optionalFill is the part of a node's capacity that can be filled with units that work well where they are. The
+	// rest lets them grow without moving back.
+	optionalFill = 0.9
 )
 
 // node is a node's part in the plan for one kind of work.
@@ -19,77 +22,73 @@ type node struct {
 	share          share
 	name           string
 	fitness        fitness
+	capacity       float64   // memory for units in bytes; see report.Capacity
 	unsynchronized bool      // may lack units that exist
 	settled        bool      // has responded for long enough to take part in rebalancing
 	renewed        time.Time // when its lease was last renewed
 
 	load    float64 // cost of its units
+	used    float64 // size of its units
 	visited float64 // cost of those that rebalance has visited
 }
 
-// fitness ranks a node for one kind of work. A unit runs on the fittest nodes that offer it. The fields are in
-// the order of their importance.
+// fitness ranks a node for one kind of work; see byPreference.
 type fitness struct {
-	leaving    bool // it is shutting down
-	wrongClock bool // it stops its units itself, before the leader's penalty reflects that
-	penalty    int  // see Cluster.Penalty
-	spared     bool // see Cluster.Members
+	leaving bool // it is shutting down
+	penalty int  // see Cluster.Penalty
+	spared  bool // see Cluster.Members
 }
 
-// byFitness orders the fitter node first.
-func byFitness(a, b *node) int {
-	x, y := a.fitness, b.fitness
-	return cmp.Or(compareBools(x.leaving, y.leaving), compareBools(x.wrongClock, y.wrongClock),
-		cmp.Compare(x.penalty, y.penalty), compareBools(x.spared, y.spared))
+// fits reports whether a unit of another node fits in a fraction of the capacity.
+func (n *node) fits(p *placement, fill float64) bool {
+	return p.size == noMemory || n.used+p.bytes <= fill*n.capacity
 }
 
-func compareBools(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
-}
+// suspect reports whether the node cannot reach some units. It may then fail to reach others too.
+func (n *node) suspect() bool { return len(n.share[unreachableList].entries) > 0 }
 
 // unit is the decision about a unit.
 type unit struct {
-	owner   string
-	version uint64
-	cost    float64 // last measurement; 0 if there is none
+	owner      string
+	version    uint64
+	cost, size float64 // last measurements; 0 if there are none
 }
 
 // placement is a unit while plan works on it.
 type placement struct {
-	id, version  uint64
-	cost, weight float64 // weight is an estimate if cost is 0
-	outcome      *outcome
-	runners      []runner
-	owner        *node
+	id            uint64
+	versions      []uint64 // see vote.version
+	cost, size    float64  // see unit
+	weight, bytes float64  // the same, or estimates
+	outcome       *outcome
+	runners       []runner
+	owner         *node
 }
 
 // runner is a node that runs a unit.
 type runner struct {
 	*node
-	cost float64
+	cost, size float64
 }
 
 // runnersByUnit returns the nodes that run each unit.
 func runnersByUnit(nodes []*node) map[uint64][]runner {
 	runners := map[uint64][]runner{}
 	for _, n := range nodes {
+		sizes := n.share[sizeList].entries
 		for _, e := range n.share[runningList].entries {
-			runners[e.key] = append(runners[e.key], runner{n, math.Float64frombits(e.value)})
+			size, _ := sizes.seek(e.key)
+			runners[e.key] = append(runners[e.key], runner{n, math.Float64frombits(e.value), float64(size)})
 		}
 	}
 	return runners
 }
 
-// plan returns the units that must run, with their owners. It is deterministic, and moves a unit only if
-// its owner can no longer run it or has too much load. Apart from one sort of the units, it takes a constant
-// time per offer.
+// plan returns the units that must run, with their owners. Each unit goes to the most preferred nodes that have memory
+// for it. It is deterministic, and moves a unit only if its owner can no longer run it, is less preferred, or has too
+// much load. Apart from one sort of the units, it takes a constant time per offer.
 func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]unit {
+	assumeCapacities(nodes)
 	placements := newElection(nodes, leader).run()
 	runners := runnersByUnit(nodes)
 	for _, p := range placements {
@@ -99,21 +98,40 @@ func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]uni
 	total := weigh(placements)
 	slices.SortFunc(placements, func(a, b *placement) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
 	for _, p := range placements {
-		if p.owner == nil {
-			p.owner = leastLoaded(p.outcome.candidates)
-			p.owner.load += p.weight
+		if p.owner == nil || p.size != noMemory && p.owner.used > p.owner.capacity {
+			p.place()
 		}
+	}
+	for _, p := range placements {
+		p.promote()
 	}
 	units := make(map[uint64]unit, len(placements))
 	for _, p := range placements {
-		p.rebalance(total / float64(len(p.outcome.candidates)))
-		units[p.id] = unit{p.owner.name, p.version, p.cost}
+		p.rebalance(total)
+		version := p.versions[p.outcome.candidates[p.owner.name].version-1]
+		units[p.id] = unit{p.owner.name, version, p.cost, p.size}
 	}
 	return units
 }
 
-// weigh sets the weights, adds them to the loads of the owners, and returns their sum. A unit that has not been
-// measured gets the mean cost of the others.
+// assumeCapacities gives the nodes that have not reported a capacity, such as those of the previous release, the lowest
+// one of the others.
+func assumeCapacities(nodes []*node) {
+	lowest := math.Inf(1)
+	for _, n := range nodes {
+		if n.capacity > 0 {
+			lowest = min(lowest, n.capacity)
+		}
+	}
+	for _, n := range nodes {
+		if n.capacity <= 0 {
+			n.capacity = lowest
+		}
+	}
+}
+
+// weigh sets the weights and bytes, adds them to the owners, and returns the sum of the weights. A unit that has not
+// been measured gets the mean cost of the others, and their size per cost.
 func weigh(placements []*placement) (total float64) {
 	var sum, measured float64
 	for _, p := range placements {
@@ -123,67 +141,127 @@ func weigh(placements []*placement) (total float64) {
 		}
 	}
 	estimate := cmp.Or(sum, 1) / max(measured, 1)
+	var sizes, weightsWithSize float64
 	for _, p := range placements {
 		p.weight = cmp.Or(p.cost, estimate)
 		total += p.weight
+		if p.size > 0 {
+			sizes += p.size
+			weightsWithSize += p.weight
+		}
+	}
+	bytesPerWeight := sizes / cmp.Or(weightsWithSize, 1)
+	for _, p := range placements {
+		p.bytes = cmp.Or(p.size, p.weight*bytesPerWeight)
 		if p.owner != nil {
 			p.owner.load += p.weight
+			p.owner.used += p.bytes
 		}
 	}
 	return total
 }
 
-// leastLoaded returns the first node with the lowest load.
-func leastLoaded(nodes []*node) *node {
-	best := nodes[0]
-	for _, n := range nodes {
-		if n.load < best.load {
-			best = n
-		}
-	}
-	return best
-}
-
 // retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit. If several
 // do, an earlier leader has replaced those whose leases it could not renew, and they must not store anything more.
 func (p *placement) retain(previous unit) {
-	previousOwner := p.outcome.byName[previous.owner]
+	previousOwner := p.outcome.candidates[previous.owner].node
 	p.owner = previousOwner
 	p.cost = previous.cost
+	p.size = previous.size
 	for _, r := range p.runners {
-		isCandidate := p.outcome.byName[r.name] != nil
+		_, isCandidate := p.outcome.candidates[r.name]
 		latest := p.owner == nil || r.renewed.After(p.owner.renewed)
-		if r.node == previousOwner || previousOwner == nil && isCandidate && latest {
+		takesOver := r.node == previousOwner || previousOwner == nil && isCandidate && latest
+		if takesOver {
 			p.owner = r.node
+		}
+		if takesOver || p.owner == nil { // the measurements of a node that is leaving still apply
 			p.cost = cmp.Or(r.cost, previous.cost)
+			p.size = cmp.Or(r.size, previous.size)
 		}
 	}
 }
 
-// rebalance moves a unit if that evens out the load. It must be called in the order of descending weight.
-func (p *placement) rebalance(meanLoad float64) {
-	from := p.owner
-	if idlest, emptiest := p.destinations(); from.settled && idlest != nil {
-		switch needed := from.visited + p.weight; {
-		case from.load > tolerance*idlest.load && idlest.load+moveMargin*p.weight < from.load:
-			p.owner = idlest
-		case needed > tolerance*meanLoad && emptiest.visited+moveMargin*p.weight < needed:
-			p.owner = emptiest // The large units alone overload the owner. This one displaces smaller ones.
+func (p *placement) moveTo(n *node) {
+	if p.owner != nil {
+		p.owner.load -= p.weight
+		p.owner.used -= p.bytes
+	}
+	p.owner = n
+	n.load += p.weight
+	n.used += p.bytes
+}
+
+// place finds a node for a unit that has no owner, or whose owner lacks the memory for its units.
+//
+// A unit that fits nowhere waits on its owner, or on the preferred node with the most free memory. That node's own limit
+// protects its other units. It reports the failure, and keeps measuring the unit, whose size may be only an estimate.
+func (p *placement) place() {
+	if n := p.firstFit(p.outcome.tiers, 1); n != nil {
+		p.moveTo(n)
+	} else if p.owner == nil {
+		p.moveTo(slices.MaxFunc(p.outcome.tiers[0], func(a, b *node) int { return cmp.Compare(a.capacity-a.used, b.capacity-b.used) }))
+	}
+}
+
+// promote moves a unit to a more preferred node, if one has memory for it.
+func (p *placement) promote() {
+	if n := p.firstFit(p.outcome.tiers[:p.tier()], optionalFill); n != nil {
+		p.moveTo(n)
+	}
+}
+
+// tier returns the index of the owner's tier.
+func (p *placement) tier() int {
+	if len(p.outcome.tiers) == 1 {
+		return 0
+	}
+	return p.outcome.candidates[p.owner.name].tier
+}
+
+// firstFit returns the least loaded node of the first tier in which the unit fits, or nil. It avoids suspect nodes.
+func (p *placement) firstFit(tiers [][]*node, fill float64) (best *node) {
+	for _, tier := range tiers {
+		for _, n := range tier {
+			if n == p.owner || !n.fits(p, fill) {
+				continue
+			}
+			if best == nil || cmp.Or(compareBools(n.suspect(), best.suspect()), cmp.Compare(n.load, best.load)) < 0 {
+				best = n
+			}
+		}
+		if best != nil {
+			return best
 		}
 	}
-	if p.owner != from {
-		from.load -= p.weight
-		p.owner.load += p.weight
+	return nil
+}
+
+// rebalance moves a unit within its tier if that evens out the load. It must be called in the order of descending weight.
+func (p *placement) rebalance(totalLoad float64) {
+	from := p.owner
+	tier := p.outcome.tiers[p.tier()]
+	meanLoad := totalLoad / float64(len(tier))
+	if idlest, emptiest := p.destinations(tier); from.settled && idlest != nil {
+		switch needed := from.visited + p.weight; {
+		case from.load > tolerance*idlest.load && idlest.load+moveMargin*p.weight < from.load:
+			p.moveTo(idlest)
+		case needed > tolerance*meanLoad && emptiest.visited+moveMargin*p.weight < needed:
+			p.moveTo(emptiest) // The large units alone overload the owner. This one displaces smaller ones.
+		}
 	}
 	p.owner.visited += p.weight
 }
 
 // destinations returns the nodes with the lowest load and the lowest visited load among those to which the unit can
 // move for balance, or nil if there are none.
-func (p *placement) destinations() (idlest, emptiest *node) {
-	for _, n := range p.outcome.candidates {
+func (p *placement) destinations(tier []*node) (idlest, emptiest *node) {
+	for _, n := range tier {
 		// A node that runs the unit without owning it has outdated state, and must stop it first.
 		if n == p.owner || !n.settled || p.runsOn(n) {
+			continue
+		}
+		if !n.fits(p, optionalFill) || n.suspect() && !p.owner.suspect() {
 			continue
 		}
 		if idlest == nil || n.load < idlest.load {

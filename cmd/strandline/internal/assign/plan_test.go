@@ -139,7 +139,7 @@ func TestElection(t *testing.T) {
 		}
 		got := ""
 		for _, p := range newElection(nodes, "0").run() {
-			for _, n := range p.outcome.candidates {
+			for _, n := range p.outcome.tiers[0] {
 				got += n.name
 			}
 		}

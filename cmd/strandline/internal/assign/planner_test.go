@@ -53,10 +53,13 @@ func TestRenewalDuringSlowPlanStopsReplacedOwner(t *testing.T) {
 	}
 }
 
-func TestOutdatedDecisionStartsNothingOnWrongClock(t *testing.T) {
+func TestOutdatedDecisionStartsNothingOnUnhealthyNode(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		n.setPlanTime(slowPlan)
-		n.setClock("n3", time.Hour)
+		n.penalize("n3", 1, 1)
+		time.Sleep(time.Second)
+		n.work("n3").Offer(nil)
+		n.work("n3").Offer(offers(1))
 		time.Sleep(slowPlan / 2)
 		require.Empty(t, n.grants("n3"))
 		n.after(slowPlan, "15 15 0")

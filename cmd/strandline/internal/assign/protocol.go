@@ -41,6 +41,8 @@ type report struct {
 	nodeState
 	Deltas [kinds][listsPerShare]*delta `json:",omitzero"`  // nil if a list equals its base
 	Nodes  uint64                       `json:",omitempty"` // the digest of the last grant.Nodes that it received
+	// Capacity is the memory for units in bytes, or 0 if it is unknown.
+	Capacity [kinds]int64 `json:",omitzero"`
 
 	fullRevision uint64 // fullReport.Revision if the node runs the previous release, and otherwise 0
 }
@@ -49,7 +51,6 @@ type report struct {
 type nodeState struct {
 	Token          uint64        // identifies the report
 	Leaving        bool          `json:",omitempty"` // it is shutting down
-	WrongClock     bool          `json:",omitempty"` // see Cluster.ClockIsWrong
 	Unsynchronized bool          `json:",omitempty"` // its offers may be incomplete; see Discovery.Synchronized
 	Starting       bool          `json:",omitempty"` // see Discovery.Starting
 	Time           int64         // Cluster.Now in Unix milliseconds

@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/server/httpjson"
 )
 
-// peerTimeout limits AskPeers. It is shorter than the timeout of a request that is forwarded to the leader.
-const peerTimeout = 3 * time.Second
+const (
+	// peerTimeout limits AskPeers. It is shorter than the timeout of a request that is forwarded to the leader.
+	peerTimeout = 3 * time.Second
+	// witnesses is the number of nodes that AskWitnesses queries. One of them can be faulty too.
+	witnesses = 2
+)
 
 // Work is this node's view of the units of one kind, for the component that runs them.
 type Work struct {
@@ -24,11 +29,14 @@ type Work struct {
 	sources map[uint64]Source // by their own IDs
 	grants  map[uint64]holding
 	costs   map[uint64]float64
+	memory  memory
 
 	// These are guarded by m.mu too.
-	reportedCosts map[uint64]float64 // costs when the leader last requested them
-	lists         [listsPerShare]history
-	listsOutdated bool
+	reportedCosts  map[uint64]float64 // costs when the leader last requested them
+	reportedMemory memory             // likewise, unless it has changed significantly since
+	unreachable    list
+	lists          [listsPerShare]history
+	listsOutdated  bool
 }
 
 // holding is the grant of one unit.
@@ -78,12 +86,16 @@ func (w *Work) runningLocked(costs map[uint64]float64) map[uint64]float64 {
 func (w *Work) updateListsLocked(costs bool) {
 	if costs {
 		w.reportedCosts = w.costs
+		w.reportedMemory = w.memory
 	}
 	if !costs && !w.listsOutdated {
 		return
 	}
 	w.listsOutdated = false
-	for i, l := range newShare(w.offers, w.m.mu.settings, w.runningLocked(w.reportedCosts), w.sources) {
+	s := newShare(w.offers, w.m.mu.settings, w.runningLocked(w.reportedCosts), w.sources)
+	s[sizeList] = w.reportedMemory.sizes
+	s[unreachableList] = w.unreachable
+	for i, l := range s {
 		w.lists[i].add(l)
 	}
 }
@@ -173,9 +185,24 @@ func (w *Work) owner(ctx context.Context, id uint64) (string, error) {
 // AskPeers sends a request to the other nodes that may have units. It returns the bodies of the successful
 // responses, and the names of the nodes that failed, both in the order of the names.
 func (w *Work) AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string) {
+	return w.ask(ctx, w.peers(), path, query)
+}
+
+// AskWitnesses is like AskPeers, for a few nodes that are chosen at random.
+func (w *Work) AskWitnesses(ctx context.Context, path, query string) (bodies [][]byte, failed []string) {
+	names := w.peers()
+	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return w.ask(ctx, names[:min(len(names), witnesses)], path, query)
+}
+
+// peers returns the other nodes that may have units.
+func (w *Work) peers() []string {
 	w.m.lock()
-	names := slices.DeleteFunc(slices.Clone(w.m.mu.nodes), func(name string) bool { return name == w.m.o.Node })
-	w.m.mu.Unlock()
+	defer w.m.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(w.m.mu.nodes), func(name string) bool { return name == w.m.o.Node })
+}
+
+func (w *Work) ask(ctx context.Context, names []string, path, query string) (bodies [][]byte, failed []string) {
 	call := httpjson.Call[string, []byte]{Path: path, Timeout: peerTimeout}
 	responses, _ := call.OnNodes(ctx, w.m.o.Cluster, names, query)
 	for _, name := range names {
