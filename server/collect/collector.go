@@ -78,6 +78,7 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 	}
 	if o.Cluster != nil {
 		options.Cluster = o.Cluster
+		options.Placement = o.Placement
 		options.Now = o.Cluster.Now
 		options.Unavailable = o.Cluster.UnavailableSeries
 	}

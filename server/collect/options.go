@@ -35,6 +35,8 @@ type Options struct {
 	Appender ingest.Appender
 	// Cluster distributes the targets. It is nil in standalone mode.
 	Cluster Cluster
+	// Placement lets Cluster respect the limits of this node. It is optional.
+	Placement Placement
 
 	// SetRules receives all rule groups during each reload, and afterwards whenever a Kubernetes object changes.
 	// SetAlertmanagers receives all Alertmanagers in the same way; see [alertmanager.Sender.Set]. Neither is called
@@ -123,4 +125,15 @@ type Cluster interface {
 	// Leader and Peers send requests to the handlers of [Collector.Calls] on the other nodes.
 	httpjson.Leader
 	httpjson.Peers
+}
+
+// Placement receives the limits on the units of a [Cluster] that this node can scrape. The methods are called
+// concurrently, and only the one with a context may block.
+type Placement interface {
+	// SetMemory replaces the memory that each measured unit needs, and the memory for all of them, in bytes.
+	SetMemory(sizes map[uint64]int64, capacity int64)
+	// SetUnreachable replaces the units that this node cannot connect to, although other nodes can.
+	SetUnreachable(units []uint64)
+	// AskWitnesses is like Cluster.AskPeers, for a few of the other nodes.
+	AskWitnesses(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
 }

@@ -3,11 +3,13 @@ package app
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // newAssignment returns this node's part in distributing targets and rule groups, or nil in standalone mode.
@@ -25,8 +27,20 @@ func (assignmentFeature) startTasks(s *services) (stop func()) {
 	if s.assignment == nil {
 		return func() {}
 	}
-	return background(func(ctx context.Context) { s.assignment.Run(ctx, s.collector) })
+	stopMember := background(func(ctx context.Context) { s.assignment.Run(ctx, s.collector) })
+	stopReports := background(func(ctx context.Context) {
+		for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), ruleMemoryInterval)) {
+			s.assignment.Work(assign.RuleGroups).SetMemory(s.rules.manager.UnitMemory())
+		}
+	})
+	return func() {
+		stopReports()
+		stopMember()
+	}
 }
+
+// ruleMemoryInterval is how often the memory of the rule groups is reported to the cluster.
+const ruleMemoryInterval = 5 * time.Second
 
 type assignCluster struct{ *cluster.Node }
 
@@ -45,7 +59,7 @@ func (c assignCluster) SyncMetadata(ctx context.Context) error {
 }
 
 // workSettingsDigest returns a digest of the shared settings that affect the result of every scrape or rule.
-// A node that differs from the others in one of them gets no work.
+// A node that differs from the others in one of them gets only the work that does not fit on them.
 func workSettingsDigest(shared map[string]cluster.Setting) (sum uint64) {
 	for _, name := range workSettings() {
 		sum += xxhash.Sum64String(name + "=" + shared[name].Digest)

@@ -33,6 +33,7 @@ func (s *services) startCollector() (err error) {
 	}
 	if node := s.store.cluster; node != nil {
 		o.Cluster = scrapeCluster{s.assignment.Work(assign.Targets), node}
+		o.Placement = s.assignment.Work(assign.Targets)
 	}
 	s.collector, err = collect.Start(o)
 	return err

@@ -88,7 +88,7 @@ func (s *storage) degraded() bool {
 		return false
 	}
 	for _, record := range s.cluster.Health() {
-		if record.Penalty(cluster.DutyScrape) > 0 {
+		if record.Penalty(cluster.DutyScrape) > 0 || record.Has("targets") {
 			return true
 		}
 	}

@@ -6,7 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/server/api"
 )
 
 // reportConditions adds the problems of the services to this node's health record.
@@ -14,9 +18,28 @@ func (s *services) reportConditions() {
 	if s.store.cluster == nil {
 		return
 	}
-	s.store.cluster.ReportConditions(func() cluster.Conditions {
-		return cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovery: s.collector.DiscoveryProblem(), Discovering: s.collector.Starting()}
-	})
+	s.store.cluster.ReportConditions(s.conditions)
+}
+
+// conditions returns the problems of this node's services. Discovery counts only until every provider has synchronized
+// or failed. A failure is a problem of the job, which must neither keep the node unready nor stop a rollout.
+func (s *services) conditions() cluster.Conditions {
+	c := cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovering: s.collector.Starting()}
+	if c.Discovering {
+		c.Discovery = s.collector.DiscoveryProblem()
+	}
+	if n := s.assignment.Work(assign.Targets).Unreachable(); n > 0 {
+		c.Targets = english.Plural(n, "target", "") + "; its server log has the addresses"
+	}
+	return c
+}
+
+// deliveryNotifications reports that this node reaches no Alertmanager. Its health record omits that if no node does.
+func deliveryNotifications(problem string) []api.Notification {
+	if problem == "" {
+		return nil
+	}
+	return []api.Notification{{Text: fmt.Sprintf("This server cannot deliver alerts: %s.", problem), Date: time.Now().UTC(), Active: true}}
 }
 
 // healthNotifications adds a notification for each problem of each member, and for a shard that full disks have made

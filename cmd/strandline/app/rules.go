@@ -210,14 +210,15 @@ func (r *ruleFeature) suspended() (list []string) {
 	return list
 }
 
-// Notifications reports the stored rules that this node cannot evaluate.
+// Notifications reports the stored rules that this node cannot evaluate, and alerts that it cannot deliver.
 func (r *ruleFeature) Notifications() []api.Notification {
+	list := deliveryNotifications(r.sender.Problem())
 	suspended := r.suspended()
 	if len(suspended) == 0 {
-		return nil
+		return list
 	}
 	text := fmt.Sprintf("%d stored rule groups, SLOs or alert subscriptions are not evaluated, such as %s", len(suspended), slices.Min(suspended))
-	return []api.Notification{{Text: text, Date: time.Now().UTC(), Active: true}}
+	return append(list, api.Notification{Text: text, Date: time.Now().UTC(), Active: true})
 }
 
 // subscriptionAssignment returns nil if this server always evaluates the alert subscriptions.

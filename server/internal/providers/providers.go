@@ -216,11 +216,26 @@ func (s *Set) Pending() (list []Pending) {
 			if s.failures.alerting {
 				owner = "the Alertmanagers"
 			}
-			failed := sub.invalid || s.failures.has(sub.provider, func(string) bool { return true })
-			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: failed, Since: sub.created, Job: job})
+			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: sub.failingLocked(), Since: sub.created, Job: job})
 		}
 	}
 	return list
+}
+
+// FailingJobs returns the jobs that have a provider with a current error. Like Pending, it ignores Kubernetes discovery.
+func (s *Set) FailingJobs() (jobs []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for job, subscriptions := range s.mu.jobs {
+		if slices.ContainsFunc(subscriptions, (*subscription).failingLocked) {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs
+}
+
+func (p *provider) failingLocked() bool {
+	return p.invalid || p.set.failures.has(p, func(string) bool { return true })
 }
 
 func (p *provider) storeLocked(groups []*targetgroup.Group) {

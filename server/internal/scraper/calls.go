@@ -50,7 +50,7 @@ func (s *Scraper) Calls() []httpjson.CallHandler {
 	for i, h := range handlers {
 		handlers[i] = h.ChargedTo(s.o.Budget).Shared()
 	}
-	return handlers
+	return append(handlers, callDial.Handle(s.reachability.serveDial))
 }
 
 // onLeader runs local on the leader, whose handler of the call must be local too. Equal concurrent requests share one

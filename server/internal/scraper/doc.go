@@ -15,6 +15,8 @@
 //   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
 //     targets that the Cluster grants to it. It confirms that no other node has taken over a target before
 //     it stores a scrape or a stale marker.
+//   - The limits on the targets of this node: their memory (sizes.go), and the addresses that only other nodes can
+//     reach (reachability.go).
 //   - The timestamps of scrapes, and their order across handovers and changes of the clock (order.go).
 //   - The data of the targets endpoints (targets.go, calls.go), without credentials (redact.go).
 //   - Whether discovery has synchronized (syncstate.go), from the state that package providers keeps.

@@ -34,6 +34,9 @@ type memoryBudget struct {
 	used    int64
 	removed int64               // the part of used for the series of removed targets that await their stale markers
 	charges map[targetKey]int64 // in bytes
+
+	rejected map[targetKey]int64 // the reservation that has failed in the current scrape for lack of memory
+	sizes    map[targetKey]targetSize
 }
 
 // targetKey omits the labels of a target, so that one whose labels change keeps its memory.
@@ -45,7 +48,7 @@ func keyOf(t *scrapeloop.Target) targetKey { return targetKey{t.Job, t.String()}
 func newMemoryBudget(n int64) *memoryBudget {
 	fifth := cmp.Or(n, math.MaxInt64) / 5
 	return &memoryBudget{limit: 3 * fifth, maxLimit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth),
-		charges: map[targetKey]int64{}}
+		charges: map[targetKey]int64{}, rejected: map[targetKey]int64{}, sizes: map[targetKey]targetSize{}}
 }
 
 // startWrite waits until a scrape with a scrapepage.Result.WriteBytes can be written. The caller must pass the weight to endWrite.
@@ -88,6 +91,7 @@ func (s *Scraper) LimitTargetBytes(bytes int64) {
 func (m *memoryBudget) reserve(target targetKey, n int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	delete(m.rejected, target)
 	previous := m.charges[target]
 	others := m.used - previous
 	switch {
@@ -96,6 +100,7 @@ func (m *memoryBudget) reserve(target targetKey, n int64) error {
 	case n <= previous:
 		return nil
 	case others+n > m.limit || n > smallTarget && others+n > m.limit/8*7:
+		m.rejected[target] = n
 		remedy := "raise scrape-memory-bytes or the memory limit"
 		if m.limit < m.maxLimit {
 			remedy = "series use the rest, so raise the memory limit"
@@ -111,6 +116,7 @@ func (m *memoryBudget) reserve(target targetKey, n int64) error {
 func (m *memoryBudget) settle(target targetKey, n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.recordSizeLocked(target, n)
 	m.used += n - m.charges[target]
 	m.charges[target] = n
 }
@@ -139,6 +145,7 @@ func (m *memoryBudget) retain(active map[string][]*scrapeloop.Target, removed in
 		if !keep[target] {
 			m.used -= charge
 			delete(m.charges, target)
+			delete(m.sizes, target)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/discovery"
 	sdhttp "github.com/prometheus/prometheus/discovery/http"
 	"github.com/stretchr/testify/assert"
@@ -95,6 +96,8 @@ func TestSlowAndFailingProviders(t *testing.T) {
 	close(release)
 	awaitDiscoveryProblem(t, s, `http discovery of job "b" has not synchronized`)
 	eventually(t, func(c *assert.CollectT) { require.False(c, s.Starting(), "the remaining provider has failed") })
+	require.Equal(t, 1, testutil.CollectAndCount(newDiscoveryMetric(s.targets, s.o.OtherPending)))
+	require.Equal(t, []string{"b"}, s.targets.FailingJobs())
 	require.False(t, s.Synchronized())
 }
 

@@ -59,6 +59,7 @@ type Options struct {
 	Appender    ingest.Appender
 	Storage     storage.Queryable // to find the series that a target had before this node took over
 	Cluster     Cluster           // nil in standalone mode
+	Placement   Placement         // optional; requires Cluster
 	Node        string            // name of this node in the cluster
 	UserAgent   string
 	StateFile   string         // keeps the targets across a restart
@@ -104,6 +105,7 @@ type Scraper struct {
 	saveWarnings    rate.Sometimes
 	listings        singleflight.Group // see onLeader
 	providers       *providers.Factory
+	reachability    *reachability
 
 	// These determine whether discovery has synchronized; see syncstate.go.
 	targets        *providers.Set
@@ -160,6 +162,8 @@ func New(o Options) *Scraper {
 	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2) // as for the response of a target
 	s.targets = s.providers.NewSet(providers.Scraping)
+	s.reachability = newReachability(o.Placement, s.endpoints.Load, o.Logger)
+	o.Registerer.MustRegister(newDiscoveryMetric(s.targets, o.OtherPending))
 	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
 	s.created = time.Now()
 	s.loadTargets()
@@ -236,6 +240,11 @@ func (s *Scraper) start() (err error) {
 	if s.o.Cluster != nil {
 		wg.Go(func() { s.watchLeader(ctx) })
 		wg.Go(func() { s.watchSkippedOfPeers(ctx) })
+	}
+	if s.o.Placement != nil {
+		wg.Go(func() { s.reportSizes(ctx) })
+		wg.Go(func() { s.reachability.publish(ctx) })
+		wg.Go(func() { s.reachability.recheck(ctx) })
 	}
 	s.stop = sync.OnceFunc(func() {
 		s.saveDiscovered()

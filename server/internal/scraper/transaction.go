@@ -35,6 +35,9 @@ func (tx *transaction) Reserve(total int64) error { return tx.scraper.memory.res
 // Skip implements scrapeloop.Transaction.
 func (tx *transaction) Skip(r *scrapepage.Result) bool {
 	reason := fetchSkipReason(r.Err)
+	if reason == "" && tx.term != nil && tx.scraper.blocksScrape(tx.term.ctx, tx.target, r.Err) {
+		reason = skipUnreachable
+	}
 	if reason == "" {
 		return false
 	}

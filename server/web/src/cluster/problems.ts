@@ -49,6 +49,7 @@ const checkNetwork = 'Check the firewall rules and network policies for the clus
 const healthRemedies: Readonly<Record<string, string>> = {
   isolated: checkNetwork, inbound: checkNetwork, outbound: checkNetwork, link: checkNetwork,
   slow: 'Check its network and CPU load.',
+  targets: 'Check its DNS and firewall for the addresses in its server log.',
   unstable: 'Check whether it is throttled, swapping or crashing.',
   clock: 'Synchronize its clock, for example with NTP.',
   alertmanager: 'Check that Alertmanager is running, and that this node can connect to it.',
