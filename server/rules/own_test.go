@@ -119,6 +119,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineKafkaRecordsSkipped":     `strandline_kafka_skipped_records_total{instance="c",topic="metrics",reason="invalid"} 0+1x360`,
 		"StrandlineRemoteWriteBehind":       `strandline_remote_write_lag_seconds{instance="c",destination="d"} 0+60x360`,
 		"StrandlineRemoteWriteRejected":     `strandline_remote_write_rejected_samples_total{instance="c",destination="d"} 0+1x360`,
+		"StrandlineDiscoveryFails":          `strandline_discovery_failing{instance="c",scrape_job="web"} 1x360`,
 		"StrandlineKubernetesAPIFails":      `strandline_kubernetes_api_failing{instance="c"} 1x360`,
 		"StrandlineKubernetesObjectInvalid": `strandline_kubernetes_object_invalid{instance="c",kind="Probe",namespace="a",name="b"} 1x360`,
 		"StrandlineSettingsNotRead":         `strandline_config_last_reload_successful{instance="c"} 0x360`,

@@ -45,7 +45,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"ScrapeMemoryLow": scrapeLargeTargets, "NodeUnhealthy": pauseOften, "RuleEvaluationsMissed": addSlowRule,
 		"RulesSuspended": removeTeam, "OIDCProviderFails": breakProvider, "DiskTooSmall": shrinkFreeSpace,
 		"RemoteWriteBehind": failRemoteWrite, "RemoteWriteRejected": rejectRemoteWrite, "JobPostponed": crashTierUploads,
-		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets,
+		"WebhookBehind": breakWebhook, "ScrapesSkipped": scrapeTooManyTargets, "DiscoveryFails": breakDiscovery,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -387,6 +387,23 @@ func breakAlertmanager(t *testing.T, d *drill) {
 	broken.Store(true)
 	d.fires(t)
 	broken.Store(false)
+}
+
+func breakDiscovery(t *testing.T, d *drill) {
+	var status atomic.Int64
+	status.Store(http.StatusOK)
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(int(status.Load()))
+		fmt.Fprint(w, "[]")
+	}))
+	t.Cleanup(service.Close)
+	file := filepath.Join(t.TempDir(), "prometheus.yml")
+	write(t, file, fmt.Sprintf("scrape_configs: [{job_name: web, http_sd_configs: [{url: %q, refresh_interval: 1s}]}]", service.URL))
+	d.single(t, t.TempDir(), "--scrape-config", file)
+	status.Store(http.StatusBadGateway)
+	d.fires(t)
+	status.Store(http.StatusOK)
 }
 
 func breakWebhook(t *testing.T, d *drill) {

@@ -22,7 +22,7 @@ groups:
       absent(up{job="strandline"})
       or (present_over_time(up{job="strandline"}[1d]) unless on (node) up{job="strandline"})
       and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected) == 1, "node", "$1", "peer", "(.+)")
-      unless on (node) label_replace(strandline_cluster_node_unhealthy, "node", "$1", "member", "(.+)")
+      unless on (node) label_replace(max by (member) (strandline_cluster_node_unhealthy), "node", "$1", "member", "(.+)")
     for: 2m
     labels: {severity: critical}
     annotations:
@@ -97,8 +97,8 @@ groups:
     expr: sum without (instance, node) (rate(strandline_remote_write_rejected_samples_total[10m])) > 0
     labels: {severity: warning}
     annotations:
-      summary: The remote write destination {{ $labels.destination }} has rejected samples, which are not sent again.
-      description: The Cluster page of the web UI and the server log show the reason. See `strandline manual remote-write`.
+      summary: The remote write destination {{ $labels.destination }} has rejected samples.
+      description: The Cluster page of the web UI and the server log show the reason. Correct it, and run `strandline resend`. See `strandline manual remote-write`.
   - alert: StrandlineSeriesLimitNear
     expr: max without (instance, node) (strandline_series_limit_used_ratio) >= 0.8
     for: 10m
@@ -106,6 +106,13 @@ groups:
     annotations:
       summary: 'The series are at {{ $value | humanizePercentage }} of the {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
       description: New series are rejected once the limit is reached. Look for high-cardinality labels in the web UI under Metrics > Cardinality, or raise the limit.
+  - alert: StrandlineDiscoveryFails
+    expr: max without (instance, node) (strandline_discovery_failing) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: 'Service discovery of {{ with $labels.scrape_job }}job {{ . }}{{ else }}the Alertmanagers{{ end }} is failing, so targets may be missing or outdated.'
+      description: The notifications in the web UI show the error, and strandline_discovery_failing shows the affected nodes.
   - alert: StrandlineScrapeMemoryLow
     expr: >-
       sum by (job) (strandline_scrape_memory_used_ratio)
@@ -177,9 +184,8 @@ groups:
   # The omitted causes have their own alerts. A node that reaches no peer cannot judge the others.
   - alert: StrandlineNodeUnhealthy
     expr: >-
-      max by (member, cause) (strandline_cluster_node_unhealthy{cause!~"down|disk|link|isolated"} == 1
-      unless on (instance, node) max by (instance, node) (strandline_cluster_peer_connected) == 0
-      unless (strandline_cluster_node_unhealthy{cause="discovery"} and on (instance, node) strandline_kubernetes_api_failing == 1))
+      max by (member, cause) (strandline_cluster_node_unhealthy{cause!~"down|disk|link|isolated|discovery"} == 1
+      unless on (instance, node) max by (instance, node) (strandline_cluster_peer_connected) == 0)
     for: 40s
     labels: {severity: warning}
     annotations:
