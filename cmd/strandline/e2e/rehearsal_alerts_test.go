@@ -2,11 +2,11 @@ package e2e
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -16,7 +16,10 @@ import (
 	"time"
 )
 
-const conditionAlert = "ConditionHolds"
+const (
+	conditionAlert = "ConditionHolds"
+	conditionFor   = 2 * time.Second
+)
 
 // alertLedger turns conditions on and off, and compares them with the alerts in a real Alertmanager.
 //
@@ -32,12 +35,14 @@ type alertLedger struct {
 	port    int    // of url
 	manager string
 	forward http.Handler
+	pages   *pageLedger
 
 	// turn serializes the requests to Alertmanager.
 	turn sync.Mutex
 	mu   struct {
 		sync.Mutex
-		steady, changing int // current episodes; 0 if the condition is off
+		steady, changing int               // current episodes; 0 if the condition is off
+		began            map[int]time.Time // by episode
 		active           []managedAlert
 		arrived          map[episodeID]bool   // was active in the previous observation
 		lastSent         map[episodeID]string // describes the latest notification
@@ -68,9 +73,10 @@ type builtInAlert struct {
 
 func startAlertLedger(d *deployment) *alertLedger {
 	_, manager := startAlertmanager(d.t)
-	l := &alertLedger{t: d.t, manager: manager, forward: forwardTo(d.t, manager, http.DefaultTransport)}
+	l := &alertLedger{t: d.t, manager: manager, forward: forwardTo(d.t, manager, http.DefaultTransport), pages: newPageLedger(d.t)}
 	l.mu.steady = 1
 	l.mu.changing = 2
+	l.mu.began = map[int]time.Time{1: time.Now(), 2: time.Now()}
 	l.mu.arrived = map[episodeID]bool{}
 	l.mu.lastSent = map[episodeID]string{}
 	server := d.publish(l)
@@ -115,7 +121,8 @@ func (l *alertLedger) recordSent(sender string, alerts []managedAlert) {
 	}
 }
 
-// observe lists the active alerts, and fails the test if one has disappeared while its condition holds.
+// observe lists the active alerts, and fails the test if one has disappeared while its condition holds, or has
+// appeared without a cause.
 func (l *alertLedger) observe(ctx context.Context) error {
 	text, err := get(ctx, l.manager+"/api/v2/alerts")
 	if err != nil {
@@ -140,8 +147,28 @@ func (l *alertLedger) observe(ctx context.Context) error {
 				time.Now().Format(time.TimeOnly), id, l.mu.lastSent[id])
 		}
 	}
+	for _, a := range active {
+		if err := l.checkCauseLocked(a); err != nil {
+			l.t.Errorf("%s: %v", time.Now().Format(time.TimeOnly), err)
+		}
+	}
 	l.mu.active = active
 	l.mu.arrived = present
+	return nil
+}
+
+// checkCauseLocked returns an error if an alert has started to fire before its condition has held for its `for`.
+func (l *alertLedger) checkCauseLocked(a managedAlert) error {
+	if slices.ContainsFunc(l.mu.active, func(known managedAlert) bool { return maps.Equal(known.Labels, a.Labels) }) {
+		return nil
+	}
+	id, ok := a.episode()
+	if !ok {
+		return l.pages.check(a, time.Now())
+	}
+	if began, ok := l.mu.began[id.episode]; !ok || time.Since(began) < conditionFor {
+		return fmt.Errorf("the alert %+v fires too early; %s", id, l.mu.lastSent[id])
+	}
 	return nil
 }
 
@@ -167,6 +194,7 @@ func (l *alertLedger) nextEpisode() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.changing++
+	l.mu.began[l.mu.changing] = time.Now()
 	return l.mu.changing
 }
 
@@ -217,7 +245,7 @@ func (l *alertLedger) hasBuiltIn(want builtInAlert) error {
 	defer l.mu.Unlock()
 	var others []map[string]string
 	for _, a := range l.mu.active {
-		namesNode := want.members == nil || slices.Contains(want.members, cmp.Or(a.Labels["member"], a.Labels["node"]))
+		namesNode := want.members == nil || slices.Contains(want.members, a.blamed())
 		if a.Labels["alertname"] == want.name && a.Labels["cause"] == want.cause && namesNode {
 			return nil
 		}

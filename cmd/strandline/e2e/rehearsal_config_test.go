@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/bcrypt"
@@ -42,8 +43,8 @@ func teamOfGroup(group int) string { return rehearsalTeams()[group%2] }
 // conditionGroup returns a rule group that has one alert, and one recorded series, per episode of its conditions.
 func conditionGroup(group int) string {
 	expr := fmt.Sprintf(`count_values by (team, group) ("episode", condition{group="%d"} > 0)`, group)
-	return fmt.Sprintf(`{name: %s%d, rules: [{alert: %s, expr: '%s', for: 2s}, {record: "condition:count", expr: '%[4]s'}]}`,
-		conditionGroupPrefix, group, conditionAlert, expr)
+	return fmt.Sprintf(`{name: %s%d, rules: [{alert: %s, expr: '%s', for: %v}, {record: "condition:count", expr: '%[4]s'}]}`,
+		conditionGroupPrefix, group, conditionAlert, expr, conditionFor)
 }
 
 // createCertificates creates separate CAs for the cluster port and the HTTP port.
@@ -57,24 +58,36 @@ func (d *deployment) createCertificates() {
 	}
 }
 
+// writeScrapeConfig writes a new version of the scrape configuration, which applies to the nodes when they start.
+func (d *deployment) writeScrapeConfig() {
+	d.scrapeVersion++
+	// The scrape timeout exceeds a short pause, and discovery does not time out while it is slow.
+	write(d.t, d.scrapeConfigFile(), fmt.Sprintf(`
+global: {scrape_interval: 5s, scrape_timeout: 5s, body_size_limit: %dMB}
+scrape_configs:
+- {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
+- %s
+remote_write:
+- name: standby
+  url: %q
+  protobuf_message: io.prometheus.write.v2.Request
+  write_relabel_configs:
+  - {source_labels: [job], regex: ballast, action: drop}
+  - {source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}
+`, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second), d.standby.writeURL))
+}
+
+func (d *deployment) scrapeConfigFile() string {
+	return filepath.Join(d.dir, fmt.Sprintf("scrape-%d.yml", d.scrapeVersion))
+}
+
 func (d *deployment) writeConfiguration() {
 	rules := "groups:\n"
 	for group := range conditionGroups / 2 {
 		rules += "- " + conditionGroup(group) + "\n"
 	}
 	write(d.t, filepath.Join(d.dir, "rules.yml"), rules)
-
-	// The scrape timeout exceeds a short pause, and discovery does not time out while it is slow.
-	write(d.t, filepath.Join(d.dir, "scrape.yml"), fmt.Sprintf(`
-global: {scrape_interval: 5s, scrape_timeout: 5s}
-scrape_configs:
-- {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
-remote_write:
-- name: standby
-  url: %q
-  protobuf_message: io.prometheus.write.v2.Request
-  write_relabel_configs: [{source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}]
-`, d.targets.discoveryURL, d.standby.writeURL))
+	d.writeScrapeConfig()
 
 	hash, err := bcrypt.GenerateFromPassword([]byte(rehearsalPassword), bcrypt.MinCost)
 	require.NoError(d.t, err)
@@ -94,7 +107,7 @@ remote_write:
 		{"cluster-heal-after", "10s"},
 		{"self-scrape-interval", "5s"},
 		{"self-alerts", "true"},
-		{"config.file", filepath.Join(d.dir, "scrape.yml")},
+		{"scrape-memory-bytes", fmt.Sprint(d.scrapeMemoryBytes())},
 		{"remote-write", "true"},
 		{"rule-files", filepath.Join(d.dir, "rules.yml")},
 		{"rule-interval", "2s"},
@@ -116,6 +129,7 @@ func (d *deployment) nodeFlags(n *rehearsalNode) []string {
 	}
 	return []string{
 		"--config", filepath.Join(d.dir, "strandline.yml"),
+		"--config.file", d.scrapeConfigFile(),
 		"--data", n.dataDir(),
 		"--max-series", fmt.Sprint(d.maxSeries),
 		"--listen", fmt.Sprint("0.0.0.0:", rehearsalHTTPPort),

@@ -46,7 +46,9 @@ type deployment struct {
 	bucket         *s3test.Server
 	bucketEndpoint string // as the nodes reach it
 
-	maxSeries int // applies to nodes when they start
+	// These apply to nodes when they start.
+	maxSeries     int
+	scrapeVersion int
 }
 
 type rehearsalNode struct {
@@ -55,6 +57,7 @@ type rehearsalNode struct {
 	host       int // in the network
 	disk       *volume
 	starts     int
+	suspended  time.Duration // by which its monotonic clock is behind
 }
 
 func (n *rehearsalNode) String() string { return n.name }
@@ -64,7 +67,8 @@ func deploy(t *testing.T) *deployment {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the wall clock of a node can be changed only on amd64")
 	}
-	d := &deployment{t: t, started: time.Now(), dir: t.TempDir(), network: newNetns(t, len(rehearsalZones)), maxSeries: 2 * seriesLimitStep}
+	d := &deployment{t: t, started: time.Now(), dir: t.TempDir(), network: newNetns(t, len(rehearsalZones))}
+	d.maxSeries = 2*seriesLimitStep + ballastTargets()*(ballastSeries+5) // each target also has up and the scrape_* series
 	for i, zone := range rehearsalZones {
 		n := &rehearsalNode{name: fmt.Sprint("n", i+1), zone: string(zone), host: i + 1}
 		n.disk = newVolume(t, filepath.Join(t.TempDir(), n.name), 1<<30)
@@ -88,6 +92,7 @@ func deploy(t *testing.T) *deployment {
 	d.clusterCommand("pause-healing") // most faults must not cause it; see loseNode
 	d.awaitRecovery()
 	d.storeRules()
+	d.checkFill()
 	d.logf("the cluster is running")
 	return d
 }
@@ -153,11 +158,15 @@ func (d *deployment) end(n *rehearsalNode, how func(*strandline, *testing.T)) {
 // rollOut restarts the nodes as the manual describes: one at a time, waiting until each is ready.
 func (d *deployment) rollOut() {
 	for _, n := range slices.Backward(d.nodes) {
-		d.logf("restarting %v", n)
-		d.stop(n)
-		d.launch(n)
-		d.awaitReady(n)
+		d.restart(n)
 	}
+}
+
+func (d *deployment) restart(n *rehearsalNode) {
+	d.logf("restarting %v", n)
+	d.stop(n)
+	d.launch(n)
+	d.awaitReady(n)
 }
 
 func (d *deployment) awaitReady(n *rehearsalNode) {
@@ -205,6 +214,6 @@ func (d *deployment) clockFile(n *rehearsalNode) string { return filepath.Join(d
 func (d *deployment) setClock(n *rehearsalNode, offset time.Duration) {
 	f, err := os.OpenFile(d.clockFile(n), os.O_CREATE|os.O_WRONLY, 0o600)
 	require.NoError(d.t, err)
-	require.NoError(d.t, binary.Write(f, binary.LittleEndian, int64(offset/time.Second)))
+	require.NoError(d.t, binary.Write(f, binary.LittleEndian, []int64{int64(offset / time.Second), -int64(n.suspended / time.Second)}))
 	require.NoError(d.t, f.Close())
 }

@@ -20,6 +20,9 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
+// pageTime is long enough for StrandlineNodeUnhealthy to fire.
+const pageTime = 65 * time.Second
+
 // rehearsalFault is a kind of fault.
 type rehearsalFault struct {
 	name string
@@ -30,6 +33,8 @@ type rehearsalFault struct {
 	joins []string
 	// slot, if it is set, keeps this fault from overlapping with others that have the same slot.
 	slot string
+	// routine is set if the cluster must cope without raising any alert.
+	routine bool
 }
 
 // rehearsalFaults returns all faults. Those that overlap are injected in this order.
@@ -38,13 +43,18 @@ func rehearsalFaults() []rehearsalFault {
 	partitions := []string{"inbound", "outbound", "link"}
 	return []rehearsalFault{
 		{name: "no-quorum", inject: (*scene).killQuorum},
-		{name: "slow-discovery", inject: (*scene).restartWithSlowDiscovery},
+		{name: "slow-discovery", inject: (*scene).restartWithSlowDiscovery, routine: true},
+		{name: "failing-discovery", inject: (*scene).restartWithFailingDiscovery, routine: true},
+		{name: "config-change", inject: (*scene).changeConfiguration, routine: true},
+		{name: "starvation", inject: (*scene).starveAll, routine: true},
+		{name: "distant", inject: (*scene).moveNodeAway, joins: []string{"starvation"}, routine: true},
+		{name: "unreachable-targets", inject: (*scene).blockTargets},
 		{name: "healing", inject: (*scene).loseNode},
 
 		{name: "series-limit", inject: (*scene).reachSeriesLimit},
 		{name: "kill", inject: (*scene).killNode, joins: []string{"series-limit"}},
 		{name: "pause", inject: (*scene).pauseNode, joins: []string{"series-limit"}},
-		{name: "rolling-restart", inject: (*scene).restartAll, joins: []string{"series-limit"}},
+		{name: "rolling-restart", inject: (*scene).restartAll, joins: []string{"series-limit"}, routine: true},
 
 		{name: "inbound", inject: (*scene).blockInbound},
 		{name: "outbound", inject: (*scene).blockOutbound},
@@ -134,8 +144,70 @@ func (s *scene) restartWithSlowDiscovery() (heal func()) {
 	for _, n := range restarted {
 		require.Error(s.t, checkReady(s.t.Context(), n.base), "%v is ready without its targets, so a rollout would continue", n)
 	}
-	s.expectUnhealthy("discovery", restarted...)
+	s.minDuration = pageTime
 	return release
+}
+
+// restartWithFailingDiscovery restarts a node while the discovery service fails for all. A rollout must continue.
+func (s *scene) restartWithFailingDiscovery() (heal func()) {
+	s.targets.failing.Store(true)
+	n := s.pick(s.roles.workers, s.nodes)
+	s.restart(n)
+	s.minDuration = pageTime
+	return func() {
+		s.targets.failing.Store(false)
+		s.restart(n) // instead of waiting for the next refresh
+	}
+}
+
+// changeConfiguration rolls out a setting that changes the definition of every target. Halfway, a node stays down
+// until all targets have been scraped, which requires the nodes with both definitions.
+func (s *scene) changeConfiguration() (heal func()) {
+	s.writeScrapeConfig()
+	for i, n := range s.nodes {
+		if i == len(s.nodes)/2 {
+			s.stop(n)
+			s.awaitBallast(s.nodes[0])
+			s.launch(n)
+			s.awaitReady(n)
+		} else {
+			s.restart(n)
+		}
+	}
+	return func() {}
+}
+
+// starveAll pauses the nodes in turn, as too little CPU time would.
+func (s *scene) starveAll() (heal func()) {
+	var processes []*child
+	for _, n := range s.nodes {
+		processes = append(processes, n.child)
+	}
+	s.minDuration = 30*time.Second + pageTime // each node has paused three times after the first part
+	next := 0
+	stop := inBackground(s.t, 500*time.Millisecond, func(context.Context) error {
+		process := processes[next%len(processes)]
+		next++
+		process.pause()
+		time.Sleep(1300 * time.Millisecond)
+		process.signal(syscall.SIGCONT)
+		return nil
+	})
+	s.t.Cleanup(stop)
+	return stop
+}
+
+// moveNodeAway gives a node the round-trip time of another region.
+func (s *scene) moveNodeAway() (heal func()) {
+	s.minDuration = max(s.minDuration, pageTime)
+	return s.delay(s.pick(s.roles.shardLeaders, s.nodes), 100*time.Millisecond)
+}
+
+// blockTargets drops the packets of a node to all targets, as a missing firewall entry would.
+func (s *scene) blockTargets() (heal func()) {
+	n := s.pickWorker()
+	s.expectUnhealthy("targets", n)
+	return s.network.drop(s.t, peers.Flow{From: n.host, To: peers.ClientHost, Port: s.targets.port})
 }
 
 // killQuorum kills two replicas of a shard, until every alert that is not resent has expired.
@@ -187,13 +259,21 @@ func (s *scene) cutOneLink() (heal func()) {
 	b := others[s.rng.IntN(len(others))]
 	s.logf("cutting the link between %v and %v", a, b)
 	s.expected = append(s.expected, builtInAlert{name: "StrandlinePeerUnreachable"})
+	s.alerts.pages.addVictim(a)
+	s.alerts.pages.addVictim(b)
 	return s.network.drop(s.t, peers.Flow{From: a.host, To: b.host}, peers.Flow{From: b.host, To: a.host})
 }
 
 func (s *scene) delayNode() (heal func()) {
 	n := s.pick(s.roles.shardLeaders, s.nodes)
 	s.expectUnhealthy("slow", n)
-	restore, err := s.network.Delay(150*time.Millisecond, n.host, s.otherHosts(n)...)
+	return s.delay(n, 300*time.Millisecond)
+}
+
+// delay delays the packets of a node to the others. It must keep its targets.
+func (s *scene) delay(n *rehearsalNode, delay time.Duration) (heal func()) {
+	s.busy = append(s.busy, n)
+	restore, err := s.network.Delay(delay, n.host, s.otherHosts(n)...)
 	require.NoError(s.t, err)
 	return func() { require.NoError(s.t, restore()) }
 }
@@ -202,7 +282,7 @@ func wrongClock(offset time.Duration) func(*scene) (heal func()) {
 	return func(s *scene) func() {
 		n := s.pickWorker()
 		s.expectUnhealthy("clock", n)
-		s.idle = append(s.idle, n)
+		s.busy = append(s.busy, n)
 		s.setClock(n, offset)
 		return func() { s.setClock(n, 0) }
 	}

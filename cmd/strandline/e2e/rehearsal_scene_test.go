@@ -23,6 +23,7 @@ type scene struct {
 	serving     []*rehearsalNode // must accept writes and return them; empty if the store is unavailable
 	expected    []builtInAlert   // must reach Alertmanager before the faults are healed
 	idle        []*rehearsalNode // must give up their rule groups
+	busy        []*rehearsalNode // must keep scraping
 	minDuration time.Duration
 	rollout     bool // all nodes are restarted after the faults are healed
 }
@@ -97,6 +98,17 @@ func (r *rehearsal) awaitNoGroups(n *rehearsalNode) {
 	})
 }
 
+// awaitTargets waits until a node scrapes targets.
+func (r *rehearsal) awaitTargets(n *rehearsalNode) {
+	r.await(fmt.Sprint("targets on ", n), func() error {
+		metrics, err := get(r.t.Context(), n.base+"/metrics")
+		if err == nil && !strings.Contains(metrics, "\nstrandline_scrape_active 1\n") {
+			return errors.New("it has none")
+		}
+		return err
+	})
+}
+
 // assignedGroups returns the rule groups in a node's metrics, except for the built-in one that every node evaluates.
 func assignedGroups(metrics string) (groups []string) {
 	for line := range strings.Lines(metrics) {
@@ -120,6 +132,7 @@ func (s *scene) pick(preferences ...[]*rehearsalNode) *rehearsalNode {
 		if candidates := s.unharmed(nodes); len(candidates) > 0 {
 			victim := candidates[s.rng.IntN(len(candidates))]
 			s.victims = append(s.victims, victim)
+			s.alerts.pages.addVictim(victim)
 			s.logf("the victim is %v", victim)
 			return victim
 		}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -10,11 +11,15 @@ import (
 
 // targetFleet is the scrape targets, one per condition group, and the HTTP discovery service that lists them.
 type targetFleet struct {
+	address      string
+	port         int
 	discoveryURL string
 	started      time.Time
 	alerts       *alertLedger
 	// held, if it is set, delays the responses of the discovery service until it is closed.
 	held atomic.Pointer[chan struct{}]
+	// failing makes the discovery service return errors.
+	failing atomic.Bool
 }
 
 func startTargetFleet(d *deployment) *targetFleet {
@@ -22,11 +27,19 @@ func startTargetFleet(d *deployment) *targetFleet {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/discovery", f.serveDiscovery)
 	mux.HandleFunc("/metrics/", f.serveMetrics)
-	f.discoveryURL = d.publish(mux).URL + "/discovery"
+	mux.HandleFunc("/ballast/", serveBallast)
+	server := d.publish(mux)
+	f.address = server.Listener.Addr().String()
+	f.port = server.Listener.Addr().(*net.TCPAddr).Port
+	f.discoveryURL = server.URL + "/discovery"
 	return f
 }
 
 func (f *targetFleet) serveDiscovery(w http.ResponseWriter, r *http.Request) {
+	if f.failing.Load() {
+		http.Error(w, "the discovery service has failed", http.StatusInternalServerError)
+		return
+	}
 	if held := f.held.Load(); held != nil {
 		select {
 		case <-*held:

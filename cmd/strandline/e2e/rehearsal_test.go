@@ -27,6 +27,7 @@ type rehearsal struct {
 // TestRehearsal is fault 24. It runs Strandline as a company would, on an aged store, and injects faults on a seeded schedule.
 // No acknowledged sample may be lost, no scraped counter may decrease, every alert must be in Alertmanager for
 // as long as its condition holds, and every lasting fault must raise a built-in alert that names the node.
+// No other alert may fire.
 // increase() must return the exact total of the deltas that an OpenTelemetry SDK sends.
 //
 //tier:rehearsal
@@ -74,6 +75,10 @@ func TestRehearsal(t *testing.T) {
 // play injects overlapping faults, waits until the cluster has coped with them, and heals them.
 func (r *rehearsal) play(rng *rand.Rand, faults []rehearsalFault) {
 	s := &scene{rehearsal: r, rng: rng, roles: r.awaitRoles(), serving: slices.Clone(r.nodes)}
+	if slices.ContainsFunc(faults, func(f rehearsalFault) bool { return !f.routine }) {
+		r.alerts.pages.beginFault()
+		defer r.alerts.pages.endFault()
+	}
 	var heals []func()
 	for _, f := range faults {
 		r.logf("injecting %s", f.name)
@@ -90,6 +95,9 @@ func (r *rehearsal) play(rng *rand.Rand, faults []rehearsalFault) {
 		r.awaitNoGroups(n)
 	}
 	time.Sleep(s.minDuration - time.Since(injected))
+	for _, n := range s.busy {
+		r.awaitTargets(n)
+	}
 
 	r.logf("healing")
 	for _, heal := range slices.Backward(heals) {
@@ -111,6 +119,7 @@ func (r *rehearsal) awaitService(nodes []*rehearsalNode) {
 		expr := fmt.Sprintf(series, episode)
 		r.await(expr, func() error { return expectSeries(r.t, nodes[0].base, expr, conditionGroups) })
 	}
+	r.awaitBallast(nodes[0])
 	r.logf("episode %d is complete; serving: %s", episode, strings.Trim(fmt.Sprint(nodes), "[]"))
 }
 

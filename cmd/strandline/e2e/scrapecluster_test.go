@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -61,7 +60,8 @@ func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (sc
 	t.Helper()
 	begin := time.Now().UnixMilli()
 	require.EventuallyWithT(t, func(ct *assert.CollectT) {
-		owners, used := map[string]int{}, map[int]bool{}
+		owners := map[string]int{}
+		used := map[int]bool{}
 		for _, i := range nodes {
 			var targets struct {
 				ActiveTargets []struct{ ScrapePool, Node, Health string }
@@ -73,7 +73,8 @@ func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (sc
 				owner := int(target.Node[1] - '1')
 				require.Contains(ct, nodes, owner)
 				if i == nodes[0] {
-					owners[target.ScrapePool], used[owner] = owner, true
+					owners[target.ScrapePool] = owner
+					used[owner] = true
 				}
 				require.Equal(ct, owners[target.ScrapePool], owner)
 			}
@@ -84,8 +85,7 @@ func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (sc
 			text, err := get(t.Context(), c.nodes[i].base+"/metrics")
 			require.NoError(ct, err)
 			require.Contains(ct, text, fmt.Sprintf("prometheus_target_scrape_pool_targets{scrape_job=\"kept\"} %d\n", map[bool]int{true: 1}[i == scraper]))
-			// The faults of this test can make a node unstable for longer than it waits.
-			require.True(ct, used[i] || strings.Contains(text, `cause="unstable"`), "every healthy node scrapes")
+			require.True(ct, used[i], "every node scrapes")
 		}
 		up := rawSamples(ct, c.nodes[scraper].base)[scrapedSeries("up", "kept")]
 		next := slices.IndexFunc(up, func(s rawSample) bool { return s.time > begin && s.value == "1" })
