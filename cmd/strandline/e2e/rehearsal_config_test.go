@@ -47,6 +47,11 @@ func conditionGroup(group int) string {
 		conditionGroupPrefix, group, conditionAlert, expr, conditionFor)
 }
 
+// silentGroup has the alerts that must never fire.
+const silentGroup = `{name: silent, rules: [
+  {alert: TargetDown, expr: 'up{job=~"services|ballast"} == 0', for: 15s},
+  {alert: Spike, expr: 'spike == 1 and time() - timestamp(spike) < 10', for: 30s}]}`
+
 // createCertificates creates separate CAs for the cluster port and the HTTP port.
 func (d *deployment) createCertificates() {
 	for _, port := range []string{"cluster", "http"} {
@@ -86,6 +91,7 @@ func (d *deployment) writeConfiguration() {
 	for group := range conditionGroups / 2 {
 		rules += "- " + conditionGroup(group) + "\n"
 	}
+	rules += "- " + silentGroup + "\n"
 	write(d.t, filepath.Join(d.dir, "rules.yml"), rules)
 	d.writeScrapeConfig()
 

@@ -49,6 +49,8 @@ func rehearsalFaults() []rehearsalFault {
 		{name: "starvation", inject: (*scene).starveAll, routine: true},
 		{name: "distant", inject: (*scene).moveNodeAway, joins: []string{"starvation"}, routine: true},
 		{name: "unreachable-targets", inject: (*scene).blockTargets},
+		{name: "suspend", inject: (*scene).suspendNode},
+		{name: "abrupt-full-disk", inject: (*scene).fillNodeDiskAbruptly},
 		{name: "healing", inject: (*scene).loseNode},
 
 		{name: "series-limit", inject: (*scene).reachSeriesLimit},
@@ -108,6 +110,22 @@ func (s *scene) pauseNode() (heal func()) {
 	s.minDuration = 10 * time.Second
 	n.pause()
 	return func() { n.signal(syscall.SIGCONT) }
+}
+
+// suspendNode stops a node together with its clocks, like a suspended virtual machine. Its wall clock is corrected later.
+func (s *scene) suspendNode() (heal func()) {
+	const duration = 20 * time.Second
+	n := s.pickReplica()
+	s.minDuration = duration + time.Second // so that the monotonic clock does not go back
+	n.pause()
+	return func() {
+		n.suspended += duration
+		s.setClock(n, -duration)
+		n.signal(syscall.SIGCONT)
+		s.awaitReady(n)
+		s.awaitTargets(n)
+		s.setClock(n, 0)
+	}
 }
 
 // pauseRepeatedly pauses a node for two seconds in every four.
@@ -295,16 +313,20 @@ func (s *scene) blockAlertmanager() (heal func()) {
 	return s.network.drop(s.t, peers.Flow{From: n.host, To: peers.ClientHost, Port: s.alerts.port})
 }
 
-// fillNodeDisk uses all free space of a node, as another program on its disk would.
-func (s *scene) fillNodeDisk() (heal func()) {
-	n := s.pickReplica()
+// fillNodeDisk leaves a node less than min-free-bytes, as another program on its disk would.
+func (s *scene) fillNodeDisk() (heal func()) { return s.fillDiskOf(s.pickReplica(), 34<<20) }
+
+// fillNodeDiskAbruptly leaves a node no space in which to store its own metrics.
+func (s *scene) fillNodeDiskAbruptly() (heal func()) { return s.fillDiskOf(s.pickReplica(), 0) }
+
+func (s *scene) fillDiskOf(n *rehearsalNode, left int64) (heal func()) {
 	s.expected = append(s.expected, builtInAlert{name: "StrandlineReadOnly", members: []string{n.name}})
 	var disk unix.Statfs_t
 	require.NoError(s.t, unix.Statfs(n.disk.dir, &disk))
 	filler := filepath.Join(n.disk.dir, "filler")
 	// Writing this much data would stall the disks of the other nodes too.
-	require.NoError(s.t, command("fallocate", "--length", fmt.Sprint(int64(disk.Bavail)*disk.Bsize-1<<20), filler))
-	fillDisk(s.t, n.disk.dir, 0)
+	require.NoError(s.t, command("fallocate", "--length", fmt.Sprint(int64(disk.Bavail)*disk.Bsize-left-1<<20), filler))
+	fillDisk(s.t, n.disk.dir, uint64(left))
 	return func() { require.NoError(s.t, os.Remove(filler)) }
 }
 

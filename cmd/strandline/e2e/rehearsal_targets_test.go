@@ -71,10 +71,15 @@ func (f *targetFleet) holdDiscovery() (release func()) {
 }
 
 // serveMetrics exposes a counter that grows by 10 per second, and two conditions. The value of a condition is its
-// episode, so a new episode needs no new series.
+// episode, so a new episode needs no new series. A spike is too short for its alert.
 func (f *targetFleet) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	steady, changing := f.alerts.episodes()
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 	fmt.Fprintf(w, "# TYPE requests_total counter\nrequests_total %d\n", time.Since(f.started).Milliseconds()/100)
 	fmt.Fprintf(w, "# TYPE condition gauge\ncondition{kind=\"steady\"} %d\ncondition{kind=\"changing\"} %d\n", steady, changing)
+	spike := 0
+	if time.Since(f.started)%(30*time.Second) < 6*time.Second {
+		spike = 1
+	}
+	fmt.Fprintf(w, "# TYPE spike gauge\nspike %d\n", spike)
 }

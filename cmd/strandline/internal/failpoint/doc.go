@@ -4,5 +4,6 @@
 //
 // On linux/amd64, these builds can also run with a wrong wall clock. STRANDLINE_CLOCK_OFFSET_FILE names a file
 // that contains the offset in seconds as a little-endian int64. Overwriting it in place steps the clock of the
-// running process. The monotonic clock is not affected.
+// running process. A second int64, which is optional, is the offset of the monotonic clock. Lowering both while the
+// process is stopped imitates a suspended machine.
 package failpoint

@@ -2,23 +2,28 @@
 
 #include "textflag.h"
 
-#define CLOCK_REALTIME 0
+#define CLOCK_MONOTONIC 1
 
 // shiftedClockGettime replaces the vDSO's clock_gettime, so it has the C calling convention:
 // DI is the clock, and SI points to the resulting timespec.
 TEXT shiftedClockGettime<>(SB), NOSPLIT|NOFRAME, $0
 	MOVQ ·vdsoClockGettime(SB), AX
-	CMPL DI, $CLOCK_REALTIME
-	JEQ  realtime
+	CMPL DI, $CLOCK_MONOTONIC
+	JLS  shifted
 	JMP  AX
 
-realtime:
-	PUSHQ SI
-	CALL  AX
-	POPQ  SI
-	MOVQ  ·wallClockOffset(SB), CX
-	MOVQ  (CX), CX
-	ADDQ  CX, (SI)
+shifted:
+	PUSHQ   SI
+	PUSHQ   DI
+	PUSHQ   DI                     // aligns the stack
+	CALL    AX
+	POPQ    DI
+	POPQ    DI
+	POPQ    SI
+	MOVLQZX DI, DI
+	MOVQ    ·clockOffsets(SB), CX
+	MOVQ    (CX)(DI*8), CX
+	ADDQ    CX, (SI)
 	RET
 
 // func installClockShim()
