@@ -71,8 +71,9 @@ func (d *deployment) scrapeMemoryRatio(s *strandline) float64 {
 	return ratio
 }
 
-// checkFill checks that the ballast has the intended size.
-func (d *deployment) checkFill() {
+// fill gives the ballast its series, and checks that they have the intended size.
+func (d *deployment) fill() {
+	d.targets.filled.Store(true)
 	d.awaitBallast(d.nodes[0])
 	var fill float64
 	for _, n := range d.nodes {
@@ -84,6 +85,6 @@ func (d *deployment) checkFill() {
 
 // awaitBallast waits until a node returns a new successful scrape of each target.
 func (d *deployment) awaitBallast(n *rehearsalNode) {
-	expr := fmt.Sprintf(`up{job="ballast"} == 1 and timestamp(up{job="ballast"}) > %d`, time.Now().Unix())
+	expr := fmt.Sprintf(`up{job="ballast"} == 1 and timestamp(up{job="ballast"}) > %d / 1000`, time.Now().UnixMilli())
 	d.await("a scrape of all ballast targets", func() error { return expectSeries(d.t, n.base, expr, ballastTargets()) })
 }

@@ -85,6 +85,10 @@ func deploy(t *testing.T) *deployment {
 	d.writeConfiguration()
 	d.writeHistory()
 
+	// Until the rebalance is complete, the first node has all data and all work, which can overload it.
+	d.alerts.pages.beginFault()
+	d.alerts.pages.addVictim(d.nodes[0])
+	defer d.alerts.pages.endFault()
 	for _, n := range d.nodes {
 		d.launch(n)
 	}
@@ -92,7 +96,7 @@ func deploy(t *testing.T) *deployment {
 	d.clusterCommand("pause-healing") // most faults must not cause it; see loseNode
 	d.awaitRecovery()
 	d.storeRules()
-	d.checkFill()
+	d.fill()
 	d.logf("the cluster is running")
 	return d
 }

@@ -20,6 +20,8 @@ type targetFleet struct {
 	held atomic.Pointer[chan struct{}]
 	// failing makes the discovery service return errors.
 	failing atomic.Bool
+	// filled is set once the ballast targets have series.
+	filled atomic.Bool
 }
 
 func startTargetFleet(d *deployment) *targetFleet {
@@ -27,7 +29,11 @@ func startTargetFleet(d *deployment) *targetFleet {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/discovery", f.serveDiscovery)
 	mux.HandleFunc("/metrics/", f.serveMetrics)
-	mux.HandleFunc("/ballast/", serveBallast)
+	mux.HandleFunc("/ballast/", func(w http.ResponseWriter, r *http.Request) {
+		if f.filled.Load() {
+			serveBallast(w, r)
+		}
+	})
 	server := d.publish(mux)
 	f.address = server.Listener.Addr().String()
 	f.port = server.Listener.Addr().(*net.TCPAddr).Port
