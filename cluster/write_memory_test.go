@@ -169,10 +169,11 @@ func TestLearnerLimitsSeriesMemory(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrioWithSmallNode(t, "n4")
 		c.join("n4", "n1")
-		for range 30 {
+		for range 10 {
 			require.NoError(t, c.addLargeSeries("n1"))
 		}
-		reached, resume := make(chan struct{}), make(chan struct{})
+		reached := make(chan struct{})
+		resume := make(chan struct{})
 		wait := sync.OnceFunc(func() { close(reached); <-resume })
 		release := sync.OnceFunc(func() { close(resume) })
 		defer release()
@@ -186,6 +187,7 @@ func TestLearnerLimitsSeriesMemory(t *testing.T) {
 		}
 		drain("n3")
 		<-reached
+		c.nodes["n4"].db.LimitSeriesBytes(smallNodeBytes/4, 1<<20) // the move would not have started with this limit
 		time.Sleep(settings.PollInterval)
 		require.Equal(t, "n4", c.nodes["n1"].node.clusterMap.Current().Shards[0].Learner)
 		require.ErrorContains(t, c.addLargeSeries("n1"), "on node n4")
