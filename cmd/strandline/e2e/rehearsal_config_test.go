@@ -50,7 +50,7 @@ func conditionGroup(group int) string {
 // silentGroup has the alerts that must never fire.
 const silentGroup = `{name: silent, rules: [
   {alert: TargetDown, expr: 'up{job=~"services|ballast"} == 0', for: 15s},
-  {alert: Spike, expr: 'spike == 1 and time() - timestamp(spike) < 10', for: 30s}]}`
+  {alert: Spike, expr: 'count_values by (group) ("period", spike > 0 and time() - timestamp(spike) < 10)', for: 30s}]}`
 
 // createCertificates creates separate CAs for the cluster port and the HTTP port.
 func (d *deployment) createCertificates() {

@@ -70,6 +70,16 @@ func (l *pageLedger) addVictim(n *rehearsalNode) {
 
 func (l *pageLedger) endFault() { l.changeFault(func(f *faultPeriod) { f.to = time.Now() }) }
 
+// quietPeriod returns 0 during a fault, and otherwise the number of faults that have ended.
+func (l *pageLedger) quietPeriod() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := len(l.mu.faults); n > 0 && !l.mu.faults[n-1].to.IsZero() {
+		return n
+	}
+	return 0
+}
+
 // check returns an error unless an alert may start to fire at the given time.
 func (l *pageLedger) check(a managedAlert, now time.Time) error {
 	wait, builtIn := l.waits[a.Labels["alertname"]]

@@ -77,7 +77,8 @@ func (f *targetFleet) holdDiscovery() (release func()) {
 }
 
 // serveMetrics exposes a counter that grows by 10 per second, and two conditions. The value of a condition is its
-// episode, so a new episode needs no new series. A spike is too short for its alert.
+// episode, so a new episode needs no new series. A spike is too short for its alert. Its value is the period between
+// two faults, because an alert that is pending before and after an outage may count as pending throughout.
 func (f *targetFleet) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	steady, changing := f.alerts.episodes()
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
@@ -85,7 +86,7 @@ func (f *targetFleet) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprintf(w, "# TYPE condition gauge\ncondition{kind=\"steady\"} %d\ncondition{kind=\"changing\"} %d\n", steady, changing)
 	spike := 0
 	if time.Since(f.started)%(30*time.Second) < 6*time.Second {
-		spike = 1
+		spike = f.alerts.pages.quietPeriod()
 	}
 	fmt.Fprintf(w, "# TYPE spike gauge\nspike %d\n", spike)
 }
