@@ -143,8 +143,15 @@ func (d *diagnosis) findUnstable(running []string) {
 	culprits, _ := blame(d.members, d.links, func(l Link) bool {
 		return l.Flapping && max(l.Outages, flappingOutages) >= flappingOutages+2*typical
 	})
+	unstable := map[string]bool{}
 	for _, c := range culprits {
-		d.add(c.node, CauseUnstable, "has paused, restarted or lost its connections repeatedly")
+		unstable[c.node] = true
+	}
+	if 2*len(unstable) > len(d.members) {
+		return // Nodes that have restarted have forgotten the interruptions, so typical can be too low.
+	}
+	for node := range unstable {
+		d.add(node, CauseUnstable, "has paused, restarted or lost its connections repeatedly")
 	}
 }
 
