@@ -45,10 +45,6 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	switch {
 	case h.IsGet() || h.IsHead():
 		id, _ := s.identify(h, ctx.Conn(), &routing.Route{}) // An error means an anonymous caller.
-		// The response reports the default team instead of an unavailable one, so that the web UI can recover.
-		if chosen, err := s.chooseTeam(h, &routing.Route{}, id); err == nil && chosen.Role.Allows(auth.Read) {
-			id = chosen
-		}
 		s.writeIdentity(ctx, id)
 	case !h.IsPost() && !h.IsDelete():
 		httpjson.Error(ctx, fasthttp.StatusMethodNotAllowed, "bad_data", "only GET, POST and DELETE requests are allowed")
@@ -73,13 +69,17 @@ type sessionResponse struct {
 	SignedIn bool        `json:"signedIn"`
 	SSO      bool        `json:"sso,omitempty"` // whether pathLogin is available
 	Team     string      `json:"team,omitempty"`
-	Teams    []string    `json:"teams,omitempty"` // the values of headerTeam, if there is a choice
+	Teams    []string    `json:"teams,omitempty"` // the values of headerTeam, if there is a choice; "" stands for all teams
 	Scope    string      `json:"scope,omitempty"` // of a read with the same headers and parameters
 }
 
 // writeIdentity responds with the caller's name and roles, which are empty for an unknown caller.
 func (s *Server) writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
 	a := s.auth.Load()
+	// The response reports the default team instead of an unavailable one, so that the web UI can recover.
+	if chosen, err := s.chooseTeam(&ctx.Request.Header, &routing.Route{}, id); err == nil && chosen.Role.Allows(auth.Read) {
+		id = chosen
+	}
 	within, _ := s.requestScope(ctx, &routing.Route{Role: auth.Read}, id) // each read reports an invalid filter
 	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success",
 		"data": sessionResponse{id.Name, id.Role.Covered(), id.InSession(), a != nil && a.HasSingleSignOn(), id.Team, readableTeams(a, id), id.Scope.Narrow(within).String()}})

@@ -55,6 +55,9 @@ func readableTeams(a *auth.Authenticator, id auth.Identity) (teams []string) {
 	if a == nil {
 		return nil
 	}
+	if managed := a.ManagedTeams(id); managed != nil {
+		return managed
+	}
 	for _, choice := range a.Choices(id) {
 		if choice.Role.Allows(auth.Read) {
 			teams = append(teams, choice.Team)

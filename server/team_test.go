@@ -128,3 +128,20 @@ func TestNoChoiceWithoutListedTeams(t *testing.T) {
 	s := p.node()
 	requireResponse(t, s.asMember(getQuery, "staff", p.signInWithGroups(s, "shop staff")...), 403, "not available")
 }
+
+func TestAdminChoosesAnyTeam(t *testing.T) {
+	p := newTeamsProvider(t)
+	s := echoIdentity(p.node())
+	cookies := p.signInWithGroups(s, "sre")
+	requireResponse(t, s.asMember("GET "+pathSession, "bank", cookies...), 200, `"team":"bank","teams":["","bank","café","shop"]`)
+	requireResponse(t, s.asMember(getQuery, "bank", cookies...), 200, `admin bank {namespace="bank"}`)
+	requireResponse(t, s.asMember(getQuery, "gone", cookies...), 403, "not available")
+
+	var holds func() bool
+	s.Mount(fake{}, connecting(func(ctx *fasthttp.RequestCtx) { holds = s.Access(ctx) }))
+	s.asMember("GET /api/v1/live", "bank", cookies...)
+	require.True(t, holds(), "the access of a new connection")
+	p.options.Teams[1].Scope = namespaceScope(t, "vault")
+	p.reload(s)
+	require.False(t, holds(), "the access after the scope of the team has changed")
+}

@@ -276,6 +276,9 @@ func New(o *Options) (*Authenticator, error) {
 // scope, the credential has not expired, and a session is within the current session length.
 func (a *Authenticator) Holds(id Identity, need Role) bool {
 	now, ok := a.known[id.entry]
+	if now.Team != id.Team {
+		now, _ = a.actFor(now, id.Team) // If that fails, the scopes must be equal.
+	}
 	if now.source != local {
 		now.expires = id.expires
 	}

@@ -55,7 +55,8 @@ func (a *Authenticator) Choices(id Identity) (choices []Identity) {
 	return choices
 }
 
-// ChooseTeam returns the caller as a member of a team, or only its name and ErrNotMember.
+// ChooseTeam returns the caller as a member of a team, or only its name and ErrNotMember. An admin without a scope can choose
+// any of ManagedTeams.
 func (a *Authenticator) ChooseTeam(id Identity, team string) (Identity, error) {
 	team = a.TeamID(team)
 	if team == id.Team {
@@ -67,6 +68,9 @@ func (a *Authenticator) ChooseTeam(id Identity, team string) (Identity, error) {
 			return choice, nil
 		}
 		available = append(available, choice.Team)
+	}
+	if member, ok := a.actFor(id, team); ok {
+		return member, nil
 	}
 	if available == nil && id.Team != "" {
 		available = []string{id.Team}
