@@ -29,7 +29,7 @@ func (s *Service) Each(fn func(team, id string, text []byte)) error {
 		}
 		parts, team := strings.Split(r.Key, "/"), ""
 		if len(parts) == 3 {
-			team, _ = url.PathUnescape(parts[1]) // escaped by forRequest
+			team, _ = url.PathUnescape(parts[1]) // escaped by ofTeam
 		}
 		fn(team, parts[len(parts)-1], text)
 	}

@@ -48,6 +48,8 @@ type getResponse struct {
 	ID        string     `json:"id"`
 	Source    string     `json:"source"`
 	Version   string     `json:"version"`
+	Team      string     `json:"team,omitempty"`   // that has stored it
+	Shared    bool       `json:"shared,omitempty"` // with all teams
 }
 
 type changeResponse struct {
@@ -57,19 +59,34 @@ type changeResponse struct {
 
 // forTeam returns a handler that calls serve with the dashboards of the request's team.
 func (s *Service) forTeam(serve func(*teamService, *fasthttp.RequestCtx) error) fasthttp.RequestHandler {
+	return handler(s.forRequest, serve)
+}
+
+// handler returns a handler that calls serve with the service that find returns, unless find has rejected the request.
+func handler(find func(*fasthttp.RequestCtx) *teamService, serve func(*teamService, *fasthttp.RequestCtx) error) fasthttp.RequestHandler {
 	return func(rc *fasthttp.RequestCtx) {
-		team := s.forRequest(rc)
+		team := find(rc)
 		if team == nil {
 			return
 		}
-		if err := serve(team, rc); err != nil {
+		err := serve(team, rc)
+		if errors.Is(err, errSharing) {
+			httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
+		} else if err != nil {
 			api.Fail(rc, kind(err))
 		}
 	}
 }
 
 func (s *teamService) serveList(rc *fasthttp.RequestCtx) error {
+	allTeams, err := routing.Params{Request: rc}.Bool("all_teams")
+	if err != nil {
+		return err
+	}
 	list, err := s.list()
+	if allTeams {
+		list = append(list, s.ofOtherTeams(rc)...)
+	}
 	if list == nil {
 		list = []entry{}
 	}
@@ -88,7 +105,6 @@ func (s *Service) catchUp() {
 }
 
 func (s *teamService) serveGet(rc *fasthttp.RequestCtx) error {
-	s.catchUp()
 	e, err := s.find(routing.PathValue(rc))
 	if err != nil {
 		return err
@@ -111,7 +127,7 @@ func (s *teamService) serveGet(rc *fasthttp.RequestCtx) error {
 	if format == "grafana" {
 		return s.answerGrafana(rc, e.ID, d)
 	}
-	succeed(rc, getResponse{d, e.ID, e.Source, e.Version}, nil)
+	succeed(rc, getResponse{d, e.ID, e.Source, e.Version, e.Team, e.Shared}, nil)
 	return nil
 }
 
@@ -163,7 +179,11 @@ func (s *teamService) servePut(rc *fasthttp.RequestCtx) error {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
 	id := routing.PathValue(rc)
-	version, err := s.save(ctx, id, string(rc.QueryArgs().Peek("version")), rc.PostBody())
+	shared, err := requestedSharing(rc)
+	if err != nil {
+		return err
+	}
+	version, err := s.saveAndShare(ctx, id, string(rc.QueryArgs().Peek("version")), rc.PostBody(), shared)
 	if err != nil {
 		return err
 	}

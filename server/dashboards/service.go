@@ -55,6 +55,8 @@ type entry struct {
 	Tags        []string `json:"tags,omitempty"`
 	Source      string   `json:"source"`
 	Version     string   `json:"version,omitempty"` // of a stored one
+	Team        string   `json:"team,omitempty"`    // that has stored it
+	Shared      bool     `json:"shared,omitempty"`  // with all teams
 	Error       string   `json:"error,omitempty"`   // why it can't be opened
 	text        []byte   // YAML, as it was written
 }
@@ -137,7 +139,7 @@ func (s *teamService) list() ([]entry, error) {
 	return list, err
 }
 
-// stored returns those of the store; it reads again only what has changed.
+// stored returns the stored dashboards. It parses only those that have changed.
 func (s *teamService) stored() []entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,10 +153,17 @@ func (s *teamService) stored() []entry {
 			e.text = nil
 		}
 		now[id] = e
-		list = append(list, e)
+		list = append(list, s.withOwner(e))
 	}
 	s.mu.stored[s.set.Prefix] = now
 	return list
+}
+
+// withOwner sets the team of a stored dashboard, and whether it is shared.
+func (s *teamService) withOwner(e entry) entry {
+	e.Team = s.team
+	e.Shared = s.isShared(e.ID)
+	return e
 }
 
 func storedEntry(r *model.Record) entry {
@@ -170,7 +179,7 @@ func storedEntry(r *model.Record) entry {
 	return e
 }
 
-// find returns the dashboard that an id stands for, with its text.
+// find returns the dashboard with an ID, including its text.
 func (s *teamService) find(id string) (entry, error) {
 	files, err := s.folder.read()
 	for _, e := range files {
@@ -179,7 +188,7 @@ func (s *teamService) find(id string) (entry, error) {
 		}
 	}
 	if r, ok := s.set.Get(id); ok {
-		return storedEntry(&r), nil
+		return s.withOwner(storedEntry(&r)), nil
 	}
 	for _, e := range s.shipped {
 		if e.ID == id {

@@ -46,7 +46,7 @@ func (s *teamService) put(ctx context.Context, id string, rev uint64, text []byt
 
 // delete deletes the record if it has the revision rev.
 func (s *teamService) delete(ctx context.Context, id string, rev uint64) error {
-	err := s.set.Delete(ctx, id, rev)
+	err := s.set.Delete(ctx, id, rev, model.Change{Key: s.shareKey(id), Delete: true})
 	if errors.Is(err, model.ErrConflict) {
 		return ErrChanged
 	}

@@ -12,17 +12,37 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// teamPrefix precedes the key prefixes of a team. Releases without teams do not list these keys.
+const teamPrefix = "team-"
+
 // teamService is a Service with the stored dashboards of one team. Each team has its own IDs, history and
 // limits. Files and built-in dashboards are shared.
 type teamService struct {
 	*Service
-	set versioned.Set
+	team string
+	set  versioned.Set
 }
 
 // withPrefixes returns the service for the records with the given key prefixes.
 func (s *Service) withPrefixes(prefix, historyPrefix string) *teamService {
 	describe := func(r *model.Record, e *versioned.Entry) { e.Title = fmt.Sprintf("%.200s", storedEntry(r).Title) }
-	return &teamService{s, versioned.Set{Store: s.o.Store, Prefix: prefix, HistoryPrefix: historyPrefix, Describe: describe}}
+	return &teamService{Service: s, set: versioned.Set{Store: s.o.Store, Prefix: prefix, HistoryPrefix: historyPrefix, Describe: describe}}
+}
+
+// ofTeam returns the service for a team, or for the clients without a team or scope if team is empty.
+func (s *Service) ofTeam(team string) *teamService {
+	if team == "" {
+		return s.withPrefixes(prefix, historyPrefix)
+	}
+	name := url.PathEscape(team) + "/"
+	service := s.withPrefixes(teamPrefix+prefix+name, teamPrefix+historyPrefix+name)
+	service.team = team
+	return service
+}
+
+// withoutStored returns the service for a request that cannot own dashboards. Its prefixes have no records.
+func (s *Service) withoutStored() *teamService {
+	return s.withPrefixes(teamPrefix+prefix+"/", teamPrefix+historyPrefix+"/")
 }
 
 // forRequest returns the service for the team of a request. If it returns nil, it has rejected the request.
@@ -32,14 +52,22 @@ func (s *Service) forRequest(rc *fasthttp.RequestCtx) *teamService {
 	case err != nil:
 		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
 		return nil
-	case !canOwn && (rc.IsPut() || rc.IsDelete()):
+	case canOwn:
+		return s.ofTeam(team)
+	case rc.IsPut() || rc.IsDelete():
 		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", auth.ErrNoTeam.Error())
 		return nil
-	case canOwn && team == "":
-		return s.withPrefixes(prefix, historyPrefix)
 	}
-	// Releases without teams do not list these keys. A request that cannot own dashboards gets the
-	// prefix of the empty name, which has no records.
-	name := url.PathEscape(team) + "/"
-	return s.withPrefixes("team-"+prefix+name, "team-"+historyPrefix+name)
+	return s.withoutStored()
+}
+
+// forReader is forRequest for reading one dashboard, which another team may have shared.
+func (s *Service) forReader(rc *fasthttp.RequestCtx) *teamService {
+	s.catchUp()
+	if _, canOwn, _ := versioned.TeamOf(rc); !canOwn {
+		if service := s.readableByAll(rc); service != nil {
+			return service
+		}
+	}
+	return s.forRequest(rc)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -58,4 +59,48 @@ func TestTeamsHaveSeparateLimits(t *testing.T) {
 	shop.ask(422, "PUT", "/more", "title: T")
 	f.as(auth.Editor, "bank", "").ask(200, "PUT", "/more", "title: T")
 	f.ask(200, "PUT", "/more", "title: T")
+}
+
+func TestSharingWithAllTeams(t *testing.T) {
+	f := newFixture(t)
+	f.write("file.yaml", "title: File")
+	admin := f.as(auth.Admin, "", "")
+	shop := f.as(auth.Editor, "shop", `{a="1"}`)
+	guest := f.as(auth.Read, "", `{a="2"}`)
+	storedTitles := func(f *fixture) (titles []string) {
+		for _, e := range f.ask(200, "GET", "?all_teams=true", "").Data.Dashboards {
+			if e.Source == fromStore {
+				titles = append(titles, fmt.Sprint(e.Title, " ", e.Team, " ", e.Shared))
+			}
+		}
+		return titles
+	}
+	shopVersion := shop.ask(200, "PUT", "/d", "title: Shop").Data.Version
+	version := admin.ask(200, "PUT", "/d", "title: Fleet").Data.Version
+	require.Equal(t, []string{"Fleet  false", "Shop shop false"}, storedTitles(admin))
+	require.Equal(t, []string{"Shop shop false"}, storedTitles(shop))
+	shop.ask(403, "GET", "/d?team=", "")
+	shop.ask(200, "GET", "/file?team=", "")
+	shop.ask(403, "PUT", "/d?shared=true&version="+shopVersion, "title: Shop")
+
+	version = admin.ask(200, "PUT", "/d?shared=true&version="+version, "title: Fleet").Data.Version
+	version = admin.ask(200, "PUT", "/d?version="+version, "title: Fleet 2").Data.Version
+	require.Equal(t, []string{"Shop shop false", "Fleet 2  true"}, storedTitles(shop))
+	require.Equal(t, "Fleet 2", shop.ask(200, "GET", "/d?team=", "").Data.Dashboard.Title)
+	require.Equal(t, "Fleet 2", guest.ask(200, "GET", "/d?team=", "").Data.Dashboard.Title)
+	require.Equal(t, "Shop", shop.ask(200, "GET", "/d", "").Data.Dashboard.Title)
+	shop.ask(403, "PUT", "/d?team=&version="+version, "title: Mine")
+	shop.request(403, "GET", historyPath+"?team=&dashboard=d", "")
+	guest.ask(403, "GET", "/d?team=shop", "")
+
+	admin.ask(200, "PUT", "/d?team=shop&shared=true&version="+shopVersion, "title: Shop")
+	admin.ask(200, "PUT", "/d?shared=false&version="+version, "title: Fleet 2")
+	require.Equal(t, []string{"Shop shop true"}, storedTitles(guest))
+
+	// An earlier release deletes the dashboard, but not its mark.
+	deletion := model.Change{Key: teamPrefix + prefix + "shop/d", Delete: true}
+	require.NoError(t, f.store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{deletion}}))
+	shop.ask(200, "PUT", "/d", "title: Private")
+	require.Empty(t, storedTitles(guest))
+	guest.ask(403, "GET", "/d?team=shop", "")
 }
