@@ -44,7 +44,8 @@ read. Results that are already stored are kept, so the command can be repeated. 
 unless the result is complete. Interrupting the command cancels the backfill.
 
 With --recompute, the stored results of the selected rules are replaced. Those that cannot be recomputed are kept
-and reported. Add --dry-run to see them first. If some input series were deleted, the new results omit them.`,
+and reported. Add --dry-run to see them first. Results whose input was partly deleted are also kept, unless you
+add --ignore-deletions.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runBackfill(cmd, &f) },
 	}
@@ -61,6 +62,7 @@ and reported. Add --dry-run to see them first. If some input series were deleted
 	fl.StringVar(&f.end, "end", "0s", "end time, in the same formats")
 	fl.BoolVar(&f.request.Recompute, "recompute", false, "replace stored results with those of the current rule, and keep those that cannot be recomputed")
 	fl.BoolVar(&f.request.DryRun, "dry-run", false, "with --recompute, report the results that cannot be recomputed, and write nothing")
+	fl.BoolVar(&f.request.IgnoreDeletions, "ignore-deletions", false, "with --recompute, also replace the results whose input was partly deleted, using the remaining samples")
 	cmd.MarkFlagsOneRequired("rule", "group", "slo")
 	return cmd
 }
@@ -135,7 +137,7 @@ func sampleCounts(s *rules.Backfill) string {
 	case s.Request.DryRun:
 		counts := fmt.Sprintf("nothing written, at least %d results would be replaced, %d cannot be recomputed", s.SamplesReplaced, s.SamplesNotRecomputed)
 		if s.LargeChanges > 0 {
-			counts += fmt.Sprintf("\n%d results would change by more than 10%%. The largest change is %s. If this is unexpected, input samples may have been deleted.",
+			counts += fmt.Sprintf("\n%d results would change by more than 10%%. The largest change is %s.",
 				s.LargeChanges, s.LargestChange)
 		}
 		return counts

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
@@ -66,6 +67,12 @@ func NewBackfills(c *Catalog, o BackfillOptions) *Backfills {
 
 // Close interrupts the backfills of this node, and waits until they have recorded that.
 func (b *Backfills) Close() { b.service.Close() }
+
+// RecordDeletion records that the samples of some selectors are deleted between two times in milliseconds. A recomputation
+// then keeps the results that may have been computed from them.
+func (b *Backfills) RecordDeletion(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
+	return b.service.RecordDeletion(ctx, selectors, minT, maxT)
+}
 
 func (b *Backfills) query(ctx context.Context, expr string, t time.Time) (promql.Vector, backfill.Estimates, error) {
 	var n notes

@@ -266,3 +266,49 @@ func TestDryRunReportsLargeChanges(t *testing.T) {
 		require.Regexp(h.t, `r:x.* at .*:15:\d\dZ, from 100 to 40$`, status.LargestChange)
 	})
 }
+
+func TestRecomputeRequiresThePreviewedDefinition(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		h.setRule("vector(1)")
+		req.Recompute = true
+		req.DryRun = true
+		req.Definition = h.backfill(req).Definition
+		req.DryRun = false
+		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+		h.setRule("vector(2)")
+		h.call(nil, "POST", "", req, 400)
+	})
+}
+
+func TestRecomputeKeepsResultsOfPartlyDeletedInput(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		h.addSteady(req)
+		h.setRule(`sum(steady{job=""})`)
+		h.backfill(req)
+		h.setRule(`1 + sum(steady{job=""})`)
+		recordDeletion := func(selector string, start, end time.Time) {
+			matchers, err := h.engine.Parser().ParseMetricSelector(selector)
+			require.NoError(h.t, err)
+			require.NoError(h.t, h.RecordDeletion(h.t.Context(), [][]*labels.Matcher{matchers}, start.UnixMilli(), end.UnixMilli()))
+		}
+		start := req.Start.Add(2 * time.Minute)
+		end := start.Add(time.Minute)
+		affectedEnd := end.Add(h.engine.Options().LookbackDelta - time.Second)
+		recordDeletion(`other`, req.Start, req.End)
+		recordDeletion(`steady{job="other"}`, req.Start, req.End)
+		recordDeletion(`{pod="a"}`, start, end)
+		before := h.recorded(start, affectedEnd)
+
+		req.Recompute = true
+		status := h.backfill(req)
+		require.Contains(h.t, strings.Join(status.Warnings, "\n"), "were deleted")
+		require.Equal(h.t, before, h.recorded(start, affectedEnd))
+		require.InDelta(h.t, len(before), status.SamplesNotRecomputed, 1, "the number of kept results")
+		require.Positive(h.t, status.SamplesReplaced)
+
+		req.IgnoreDeletions = true
+		require.Equal(h.t, status.SamplesNotRecomputed, h.backfill(req).SamplesReplaced)
+	})
+}

@@ -13,6 +13,8 @@ var (
 	ErrNoRule = errors.New("no recording rule that you can backfill matches the request")
 	// ErrEnded means that the status of a backfill is final. 409.
 	ErrEnded = errors.New("the backfill has already ended")
+	// errRedefined means that the rules differ from Request.Definition.
+	errRedefined = errors.New("the rules have changed since the preview; run the preview again")
 	// errInterrupted is the outcome of a backfill that was stopped by a shutdown, or no longer reports its progress.
 	errInterrupted = errors.New("the backfill was interrupted because its node stopped or cannot write, as when a disk is full; start it again to store the remaining results")
 	// errNotEvaluated means that a backfill cannot determine which slots live evaluation has finished.

@@ -28,6 +28,7 @@ type job struct {
 	*Service
 	plan              *plan
 	recompute, dryRun bool           // see Request
+	ignoreDeletions   bool           // likewise
 	skipped           skippedResults // only the goroutine of run uses it
 	changes           largeChanges   // likewise
 	mu                struct {
@@ -120,7 +121,7 @@ func (j *job) runBatch(ctx context.Context, g *plannedGroup, steps int) error {
 	}
 	b := &batch{Service: j.Service, group: g, start: g.next.Add(-g.spec.Offset), steps: steps, warn: j.warn}
 	if j.recompute {
-		b.recompute = &recomputation{dryRun: j.dryRun, obstacles: map[*plannedRule][]obstacle{}}
+		b.recompute = &recomputation{dryRun: j.dryRun, ignoreDeletions: j.ignoreDeletions, obstacles: map[*plannedRule][]obstacle{}}
 	}
 	err := b.run(ctx)
 	j.mu.Lock()

@@ -20,6 +20,7 @@ const (
 	inputExpired
 	inputEstimated
 	inputMissing
+	inputDeleted
 	orderDependent
 	notReturned
 	otherTimestamps
@@ -42,6 +43,8 @@ func (o obstacle) String() string {
 		return "the rule reads downsampled data or possible deltas"
 	case inputMissing:
 		return fmt.Sprintf("%.300s has no samples at that time, or none before the range that the rule reads", o.selector)
+	case inputDeleted:
+		return "samples that the rule may read were deleted; ignore deletions to use the remaining samples"
 	case orderDependent:
 		return "the rule reads its own output or that of a later rule"
 	case notReturned:

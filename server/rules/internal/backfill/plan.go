@@ -2,6 +2,8 @@ package backfill
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"time"
@@ -236,6 +238,17 @@ func (r *plannedRule) mayWrite(selector []*labels.Matcher) bool {
 		known := value != "" || m.Name == SLOTeamLabel && r.group.spec.SLO // Other labels can come from the query.
 		return known && !m.Matches(value)
 	})
+}
+
+// digest identifies everything in the rules that determines their results.
+func (p *plan) digest() string {
+	h := sha256.New()
+	for _, r := range p.sorted {
+		g := r.group.spec
+		fmt.Fprintf(h, "%q %q %d %d %q ", g.File, g.Name, g.Interval, g.Offset, g.Access.Reads.String())
+		fmt.Fprintf(h, "%q %q %q\n", r.spec.Name, r.spec.Query, r.spec.Labels.String())
+	}
+	return hex.EncodeToString(h.Sum(nil)[:12])
 }
 
 // checkUnchanged fails if live evaluation no longer uses the planned rules and scope.

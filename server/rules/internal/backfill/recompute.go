@@ -24,6 +24,8 @@ type recomputation struct {
 	skipped   skippedResults
 	replaced  int64
 	changes   largeChanges // only in a dry run
+
+	ignoreDeletions bool // see Request
 }
 
 // previousStep describes what a series had at one step before the batch.
@@ -80,6 +82,9 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 	obstacles, err := b.findObstacles(ctx, r, notes)
 	if err != nil {
 		return err
+	}
+	if !b.recompute.ignoreDeletions {
+		b.markDeleted(r, obstacles)
 	}
 	b.recompute.obstacles[r] = obstacles
 	writes := false

@@ -34,6 +34,10 @@ type Request struct {
 	Recompute bool `json:"recompute,omitempty"`
 	// DryRun reports what a recomputation would do, and writes nothing.
 	DryRun bool `json:"dryRun,omitempty"`
+	// Definition, if set, must be the Status.Definition of the selected rules, such as that of a dry run.
+	Definition string `json:"definition,omitempty"`
+	// IgnoreDeletions also recomputes the results whose input may have been deleted.
+	IgnoreDeletions bool `json:"ignoreDeletions,omitempty"`
 }
 
 func decodeRequest(body []byte, now time.Time) (req Request, err error) {

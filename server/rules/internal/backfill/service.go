@@ -147,7 +147,11 @@ func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &job{Service: s, plan: p, recompute: req.Recompute, dryRun: req.DryRun}
+	definition := p.digest()
+	if req.Definition != "" && req.Definition != definition {
+		return nil, errRedefined
+	}
+	j := &job{Service: s, plan: p, recompute: req.Recompute, dryRun: req.DryRun, ignoreDeletions: req.IgnoreDeletions}
 	j.mu.status = Status{
 		ID:               strings.ToLower(rand.Text()),
 		Request:          req,
@@ -156,6 +160,7 @@ func (s *Service) newJob(request context.Context, body []byte) (*job, error) {
 		Scope:            auth.ScopeOf(request).String(),
 		Created:          now.UTC(),
 		State:            Running,
+		Definition:       definition,
 		TotalEvaluations: p.evaluations,
 	}
 	for _, g := range p.groups {

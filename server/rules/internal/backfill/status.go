@@ -43,6 +43,8 @@ type Status struct {
 	State     string    `json:"state"`
 	Error     string    `json:"error,omitempty"`
 	Warnings  []string  `json:"warnings,omitempty"`
+	// Definition is a digest of the evaluated rules and their scopes.
+	Definition string `json:"definition,omitempty"`
 
 	Rules             int   `json:"rules"` // including those that the selected rules read
 	Evaluations       int64 `json:"evaluations"`

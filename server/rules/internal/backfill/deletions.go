@@ -1,0 +1,114 @@
+package backfill
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// A rule whose input is partly deleted still returns results, and a tombstone disappears when its samples are purged. This file
+// therefore keeps a list of deletions, so that a recomputation does not replace results that were computed from more samples.
+
+const (
+	// deletionsKey is the record with a JSON array of deletions, oldest first.
+	deletionsKey = "backfill-deletions/1"
+	// The list forgets its oldest deletions above this size.
+	maxDeletionsBytes = 32 << 10
+	// Larger selectors are recorded as matching all series.
+	maxDeletedSelectorBytes = 4 << 10
+)
+
+// deletion describes deleted samples.
+type deletion struct {
+	Series string `json:"series"` // see scope.Scope.String
+	MinT   int64  `json:"minT"`   // milliseconds, inclusive
+	MaxT   int64  `json:"maxT"`
+}
+
+// decodeDeletions returns nil if the value is invalid.
+func decodeDeletions(value []byte) (list []deletion) {
+	if json.Unmarshal(value, &list) != nil {
+		return nil
+	}
+	return list
+}
+
+// deletions returns the recorded deletions, and the revision of their record.
+func (s *Service) deletions() ([]deletion, uint64) {
+	for _, r := range s.host.Store.Records(deletionsKey) {
+		if r.Key == deletionsKey {
+			return decodeDeletions(r.Value), r.Rev
+		}
+	}
+	return nil, 0
+}
+
+// RecordDeletion records that the samples of the series that match any of the selectors are deleted between two times.
+func (s *Service) RecordDeletion(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
+	if len(selectors) == 0 {
+		return nil
+	}
+	d := deletion{Series: scope.New(selectors[0], selectors[1:]...).String(), MinT: minT, MaxT: min(maxT, s.host.Clock.Now().UnixMilli())}
+	if len(d.Series) > maxDeletedSelectorBytes {
+		d.Series = ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	for {
+		list, revision := s.deletions()
+		value, err := encodeDeletions(append(list, d))
+		if err != nil {
+			return err
+		}
+		change := &model.RecordChange{Guards: []model.Guard{{Key: deletionsKey, Rev: revision}}, Changes: []model.Change{{Key: deletionsKey, Value: value}}}
+		if err := s.host.Store.ChangeRecords(ctx, change); !errors.Is(err, model.ErrConflict) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// encodeDeletions returns the record value for as many of the newest deletions as fit.
+func encodeDeletions(list []deletion) ([]byte, error) {
+	for {
+		value, err := json.Marshal(list)
+		if err != nil || len(value) <= maxDeletionsBytes {
+			return value, err
+		}
+		list = list[1:]
+	}
+}
+
+// mayAffect reports whether a rule can read any of the deleted series.
+func (d *deletion) mayAffect(r *plannedRule) bool {
+	deleted, err := scope.FromString(d.Series)
+	if err != nil {
+		return true
+	}
+	deleted = deleted.Narrow(r.group.spec.Access.Scope)
+	return slices.ContainsFunc(r.selectors, func(selector []*labels.Matcher) bool { return !deleted.Narrow(scope.New(selector)).IsEmpty() })
+}
+
+// markDeleted sets the obstacles of the steps at which a rule may have read samples that are now deleted. It keeps other obstacles.
+func (b *batch) markDeleted(r *plannedRule, obstacles []obstacle) {
+	list, _ := b.deletions()
+	for _, d := range list {
+		reads := func(step int) bool {
+			t := b.timeOf(step)
+			return t.Add(-r.back).UnixMilli() <= d.MaxT && t.Add(r.ahead).UnixMilli() >= d.MinT
+		}
+		if b.timeOf(0).Add(-r.back).UnixMilli() > d.MaxT || !d.mayAffect(r) {
+			continue
+		}
+		for step := range obstacles {
+			if obstacles[step].reason == noObstacle && reads(step) {
+				obstacles[step] = obstacle{reason: inputDeleted}
+			}
+		}
+	}
+}

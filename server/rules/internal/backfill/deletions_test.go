@@ -1,0 +1,29 @@
+package backfill
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestDeletionsForgetTheOldest(t *testing.T) {
+	list := slices.Repeat([]deletion{{Series: strings.Repeat("x", 1000)}}, 100)
+	list[99].MaxT = 7
+	value, err := encodeDeletions(list)
+	require.NoError(t, err)
+	kept := decodeDeletions(value)
+	require.Len(t, kept, 31)
+	require.Equal(t, list[99], kept[30])
+}
+
+func FuzzDeletions(f *testing.F) {
+	f.Add([]byte(`[{"series":"{job=\"a\"}","minT":0,"maxT":1}]`))
+	f.Add([]byte(`[null,{"series":1}]`))
+	f.Fuzz(func(t *testing.T, input []byte) {
+		value, err := encodeDeletions(decodeDeletions(input))
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(value), maxDeletionsBytes)
+	})
+}
