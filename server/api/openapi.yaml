@@ -38,6 +38,7 @@ parameters:
   state: {type: string, description: Return only the targets in this state}
   stats: {type: string, description: "Include query statistics: true, or all for per-step statistics"}
   step: {$ref: "#/components/schemas/Duration", description: Time between evaluations}
+  rule_view: {type: string, description: "Evaluate as a rule does, within the caller's scope. A JSON object: the field stored of a group in /api/v1/rules, or its file and group. With draft set to true, as if the caller had saved the rule"}
   team: {type: string, description: "Team whose dashboards or rules are used; defaults to the caller's. Another team requires the admin role and no scope. For a live query, one of the caller's teams"}
   tenant: {type: string, description: "Tenant whose existing rules are used; defaults to the one in the scope of the request"}
   time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}

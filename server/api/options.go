@@ -69,6 +69,9 @@ type Options struct {
 	Age func(context.Context) time.Duration
 	// Warnings tells what a read with a context of Sync left out. Default: what is damaged.
 	Warnings func(context.Context) []string
+	// InView returns the context and the expression with which a query is evaluated, and additional warnings. It implements
+	// the parameter rule_view. Default: ctx and the parameter query.
+	InView func(ctx context.Context, p Params) (_ context.Context, expr string, warnings []string, _ error)
 	// Consistency is the level of requests that name none. Default: stale.
 	Consistency string
 	// Node is the name of this node in a cluster; "": it is a single one.

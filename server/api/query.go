@@ -31,9 +31,7 @@ func (a *API) query(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	expr := f.Get("query")
-	res, err := a.q.Instant(ctx, expr, ts, o)
-	return queryAnswer(f, expr, res, err)
+	return a.evaluate(ctx, f, func(ctx context.Context, expr string) (*query.Result, error) { return a.q.Instant(ctx, expr, ts, o) })
 }
 
 func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
@@ -69,9 +67,28 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 	o.NoCache = o.NoCache || f.Get("stats") != "" // the statistics must cover all steps
 	// An instant query costs less to evaluate than to delegate.
 	o.Delegate = f.Get("stats") == ""
+	return a.evaluate(ctx, f, func(ctx context.Context, expr string) (*query.Result, error) {
+		return a.q.Range(ctx, expr, start, end, step, o)
+	})
+}
+
+// evaluate runs the query of a request in the view that the request selects.
+func (a *API) evaluate(ctx context.Context, f *form, run func(context.Context, string) (*query.Result, error)) (ans *answer, err error) {
 	expr := f.Get("query")
-	res, err := a.q.Range(ctx, expr, start, end, step, o)
-	return queryAnswer(f, expr, res, err)
+	var warnings []string
+	if a.opts.InView != nil {
+		ctx, expr, warnings, err = a.opts.InView(ctx, f.Params)
+		if err != nil {
+			return nil, err
+		}
+	}
+	res, err := run(ctx, expr)
+	ans, err = queryAnswer(f, expr, res, err)
+	if err != nil {
+		return nil, err
+	}
+	ans.warnings = append(ans.warnings, warnings...)
+	return ans, nil
 }
 
 func queryOptions(f *form, limit int) (query.QueryOptions, error) {

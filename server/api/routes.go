@@ -14,7 +14,7 @@ func (a *API) Routes() []Route {
 
 func (a *API) queryRoutes() []Route {
 	const (
-		evaluation = "timeout limit lookback_delta stats trace format nocache"
+		evaluation = "timeout limit lookback_delta stats trace format nocache rule_view"
 		search     = "search[] match[] start end limit batch_size sort_by sort_dir include_score case_sensitive fuzz_threshold fuzz_alg"
 	)
 	return routing.Declare(routing.Queries, "", []Route{

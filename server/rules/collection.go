@@ -53,7 +53,17 @@ type Collection struct {
 // For returns the collection of a request, after this node has received all earlier changes. An admin can select any
 // team with the parameter team, and the parameter tenant selects the existing documents of a tenant.
 func (c *Catalog) For(rc *fasthttp.RequestCtx, kind string) (*Collection, error) {
-	id, within, args := auth.Of(rc), auth.ScopeOf(rc), rc.QueryArgs()
+	collection, err := c.collectionOf(rc, kind, rc.QueryArgs())
+	if err != nil {
+		return nil, err
+	}
+	return collection, withTimeout(c.o.Sync)
+}
+
+// collectionOf is For with the parameters in args. It does not wait for other nodes.
+func (c *Catalog) collectionOf(request context.Context, kind string, args *fasthttp.Args) (*Collection, error) {
+	id := auth.Of(request)
+	within := auth.ScopeOf(request)
 	origin := Origin{Kind: kind, Team: id.Team, Tenant: within.Fixed().Get(c.o.TenantLabel)}
 	// Mimir's clients select a tenant with a header, and expect each tenant to have its own namespaces.
 	tenant := scope.New([]*labels.Matcher{{Type: labels.MatchEqual, Name: c.o.TenantLabel, Value: origin.Tenant}})
@@ -71,7 +81,7 @@ func (c *Catalog) For(rc *fasthttp.RequestCtx, kind string) (*Collection, error)
 		return nil, errOtherTenant
 	}
 	set := c.setOf(kind, origin.Team)
-	return &Collection{c: c, request: rc, origin: origin, canOwn: id.Team != "" || unrestricted, isAdmin: isAdmin, set: set}, withTimeout(c.o.Sync)
+	return &Collection{c: c, request: request, origin: origin, canOwn: id.Team != "" || unrestricted, isAdmin: isAdmin, set: set}, nil
 }
 
 // setOf returns the documents of a team, with those of all its tenants.

@@ -23,9 +23,12 @@ import (
 // maxCoverageWindow limits the number of steps with which coverage.Measure finds the first and the last sample.
 const maxCoverageWindow = 2 * 365 * 24 * time.Hour
 
-// Previews serves the previews of rules that are not saved yet. They have the scope and the limits of the request,
-// and store and send nothing. It is safe for concurrent use.
+// Previews serves the previews of rules. They have the limits of the request and at most its scope, and store and send
+// nothing. It is safe for concurrent use.
 type Previews struct {
+	// Catalog, if set before the first request, has the rules that the parameter rule_view can select.
+	Catalog *Catalog
+
 	m *Manager
 	q *query.Engine
 }
@@ -40,7 +43,7 @@ func (p *Previews) Routes() []routing.Route {
 			Methods: []string{"GET", "POST"}, Path: "/api/v1/query_coverage",
 			Summary: "Report how much history each selector of an expression has",
 			Role:    auth.Read, Scoped: true,
-			Params:   "query! window!",
+			Params:   "query! window! rule_view",
 			Response: routing.Schema{Name: "QueryCoverage", Value: coverage.Report{}},
 			Data:     p.measureCoverage, ReadsData: true,
 		},
@@ -48,7 +51,7 @@ func (p *Previews) Routes() []routing.Route {
 			Methods: []string{"GET", "POST"}, Path: "/api/v1/alert_preview",
 			Summary: "Expand the labels and annotations of an alerting rule for one series, without saving the rule",
 			Role:    auth.Read, Scoped: true,
-			Params:   "query! templates! time",
+			Params:   "query! templates! time rule_view",
 			Response: routing.Schema{Name: "AlertPreview", Value: alertPreview{}},
 			Data:     p.expandAlert, ReadsData: true,
 		},
@@ -67,6 +70,10 @@ func (p *Previews) measureCoverage(ctx context.Context, params routing.Params) (
 	expr, err := p.q.Parser().ParseExpr(text)
 	if err != nil {
 		return nil, routing.BadParam("query", err)
+	}
+	ctx, _, _, err = p.InView(ctx, params)
+	if err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.q.Options().Timeout) // for all queries together
 	defer cancel()
@@ -109,9 +116,15 @@ func decodeTemplates(text string) (t alertTemplates, _ error) {
 	return t, nil
 }
 
-// confine adds the labels that an alert would get if the client saved its rule.
-func (p *Previews) confine(request context.Context, alert *labels.Builder) error {
-	access, err := p.m.o.AccessOf(auth.OwnerOf(request))
+// confine adds the labels that an alert would get from the rule of the request's view, or else if the client saved it.
+func (p *Previews) confine(ctx context.Context, params routing.Params, alert *labels.Builder) (err error) {
+	var access *auth.Access
+	if p.Catalog != nil {
+		access, err = p.Catalog.ViewOf(ctx, params, params.Get("query"))
+	}
+	if access == nil && err == nil {
+		access, err = p.m.o.AccessOf(auth.OwnerOf(params.Request))
+	}
 	if err != nil {
 		return err
 	}
@@ -128,8 +141,12 @@ func (p *Previews) expandAlert(ctx context.Context, params routing.Params) (any,
 	if err != nil {
 		return nil, err
 	}
+	ctx, expr, _, err := p.InView(ctx, params)
+	if err != nil {
+		return nil, err
+	}
 	client := quota.Client(params.Request)
-	series, err := engineQuery(p.q, query.QueryOptions{Client: client, Limit: 1})(ctx, params.Get("query"), at)
+	series, err := engineQuery(p.q, query.QueryOptions{Client: client, Limit: 1})(ctx, expr, at)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +164,7 @@ func (p *Previews) expandAlert(ctx context.Context, params routing.Params) (any,
 		return nil, err
 	}
 	own.Set(labels.AlertName, templates.Alert)
-	if err := p.confine(params.Request, own); err != nil && x.failure == nil {
+	if err := p.confine(ctx, params, own); err != nil && x.failure == nil {
 		x.failure = err
 	}
 	annotations := labels.NewScratchBuilder(len(templates.Annotations))

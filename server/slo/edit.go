@@ -99,7 +99,7 @@ func (a *API) parseRequest(ctx context.Context, team, name string, text []byte) 
 	return o, nil
 }
 
-// preview computes the status that an SLO would have, with the scope and the limits of the request.
+// preview computes the status that an SLO would have, with the limits of the request and in the view that it selects.
 func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), a.o.Timeout)
 	defer cancel()
@@ -107,6 +107,15 @@ func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	o, err := a.parseRequest(ctx, "", "preview", rc.QueryArgs().Peek("definition"))
 	if err != nil {
 		return nil, err
+	}
+	if a.o.Catalog != nil {
+		access, err := a.o.Catalog.ViewOf(ctx, routing.Params{Request: rc}, o.expressions())
+		if err != nil {
+			return nil, err
+		}
+		if access != nil {
+			ctx = access.Context(ctx)
+		}
 	}
 	now := a.o.Clock.Now()
 	status := a.status(ctx, o, nil, now)

@@ -145,6 +145,9 @@ func (o *Objective) rawRatio(p parser.Parser, window time.Duration) (string, err
 	return "clamp(1 - (" + good + ") / (" + total + "), 0, 1) >= 0", errors.Join(err1, err2)
 }
 
+// expressions returns a text that contains all expressions of the SLO.
+func (o *Objective) expressions() string { return o.Good + o.Total + o.ErrorRatio }
+
 // budget is the part of events that may be bad, rid of the noise of 100 - 99.9.
 func (o *Objective) budget() float64 { return math.Round((100-o.Target)*1e10) / 1e12 }
 

@@ -49,7 +49,7 @@ func (a *API) Routes() []routing.Route {
 			Methods: []string{"GET"}, Path: "/api/v1/slo_preview",
 			Summary: "Compute the status of an SLO without saving it",
 			Role:    auth.Read, Scoped: true, Admission: routing.QueuedByHandler, NoRestart: true,
-			Params:   "definition!",
+			Params:   "definition! rule_view",
 			Response: routing.Schema{Name: "SLO", Value: Status{}},
 			Handler:  rules.Handler(a.preview),
 		},

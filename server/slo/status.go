@@ -39,6 +39,8 @@ type Status struct {
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
 	// HistorySeconds is the part of the window that has events, and that the numbers are based on. It is nil if that is unknown.
 	HistorySeconds *int64 `json:"history_seconds,omitempty"`
+	// EventsQuery returns the rate of all events over $window. It is empty if that is unknown, or outside the viewer's scope.
+	EventsQuery string `json:"events_query,omitempty"`
 	// Coverage has the history of each selector. Only a preview has it.
 	Coverage *coverage.Report `json:"coverage,omitempty"`
 	// Stored is nil for an SLO from the configuration file.
@@ -110,8 +112,12 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 		s = a.status(a.contextOf(ctx, e), e.Objective, recorded.of(e.Objective), now)
 	} else {
 		s = newStatus(e.Objective)
-		s.State, s.Error = "error", e.err.Error()
+		s.State = "error"
+		s.Error = e.err.Error()
 		s.deriveAlerts(e.Objective)
+	}
+	if e.err == nil && !e.restricted {
+		s.EventsQuery = e.eventsQuery(a.q.Parser())
 	}
 	if e.document != nil {
 		s.Stored = e.document.Listed()
@@ -127,7 +133,7 @@ func (a *API) contextOf(ctx context.Context, e entry) context.Context {
 	if a.o.Catalog == nil {
 		return ctx
 	}
-	return a.o.Catalog.Context(ctx, e.access.For(e.Good+e.Total+e.ErrorRatio))
+	return a.o.Catalog.Context(ctx, e.access.For(e.expressions()))
 }
 
 // hideDetails replaces the texts that can name series outside the viewer's scope.
@@ -261,6 +267,9 @@ func (a *API) compute(ctx context.Context, o *Objective, w time.Duration, now ti
 }
 
 func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64, error) {
+	if a.o.Catalog != nil {
+		expr = a.o.Catalog.Expression(ctx, expr)
+	}
 	res, err := a.q.Instant(ctx, expr, now, queryOptions(ctx))
 	if err != nil {
 		return nil, err

@@ -52,6 +52,9 @@ func (w *teamIsolation) checkAlertPreview() {
 	for _, c := range w.clients {
 		want := fmt.Sprintf(`"counts":"%d %[1]d"`, len(w.visible(c)))
 		w.await(c.token, alertPreviewPath("count(load)", templates), func(text string) bool { return strings.Contains(text, want) })
+		// The view of the operator's rules must not widen the client's scope.
+		const operator = `&rule_view={"file":"f","group":"g"}`
+		require.Contains(w.t, w.expect(c.token, 200, "GET", alertPreviewPath("count(load)", templates)+operator, ""), want)
 	}
 }
 

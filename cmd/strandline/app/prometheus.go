@@ -23,7 +23,19 @@ func (f *prometheusFeature) start(s *services) error {
 	o.Notifications = s.notifications
 	o.Scraper = s.collector.Scraper()
 	o.PendingDeletes = func() (int, int) { return s.store.db.Stats().Deletes, engine.MaxPendingDeletes }
-	o.Delete = s.admin.Delete
+	// The rules start later, but before the first request.
+	o.InView = func(ctx context.Context, p api.Params) (context.Context, string, []string, error) {
+		return s.rules.previews.InView(ctx, p)
+	}
+	o.Delete = func(ctx context.Context, d *api.Deletion) error {
+		if err := s.admin.Delete(ctx, d); err != nil {
+			return err
+		}
+		if err := s.rules.backfills.RecordDeletion(context.WithoutCancel(ctx), d.Selectors, d.MinT, d.MaxT); err != nil {
+			s.env.log.Warn("failed to record a deletion; recomputing the history of rules will use the remaining samples", "err", err)
+		}
+		return nil
+	}
 	o.TryDelete = s.admin.PreviewDelete
 	o.Purge = s.admin.Purge
 	o.Snapshot = s.admin.Snapshot

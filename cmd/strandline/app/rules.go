@@ -151,6 +151,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 	catalog.Alertmanagers = r.sender.URLs
 	r.catalog = rules.NewCatalog(r.manager, catalog)
 	r.previews = rules.NewPreviews(r.manager, q)
+	r.previews.Catalog = r.catalog
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
 	if c.Isolated {
