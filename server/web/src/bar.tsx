@@ -34,12 +34,12 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
   </header>
 }
 
-/** Lets a member of several teams choose one. */
+/** Lets an admin or a member of several teams choose one. An admin's new tabs start with all teams, so that they can open any notification. */
 function TeamPicker(): JSX.Element | null {
   const { who, team } = useSession()
   if (!who?.teams) return null
-  return <select class="team" aria-label="Team" title="The team whose series, rules and dashboards you see" value={team} onChange={e => switchTeam(e.currentTarget.value)}>
-    {who.teams.map(name => <option key={name} value={name}>Team: {name}</option>)}
+  return <select class="team" aria-label="Team" title="The team whose series, rules and dashboards you see" value={team} onChange={e => switchTeam(e.currentTarget.value, !who.teams?.includes(''))}>
+    {who.teams.map(name => <option key={name} value={name}>{name === '' ? 'All teams' : `Team: ${name}`}</option>)}
   </select>
 }
 

@@ -14,6 +14,9 @@ import { linkTo, type View } from './view'
 /** As /api/v1/changes answers. */
 interface Change { metric: Labels, before: number, during: number, rate: boolean, series: number }
 
+/** Omits the series of SLOs. They repeat one change for each window, and would displace its causes. */
+const measured = '{__name__!="",__name__!~"slo:.*"}'
+
 function queryOf({ metric, rate }: Change): string {
   const selector = `{${Object.entries(metric).map(([n, v]) => matcher(n, '=', v)).join(',')}}`
   return rate ? `rate(${selector}[5m])` : selector
@@ -28,7 +31,7 @@ export function Changed({ view, span }: { view: View, span: Span & { end: number
     const abort = new AbortController()
     set(null)
     fail('')
-    server.ask('changes', { start: String(span.end - span.range), end: String(span.end) }, abort.signal).then(answer => set((answer as { changes: Change[] }).changes), (e: unknown) => {
+    server.ask('changes', { start: String(span.end - span.range), end: String(span.end), 'match[]': measured }, abort.signal).then(answer => set((answer as { changes: Change[] }).changes), (e: unknown) => {
       if (!abort.signal.aborted) fail(errorMessage(e))
     })
     return () => abort.abort()

@@ -1,11 +1,11 @@
-import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
+import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion, type CompletionContext } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
 import { bracketMatching, syntaxHighlighting } from '@codemirror/language'
 import { setDiagnostics } from '@codemirror/lint'
 import { EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { classHighlighter } from '@lezer/highlight'
-import { PromQLExtension } from '@prometheus-io/codemirror-promql'
+import { LanguageType, promQLLanguage } from '@prometheus-io/codemirror-promql/dist/esm/promql'
 import { parser } from '@prometheus-io/lezer-promql'
 import { useContext, useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
@@ -70,6 +70,9 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
         if (completionStatus(view.state) === null && parses(view.state)) submit(view, true)
       }, pause)
     }
+    // PromQLExtension would add its linter and its HTTP client to the bundle.
+    const language = promQLLanguage(LanguageType.PromQL)
+    const completer = new Completer(server, () => now.current.span(), () => variables.current)
     const view = new EditorView({
       parent: place.current ?? document.body,
       doc: draft.text,
@@ -82,7 +85,7 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
         placeholder(queryPlaceholder),
         Prec.highest(keymap.of([{ key: 'Enter', run: v => typedInFull(v.state) && run(v) }])),
         autocompletion({ icons: false, maxRenderedOptions: 50 }),
-        new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: new Completer(server, () => now.current.span(), () => variables.current) }).asExtension(),
+        language, language.data.of({ autocomplete: (context: CompletionContext) => completer.promQL(context) }),
         Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
         EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
           if (now.current.runOnBlur && v.state.doc.toString() !== known.current) submit(v, false)

@@ -1,6 +1,6 @@
 import { CompletionContext, insertCompletionText, type Completion, type CompletionResult } from '@codemirror/autocomplete'
 import { ensureSyntaxTree } from '@codemirror/language'
-import { newCompleteStrategy } from '@prometheus-io/codemirror-promql/dist/esm/complete'
+import { HybridComplete } from '@prometheus-io/codemirror-promql/dist/esm/complete/hybrid'
 import type { PrometheusClient } from '@prometheus-io/codemirror-promql/dist/esm/client'
 import { EqlRegex, EqlSingle, Neq, NeqRegex } from '@prometheus-io/lezer-promql'
 import { matcher } from './matchers'
@@ -69,7 +69,7 @@ export class Completer {
       flags: () => Promise.resolve({}),
     }
     try {
-      const result = await newCompleteStrategy({ remote: client }).promQL(withoutDots(context))
+      const result = await new HybridComplete(client).promQL(withoutDots(context))
       if (!result) return null
       const { from, to = context.pos } = result
       const [, open = '', close = ''] = metrics.size + labels.size === 0 ? [] : /^(["'`]).*?(\1?)$/s.exec(context.state.sliceDoc(from, to)) ?? []

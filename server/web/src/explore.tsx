@@ -26,6 +26,7 @@ import { alertSeries, shownOf } from './picked'
 import { Queries } from './queries'
 import { Query } from './query'
 import { QueryHistory, remember } from './queryhistory'
+import { InRuleView, useServer, ViewNote } from './ruleview'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import { anchoredEnd, chosenStep, useGrowth, zoomed } from './span'
@@ -45,8 +46,14 @@ const rememberAfter = 5000 // ms until a query that ran without Enter is added t
 
 const tabs = [['graph', 'Graph'], ['table', 'Table'], ['values', 'Values'], ['heatmap', 'Heatmap']] as const
 
-/** Queries, their graph or values, and the legend. */
+/** Explore, in the view of the rule that its address names, if any. */
 export function Explore(): JSX.Element {
+  const ruleView = useAddress().searchParams.get('rule_view') ?? ''
+  return <InRuleView value={ruleView}><Contents key={ruleView} /></InRuleView>
+}
+
+/** Queries, their graph or values, and the legend. */
+function Contents(): JSX.Element {
   const url = useAddress()
   const growth = useGrowth(url.searchParams.get('from'))
   const view = useMemo(() => parseView(url.searchParams), [url, growth])
@@ -56,11 +63,12 @@ export function Explore(): JSX.Element {
   }, [url])
   const show = (v: View, way?: Way): void => go(linkTo(v), way)
   const session = useSession()
+  const server = useServer()
   const [, redraw] = useState(0)
   const [pointed, setPointed] = useState<{ index: number, at: Pointed | undefined } | null>(null)
   const point = (index: number | null, at?: Pointed): void => setPointed(index === null ? null : { index, at })
   const step = chosenStep(view, view.step)
-  const expanded = useExpanded(view, step)
+  const { expanded, forRules } = useExpanded(view, step)
   const until = anchoredEnd(view, view.queries)
   const tableEnd = (i: number): number | null => anchoredEnd(view, view.queries.slice(i, i + 1)) ?? view.end
   const stepped = useMemo(() => expanded.map(q => view.show === 'table' || isRange(q) ? '' : q), [expanded]) // the others are instant queries
@@ -68,7 +76,7 @@ export function Explore(): JSX.Element {
   const now = useRef(view)
   now.current = view
   const { queries, earlier, colours } = useMemo(() => {
-    const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit)
+    const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit, server)
     return { queries: make(), earlier: make(), colours: new Colours(new Palette('explore')) }
   }, [])
   useEffect(() => () => {
@@ -125,6 +133,7 @@ export function Explore(): JSX.Element {
     <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} expanded={expanded[i] ?? ''} pane={panes[i]} span={view}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}</VariableNames>
+    {view.ruleView !== '' && <p class="note">These queries are evaluated like the rule. <ViewNote /> <button onClick={() => show({ ...view, ruleView: '' })}>Use my own view</button></p>}
     <div class="tools">
       {view.queries.length < 26 && !empty && <button class="quiet" onClick={() => show({ ...view, queries: [...view.queries, ''], limits: [...view.limits, null] })}>Add query</button>}
       <button class="quiet" aria-expanded={history} onClick={() => showHistory(!history)}>History</button>
@@ -137,7 +146,7 @@ export function Explore(): JSX.Element {
       {graphed && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
-      {!empty && <CreateAlert queries={expanded} />}
+      {!empty && <CreateAlert queries={forRules} />}
       {!empty && view.end !== null && <button class="quiet" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
       {!empty && <span class="tabs" role="group" aria-label="View">
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}

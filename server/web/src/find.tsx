@@ -4,6 +4,8 @@ import { findActions } from './actions'
 import { go } from './address'
 import type { Groups } from './alerts/rules'
 import { serverNow } from './clock'
+import type { Entry as DashboardEntry } from './dashboards/model'
+import { addressOf } from './dashboards/owner'
 import { ruleTargets, type Target } from './findrules'
 import { entriesOf, manualLink, readManual, type Entry } from './manual'
 import { nameOf, places } from './places'
@@ -40,7 +42,7 @@ async function others(session: Session): Promise<Target[]> {
   const { server } = session
   const ask = async (path: string): Promise<unknown> => server.ask(path).catch(() => null)
   const [dashboards, rules, pools, nodes, manual] = await Promise.all([
-    ask('dashboards') as Promise<{ dashboards: { id: string, title: string, tags?: string[] }[] | null } | null>,
+    ask('dashboards?all_teams=true') as Promise<{ dashboards: DashboardEntry[] | null } | null>,
     ask('rules') as Promise<Groups | null>,
     ask('scrape_pools') as Promise<{ scrapePools: string[] } | null>,
     session.scoped ? null : ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
@@ -48,7 +50,7 @@ async function others(session: Session): Promise<Target[]> {
   ])
   const entry = (e: Entry): Target => ({ kind: e.setting ? 'Setting' : 'Manual', name: e.name, text: e.text, to: manualLink(e.page.name, e.at) })
   return [
-    ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: (d.tags ?? []).join(' '), to: `dashboards?id=${encodeURIComponent(d.id)}` })),
+    ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: [d.team ?? [], d.tags ?? []].flat().join(' '), to: addressOf(d, session) })),
     ...ruleTargets(rules?.groups ?? [], serverNow()),
     ...(pools?.scrapePools ?? []).map(name => ({ kind: 'Scrape pool', name, text: '', to: `targets?pool=${encodeURIComponent(name)}` })),
     ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.address, to: 'cluster' })),

@@ -10,12 +10,12 @@ const maxAlerts = 1000 // that are searched per rule
 /** The rule that each SLO has once, and that has its labels. */
 const sloRule = 'slo:objective:ratio'
 
-function activeAlerts({ name, alerts }: Rule, now: number): Target[] {
+function activeAlerts({ stored }: Group, { name, alerts }: Rule, now: number): Target[] {
   return (alerts ?? []).slice(0, maxAlerts).map(({ labels, state, activeAt }) => ({
     kind: 'Active alert',
     name,
     text: [state, ...Object.entries(labels).flatMap(([label, value]) => label === 'alertname' ? [] : `${label}=${value}`)].join(' '),
-    to: alertPageLink(labels, Date.parse(activeAt) / 1000, now),
+    to: alertPageLink(labels, Date.parse(activeAt) / 1000, now, stored?.team ?? ''),
   }))
 }
 
@@ -31,7 +31,7 @@ function sloOf({ stored }: Group, rule: Rule): Target[] {
 export function ruleTargets(groups: Group[], now: number): Target[] {
   return groups.flatMap(group => group.rules.flatMap(rule => [
     { kind: rule.type === 'alerting' ? 'Alert' : 'Rule', name: rule.name, text: group.name, to: `alerts?show=rules&search=${encodeURIComponent(rule.name)}` },
-    ...activeAlerts(rule, now),
+    ...activeAlerts(group, rule, now),
     ...sloOf(group, rule),
   ]))
 }

@@ -101,3 +101,9 @@ test('dates have their year', () => {
   expect(short(1_830_000_000, 'date')).toMatch(/^2027-12-2/)
   expect(time(1_700_000_000)).toContain('2023')
 })
+
+test('a legend has at most seven digits, except for a percentage that would become 100', () => {
+  const values = [0.1234567890123, 0.1234567890456, 0.99999999998, 1e12 + 1, 1e12 + 9]
+  expect(values.map(v => short(v, '', undefined, gapsIn(values)(v)))).toEqual(['0.1234568', '0.1234568', '1', '1T', '1T'])
+  expect(short(0.999999999, 'ratio')).toBe('99.9999999 %')
+})

@@ -53,6 +53,7 @@ const scales: Record<Unit, Scale[]> = {
 export const own = (unit: Unit): boolean => !(unit in scales || ['date', 'date ms', 'integer'].includes(unit))
 
 const noise = 1e-12 // smaller relative differences are floating-point errors
+const maxShortDigits = 7 // values that differ only in later digits look equal in a legend; tooltips and copies have more
 const minAbbreviated = 1e5 // smaller plain numbers, such as ports, are abbreviated only on axes
 
 /** The Unix time of 9999-12-31. Later dates cannot be formatted. */
@@ -93,8 +94,10 @@ function rounded(v: number, unit: Unit, decimals: number | undefined, gap: numbe
     if (suffix === ' %') while (scaled < 100 * (1 - noise) && Number(scaled.toFixed(places)) === 100) places++
     return group(scaled.toFixed(places).replace(/^-(?=[0.]+$)/, '')) + suffix
   }
-  if (unit !== 'none' && Math.abs(scaled) >= 1e6 || Math.abs(scaled) < 1e-6) return v.toExponential(Math.min(14, Math.max(2, magnitude(size) - magnitude(gap)))) + (base?.[1] ?? '')
-  return group(String(Number(scaled.toPrecision(digitsOf(Math.abs(scaled), gap / factor))))) + suffix
+  if (unit !== 'none' && Math.abs(scaled) >= 1e6 || Math.abs(scaled) < 1e-6) return v.toExponential(Math.min(maxShortDigits - 1, Math.max(2, magnitude(size) - magnitude(gap)))) + (base?.[1] ?? '')
+  const isAlmostAll = suffix === ' %' && scaled > 99.9999 && scaled < 100
+  const digits = Math.min(digitsOf(Math.abs(scaled), gap / factor), isAlmostAll ? Infinity : Math.max(maxShortDigits, magnitude(Math.abs(scaled)) + 1))
+  return group(String(Number(scaled.toPrecision(digits)))) + suffix
 }
 
 /**

@@ -50,6 +50,7 @@ export class Live {
   private readonly behind = new Set<string>() // subscriptions that still get what was
   private readonly paused = new Map<string, number>() // timers of subscriptions that the server could not serve
   private readonly rejections = new WeakMap<Subscription, number>() // since the last data
+  private readonly holders = new Set<object>() // see hold
   private next = 0
   private failures = 0
   private heard = 0
@@ -77,12 +78,20 @@ export class Live {
     }
   }
 
+  /** Keeps the connection open without a subscription, so that a polled view also has a live status. It returns a function that ends this. */
+  hold(): () => void {
+    const holder = {}
+    this.holders.add(holder)
+    if (!this.socket && this.timer === 0) this.connect()
+    return () => void this.holders.delete(holder)
+  }
+
   /** Connects at once where a wait is under way, or new credentials are there. */
   retry(): void {
     if (this.socket) return
     clearTimeout(this.timer)
     this.timer = 0
-    if (this.subs.size > 0) this.connect()
+    if (this.subs.size + this.holders.size > 0) this.connect()
     else this.set({ is: 'idle' })
   }
 

@@ -18,15 +18,15 @@ export const Marks = ({ labels, names }: { labels: Labels, names: string[] }): J
 </>
 
 /** The address of a query's graph. */
-export const graphOf = (query: string, range = 3600): string =>
-  base + linkTo({ ...parseView(new URLSearchParams()), queries: [query], range })
+export const graphOf = (query: string, range = 3600, ruleView = ''): string =>
+  base + linkTo({ ...parseView(new URLSearchParams()), queries: [query], range, ruleView })
 
 /** The address of the incident for which an alert fires: what it measures, around the time when that began. */
-const incidentOf = (query: string, since: number, series: Labels): string => `${base}graph?${new URLSearchParams({ 'g0.expr': query, 'g0.tab': '1', since: String(since), ...Object.keys(series).length > 0 && { series: JSON.stringify(series) } }).toString()}`
+const incidentOf = (query: string, since: number, series: Labels, ruleView: string): string => `${base}graph?${new URLSearchParams({ 'g0.expr': query, 'g0.tab': '1', since: String(since), ...Object.keys(series).length > 0 && { series: JSON.stringify(series) }, ...ruleView && { rule_view: ruleView } }).toString()}`
 
 /** An expression that opens in Explore; that of an alert around the time when its condition began to hold. */
-export const Expression = ({ query, range, since, series = {} }: { query: string, range?: number, since?: number | null, series?: Labels }): JSX.Element =>
-  <a class="expression" title="Open in Explore" href={since ? incidentOf(query, since, series) : graphOf(query, range)}><code>{query}</code></a>
+export const Expression = ({ query, range, since, series = {}, ruleView = '' }: { query: string, range?: number, since?: number | null, series?: Labels, ruleView?: string }): JSX.Element =>
+  <a class="expression" title="Open in Explore" href={since ? incidentOf(query, since, series, ruleView) : graphOf(query, range, ruleView)}><code>{query}</code></a>
 
 /** How long ago something was, as one reads it at a glance: its largest unit. */
 export function ago(t: number): string {

@@ -2,7 +2,8 @@ import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { serverNow } from './clock'
 import { time } from './format'
-import { errorMessage, type Params } from './server'
+import { useServer } from './ruleview'
+import { errorMessage, type Params, type Server } from './server'
 import { useSession, type Session } from './session'
 
 /** What the server said last, and how it fares since. */
@@ -30,7 +31,7 @@ class Poll {
   private ended = false
   private readonly leave: () => void
 
-  constructor(private readonly session: Session, readonly path: string, private readonly params: Params, private readonly every: number,
+  constructor(private readonly session: Session, private readonly server: Server, readonly path: string, private readonly params: Params, private readonly every: number,
     private readonly untilSuccess: boolean, private readonly changed: () => void) {
     let refused = session.denied
     this.leave = session.listen(() => {
@@ -65,7 +66,7 @@ class Poll {
     const abort = this.abort = new AbortController()
     const begun = performance.now()
     try {
-      const { data, warnings, infos } = await this.session.server.answer(this.path, this.params, abort.signal, 'query' in this.params) // an expression can be too long for a URL
+      const { data, warnings, infos } = await this.server.answer(this.path, this.params, abort.signal, 'query' in this.params) // an expression can be too long for a URL
       Object.assign(this, { data, warnings: warnings ?? [], infos: infos ?? [], at: serverNow() * 1000, error: '' })
     } catch (e) {
       if (abort.signal.aborted) return
@@ -86,11 +87,12 @@ class Poll {
  */
 export function usePolled<T>(path: string, params: Params = {}, every = 5000, untilSuccess = false): Polled<T> {
   const session = useSession()
+  const server = useServer()
   const [, redraw] = useState(0)
-  const key = JSON.stringify([path, params, every, untilSuccess])
+  const key = JSON.stringify([path, params, every, untilSuccess, server.ruleView])
   const before = useRef<Poll | null>(null)
   const poll = useMemo(() => {
-    const next = new Poll(session, path, params, every, untilSuccess, () => redraw(n => n + 1))
+    const next = new Poll(session, server, path, params, every, untilSuccess, () => redraw(n => n + 1))
     if (before.current?.path === path) Object.assign(next, { data: before.current.data, at: before.current.at })
     return before.current = next
   }, [key])

@@ -34,7 +34,7 @@ function queriesWith(valueOf: (query: string, t: number) => number | null, warni
     return () => undefined
   }
   const polls = vi.fn()
-  const live = { state: { is: 'live' }, unreachable: false, subscribe }
+  const live = { state: { is: 'live' }, unreachable: false, subscribe, hold: () => vi.fn() }
   const session: unknown = { server: { answer }, polls, live, units: new Map([['x', '']]), listen: vi.fn(), judge: vi.fn() }
   return { queries: new Queries(session as Session, vi.fn()), requests, subscriptions, polls, live }
 }

@@ -6,7 +6,7 @@ import { defaultInterval } from './interval'
 import { LastSamples } from './lastsample'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix, type Sample, type Series } from './result'
-import { errorMessage, truncationWarning } from './server'
+import { errorMessage, truncationWarning, type Server } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
 import { spanStart, stepOf, type Span } from './span'
@@ -119,8 +119,8 @@ export class Queries {
   private pause = 0
   private readonly leave: () => void
 
-  /** The frame contains the maxLines highest series of each query. */
-  constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity) {
+  /** The frame contains the maxLines highest series of each query. server can have the view of a rule, and can change before show. */
+  constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity, public server: Server = session.server) {
     let refused = session.denied
     let offline = false
     let unreachable = session.live.unreachable
@@ -152,7 +152,7 @@ export class Queries {
     this.step = step
     const old = this.panes
     this.panes = queries.map((query, i) => {
-      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, this.span.end, step, this.options])
+      const key = JSON.stringify([query, span.from ? [span.from.time] : span.range, this.span.end, step, this.options, this.server.ruleView])
       const kept = old[i]
       return kept?.key === key ? kept : this.start(query, key)
     })
@@ -193,14 +193,14 @@ export class Queries {
   private start(query: string, key: string): Pane {
     const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], gaps: new Map(), watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
-    askUnits(this.session.server, query, this.session.units).then(more => {
+    askUnits(this.server, query, this.session.units).then(more => {
       if (!more) return
       pane.unit = unitOf(query, this.session.units)
       this.draw()
     }, () => undefined) // numbers will do
     const abort = new AbortController()
     const { range, end, from } = this.span
-    pane.lastSamples = new LastSamples(this.session.server, query, this.step, abort.signal, () => this.draw())
+    pane.lastSamples = new LastSamples(this.server, query, this.step, abort.signal, () => this.draw())
     pane.watch = () => {
       if (end === null && this.step > leastWait) void this.watchEmpty(pane, abort.signal)
       if (end === null || this.step > defaultInterval || this.options.statistics || this.options.until) void this.watch(pane, abort.signal)
@@ -213,8 +213,13 @@ export class Queries {
       void this.fetchFixed(pane, end - range, end, abort.signal)
       return pane
     }
-    if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays) { // live queries align their steps in UTC
-      pane.stop = () => abort.abort()
+    // Live queries align their steps in UTC, and have the view of their connection.
+    if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays || this.server.ruleView) {
+      const release = this.session.live.hold()
+      pane.stop = () => {
+        abort.abort()
+        release()
+      }
       void this.poll(pane, abort.signal)
       return pane
     }
@@ -284,7 +289,7 @@ export class Queries {
     const begun = performance.now()
     try {
       const responses = await Promise.all(runsOf(times, result.step).map(run =>
-        this.session.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
+        this.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
       pane.warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
       result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, dependsOnRange(pane.query))
       pane.took = tookSince(begun)
@@ -349,7 +354,7 @@ export class Queries {
       const at = this.options.until ?? (end === null || end > now && end - range < now ? now : end) // a fixed range can end in the future
       if (end !== null && this.isStep(at)) return
       try {
-        const answer = await this.session.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
+        const answer = await this.server.answer('query', { query: pane.query, time: String(at), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
         pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
         if (coarse && !this.isStep(at)) result.putLatest(at, valuesOf(data, result))
@@ -373,7 +378,7 @@ export class Queries {
       if (signal.aborted || result.series.size > 0) return
       const at = Math.floor(serverNow())
       if (result.backfills(range) || this.isStep(at)) continue
-      const response = await this.session.server.answer('query', { query, time: String(at) }, signal, true).catch(() => null)
+      const response = await this.server.answer('query', { query, time: String(at) }, signal, true).catch(() => null)
       if (!response) return // the live query reports errors
       const values = valuesOf(response.data as Instant, result)
       if (values.length === 0) continue
@@ -389,7 +394,7 @@ export class Queries {
     while (!signal.aborted) {
       const begun = performance.now()
       const to = span.end ?? serverNow()
-      const dense = await isDense(this.session.server, pane.query, spanStart(span, to), to, step, signal).catch(() => !signal.aborted)
+      const dense = await isDense(this.server, pane.query, spanStart(span, to), to, step, signal).catch(() => !signal.aborted)
       if (dense) {
         pane.result.dense = true
         this.draw()
@@ -406,7 +411,7 @@ export class Queries {
     if (selector === null) return
     const { span } = this
     const { end } = span
-    const extremes = new Extremes(this.session.server, selector, result.step)
+    const extremes = new Extremes(this.server, selector, result.step)
     for (let failures = 0; !signal.aborted;) {
       const begun = performance.now()
       const to = end ?? Math.floor(serverNow()) - 1
@@ -472,7 +477,7 @@ export class Queries {
     if (p.result.series.size > 0 || (p.result.extremes?.high.series.size ?? 0) > 0) p.hint = null
     else if (!p.hint) {
       p.hint = { text: 'No data in this time range.', instead: [] }
-      void suggest(this.session.server, p.query, this.span).then(hint => {
+      void suggest(this.server, p.query, this.span).then(hint => {
         if (hint && p.hint) p.hint = hint // data may have arrived in the meantime
         this.changed()
       }, () => undefined) // the hint that there is will do

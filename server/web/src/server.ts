@@ -22,7 +22,7 @@ export interface Credentials { name: string, secret: string }
 
 export type Role = 'read' | 'write' | 'editor' | 'admin'
 
-/** The caller and their roles. teams is set if they can choose among several. */
+/** The caller and their roles. teams is set if they can choose among several; "" stands for all teams. */
 export interface Who { name: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, teams?: string[], scope?: string }
 
 /** Base64 of a text in UTF-8. */
@@ -36,6 +36,8 @@ function formOf(params: Params): URLSearchParams {
 
 // A proxy can strip the base, so the server may not know which path the cookie must cover.
 const sessionPath = `session?cookie_path=${encodeURIComponent(base)}`
+
+const viewPaths = ['query', 'query_range', 'query_coverage', 'alert_preview', 'slo_preview'] // that accept rule_view
 
 const maxReordered = 3 // search words that match in any order
 
@@ -55,6 +57,12 @@ export function labelValuesPath(label: string): string {
 /** Asks the HTTP API of the server that the page comes from. A cookie that no script sees tells it who asks. */
 export class Server {
   team = storedTeam() // for which requests are sent; empty unless the user has several
+  ruleView = '' // see InRuleView
+
+  /** Returns a server that evaluates queries in the view of a rule. It follows the team of this one. */
+  inView(ruleView: string): Server {
+    return ruleView === '' ? this : Object.assign(Object.create(this) as Server, { ruleView })
+  }
 
   /** Tells who is signed in. */
   async who(): Promise<Who> {
@@ -78,6 +86,7 @@ export class Server {
 
   async answer(path: string, params: Params, signal?: AbortSignal, post = false): Promise<Envelope> {
     const form = formOf(params)
+    if (this.ruleView !== '' && viewPaths.includes(path)) form.set('rule_view', this.ruleView)
     const query = form.size > 0 && !post ? `?${form.toString()}` : ''
     return this.send(path + query, { method: post ? 'POST' : 'GET', body: post ? form : null, signal: signal ?? null })
   }

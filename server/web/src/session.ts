@@ -45,6 +45,11 @@ export class Session {
     return this.scope !== ''
   }
 
+  /** Whether the user can see and change the rules and dashboards of all teams. */
+  get managesAllTeams(): boolean {
+    return this.may('admin') && !this.scoped
+  }
+
   /** What the user lacks to change dashboards and subscriptions; empty if nothing. */
   get storingRequires(): string {
     return !this.may('editor') ? 'the editor role' : this.scoped && this.team === '' ? 'a team' : ''

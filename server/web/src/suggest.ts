@@ -139,7 +139,7 @@ function unit(query: string, n: Node, units?: MetadataUnits): Unit {
       return keeps.test(name) ? inner() : ''
     }
     case 'BinaryExpr':
-      return ''
+      return n.firstChild && ['And', 'Or', 'Unless'].includes(n.firstChild.nextSibling?.name ?? '') ? unit(query, n.firstChild, units) : ''
     default:
       return inner()
   }

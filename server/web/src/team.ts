@@ -4,12 +4,14 @@ import { base } from './address'
 // starts with the last choice.
 const key = `strandline team ${base}`
 
-/** Returns the team that the link of an alert names or that this tab has chosen, or '' for the user's first one. */
+/** Returns the team that a notification names or that this tab has chosen, or '' for the user's first one. A new tab prefers the owner in its link. */
 export function storedTeam(): string {
-  const linked = new URLSearchParams(location.search).get('team')
+  const params = new URLSearchParams(location.search)
+  const linked = params.get('team')
+  const owner = params.get('owner') ?? ''
   if (linked !== null) return linked
   try {
-    return sessionStorage.getItem(key) ?? localStorage.getItem(key) ?? ''
+    return sessionStorage.getItem(key) ?? (owner || localStorage.getItem(key)) ?? ''
   } catch { // storage is disabled
     return ''
   }
@@ -23,9 +25,9 @@ export function keepTeam(team: string): void {
 }
 
 /** Reloads the page as a member of another team, which discards all data of the current one. Throws if storage is disabled. */
-export function switchTeam(team: string): void {
+export function switchTeam(team: string, forNewTabs: boolean): void {
   sessionStorage.setItem(key, team)
-  localStorage.setItem(key, team)
+  if (forNewTabs) localStorage.setItem(key, team)
   const url = new URL(location.href)
   url.searchParams.delete('team')
   history.replaceState(history.state, '', url)

@@ -13,6 +13,7 @@ export interface View extends Span {
   picked: Picked
   changes: boolean // what else changed in the range is listed, if that is fixed
   before: number // seconds, with what is compared; 0: with nothing
+  ruleView: string // see InRuleView
 }
 
 const mostQueries = 26
@@ -40,6 +41,7 @@ export function parseView(p: URLSearchParams): View {
     step: Math.ceil(seconds(p.get('g0.res_step') ?? p.get('g0.step_input') ?? '') ?? 0) || null,
     exemplars: p.get('g0.show_exemplars') === '1',
     before: seconds(p.get('before') ?? '') ?? 0,
+    ruleView: p.get('rule_view') ?? '',
   }
 }
 
@@ -67,6 +69,7 @@ export function linkTo(v: View): string {
   if (v.events) p.set('events', '1')
   if (v.changes) p.set('changes', '1')
   if (v.before > 0) p.set('before', duration(v.before))
+  if (v.ruleView !== '') p.set('rule_view', v.ruleView)
   return `graph?${p.toString()}`
 }
 

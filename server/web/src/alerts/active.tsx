@@ -8,11 +8,13 @@ import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
+import { viewOfRule } from '../ruleview'
 import { useSession } from '../session'
 import { alertPageLink } from './alertlink'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
+import { OwnerBadge } from './owner'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
-import { active, alerting, idOf, own, ruleOf, seriesLabels, states, type Alert, type Group, type Groups, type Placed } from './rules'
+import { active, alerting, candidatesOf, idOf, own, ruleOf, seriesLabels, states, teamOf, type Alert, type Group, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
 import { type Show, type View } from './state'
@@ -129,14 +131,14 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
 
 function Details({ alert: { labels, annotations, value, unit, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
-    <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow())}>Open the alert's page</a> for its graph, history and delivery.</p>
+    <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow(), from && teamOf(from))}>Open the alert's page</a> for its graph, history and delivery.</p>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
     {value !== null && <p><i>Value:</i> <span {...exactProps(value)}>{detailed(value, unit)}</span></p>}
     {from
-      ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} />{' '}
-          {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file})</p>
-      : <p>The rule for this alert no longer exists.</p>}
+      ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} ruleView={viewOfRule(from.group, from.rule.query)} />{' '}
+          {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file}) {from.group.stored && <OwnerBadge of={from.group.stored} />}</p>
+      : <p>{candidatesOf(labels, rules).length > 0 ? 'Several teams have a rule with this name.' : 'The rule for this alert no longer exists.'}</p>}
     <FiringPeriods labels={labels} span={view} rules={rules} />
     {children}
   </>

@@ -13,9 +13,9 @@ export function parseAlertLabels(text: string): Labels | null {
   }
 }
 
-/** Returns the address of an alert's page, with a time range around the time since which it was active. */
-export function alertPageLink(labels: Labels, since: number, now: number, expr = ''): string {
-  return linkTo({ ...parseView(new URL('http://page/alerts')), ...incidentSpan(Math.floor(since), now), alert: JSON.stringify(labels), expr })
+/** Returns the address of an alert's page, with a time range around the time since which it was active. owner is the team of its rule. */
+export function alertPageLink(labels: Labels, since: number, now: number, owner: string | null, expr = ''): string {
+  return linkTo({ ...parseView(new URL('http://page/alerts')), ...incidentSpan(Math.floor(since), now), alert: JSON.stringify(labels), owner, expr })
 }
 
 /**
@@ -27,5 +27,5 @@ export function alertPageOf({ pathname, searchParams: p }: URL, now: number): st
   const fromRule = parseAlertLabels(p.get('alert') ?? '')
   const fromSeries = parseAlertLabels(p.get('series') ?? '{}')
   const since = Number(p.get('since'))
-  return fromRule && fromSeries && since > 0 ? alertPageLink({ ...fromSeries, ...fromRule }, since, now, p.get('g0.expr') ?? '') : null
+  return fromRule && fromSeries && since > 0 ? alertPageLink({ ...fromSeries, ...fromRule }, since, now, p.get('team') ?? '', p.get('g0.expr') ?? '') : null
 }

@@ -9,16 +9,18 @@ import { conditions } from '../incident'
 import { Expression, Prose, Since, State } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
+import { InRuleView, viewOfRule, ViewNote } from '../ruleview'
 import type { Span } from '../span'
 import { parseView as parseExploreView } from '../view'
 import { parseAlertLabels } from './alertlink'
 import { Delivery } from './delivery'
 import { Strip, useAlertHistory } from './history'
+import { OwnerBadge } from './owner'
 import { LabelList, PairList } from './pairs'
 import { usePastAnnotations } from './pastannotations'
 import { QueryGraph } from './querygraph'
 import { NobodyNotified, webhookRemedy, WebhookStatus } from './receivers'
-import { active, alerting, idOf, ruleOf, seriesLabels, type Alert, type Groups, type Placed } from './rules'
+import { active, alerting, candidatesOf, idOf, ruleOf, seriesLabels, teamOf, type Alert, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
 import { sloKey, type Show, type View } from './state'
@@ -39,15 +41,18 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
   const all = useMemo(() => active(polled.data?.groups ?? []), [polled.data])
   const id = idOf(labels)
   const alert = all.find(a => a.id === id)
-  const from = alert?.from ?? ruleOf(labels, rules)
+  const from = alert?.from ?? ruleOf(labels, rules, view.owner, view.expr)
+  const owners = from ? [] : [...new Set(candidatesOf(labels, rules, view.owner).map(teamOf))]
   const history = useAlertHistory(labels, view, rules)
   const silenced = useMemo(() => silencer(silences.data)(labels), [silences.data, labels])
 
   const query = from?.rule.query ?? view.expr
-  const graphed = useMemo(() => query === '' ? [] : conditions(query), [query])
+  const ruleView = from ? viewOfRule(from.group, query) : JSON.stringify({ kind: 'groups', team: view.owner ?? undefined, draft: true })
+  const isLoading = !polled.data && polled.error === ''
+  const graphed = useMemo(() => query === '' || isLoading ? [] : conditions(query), [query, isLoading])
   const series = from ? seriesLabels(labels, from.rule) : labels
   const lastPeriod = history.list.at(-1)
-  const past = usePastAnnotations(labels, from?.rule, !alert && lastPeriod ? lastPeriod.from + 1 : null) // from is rounded down
+  const past = usePastAnnotations(labels, from?.rule, ruleView, !alert && lastPeriod ? lastPeriod.from + 1 : null) // from is rounded down
   const annotations = alert?.annotations ?? past
   const runbook = [annotations.runbook_url, annotations.runbook].find(url => /^https?:\/\/\S+$/.test(url ?? ''))
   const slo = name === 'SLOErrorBudgetBurn' && from && labels.slo ? sloKey({ name: labels.slo, stored: from.group.stored }) : ''
@@ -58,25 +63,29 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       <div class="detail-head">
         <h1>{name}</h1>
         {polled.data && <Status alert={alert} from={from} isCurrent={polled.error === '' && polled.warnings.length === 0} />}
+        {from?.group.stored && <OwnerBadge of={from.group.stored} />}
         {silenced.by.length > 0 && <span class="badge">{silenced.partial ? 'partly silenced' : 'silenced'}</span>}
       </div>
       {annotations.summary && <p class="summary"><Prose text={annotations.summary} /></p>}
       <LabelList of={labels} />
       <PollStatus on={polled} />
       {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
-      {polled.data && !from && <p class="note warning">No rule named {name} is listed. It may have been deleted or paused, or be outside your scope.</p>}
+      {owners.length > 0 && <p class="note warning">Several teams have a rule named {name}. Show that of{' '}
+        {owners.map(owner => <button key={owner} onClick={() => show({ owner })}>{owner === '' ? 'the operator' : `team ${owner}`}</button>)}
+      </p>}
+      {polled.data && !from && owners.length === 0 && <p class="note warning">No rule named {name} is listed. It may have been deleted or paused, or be outside your scope.</p>}
       {runbook && <a class="runbook" href={runbook} target="_blank" rel="noreferrer">Open runbook</a>}
       <AlertSilences labels={labels} active={all} silenced={silenced} silences={silences} />
     </div>
-    {graphed.length > 0 && <div>
+    {graphed.length > 0 && <InRuleView value={ruleView}><div>
       <p class="condition">
-        <Expression query={query} since={lastPeriod?.from ?? alert?.began ?? null} series={series} />
-        {(from?.rule.duration ?? 0) > 0 && ` for ${duration(from?.rule.duration ?? 0)}`}
+        <Expression query={query} since={lastPeriod?.from ?? alert?.began ?? null} series={series} ruleView={ruleView} />
+        {(from?.rule.duration ?? 0) > 0 && ` for ${duration(from?.rule.duration ?? 0)}`} <ViewNote />
       </p>
       {history.error}
       <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={view} go={span => show({ ...span, from: span.from }, 'zoom')} series={series} periods={history.list} />
-      <OtherChanges span={view} queries={graphed.map(c => c.expr)} />
-    </div>}
+      <OtherChanges span={view} queries={graphed.map(c => c.expr)} ruleView={ruleView} />
+    </div></InRuleView>}
     <div class="detail-columns">
       <section>
         <h2>Annotations and rule</h2>
@@ -114,12 +123,12 @@ function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Pl
 }
 
 /** Compares all metrics in the time range of the graph with the preceding period. That is expensive, so it requires a click. */
-function OtherChanges({ span, queries }: { span: Span, queries: string[] }): JSX.Element {
+function OtherChanges({ span, queries, ruleView }: { span: Span, queries: string[], ruleView: string }): JSX.Element {
   const [isOpen, setOpen] = useState(false)
   const compared = useMemo(() => ({ range: span.range, end: span.end ?? Math.floor(serverNow()) }), [span.range, span.end, isOpen])
   return <>
     <p class="other-changes"><button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>What else changed?</button></p>
-    {isOpen && <Changed view={{ ...parseExploreView(new URLSearchParams()), ...compared, queries }} span={compared} />}
+    {isOpen && <Changed view={{ ...parseExploreView(new URLSearchParams()), ...compared, queries, ruleView }} span={compared} />}
   </>
 }
 

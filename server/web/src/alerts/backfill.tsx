@@ -1,12 +1,14 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
-import { plural, seconds, time } from '../format'
+import { plural, time } from '../format'
 import { State } from '../parts'
 import { usePolled } from '../polled'
+import { typedSeconds } from '../quantity'
 import type { Labels } from '../result'
 import { errorMessage, type Server } from '../server'
 import { useSession } from '../session'
+import { UnderstoodDuration } from '../understood'
 import type { Owner } from './stored'
 import './slo.css'
 
@@ -17,12 +19,13 @@ export interface BackfillTarget { slo?: string, rule?: string, group?: string, f
 export const targetOwner = (owner: Owner | undefined): BackfillTarget => ({ team: owner?.team ?? '', tenant: owner?.tenant ?? '' })
 
 /** Without these options, a backfill only adds missing results. */
-interface Mode { recompute?: boolean, dryRun?: boolean }
+interface Mode { recompute?: boolean, dryRun?: boolean, ignoreDeletions?: boolean }
 
 /** A backfill in /api/v1/backfills. */
 export interface Backfill {
   id: string
-  request: BackfillTarget & Mode & { start: string }
+  request: BackfillTarget & Mode & { start: string, end?: string, definition?: string }
+  definition?: string // a digest of the rules
   state: keyof typeof states
   error?: string
   warnings?: string[]
@@ -94,7 +97,6 @@ export function BackfillStatus({ target, backfills, collapsed = false }: { targe
     {[b.error, error].map(text => text && <p key={text} class="error">{text}</p>)}
     {b.largeChanges !== undefined && <p>
       {plural(b.largeChanges, 'result')} would change by more than 10%. The largest change is {b.largestChange}.
-      If this is unexpected, input samples may have been deleted.
     </p>}
     {b.warnings && <details open={!collapsed}>
       <summary>{plural(b.warnings.length, 'warning')}</summary>
@@ -114,8 +116,7 @@ interface ActionProps {
 export function HistoryActions({ target, range, backfills, children }: ActionProps): JSX.Element {
   const { server } = useSession()
   const [error, fail] = useState('')
-  // Only a preview that was started here can be confirmed. Another one may be for an earlier definition.
-  const [preview, setPreview] = useState<{ id: string, range: number } | null>(null)
+  const [closedPreview, setClosedPreview] = useState('')
   const recomputeButton = useRef<HTMLButtonElement>(null)
   const latest = backfills.latest(target)
   const running = latest?.state === 'running'
@@ -124,23 +125,21 @@ export function HistoryActions({ target, range, backfills, children }: ActionPro
     if (running) return // A disabled button would lose the keyboard focus.
     fail(range ? '' : 'Enter a duration such as 7d or 12h.')
     if (!range) return
-    setPreview(null)
-    startBackfill(server, target, range, mode).then(({ id }) => {
-      if (mode.dryRun) setPreview({ id, range })
-      backfills.again()
-    }, showError)
+    setClosedPreview(latest?.id ?? '')
+    startBackfill(server, target, range, mode).then(backfills.again, showError)
   }
   const submit = (e: SubmitEvent): void => {
     e.preventDefault()
     start({})
   }
   const closeConfirmation = (): void => {
-    setPreview(null)
+    setClosedPreview(latest?.id ?? '')
     recomputeButton.current?.focus()
   }
-  const recompute = ({ request }: Backfill): void => {
+  // The server rejects the request if the rules differ from those of the preview.
+  const recompute = ({ request, definition = '' }: Backfill): void => {
     closeConfirmation()
-    post(server, { ...target, recompute: true, start: request.start }).then(backfills.again, showError)
+    post(server, { ...request, dryRun: false, definition }).then(backfills.again, showError)
   }
   return <>
     <form aria-label="Recorded history" onSubmit={submit}>
@@ -153,10 +152,11 @@ export function HistoryActions({ target, range, backfills, children }: ActionPro
       {error !== '' && <p class="error" role="alert">{error}</p>}
     </form>
     <BackfillStatus target={target} backfills={backfills} />
-    {latest && latest.id === preview?.id && range === preview.range && isFinishedPreview(latest) && <div class="confirm-recompute">
-      <p>Replacing results cannot be undone. Results that cannot be recomputed are kept. If some input series were deleted, the new results omit them.</p>
+    {latest && latest.definition && latest.id !== closedPreview && isFinishedPreview(latest) && <div class="confirm-recompute">
+      <p>Replacing results cannot be undone. Results that cannot be recomputed are kept.{latest.request.ignoreDeletions && ' The new results omit deleted samples.'}</p>
       <p class="history-actions">
         <button type="button" class="primary" onClick={() => recompute(latest)}>Replace results</button>
+        {latest.warnings?.some(w => w.includes('ignore deletions')) && <button type="button" onClick={() => start({ recompute: true, dryRun: true, ignoreDeletions: true })}>Preview ignoring deletions</button>}
         <button type="button" onClick={closeConfirmation}>Cancel</button>
       </p>
     </div>}
@@ -169,7 +169,7 @@ export function BackfillRule({ target, isStored }: { target: BackfillTarget, isS
   const backfills = useBackfills()
   const [range, setRange] = useState('30d')
   if (!mayStore || scoped && !isStored) return <></>
-  return <HistoryActions target={target} range={seconds(range)} backfills={backfills}>
-    <label>Evaluate over the last <input name="range" value={range} size={5} autocomplete="off" onInput={e => setRange(e.currentTarget.value)} /></label>
+  return <HistoryActions target={target} range={typedSeconds(range)} backfills={backfills}>
+    <label>Evaluate over the last <input name="range" value={range} size={5} autocomplete="off" onInput={e => setRange(e.currentTarget.value)} /><UnderstoodDuration text={range} /></label>
   </HistoryActions>
 }

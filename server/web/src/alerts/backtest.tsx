@@ -4,6 +4,7 @@ import { duration, time } from '../format'
 import { Expression, Marks } from '../parts'
 import { PollStatus, type Polled } from '../polled'
 import { keyOf, type Labels, type Matrix } from '../result'
+import { useServer } from '../ruleview'
 import { truncationWarning } from '../server'
 import { unmatchedOf, type Coverage } from './coveragetext'
 import { useCurrent } from './current'
@@ -54,6 +55,7 @@ export function useBacktest(expr: string, pending: number, keepFiring: number, e
 /** States whether a rule would have fired. */
 export function Verdict({ backtest, coverage }: { backtest: Backtest, coverage: Polled<Coverage> }): JSX.Element {
   const { polled, fired, pending, tested, empty } = backtest
+  const { ruleView } = useServer()
   if (polled.error !== '') return <PollStatus on={polled} />
   if (backtest.isLoading || isLoading(coverage)) return <p class="verdict note">Evaluating the last 7 days…</p>
   const alerts = fired.reduce((sum, r) => sum + r.list.length, 0)
@@ -64,7 +66,7 @@ export function Verdict({ backtest, coverage }: { backtest: Backtest, coverage: 
     {truncated && <p>Only the first {maxSeries} matching series were checked.</p>}
     {alerts === 0 && matched > 0 && <p>The condition was met, but never for the whole pending period.</p>}
     {empty !== '' && coverage.data && unmatchedOf(coverage.data).length === 0 && <p class="warning">
-      <Expression query={empty} /> returns nothing for any threshold. The labels of a join may differ, or a range may be too short. Open it and click <i>Explain</i> to find out.
+      <Expression query={empty} ruleView={ruleView} /> returns nothing for any threshold. The labels of a join may differ, or a range may be too short. Open it and click <i>Explain</i> to find out.
     </p>}
     <PollStatus on={{ ...polled, warnings: polled.warnings.filter(w => w !== truncationWarning) }} />
   </>

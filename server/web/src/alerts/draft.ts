@@ -1,22 +1,8 @@
-import { parser } from '@prometheus-io/lezer-promql'
 import { duration, seconds } from '../format'
+import { parseQuantity, typedSeconds, type Quantity } from '../quantity'
 import type { Labels } from '../result'
 import type { StoredRule } from './stored'
-
-/** Returns the name of the top-level binary operator of a query, or "". */
-function operatorOf(query: string): string {
-  const top = parser.parse(query).topNode.firstChild
-  return top?.name === 'BinaryExpr' ? top.firstChild?.nextSibling?.name ?? '' : ''
-}
-
-/** Reports whether a query already filters its results, so that it needs no threshold. */
-export const hasCondition = (query: string): boolean => /^(Gtr|Lss|Gte|Lte|Eql|Neq|And|Or|Unless)$/.test(operatorOf(query)) || /^\s*absent(_over_time)?\s*\(/.test(query)
-
-/** Appends a comparison to a query. */
-export function withThreshold(query: string, sign: string, threshold: string): string {
-  const text = query.trim() + (/#.*$/.test(query.trim()) ? '\n' : '') // a comment extends to the end of the line
-  return `${hasCondition(query) ? `(${text})` : text} ${sign} ${threshold}`
-}
+import { comparisonOf, hasCondition, thresholdUnit, withThreshold } from './threshold'
 
 export type Pairs = [string, string][]
 
@@ -24,7 +10,8 @@ export type Pairs = [string, string][]
 export interface Draft {
   rule: StoredRule // its expr lacks the threshold, and its labels and annotations are replaced by those below
   sign: string | null // of the comparison with the threshold; "": none; null: depends on the query
-  threshold: string
+  threshold: string // as typed, with an optional unit
+  source?: string // the expression from which the query, the sign and the threshold were taken
   labels: Pairs
   annotations: Pairs
   base: StoredRule | null // the stored rule when editing began; null for a new rule
@@ -35,21 +22,44 @@ export const newDraft = (query: string): Draft => ({
   labels: [['severity', 'warning']], annotations: [['summary', ''], ['runbook_url', '']],
 })
 
-export const draftOf = (rule: StoredRule, base: StoredRule | null = rule): Draft =>
-  ({ rule, sign: '', threshold: '', base, labels: Object.entries(rule.labels ?? {}), annotations: Object.entries(rule.annotations ?? {}) })
+/** Moves the threshold of a draft's expression to its own field, unless that would lose a comment or leave another condition in the query. */
+function withThresholdField(draft: Draft): Draft {
+  const source = draft.rule.expr
+  const parts = comparisonOf(source)
+  if (!parts || hasCondition(parts.query) || source.replace(parts.query, '').includes('#')) return draft
+  return { ...draft, rule: { ...draft.rule, expr: parts.query }, sign: null, threshold: parts.threshold, source }
+}
 
-export const signOf = ({ sign, rule }: Draft): string => sign ?? (hasCondition(rule.expr) ? '' : '>')
+export function draftOf(rule: StoredRule, base: StoredRule | null = rule): Draft {
+  const draft = { rule, sign: '', threshold: '', base, labels: Object.entries(rule.labels ?? {}), annotations: Object.entries(rule.annotations ?? {}) }
+  return rule.alert === undefined ? draft : withThresholdField(draft)
+}
 
-/** Returns the whole expression, or "" while the query or the threshold is missing. */
+/** Returns the sign of the comparison with the threshold field, or "". A query that has its own threshold never gets a second one. */
+export function signOf({ sign, rule, source = '' }: Draft): string {
+  if (comparisonOf(rule.expr)) return ''
+  return sign ?? (hasCondition(rule.expr) ? '' : comparisonOf(source)?.sign ?? '>')
+}
+
+/** Selects a sign. If the query has its own threshold, that moves to the threshold field. */
+export const withSign = (draft: Draft, sign: string): Draft => ({ ...sign === '' ? draft : withThresholdField(draft), sign })
+
+const thresholdOf = ({ threshold, rule }: Draft): Quantity => parseQuantity(threshold, thresholdUnit(rule.expr))
+
+/** Returns the whole expression, or "" while the query or a valid threshold is missing. An unchanged expression keeps its text. */
 export function expressionOf(draft: Draft): string {
   const sign = signOf(draft)
   if (draft.rule.expr.trim() === '') return ''
   if (sign === '') return draft.rule.expr
-  return draft.threshold === '' ? '' : withThreshold(draft.rule.expr, sign, draft.threshold)
+  const { source = '', threshold } = draft
+  const original = comparisonOf(source)
+  if (original?.query === draft.rule.expr && original.sign === sign && original.threshold === threshold) return source
+  const { value } = thresholdOf(draft)
+  return value === undefined ? '' : withThreshold(draft.rule.expr, sign, String(value))
 }
 
 /** Returns the pending period in seconds, or null if it is invalid. */
-export const pendingOf = ({ rule }: Draft): number | null => rule.for?.trim() ? seconds(rule.for) : 0
+export const pendingOf = ({ rule }: Draft): number | null => rule.for?.trim() ? typedSeconds(rule.for) : 0
 
 // An empty label is kept, because it removes a label of the series. An empty annotation has no effect.
 const labelsOf = (draft: Draft): Pairs => draft.labels.filter(([name, value]) => name + value !== '')
@@ -62,15 +72,16 @@ export function ruleOfDraft(draft: Draft): StoredRule {
   if (rule.alert !== undefined) rule.alert = rule.alert.trim()
   if (rule.record !== undefined) rule.record = rule.record.trim()
   const period = draft.rule.for?.trim() ?? ''
-  if (!pendingOf(draft)) delete rule.for
-  else rule.for = /^[\d.]+$/.test(period) ? duration(Number(period)) : period // the server requires a unit
+  const pending = pendingOf(draft)
+  if (period === '' || pending === null) delete rule.for
+  else rule.for = /[a-z]$/.test(period) && seconds(period) !== null ? period : duration(pending) // the server requires the syntax of PromQL
   return rule
 }
 
 /** Returns why a draft cannot be saved, or "". The server validates everything else. */
 export function problemOf(draft: Draft): string {
   if (draft.rule.expr.trim() === '') return 'Enter a query.'
-  if (expressionOf(draft) === '') return 'Enter a threshold.'
+  if (expressionOf(draft) === '') return draft.threshold.trim() === '' ? 'Enter a threshold.' : `The threshold is invalid. ${thresholdOf(draft).error ?? ''}`
   if (pendingOf(draft) === null) return 'Enter a pending period such as 30s, 5m or 1h.'
   for (const pairs of [labelsOf(draft), annotationsOf(draft)]) {
     const names = new Set(pairs.map(([name]) => name.trim()))

@@ -10,7 +10,7 @@ import { graphOf, Marks } from '../parts'
 import { useSession } from '../session'
 import { BackfillStatus, useBackfills } from './backfill'
 import { OwnerBadge } from './owner'
-import { initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { initialRangeOf, mayChange, RemainingBudget, seriesHistory, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { SLOPage } from './slopage'
 import { linkTo, sloKey, type Show, type View } from './state'
@@ -33,14 +33,15 @@ export function Objectives({ view, show }: { view: View, show: Show }): JSX.Elem
   const pageOf = (o: Objective): string => base + linkTo({ ...view, open: sloKey(o), range: initialRangeOf(o), end: null, from: undefined, creating: false })
   const opened = list.find(o => sloKey(o) === view.open)
   const failure = backfillError !== '' && <p class="error" role="alert">{backfillError}</p>
-  if (opened) return <><PollStatus on={polled} />{failure}<SLOPage key={view.open} of={opened} view={view} show={show} backfills={backfills} refresh={refresh} /></>
+  if (opened) return <><PollStatus on={polled} />{failure}<SLOPage key={view.open} of={opened} history={seriesHistory(opened, list)} view={view} show={show} backfills={backfills} refresh={refresh} /></>
   if (view.open !== '' && !polled.data) return <PollStatus on={polled} />
   const edited = view.creating ? null : editing
-  const closeEditor = (error?: string): void => {
+  const closeEditor = (error?: string, previewed = false): void => {
     restoreFocus(edited ? `[aria-label="Edit ${CSS.escape(edited.name)}"]` : '.alerts-head .primary')
     edit(null)
     if (view.creating) show({ creating: false })
     refresh(error)
+    if (edited && previewed) show({ open: sloKey(edited) }) // where the user confirms the recomputation
   }
   const openEditor = (o: Objective): void => {
     edit(o)

@@ -13,15 +13,15 @@ const literalOf = ({ metric, value }: Sample): string => Object.entries(metric).
  * Returns the annotations of an alert that is no longer active. They are not stored, so the server expands the rule's templates
  * for the alert's series at a time when it fired. If that fails, or the time is null, only annotations without templates remain.
  */
-export function usePastAnnotations(labels: Labels, rule: Rule | undefined, firedAt: number | null): Labels {
+export function usePastAnnotations(labels: Labels, rule: Rule | undefined, ruleView: string, firedAt: number | null): Labels {
   const all = rule?.annotations ?? {}
   const plain = Object.entries(all).filter(([, text]) => !text.includes('{{'))
   const isRequired = firedAt !== null && plain.length < Object.keys(all).length
   const time = String(firedAt)
-  const results = useCurrent<{ result: Sample[] }>(isRequired ? 'query' : '', { query: rule?.query ?? '', time, limit: '1000' })
+  const results = useCurrent<{ result: Sample[] }>(isRequired ? 'query' : '', { query: rule?.query ?? '', time, limit: '1000', rule_view: ruleView })
   const isOwn = alertSeries(JSON.stringify(rule ? seriesLabels(labels, rule) : labels))
   const sample = results.data?.result.find(r => isOwn(r.metric))
   const templates = JSON.stringify({ alert: rule?.name, annotations: all })
-  const { data } = useCurrent<{ annotations: Labels, error?: string }>(sample ? 'alert_preview' : '', { query: sample ? literalOf(sample) : '', templates, time })
+  const { data } = useCurrent<{ annotations: Labels, error?: string }>(sample ? 'alert_preview' : '', { query: sample ? literalOf(sample) : '', templates, time, rule_view: ruleView })
   return data && !data.error ? data.annotations : Object.fromEntries(plain)
 }

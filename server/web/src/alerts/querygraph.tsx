@@ -10,6 +10,7 @@ import { Palette } from '../palette'
 import { alertSeries, shownOf, type Picked } from '../picked'
 import { Queries, warningsOf } from '../queries'
 import type { Labels } from '../result'
+import { useServer } from '../ruleview'
 import { useSession } from '../session'
 import { stepOf, zoomed, type Span } from '../span'
 import { Legend, Nearest, Swatch } from '../tables'
@@ -48,6 +49,7 @@ function shade(u: uPlot, periods: Period[]): void {
 /** The graph of Explore with its tooltip and legend, for queries that a page specifies. Its buttons would submit an enclosing form. */
 export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', names }: Props): JSX.Element {
   const session = useSession()
+  const server = useServer()
   const [, redraw] = useState(0)
   const own: Picked = series ? JSON.stringify(series) : ''
   const [chosen, choose] = useState<Picked | null>(null)
@@ -58,9 +60,10 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
   const colors = useMemo(() => new Colours(new Palette('explore')), [])
   useEffect(() => () => queries.close(), [])
   useLayoutEffect(() => {
+    queries.server = server
     queries.pinned = alertSeries(own)
     queries.show(texts, span, stepOf(span), { extremes: true, statistics: true })
-  }, [JSON.stringify([texts, span.range, span.end, span.from, own])])
+  }, [server, JSON.stringify([texts, span.range, span.end, span.from, own])])
 
   const { frame, panes } = queries
   const slots = useMemo(() => colors.assign(frame.rows), [frame])
@@ -82,6 +85,7 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
     {!session.denied && panes.map((p, i) => p.error !== '' && <p key={i} class="error" role="alert">{p.error}</p>)}
     {[...new Set(panes.flatMap(warningsOf))].map(w => <p key={w} class="note warning">{w}</p>)}
     {panes.map((p, i) => p.ready && p.hint && <p key={i} class="note">{p.hint.text}</p>)}
+    {frame.rows.length === 0 && panes.some(p => !p.ready && p.error === '') && <p class="note loading">Loading…</p>}
     {lacksOwn && <p class="note warning">No series with these labels has data in this time range. The graph shows the other series.</p>}
     <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} plan={plan} onDraw={u => shade(u, periods)}
       point={(index: number | null, at?: Pointed) => setPointed(index === null ? null : { index, at })} />

@@ -98,14 +98,14 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
       {queries.length > 1 && <p class="note long">Start from{' '}
         {queries.map((expr, i) => <button key={i} type="button" onClick={() => replace(d => ({ ...d, sign: null, rule: { ...d.rule, expr } }))}><code>{expr}</code></button>)}
       </p>}
-      <RuleFields key={fields.key} focus={fields.focus} draft={draft} change={change} />
+      <RuleFields key={fields.key} focus={fields.focus} draft={draft} change={change} replace={apply => replace(apply)} />
       {rule.alert !== undefined && <WebhookFields stored={draft.rule.webhook} input={webhook} change={change} set={input => {
         setWebhook(input)
         change(d => d)
       }} />}
       {target && <RuleVersions target={target} load={version => replace(d => draftOf(version, d.base), false)} replaced={close} />}
     </form>
-    <RulePreview draft={draft} />
+    <RulePreview draft={draft} stored={target?.stored} />
     <div class="rule-actions">
       {conflict && <div class="conflict" role="alert">
         <p class="warning">Someone else {conflict.theirs ? 'changed this rule to the version below' : 'deleted or renamed this rule'} after you began editing. Your draft is kept, but is not saved.</p>

@@ -5,6 +5,7 @@ import { duration, short } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
 import { Rows } from '../rows'
+import { viewOfRule } from '../ruleview'
 import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '../parts'
 import { BackfillRule, targetOwner } from './backfill'
 import { OwnerBadge } from './owner'
@@ -63,7 +64,7 @@ export function RuleList({ view, show, lacksAlertmanager }: { view: View, show: 
     {polled.data && groups.length === 0 && <p>No rules are evaluated. <a href={base + linkTo({ ...view, creating: true })}>Create an alert</a>, or add Prometheus rule files to the <code>rule-files</code> setting.</p>}
     {groups.length > 0 && lines.length === 0 && <p class="note">No rules match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button></p>}
     <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
-      <Details rule={l.rule} view={view} />
+      <Details rule={l.rule} group={l.group} view={view} />
       {l.rule.webhook ? <WebhookStatus of={l.rule.webhook} /> : l.rule.type === 'alerting' && lacksAlertmanager && <NobodyNotified remedy={webhookRemedy(l.group)} />}
       {l.rule.type === 'recording' && <BackfillRule key={l.rule.query} target={{ rule: l.rule.name, group: l.group.name, file: l.group.file, ...targetOwner(l.group.stored) }} isStored={l.group.stored !== undefined} />}
       {l.group.stored?.kind === 'groups' && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule)}
@@ -82,16 +83,16 @@ function GroupTiming({ group: { interval, evaluationTime, lastEvaluation } }: { 
   </span>
 }
 
-function Details({ rule, view }: { rule: Rule, view: View }): JSX.Element {
+function Details({ rule, group, view }: Placed & { view: View }): JSX.Element {
   return <>
     {rule.lastError && <p class="error">{rule.lastError}</p>}
     <QueryAnnotations of={rule} />
-    <p><Expression query={rule.query} /></p>
+    <p><Expression query={rule.query} ruleView={viewOfRule(group, rule.query)} /></p>
     {(rule.duration ?? 0) > 0 && <p><i>For:</i> {duration(rule.duration ?? 0)}</p>}
     {(rule.keepFiringFor ?? 0) > 0 && <p><i>Keep firing for:</i> {duration(rule.keepFiringFor ?? 0)}</p>}
     {Object.keys(rule.labels ?? {}).length > 0 && <p><i>Labels:</i> <Marks labels={rule.labels ?? {}} names={Object.keys(rule.labels ?? {})} /></p>}
     {Object.entries(rule.annotations ?? {}).map(([name, text]) => <p key={name}><i>{name}:</i> {text.includes('{{') ? text : <Prose text={text} />}</p>)}
     {rule.type === 'alerting' && <p><a href={base + linkTo({ ...view, tab: 'alerts', search: `alertname=${JSON.stringify(rule.name)}`, state: '', open: '' })}>View alerts from this rule</a></p>}
-    {rule.type === 'recording' && <p><i>Recorded series:</i> <Expression query={rule.name} /></p>}
+    {rule.type === 'recording' && <p><i>Recorded series:</i> <Expression query={rule.name} ruleView={viewOfRule(group, rule.name)} /></p>}
   </>
 }

@@ -3,6 +3,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { seconds } from '../format'
 import { conditions } from '../incident'
+import { InRuleView, viewOfRule, ViewNote } from '../ruleview'
 import { useSettled } from '../settled'
 import type { Span } from '../span'
 import { FiredSeries, interval, useBacktest, Verdict, week } from './backtest'
@@ -10,11 +11,20 @@ import { CoverageNote, useCoverage } from './coverage'
 import { expressionOf, pendingOf, ruleOfDraft, type Draft } from './draft'
 import { NotificationExample } from './notification'
 import { QueryGraph } from './querygraph'
+import type { Listed } from './stored'
 
 const minRange = 3600 // seconds
 
+/** Previews a draft in the view that its rule would have if the user saved it in a stored group, or in a new one. */
+export function RulePreview({ draft, stored }: { draft: Draft, stored: Listed | undefined }): JSX.Element {
+  const location = stored && { team: stored.team, tenant: stored.tenant ?? '', id: stored.id }
+  const expr = useSettled(expressionOf({ ...draft, threshold: '0', source: '' })) // the value of the threshold does not affect the view
+  const view = viewOfRule({ stored: { kind: 'groups', draft: true, ...location }, file: '', name: '' }, expr)
+  return <InRuleView value={view}><Preview draft={draft} /></InRuleView>
+}
+
 /** Shows what a rule would have done: its graph, the history that it had, and for an alert its firings and a notification. */
-export function RulePreview({ draft }: { draft: Draft }): JSX.Element {
+function Preview({ draft }: { draft: Draft }): JSX.Element {
   const isAlert = draft.rule.alert !== undefined
   const query = useSettled(draft.rule.expr.trim())
   const expr = useSettled(expressionOf(draft))
@@ -45,6 +55,7 @@ export function RulePreview({ draft }: { draft: Draft }): JSX.Element {
       {coverage.error !== '' && <p class="error">Failed to check the history of the series: {coverage.error}</p>}
       {coverage.data && <CoverageNote of={coverage.data} />}
       <FiredSeries backtest={backtest} />
+      <ViewNote />
     </div>
     <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={zoom ?? { range, end: now }} go={setZoom} periods={periods} periodsLabel="Would have fired" />
     {isAlert && <NotificationExample rule={ruleOfDraft(draft)} query={lastFiring > 0 ? expr : graphed[0]?.expr ?? query} at={lastFiring > 0 ? lastFiring : null} />}

@@ -77,10 +77,25 @@ export function alerting(groups: Group[]): Map<string, Placed[]> {
   return found
 }
 
-/** Finds the rule of an alert by name. If several rules have that name, it prefers one whose labels match. */
-export function ruleOf(labels: Labels, rules: Map<string, Placed[]>): Placed | null {
-  const named = rules.get(labels.alertname ?? '') ?? []
-  return named.find(({ rule }) => Object.entries(rule.labels ?? {}).every(([n, v]) => labels[n] === v)) ?? named[0] ?? null
+export const teamOf = ({ group }: Placed): string => group.stored?.team ?? ''
+
+/** Returns the rules that can have produced an alert, the most likely first. owner is the team of the rule, if that is known. */
+export function candidatesOf(labels: Labels, rules: Map<string, Placed[]>, owner: string | null = null, expr = ''): Placed[] {
+  const team = owner ?? labels.slo_team ?? labels.strandline_team?.replace(/\/[\da-f]{8}$/, '')
+  let found = (rules.get(labels.alertname ?? '') ?? []).filter(p => team === undefined || teamOf(p) === team)
+  const prefer = (test: (p: Placed) => boolean): void => {
+    if (found.some(test)) found = found.filter(test)
+  }
+  prefer(({ group }) => !group.stored?.tenant || Object.values(labels).includes(group.stored.tenant))
+  prefer(({ rule }) => Object.entries(rule.labels ?? {}).every(([name, value]) => value.includes('{{') || (labels[name] ?? '') === value))
+  prefer(({ rule }) => rule.query === expr)
+  return found
+}
+
+/** Finds the rule of an alert. It returns null instead of guessing between the rules of several teams. */
+export function ruleOf(labels: Labels, rules: Map<string, Placed[]>, owner: string | null = null, expr = ''): Placed | null {
+  const found = candidatesOf(labels, rules, owner, expr)
+  return new Set(found.map(teamOf)).size === 1 ? found[0] ?? null : null
 }
 
 /** Returns the labels of an alert that come from its series rather than from the rule. */

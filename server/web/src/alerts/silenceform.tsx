@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { restoreFocus } from '../focus'
-import { duration, plural, seconds, time } from '../format'
+import { duration, plural, time } from '../format'
+import { typedSeconds } from '../quantity'
 import { matcher } from '../matchers'
 import type { Polled } from '../polled'
 import type { Labels } from '../result'
@@ -79,7 +80,7 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
   const isChosen = (name: string): boolean => !omitted.includes(name) && !isReplaced(name)
   const chosen: Matcher[] = [...labels.filter(([name]) => isChosen(name)).map(([name, value]) => ({ name, value, isRegex: false })), ...typed ?? []]
   const affected = useAffected(chosen, active, external ?? {})
-  const length = seconds(form.duration) ?? 0
+  const length = typedSeconds(form.duration) ?? 0
   const invalid = !typed ? matcherHelp : chosen.length === 0 ? 'Select at least one label.' : length < 1 ? 'Enter a duration such as 30m, 2h or 1d.' : ''
   const submit = (e: Event): void => {
     e.preventDefault()

@@ -4,9 +4,10 @@ import { seconds, short } from '../format'
 import { matcher } from '../matchers'
 import { QueryAnnotations, State } from '../parts'
 import type { Labels } from '../result'
+import { viewOfRule } from '../ruleview'
 import type { Session } from '../session'
 import { targetOwner, type BackfillTarget } from './backfill'
-import { percentText } from './budget'
+import { percentText, type History } from './budget'
 import { amountText, isComplete, type Coverage } from './coveragetext'
 import './style.css'
 import './slo.css'
@@ -22,7 +23,8 @@ export interface Objective {
   warnings?: string[]
   infos?: string[]
   unmatched_selectors?: string[]
-  stored?: { team: string, tenant?: string }
+  stored?: { kind: string, team: string, tenant?: string, id: string }
+  events_query?: string // the rate of all events over $window
   ratio: number | null
   error_budget: { total: number, left: number | null }
   burn_rates: Record<string, number | null>
@@ -45,6 +47,22 @@ export const eventCoverage = (o: Objective): Coverage => ({ window_seconds: wind
 /** Selects a recorded series as the rules of the SLO do. SLOs with different teams or labels can have the same name. */
 export const seriesOf = (metric: string, o: Objective): string =>
   `${metric}{${Object.entries({ slo: o.name, slo_team: '', ...o.labels }).map(([name, value]) => matcher(name, '=', value)).join(',')}}`
+
+/** Returns the view in which the rules of an SLO are evaluated. Members of other teams read only its results, and use their own view. */
+export const viewOfSLO = (session: Session, { stored, name, events_query: expr = '' }: Objective): string =>
+  session.scoped && stored?.team !== session.team ? '' : viewOfRule({ ...stored && { stored }, file: 'slo', name: `slo: ${name}` }, expr)
+
+/**
+ * Returns the history of an SLO, which continues in the series from before its labels were changed. It keeps the labels
+ * that distinguish it from other SLOs with its name.
+ */
+export function seriesHistory(o: Objective, all: Objective[]): History {
+  const namesakes = all.filter(other => other !== o && other.name === o.name && other.labels.slo_team === o.labels.slo_team)
+  const names = [o, ...namesakes].flatMap(x => Object.keys(x.labels))
+  const identifying = names.filter(name => /^(slo|strandline)_team$/.test(name) || namesakes.some(other => other.labels[name] !== o.labels[name]))
+  const earlier = { ...o, labels: Object.fromEntries(identifying.map(name => [name, o.labels[name] ?? ''])) }
+  return (metric, read = selector => selector) => [o, earlier].map(x => `max(${read(seriesOf(metric, x))})`).join(' or ')
+}
 
 export const targetOf = (o: Objective): BackfillTarget => ({ slo: o.name, ...targetOwner(o.stored), labels: o.labels })
 

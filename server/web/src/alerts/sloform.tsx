@@ -2,12 +2,15 @@ import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { Editor } from '../editor'
 import { VariableNames } from '../editorprops'
-import { seconds } from '../format'
+import { duration, seconds } from '../format'
 import { PollStatus, usePolled } from '../polled'
+import { parseQuantity, typedSeconds } from '../quantity'
 import type { Labels } from '../result'
+import { InRuleView, ViewNote } from '../ruleview'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
+import { Understood, UnderstoodDuration } from '../understood'
 import { startBackfill } from './backfill'
 import { completionSpan } from './completion'
 import { CoverageNote } from './coverage'
@@ -22,8 +25,8 @@ interface StoredSLO {
   definition: { target: number, window?: string, good?: string, total?: string, error_ratio?: string, labels?: Labels }
 }
 
-/** Called when the form closes, with the reason why the backfill did not start, if any. */
-type Done = (backfillError?: string) => void
+/** Called when the form closes, with the reason why the backfill did not start, if any. previewed means that a recomputation must be confirmed. */
+type Done = (backfillError?: string, previewed?: boolean) => void
 
 const variables = ['window']
 
@@ -34,15 +37,17 @@ export function SLOEditor({ of, done }: { of: Objective | null, done: Done }): J
   const owner = of?.stored ? ownerParams(of.stored) : {}
   const polled = usePolled<StoredSLO>(of ? pathOf(of.name) : '', owner, 0)
   const stored = of ? polled.data : { name: '', version: '0', definition: { target: 99.9 } }
-  return stored ? <Form stored={stored} params={{ ...owner, version: stored.version }} done={done} /> : <PollStatus on={polled} />
+  const view = JSON.stringify({ kind: 'slos', ...of?.stored, draft: true })
+  return stored ? <InRuleView value={view}><Form stored={stored} params={{ ...owner, version: stored.version }} done={done} /></InRuleView> : <PollStatus on={polled} />
 }
 
 function Form({ stored: { name, version, definition: d }, params, done }: { stored: StoredSLO, params: Record<string, string>, done: Done }): JSX.Element {
   const { server, team } = useSession()
   const isNew = version === '0'
+  const initialLabels = Object.entries(d.labels ?? {}).map(pair => pair.join('=')).join(', ')
   const [form, set] = useState({
     name, target: String(d.target), window: d.window ?? '30d', kind: d.error_ratio ? 'ratio' : 'counters', good: d.good ?? '', total: d.total ?? '', error_ratio: d.error_ratio ?? '',
-    labels: Object.entries(d.labels ?? {}).map(pair => pair.join('=')).join(', '),
+    labels: initialLabels,
   })
   const initialQueries = useMemo(() => form, [form.kind]) // an editor reads its text only when it appears
   const [backfill, setBackfill] = useState(isNew)
@@ -52,8 +57,10 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
   const field = (key: keyof typeof form): { name: string, value: string, autocomplete: string, spellcheck: boolean, onInput: (e: Event) => void } =>
     ({ name: key, value: form[key], autocomplete: 'off', spellcheck: false, onInput: e => set(old => ({ ...old, [key]: (e.target as HTMLInputElement).value })) })
   const events: Record<string, string> = form.kind === 'ratio' ? { error_ratio: form.error_ratio } : { good: form.good, total: form.total }
-  const draft = { ...events, target: Number(form.target), window: form.window.trim() }
-  const settled = useSettled(Object.values(draft).includes('') ? '' : JSON.stringify(draft))
+  const target = parseQuantity(form.target, 'percent').value
+  const window = typedSeconds(form.window)
+  const draft = { ...events, target, window: window === seconds(form.window) ? form.window.trim() : duration(window ?? 0) }
+  const settled = useSettled(Object.values(draft).includes('') || target === undefined || window === null ? '' : JSON.stringify(draft))
   const slo = form.name.trim(), path = `${pathOf(slo)}?${new URLSearchParams(params).toString()}`
   const failed = (e: unknown): void => fail(errorMessage(e))
 
@@ -63,8 +70,13 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       fail(form.kind === 'ratio' ? 'Enter the error ratio.' : 'Enter the good events and all events.')
       return
     }
+    if (target === undefined || window === null) {
+      fail(window === null ? 'Enter a window such as 30d.' : 'Enter a target such as 99.9%.')
+      return
+    }
     const pairs = form.labels.split(/,(?=\s*\w+\s*=)/).filter(text => text.trim() !== '').map(text => /^\s*(\w+)\s*=\s*"?(.*?)"?\s*$/.exec(text))
-    if (pairs.includes(null)) {
+    const keepsLabels = form.labels === initialLabels // their values can contain commas and quotes
+    if (pairs.includes(null) && !keepsLabels) {
       fail('Enter labels as name=value, separated by commas.')
       return
     }
@@ -72,11 +84,11 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       fail('Enter a name that does not start or end with a slash, and has more than dots between slashes.')
       return
     }
-    const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
+    const labels = keepsLabels ? d.labels ?? {} : Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     const start = ({ tenant = '' }: { tenant?: string }): Promise<unknown> =>
-      startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, seconds(draft.window) ?? 0, isNew ? {} : { recompute: true })
+      startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, window, isNew ? {} : { recompute: true, dryRun: true })
     server.change('PUT', path, { ...draft, labels })
-      .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
+      .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done('', !isNew), (x: unknown) => done(errorMessage(x))) : done(), failed)
   }
 
   const query = (key: 'good' | 'total' | 'error_ratio', label: string, example: string): JSX.Element => <div key={key} class="long field" data-field={key}>
@@ -93,14 +105,15 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
         ? query('error_ratio', 'Error ratio', 'sum(rate(failures_total[$window])) / sum(rate(payments_total[$window]))')
         : [query('good', 'Good events', 'http_requests_total{job="shop",code!~"5.."}'), query('total', 'All events', 'http_requests_total{job="shop"}')]}
       </VariableNames>
-      <label>Target (%) <input {...field('target')} type="number" step="any" min={0} max={100} required /></label>
-      <label>Window <input {...field('window')} size={5} required /></label>
+      <label>Target (%) <input {...field('target')} size={8} required />
+        {target !== undefined && target > 0 && target < 1 ? <small class="understood warning" role="status">= {target} %, not {Number((100 * target).toPrecision(12))} %</small> : <Understood text={form.target} unit="percent" />}</label>
+      <label>Window <input {...field('window')} size={5} required /><UnderstoodDuration text={form.window} /></label>
       <label class="grow">Labels <input {...field('labels')} size={12} placeholder="team=shop" /></label>
       <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
     </div>
     <div class="slo-preview" role="status">{settled === '' ? <p class="placeholder">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
     <div class="rule-actions">
-      <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> {isNew ? `Backfill the last ${form.window}` : `Recompute the last ${form.window}, replacing stored results`}</label>
+      <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> {isNew ? `Backfill the last ${form.window}` : `Preview a recomputation of the last ${form.window}`}</label>
       {error !== '' && <p class="error" role="alert">{error}</p>}
       <p>
         <button class="primary">Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
@@ -128,5 +141,6 @@ function Preview({ draft }: { draft: string }): JSX.Element {
     {matched && <CoverageNote of={matched} />}
     {(o.state === 'page' || o.state === 'ticket') && <p class="note warning">Saving this SLO fires an alert with the severity {o.state}.</p>}
     <SLOProblems of={o} />
+    <ViewNote />
   </>
 }

@@ -5,28 +5,30 @@ import { duration, plural, short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Matrix } from '../result'
 import { stepOf, type Span } from '../span'
-import { burnQuery, incidentsOf, recordedQuery, type Incident } from './budget'
+import { burnQuery, incidentsOf, recordedQuery, type History, type Incident } from './budget'
 import { amountText } from './coveragetext'
-import { historyOf, seriesOf, windowOf, type Objective } from './slo'
+import { historyOf, windowOf, type Objective } from './slo'
 
 const maxIncidents = 10
 const maxSteps = 3000
 
 /** Lists the periods of an SLO's window in which its budget was spent faster than is sustainable. */
-export function Incidents({ of, go }: { of: Objective, go: (span: Span) => void }): JSX.Element {
+export function Incidents({ of, history: errors, go }: { of: Objective, history: History, go: (span: Span) => void }): JSX.Element {
   const range = windowOf(of)
   const step = stepOf({ range, end: null }, maxSteps)
   const now = Math.floor(serverNow())
   const end = Math.ceil(now / step) * step
-  const errors = seriesOf('slo:sli_error:ratio_rate5m', of)
   const steps = { start: String(end - range + step), end: String(end), step: String(step) }
   const polled = usePolled<Matrix>('query_range', { query: burnQuery(errors, of.error_budget.total, step), ...steps }, 60_000)
   const counted = usePolled<Matrix>('query_range', { query: recordedQuery(errors, step), ...steps }, 60_000)
-  const isLoaded = polled.data !== null && counted.data !== null
+  const eventsQuery = of.events_query?.replaceAll('$window', `${step}s`)
+  const events = usePolled<Matrix>(eventsQuery ? 'query_range' : '', { query: `sum(${eventsQuery ?? ''}\n)`, ...steps }, 60_000)
+  const eventRates = events.data?.result[0]?.values ?? []
+  const isLoaded = polled.data !== null && counted.data !== null && (!eventsQuery || events.data !== null || events.error !== '')
   const lengths = isLoaded ? counted.data?.result[0]?.values ?? [] : []
   const history = historyOf(of)
   const recorded = Math.min(lengths.reduce((sum, [, seconds]) => sum + Number(seconds), 0), history)
-  const incidents = isLoaded ? incidentsOf(polled.data?.result[0]?.values ?? [], lengths, step, history) : []
+  const incidents = isLoaded ? incidentsOf(polled.data?.result[0]?.values ?? [], lengths, eventRates, step, history) : []
   const zoom = ({ from, to }: Incident): void => {
     go({ range: to - from + 4 * step, end: Math.min(now, to + 2 * step) })
     scrollTo(0, 0)
@@ -50,7 +52,7 @@ export function Incidents({ of, go }: { of: Objective, go: (span: Span) => void 
       </table>
       <p class="note">
         {incidents.length > maxIncidents && `${plural(incidents.length - maxIncidents, 'smaller incident')} not shown. `}
-        Times are rounded to {duration(step)}. The budget spent is an estimate that assumes a constant rate of events.
+        Times are rounded to {duration(step)}. {eventRates.length === 0 && `The budget spent assumes a constant rate of events, because their number is unknown. ${events.error}`}
       </p>
     </>}
   </section>

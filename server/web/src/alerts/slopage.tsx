@@ -6,21 +6,23 @@ import { exactProps } from '../copy'
 import { restoreFocus } from '../focus'
 import { short, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
+import { InRuleView } from '../ruleview'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { HistoryActions, type Backfills } from './backfill'
-import { timeToExhaustion } from './budget'
+import { timeToExhaustion, type History } from './budget'
 import { amountText, isComplete } from './coveragetext'
 import { OwnerBadge } from './owner'
 import { LabelList } from './pairs'
 import { QueryGraph } from './querygraph'
-import { BurnRate, eventCoverage, historyOf, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, windowOf, type Objective } from './slo'
+import { BurnRate, eventCoverage, historyOf, initialRangeOf, mayChange, RemainingBudget, seriesOf, ShortHistory, SLOProblems, SLOState, successRate, targetOf, viewOfSLO, windowOf, type Objective } from './slo'
 import { SLOEditor } from './sloform'
 import { Incidents } from './sloincidents'
 import type { Show, View } from './state'
 
 interface Props {
   of: Objective
+  history: History
   view: View
   show: Show
   backfills: Backfills
@@ -30,7 +32,7 @@ interface Props {
 const graphedWindows = ['1h', '6h']
 
 /** Shows the error budget of one SLO over time, its burn rates and its incidents. */
-export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Element {
+export function SLOPage({ of, history, view, show, backfills, refresh }: Props): JSX.Element {
   const session = useSession()
   const [editing, edit] = useState(false)
   useEffect(() => {
@@ -47,8 +49,8 @@ export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Elem
   // Graphs do not follow changes to old samples, so they are loaded again when a backfill has written some.
   const revision = backfill && backfill.state !== 'running' && backfill.samplesWritten > 0 ? backfill.id : ''
   const go = (span: Span): void => show({ from: undefined, ...span })
-  const closeEditor = (backfillError?: string): void => {
-    restoreFocus('.detail-head button')
+  const closeEditor = (backfillError?: string, previewed = false): void => {
+    restoreFocus(previewed ? '.recompute' : '.detail-head button')
     edit(false)
     refresh(backfillError)
   }
@@ -74,24 +76,23 @@ export function SLOPage({ of, view, show, backfills, refresh }: Props): JSX.Elem
       <SLOProblems of={of} />
       <OutdatedTarget key={`${revision} ${of.target}`} of={of} />
     </div>
-    <div class="slo-graphs">
+    <InRuleView value={viewOfSLO(session, of)}><div class="slo-graphs">
       <section>
         <h2>Error budget remaining</h2>
-        <QueryGraph key={revision} queries={[seriesOf('slo:error_budget_left:ratio', of)]} names={[`Over the preceding ${of.window}`]} limits={[0]} limitsLabel="Exhausted" span={view} go={go} />
+        <QueryGraph key={revision} queries={[history('slo:error_budget_left:ratio')]} names={[`Over the preceding ${of.window}`]} limits={[0]} limitsLabel="Exhausted" span={view} go={go} />
       </section>
       <section>
         <h2>Burn rate</h2>
-        <QueryGraph key={revision} queries={graphedWindows.map(w => seriesOf(`slo:burn_rate:ratio_rate${w}`, of))} names={graphedWindows.map(w => `Over ${w}`)}
+        <QueryGraph key={revision} queries={graphedWindows.map(w => history(`slo:burn_rate:ratio_rate${w}`))} names={graphedWindows.map(w => `Over ${w}`)}
           limits={[pageRate]} limitsLabel="Fast burn over 1h" span={view} go={go} />
       </section>
-    </div>
+    </div></InRuleView>
     <div class="detail-columns">
-      <Incidents key={revision} of={of} go={go} />
+      <InRuleView value={viewOfSLO(session, of)}><Incidents key={revision} of={of} history={history} go={go} /></InRuleView>
       <Conditions of={of} />
       {mayChange(session, of) && <section>
         <h2>Recorded history of the last {of.window}</h2>
-        {/* The key discards a preview when the definition may have changed. */}
-        <HistoryActions key={`${editing} ${of.target}`} target={target} range={windowOf(of)} backfills={backfills} />
+        <HistoryActions target={target} range={windowOf(of)} backfills={backfills} />
       </section>}
     </div>
   </article>

@@ -14,6 +14,7 @@ export interface View extends Span {
   open: string // what has its details shown
   alert: string // the labels of the alert whose page is shown, as JSON; "": none
   expr: string // the expression in that alert's notification, which is graphed if its rule is not listed
+  owner: string | null // the team of that alert's rule; "": it has none; null: unknown
   creating: boolean // the editor for a new alert or, on their tab, a new SLO is open
 }
 
@@ -27,7 +28,7 @@ export function parseView(url: URL): View {
   return {
     ...parseSpan(p, day), tab: tab in tabs ? tab as Tab : 'alerts', search: p.get('search') ?? '', state: p.get('state') ?? '',
     group: p.get('group') ?? '', within: p.getAll('within'), open: p.get('open') ?? '',
-    alert: p.get('alert') ?? '', expr: p.get('expr') ?? '', creating: p.get('new') === kindOf(tab),
+    alert: p.get('alert') ?? '', expr: p.get('expr') ?? '', owner: p.get('owner'), creating: p.get('new') === kindOf(tab),
   }
 }
 
@@ -35,6 +36,7 @@ export function linkTo(v: View): string {
   const p = new URLSearchParams()
   if (v.tab !== 'alerts') p.set('show', v.tab)
   for (const name of ['search', 'state', 'group', 'open', 'alert', 'expr'] as const) if (v[name] !== '') p.set(name, v[name])
+  if (v.alert !== '' && v.owner !== null) p.set('owner', v.owner)
   if (v.creating) p.set('new', kindOf(v.tab))
   for (const w of v.within) p.append('within', w)
   const isSLOPage = v.tab === 'objectives' && v.open !== '' // whose default range depends on its SLO

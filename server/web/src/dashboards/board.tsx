@@ -19,6 +19,7 @@ import { add, fresh, put } from './drafts'
 import { EditBar, EditButtons } from './editbar'
 import type { Dashboard, Read, Row, Variable } from './model'
 import { useNow } from './now'
+import { linkedOwner, OwnerNote, pathOf } from './owner'
 import { countOf, PanelView } from './panel'
 import { place } from './place'
 import { useScope } from './scope'
@@ -27,12 +28,12 @@ import { ExitKiosk, Share } from './share'
 import { useDraft, type Editing } from './undo'
 import { secondsOr, interpolate, withTimes, type Scope, type Value } from './variables'
 
-/** The dashboard that the address names. */
-export function BoardView({ id }: { id: string }): JSX.Element {
+/** Shows a dashboard of a team. */
+export function BoardView({ id, team }: { id: string, team: string }): JSX.Element {
   const session = useSession()
   const [read, set] = useState<Read | null>(null)
   const [error, fail] = useState('')
-  const editing = useDraft(id)
+  const editing = useDraft(id, team)
   const palette = useMemo(() => new Palette(`dashboard ${id}`), [id])
   const { draft } = editing
   const drafted = draft !== null
@@ -40,16 +41,22 @@ export function BoardView({ id }: { id: string }): JSX.Element {
     if (drafted) return undefined
     const abort = new AbortController()
     fail('')
-    session.server.ask(`dashboards/${encodeURIComponent(id)}`, {}, abort.signal).then(r => set(r as Read), (e: unknown) => {
+    session.server.ask(pathOf(id, team), {}, abort.signal).then(r => set(r as Read), (e: unknown) => {
       if (abort.signal.aborted) return
       session.judge(e)
       fail(errorMessage(e))
     })
     return () => abort.abort()
   }, [id, session.denied, drafted])
+  // A copied address must open the same dashboard for the members of other teams.
+  const params = useAddress().searchParams
+  const owner = read && !params.has('owner') && params.get('id') === id ? linkedOwner(read, session) : null
+  useLayoutEffect(() => {
+    if (owner !== null) go(`dashboards?${new URLSearchParams([...params, ['owner', owner]]).toString()}`, 'replace')
+  }, [owner])
   const shown = draft ?? read
-  if (shown) return <BoardPalette value={palette}><Shown id={id} read={read} dashboard={shown.dashboard} editing={editing} /></BoardPalette>
-  return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}</Page>
+  if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} read={read} dashboard={shown.dashboard} editing={editing} /></BoardPalette>
+  return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}{error !== '' && session.who?.teams?.includes(team) && <OwnerNote team={team} />}</Page>
 }
 
 /** What of the address a dashboard reads, and how it is changed. */
@@ -66,9 +73,9 @@ function useView(dashboard: Dashboard): { p: URLSearchParams, span: Span, link: 
   return { p, span, link, show: (change, way) => go(link(change), way) }
 }
 
-interface ShownProps { id: string, read: Read | null, dashboard: Dashboard, editing: Editing }
+interface ShownProps { id: string, team: string, read: Read | null, dashboard: Dashboard, editing: Editing }
 
-function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
+function Shown({ id, team, read, dashboard, editing }: ShownProps): JSX.Element {
   const { draft, edit } = editing
   const { variables = [], rows = [] } = dashboard
   const session = useSession()
@@ -105,13 +112,14 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
       <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>
       {withBuiltIns && dashboard.links && <Links links={dashboard.links} scope={withBuiltIns} />}
       {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
-        <Share id={id} span={span} staleSince={staleSince} />
+        <Share id={id} team={team} span={span} staleSince={staleSince} />
         <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
-        {read && session.mayStore && <EditButtons read={read} edit={edit} />}
+        {read && session.mayStore && <EditButtons team={team} read={read} edit={edit} />}
       </span>)}
     </div>
     {draft && <EditBar {...editing} read={read} draft={draft} change={change} />}
     {span.end === null && <Health newest={() => newest.current} />}
+    {read?.source === 'stored' && <OwnerNote team={team} />}
     {dashboard.description && <p class="note">{dashboard.description}</p>}
     {scope && <div class="variables">
       <Controls variables={variables} scope={scope} span={span} choose={choose} />
@@ -132,6 +140,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
           if (full) q.set('panel', id)
           if (table !== undefined) flip(q, 'table', id)
         })} />))}</Markers></VariableNames>
+    {!board && error === '' && <p class="note">Loading variables…</p>}
     {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.mayStore && ' Click Edit to add one.'}</p>}
   </Page>
 }

@@ -1,12 +1,11 @@
 import type { JSX } from 'preact'
+import { useContext } from 'preact/hooks'
 import { list, put } from './drafts'
-import { Check, Field, Pick } from './fields'
+import { Check, Field, NumberField, Pick, ValueUnit } from './fields'
 import { colours, nameOf, type Link, type Looks, type Mapping, type Override, type Panel, type Threshold, type Transformation } from './model'
 
 /** Changes something within a draft. */
 type Change<T> = (f: (of: T) => void) => void
-
-const numeric = (text: string): number | undefined => text === '' ? undefined : Number(text)
 
 interface ListProps<T> {
   what: string // name of one item, for labels
@@ -55,7 +54,7 @@ export function Thresholds({ of, change }: { of: Looks, change: Change<Looks> })
       x.sort((a, b) => (a.value ?? -Infinity) - (b.value ?? -Infinity))
     })}
     draw={(t, one) => <>
-      <Field label={t.value === undefined ? 'Base' : 'Threshold'} type="number" size={6} value={t.value} set={text => one(x => put(x, 'value', numeric(text)))} />
+      <NumberField label={t.value === undefined ? 'Base' : 'Threshold'} size={6} value={t.value} set={n => one(x => put(x, 'value', n))} />
       <Colour value={t.color} set={c => c !== '' && one(x => x.color = c)} />
     </>} />
 }
@@ -79,8 +78,8 @@ export function Mappings({ of, change }: { of: Looks, change: Change<Looks> }): 
     <Pick label="Condition" value={conditionOf(m)} of={conditions} set={to => one(setCondition(to))} />
     {m.value !== undefined && <Field label="Value" value={m.value} set={text => one(x => x.value = text)} />}
     {conditionOf(m) === 'range' && <>
-      <Field label="From" type="number" size={6} value={m.from} set={text => one(x => put(x, 'from', numeric(text)))} />
-      <Field label="To" type="number" size={6} value={m.to} set={text => one(x => put(x, 'to', numeric(text)))} />
+      <NumberField label="From" size={6} value={m.from} set={n => one(x => put(x, 'from', n))} />
+      <NumberField label="To" size={6} value={m.to} set={n => one(x => put(x, 'to', n))} />
     </>}
     {m.regex !== undefined && <Field label="Regular expression" value={m.regex} set={text => one(x => x.regex = text)} />}
     <Field label="Display text" value={m.text} set={text => one(x => put(x, 'text', text))} />
@@ -108,13 +107,14 @@ const targets = ['name', 'regex', 'query', 'except'] as const
 
 /** Edits the display options that apply to only some series or columns. */
 export function Overrides({ panel, change }: { panel: Panel, change: Change<Panel> }): JSX.Element {
+  const unit = useContext(ValueUnit)
   const graph = panel.type === 'graph'
   const queries = (panel.queries ?? []).map(nameOf)
   return <List what="override" all={panel.overrides} fresh={{ name: '' }} change={within<'overrides', Override>(change, 'overrides')} draw={(o, one) => {
     const target = targets.find(k => o[k] !== undefined) ?? 'name'
     const text = (name: 'title' | 'unit') => (value: string): void => one(x => put(x, name, value))
-    const number = (name: 'decimals' | 'min' | 'max') => (value: string): void => one(x => put(x, name, numeric(value)))
-    return <>
+    const number = (name: 'decimals' | 'min' | 'max') => (value: number | undefined): void => one(x => put(x, name, value))
+    return <ValueUnit value={o.unit ?? unit}>
       <Pick label="Match by" value={target} of={targets} set={to => to !== '' && one(x => {
         for (const k of targets) put(x, k, undefined)
         if (to === 'except') x.except = []
@@ -124,9 +124,9 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
       : target === 'except' ? <Field label="All except" placeholder="a, b" value={o.except?.join(', ')} set={names => one(x => x.except = list(names))} /> : <Field label={target === 'name' ? 'Series or column' : 'Regular expression'} value={o[target]} set={value => one(x => x[target] = value)} />}
       <Field label="Display name" value={o.title} set={text('title')} />
       <Field label="Unit" value={o.unit} set={text('unit')} />
-      <Field label="Decimals" type="number" size={3} value={o.decimals} set={number('decimals')} />
-      <Field label="Min" type="number" size={6} value={o.min} set={number('min')} />
-      <Field label="Max" type="number" size={6} value={o.max} set={number('max')} />
+      <NumberField label="Decimals" integer size={3} value={o.decimals} set={number('decimals')} />
+      <NumberField label="Min" size={6} value={o.min} set={number('min')} />
+      <NumberField label="Max" size={6} value={o.max} set={number('max')} />
       <Colour value={o.color} none="Automatic" set={c => one(x => put(x, 'color', c))} />
       <Pick label="Hidden" value={o.hidden === undefined ? undefined : o.hidden ? 'yes' : 'no'} none="Default" of={['yes', 'no'] as const} set={to => one(x => put(x, 'hidden', to === '' ? undefined : to === 'yes'))} />
       {graph && <>
@@ -141,7 +141,7 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
       <Thresholds of={o} change={one} />
       <Mappings of={o} change={one} />
       <Links of={o} change={one} />
-    </>
+    </ValueUnit>
   }} />
 }
 

@@ -1,30 +1,31 @@
-import { storedTeam } from '../team'
 import type { Dashboard, Panel, Read, Row, Taken } from './model'
 import { columns, place, settle, type Place } from './place'
 
 /** A dashboard that is being changed. This tab keeps it until it is saved, also over a reload. */
 export interface Draft extends Omit<Read, 'source'> {
+  team: string // that stores it
   notes?: Taken['notes'] // what could not be taken over from a file
   unnamed?: boolean // the ID is temporary, and the first save derives one from the title
   restores?: boolean // the draft is an earlier version
 }
 
 // Teams can have dashboards with the same ID.
-const key = (id: string): string => `strandline dashboard ${id} ${storedTeam()}`.trimEnd()
+const key = (id: string, team: string): string => `strandline dashboard ${id} ${team}`.trimEnd()
 
-export function draftOf(id: string): Draft | null {
+export function draftOf(id: string, team: string): Draft | null {
   try {
-    return JSON.parse(sessionStorage.getItem(key(id)) ?? 'null') as Draft | null
+    const draft = JSON.parse(sessionStorage.getItem(key(id, team)) ?? 'null') as Draft | null
+    return draft && { ...draft, team } // earlier versions did not store the team
   } catch { // storage is off, or somebody else's
     return null
   }
 }
 
 /** Keeps a draft; none: forgets it. */
-export function keep(id: string, draft: Draft | null): void {
+export function keep(id: string, team: string, draft: Draft | null): void {
   try {
-    if (draft) sessionStorage.setItem(key(id), JSON.stringify(draft))
-    else sessionStorage.removeItem(key(id))
+    if (draft) sessionStorage.setItem(key(id, team), JSON.stringify(draft))
+    else sessionStorage.removeItem(key(id, team))
   } catch { /* it lasts until the page is left */ }
 }
 

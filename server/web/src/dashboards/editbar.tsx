@@ -7,9 +7,10 @@ import { plural } from '../format'
 import { errorMessage, ServerError, type Server } from '../server'
 import { useSession } from '../session'
 import { add, fresh, idOf, keep, type Draft } from './drafts'
-import { Field } from './fields'
+import { Check, Field } from './fields'
 import { Menu } from './menu'
 import type { Dashboard, Read } from './model'
+import { mayEdit, pathOf } from './owner'
 import { Settings } from './settings'
 import type { Editing } from './undo'
 import { Versions } from './versions'
@@ -22,25 +23,26 @@ interface Props extends Editing {
 
 const panelsOf = (d: Dashboard): number => (d.rows ?? []).reduce((n, r) => n + (r.panels?.length ?? 0), 0)
 
-/** Leads to a dashboard that is not saved yet. */
+/** Opens an unsaved dashboard of the user's own team. */
 export function begin(draft: Draft, way?: Way): void {
-  keep(draft.id, draft)
+  keep(draft.id, draft.team, draft)
   go(`dashboards?id=${encodeURIComponent(draft.id)}`, way)
 }
 
-/** Saves a dashboard: over what was read, or as a new one. */
-const save = async (server: Server, { id, version, dashboard }: Draft): Promise<void> => {
-  await server.change('PUT', `dashboards/${encodeURIComponent(id)}${version === '' ? '' : `?version=${encodeURIComponent(version)}`}`, dashboard)
+/** Saves a dashboard over the version that was read, or as a new one. It keeps the sharing unless the draft changes that. */
+const save = async (server: Server, { id, team, version, shared, dashboard }: Draft): Promise<void> => {
+  await server.change('PUT', pathOf(id, team, { version, shared: String(shared ?? '') }), dashboard)
 }
 
 /** The buttons that start editing a saved dashboard or one of its earlier versions. */
-export function EditButtons({ read, edit }: { read: Read, edit: (d: Draft) => void }): JSX.Element {
+export function EditButtons({ read, team, edit }: { read: Read, team: string, edit: (d: Draft) => void }): JSX.Element {
+  const session = useSession()
   const { id, source, dashboard } = read
-  if (source === 'file') return <button onClick={() => begin({ ...read, id: `${id}-copy`, version: '' })}>Edit a copy</button>
+  if (source === 'file' || !mayEdit(session, team)) return <button onClick={() => begin({ id: `${id}-copy`, team: session.team, version: '', dashboard })}>Edit a copy</button>
   const version = source === 'stored' ? read.version : ''
   return <>
-    {source === 'stored' && <Menu stays text="Version history">{() => <Versions id={id} current={version} open={edit} />}</Menu>}
-    <button class="start-editing" onClick={() => edit({ id, version, dashboard })}>Edit</button>
+    {source === 'stored' && <Menu stays text="Version history">{() => <Versions id={id} team={team} current={version} open={edit} />}</Menu>}
+    <button class="start-editing" onClick={() => edit({ id, team, version, dashboard })}>Edit</button>
   </>
 }
 
@@ -77,7 +79,7 @@ function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, r
 /** The toolbar of a dashboard that is being edited. */
 export function EditBar(props: Props): JSX.Element {
   const { read, draft, edit, change } = props
-  const { id } = draft
+  const { id, team } = draft
   const session = useSession()
   const [error, fail] = useState('')
   const [conflict, set] = useState(false)
@@ -97,13 +99,12 @@ export function EditBar(props: Props): JSX.Element {
       fail(errorMessage(e))
     })
   }
-  const path = `dashboards/${encodeURIComponent(id)}`
   const finish = (savedAs: string): void => {
     edit(null)
     go(viewOf(savedAs), 'replace')
   }
   const overwrite = async (): Promise<void> => {
-    const { version } = await session.server.ask(path) as Read
+    const { version } = await session.server.ask(pathOf(id, team)) as Read
     await save(session.server, { ...draft, version })
   }
   const copy = (): void => {
@@ -115,13 +116,14 @@ export function EditBar(props: Props): JSX.Element {
       <Field label="Dashboard title" size={20} value={draft.dashboard.title} set={text => text.trim() !== '' && change(d => d.title = text)} />
       <DraftButtons {...props} />
       <button aria-expanded={settings} onClick={() => showSettings(!settings)}>Settings and variables</button>
+      {session.managesAllTeams && session.who?.teams && <Check label="Share with all teams" value={draft.shared ?? read?.shared} set={shared => edit({ ...draft, shared })} />}
       <button class="primary" disabled={!may} onClick={() => run(saveNamed(session.server, draft).then(finish), () => undefined)}>{draft.restores ? 'Restore this version' : 'Save'}</button>
       <button onClick={() => {
         edit(null)
         go(!read && draft.version === '' ? 'dashboards' : viewOf(id), 'replace')
       }}>Discard changes</button>
       <button onClick={() => run(session.server.file('dashboards/import?format=yaml', draft.dashboard).then(f => download(`${id}.yaml`, f)), () => undefined)}>Export YAML</button>
-      {draft.version !== '' && may && <button class="danger" onClick={() => run(session.server.change('DELETE', `${path}?version=${encodeURIComponent(draft.version)}`), () => {
+      {draft.version !== '' && may && <button class="danger" onClick={() => run(session.server.change('DELETE', pathOf(id, team, { version: draft.version })), () => {
         edit(null)
         go('dashboards')
       })}>Delete dashboard and {plural(panelsOf(draft.dashboard), 'panel')}</button>}

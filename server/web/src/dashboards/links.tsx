@@ -24,7 +24,7 @@ function target({ url, dashboard, variables = {} }: Link, scope: Scope, labels: 
   }
   const here = new URLSearchParams(location.search)
   const p = new URLSearchParams({ id: dashboard })
-  for (const name of ['range', 'end', 'from']) if (here.has(name)) p.set(name, here.get(name) ?? '')
+  for (const name of ['owner', 'range', 'end', 'from']) if (here.has(name)) p.set(name, here.get(name) ?? '')
   for (const [name, value] of here) if (name.startsWith('var-') && !(name.slice(4) in variables)) p.append(name, value)
   for (const [name, text] of Object.entries(variables)) {
     const whole = /^\$\{?(\w+)\}?$/.exec(text)?.[1]

@@ -128,11 +128,11 @@ export interface Transformation {
 export interface Link { title: string, url?: string, dashboard?: string, variables?: Record<string, string> }
 
 /** An entry of the list of dashboards. */
-export interface Entry { id: string, title: string, description?: string, tags?: string[], source: Source, error?: string }
+export interface Entry { id: string, title: string, description?: string, tags?: string[], source: Source, team?: string, shared?: boolean, error?: string }
 export type Source = 'shipped' | 'file' | 'stored'
 
 /** A dashboard as it is read: version is what a save names. */
-export interface Read { id: string, source: Source, version: string, dashboard: Dashboard }
+export interface Read { id: string, source: Source, version: string, team?: string, shared?: boolean, dashboard: Dashboard }
 
 /** What became of a file that was opened. */
 export interface Taken { id: string, dashboard: Dashboard, notes?: { panel?: string, text: string }[] }

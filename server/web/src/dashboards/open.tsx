@@ -14,7 +14,7 @@ export function Open(): JSX.Element {
     if (!file) return
     try {
       const { id, dashboard, notes = [] } = await session.server.change('POST', 'dashboards/import', await file.text()) as Taken
-      begin({ id: id || idOf(dashboard.title), version: '', dashboard, notes })
+      begin({ id: id || idOf(dashboard.title), team: session.team, version: '', dashboard, notes })
     } catch (e) {
       session.judge(e)
       fail(`${file.name}: ${errorMessage(e)}`)

@@ -212,8 +212,8 @@ function Warnings({ panes }: { panes: Pane[] }): JSX.Element {
 function Placeholder({ panel, panes, backfills }: { panel: Panel, panes: Pane[], backfills: boolean }): JSX.Element {
   const { unreachable } = useSession().live
   const ready = panes.some(p => p.ready)
-  if (unreachable && (!ready || backfills)) return <p class="note warning waits">Waiting for the server, which is unreachable.</p>
-  if (!ready) return <span class="note waits">Loading…</span>
+  if (unreachable && (!ready || backfills)) return <p class="note warning">Waiting for the server, which is unreachable.</p>
+  if (!ready) return <span class="note">Loading…</span>
   return <><NoData panel={panel} panes={panes} /><Warnings panes={panes} /></>
 }
 

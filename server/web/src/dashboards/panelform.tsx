@@ -1,10 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { thresholdUnit } from '../alerts/threshold'
 import { serverNow } from '../clock'
 import { Editor } from '../editor'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
 import { placeholderQuery, put, putRange } from './drafts'
-import { Check, Field, Pick } from './fields'
+import { Check, Field, NumberField, Pick, ValueUnit } from './fields'
 import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
 import { sizeOf } from './place'
 
@@ -23,15 +24,12 @@ interface Props {
 
 type Change = Props['change']
 
-/** Returns functions that create the change handlers of a panel's text and number fields. */
-const settersOf = (change: Change) => ({
-  set: <K extends keyof Panel>(name: K) => (value: Panel[K] | ''): void => change(p => put(p, name, value)),
-  numeric: (name: 'decimals' | 'min' | 'max' | 'width' | 'height' | 'maxPoints') => (text: string): void => change(p => put(p, name, text === '' ? undefined : Number(text))),
-})
+/** Returns a function that creates the change handler of a panel's field. */
+const setterOf = (change: Change) => <K extends keyof Panel>(name: K) => (value: Panel[K] | ''): void => change(p => put(p, name, value))
 
 /** The editor of a panel: its queries below the preview, and its options in sections next to it. */
 export function PanelForm({ panel, variables, errors, change }: Props): JSX.Element {
-  const { set, numeric } = settersOf(change)
+  const set = setterOf(change)
   const [width, height] = sizeOf(panel)
   const hasData = panel.type !== 'text'
   return <form class="edit panel-editor" aria-label="Panel" onSubmit={e => e.preventDefault()}>
@@ -41,12 +39,12 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
         <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => f(p.queries ??= []))} />
         <Section name="Query options" open={(panel.minStep ?? panel.maxPoints ?? panel.range ?? panel.from) !== undefined}>
           <Field label="Min interval" placeholder="Automatic, or such as 1m" value={panel.minStep} set={set('minStep')} />
-          <Field label="Max data points" type="number" placeholder="Panel width" value={panel.maxPoints} set={numeric('maxPoints')} />
+          <NumberField label="Max data points" integer placeholder="Panel width" value={panel.maxPoints} set={set('maxPoints')} />
           <Field label="Relative time" placeholder="Dashboard range, 24h or now/d" value={panel.from ?? panel.range} set={text => change(p => putRange(p, text))} />
         </Section>
       </> : <label><span class="what">Text (Markdown)</span><textarea rows={8} value={panel.text ?? ''} onChange={e => set('text')(e.currentTarget.value)} /></label>}
     </div>
-    <div class="options">
+    <ValueUnit value={panel.unit ?? thresholdUnit(panel.queries?.[0]?.expr ?? '')}><div class="options">
       <Section name="Panel" open>
         <Field label="Title" value={panel.title} set={set('title')} />
         <Pick label="Visualization" value={panel.type} of={kinds} set={type => type !== '' && change(p => kind(p, type))} />
@@ -54,9 +52,9 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
       </Section>
       {hasData && <Section name="Values" open>
         <Field label="Unit" value={panel.unit} list={units} placeholder="Automatic" set={set('unit')} />
-        <Field label="Decimals" type="number" placeholder="Automatic" value={panel.decimals} set={numeric('decimals')} />
-        <Field label="Min" type="number" placeholder="Automatic" value={panel.min} set={numeric('min')} />
-        <Field label="Max" type="number" placeholder="Automatic" value={panel.max} set={numeric('max')} />
+        <NumberField label="Decimals" integer placeholder="Automatic" value={panel.decimals} set={set('decimals')} />
+        <NumberField label="Min" placeholder="Automatic" value={panel.min} set={set('min')} />
+        <NumberField label="Max" placeholder="Automatic" value={panel.max} set={set('max')} />
       </Section>}
       <TypeOptions panel={panel} change={change} />
       {hasData && <>
@@ -67,21 +65,21 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
       {panel.type === 'table' && <ListSection name="Transformations" items={panel.transformations}><Transformations panel={panel} change={change} /></ListSection>}
       <ListSection name="Links" items={panel.links}><Links of={panel} change={change} /></ListSection>
       <Section name="Size and repetition" open={panel.repeat !== undefined}>
-        <Field label="Width" type="number" value={width} set={numeric('width')} />
-        <Field label="Height" type="number" value={height} set={numeric('height')} />
+        <NumberField label="Width" integer value={width} set={set('width')} />
+        <NumberField label="Height" integer value={height} set={set('height')} />
         {variables.length > 0 && <Pick label="Repeat by" value={panel.repeat} none="None" of={variables.map(v => v.name)} set={name => change(p => {
           put(p, 'repeat', name)
           delete p.left
           delete p.top
         })} />}
       </Section>
-    </div>
+    </div></ValueUnit>
   </form>
 }
 
 /** The options that depend on the visualization. */
 function TypeOptions({ panel, change }: { panel: Panel, change: Change }): JSX.Element | null {
-  const { set } = settersOf(change)
+  const set = setterOf(change)
   if (panel.type === 'graph') return <>
     <Section name="Graph" open>
       <Pick label="Style" value={panel.draw} none="lines" of={['bars', 'points'] as const} set={set('draw')} />

@@ -32,10 +32,10 @@ export function SaveForm({ view, done }: SaveProps): JSX.Element {
     session.server.ask('dashboards').then(r => set((r as { dashboards: Entry[] }).dashboards.filter(e => e.source !== 'file' && e.error === undefined)), (e: unknown) => fail(errorMessage(e)))
   }, [])
   const submit = async (): Promise<void> => {
-    let draft: Draft = { id: `${idOf(title)}-${Date.now().toString(36)}`, version: '', dashboard: { title, ...view.from ? { from: view.from.text } : { range: duration(view.range) } } }
+    let draft: Draft = { id: `${idOf(title)}-${Date.now().toString(36)}`, team: session.team, version: '', dashboard: { title, ...view.from ? { from: view.from.text } : { range: duration(view.range) } } }
     if (into !== '') {
       const { id, source, version, dashboard } = await session.server.ask(`dashboards/${encodeURIComponent(into)}`) as Read
-      draft = draftOf(into) ?? { id, version: source === 'stored' ? version : '', dashboard }
+      draft = draftOf(into, session.team) ?? { id, team: session.team, version: source === 'stored' ? version : '', dashboard }
     }
     add(draft.dashboard, panelOf(view, title))
     begin(draft)

@@ -8,14 +8,15 @@ import { useSession } from '../session'
 import { pausedAt, putSpan, type Span } from '../span'
 import { Check } from './fields'
 import { Menu } from './menu'
+import { pathOf } from './owner'
 
 /** Offers a link to the current view of a dashboard, and the dashboard as a file. staleSince returns 0 while the data is current. */
-export function Share({ id, span, staleSince }: { id: string, span: Span, staleSince: () => number }): JSX.Element {
+export function Share({ id, team, span, staleSince }: { id: string, team: string, span: Span, staleSince: () => number }): JSX.Element {
   const { server } = useSession()
   const [error, fail] = useState('')
   const save = (format: string, name: string): void => {
     fail('')
-    server.file(`dashboards/${encodeURIComponent(id)}?format=${format}`).then(file => download(name, file), (e: unknown) => fail(errorMessage(e)))
+    server.file(pathOf(id, team, { format })).then(file => download(name, file), (e: unknown) => fail(errorMessage(e)))
   }
   return <Menu stays text="Share">{() => <>
     <ShareLink span={span} staleSince={staleSince} />

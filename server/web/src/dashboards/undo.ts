@@ -12,11 +12,11 @@ export interface Editing {
 }
 
 /** Holds the draft of a dashboard. Ctrl-Z and Ctrl-Shift-Z undo and redo, except in text fields, which have their own history. */
-export function useDraft(id: string): Editing {
-  const [state, setState] = useState(() => ({ past: [] as Draft[], draft: draftOf(id), future: [] as Draft[] }))
+export function useDraft(id: string, team: string): Editing {
+  const [state, setState] = useState(() => ({ past: [] as Draft[], draft: draftOf(id, team), future: [] as Draft[] }))
   const { past, draft, future } = state
   const move = (to: typeof state): void => {
-    keep(id, to.draft)
+    keep(id, team, to.draft)
     setState(to)
   }
   const editing: Editing = {

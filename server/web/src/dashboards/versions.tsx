@@ -11,23 +11,24 @@ interface Version { id: string, version: string, title: string, saved?: number, 
 
 interface Props {
   id: string // empty lists the deleted dashboards
+  team: string
   current: string // the stored version that a restore replaces, if any
   open: (draft: Draft) => void
 }
 
 /** Lists the earlier versions of a dashboard. A version opens as a draft, and saving the draft restores it. */
-export function Versions({ id, current, open }: Props): JSX.Element {
+export function Versions({ id, team, current, open }: Props): JSX.Element {
   const session = useSession()
-  const list = usePolled<{ versions: Version[] }>('dashboard_versions', { dashboard: id }, 0)
+  const list = usePolled<{ versions: Version[] }>('dashboard_versions', { dashboard: id, team }, 0)
   const [error, setError] = useState('')
   const fail = (e: unknown): void => {
     session.judge(e)
     setError(errorMessage(e))
   }
   const view = async (v: Version): Promise<void> => {
-    const { versions } = await session.server.ask('dashboard_versions', { dashboard: v.id, version: v.version }) as { versions: Version[] }
+    const { versions } = await session.server.ask('dashboard_versions', { dashboard: v.id, team, version: v.version }) as { versions: Version[] }
     const dashboard = versions[0]?.dashboard
-    if (dashboard) open({ id: v.id, version: current, dashboard, restores: true })
+    if (dashboard) open({ id: v.id, team, version: current, dashboard, restores: true })
   }
   const versions = list.data?.versions
   return <div class="versions">

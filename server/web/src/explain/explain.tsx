@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { time } from '../format'
+import { useServer } from '../ruleview'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
@@ -34,6 +35,7 @@ export function Explain({ query, span, step, failed = false }: Props): JSX.Eleme
 
 function Tree({ query, end, failed }: { query: string, end: number | null, failed: boolean }): JSX.Element {
   const session = useSession()
+  const server = useServer()
   const tree = useMemo(() => treeOf(query), [query])
   const tooLarge = tree !== null && sizeOf(tree) > maxParts
   const [at] = useState(() => Math.min(end ?? Infinity, Math.floor(serverNow())))
@@ -43,7 +45,7 @@ function Tree({ query, end, failed }: { query: string, end: number | null, faile
     if (!tree || tooLarge) return undefined
     const abort = new AbortController()
     const evaluate: Evaluate = async (expr, limit) => {
-      const { data } = await session.server.answer('query', { query: expr, time: String(at), limit: String(limit) }, abort.signal, true)
+      const { data } = await server.answer('query', { query: expr, time: String(at), limit: String(limit) }, abort.signal, true)
       return (data as { result: Sample[] }).result
     }
     diagnose(evaluate, tree).then(setRoot, (e: unknown) => {

@@ -2,8 +2,8 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { serverNow } from '../clock'
 import { short } from '../format'
+import { useServer } from '../ruleview'
 import { errorMessage } from '../server'
-import { useSession } from '../session'
 import { alignedRange, type Span } from '../span'
 
 /** What was done for a query: see the manual's page queries. */
@@ -17,7 +17,7 @@ const engines: Record<string, string> = { columns: 'columnar engine', prometheus
 
 /** Runs a query again with tracing, and shows the cost of each operation. */
 export function QueryTrace({ query, span, step }: { query: string, span: Span, step: number }): JSX.Element {
-  const { server } = useSession()
+  const server = useServer()
   const [trace, set] = useState<Trace | null>(null)
   const [error, fail] = useState('')
   useEffect(() => {

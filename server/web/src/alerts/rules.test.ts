@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest'
+import { alerting, ruleOf, type Group } from './rules'
+
+const group = (name: string, stored?: { team: string, tenant?: string }): Group => ({
+  name, file: 'ns', interval: 60, evaluationTime: 0, lastEvaluation: '', ...stored && { stored: { kind: 'groups', id: name, ...stored } },
+  rules: [{ type: 'alerting', name: 'A', query: name, health: 'ok', evaluationTime: 0, lastEvaluation: '' }],
+})
+const rules = alerting([group('operator'), group('pay', { team: 'pay' }), group('dev', { team: 'shop', tenant: 'dev' }), group('prod', { team: 'shop', tenant: 'prod' })])
+
+test.each([
+  [{}, 'pay', 'pay'],
+  [{}, '', 'operator'],
+  [{ strandline_team: 'pay/3fa2c1d0' }, null, 'pay'],
+  [{ tenant: 'prod' }, 'shop', 'prod'],
+  [{}, null, undefined],
+  [{}, 'deleted', undefined],
+])('an alert with the labels %o and the owner %s belongs to the group %s', (labels, owner, want) => {
+  expect(ruleOf({ alertname: 'A', ...labels }, rules, owner)?.group.name).toBe(want)
+})
