@@ -21,6 +21,9 @@ func TestScopeSeesOnlyItsSLOs(t *testing.T) {
 	all := f.status(t) // also fills the cache
 	require.Contains(t, all[1].Error, "code=")
 	all[1].Error = "the SLO failed; users without a scope can see the error"
+	for i := range all {
+		all[i].EventsQuery = "" // A client with a scope may see only some of the events.
+	}
 	for selector, want := range map[string][]slo.Status{
 		`{team="shop"}`: all[:1], `{team="bank"}`: all[1:], `{__name__=~"slo:.*"}`: all, `{team="shop",__name__="up"}`: {},
 	} {
