@@ -198,6 +198,11 @@ func (v *ownerViews) previewSLO() {
 	v.shop.send(http.StatusOK, "PUT", "/api/v1/slo/checkout", `{"target":95,"window":"7d","good":"good_total","total":"all_total","labels":{"tier":"1"}}`)
 	v.click(".confirm-recompute button", "Replace results")
 	v.awaitText(".slo-page", "the rules have changed since the preview")
+
+	v.admin.send(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=good_total&start="+
+		url.QueryEscape(time.Now().Add(-30*time.Minute).Format(time.RFC3339))+"&end="+url.QueryEscape(time.Now().Add(-28*time.Minute).Format(time.RFC3339)), "")
+	v.click(".slo-page button", "Recompute history")
+	v.awaitText(".confirm-recompute", "Preview ignoring deletions")
 }
 
 func (v *ownerViews) shareDashboards() {

@@ -91,7 +91,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
         <h2>Annotations and rule</h2>
         <PairList of={annotations} />
         {slo !== '' && <p><a href={`${base}alerts?show=objectives&open=${encodeURIComponent(slo)}`}>View SLO</a> <i>for its error budget and incidents</i></p>}
-        {from && <p><a href={`${base}alerts?show=rules&search=${encodeURIComponent(name)}`}>View rule</a> <i>in group {from.group.name} ({from.group.file})</i></p>}
+        {from && <p><a href={`${base}alerts?show=rules&search=${encodeURIComponent(`${name} ${teamOf(from)}`.trim())}`}>View rule</a> <i>in group {from.group.name} ({from.group.file})</i></p>}
       </section>
       <section>
         <h2>Notifications</h2>

@@ -106,7 +106,7 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
         : [query('good', 'Good events', 'http_requests_total{job="shop",code!~"5.."}'), query('total', 'All events', 'http_requests_total{job="shop"}')]}
       </VariableNames>
       <label>Target (%) <input {...field('target')} size={8} required />
-        {target !== undefined && target > 0 && target < 1 ? <small class="understood warning" role="status">= {target} %, not {Number((100 * target).toPrecision(12))} %</small> : <Understood text={form.target} unit="percent" />}</label>
+        {target !== undefined && target > 0 && target < 1 ? <small class="understood warning" role="status">= {target} %, not {Number((100 * target).toPrecision(12))} %</small> : String(target) !== form.target && <Understood text={form.target} unit="percent" />}</label>
       <label>Window <input {...field('window')} size={5} required /><UnderstoodDuration text={form.window} /></label>
       <label class="grow">Labels <input {...field('labels')} size={12} placeholder="team=shop" /></label>
       <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>

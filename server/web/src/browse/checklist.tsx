@@ -10,11 +10,11 @@ import { breaks, changes, outcomeText, verdict, type Check, type Reference } fro
 
 const firstChecks = 10
 
-/** Names a dashboard or rule, with a link if the current team can open it. */
+/** Names a dashboard or rule, with a link if the user can open it. */
 export function ReferenceLink({ to: r }: { to: Reference }): JSX.Element {
-  const { team } = useSession()
-  const link = r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '' }).toString()}` : `alerts?${new URLSearchParams({ show: 'rules', search: r.name }).toString()}`
-  return <>{r.kind} {r.kind !== 'subscription' && (r.team ?? '') === team ? <a href={base + link}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}</>
+  const { team, managesAllTeams } = useSession()
+  const link = r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '', ...r.team && { owner: r.team } }).toString()}` : `alerts?${new URLSearchParams({ show: 'rules', search: r.name }).toString()}`
+  return <>{r.kind} {r.kind !== 'subscription' && ((r.team ?? '') === team || managesAllTeams) ? <a href={base + link}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}</>
 }
 
 /** Shows which rules and panels a drop changes. The others are behind disclosures. */

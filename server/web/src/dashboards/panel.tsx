@@ -83,7 +83,12 @@ export function PanelView(props: Props): JSX.Element {
   const { panel: displayed, errors } = useRegexes(panel)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
-  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), ...span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
+  // Explore computes this variable too, so an alert that is created there does not depend on the time range. Its value
+  // is required for a minimum interval, and for parsing the query to add filters.
+  const requiresValue = (): boolean => board.interval > 0 || panel.minStep !== undefined || (panel.queries ?? []).some(q => q.interval ?? q.intervalVariable) ||
+    [...scope.values()].some(v => v.filters && v.values.length > 0)
+  const exploreScope = (): Scope => new Map([...scope].filter(([variable]) => variable !== '__rate_interval' || requiresValue()))
+  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, exploreScope())), ...span, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.reportNewest(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
