@@ -79,7 +79,7 @@ func TestChoosingATeam(t *testing.T) {
 			requireResponse(t, s.as("GET /api/v1/live?team="+c.team, map[string]string{"Authorization": jwt}), c.code, c.want)
 		})
 	}
-	requireResponse(t, s.as(getQuery, map[string]string{"Authorization": "Bearer local", headerTeam: "shop"}), 403, "not available")
+	requireResponse(t, s.as(getQuery, map[string]string{"Authorization": "Bearer local", headerTeam: "shop"}), 200, `admin shop {namespace="shop"}`)
 }
 
 func TestTeamsOfASession(t *testing.T) {
