@@ -17,12 +17,14 @@ func OfferedBytes(data []byte) (bytes [3]int64, err error) {
 	return bytes, nil
 }
 
-// DropFetched deletes the blocks that an interrupted Install has kept for its next attempt.
+// DropFetched deletes the blocks that an interrupted Install or Repair has kept for its next attempt. It cancels a repair
+// that is in progress.
 func (s *Shard) DropFetched(ctx context.Context) error {
 	if err := s.blocks.lock(ctx); err != nil {
 		return err
 	}
 	defer s.blocks.maintain.give()
+	s.blocks.stopDownload()
 	return s.blocks.removeFiles(func(_ Tier, name string) bool { return fetchedBlock.MatchString(name) })
 }
 

@@ -113,8 +113,13 @@ func (s *Shard) beginRepair(ctx context.Context, name string, offer []byte, stop
 	}
 	defer s.blocks.maintain.give()
 	plan, err := s.planRepairLocked(name, from)
+	if err != nil {
+		return nil, err
+	}
 	if plan != nil {
 		s.blocks.stopDownload = stopDownload
+	} else if s.Sound() { // No later repair would use or remove the files of earlier attempts.
+		err = s.blocks.dropFetched()
 	}
 	return plan, err
 }

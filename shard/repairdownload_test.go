@@ -3,6 +3,8 @@ package shard
 import (
 	"context"
 	"math"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -35,6 +37,9 @@ func TestOperationsDuringRepair(t *testing.T) {
 		{"wipe", func(w *pairWorld, r *pairReplica) {
 			w.must(r.Wipe(w.t.Context()))
 			clear(w.model)
+		}, errPreempted},
+		{"removal of fetched blocks", func(w *pairWorld, r *pairReplica) {
+			w.must(r.DropFetched(w.t.Context()))
 		}, errPreempted},
 		{"split", func(w *pairWorld, r *pairReplica) {
 			p := &Partition{Layout: model.Layout{Base: 1, Shards: 2}}
@@ -86,4 +91,39 @@ func TestOperationsDuringRepair(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepairOfExpiredBlockRemovesDownload(t *testing.T) {
+	w := newPairWorld(t, 1, 2)
+	r := w.replicas[0]
+	other := w.replicas[1]
+	w.apply(w.encode(scrapes(w.now, 35)))
+	w.must2(r.Flush(t.Context()))
+	w.must2(other.Flush(t.Context()))
+	offer, err := other.Offer(t.Context())
+	w.must(err)
+	defer func() { w.must(offer.Release()) }()
+	fetchedFiles := func() []string {
+		names, err := r.fs.List(r.opts.Dir)
+		w.must(err)
+		return slices.DeleteFunc(names, func(name string) bool { return !fetchedBlock.MatchString(name) })
+	}
+
+	// A deletion during the download fails the first attempt.
+	deleteOnce := sync.OnceFunc(func() {
+		w.apply(w.delete(one(senderLabel, "a"), math.MinInt64, math.MaxInt64))
+		w.must2(r.Flush(t.Context()))
+	})
+	fetch := func(ctx context.Context, name string, off int64, n int, use func([]byte) error) error {
+		deleteOnce()
+		return offer.fetch(ctx, name, off, n, use)
+	}
+	name := r.Blocks()[0].Name
+	require.ErrorIs(t, r.Repair(t.Context(), name, offer.Data, fetch), ErrBehind)
+	require.NotEmpty(t, fetchedFiles())
+
+	w.apply(AppendCutOp(nil, w.now+10*pair.Bucket))
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	w.must(r.Repair(t.Context(), name, offer.Data, fetch))
+	require.Empty(t, fetchedFiles())
 }
