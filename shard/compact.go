@@ -24,7 +24,7 @@ type compactor struct {
 	widths widthPolicy
 
 	needed [3]atomic.Int64 // by tier; see Shard.SpaceNeeded
-	// examined is the log index up to which a run has completed all possible compactions; see Shard.UnmergedBlocks.
+	// examined is the log index up to which a run has completed all possible compactions; see Shard.SettledBlocks.
 	examined atomic.Uint64
 
 	// running is held during a run (compactrun.go), and is taken before blockSet.maintain. It guards the
@@ -54,29 +54,17 @@ type compactor struct {
 // rewrite and leaves the rest to the next call, so that a backlog cannot starve later steps or other shards.
 func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
 	s.compactor.widths.setTime(now)
-	err := s.compactor.run(ctx, func(ctx context.Context) error { return s.compactor.maintain(ctx, now) })
+	err := s.compactor.run(ctx, func(ctx context.Context) error {
+		err := s.compactor.maintain(ctx, now)
+		if errors.Is(err, ErrNoSpace) { // Only retention can free space now, so it must count all blocks.
+			s.compactor.examined.Store(s.compactor.manifest.Applied)
+		}
+		return err
+	})
 	if errors.Is(err, errPreempted) {
 		return nil
 	}
 	return err
-}
-
-// UnmergedBlocks returns the names of the blocks that Maintain will merge with others, and has had no opportunity to
-// merge yet. Each has its own index, so they can be much larger than the result.
-func (s *Shard) UnmergedBlocks(now time.Time) map[string]bool {
-	p := &compactionPlanner{opts: s.opts, manifest: s.blocks.durable.Load()}
-	examined := s.compactor.examined.Load()
-	names := map[string]bool{}
-	for _, into := range [...]Tier{Cold, Warm, Hot} {
-		for job := range p.compactions(into, now) {
-			for _, b := range job.blocks {
-				if len(job.blocks) > 1 && b.FromIndex > examined {
-					names[b.Name] = true
-				}
-			}
-		}
-	}
-	return names
 }
 
 // maintain runs the steps of Shard.Maintain.

@@ -49,12 +49,13 @@ func (m *Manager) blocksToEnforceOn(limit int64, now time.Time) []sizedBlock {
 		return nil
 	}
 	blocks := m.retainedBlocks()
-	var unmerged []map[string]bool
+	// A block that a concurrent compaction replaces between these two calls is not settled either.
+	var settled []map[string]bool
 	for _, s := range m.env.Shards.All() {
-		unmerged = append(unmerged, s.UnmergedBlocks(now))
+		settled = append(settled, s.SettledBlocks(now))
 	}
 	for i, b := range blocks {
-		blocks[i].unmerged = unmerged[b.shard][b.Name]
+		blocks[i].unmerged = !settled[b.shard][b.Name]
 	}
 	return blocks
 }

@@ -27,7 +27,7 @@ type sizedBlock struct {
 	shard.BlockRef
 	shard    int
 	obstacle shard.HalvingObstacle
-	unmerged bool // see shard.Shard.UnmergedBlocks
+	unmerged bool // see shard.Shard.SettledBlocks
 }
 
 func totalBytes(blocks []sizedBlock) (n int64) {
@@ -53,8 +53,7 @@ func planSize(blocks []sizedBlock, now, limit int64) sizePlan {
 		all := span{math.MinInt64, math.MaxInt64}
 		return sizePlan{kept: all, eventual: all}
 	}
-	blocks, maxT := dropFarFuture(blocks, now, limit)
-	plan := sizePlan{retention: impliedRetention(blocks, now, limit)}
+	var plan sizePlan
 	if totalBytes(blocks) > limit {
 		for _, b := range blocks {
 			if b.unmerged {
@@ -63,6 +62,8 @@ func planSize(blocks []sizedBlock, now, limit int64) sizePlan {
 		}
 		blocks = slices.DeleteFunc(blocks, func(b sizedBlock) bool { return b.unmerged })
 	}
+	blocks, maxT := dropFarFuture(blocks, now, limit)
+	plan.retention = impliedRetention(blocks, now, limit)
 	excess := totalBytes(blocks) - limit
 	tolerance := max(1, limit/toleranceShare)
 	for {

@@ -112,3 +112,14 @@ func TestSizeLimitWithinBlock(t *testing.T) {
 	want.halve = nil
 	require.Equal(t, want, planSize([]sizedBlock{b}, window, 1200))
 }
+
+// The implied retention determines into how many parts the merge divides its result, and each part has its own index.
+func TestUnmergedBlocksDoNotAffectPlan(t *testing.T) {
+	const now = 1000 * hour
+	old := sizedBlock{BlockRef: shard.BlockRef{MaxT: hour, Bytes: 100}}
+	future := sizedBlock{BlockRef: shard.BlockRef{MinT: 2 * now, MaxT: 2 * now, Bytes: 50}}
+	unmerged := sizedBlock{BlockRef: shard.BlockRef{MaxT: hour, Bytes: 2000}, unmerged: true}
+	want := planSize([]sizedBlock{old, future}, now, 200)
+	want.merge = []sizedBlock{unmerged}
+	require.Equal(t, want, planSize([]sizedBlock{old, unmerged, future}, now, 200))
+}
