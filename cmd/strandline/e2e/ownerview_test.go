@@ -175,13 +175,19 @@ func (v *ownerViews) editThreshold() {
 	v.admin.await("/api/v1/rule_groups", `"min_over_time(free_bytes[5m]) \u003e 10000000000"`)
 }
 
+// awaitBackfills waits until n backfills have ended.
+func (v *ownerViews) awaitBackfills(n int) {
+	awaitMaintenance(v.t, "the end of the backfills", func() bool {
+		list := v.admin.send(http.StatusOK, "GET", "/api/v1/backfills", "")
+		return strings.Count(list, `"state":`) == n && !strings.Contains(list, `"state":"running"`)
+	})
+}
+
 // previewSLO edits shop's SLO, whose graphs must keep the series from before a new label.
 func (v *ownerViews) previewSLO() {
 	v.shop.send(http.StatusOK, "PUT", "/api/v1/slo/checkout", `{"target":90,"window":"7d","good":"good_total","total":"all_total"}`)
 	v.shop.send(http.StatusAccepted, "POST", "/api/v1/backfills", fmt.Sprintf(`{"slo":"checkout","start":%q}`, time.Now().Add(-time.Hour).Format(time.RFC3339)))
-	awaitMaintenance(v.t, "the end of the backfill", func() bool {
-		return !strings.Contains(v.shop.send(http.StatusOK, "GET", "/api/v1/backfills", ""), `"state":"running"`)
-	})
+	v.awaitBackfills(1)
 	v.open(v.base + "/alerts?show=objectives&open=shop//checkout")
 	v.click(".detail-head button", "Edit SLO")
 	v.awaitText(".slo-preview", "89.1 % of events were good", "View of team shop")
@@ -192,6 +198,7 @@ func (v *ownerViews) previewSLO() {
 	v.awaitText(".detail-head", "tier=1")
 	v.awaitText(".slo-graphs", "Over the preceding 7d", "Over 6h")
 	v.awaitText(".slo-incidents", "Budget spent")
+	v.awaitBackfills(2)
 	v.awaitText(".confirm-recompute", "cannot be undone")
 	v.shot("owner-slo")
 
@@ -202,6 +209,7 @@ func (v *ownerViews) previewSLO() {
 	v.admin.send(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=good_total&start="+
 		url.QueryEscape(time.Now().Add(-30*time.Minute).Format(time.RFC3339))+"&end="+url.QueryEscape(time.Now().Add(-28*time.Minute).Format(time.RFC3339)), "")
 	v.click(".slo-page button", "Recompute history")
+	v.awaitBackfills(3)
 	v.awaitText(".confirm-recompute", "Preview ignoring deletions")
 }
 

@@ -90,9 +90,12 @@ func (req *Request) choose(rules []*plannedRule) ([]*plannedRule, error) {
 }
 
 func (req *Request) selects(r *plannedRule) bool {
-	g, ls := r.group, r.outputLabels()
+	g := r.group
+	ls := r.outputLabels()
+	confined := labels.NewBuilder(ls)   // The status of an SLO also has the labels that its team adds.
+	_ = g.spec.Access.Confine(confined) // The evaluation reports the error.
 	for name, value := range req.Labels {
-		if ls.Get(name) != value {
+		if ls.Get(name) != value && confined.Get(name) != value {
 			return false
 		}
 	}
