@@ -89,24 +89,24 @@ func (r *blockRepairer) repairFromAny(g *group, block string) error {
 
 // repairFrom repairs a block from a node whose flushed state includes the entry upTo.
 func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr string) error {
-	ctx, cancel := context.WithTimeout(r.ctx, offerLease)
+	requestCtx, cancel := context.WithTimeout(r.ctx, transport.AppendWait)
 	defer cancel()
-	ask, done := context.WithTimeout(ctx, transport.AppendWait)
-	defer done()
-	b, err := r.peers.Link(addr).Call(ask, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
+	b, err := r.peers.Link(addr).Call(requestCtx, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
 	if err != nil {
 		return err
 	}
 	d := wire.Decode(b)
-	id, applied := d.Uvarint(), d.Uvarint()
+	id := d.Uvarint()
+	applied := d.Uvarint()
 	if d.Bad {
 		return rpc.ErrMessage
 	}
 	defer r.peers.Link(addr).Start(rpc.KindRelease, g.id, wire.PutUvarints(nil, id), func([]byte, error) {})
-	if err := g.fsm.wait(ask, applied, 0); err != nil {
+	if err := g.fsm.wait(requestCtx, applied, 0); err != nil {
 		return err
 	}
-	return r.storage.replicas.Shard(int(g.id)).Repair(ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
+	// Only each piece has a timeout, because a large block can take hours at a limited rate.
+	return r.storage.replicas.Shard(int(g.id)).Repair(r.ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
 }
 
 // answerOffer offers the intact blocks of the replica to a node that repairs its own, and may in turn have those
