@@ -21,7 +21,7 @@ import (
 
 // A target that does not respond may be down, or this node's DNS or firewall may be broken. Before such a failure is
 // stored, other nodes try to connect to the target. If they can and this node cannot, the address is blocked: the
-// scrape is discarded, and the cluster moves the targets with that address.
+// scrape is skipped, and the cluster moves the targets with that address.
 
 const (
 	// dialTimeout is shorter than the timeout of Placement.AskWitnesses.

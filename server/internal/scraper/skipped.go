@@ -34,6 +34,7 @@ type skipReason string
 const (
 	skipMemory      skipReason = "memory"
 	skipOpenFiles   skipReason = "open_files"
+	skipUnreachable skipReason = "unreachable" // see reachability.go
 	skipPaused      skipReason = "paused"
 	skipClock       skipReason = "clock"
 	skipUnconfirmed skipReason = "unconfirmed"
@@ -94,7 +95,7 @@ func newSkipLedger(reg prometheus.Registerer) *skipLedger {
 	l.ofPeers.Store(new([]labels.Labels))
 	reg.MustRegister(l.total)
 	l.total.WithLabelValues(string(skipMoved))
-	for _, reason := range []skipReason{skipMemory, skipOpenFiles, skipPaused, skipClock, skipUnconfirmed, skipWriteFailed} {
+	for _, reason := range []skipReason{skipMemory, skipOpenFiles, skipUnreachable, skipPaused, skipClock, skipUnconfirmed, skipWriteFailed} {
 		l.total.WithLabelValues(string(reason))
 		options := prometheus.GaugeOpts{Name: "strandline_scrape_skipped_targets", ConstLabels: prometheus.Labels{"reason": string(reason)},
 			Help: "Number of targets whose last scrape this node could not perform or store."}

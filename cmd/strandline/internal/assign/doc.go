@@ -21,7 +21,7 @@
 //
 // Grants expire with a node's lease. The lease outlasts an election, and is longer than the time after
 // which the leader replaces a node, because a short overlap does less harm than a gap. An owner must
-// therefore call Work.Confirm before it records that something is absent. Work.Fence and Work.Superseded order
+// therefore call Work.Confirm before it stores a scrape or records that something is absent. Work.Fence orders
 // the samples of successive owners, whose clocks can differ.
 //
 // Alert subscriptions are not divided into units: the leader runs all of them (leaderwork.go).

@@ -185,7 +185,7 @@ func TestFenceCoversClockOfPreviousOwner(t *testing.T) {
 	}
 }
 
-func TestReplacedOwnerIsSuperseded(t *testing.T) {
+func TestReplacedOwnerIsNotConfirmed(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		id, grant := firstGrant(n.grants("n3"))
 		n.set("n3", "inbound")
@@ -194,9 +194,9 @@ func TestReplacedOwnerIsSuperseded(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			synctest.Wait()
 			replaced := n.work("n1").Grant(id)+n.work("n2").Grant(id) != 0
-			superseded, err := n.work("n3").Superseded(t.Context(), id, grant)
+			confirmed, err := n.work("n3").Confirm(t.Context(), id, grant)
 			require.NoError(t, err)
-			require.Equal(t, replaced, superseded)
+			require.Equal(t, !replaced, confirmed)
 			if replaced {
 				overlaps++
 			}
@@ -206,7 +206,7 @@ func TestReplacedOwnerIsSuperseded(t *testing.T) {
 }
 
 // A leader that cannot reach one node replaces it, and then loses the leadership because of that link.
-func TestReplacedOwnerIsSupersededUnderTheNextLeader(t *testing.T) {
+func TestReplacedOwnerIsNotConfirmedUnderTheNextLeader(t *testing.T) {
 	simulate(t, func(t *testing.T, n *network) {
 		n.elect("n2")
 		n.after(2*time.Second, "10 10 10")
@@ -219,8 +219,8 @@ func TestReplacedOwnerIsSupersededUnderTheNextLeader(t *testing.T) {
 		n.elect("n3")
 		n.set("n1", "")
 		for range 200 {
-			superseded, err := n.work("n1").Superseded(t.Context(), id, grant)
-			require.True(t, superseded || err != nil, "the replaced owner may store a scrape")
+			confirmed, err := n.work("n1").Confirm(t.Context(), id, grant)
+			require.True(t, !confirmed || err != nil, "the replaced owner may store a scrape")
 			time.Sleep(10 * time.Millisecond)
 		}
 		n.after(time.Second, "0 15 15")

@@ -113,27 +113,12 @@ func (w *Work) Grant(id uint64) uint64 {
 
 // Fence returns the timestamp in Unix milliseconds up to which earlier owners of a unit may have written samples.
 // exclusive reports whether the unit certainly has no later owner. That is unknown soon after this node has lost
-// contact with the leader, although its lease continues; see Superseded.
+// contact with the leader, although its lease continues; see Confirm.
 func (w *Work) Fence(id uint64) (after int64, exclusive bool) {
 	w.m.lock()
 	defer w.m.mu.Unlock()
 	h, ok := w.grants[id]
 	return h.after, ok && time.Since(w.m.mu.renewed) < exclusiveTime
-}
-
-// Superseded reports whether another node may have run a unit since this one received a grant. If necessary, it
-// queries the leader. It fails while a new leader has not decided yet, because the previous one may have moved the unit.
-func (w *Work) Superseded(ctx context.Context, id, grant uint64) (bool, error) {
-	if _, exclusive := w.Fence(id); !exclusive && w.Grant(id) == grant {
-		owner, err := w.owner(ctx, id)
-		if err != nil {
-			return false, err
-		}
-		if owner != "" && owner != w.m.o.Node {
-			return true, nil
-		}
-	}
-	return grant == 0 || w.Grant(id) != grant, nil
 }
 
 // Epoch returns 0 unless this node has a lease, and a different number for each lease.

@@ -20,7 +20,7 @@ export function Objects({ objects }: { objects: KubernetesObject[] }): JSX.Eleme
   const warned = objects.filter(o => !o.error && o.warnings)
   const sorted = [...invalid, ...warned, ...objects.filter(o => !o.error && !o.warnings)]
   return <details class="objects" open={invalid.length > 0}>
-    <summary>{plural(objects.length, 'Kubernetes object')}{invalid.length > 0 && <>, <span class="error">{invalid.length.toLocaleString('en')} invalid and not used</span></>}
+    <summary>{plural(objects.length, 'Kubernetes object')}{invalid.length > 0 && <>, <span class="error">{invalid.length.toLocaleString('en')} invalid</span></>}
       {warned.length > 0 && <>, <span class="warning">{warned.length.toLocaleString('en')} with warnings</span></>}</summary>
     <ul tabIndex={0} aria-label="Kubernetes objects">
       {sorted.map(o => <li key={nameOf(o)}>
