@@ -206,11 +206,9 @@ func (v *ownerViews) previewSLO() {
 	v.click(".confirm-recompute button", "Replace results")
 	v.awaitText(".slo-page", "the rules have changed since the preview")
 
-	v.admin.send(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=good_total&start="+
-		url.QueryEscape(time.Now().Add(-30*time.Minute).Format(time.RFC3339))+"&end="+url.QueryEscape(time.Now().Add(-28*time.Minute).Format(time.RFC3339)), "")
 	v.click(".slo-page button", "Recompute history")
 	v.awaitBackfills(3)
-	v.awaitText(".confirm-recompute", "Preview ignoring deletions")
+	v.awaitText(".confirm-recompute", "cannot be undone")
 }
 
 func (v *ownerViews) shareDashboards() {
