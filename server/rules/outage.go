@@ -52,7 +52,7 @@ type Outages struct {
 		until   time.Time // when the samples should be complete again
 		// The first and last of the latest series of successful checks. Both are zero after a failed one.
 		first, last time.Time
-		skipped     map[targetID]time.Time // since when; see targetGaps
+		skipped     *skippedTargets // nil if there are none; a pointer keeps Outages comparable
 	}
 }
 

@@ -21,6 +21,11 @@ func targetOf(ls labels.Labels) targetID {
 	return targetID{ls.Get(commonmodel.JobLabel), ls.Get(commonmodel.InstanceLabel)}
 }
 
+// skippedTargets records since when the scrapes of targets have been skipped.
+type skippedTargets struct {
+	since map[targetID]time.Time
+}
+
 // targetGaps returns a gap for each of the targets whose scrapes are skipped at t, unless that has lasted for Tolerance.
 // It returns none if o is nil.
 func (o *Outages) targetGaps(t time.Time, targets []labels.Labels) (gaps []gap) {
@@ -29,7 +34,10 @@ func (o *Outages) targetGaps(t time.Time, targets []labels.Labels) (gaps []gap) 
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	previous := o.mu.skipped
+	var previous map[targetID]time.Time
+	if o.mu.skipped != nil {
+		previous = o.mu.skipped.since
+	}
 	o.mu.skipped = nil
 	for _, target := range targets {
 		id := targetOf(target)
@@ -38,9 +46,9 @@ func (o *Outages) targetGaps(t time.Time, targets []labels.Labels) (gaps []gap) 
 			since = t
 		}
 		if o.mu.skipped == nil {
-			o.mu.skipped = map[targetID]time.Time{}
+			o.mu.skipped = &skippedTargets{since: map[targetID]time.Time{}}
 		}
-		o.mu.skipped[id] = since
+		o.mu.skipped.since[id] = since
 		if t.Sub(since) <= o.Tolerance {
 			gaps = append(gaps, gap{since: since, target: target})
 		}
