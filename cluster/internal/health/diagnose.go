@@ -137,7 +137,11 @@ func (d *diagnosis) findFailingLinks() {
 
 // findUnstable compares each link with the typical one, so that no node is blamed if most are overloaded alike.
 func (d *diagnosis) findUnstable(running []string) {
-	_, typical := measureInbound(d, running, func(l Link) (int, bool) {
+	observers := slices.DeleteFunc(slices.Clone(running), func(node string) bool { return d.reports[node].Recent })
+	if len(observers) == 0 {
+		observers = running
+	}
+	_, typical := measureInbound(d, observers, running, func(l Link) (int, bool) {
 		return l.Outages, l.Outages > 0 || !l.Flapping // the previous release does not count them
 	})
 	culprits, _ := blame(d.members, d.links, func(l Link) bool {
@@ -148,20 +152,20 @@ func (d *diagnosis) findUnstable(running []string) {
 		unstable[c.node] = true
 	}
 	if 2*len(unstable) > len(d.members) {
-		return // Nodes that have restarted have forgotten the interruptions, so typical can be too low.
+		return // If all nodes have restarted recently, typical can be too low.
 	}
 	for node := range unstable {
 		d.add(node, CauseUnstable, "has paused, restarted or lost its connections repeatedly")
 	}
 }
 
-// measureInbound returns the median of a measure over the links to each node, and the median of those. It skips the
-// links for which measure returns false.
-func measureInbound[T cmp.Ordered](d *diagnosis, running []string, measure func(Link) (T, bool)) (byNode map[string]T, typical T) {
+// measureInbound returns the median of a measure over the links from the observers to each node, and the median of
+// those. It skips the links for which measure returns false.
+func measureInbound[T cmp.Ordered](d *diagnosis, observers, running []string, measure func(Link) (T, bool)) (byNode map[string]T, typical T) {
 	byNode = map[string]T{}
 	for _, to := range running {
 		var values []T
-		for _, from := range running {
+		for _, from := range observers {
 			link, known := d.links[edge{from, to}]
 			if value, ok := measure(link); known && ok {
 				values = append(values, value)
@@ -266,7 +270,7 @@ func findSuspects(nodes []string, links map[edge]Link, bad func(Link) bool) (sus
 
 // findSlow compares each node with the typical one, so that a cluster whose links are all slow is healthy.
 func (d *diagnosis) findSlow(running []string) {
-	roundTrips, typical := measureInbound(d, running, func(l Link) (time.Duration, bool) { return l.RoundTrip, !l.Failing })
+	roundTrips, typical := measureInbound(d, running, running, func(l Link) (time.Duration, bool) { return l.RoundTrip, !l.Failing })
 	for node, roundTrip := range roundTrips {
 		d.records[node].RoundTrip = roundTrip.Seconds()
 		if roundTrip <= roundTripFactor*typical {

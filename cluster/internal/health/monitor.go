@@ -44,6 +44,7 @@ type Options struct {
 // Monitor probes the other nodes, and maintains the record of each node.
 type Monitor struct {
 	o          Options
+	created    time.Time
 	wrongClock atomic.Bool   // at the last call of Time
 	probed     chan struct{} // see Probed
 	mu         struct {
@@ -56,7 +57,7 @@ type Monitor struct {
 
 // NewMonitor returns a Monitor for which all nodes are healthy until it runs.
 func NewMonitor(o Options) *Monitor {
-	m := &Monitor{o: o, probed: make(chan struct{})}
+	m := &Monitor{o: o, created: time.Now(), probed: make(chan struct{})}
 	m.mu.interval = minInterval
 	m.mu.peers = map[string]*peer{}
 	return m
@@ -158,6 +159,7 @@ func (m *Monitor) Report() Report {
 	_, local := m.Time()
 	r.WrongClock = !local
 	now := time.Now()
+	r.Recent = now.Sub(m.created) < outageWindow
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.Links = make(map[string]Link, len(m.mu.peers))

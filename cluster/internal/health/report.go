@@ -11,6 +11,8 @@ type Report struct {
 	WrongClock bool `json:"wrongClock,omitempty"`
 	// DiskCritical reports that the disk is so full that the node rejects replicated samples.
 	DiskCritical bool `json:"diskCritical,omitempty"`
+	// Recent reports that the process is younger than outageWindow, so Link.Outages can be too low.
+	Recent bool `json:"recent,omitempty"`
 	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
 	SpareBytes *int64 `json:"spareBytes,omitempty"`
 	Conditions

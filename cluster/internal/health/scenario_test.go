@@ -128,6 +128,8 @@ func (w *world) withCondition(r Report, condition string) Report {
 	switch condition {
 	case "starting":
 		r.Starting = true
+	case "recent":
+		r.Recent = true
 	case "disk":
 		r.DiskFull = true
 	case "critical":

@@ -79,7 +79,7 @@ func newDecoder(b []byte) *wire.Decoder {
 
 func putHealth(b []byte, r *health.Report) []byte {
 	b = wire.PutUvarints(b, r.Life)
-	b = putFlags(b, r.Starting, r.DiskFull, r.WrongClock, r.DiskCritical, r.Discovering)
+	b = putFlags(b, r.Starting, r.DiskFull, r.WrongClock, r.DiskCritical, r.Discovering, r.Recent)
 	b = putOptional(b, r.SpareBytes)
 	b = wire.PutBytes(b, r.Alertmanager)
 	b = wire.PutBytes(b, r.Discovery)
@@ -96,7 +96,7 @@ func putHealth(b []byte, r *health.Report) []byte {
 
 func decodeHealth(d *wire.Decoder) (r health.Report) {
 	r.Life = d.Uvarint()
-	decodeFlags(d, &r.Starting, &r.DiskFull, &r.WrongClock, &r.DiskCritical, &r.Discovering)
+	decodeFlags(d, &r.Starting, &r.DiskFull, &r.WrongClock, &r.DiskCritical, &r.Discovering, &r.Recent)
 	r.SpareBytes = decodeOptional(d)
 	r.Alertmanager = string(d.Bytes())
 	r.Discovery = string(d.Bytes())
