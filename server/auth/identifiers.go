@@ -48,18 +48,62 @@ func (a *Authenticator) TeamID(name string) string {
 	return cmp.Or(a.teamIDs[name], name)
 }
 
-// MissingTeams returns the sorted IDs of the teams of previous whose stored work a would suspend with ErrTeamMissing.
-// previous may be nil.
+// MissingTeams returns the sorted IDs of the teams of previous whose stored work a would suspend with ErrTeamMissing,
+// probably by accident. It omits a team that a drops together with a credential, because a revocation must take effect,
+// unless the team appears to be renamed. previous may be nil.
 func (a *Authenticator) MissingTeams(previous *Authenticator) (ids []string) {
 	if previous == nil {
 		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(previous.teams)) {
-		if !a.removedTeams[id] && a.teams[id].isMissing(previous.teams[id].isListed) {
+		if a.removedTeams[id] || !a.teams[id].isMissing(previous.teams[id].isListed) {
+			continue
+		}
+		if !a.revokesCredential(previous, id) || a.hasSuccessor(previous, id) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+// revokesCredential reports whether a no longer accepts a credential that a team has in previous.
+func (a *Authenticator) revokesCredential(previous *Authenticator, team string) bool {
+	for _, id := range previous.known {
+		if _, isKept := a.sameCredential(id); id.Team == team && !isKept {
+			return true
+		}
+	}
+	return false
+}
+
+// hasSuccessor reports whether a adds a team that has the scope or a credential that a team has in previous.
+func (a *Authenticator) hasSuccessor(previous *Authenticator, team string) bool {
+	whole := previous.teams[team].whole
+	for name, t := range a.teams {
+		if previous.teams[name] == nil && whole != nil && t.whole.String() == whole.String() {
+			return true
+		}
+	}
+	for _, id := range previous.known {
+		if kept, isKept := a.sameCredential(id); id.Team == team && isKept && previous.teams[kept.Team] == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// sameCredential returns the credential that has the secret or the mapping of one from other settings.
+func (a *Authenticator) sameCredential(other Identity) (_ Identity, ok bool) {
+	if other.source == local {
+		id, ok := a.known[other.entry]
+		return id, ok
+	}
+	for _, id := range a.known { // The entry of a mapping also depends on the preceding mappings.
+		if id.source == other.source && id.mapping == other.mapping {
+			return id, true
+		}
+	}
+	return Identity{}, false
 }
 
 // isMissing reports whether a team, which may be nil, cannot own stored work. Senders and readers that still name a team

@@ -159,7 +159,7 @@ func TestRemovedTeamWithRemainingAgent(t *testing.T) {
 	restarted := withTeams(t, nil, agent)
 	_, err := restarted.AccessOf(owner)
 	require.ErrorIs(t, err, ErrTeamMissing)
-	require.Equal(t, []string{"shop"}, restarted.MissingTeams(listed))
+	require.Equal(t, []string{"shop"}, restarted.MissingTeams(withTeams(t, []Team{{Name: "shop", Scope: ci.Scope}}, agent)))
 	require.Empty(t, withTeams(t, nil, ci, agent).MissingTeams(listed), "an editor still defines the team")
 
 	removed := withTeams(t, []Team{{Name: "shop", Removed: true}})
@@ -167,6 +167,23 @@ func TestRemovedTeamWithRemainingAgent(t *testing.T) {
 	require.ErrorIs(t, err, ErrSuspended)
 	require.NotErrorIs(t, err, ErrTeamMissing)
 	require.Empty(t, removed.MissingTeams(listed))
+}
+
+func TestMissingTeamDoesNotBlockARevocation(t *testing.T) {
+	ci, pay := editorToken(t, "ci", "shop", `{ns="shop"}`), editorToken(t, "pay", "pay", `{ns="pay"}`)
+	agent := editorToken(t, "agent", "shop", `{ns="shop"}`)
+	agent.Role = Write
+	for _, teams := range [][]Team{nil, {{Name: "shop", Scope: ci.Scope}}} {
+		previous := withTeams(t, teams, ci, agent, pay)
+		missing := func(tokens ...Token) []string {
+			return withTeams(t, nil, append(tokens, pay)...).MissingTeams(previous)
+		}
+		require.Empty(t, missing())
+		require.Empty(t, missing(agent))
+		require.Empty(t, missing(editorToken(t, "new", "bank", `{ns="bank"}`)), "an unrelated team is added")
+		require.Equal(t, []string{"shop"}, missing(editorToken(t, "ci", "store", `{ns="store"}`)), "a new team has its credential")
+		require.Equal(t, []string{"shop"}, missing(editorToken(t, "new", "store", `{ns="shop"}`)), "a new team has its scope")
+	}
 }
 
 func TestAlsoReadsCannotBeWritten(t *testing.T) {

@@ -74,7 +74,8 @@ func TestRenamingAndRemovingATeam(t *testing.T) {
 	c.awaitNotified("", alert)
 
 	require.Contains(t, c.refuseReload(0, file("store", "")), "set `id: shop`")
-	require.Contains(t, c.refuseReload(0, "tokens:\n"+agent), "removed: true", "an agent does not keep a team in existence")
+	reader := token("ci", "read", `team: shop, scope: ['{namespace="shop-a"}']`)
+	require.Contains(t, c.refuseReload(0, "tokens:\n"+agent+reader), "removed: true", "agents and readers do not keep a team in existence")
 	require.Contains(t, c.refuseReload(0, "teams: [{name: shop, removed: true}]\ntokens:\n"+agent), "belongs to the removed team")
 
 	c.reload(0, file("store", "id: shop")+agent)
@@ -87,6 +88,11 @@ func TestRenamingAndRemovingATeam(t *testing.T) {
 		require.Contains(t, admin.get(target+"?team=store"), want)
 		require.Contains(t, admin.get(target+"?team=shop"), want)
 	}
+
+	c.reload(0, "tokens:\n"+agent) // A revocation takes effect, although it suspends the rules.
+	ci.expect(401, "GET", "/api/v1/rules", "")
+	admin.await("/api/v1/rules?rule_name[]=Errors", "is not configured")
+	require.Equal(t, []string{alert}, c.am.notified(""))
 }
 
 func TestTeamSilencesItsScope(t *testing.T) {

@@ -176,7 +176,9 @@ func TestRulesFollowTheirTeam(t *testing.T) {
 	admin.expect(202, "POST", "/config/v1/rules/ns?team=shop", `{name: h, rules: [{record: created, expr: sum(load)}]}`)
 	c.as("deploy").awaitResult("sum(created)", "{} 3")
 
-	require.Contains(t, c.refuseReload(0, "tokens:\n"), "removed: true")
+	c.reload(0, "tokens:\n")
+	c.as("deploy").expect(401, "GET", "/api/v1/rules", "")
+	admin.await("/api/v1/rules", "is not configured")
 	c.reload(0, "teams: [{name: shop, removed: true}]\ntokens:\n")
 	const reason = `was removed`
 	for _, target := range []string{"/api/v1/rules", "/api/v1/rule_groups", "/config/v1/rules?team=shop", "/api/v1/alerts/subscribe", "/api/v1/notifications"} {
