@@ -11,12 +11,15 @@ import (
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
+
+const hiddenInputFormat = `at least one series of %s exists only as the results of a team, which this rule ignores; to include them, select %[1]s{%s=~".*"}`
 
 // teamMetrics has the metrics that the rules and SLOs of teams record. It is safe for concurrent use.
 type teamMetrics struct {
@@ -59,31 +62,40 @@ func metricOf(ms []*labels.Matcher) string {
 	return scope.New(ms).Fixed().Get(commonmodel.MetricNameLabel)
 }
 
-// hiddenInput returns a warning if a rule without a scope selects a series that exists only with auth.TeamLabel, which it
-// does not see. ctx must have no scope.
-func (g *group) hiddenInput(ctx context.Context, r *rule, access *auth.Access, ts time.Time) []string {
-	if access.Scope != nil || access.Reads == nil || g.spec.File == SLOFile {
+// ignoredBy returns the selectors of an expression whose series with auth.TeamLabel an access without a scope ignores. m may be nil.
+func (m *teamMetrics) ignoredBy(access *auth.Access, expr string) [][]*labels.Matcher {
+	if access.Scope != nil || access.Reads == nil {
 		return nil
 	}
-	for _, ms := range g.teamMetrics.selectedBy(r.spec.Query) {
-		metric := metricOf(ms)
-		readsSLOs := access.Reads.Matches(labels.FromStrings(commonmodel.MetricNameLabel, metric, SLOTeamLabel, "any", auth.TeamLabel, "any"))
-		if !readsSLOs && g.existsOnlyLabeled(ctx, r, ms, ts) {
-			return []string{fmt.Sprintf(`at least one series of %s exists only as the results of a team, which this rule ignores; to include them, select %[1]s{%s=~".*"}`,
-				metric, auth.TeamLabel)}
+	return slices.DeleteFunc(m.selectedBy(expr), func(ms []*labels.Matcher) bool {
+		return access.Reads.Matches(labels.FromStrings(commonmodel.MetricNameLabel, metricOf(ms), SLOTeamLabel, "any", auth.TeamLabel, "any"))
+	})
+}
+
+// hiddenInputWarnings returns a warning if one of the ignored selectors matches a series with auth.TeamLabel that is not a copy
+// of one without it. evaluate must not apply the access of the rule.
+func hiddenInputWarnings(ignored [][]*labels.Matcher, evaluate func(expr string) (promql.Vector, error)) []string {
+	for _, ms := range ignored {
+		with := func(t labels.MatchType) *scope.Scope {
+			return scope.New(append(slices.Clip(ms), labels.MustNewMatcher(t, auth.TeamLabel, "")))
+		}
+		check := fmt.Sprintf("count(%s unless ignoring (%s) %s)", with(labels.MatchNotEqual), auth.TeamLabel, with(labels.MatchEqual))
+		if v, err := evaluate(check); err == nil && len(v) > 0 { // After an error, the next evaluation checks again.
+			return []string{fmt.Sprintf(hiddenInputFormat, metricOf(ms), auth.TeamLabel)}
 		}
 	}
 	return nil
 }
 
-// existsOnlyLabeled reports whether a selector matches a series with auth.TeamLabel that is not a copy of one without it.
-func (g *group) existsOnlyLabeled(ctx context.Context, r *rule, ms []*labels.Matcher, ts time.Time) bool {
-	with := func(t labels.MatchType) *scope.Scope {
-		return scope.New(append(slices.Clip(ms), labels.MustNewMatcher(t, auth.TeamLabel, "")))
+// hiddenInput returns a warning if a rule without a scope selects a series that exists only with auth.TeamLabel, which it
+// does not see. ctx must have no scope.
+func (g *group) hiddenInput(ctx context.Context, r *rule, access *auth.Access, ts time.Time) []string {
+	if g.spec.File == SLOFile {
+		return nil
 	}
-	check := fmt.Sprintf("count(%s unless ignoring (%s) %s)", with(labels.MatchNotEqual), auth.TeamLabel, with(labels.MatchEqual))
-	ctx, read := g.spec.party().Hold(ctx, g.o.Budget, "rules: "+r.spec.Name, check)
-	defer read.Close()
-	v, err := g.o.Query(ctx, check, ts)
-	return err == nil && len(v) > 0 // After an error, the next evaluation checks again.
+	return hiddenInputWarnings(g.teamMetrics.ignoredBy(access, r.spec.Query), func(check string) (promql.Vector, error) {
+		ctx, read := g.spec.party().Hold(ctx, g.o.Budget, "rules: "+r.spec.Name, check)
+		defer read.Close()
+		return g.o.Query(ctx, check, ts)
+	})
 }

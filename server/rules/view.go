@@ -8,12 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -160,7 +163,8 @@ func (c *Catalog) Expression(ctx context.Context, expr string) string {
 }
 
 // InView returns the context and the expression with which the rule in the parameter rule_view would evaluate the parameter
-// query. The warnings state why the result can still differ from that of the rule. It implements api.Options.InView.
+// query. The warnings state why the result can still differ from that of the rule, or which input the rule ignores. It
+// implements api.Options.InView.
 func (p *Previews) InView(ctx context.Context, params routing.Params) (_ context.Context, expr string, warnings []string, _ error) {
 	expr = params.Get("query")
 	if p.Catalog == nil || params.Get(paramView) == "" {
@@ -174,14 +178,19 @@ func (p *Previews) InView(ctx context.Context, params routing.Params) (_ context
 		return ctx, expr, []string{unknownViewWarning}, nil
 	}
 	isPartial := !scope.Of(ctx).Contains(access.Reads)
-	ctx = access.Context(ctx)
+	inView := access.Context(ctx)
+	var ignored [][]*labels.Matcher
 	err = p.Catalog.whileParsing(ctx, expr, func() {
 		if isPartial && p.combinesSeries(expr) {
 			warnings = []string{partialViewWarning}
 		}
-		expr = p.Catalog.Expression(ctx, expr)
+		ignored = p.m.teamMetrics.ignoredBy(access, expr)
+		expr = p.Catalog.Expression(inView, expr)
 	})
-	return ctx, expr, warnings, err
+	hidden := hiddenInputWarnings(ignored, func(check string) (promql.Vector, error) {
+		return engineQuery(p.q, query.QueryOptions{Client: quota.Client(params.Request)})(ctx, check, p.m.o.Clock.Now())
+	})
+	return inView, expr, append(warnings, hidden...), err
 }
 
 // combinesSeries reports whether one result of an expression can depend on several series.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -212,6 +213,16 @@ func (w *viewWorld) viewers() []viewer {
 	return viewers
 }
 
+// ignoredInputWarnings returns the warning of a rule of the operator that selects a result of the teams without their label.
+func (r viewedRule) ignoredInputWarnings() []string {
+	for _, metric := range []string{"all_requests", "instance_cpus"} {
+		if r.team == "" && strings.Contains(r.expr, metric) && !strings.Contains(r.expr, auth.TeamLabel) {
+			return []string{fmt.Sprintf(hiddenInputFormat, metric, auth.TeamLabel)}
+		}
+	}
+	return nil
+}
+
 // checkViewer requires that a viewer sees the values of a rule if it may read all inputs, and never a series outside its scope.
 func (w *viewWorld) checkViewer(v viewer, r viewedRule, want []float64) {
 	view := ruleView{Kind: groupKind, Team: &r.team, ID: "ns/" + r.name}
@@ -229,7 +240,7 @@ func (w *viewWorld) checkViewer(v viewer, r viewedRule, want []float64) {
 	if own == nil || team == r.team && isNarrow == (r.author.token == team+" dev") {
 		got, warnings := w.graph(v, view, r.expr)
 		require.Equal(w, want, got, "the graph of %+v for %v", r, v)
-		require.Empty(w, warnings, "the graph of %+v for %v", r, v)
+		require.Equal(w, r.ignoredInputWarnings(), warnings, "the graph of %+v for %v", r, v)
 	}
 }
 

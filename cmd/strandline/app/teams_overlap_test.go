@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -134,6 +135,14 @@ func TestOperatorRulesOverTeamSLOs(t *testing.T) {
 	admin.await("/api/v1/rules?rule_name[]=Lowest", warning)
 	c.awaitEvaluations(1)
 	require.NotContains(t, admin.get("/api/v1/rules?rule_name[]=Healthy&rule_name[]=Other"), warning)
+
+	preview := func(expr string) string {
+		return admin.get("/api/v1/query?" + url.Values{"query": {expr}, "rule_view": {`{"kind":"groups","draft":true}`}}.Encode())
+	}
+	require.Contains(t, preview(`slo:error_budget_left:ratio < 0.25`), `"slo_team":"shop"`)
+	require.NotContains(t, preview(`slo:error_budget_left:ratio < 0.25`), warning)
+	require.Contains(t, preview(`min(slo:error_budget_left:ratio) < 0.25`), `"result":[]`)
+	require.Contains(t, preview(`min(slo:error_budget_left:ratio) < 0.25`), warning)
 }
 
 func TestSilencesOfUndefinedTeams(t *testing.T) {
