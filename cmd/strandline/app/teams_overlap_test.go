@@ -96,6 +96,12 @@ func TestRenamingAndRemovingATeam(t *testing.T) {
 	require.Equal(t, []string{alert}, c.am.notified(""))
 }
 
+func TestRejectedWriteNamesAlsoReads(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, definedTeams+token("agent", "write", "team: shop"))
+	require.Contains(t, c.as("agent").expect(400, "POST", "/api/v1/import/prometheus", `load{job="node",namespace="shop-a"} 1`+"\n"), "also-reads")
+}
+
 func TestTeamSilencesItsScope(t *testing.T) {
 	t.Parallel()
 	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop")+token("platform", "editor", "team: platform"))

@@ -18,7 +18,7 @@ import (
 
 var (
 	// ErrOutOfScope is the reason for rejecting a series that a client may not write.
-	ErrOutOfScope = fmt.Errorf("%w: the series is outside the scope of this client or request", model.ErrBadLabels)
+	ErrOutOfScope = fmt.Errorf("%w: the series is outside the scope of this client or request, or matches also-reads of its team", model.ErrBadLabels)
 	// ErrCollision reports series whose samples overwrite each other because a label was replaced.
 	ErrCollision = fmt.Errorf("%w: different series of the request become one, so their samples overwrite each other; "+
 		"rename the label that the URL replaces, or one of the InfluxDB fields", model.ErrBadLabels)
