@@ -17,3 +17,12 @@ test.each([
 ])('an alert with the labels %o and the owner %s belongs to the group %s', (labels, owner, want) => {
   expect(ruleOf({ alertname: 'A', ...labels }, rules, owner)?.group.name).toBe(want)
 })
+
+test.each([
+  ['slo:error_budget_left:ratio < 0.25', true],
+  ['errors{strandline_team=~".*"} > 0', true],
+  ['slo:burn_rate:ratio_rate1h{slo="a",slo_team=""} > 1', false],
+  ['errors > 0', false],
+])('the rule %s of the operator can have an alert with the labels of a team: %s', (query, want) => {
+  expect(ruleOf({ alertname: 'A', slo_team: 'shop', strandline_team: 'shop' }, alerting([group(query)])) !== null).toBe(want)
+})

@@ -79,10 +79,15 @@ export function alerting(groups: Group[]): Map<string, Placed[]> {
 
 export const teamOf = ({ group }: Placed): string => group.stored?.team ?? ''
 
+/** Reports whether a rule of the operator can read the results of teams, so that its alerts have their labels. Those of an SLO cannot. */
+const canKeepTeamLabels = (p: Placed): boolean => teamOf(p) === '' && /slo:|strandline_team/.test(p.rule.query) && !p.rule.query.includes('slo_team=""')
+
 /** Returns the rules that can have produced an alert, the most likely first. owner is the team of the rule, if that is known. */
 export function candidatesOf(labels: Labels, rules: Map<string, Placed[]>, owner: string | null = null, expr = ''): Placed[] {
   const team = owner ?? labels.slo_team ?? labels.strandline_team?.replace(/\/[\da-f]{8}$/, '')
-  let found = (rules.get(labels.alertname ?? '') ?? []).filter(p => team === undefined || teamOf(p) === team)
+  const named = rules.get(labels.alertname ?? '') ?? []
+  let found = named.filter(p => team === undefined || teamOf(p) === team)
+  if (found.length === 0 && owner === null) found = named.filter(canKeepTeamLabels)
   const prefer = (test: (p: Placed) => boolean): void => {
     if (found.some(test)) found = found.filter(test)
   }
