@@ -6,8 +6,8 @@ import { Markdown } from './markdown'
 function outline(node: ComponentChildren): string {
   if (Array.isArray(node)) return node.map(outline).join('')
   if (!isValidElement(node)) return typeof node === 'string' ? node : ''
-  const { children, href, id } = node.props as { children?: ComponentChildren, href?: string, id?: string }
-  const attribute = href ?? id
+  const { children, href, id, start } = node.props as { children?: ComponentChildren, href?: string, id?: string, start?: number }
+  const attribute = href ?? id ?? start
   return `${node.type as string}${attribute === undefined ? '' : `[${attribute}]`}(${outline(children)})`
 }
 
@@ -18,6 +18,7 @@ test.each([
   ['| a | b |\n|---|---|\n| 1 | `x\\|y` |', 'table(thead(tr(th(a)th(b)))tbody(tr(td(1)td(code(x|y)))))'],
   ['## The `up` metric\none\ntwo', 'h3[the-up-metric]( The code(up) metric)p(one\ntwo)'],
   ['- a\n  - **b**\n- c', 'ul(li(aul(li(strong(b))))li(c))'],
+  ['1. a\n\n```\nx\n```\n\n2. b', 'ol[1](li(a))pre(code(x))ol[2](li(b))'],
   ['| | b |\n|---|---|\n| 1 | |', 'table(thead(tr(th()th(b)))tbody(tr(td(1)td())))'],
   ['rate(x[5m]) &amp; \\*', 'p(rate(x[5m]) &amp; *)'],
   ['```\n<b>\n```', 'pre(code(<b>))'],

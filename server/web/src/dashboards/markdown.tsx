@@ -15,7 +15,7 @@ const parser = commonMark.configure([Table, Autolink, { remove: ['HTMLBlock', 'L
 /** The nodes whose content is text. */
 const inlineTags: Partial<Record<string, string>> = { Paragraph: 'p', Emphasis: 'em', StrongEmphasis: 'strong' }
 /** The nodes whose content is other nodes. */
-const blockTags: Partial<Record<string, string>> = { Blockquote: 'blockquote', BulletList: 'ul', OrderedList: 'ol', HorizontalRule: 'hr', HardBreak: 'br' }
+const blockTags: Partial<Record<string, string>> = { Blockquote: 'blockquote', BulletList: 'ul', HorizontalRule: 'hr', HardBreak: 'br' }
 
 function childrenOf(node: SyntaxNode): SyntaxNode[] {
   const children = []
@@ -51,6 +51,8 @@ class Renderer {
     if (blockTag !== undefined) return h(blockTag, null, this.blocks(node))
     if (node.name.includes('Heading')) return this.heading(node)
     switch (node.name) {
+      case 'OrderedList': // A code block between two steps starts a new list, which must continue the numbering.
+        return <ol start={parseInt(this.source(node), 10)}>{this.blocks(node)}</ol>
       case 'ListItem':
         return <li>{childrenOf(node).map((child, i) => i === 1 && child.name === 'Paragraph' ? this.inline(child) : this.element(child))}</li>
       case 'Table':
