@@ -71,6 +71,8 @@ type sessionResponse struct {
 	Team     string      `json:"team,omitempty"`
 	Teams    []string    `json:"teams,omitempty"` // the values of headerTeam, if there is a choice; "" stands for all teams
 	Scope    string      `json:"scope,omitempty"` // of a read with the same headers and parameters
+	// TeamNames has the names of the renamed teams in Team and Teams, by ID.
+	TeamNames map[string]string `json:"teamNames,omitempty"`
 }
 
 // writeIdentity responds with the caller's name and roles, which are empty for an unknown caller.
@@ -81,8 +83,18 @@ func (s *Server) writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
 		id = chosen
 	}
 	within, _ := s.requestScope(ctx, &routing.Route{Role: auth.Read}, id) // each read reports an invalid filter
-	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success",
-		"data": sessionResponse{id.Name, id.Role.Covered(), id.InSession(), a != nil && a.HasSingleSignOn(), id.Team, readableTeams(a, id), id.Scope.Narrow(within).String()}})
+	teams := readableTeams(a, id)
+	response := sessionResponse{
+		Name:      id.Name,
+		Roles:     id.Role.Covered(),
+		SignedIn:  id.InSession(),
+		SSO:       a != nil && a.HasSingleSignOn(),
+		Team:      id.Team,
+		Teams:     teams,
+		Scope:     id.Scope.Narrow(within).String(),
+		TeamNames: a.TeamNames(append([]string{id.Team}, teams...)),
+	}
+	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success", "data": response})
 }
 
 // signIn exchanges credentials for a new session. It ignores any existing session.

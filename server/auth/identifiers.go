@@ -48,6 +48,20 @@ func (a *Authenticator) TeamID(name string) string {
 	return cmp.Or(a.teamIDs[name], name)
 }
 
+// TeamNames returns the names of the renamed teams among ids, by ID. a may be nil.
+func (a *Authenticator) TeamNames(ids []string) map[string]string {
+	if a == nil {
+		return nil
+	}
+	names := map[string]string{}
+	for name, id := range a.teamIDs {
+		if name != id && slices.Contains(ids, id) {
+			names[id] = name
+		}
+	}
+	return names
+}
+
 // MissingTeams returns the sorted IDs of the teams of previous whose stored work a would suspend with ErrTeamMissing,
 // probably by accident. It omits a team that a drops together with a credential, because a revocation must take effect,
 // unless the team appears to be renamed. previous may be nil.

@@ -84,6 +84,9 @@ func TestRenamingAndRemovingATeam(t *testing.T) {
 	require.Equal(t, []string{alert}, c.am.notified(""))
 	require.Equal(t, []string{`{__name__="total", strandline_team="shop"} 7`}, ci.query("total"))
 	require.Contains(t, ci.get("/api/v1/slo"), `"name":"s"`)
+	require.Contains(t, ci.get("/api/v1/session"), `"teamNames":{"shop":"store"}`)
+	require.Contains(t, admin.get("/api/v1/session"), `"teamNames":{"shop":"store"}`)
+	require.NotContains(t, c.as("unknown").get("/api/v1/session"), "store")
 	for target, want := range map[string]string{"/config/v1/rules": "Errors", "/api/v1/dashboards": "Checkout"} {
 		require.Contains(t, ci.get(target), want)
 		require.Contains(t, admin.get(target+"?team=store"), want)

@@ -36,10 +36,11 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
 
 /** Lets an admin or a member of several teams choose one. An admin's new tabs start with all teams, so that they can open any notification. */
 function TeamPicker(): JSX.Element | null {
-  const { who, team } = useSession()
+  const session = useSession()
+  const { who, team } = session
   if (!who?.teams) return null
   return <select class="team" aria-label="Team" title="The team whose series, rules and dashboards you see" value={team} onChange={e => switchTeam(e.currentTarget.value, !who.teams?.includes(''))}>
-    {who.teams.map(name => <option key={name} value={name}>{name === '' ? 'All teams' : `Team: ${name}`}</option>)}
+    {who.teams.map(id => <option key={id} value={id}>{id === '' ? 'All teams' : `Team: ${session.teamName(id)}`}</option>)}
   </select>
 }
 

@@ -28,6 +28,6 @@ export function Page({ span, newest = 0, go, children }: Props): JSX.Element {
       {span && typeof linked === 'string' && <p class="error" role="alert">The time range of the link is ignored. {linked}</p>}
       {children}
     </main>
-    <footer><SignedIn />{session.team !== '' && `Team: ${session.team}. `}{session.scoped && <>You see only series that match <code>{session.scope}</code>. </>}Time zone: {zone()}. <a href={`${base}manual`}>Manual</a> · <a href={`${base}licences.txt`}>Licenses</a></footer>
+    <footer><SignedIn />{session.team !== '' && `Team: ${session.teamName(session.team)}. `}{session.scoped && <>You see only series that match <code>{session.scope}</code>. </>}Time zone: {zone()}. <a href={`${base}manual`}>Manual</a> · <a href={`${base}licences.txt`}>Licenses</a></footer>
   </>
 }

@@ -35,6 +35,6 @@ export function ViewNote(): JSX.Element | null {
   const { kind, team = kind ? session.team : '', tenant } = parseRuleView(view)
   if (view === '' || team === '' && !tenant && !session.who?.teams && !session.scoped) return null
   return <span class="note view-note">
-    View of {team === '' ? 'the operator' : `team ${team}`}{tenant && `, tenant ${tenant}`}{session.scoped && team !== session.team && ', within your scope'}
+    View of {team === '' ? 'the operator' : `team ${session.teamName(team)}`}{tenant && `, tenant ${tenant}`}{session.scoped && team !== session.team && ', within your scope'}
   </span>
 }

@@ -60,6 +60,11 @@ export class Session {
     return this.storingRequires === ''
   }
 
+  /** Returns the name of the team with an ID. They differ after the team was renamed. */
+  teamName(id: string): string {
+    return new Map(Object.entries(this.who?.teamNames ?? {})).get(id) ?? id
+  }
+
   /** Calls f whenever the state of the connection changes, or who is signed in. */
   listen(f: () => void): () => void {
     this.listeners.add(f)

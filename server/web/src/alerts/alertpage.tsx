@@ -10,6 +10,7 @@ import { Expression, Prose, Since, State } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import type { Labels } from '../result'
 import { InRuleView, viewOfRule, ViewNote } from '../ruleview'
+import { useSession } from '../session'
 import type { Span } from '../span'
 import { parseView as parseExploreView } from '../view'
 import { parseAlertLabels } from './alertlink'
@@ -36,6 +37,7 @@ export function AlertPage(props: Props): JSX.Element {
 
 function Contents({ view, show, silences, labels, name }: Props & { labels: Labels, name: string }): JSX.Element {
   useEffect(() => { document.title = `${name} – Strandline` }, [name])
+  const session = useSession()
   const polled = usePolled<Groups>('rules', { type: 'alert' })
   const rules = useMemo(() => alerting(polled.data?.groups ?? []), [polled.data])
   const all = useMemo(() => active(polled.data?.groups ?? []), [polled.data])
@@ -71,7 +73,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       <PollStatus on={polled} />
       {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
       {owners.length > 0 && <p class="note warning">Several teams have a rule named {name}. Show that of{' '}
-        {owners.map(owner => <button key={owner} onClick={() => show({ owner })}>{owner === '' ? 'the operator' : `team ${owner}`}</button>)}
+        {owners.map(owner => <button key={owner} onClick={() => show({ owner })}>{owner === '' ? 'the operator' : `team ${session.teamName(owner)}`}</button>)}
       </p>}
       {polled.data && !from && owners.length === 0 && <p class="note warning">No rule named {name} is listed. It may have been deleted or paused, or be outside your scope.</p>}
       {runbook && <a class="runbook" href={runbook} target="_blank" rel="noreferrer">Open runbook</a>}

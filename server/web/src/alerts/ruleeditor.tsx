@@ -88,7 +88,7 @@ export function RuleEditor({ target, queries = [], done }: Props): JSX.Element {
 
   const rule = withWebhook(ruleOfDraft(draft), webhook)
   const groupName = target?.stored.group.name ?? (nameOf(rule) || 'NewAlert')
-  const owner = target ? ownerText(target.stored, session.team) : ''
+  const owner = target ? ownerText(target.stored, session) : ''
   const { conflict, saved, error } = status
   // The preview is outside the form, because its legend has buttons. It precedes Save, so that a phone shows it first.
   return <section class="rule-form" aria-label={target ? 'Edit rule' : 'New alert'}>

@@ -1,5 +1,6 @@
 import type { Labels } from '../result'
 import type { Server } from '../server'
+import type { Session } from '../session'
 
 /** The server lists a webhook with id and target, and keeps it if they are sent back. A url replaces it, and an empty object removes it. */
 export interface Webhook { id?: string, target?: string, signed?: boolean, url?: string, secret?: string }
@@ -13,8 +14,8 @@ export interface Owner { team: string, tenant?: string }
 export const ownerParams = ({ team, tenant }: Owner): Record<string, string> => tenant ? { team, tenant } : { team }
 
 /** Describes an owner to a member of a team, or returns '' if it is just that team. */
-export function ownerText({ team, tenant }: Owner, ownTeam: string): string {
-  const parts = [team !== ownTeam && (team === '' ? 'no team' : `team ${team}`), tenant && `tenant ${tenant}`]
+export function ownerText({ team, tenant }: Owner, session: Session): string {
+  const parts = [team !== session.team && (team === '' ? 'no team' : `team ${session.teamName(team)}`), tenant && `tenant ${tenant}`]
   return parts.filter(Boolean).join(', ')
 }
 

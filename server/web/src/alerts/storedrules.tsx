@@ -25,7 +25,7 @@ interface StoredRules {
 /** The stored groups, and the changes that the rule list offers for them. */
 export function useStoredRules(changed: () => void): StoredRules {
   const session = useSession()
-  const { server, team, mayStore } = session
+  const { server, mayStore } = session
   const polled = usePolled<{ groups: Listed[] }>('rule_groups', {}, 30_000)
   const deleted = usePolled<{ versions: Version[] }>(mayStore ? 'rule_group_versions' : '', {}, 30_000)
   const [state, set] = useState<{ busy?: boolean, outdated?: unknown, error?: string, undo?: { name: string, stored: Stored } }>({})
@@ -54,7 +54,7 @@ export function useStoredRules(changed: () => void): StoredRules {
   </>
   const deleteGroup = (s: Listed): JSX.Element | false => mayStore && !s.readOnly && button(`Delete group and ${plural(s.group.rules.length, 'rule')}`, () => remove(s, s.group.name, []), 'danger')
   const location = (s: Listed): string => {
-    const owner = ownerText(s, team)
+    const owner = ownerText(s, session)
     return `${s.namespace} / ${s.group.name}${owner && ` (${owner})`}`
   }
   const suspended = (s: Listed): JSX.Element => <div key={keyOf(s)} class="note stopped">
@@ -97,7 +97,7 @@ export function useStoredRules(changed: () => void): StoredRules {
       return <>
         <p>{buttons(s, rule)}{s.group.rules.length > 1 && deleteGroup(s)}</p>
         <p class="note">
-          {s.team !== '' && `Owned by team ${s.team}. `}{s.author && `Last saved by ${s.author}. `}{s.scope && <>Reads only <code>{s.scope}</code>. </>}
+          {s.team !== '' && `Owned by team ${session.teamName(s.team)}. `}{s.author && `Last saved by ${s.author}. `}{s.scope && <>Reads only <code>{s.scope}</code>. </>}
           {s.readOnly && 'You cannot change it, because it reads series outside your scope.'}
         </p>
       </>

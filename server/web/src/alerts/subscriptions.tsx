@@ -92,13 +92,13 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
 const maxListedAlerts = 500
 
 function Details({ of: s, lastError, onDeleted }: { of: Subscription, lastError: string, onDeleted: (() => void) | null }): JSX.Element {
-  const { server } = useSession()
+  const session = useSession()
   const [error, fail] = useState('')
-  const remove = (): void => void server.change('DELETE', `alerts/subscribe/${s.id}`).then(onDeleted, (e: unknown) => fail(`Failed to delete the subscription: ${errorMessage(e)}`))
+  const remove = (): void => void session.server.change('DELETE', `alerts/subscribe/${s.id}`).then(onDeleted, (e: unknown) => fail(`Failed to delete the subscription: ${errorMessage(e)}`))
   return <>
     {lastError !== '' && <p class="error">{lastError}</p>}
     <p><Expression query={expression(s)} /> {comparisons[s.comparison]?.words} {exact(s.threshold)}{s.for !== '0s' && ` for ${s.for}`}, evaluated every {s.interval}</p>
-    {s.createdBy && <p>Created by {s.createdBy}{s.team && ` for team ${s.team}`}.{s.state === 'unknown' && ' Its alerts are hidden because it has a different scope than you.'}</p>}
+    {s.createdBy && <p>Created by {s.createdBy}{s.team && ` for team ${session.teamName(s.team)}`}.{s.state === 'unknown' && ' Its alerts are hidden because it has a different scope than you.'}</p>}
     {s.alerts.slice(0, maxListedAlerts).map(a => <p key={JSON.stringify(a.labels)}><State is={a.state} /> <Marks labels={a.labels} names={Object.keys(a.labels)} /> <span {...exactProps(number(a.value))}>{full(number(a.value))}</span> <Since t={Date.parse(a.activeAt) / 1000} /></p>)}
     {s.alerts.length > maxListedAlerts && <p class="note">Showing the first {maxListedAlerts} of {plural(s.alerts.length, 'alert')}.</p>}
     <p>{s.signed ? 'Signed notifications' : 'Notifications'} are sent to {s.target}. {s.queuedMessages > 0 && `${plural(s.queuedMessages, 'notification is', 'notifications are')} queued. `}{s.droppedMessages > 0 && `${plural(s.droppedMessages, 'notification was', 'notifications were')} dropped because delivery did not succeed in time.`}</p>

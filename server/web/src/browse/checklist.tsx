@@ -12,9 +12,10 @@ const firstChecks = 10
 
 /** Names a dashboard or rule, with a link if the user can open it. */
 export function ReferenceLink({ to: r }: { to: Reference }): JSX.Element {
-  const { team, managesAllTeams } = useSession()
+  const session = useSession()
+  const { team, managesAllTeams } = session
   const link = r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '', ...r.team && { owner: r.team } }).toString()}` : `alerts?${new URLSearchParams({ show: 'rules', search: r.name }).toString()}`
-  return <>{r.kind} {r.kind !== 'subscription' && ((r.team ?? '') === team || managesAllTeams) ? <a href={base + link}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}</>
+  return <>{r.kind} {r.kind !== 'subscription' && ((r.team ?? '') === team || managesAllTeams) ? <a href={base + link}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${session.teamName(r.team)})`}</>
 }
 
 /** Shows which rules and panels a drop changes. The others are behind disclosures. */

@@ -60,7 +60,7 @@ export function List(): JSX.Element {
     <ul class="dashboards">{found.map(e => <li key={`${e.source} ${e.id} ${e.team ?? ''}`}>
       <div>{e.error === undefined ? <a href={base + addressOf(e, session)}>{e.title}</a> : <b>{e.title || e.id}</b>}
         {(e.tags ?? []).map(t => <a key={t} class="tag" href={base + link('tag', t)}>{t}</a>)}
-        <span class="note">{origins[e.source]}{e.team && e.team !== session.team && ` by team ${e.team}`}{e.shared && ', shared with all teams'}</span></div>
+        <span class="note">{origins[e.source]}{e.team && e.team !== session.team && ` by team ${session.teamName(e.team)}`}{e.shared && ', shared with all teams'}</span></div>
       {e.description && <p class="note">{e.description}</p>}
       {e.error !== undefined && <p class="error">{e.error}</p>}
     </li>)}</ul>

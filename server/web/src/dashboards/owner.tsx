@@ -24,7 +24,7 @@ export function OwnerNote({ team }: { team: string }): JSX.Element | null {
   const session = useSession()
   if (team === session.team || team === '') return null
   return <p class="note owner-note">
-    This dashboard belongs to team {team}. You see {session.scoped ? 'the series in your own scope' : 'the series of all teams'}.{' '}
-    {session.who?.teams?.includes(team) && <button onClick={() => switchTeam(team, false)}>View as team {team}</button>}
+    This dashboard belongs to team {session.teamName(team)}. You see {session.scoped ? 'the series in your own scope' : 'the series of all teams'}.{' '}
+    {session.who?.teams?.includes(team) && <button onClick={() => switchTeam(team, false)}>View as team {session.teamName(team)}</button>}
   </p>
 }
