@@ -89,7 +89,7 @@ func TestStoredWorkFollowsItsMapping(t *testing.T) {
 	p.options.Tokens[0].Name, p.options.Tokens[0].Team = id.Name, id.Team
 	other := auth.Mapping{Group: "other", Role: auth.Editor, Team: "shop"}
 	require.Equal(t, `{namespace="new"}true`, current(other, auth.Mapping{Group: "shop", Role: auth.Editor, Team: "shop", Scope: namespaceScope(t, "new")}))
-	require.Equal(t, "false", current(other, auth.Mapping{Group: "shop", Role: auth.Read, Team: "shop"}))
+	require.Equal(t, "false", current(other, auth.Mapping{Group: "shop", Role: auth.Read, Team: "shop", Everything: true}))
 	require.Equal(t, "false", current(other))
 }
 

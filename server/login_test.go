@@ -177,6 +177,7 @@ func TestChangedMappingsApplyToSessions(t *testing.T) {
 	s := p.node()
 	_, token, _ := strings.Cut(p.signIn(s, claims{"groups": nil}), "=")
 	original, config := p.options.Providers[0].Mappings, &p.options.Providers[0]
+	original[1].Everything = true // A reload otherwise cannot remove the scope of this mapping.
 	with := func(mappings ...auth.Mapping) string {
 		config.Mappings = mappings
 		p.reload(s)
