@@ -57,6 +57,7 @@ func (w *worker) awaitOthers(ctx context.Context, t, written int64) (inTime bool
 	if t < written-historySliceWidth || w.d.isStrandline.Load() {
 		return true
 	}
+	written += w.d.o.tick.Milliseconds() // A request reaches its shards at slightly different times.
 	deadline := time.Now().Add(w.d.o.ticks(patienceTicks))
 	for slices.ContainsFunc(*w.d.positions.Load(), func(p position) bool { return p.holdsBack(t, written) }) {
 		if time.Now().After(deadline) || !clock.Sleep(ctx, clock.Real{}, w.d.o.tick/4) {
