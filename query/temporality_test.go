@@ -57,6 +57,7 @@ func TestTemporalityOfWindows(t *testing.T) {
 		"single delta of a bucket":          {types: []string{delta}, bucket: true, samples: single, want: 7},
 		"delta longer than the range":       {types: []string{delta}, samples: []sample{{-3400, 200, 120}}, want: 10, warns: true},
 		"restart without metadata":          {types: []string{delta}, samples: []sample{{-2800, 100, 97}, {150, 200, 3}}, want: 97*100.0/2900 + 3, warns: true},
+		"total that deltas continue":        {types: []string{delta, counter}, samples: []sample{{-2800, 100, 2900}, {100, 200, 100}, {200, 300, 100}}, want: 300, warns: true},
 		"deltas imported without starts":    {types: []string{delta}, samples: varying, want: 7.5, warns: true},
 		"counter without metadata":          {types: []string{delta}, samples: oneReset, want: 7.5},
 		"single untyped sample":             {types: []string{untyped}, samples: single, want: none},

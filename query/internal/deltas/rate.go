@@ -67,10 +67,9 @@ func (w Window) hasOnlyLongDelta() bool {
 }
 
 // mayStartWithTotal reports whether the first sample is only inferred to be a delta, and covers so much time that it
-// may be the total of a cumulative series.
+// may be the total of a cumulative series. Deltas can continue such a total, if the sender has changed its temporality.
 func (w Window) mayStartWithTotal() bool {
-	long := w.T[0]-w.start(0) > max(2*w.Width, maxFirstInterval)
-	return long && !temporality.IsDelta(w.ST[0]) && (len(w.T) == 1 || w.start(1) != w.T[0])
+	return w.T[0]-w.start(0) > max(2*w.Width, maxFirstInterval) && !temporality.IsDelta(w.ST[0])
 }
 
 // TooLong returns the reason for a Warning if the first delta is too long for a reliable result, or nil.
