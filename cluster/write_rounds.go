@@ -137,6 +137,7 @@ type round struct {
 
 func (r *round) add(p *proposal) {
 	p.g.translate(p)
+	p.g.completeStarts(p)
 	e := r.entries[p.g]
 	if e == nil {
 		e = &entry{}

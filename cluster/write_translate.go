@@ -34,3 +34,11 @@ func (g *group) translate(p *proposal) {
 		p.op = g.node.replicas.Shard(int(g.id)).Translate(p.op)
 	}
 }
+
+// completeStarts lets the deltas of another node's write start at the previous sample, if they have no start timestamp.
+// Like translate, it can wait for the shard's lock.
+func (g *group) completeStarts(p *proposal) {
+	if p.forwarded && g.id != wire.MetaGroup {
+		p.op = g.node.replicas.Shard(int(g.id)).CompleteStarts(p.op)
+	}
+}

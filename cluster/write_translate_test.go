@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // labelBytes is the minimum size of the labels of each series of a paddedBatch.
@@ -159,4 +160,31 @@ func TestForwardedWriteBehindEviction(t *testing.T) {
 			require.Less(t, c.commits.entryBytes(0, ops[0].Index), labelBytes, "translation did not resume")
 		}, oneShard)
 	}
+}
+
+func TestForwardedDeltasStartAtPreviousSample(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
+		leader := c.nodes[c.shardLeader().node.name]
+		require.NoError(t, leader.db.EnableRuleWebhooks(t.Context()))
+		var want []int64
+		at := time.Now().Add(-time.Hour).UnixMilli()
+		previous := int64(0)
+		for _, via := range append(c.names(), c.outsiders()...) {
+			b := &model.Batch{}
+			b.Add(labels.FromStrings("__name__", "deltas"), time.UnixMilli(at), 1)
+			b.ST = []int64{temporality.Record(temporality.Delta, at, 0)}
+			_, err := c.store(c.nodes[via], b)
+			require.NoError(t, err)
+			want = append(want, temporality.Record(temporality.Delta, at, previous))
+			previous = at
+			at += 60_000
+		}
+		sel, err := model.Select(t.Context(), leader.db, everything())
+		require.NoError(t, err)
+		defer sel.Close()
+		var got model.Columns
+		require.NoError(t, sel.Series[0].Read(&got))
+		require.Equal(t, want, got.ST)
+	}, oneShard)
 }

@@ -106,6 +106,7 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 	a.reset(db.set.Layout())
 	a.routeAll(b, &res)
 	lim := db.limits()
+	a.deferStarts(db.leads)
 	a.encode(b, &lim, &res)
 	refused, done, err := db.limiter.Admit(ctx, a.ops)
 	if err != nil {

@@ -89,6 +89,13 @@ func (a *appender) pending() bool {
 	return slices.ContainsFunc(a.items, func(is []shard.Item) bool { return len(is) > 0 })
 }
 
+// deferStarts leaves the unknown start timestamps of deltas to the leader of each shard.
+func (a *appender) deferStarts(leads func(shard int) bool) {
+	for k := range a.ops {
+		a.ops[k].DeferStarts = len(a.items[k]) > 0 && !leads(k)
+	}
+}
+
 // encode turns the pending items into one operation per shard. Series with unusual label bytes are converted to
 // canonical form, which may belong to another shard.
 func (a *appender) encode(b *model.Batch, lim *shard.Limits, res *model.AppendResult) {

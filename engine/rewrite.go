@@ -17,3 +17,13 @@ func (r *Replica) Number(key []byte) uint32 { return r.s.Number(key) }
 //
 // Cluster only.
 func EvictedNumbers(op []byte) []uint32 { return shard.EvictedNumbers(op) }
+
+// CompleteStarts sets the unknown start timestamps of deltas in another node's write operation; see package shard.
+//
+// Cluster only.
+func (r *Replica) CompleteStarts(op []byte) []byte {
+	if !r.db.recordsTemporality() {
+		return op
+	}
+	return r.s.CompleteStarts(op)
+}

@@ -48,6 +48,9 @@ func (l *Limits) of(b *model.Batch, it *Item) *Limits {
 
 // Op builds the write operation of one request for one shard. Reusable.
 type Op struct {
+	// DeferStarts specifies that another node leads the shard, and calls CompleteStarts. Reset keeps it.
+	DeferStarts bool
+
 	w        writeOp
 	blob     []byte
 	items    []Item
@@ -91,7 +94,9 @@ func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown 
 	if l.MaxSeries != HistoryLimit && s.History().Series > 0 {
 		s.head.unnumberHistorical(items)
 	}
-	o.starts.head = s.head
+	if !o.DeferStarts {
+		o.starts.head = s.head
+	}
 	return o.Add(b, items, l)
 }
 
