@@ -13,6 +13,11 @@ import (
 // TestTieredDeltasKeepStartTimestamps reads constant deltas, whose chunk statistics look like those of
 // an idle counter, from the object store.
 func TestTieredDeltasKeepStartTimestamps(t *testing.T) {
+	t.Run("only deltas", func(t *testing.T) { checkTieredDeltas(t, tierSamples) })
+	t.Run("followed by samples without start timestamps", func(t *testing.T) { checkTieredDeltas(t, 3) })
+}
+
+func checkTieredDeltas(t *testing.T, deltas int) {
 	synctest.Test(t, func(t *testing.T) {
 		s, hour := newTierServer(t), time.Hour.Milliseconds()
 		defer func() { s.must(s.Close()) }()
@@ -22,6 +27,7 @@ func TestTieredDeltasKeepStartTimestamps(t *testing.T) {
 			b.ST = append(b.ST, s.start+(i-1)*hour)
 			b.V = append(b.V, 50)
 		}
+		clear(b.ST[deltas:])
 		_, err := s.Append(t.Context(), b)
 		s.must(err)
 		s.must(s.Flush(t.Context()))

@@ -76,17 +76,13 @@ func (r *windowReader) firstTimestamp(c *model.Columns) int64 {
 }
 
 // checksSummarized reports whether the chunk at an index of r.order is checked even if it is summarized.
-// That is every local chunk if the metric is expected to have deltas, and otherwise the first and the last one.
-// A tiered chunk costs a request, so it is checked only if it is the last one of such a metric.
+// That is every chunk if the metric is expected to have deltas. Otherwise, it is the first and the last one, unless that
+// would cost a request to the object store.
 func (r *windowReader) checksSummarized(i int) bool {
-	last := i == len(r.order)-1
-	switch {
-	case r.starts == model.NoStarts:
-		return false
-	case r.parts[r.order[i].part].b.r.Tiered():
-		return r.starts == model.ExpectedStarts && last
+	if r.starts != model.ChangingStarts {
+		return r.starts != model.NoStarts
 	}
-	return r.starts >= model.ExpectedStarts || i == 0 || last
+	return (i == 0 || i == len(r.order)-1) && !r.parts[r.order[i].part].b.r.Tiered()
 }
 
 // checkChunk is checkStarts for a chunk, which it decodes only if it has start timestamps.
