@@ -346,8 +346,11 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.WarmAfter = db.opts.WarmAfter
 	o.ColdAfter = db.opts.ColdAfter
 	o.Reserve = max(0, db.opts.MinFreeBytes)
-	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, func() bool { return db.histograms.useColumns(db.set) }
-	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.set.Base, db.set.PairLabel }
+	o.DisableRollups = db.opts.DisableRollups
+	o.ColumnarHistograms = func() bool { return db.histograms.useColumns(db.set) }
+	o.Bucket = db.bucket
+	o.InitialLayout = func() (int, string) { return db.set.Base, db.set.PairLabel }
+	o.Levels = func() (int, int) { return db.set.Level(), CreationLevel(db) }
 	o.FlushFiles = db.opts.flushFiles(db.set.Stored)
 	o.Headroom = db.disk.Headroom()
 	o.Reclaim = db.disk.ReleaseBallast

@@ -60,7 +60,7 @@ type RestoredTier struct {
 // object store is only read. After an error or a crash, dir cannot be opened until the function is called again.
 //
 // The result has each window as of its last upload. The objects do not record later writes and deletes, or the
-// expiry of a window. They contain no metadata and no records. A shard without an object in a window counts as
+// expiry of a window. They contain no metadata, and no records other than the CreationLevel. A shard without an object in a window counts as
 // missing, and so does a gap between windows. The loss of the oldest or newest windows, or of the newest version
 // of an object, cannot be detected.
 func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *TierRestoreOptions) (_ *RestoredTier, err error) {
@@ -70,7 +70,8 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err := errors.Join(o.Validate(), datadir.CheckVacant(o.FS, dir)); err != nil {
 		return nil, err
 	}
-	b, result := block.NewBucket(block.BucketOptions{Store: store}), &RestoredTier{}
+	b := block.NewBucket(block.BucketOptions{Store: store})
+	result := &RestoredTier{}
 	defer b.Close()
 	skip := func(key string, err error) bool {
 		if key != "" {
@@ -88,6 +89,10 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err != nil {
 		return nil, err
 	}
+	level, image := describeStore(versions)
+	if level > LevelNewest {
+		return nil, fmt.Errorf("%w: the tier objects have feature level %d", model.ErrVersion, level)
+	}
 	lock, err := datadir.LockVacant(o.FS, dir)
 	if err != nil {
 		return nil, err
@@ -96,11 +101,14 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err := errors.Join(datadir.BeginRestore(o.FS, dir), vfs.RemoveAll(o.FS, path.Join(dir, datadir.DownloadsName))); err != nil {
 		return nil, err
 	}
-	set, shards := shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards}), make([]shard.Options, o.Shards)
-	set.Base, set.PairLabel = o.Shards, o.PairLabel
+	set := shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards})
+	set.Base = o.Shards
+	set.PairLabel = o.PairLabel
+	shards := make([]shard.Options, o.Shards)
 	for i := range shards {
 		shards[i] = o.dirs().ShardDirs(dir, i)
-		shards[i].Bucket, shards[i].Failpoint = b, opts.Failpoint
+		shards[i].Bucket = b
+		shards[i].Failpoint = opts.Failpoint
 	}
 	place := func(key []byte) int { return set.Place(set.Layout(), key, model.HashKey(key)) }
 	if result.Windows, err = shard.RestoreVersions(ctx, shards, place, versions, skip); err != nil {
@@ -109,11 +117,25 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if len(result.Windows) == 0 {
 		return nil, errors.Join(append([]error{fmt.Errorf("%w that can be read", ErrNoTier)}, result.Skipped...)...)
 	}
-	// The objects can contain the chunk encodings of all levels below that of the tier.
-	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, prepareImage(&MetaImage{})), set.WriteFormat(set.Layout(), LevelObjects)); err != nil {
+	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, prepareImage(image)), set.WriteFormat(set.Layout(), level)); err != nil {
 		return nil, err
 	}
 	return result, datadir.EndRestore(o.FS, dir)
+}
+
+// describeStore returns the feature level that tier objects require, and the records that they preserve.
+func describeStore(versions []shard.Version) (level int, image *MetaImage) {
+	level = LevelObjects
+	creation := LevelFirst
+	for _, v := range versions {
+		level = max(level, v.Meta.Origin.Level)
+		creation = max(creation, v.Meta.Origin.CreationLevel)
+	}
+	if creation == LevelFirst {
+		return level, &MetaImage{}
+	}
+	record := CreationRecord(creation)
+	return level, &MetaImage{Records: []model.Record{{Key: record.Key, Value: record.Value, Rev: 1}}, Rev: 1}
 }
 
 // listVersions describes the tier objects of the stores, newest first.

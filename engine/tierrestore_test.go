@@ -480,3 +480,30 @@ func TestTierAuditFindsArchivedObjects(t *testing.T) {
 		s.wantError(objstore.ErrArchived.Error())
 	})
 }
+
+func TestRestoreTierKeepsLevels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOldSamples(t, 1, 1)
+		defer func() { x.must(x.db.Close()) }()
+		restoredLevels := func() []int {
+			fsys := vfs.NewMem()
+			_, err := RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: fsys, Shards: 1})
+			require.NoError(t, err)
+			o := memOptions(fsys)
+			o.Shards = 1
+			o.RecordCreation = true
+			db, err := Open("restored", o)
+			require.NoError(t, err)
+			defer func() { require.NoError(t, db.Close()) }()
+			return []int{db.set.Level(), CreationLevel(db)}
+		}
+		require.Equal(t, []int{LevelObjects, LevelFirst}, restoredLevels())
+
+		x.must(x.db.enableLevel(t.Context(), LevelWebhooksAndTemporality))
+		_, err := x.db.meta.ChangeRecords(0, []model.RecordChange{{Changes: []model.Change{CreationRecord(LevelVerified)}}})
+		x.must(err)
+		x.add()
+		x.moveToTier()
+		require.Equal(t, []int{LevelWebhooksAndTemporality, LevelVerified}, restoredLevels())
+	})
+}

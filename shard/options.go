@@ -35,6 +35,8 @@ type Options struct {
 	// InitialLayout returns the store's shard count before any split, and its replica label. Tier objects
 	// record them, so that a restore knows the series of a shard that has no Partition. It may be nil.
 	InitialLayout func() (shards int, pairLabel string)
+	// Levels returns the store's feature level, and that at which it was created. Tier objects record both. It may be nil.
+	Levels func() (current, creation int)
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.

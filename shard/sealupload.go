@@ -203,7 +203,11 @@ func (s *Shard) assigned() *Partition {
 // origin returns the origin of the object with a key, which is for an open seal.
 func (s *Shard) origin(seal uint64, key string) (o block.Origin) {
 	if p := s.assigned(); p != nil {
-		o.Layout, o.PairLabel = p.Layout, p.PairLabel
+		o.Layout = p.Layout
+		o.PairLabel = p.PairLabel
+	}
+	if s.opts.Levels != nil {
+		o.Level, o.CreationLevel = s.opts.Levels()
 	}
 	seals := s.Manifest().Seals
 	open := seals.find(seal)

@@ -41,13 +41,16 @@ type Meta struct {
 	Origin Origin `json:"origin,omitzero"`
 }
 
-// Origin describes which series belonged to the shard that wrote a block.
+// Origin describes which series belonged to the shard that wrote a block, and its store.
 type Origin struct {
 	// Layout and PairLabel assign the series to Meta.Shard. Layout is zero if they are unknown.
 	Layout    model.Layout `json:"layout,omitzero"`
 	PairLabel string       `json:"pairLabel,omitempty"`
 	// Previous is an earlier store ID under which the shard still had the object of another window, or "".
 	Previous string `json:"previous,omitempty"`
+	// Level is the feature level of the store, and CreationLevel that at which it was created. Older versions omit both.
+	Level         int `json:"level,omitempty"`
+	CreationLevel int `json:"creationLevel,omitempty"`
 }
 
 // ChunkMeta says what a chunk holds and where it lies.
