@@ -19,7 +19,7 @@ type temporalityLevel struct {
 
 // prepareTemporality returns the batch to store in place of b, which it does not modify.
 func (db *DB) prepareTemporality(ctx context.Context, b *model.Batch) (*model.Batch, error) {
-	hasRecorded, hasDeltas := scanTemporality(b)
+	hasRecorded, hasDeltas := temporality.Scan(b)
 	if !hasRecorded {
 		return b, nil
 	}
@@ -32,19 +32,19 @@ func (db *DB) prepareTemporality(ctx context.Context, b *model.Batch) (*model.Ba
 		db.temporality.first.Do(func() { db.raiseTemporalityLevel(ctx) })
 	}
 	if !db.recordsTemporality() {
-		return withoutTemporality(b), nil
+		return temporality.Without(b), nil
 	}
 	return b, nil
 }
 
 // prepareTemporalityEarly is prepareTemporality while the DB is opening, when it cannot change the metadata or the level.
 func (db *DB) prepareTemporalityEarly(b *model.Batch) (*model.Batch, error) {
-	hasRecorded, hasDeltas := scanTemporality(b)
+	hasRecorded, hasDeltas := temporality.Scan(b)
 	if hasDeltas && len(db.undeclaredDeltas(b)) > 0 {
 		return nil, errNotEarly
 	}
 	if hasRecorded && !db.recordsTemporality() {
-		return withoutTemporality(b), nil
+		return temporality.Without(b), nil
 	}
 	return b, nil
 }
@@ -72,43 +72,6 @@ func (db *DB) raiseTemporalityLevel(ctx context.Context) {
 		db.opts.Logger.Info("samples are stored without their temporality until the feature level can be raised",
 			"level", LevelWebhooksAndTemporality, "reason", reason)
 	}
-}
-
-// scanTemporality reports whether any sample of a batch has a temporality, and whether any is a delta.
-func scanTemporality(b *model.Batch) (hasRecorded, hasDeltas bool) {
-	var kinds uint // a bit per kind
-	for _, st := range b.ST {
-		kinds |= 1 << temporality.Of(st)
-	}
-	for i := range b.Hist {
-		kinds |= 1 << temporality.Of(b.Hist[i].ST)
-	}
-	for _, e := range b.Exemplars {
-		if e.IsSummary() {
-			kinds |= 1 << temporality.Of(e.Summary().ST)
-		}
-	}
-	return kinds&^(1<<temporality.Unrecorded) != 0, kinds&(1<<temporality.Delta) != 0
-}
-
-func withoutTemporality(b *model.Batch) *model.Batch {
-	plain := *b
-	plain.ST = temporality.AppendStarts(make([]int64, 0, len(b.ST)), b.ST)
-	plain.Hist = slices.Clone(b.Hist)
-	for i := range plain.Hist {
-		plain.Hist[i].ST = temporality.Start(plain.Hist[i].ST)
-	}
-	plain.Exemplars = slices.Clone(b.Exemplars)
-	for i, e := range plain.Exemplars {
-		if !e.IsSummary() {
-			continue
-		}
-		if s := e.Summary(); len(s.T) > 0 {
-			s.ST = temporality.Start(s.ST)
-			plain.Exemplars[i] = s.Exemplar()
-		}
-	}
-	return &plain
 }
 
 // undeclaredDeltas returns the metadata that the metrics with deltas in a batch lack. Without it, a query could
@@ -141,4 +104,19 @@ func (db *DB) undeclaredDeltas(b *model.Batch) (missing []model.Metadata) {
 func seriesHasDeltas(b *model.Batch, s *model.BatchSeries) bool {
 	isDelta := func(h model.HistogramSample) bool { return temporality.IsDelta(h.ST) }
 	return len(b.ST) > 0 && slices.ContainsFunc(b.ST[s.From:s.To], temporality.IsDelta) || slices.ContainsFunc(b.Hist[s.HFrom:s.HTo], isDelta)
+}
+
+// plainSeries is a series whose start timestamps are read without their temporality.
+type plainSeries struct{ model.KeyedSeries }
+
+func (s plainSeries) Read(dst *model.Columns) error {
+	floats, histograms := len(dst.ST), len(dst.Hist)
+	if err := s.KeyedSeries.Read(dst); err != nil {
+		return err
+	}
+	dst.ST = temporality.AppendStarts(dst.ST[:floats], dst.ST[floats:])
+	for i := histograms; i < len(dst.Hist); i++ {
+		dst.Hist[i].ST = temporality.Start(dst.Hist[i].ST)
+	}
+	return nil
 }

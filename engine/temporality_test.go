@@ -84,3 +84,16 @@ func TestDeltaWithoutStartFollowsPreviousSample(t *testing.T) {
 	f.requireStarts(storedStart{temporality.Delta, -400_001}, storedStart{temporality.Delta, -400_000},
 		storedStart{temporality.Delta, -340_000}, storedStart{temporality.Delta, -70_001})
 }
+
+func TestSelectReturnsPlainStarts(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.append(withTemporality(temporality.Delta, 0, 10))
+	sel, err := f.DB.Select(t.Context(), &model.SelectRequest{MaxT: math.MaxInt64 / 2})
+	require.NoError(t, err)
+	defer sel.Close()
+	var floats, histograms model.Columns
+	require.NoError(t, sel.Series[0].Read(&floats))
+	require.NoError(t, sel.Series[1].Read(&histograms))
+	require.Equal(t, []int64{start.UnixMilli()}, floats.ST)
+	require.Equal(t, start.UnixMilli(), histograms.Hist[0].ST)
+}

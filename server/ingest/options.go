@@ -33,6 +33,9 @@ type Options struct {
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
 	AwaitDrops bool
+	// RecordTemporality passes the temporality of samples to the Appender, in their start timestamps; see package
+	// temporality. By default, it gets plain times, so queries must infer which samples are deltas.
+	RecordTemporality bool
 	// DropConfirmer is optional.
 	DropConfirmer DropConfirmer
 	// ForwardChecker is optional.

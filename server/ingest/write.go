@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // This file is the path of a decoded batch, for every protocol. Each stage is implemented in the file or the package
@@ -65,7 +66,7 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 
 	// 8. The client's series quota, and the storage (client.go).
 	if !w.leftNothing {
-		res, err = r.client.append(ctx, h.store, w.Batch)
+		res, err = r.client.append(ctx, h.store, h.storable(w.Batch))
 		if err != nil {
 			return res, err
 		}
@@ -77,6 +78,17 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 	r.countRejectedExemplars(b, &res, relabeled.Dropped)
 	h.refusals.noteAll(r.Context(), b, res.Rejected)
 	return res, nil
+}
+
+// storable returns a batch with the start timestamps that the Appender expects.
+func (h *Handler) storable(b *model.Batch) *model.Batch {
+	if h.o.RecordTemporality {
+		return b
+	}
+	if hasRecorded, _ := temporality.Scan(b); hasRecorded {
+		return temporality.Without(b)
+	}
+	return b
 }
 
 // stagedBatch is a batch as the stages so far have left it.

@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"bytes"
+	"cmp"
 	"log/slog"
 	"strings"
 	"testing"
@@ -19,6 +20,8 @@ import (
 func newIngest(t *testing.T, o *ingest.Options) (*ingest.Handler, *querytest.Store) {
 	t.Helper()
 	s := querytest.New()
+	o = cmp.Or(o, &ingest.Options{})
+	o.RecordTemporality = true
 	in, err := ingest.New(s, o)
 	require.NoError(t, err)
 	return in, s

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -106,7 +107,7 @@ func newTruthStore(t *testing.T) *truthStore {
 	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	in, err := ingest.New(db, nil)
+	in, err := ingest.New(db, &ingest.Options{RecordTemporality: true})
 	require.NoError(t, err)
 	s := &truthStore{t: t, db: db, handler: New(in, nil)}
 	for _, o := range []*query.Options{{CacheBytes: 1 << 20}, {DelayedNameRemoval: true}} {
@@ -359,4 +360,20 @@ func TestRateOfSubqueryWarnsAboutDeltas(t *testing.T) {
 			require.Equal(t, warns, strings.Contains(s.evaluate(e, expr).warnings, "a subquery passes"), expr)
 		}
 	}
+}
+
+func TestAppenderGetsPlainStartsByDefault(t *testing.T) {
+	var starts []int64
+	in, err := ingest.New(appendFunc(func(b *model.Batch) error {
+		starts = append(starts, b.ST...)
+		for _, h := range b.Hist {
+			starts = append(starts, h.ST)
+		}
+		return nil
+	}), nil)
+	require.NoError(t, err)
+	s := &truthStore{t: t, handler: New(in, nil)}
+	s.send("any", []exported{{end: 1, value: 1}, {end: 2, value: 1, cumulative: true}}, 1)
+	slices.Sort(starts)
+	require.Equal(t, []int64{0, truthEpoch * 1000}, slices.Compact(starts), "target_info has no start")
 }

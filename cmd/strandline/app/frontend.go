@@ -144,8 +144,8 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
-		ForwardChecker: &f.loops,
-		Influx:         ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
+		ForwardChecker: &f.loops, RecordTemporality: true,
+		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
