@@ -55,12 +55,17 @@ func TestTailReturnsOnlyNewSamples(t *testing.T) {
 	f := newFixture(t, Options{Shards: 1})
 	f.writeOne("before", minutesAgo(1))
 	tail, _ := f.openTail(0, 1<<10)
+	sorted, _ := f.openTail(0, 1<<10)
 	f.writeOne("a", minutesAgo(1))
 	f.writeOne("a", minutesAgo(1))
 	f.flush()
 	f.writeOne("a", minutesAgo(5000))
 	var got []string
 	_, err := tail.Next(describeTo(&got))
+	require.NoError(t, err)
+	require.Equal(t, []string{"a float 1", "a float 5000"}, got, "in log order")
+	got = nil
+	_, err = sorted.NextSorted(describeTo(&got))
 	require.NoError(t, err)
 	require.Equal(t, []string{"a float 5000", "a float 1"}, got, "in time order")
 }

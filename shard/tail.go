@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"encoding/binary"
+	"iter"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -65,7 +66,7 @@ type Tail struct {
 }
 
 // OpenTail returns a Tail that has overflowed. It uses about twice maxBytes of memory, and a third time
-// that while Next sorts. It must be closed.
+// that while NextSorted sorts. It must be closed.
 func (s *Shard) OpenTail(maxBytes int) *Tail {
 	h := s.head
 	h.mu.Lock()
@@ -165,13 +166,22 @@ func (t *Tail) writtenLocked(after uint64) (index uint64, times []model.TimeRang
 	return h.mu.applied, times, nil
 }
 
-// Next passes the buffered samples to emit, and returns the log index that they reach. The samples of each series are in
-// time order. If the buffer spans more than a window, each batch is within one window, and the windows are in order; see
-// TailWindowStart. Next omits the retries that the head has recognized. After any error, the Tail has overflowed.
+// Next passes the buffered samples to emit in log order, and returns the log index that they reach. It omits the retries
+// that the head has recognized. After any error, the Tail has overflowed.
 func (t *Tail) Next(emit func(*model.Batch) error) (index uint64, err error) {
+	return t.next(inLogOrder, emit)
+}
+
+// NextSorted is like Next, but the samples of each series are in time order. If the buffer spans more than a window, each
+// batch is within one window, and the windows are in order; see TailWindowStart.
+func (t *Tail) NextSorted(emit func(*model.Batch) error) (index uint64, err error) {
+	return t.next(inTimeOrder, emit)
+}
+
+func (t *Tail) next(order func(buffer []byte) iter.Seq[[]byte], emit func(*model.Batch) error) (index uint64, err error) {
 	index, err = t.swapBuffers()
 	if err == nil {
-		err = t.emitSpare(emit)
+		err = t.emitRecords(order(t.spare), emit)
 	}
 	if err != nil {
 		defer t.q.hold().release()
@@ -181,10 +191,10 @@ func (t *Tail) Next(emit func(*model.Batch) error) (index uint64, err error) {
 	return index, nil
 }
 
-func (t *Tail) emitSpare(emit func(*model.Batch) error) (err error) {
+func (t *Tail) emitRecords(parts iter.Seq[[]byte], emit func(*model.Batch) error) (err error) {
 	var b model.Batch
 	var keys []byte
-	for records := range inTimeOrder(t.spare) {
+	for records := range parts {
 		for r := newReader(records); len(r.B) > 0; {
 			b.Reset()
 			if keys, err = t.decode(r, &b, keys[:0]); err != nil {

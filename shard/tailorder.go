@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// tailWindow is the width of the windows of Tail.Next, in milliseconds.
+// tailWindow is the width of the windows of Tail.NextSorted, in milliseconds.
 const tailWindow = 15 * 60 * 1000
 
-// TailWindowStart returns the first timestamp of the 15-minute window of Tail.Next that contains t.
+// TailWindowStart returns the first timestamp of the 15-minute window of Tail.NextSorted that contains t.
 func TailWindowStart(t int64) int64 { return t - (t%tailWindow+tailWindow)%tailWindow }
 
 // tailPosition locates a record in the buffer of a Tail.
@@ -20,7 +20,10 @@ type tailPosition struct {
 	offset uint32
 }
 
-// inTimeOrder yields the records of a buffer in the order of Tail.Next. Each part is valid until the next one.
+// inLogOrder yields the records of a buffer in the order of Tail.Next.
+func inLogOrder(buffer []byte) iter.Seq[[]byte] { return slices.Values([][]byte{buffer}) }
+
+// inTimeOrder yields the records of a buffer in the order of Tail.NextSorted. Each part is valid until the next one.
 func inTimeOrder(buffer []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		if !needsSorting(buffer) {

@@ -176,7 +176,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 		add = w.pacedAdd(t, c.Since)
 		defer w.window.Store(nil)
 	}
-	index, err := w.tail.Next(func(b *model.Batch) error { return add(ctx, b) })
+	index, err := w.tail.NextSorted(func(b *model.Batch) error { return add(ctx, b) })
 	if err != nil {
 		return err
 	}
