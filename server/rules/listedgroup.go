@@ -51,12 +51,15 @@ func (c *Collection) checkNotReadOnly(s selection) error {
 	if _, err := c.Get(groupID(s.namespace, s.name)); err == nil {
 		return nil
 	}
-	g, err := c.listedGroup(s, func(o *Origin) bool { return o == nil || o.Kind != groupKind })
+	// Other clients can save a group with the same name as another team's, because the ruler API does not list that one.
+	rc, ok := c.request.(*fasthttp.RequestCtx)
+	isGrafana := ok && bytes.HasPrefix(rc.UserAgent(), []byte("Grafana/"))
+	g, err := c.listedGroup(s, func(o *Origin) bool { return o == nil || o.Kind != groupKind || isGrafana && !c.wouldOwn(o) })
 	if err != nil || g == nil {
 		return err
 	}
-	return &query.Error{Kind: query.Conflict,
-		Err: fmt.Errorf("group %.200q of %.200q is read-only; change its rule file, Kubernetes object or SLO, or use another namespace", s.name, s.namespace)}
+	return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("group %.200q of %.200q is read-only; change its rule file, Kubernetes object or SLO, "+
+		"edit it as the team and tenant that own it, or use another namespace", s.name, s.namespace)}
 }
 
 // wouldOwn reports whether a group with this origin is a stored group of the collection's team and tenant. The

@@ -97,3 +97,17 @@ func TestRulerReturnsEveryListedGroup(t *testing.T) {
 	_, text = f.request("GET", root, "")
 	require.Equal(t, "{}\n", text)
 }
+
+func TestGrafanaDoesNotCopyGroupOfAnotherTeam(t *testing.T) {
+	t.Parallel()
+	c := startCompany(t, "teams: [{name: shop, scope: ['{namespace=\"shop\"}']}]\ntokens:\n"+token("shop", "editor", "team: shop"))
+	const rule = `{record: total, expr: sum(errors)}`
+	c.as("shop").save(202, "g", rule)
+	grafana := c.as("admin")
+	grafana.userAgent = "Grafana/12.0.0"
+	grafana.await("/api/v1/rules", "sum(errors)")
+	require.Contains(t, grafana.get("/config/v1/rules/ns/g"), "READ-ONLY")
+	grafana.save(409, "g", rule)
+	c.as("admin").save(202, "g", rule)
+	grafana.save(202, "g", `{record: count, expr: count(errors)}`)
+}

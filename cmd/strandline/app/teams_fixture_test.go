@@ -175,6 +175,7 @@ type member struct {
 	*company
 	token, tenant string
 	node          int
+	userAgent     string
 }
 
 func (c *company) as(token string) member { return member{company: c, token: token} }
@@ -194,6 +195,7 @@ func (m member) send(method, target, body string) (int, string) {
 	req, err := http.NewRequest(method, m.urls[m.node]+target, strings.NewReader(body))
 	require.NoError(m.t, err)
 	req.Header.Set("Authorization", "Bearer "+m.token)
+	req.Header.Set("User-Agent", m.userAgent)
 	if m.tenant != "" {
 		req.Header.Set("X-Scope-OrgID", m.tenant)
 	}
