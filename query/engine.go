@@ -196,13 +196,9 @@ func (e *Engine) Upstream() promql.QueryEngine { return e.ng }
 
 // Instant evaluates expr at t. A failure is an *Error.
 func (e *Engine) Instant(ctx context.Context, expr string, t time.Time, o QueryOptions) (*Result, error) {
-	r, err := e.run(ctx, ActiveQuery{Expr: expr, Start: t, End: t}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
+	return e.run(ctx, ActiveQuery{Expr: expr, Start: t, End: t}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
 		return e.ng.NewInstantQuery(ctx, q, po, expr, t)
 	})
-	if err == nil {
-		e.warnAboutPushes(ctx, r)
-	}
-	return r, err
 }
 
 // Range evaluates expr from start to end, both inclusive, every step, which must
@@ -297,6 +293,9 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 	warnings := e.subqueryWarnings(ctx, qry, &o)
 	if incomplete := e.incompleteWarning(qry); incomplete != nil {
 		warnings.Add(incomplete)
+	}
+	if missing := e.pushedWarning(ctx, qry); missing != nil {
+		warnings.Add(missing)
 	}
 	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
 	dq.tracer = trace.tracer

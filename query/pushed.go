@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/prometheus/prometheus/promql"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -43,22 +44,21 @@ func (e *Engine) refreshPushes(ctx context.Context) error {
 	return e.pushed.Refresh(ctx, e.opts.Clock.Now())
 }
 
-// warnAboutPushes adds a warning to the result of an instant query that lacks a series which a Pushgateway would
-// still expose.
-func (e *Engine) warnAboutPushes(ctx context.Context, r *Result) {
-	stmt, ok := r.query.Statement().(*parser.EvalStmt)
-	if !ok || e.pushed.IsEmpty() {
-		return
+// pushedWarning returns a warning if an instant query lacks a series which a Pushgateway would still expose, or nil.
+// The query must not have been executed yet, because push-down replaces its selectors.
+func (e *Engine) pushedWarning(ctx context.Context, q promql.Query) error {
+	stmt, ok := q.Statement().(*parser.EvalStmt)
+	if !ok || stmt.Interval != 0 || e.pushed.IsEmpty() {
+		return nil
 	}
 	staleAt := stmt.End.Add(-stmt.LookbackDelta).UnixMilli()
 	selectors := instantSelectors(stmt.Expr)
 	for _, s := range selectors[:min(len(selectors), maxPushedSelectors)] {
 		if ls, found := e.pushed.Find(UsageKeyOf(s.LabelMatchers).Metric, s.LabelMatchers, scope.Of(ctx), staleAt); found {
-			r.Warnings.Add(fmt.Errorf("%w: %.300s %s", annotations.PromQLWarning, ls, pushedText))
-			r.hit = nil
-			return
+			return fmt.Errorf("%w: %.300s %s", annotations.PromQLWarning, ls, pushedText)
 		}
 	}
+	return nil
 }
 
 // instantSelectors returns the selectors that read only the current value of a series.
@@ -78,5 +78,5 @@ func instantSelectors(expr parser.Expr) (selectors []*parser.VectorSelector) {
 	return selectors
 }
 
-// isPushedWarning reports whether an annotation is from warnAboutPushes.
+// isPushedWarning reports whether an annotation is from pushedWarning.
 func isPushedWarning(text string) bool { return strings.HasSuffix(text, pushedText) }

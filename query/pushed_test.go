@@ -36,8 +36,10 @@ func TestStalePushesHaveWarning(t *testing.T) {
 		push("frequent", 0, "queue")
 		write("scraped", time.Now().Add(-time.Hour), time.Now().Add(-2*time.Hour), "deleted")
 
-		e, err := query.New(store, nil)
+		cluster := &spread{Reader: store, nodes: 2} // Push-down replaces the selectors of a query.
+		e, err := query.New(cluster, nil)
 		require.NoError(t, err)
+		cluster.work = e.Fragment
 		go e.WatchPushes(t.Context())
 		warns := func(ctx context.Context, expr string) bool {
 			r, err := e.Instant(ctx, expr, time.Now(), query.QueryOptions{})
