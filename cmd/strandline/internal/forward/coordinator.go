@@ -200,6 +200,7 @@ func (c *coordinator) publish(records map[int]record) {
 			r.Since = c.started.UnixMilli()
 		case !r.exists():
 			r.Since = now - time.Since(s.changed).Milliseconds()
+			positions = append(positions, p) // Workers can start before the next call, and must wait for each other.
 		case !r.Unreadable && (s.worker != nil || now-r.Saved < abandonedAfter || c.mayClaim(i, r)):
 			slowest = min(slowest, r.Since)
 			positions = append(positions, p)
