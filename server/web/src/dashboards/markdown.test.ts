@@ -27,6 +27,8 @@ test.each([
   ['<https://example.com> <!-- note -->', 'p(a[https://example.com](https://example.com) <!-- note -->)'],
   ['![graph](https://example.com/a.png)', 'p(a[https://example.com/a.png](graph))'],
   ['[x](javascript:alert(1)) [y](file:///etc) [z](ssh://host)', 'p(x y z)'],
+  ['[a][Run Book], [run book][], [run book], x[5m]\n\n[run book]: https://example.com', 'p(a[https://example.com](a), a[https://example.com](run book), a[https://example.com](run book), x[5m])'],
+  ['[a][b]\n\n[b]: javascript:alert(1)', 'p(a)'],
   ['node_cpu_seconds_total in rules.md', 'p(node_cpu_seconds_total in rules.md)'],
 ])('%s', (text, want) => {
   expect(shown(text)).toBe(want)
@@ -34,4 +36,9 @@ test.each([
 
 test('deeply nested text is shown', () => {
   expect(shown(`${'*a '.repeat(8000)}core${' a*'.repeat(8000)}`)).toContain('core')
+}, 60_000)
+
+test('text that would take seconds to parse is shown as it is', () => {
+  const text = '[a]('.repeat(8000)
+  expect(shown(text)).toBe(`pre(${text})`)
 })

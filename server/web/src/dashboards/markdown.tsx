@@ -10,7 +10,7 @@ export const safe = (url: string): boolean => /^(https?:|mailto:|[^:]*([/?#]|$))
 export type Leads = (url: string) => string
 
 // The parser only produces a syntax tree. It becomes elements here, so no text is ever interpreted as HTML.
-const parser = commonMark.configure([Table, Autolink, { remove: ['HTMLBlock', 'LinkReference', 'Entity'] }])
+const parser = commonMark.configure([Table, Autolink, { remove: ['HTMLBlock', 'Entity'] }])
 
 /** The nodes whose content is text. */
 const inlineTags: Partial<Record<string, string>> = { Paragraph: 'p', Emphasis: 'em', StrongEmphasis: 'strong' }
@@ -23,8 +23,26 @@ function childrenOf(node: SyntaxNode): SyntaxNode[] {
   return children
 }
 
+/** Returns the form of a label in which references to a link and its definition are equal. */
+const normalized = (label: string): string => label.slice(1, -1).trim().replace(/\s+/g, ' ').toLowerCase()
+
+/** Reports whether parsing could block the tab. Each link can make the parser search the rest of its paragraph. */
+function isTooComplex(text: string): boolean {
+  const maxSteps = 2e7 // about 0.1 seconds
+  const steps = text.split(/\n[ \t]*\n/).reduce((sum, paragraph) => sum + (paragraph.split('](').length - 1) * paragraph.length, 0)
+  return steps > maxSteps
+}
+
 class Renderer {
-  constructor(private readonly text: string, private readonly leads: Leads) {}
+  /** The URLs of the link definitions, by normalized label. */
+  private readonly definitions = new Map<string, SyntaxNode | null>()
+
+  constructor(private readonly text: string, private readonly leads: Leads, document: SyntaxNode) {
+    for (const definition of document.getChildren('LinkReference')) {
+      const label = normalized(this.source(definition.getChild('LinkLabel') ?? definition))
+      if (!this.definitions.has(label)) this.definitions.set(label, definition.getChild('URL'))
+    }
+  }
 
   blocks(node: SyntaxNode): ComponentChildren[] {
     return childrenOf(node).map(child => this.element(child))
@@ -103,22 +121,30 @@ class Renderer {
 
   private link(node: SyntaxNode): ComponentChildren {
     const [open, close, parenthesis] = node.getChildren('LinkMark')
-    const target = parenthesis?.nextSibling
-    if (!open || !close || target?.name !== 'URL') return this.source(node) // only brackets, as in rate(x[5m])
+    if (!open || !close) return this.source(node)
+    const reference = node.getChild('LinkLabel')
+    const key = reference && this.source(reference) !== '[]' ? reference : { from: open.to - 1, to: close.to }
+    const target = parenthesis ? parenthesis.nextSibling : this.definitions.get(normalized(this.source(key)))
+    if (target?.name !== 'URL') return this.source(node) // only brackets, as in rate(x[5m])
     const url = this.source(target).replace(/^<|>$/g, '')
     const label = open.to === close.from ? url : this.inline(node, { from: open.to, to: close.from })
     return safe(url) ? <a href={this.leads(url)}>{label}</a> : label
   }
 }
 
+/** Returns null if the text is too complex or nested too deeply. */
+function render(source: string, leads: Leads): ComponentChildren[] | null {
+  if (isTooComplex(source)) return null
+  try {
+    const document = parser.parse(source).topNode
+    return new Renderer(source, leads, document).blocks(document)
+  } catch {
+    return null
+  }
+}
+
 /** Renders CommonMark with tables. HTML tags are shown as text. */
 export function Markdown({ text, leads = url => url }: { text: string, leads?: Leads }): JSX.Element {
   const source = text.replaceAll('\r', '')
-  let content: ComponentChildren
-  try {
-    content = new Renderer(source, leads).blocks(parser.parse(source).topNode)
-  } catch { // The text is nested too deeply.
-    content = <pre tabIndex={0}>{text}</pre>
-  }
-  return <div class="markdown">{content}</div>
+  return <div class="markdown">{render(source, leads) ?? <pre tabIndex={0}>{text}</pre>}</div>
 }
