@@ -47,12 +47,13 @@ export function Incidents({ of, history: errors, go }: { of: Objective, history:
           <th scope="row"><button class="quiet" title="Show in the graphs" onClick={() => zoom(i)}>{time(i.from)}</button></th>
           <td>{i.to > now ? 'ongoing' : duration(i.to - i.from)}</td>
           <td {...exactProps(i.burnRate)}>{short(i.burnRate)}</td>
-          <td {...exactProps(i.spent)}>{short(i.spent, 'ratio')}</td>
+          <td {...exactProps(i.spent)}>{i.to > now && 'at least '}{short(i.spent, 'ratio')}</td>
         </tr>)}</tbody>
       </table>
       <p class="note">
         {incidents.length > maxIncidents && `${plural(incidents.length - maxIncidents, 'smaller incident')} not shown. `}
-        Times are rounded to {duration(step)}. {eventRates.length === 0 && `The budget spent assumes a constant rate of events, because their number is unknown. ${events.error}`}
+        Times are rounded to {duration(step)}. {incidents.some(i => i.to > now) && 'The last 5 minutes count only in part. '}
+        {eventRates.length === 0 && `The budget spent assumes a constant rate of events, because their number is unknown. ${events.error}`}
       </p>
     </>}
   </section>
