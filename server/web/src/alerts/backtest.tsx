@@ -52,6 +52,9 @@ export function useBacktest(expr: string, pending: number, keepFiring: number, e
   }
 }
 
+/** Returns the warnings that Verdict shows as they are. */
+export const verdictWarnings = ({ polled }: Backtest): string[] => polled.warnings.filter(w => w !== truncationWarning)
+
 /** States whether a rule would have fired. */
 export function Verdict({ backtest, coverage }: { backtest: Backtest, coverage: Polled<Coverage> }): JSX.Element {
   const { polled, fired, pending, tested, empty } = backtest
@@ -68,7 +71,7 @@ export function Verdict({ backtest, coverage }: { backtest: Backtest, coverage: 
     {empty !== '' && coverage.data && unmatchedOf(coverage.data).length === 0 && <p class="warning">
       <Expression query={empty} ruleView={ruleView} /> returns nothing for any threshold. The labels of a join may differ, or a range may be too short. Open it and click <i>Explain</i> to find out.
     </p>}
-    <PollStatus on={{ ...polled, warnings: polled.warnings.filter(w => w !== truncationWarning) }} />
+    <PollStatus on={{ ...polled, warnings: verdictWarnings(backtest) }} />
   </>
 }
 

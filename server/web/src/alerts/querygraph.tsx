@@ -26,6 +26,7 @@ interface Props {
   periods?: Period[] // these are shaded
   periodsLabel?: string
   limitsLabel?: string
+  shownWarnings?: string[] // the page shows these elsewhere
   names?: string[] // of the queries, if each returns one series; they replace the legend
 }
 
@@ -47,7 +48,7 @@ function shade(u: uPlot, periods: Period[]): void {
 }
 
 /** The graph of Explore with its tooltip and legend, for queries that a page specifies. Its buttons would submit an enclosing form. */
-export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', names }: Props): JSX.Element {
+export function QueryGraph({ queries: texts, limits, span, go, series, periods = [], periodsLabel = 'Firing', limitsLabel = 'Threshold', shownWarnings = [], names }: Props): JSX.Element {
   const session = useSession()
   const server = useServer()
   const [, redraw] = useState(0)
@@ -83,7 +84,7 @@ export function QueryGraph({ queries: texts, limits, span, go, series, periods =
   }
   return <div class="query-graph">
     {!session.denied && panes.map((p, i) => p.error !== '' && <p key={i} class="error" role="alert">{p.error}</p>)}
-    {[...new Set(panes.flatMap(warningsOf))].map(w => <p key={w} class="note warning">{w}</p>)}
+    {[...new Set(panes.flatMap(warningsOf))].filter(w => !shownWarnings.includes(w)).map(w => <p key={w} class="note warning">{w}</p>)}
     {panes.map((p, i) => p.ready && p.hint && <p key={i} class="note">{p.hint.text}</p>)}
     {frame.rows.length === 0 && panes.some(p => !p.ready && p.error === '') && <p class="note loading">Loading…</p>}
     {lacksOwn && <p class="note warning">No series with these labels has data in this time range. The graph shows the other series.</p>}

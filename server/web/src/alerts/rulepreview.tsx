@@ -6,7 +6,7 @@ import { conditions } from '../incident'
 import { InRuleView, viewOfRule, ViewNote } from '../ruleview'
 import { useSettled } from '../settled'
 import type { Span } from '../span'
-import { FiredSeries, interval, useBacktest, Verdict, week } from './backtest'
+import { FiredSeries, interval, useBacktest, Verdict, verdictWarnings, week } from './backtest'
 import { CoverageNote, useCoverage } from './coverage'
 import { expressionOf, pendingOf, ruleOfDraft, type Draft } from './draft'
 import { NotificationExample } from './notification'
@@ -57,7 +57,8 @@ function Preview({ draft }: { draft: Draft }): JSX.Element {
       <FiredSeries backtest={backtest} />
       <ViewNote />
     </div>
-    <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={zoom ?? { range, end: now }} go={setZoom} periods={periods} periodsLabel="Would have fired" />
+    <QueryGraph queries={graphed.map(c => c.expr)} limits={graphed.map(c => c.limit)} span={zoom ?? { range, end: now }} go={setZoom} periods={periods} periodsLabel="Would have fired"
+      shownWarnings={isTested ? verdictWarnings(backtest) : []} />
     {isAlert && <NotificationExample rule={ruleOfDraft(draft)} query={lastFiring > 0 ? expr : graphed[0]?.expr ?? query} at={lastFiring > 0 ? lastFiring : null} />}
   </div>
 }
