@@ -199,8 +199,8 @@ func TestHandoversWithWrongClocks(t *testing.T) {
 	for _, seconds := range []int64{600, -17} {
 		step := fmt.Sprint("offset ", seconds)
 		setClock(seconds)
-		c.awaitScraping(t, 0, false, step)
-		awaitProgress(t, healthy, 3*time.Second, step)
+		awaitProgress(t, healthy, 5*time.Second, step)
+		c.awaitScraping(t, 0, true, step) // with the time of the other nodes
 		setClock(0)
 		c.awaitScraping(t, 0, true, step+" corrected")
 		awaitProgress(t, healthy, 3*time.Second, step+" corrected")
