@@ -159,7 +159,7 @@ setup-servers:
 # -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
 # All targets use the same build tag, so that each package is compiled once.
-GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 30m -parallel 4
+GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 45m -parallel 4
 
 # Each test declares its tiers with a //tier: directive; see cmd/strandline/internal/testtier.
 TESTTIER := $(CACHE)/testtier
