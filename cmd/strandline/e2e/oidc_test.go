@@ -110,7 +110,7 @@ func checkTeamChoice(p *tab, base string) {
 		const request = new XMLHttpRequest()
 		request.open('POST', 'api/v1/rule_groups?namespace=ns', false)
 		request.setRequestHeader('X-Strandline-Team', 'bank')
-		request.send('{name: g, interval: 1s, rules: [{record: clock, expr: vector(time())}]}')
+		request.send('{name: g, interval: 1s, rules: [{record: clock, expr: vector(time() % 1000)}]}')
 		request.status === 202 || request.responseText
 	}`)
 	p.open(base + "graph?g0.expr=clock&g0.range_input=1m")

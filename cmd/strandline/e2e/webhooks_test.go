@@ -295,6 +295,7 @@ func TestPageRuleWebhook(t *testing.T) {
 	p.ctrlKey("a")
 	p.fill("queue > 100")
 	p.click(".rule-form button", "Save rule")
+	p.await("the editor to close", `!document.querySelector('.rule-form')`) // Its draft would be restored otherwise.
 	r.await("Deep", 1, 1)
 
 	p.open(base + "/alerts?show=rules")
