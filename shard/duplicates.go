@@ -6,7 +6,7 @@ import (
 )
 
 // BlocksWithoutDuplicates is BlocksOnDisk without the blocks that a repair has duplicated and that a compaction will
-// remove. It includes a duplicate while that compaction lacks disk space or exceeds the limits of the format.
+// remove. It includes a duplicate while that compaction is postponed, lacks disk space or exceeds the limits of the format.
 func (s *Shard) BlocksWithoutDuplicates() []BlockRef {
 	blocks := s.BlocksOnDisk()
 	duplicates := duplicatesOf(blocks)
@@ -22,6 +22,9 @@ func (s *Shard) BlocksWithoutDuplicates() []BlockRef {
 
 // canCompact reports whether a compaction is possible once pending repairs and seals have finished.
 func (s *Shard) canCompact(job compaction, tooLarge map[string]bool) bool {
+	if s.opts.isPostponed(s.blocks.durable.Load().rewriteKind(job.blocks)) {
+		return false
+	}
 	need := s.opts.Reserve
 	for _, b := range job.blocks {
 		if tooLarge[b.Name] {

@@ -73,7 +73,7 @@ const (
 func (s *Shard) HalvingObstacles() map[string]HalvingObstacle {
 	m := s.blocks.durable.Load()
 	quarantined := s.blocks.quarantined()
-	postponed := s.opts.Jobs != nil && s.opts.Jobs.Postponed(budget.JobRetention, s.opts.ID)
+	postponed := s.opts.isPostponed(budget.JobRetention)
 	obstacles := map[string]HalvingObstacle{}
 	for _, b := range m.Blocks {
 		lacksSpace := func(reserve int64) bool {

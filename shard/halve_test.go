@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -8,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/pair"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // randomSizeLimit returns no limit, or one that changes the width of new blocks and halves some existing ones.
@@ -123,6 +126,32 @@ func TestDuplicatesCountUnlessTheyCanBeCompacted(t *testing.T) {
 	require.Len(t, r.BlocksWithoutDuplicates(), 2, "the result would be too large")
 	tooLarge.Store(false)
 
+	r.Shard.opts.Jobs = jobsWithPostponed(t, budget.JobCompaction, r.ID())
+	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+	require.Len(t, r.BlocksWithoutDuplicates(), 2, "the compaction is postponed")
+	r.Shard.opts.Jobs = nil
+
 	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
 	require.Len(t, r.Blocks(), 1)
+}
+
+// jobsWithPostponed returns the jobs of a process that has crashed twice during the same job.
+func jobsWithPostponed(t *testing.T, kind budget.JobKind, shard int) *budget.Jobs {
+	var jobs *budget.Jobs
+	fs := vfs.NewMem()
+	start := func() {
+		jobs = budget.NewJobs(budget.JobOptions{})
+		t.Cleanup(jobs.TrackCrashes(fs, "jobs"))
+	}
+	start()
+	for range 2 {
+		require.NoError(t, jobs.Run(t.Context(), kind, shard, func(context.Context) error {
+			data, err := vfs.ReadFile(fs, "jobs")
+			require.NoError(t, err)
+			fs = vfs.NewMem()
+			return vfs.WriteFile(fs, "jobs", data)
+		}))
+		start()
+	}
+	return jobs
 }

@@ -13,6 +13,11 @@ func (o *Options) runJob(ctx context.Context, kind budget.JobKind, fn func(conte
 	return o.Jobs.Run(ctx, kind, o.ID, fn)
 }
 
+// isPostponed reports whether runJob would return budget.ErrPostponed.
+func (o *Options) isPostponed(kind budget.JobKind) bool {
+	return o.Jobs != nil && o.Jobs.Postponed(kind, o.ID)
+}
+
 // skipPostponed returns nil for a postponed job, so that maintenance continues with other work.
 func skipPostponed(err error) error {
 	if errors.Is(err, budget.ErrPostponed) {
