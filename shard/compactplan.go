@@ -77,7 +77,7 @@ func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now t
 	case !promotes && len(duplicatesOf(group)) > 0:
 		// A repair has added blocks from a replica that divides the window differently.
 		return group
-	case !promotes && into == Cold && len(runsOf(group)) >= p.opts.MergeAt:
+	case !promotes && into == Cold:
 		// A backfill has been flushed directly to the cold tier; see flusher.coarser.
 		return atLeast(2, p.withoutLargeBySamples(group, into))
 	}
