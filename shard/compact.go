@@ -129,7 +129,14 @@ func (c *compactor) dropExpired(ctx context.Context) error {
 	if len(removed) == 0 {
 		return nil
 	}
-	return c.replace(ctx, nil, removed)
+	if err := c.replace(ctx, nil, removed); err != nil {
+		return err
+	}
+	if len(c.blocks.quarantined()) > 0 {
+		return nil
+	}
+	// One of the blocks may have been corrupt. A restart clears the quarantine, so no repair would remove its download.
+	return c.blocks.discardDownloads(ctx)
 }
 
 // planner returns a planner for the snapshot.

@@ -19,13 +19,16 @@ func OfferedBytes(data []byte) (bytes [3]int64, err error) {
 
 // DropFetched deletes the blocks that an interrupted Install or Repair has kept for its next attempt. It cancels a repair
 // that is in progress.
-func (s *Shard) DropFetched(ctx context.Context) error {
-	if err := s.blocks.lock(ctx); err != nil {
+func (s *Shard) DropFetched(ctx context.Context) error { return s.blocks.discardDownloads(ctx) }
+
+// discardDownloads implements Shard.DropFetched.
+func (bs *blockSet) discardDownloads(ctx context.Context) error {
+	if err := bs.lock(ctx); err != nil {
 		return err
 	}
-	defer s.blocks.maintain.give()
-	s.blocks.stopDownload()
-	return s.blocks.removeFiles(func(_ Tier, name string) bool { return fetchedBlock.MatchString(name) })
+	defer bs.maintain.give()
+	bs.stopDownload()
+	return bs.removeFiles(func(_ Tier, name string) bool { return fetchedBlock.MatchString(name) })
 }
 
 // IsWrite reports whether an operation stores samples.

@@ -93,7 +93,7 @@ func TestOperationsDuringRepair(t *testing.T) {
 	}
 }
 
-func TestRepairOfExpiredBlockRemovesDownload(t *testing.T) {
+func TestExpiryRemovesDownloadOfRepair(t *testing.T) {
 	w := newPairWorld(t, 1, 2)
 	r := w.replicas[0]
 	other := w.replicas[1]
@@ -120,10 +120,11 @@ func TestRepairOfExpiredBlockRemovesDownload(t *testing.T) {
 	}
 	name := r.Blocks()[0].Name
 	require.ErrorIs(t, r.Repair(t.Context(), name, offer.Data, fetch), ErrBehind)
+	w.must(r.Close())
+	w.open(r)
 	require.NotEmpty(t, fetchedFiles())
 
 	w.apply(AppendCutOp(nil, w.now+10*pair.Bucket))
 	w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
-	w.must(r.Repair(t.Context(), name, offer.Data, fetch))
 	require.Empty(t, fetchedFiles())
 }
