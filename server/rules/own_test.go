@@ -140,23 +140,24 @@ func TestOwnAlerts(t *testing.T) {
 		return fmt.Sprintf(`strandline_cluster_node_unhealthy{instance="c",member=%q,cause=%q} 1x360`, member, cause)
 	}
 	onTwoNodes := func(alert string) string {
-		return faults[alert] + "\n\t" + strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d"`)
+		return strings.ReplaceAll(faults[alert], `instance="c"`, `instance="c",node="c"`) + "\n\t" +
+			strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d",node="d"`)
 	}
 	outage := strings.Join([]string{faults["StrandlineWritesFail"], faults["StrandlineQueriesFail"], faults["StrandlineRulesFail"],
 		faults["StrandlineRuleEvaluationsMissed"], faults["StrandlineReplicaBehind"], faults["StrandlineScrapesSkipped"]}, "\n\t")
 	for alert, series := range map[string][]string{
 		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineMoveFailing"], faults["StrandlineUnderReplicated"],
 			`strandline_cluster_peer_connected{job="strandline",instance="c",peer="n3"} 0x360`},
-		"NoLeader": {onTwoNodes("StrandlineNoLeader"), unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
+		"NoLeader": {faults["StrandlineNoLeader"], onTwoNodes("StrandlineNoLeader"), unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
 		"ReadOnly": {faults["StrandlineReadOnly"], unhealthy("n3", "disk"), outage, faults["StrandlineMetricsMissing"],
 			faults["StrandlineTierFull"], faults["StrandlineDiskFillsUp"], faults["StrandlineDiskTooSmall"], faults["StrandlineKafkaLag"]},
 		"PeerUnreachable":    {unhealthy("n1", "link"), unhealthy("n2", "link"), faults["StrandlineReplicaBehind"]},
 		"NodeUnhealthy":      {unhealthy("n1", "alertmanager"), faults["StrandlineAlertsNotSent"]},
 		"UnderReplicated":    {faults["StrandlineUnderReplicated"], `strandline_cluster_replicas_incomplete{job="strandline",instance="c"} 1x360`, `strandline_cluster_peer_connected{job="strandline",instance="c",peer="n2"} 1x360`},
 		"BlocksDamaged":      {faults["StrandlineBlocksDamaged"], faults["StrandlineQueriesFail"]},
-		"BackupBehind":       {onTwoNodes("StrandlineBackupBehind"), onTwoNodes("StrandlineUploadsFail"), faults["StrandlineObjectTierFails"], faults["StrandlineObjectCleanupFails"]},
-		"UploadsFail":        {onTwoNodes("StrandlineUploadsFail"), faults["StrandlineObjectCleanupFails"]},
-		"ObjectTierFails":    {onTwoNodes("StrandlineObjectTierFails"), faults["StrandlineUploadsFail"]},
+		"BackupBehind":       {onTwoNodes("StrandlineBackupBehind"), onTwoNodes("StrandlineUploadsFail"), onTwoNodes("StrandlineObjectTierFails"), onTwoNodes("StrandlineObjectCleanupFails")},
+		"UploadsFail":        {onTwoNodes("StrandlineUploadsFail"), onTwoNodes("StrandlineObjectCleanupFails")},
+		"ObjectTierFails":    {onTwoNodes("StrandlineObjectTierFails"), onTwoNodes("StrandlineUploadsFail")},
 		"KafkaUnreachable":   {onTwoNodes("StrandlineKafkaUnreachable"), faults["StrandlineKafkaLag"]},
 		"KubernetesAPIFails": {onTwoNodes("StrandlineKubernetesAPIFails"), unhealthy("n1", "discovery")},
 		"SettingsNotRead":    {onTwoNodes("StrandlineSettingsNotRead"), faults["StrandlineSettingsDiffer"]},
@@ -167,6 +168,15 @@ func TestOwnAlerts(t *testing.T) {
 	} {
 		cases = append(cases, [2]string{"Strandline" + alert, strings.Join(series, "\n\t")})
 	}
+	// Unrelated servers have separate alerts, which users route by the instance label.
+	for _, alert := range []string{"SamplesRefused", "SeriesLimitNear", "KafkaUnreachable", "KafkaRecordsSkipped", "OIDCProviderFails",
+		"AlertsNotSent", "BackupBehind", "UploadsFail", "ObjectTierFails", "ObjectCleanupFails", "KubernetesAPIFails", "SettingsNotRead"} {
+		alert = "Strandline" + alert
+		other := strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d"`)
+		cases = append(cases, [2]string{alert + ", " + alert, faults[alert] + "\n\t" + other})
+	}
+	cases = append(cases, [2]string{"StrandlineBackupBehind", strings.Join([]string{faults["StrandlineBackupBehind"],
+		faults["StrandlineUploadsFail"], faults["StrandlineObjectTierFails"], faults["StrandlineObjectCleanupFails"]}, "\n\t")})
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
 	for _, c := range cases {
 		fault := c[0]

@@ -4,7 +4,8 @@
 # 0.0.0.0 have the same instance label.
 #
 # One cause raises one alert. An alert about a symptom has an "unless" for each cause with its own alert,
-# and an alert about something that the nodes share has no instance and no node label.
+# and an alert about something that the nodes share has no instance and no node label. Series without a
+# node label can come from unrelated servers, so their alerts keep the instance label.
 groups:
 # These alerts are about the whole cluster, and read the stored metrics of all nodes.
 - name: strandline
@@ -65,7 +66,9 @@ groups:
       summary: Token {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}.
       description: Give its clients a new token, and then remove it from the configuration. Writers drop the samples that are rejected after it expires.
   - alert: StrandlineSamplesRefused
-    expr: sum without (instance, node, reason) (rate(strandline_ingest_refused_series_total[10m])) > 0
+    expr: >-
+      sum without (reason) (rate(strandline_ingest_refused_series_total{node=""}[10m])) > 0
+      or sum without (instance, node, reason) (rate(strandline_ingest_refused_series_total{node!=""}[10m])) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
@@ -81,7 +84,9 @@ groups:
       summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
       description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
   - alert: StrandlineKafkaRecordsSkipped
-    expr: sum without (instance, node) (rate(strandline_kafka_skipped_records_total[10m])) > 0
+    expr: >-
+      rate(strandline_kafka_skipped_records_total{node=""}[10m]) > 0
+      or sum without (instance, node) (rate(strandline_kafka_skipped_records_total{node!=""}[10m])) > 0
     labels: {severity: warning}
     annotations:
       summary: 'Strandline has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
@@ -100,7 +105,9 @@ groups:
       summary: The remote write destination {{ $labels.destination }} has rejected samples.
       description: The Cluster page of the web UI and the server log show the reason. Correct it, and run `strandline resend`. See `strandline manual remote-write`.
   - alert: StrandlineSeriesLimitNear
-    expr: max without (instance, node) (strandline_series_limit_used_ratio) >= 0.8
+    expr: >-
+      strandline_series_limit_used_ratio{node=""} >= 0.8
+      or max without (instance, node) (strandline_series_limit_used_ratio{node!=""} >= 0.8)
     for: 10m
     labels: {severity: warning}
     annotations:
@@ -192,7 +199,7 @@ groups:
       summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
       description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
   - alert: StrandlinePeerUnreachable
-    expr: max by (job) (strandline_cluster_node_unhealthy{cause="link"})
+    expr: max without (instance, node, member, cause) (strandline_cluster_node_unhealthy{cause="link"})
     for: 40s
     labels: {severity: warning}
     annotations:
@@ -272,8 +279,10 @@ groups:
       description: Replace the file. The server reloads certificates and CAs automatically. To change a CA, see `strandline manual security`.
   - alert: StrandlineOIDCProviderFails
     expr: >-
-      max without (instance, node, endpoint) (
-      rate(strandline_oidc_request_failures_total[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
+      max without (endpoint) (
+      rate(strandline_oidc_request_failures_total{node=""}[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
+      or max without (instance, node, endpoint) (
+      rate(strandline_oidc_request_failures_total{node!=""}[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
     for: 10m
     labels: {severity: warning}
     annotations:
@@ -301,11 +310,13 @@ groups:
       summary: 'Strandline cannot scrape or store some targets (reason: {{ $labels.reason }}), so their alerts can neither fire nor resolve.'
       description: The Targets page of the web UI shows the error of each target. If the reason is memory, raise the memory limit or scrape-memory-bytes, or add nodes. See `strandline manual scraping`.
   - alert: StrandlineKafkaUnreachable
-    expr: max without (instance, node) (strandline_kafka_up == 0)
+    expr: >-
+      strandline_kafka_up{node=""} == 0
+      or max without (instance, node) (strandline_kafka_up{node!=""} == 0)
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ range query "topk(1, strandline_kafka_up == 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot read the offsets of its Kafka topics.'
+      summary: '{{ or $labels.instance (query "topk(1, strandline_kafka_up{node!=``} == 0)" | first | label "node") }} cannot read the offsets of its Kafka topics.'
       description: The web UI and the server log show the error. Check the brokers, the credentials, and that every topic in kafka-topics exists.
   - alert: StrandlineMemoryShort
     expr: process_resident_memory_bytes{job="strandline"} > 0.95 * go_gc_gomemlimit_bytes{job="strandline"}
@@ -328,7 +339,9 @@ groups:
       description: The error label of strandline_query_failures_total shows the type of failure, and the server log shows the cause. Use `strandline query --trace` to analyze slow queries.
   - alert: StrandlineAlertsNotSent
     expr: >-
-      max without (instance, node) (rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0)
+      (rate(strandline_alertmanager_errors_total{node=""}[5m]) > 0 or rate(strandline_alertmanager_dropped_total{node=""}[5m]) > 0
+      or max without (instance, node) (
+      rate(strandline_alertmanager_errors_total{node!=""}[5m]) > 0 or rate(strandline_alertmanager_dropped_total{node!=""}[5m]) > 0))
       unless on (job) strandline_cluster_node_unhealthy{cause="alertmanager"}
     for: 10m
     labels: {severity: critical}
@@ -342,51 +355,63 @@ groups:
       summary: The last scheduled backup on {{ or $labels.node $labels.instance }} failed.
       description: The server log shows the cause. Check the backup-dir setting and the free space on its disk.
   - alert: StrandlineBackupBehind
-    expr: max without (instance, node) (strandline_backup_recovery_point_age_seconds > 300)
+    expr: >-
+      strandline_backup_recovery_point_age_seconds{node=""} > 300
+      or max without (instance, node) (strandline_backup_recovery_point_age_seconds{node!=""} > 300)
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ range query "topk(1, strandline_backup_recovery_point_age_seconds > 300)" }}{{ or .Labels.node .Labels.instance }}{{ end }}.
+      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.instance (query "topk(1, strandline_backup_recovery_point_age_seconds{node!=``} > 300)" | first | label "node") }}.
       description: The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.
   - alert: StrandlineUploadsFail
     expr: >-
-      max without (instance, node) (strandline_object_store_failing == 1)
+      strandline_object_store_failing{node=""} == 1
+      unless on (instance) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
+      or max without (instance, node) (strandline_object_store_failing{node!=""} == 1)
       unless on (job) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Uploads from {{ range query "topk(1, strandline_object_store_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} to the object store are failing.
+      summary: Uploads from {{ or $labels.instance (query "topk(1, strandline_object_store_failing{node!=``} == 1)" | first | label "node") }} to the object store are failing.
       description: The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.
   - alert: StrandlineObjectTierFails
     expr: >-
-      max without (instance, node) (strandline_object_tier_failing == 1)
+      strandline_object_tier_failing{node=""} == 1
+      unless on (instance) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
+      or max without (instance, node) (strandline_object_tier_failing{node!=""} == 1)
       unless on (job) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: The object-store tier on {{ range query "topk(1, strandline_object_tier_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot move or find blocks.
+      summary: The object-store tier on {{ or $labels.instance (query "topk(1, strandline_object_tier_failing{node!=``} == 1)" | first | label "node") }} cannot move or find blocks.
       description: The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.
   - alert: StrandlineObjectCleanupFails
     expr: >-
-      max without (instance, node) (strandline_object_store_gc_failing == 1)
+      strandline_object_store_gc_failing{node=""} == 1
+      unless on (instance) strandline_object_store_failing == 1
+      or max without (instance, node) (strandline_object_store_gc_failing{node!=""} == 1)
       unless on (job) strandline_object_store_failing == 1
     labels: {severity: warning}
     annotations:
-      summary: Garbage collection in the object store failed on {{ range query "topk(1, strandline_object_store_gc_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }}.
+      summary: Garbage collection in the object store failed on {{ or $labels.instance (query "topk(1, strandline_object_store_gc_failing{node!=``} == 1)" | first | label "node") }}.
       description: Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.
   - alert: StrandlineKubernetesAPIFails
-    expr: max without (instance, node) (strandline_kubernetes_api_failing == 1)
+    expr: >-
+      strandline_kubernetes_api_failing{node=""} == 1
+      or max without (instance, node) (strandline_kubernetes_api_failing{node!=""} == 1)
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ range query "topk(1, strandline_kubernetes_api_failing == 1)" }}{{ or .Labels.node .Labels.instance }}{{ end }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
+      summary: '{{ or $labels.instance (query "topk(1, strandline_kubernetes_api_failing{node!=``} == 1)" | first | label "node") }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
       description: The web UI shows the cause. Check the API server, the network policies and the permissions of the service account.
   - alert: StrandlineSettingsNotRead
-    expr: max without (instance, node) (strandline_config_last_reload_successful == 0)
+    expr: >-
+      strandline_config_last_reload_successful{node=""} == 0
+      or max without (instance, node) (strandline_config_last_reload_successful{node!=""} == 0)
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ range query "topk(1, strandline_config_last_reload_successful == 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} failed to reload its configuration and is using the previous one.'
+      summary: '{{ or $labels.instance (query "topk(1, strandline_config_last_reload_successful{node!=``} == 0)" | first | label "node") }} failed to reload its configuration and is using the previous one.'
       description: Run `strandline check config FILE` to find the error, fix it, and reload again.
   - alert: StrandlineRulesFail
     expr: >-
