@@ -369,7 +369,7 @@ func TestBuiltInAlertsNeedNoQuorumAndNoStorage(t *testing.T) {
 			c.nodes[1].reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return time.Since(p.start).Minutes() }))
 		}
 		p.until(13 * time.Minute)
-		require.Equal(p.t, "StrandlineNoLeader other, StrandlineNodeUnhealthy other, StrandlineReadOnly n0, StrandlineRuleEvaluationsMissed n1, StrandlineRulesFail n1", strings.Join(p.firing(), ", "))
+		require.Equal(p.t, "StrandlineNoLeader n2, StrandlineNodeUnhealthy other, StrandlineReadOnly n0, StrandlineRuleEvaluationsMissed n1, StrandlineRulesFail n1", strings.Join(p.firing(), ", "))
 		require.Len(p.t, listedAlerts(c.nodes[0].api), 5)
 
 		unhealthy[1].Reset()
@@ -389,7 +389,7 @@ func TestBuiltInAlertOutlastsARestartWithoutQuorum(t *testing.T) {
 		n.reg.MustRegister(leaderless)
 		n.api.m.Set(own)
 		p.until(90 * time.Second)
-		require.Equal(p.t, []string{"StrandlineNoLeader other"}, p.firing())
+		require.Equal(p.t, []string{"StrandlineNoLeader n0"}, p.firing())
 
 		n.api.m.Close()
 		p.until(4*time.Minute + 30*time.Second)
@@ -397,12 +397,40 @@ func TestBuiltInAlertOutlastsARestartWithoutQuorum(t *testing.T) {
 		n.reg.MustRegister(leaderless)
 		n.api.m.Set(own)
 		p.until(10 * time.Minute)
-		require.Equal(p.t, []string{"StrandlineNoLeader other"}, p.firing())
+		require.Equal(p.t, []string{"StrandlineNoLeader n0"}, p.firing())
 		require.Len(p.t, slices.Compact(p.sent()), 1, "the start time must not change")
 
 		leaderless.Set(0)
 		p.until(11 * time.Minute)
-		require.Empty(p.t, p.sent(), "another node may see other shards without a leader")
+		require.Empty(p.t, p.firing())
+	})
+}
+
+func TestSharedAlertOutlastsARestartWithoutQuorum(t *testing.T) {
+	inCluster(t, "groups: []", func(p *process, c *testCluster) {
+		own, err := Own(p.engine.Parser(), Defaults{Interval: time.Minute})
+		require.NoError(p.t, err)
+		n := c.nodes[0]
+		unhealthy := prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_cluster_node_unhealthy"})
+		unhealthy.Set(1)
+		p.unsynced.Store(true)
+		n.reg.MustRegister(unhealthy)
+		n.api.m.Set(own)
+		p.until(90 * time.Second)
+		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
+
+		n.api.m.Close()
+		p.until(4*time.Minute + 30*time.Second)
+		n.start()
+		n.reg.MustRegister(unhealthy)
+		n.api.m.Set(own)
+		p.until(10 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
+		require.Len(p.t, slices.Compact(p.sent()), 1, "the start time must not change")
+
+		unhealthy.Set(0)
+		p.until(11 * time.Minute)
+		require.Empty(p.t, p.sent(), "another node may still report it")
 		p.unsynced.Store(false)
 		p.until(11*time.Minute + 30*time.Second)
 		require.Empty(p.t, p.firing())

@@ -72,7 +72,7 @@ const sound = `load 1m
 func TestOwnAlerts(t *testing.T) {
 	groups, err := Own(parser.NewParser(parser.Options{}), Defaults{Interval: time.Minute})
 	require.NoError(t, err)
-	require.Len(t, groups, 2)
+	require.Len(t, groups, 3)
 	faults := map[string]string{ // what is added by a fault, from a second instance
 		"StrandlineNodeDown":          "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
 		"StrandlineNoLeader":          `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
@@ -148,7 +148,7 @@ func TestOwnAlerts(t *testing.T) {
 	for alert, series := range map[string][]string{
 		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineMoveFailing"], faults["StrandlineUnderReplicated"],
 			`strandline_cluster_peer_connected{job="strandline",instance="c",peer="n3"} 0x360`},
-		"NoLeader": {faults["StrandlineNoLeader"], onTwoNodes("StrandlineNoLeader"), unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
+		"NoLeader": {faults["StrandlineNoLeader"], unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
 		"ReadOnly": {faults["StrandlineReadOnly"], unhealthy("n3", "disk"), outage, faults["StrandlineMetricsMissing"],
 			faults["StrandlineTierFull"], faults["StrandlineDiskFillsUp"], faults["StrandlineDiskTooSmall"], faults["StrandlineKafkaLag"]},
 		"PeerUnreachable":    {unhealthy("n1", "link"), unhealthy("n2", "link"), faults["StrandlineReplicaBehind"]},
@@ -183,7 +183,7 @@ func TestOwnAlerts(t *testing.T) {
 		series := c[1]
 		store := promqltest.LoadedStorage(t, sound+"\t"+series)
 		var firing []string
-		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules) {
+		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules, groups[2].Rules) {
 			require.Contains(t, faults, r.Name)
 			q, err := engine.NewInstantQuery(context.Background(), store, nil, r.Query, time.Unix(6*3600, 0))
 			require.NoError(t, err)

@@ -7,9 +7,9 @@
 # and an alert about something that the nodes share has no instance and no node label. Series without a
 # node label can come from unrelated servers, so their alerts keep the instance label.
 groups:
-# These alerts are about the whole cluster, and read the stored metrics of all nodes.
-- name: strandline
-  interval: 30s
+# The interval is short so that this alert can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
+- name: strandline-nodes
+  interval: 5s
   rules:
   - alert: StrandlineNodeDown
     expr: up{job="strandline"} == 0
@@ -18,6 +18,10 @@ groups:
     annotations:
       summary: Node {{ or $labels.node $labels.instance }} is down.
       description: Check the end of its server log and restart it. The cluster loses no data and accepts writes as long as a quorum of nodes is up.
+# These alerts are about the whole cluster, and read the stored metrics of all nodes.
+- name: strandline
+  interval: 30s
+  rules:
   - alert: StrandlineMetricsMissing
     expr: >-
       absent(up{job="strandline"})
@@ -181,12 +185,13 @@ groups:
   interval: 10s
   query_offset: 0s
   rules:
+  # A partitioned node cannot know that the others have a quorum. Its node label lets StrandlineNodeDown inhibit this alert.
   - alert: StrandlineNoLeader
-    expr: max without (instance, node) (strandline_cluster_groups_without_leader > 0)
+    expr: strandline_cluster_groups_without_leader > 0
     for: 1m
     labels: {severity: critical}
     annotations:
-      summary: '{{ range query "topk(1, strandline_cluster_groups_without_leader > 0)" }}{{ or .Labels.node .Labels.instance }}{{ end }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
+      summary: '{{ or $labels.node $labels.instance }} sees {{ $value }} shards without a leader. These shards cannot accept writes.'
       description: A quorum of nodes must be running and able to reach each other. Run `strandline cluster status` to find unreachable nodes.
   # The omitted causes have their own alerts. A node that reaches no peer cannot judge the others.
   - alert: StrandlineNodeUnhealthy

@@ -131,6 +131,9 @@ monitoring:
       - source_matchers: ['alertname="VolumeAlmostFull"']
         target_matchers: ['alertname="VolumeFillingUp"']
         equal: [namespace, persistentvolumeclaim]
+      - source_matchers: ['alertname="StrandlineNodeDown"', 'node!=""']
+        target_matchers: ['alertname="StrandlineNoLeader"']
+        equal: [instance, node]
       templates: [/etc/alertmanager/config/*.tmpl]
     # Notification templates by file name, which must end in .tmpl.
     templates: {}
