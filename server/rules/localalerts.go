@@ -11,12 +11,17 @@ import (
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // localAlertsFile is a file in Options.StateDir; see FORMAT.md.
 const localAlertsFile = "self-alerts.json"
+
+// localWarmUp is how long an alert about this node keeps firing after a restart without a result. A new process has no
+// rates yet, and must first repeat the operation that was failing.
+const localWarmUp = time.Minute
 
 // localAlerts decides how the alerts of a local group end, and keeps them across a restart. Only the group's goroutine
 // uses it.
@@ -32,6 +37,7 @@ type localAlerts struct {
 	validity time.Duration   // of a long-lived alert
 	extended map[string]bool // the label keys of the shared alerts that were sent as long-lived
 	saved    []byte
+	restored map[*rule]time.Time // when the alerts about this node were loaded
 }
 
 // savedAlert is a firing alert in localAlertsFile.
@@ -42,11 +48,25 @@ type savedAlert struct {
 
 func newLocalAlerts(shared *Options) *localAlerts {
 	l := &localAlerts{outages: shared.Outages, cluster: shared.Cluster != nil, extended: map[string]bool{},
-		validity: validPeriods * max(shared.ResendDelay, time.Minute)}
+		restored: map[*rule]time.Time{}, validity: validPeriods * max(shared.ResendDelay, time.Minute)}
 	if shared.StateDir != "" {
 		l.file = filepath.Join(shared.StateDir, localAlertsFile)
 	}
 	return l
+}
+
+// isShared reports whether other nodes can send the same alert.
+func (l *localAlerts) isShared(alert labels.Labels) bool {
+	return l.cluster && !alert.Has(commonmodel.InstanceLabel)
+}
+
+// missingData holds the restored alerts of a rule during localWarmUp.
+func (l *localAlerts) missingData(r *rule, ts time.Time) missingData {
+	since, restored := l.restored[r]
+	if !restored || ts.Sub(since).Abs() >= localWarmUp {
+		return missingData{}
+	}
+	return missingData{gaps: []gap{{since: since}}}
 }
 
 // outgoing returns the due alerts that must be sent, with their validity. It returns all of them if l is nil.
@@ -58,7 +78,7 @@ func (l *localAlerts) outgoing(due []Alert) (list []Alert) {
 	for _, a := range due {
 		key := labelKey(a.Labels)
 		switch {
-		case !l.cluster || a.Labels.Has(commonmodel.InstanceLabel):
+		case !l.isShared(a.Labels):
 			a.ValidUntil = a.LastSentAt.Add(l.validity)
 		case a.State == Firing && unavailable:
 			a.ValidUntil = a.LastSentAt.Add(l.validity)
@@ -74,7 +94,7 @@ func (l *localAlerts) outgoing(due []Alert) (list []Alert) {
 	return list
 }
 
-// loadLocalAlerts restores the alerts that may still fire in Alertmanager. The first evaluation continues or resolves them.
+// loadLocalAlerts restores the alerts that may still fire in Alertmanager. Evaluations continue or resolve them.
 func (g *group) loadLocalAlerts() {
 	if g.local.file == "" {
 		return
@@ -98,6 +118,9 @@ func (g *group) loadLocalAlerts() {
 		}
 		g.rules[i].alerts.Put([]Alert{{State: Firing, Labels: s.Labels, Annotations: s.Annotations,
 			ActiveAt: s.FiredAt.Add(-g.rules[i].spec.For), FiredAt: s.FiredAt}})
+		if !g.local.isShared(s.Labels) {
+			g.local.restored[g.rules[i]] = g.o.Clock.Now()
+		}
 		if s.Extended {
 			g.local.extended[labelKey(s.Labels)] = true
 		}

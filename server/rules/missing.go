@@ -56,6 +56,9 @@ func (s *Spec) parse() (parser.Expr, error) {
 
 // missingData returns what the evaluation of a rule at ts may lack.
 func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial bool) missingData {
+	if g.local != nil {
+		return g.local.missingData(r, ts)
+	}
 	if partial || r.spec.constant {
 		return missingData{partial: partial}
 	}

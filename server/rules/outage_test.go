@@ -439,6 +439,30 @@ func TestSharedAlertOutlastsARestartWithoutQuorum(t *testing.T) {
 	})
 }
 
+func TestBuiltInAlertOnARateOutlastsARestart(t *testing.T) {
+	inCluster(t, "groups: []", func(p *process, c *testCluster) {
+		own, err := Own(p.engine.Parser(), Defaults{Interval: time.Minute})
+		require.NoError(p.t, err)
+		n := c.nodes[0]
+		restart := func(failuresPerMinute float64) {
+			n.api.m.Close()
+			n.start()
+			opts := prometheus.CounterOpts{Name: "strandline_rule_evaluation_failures_total"}
+			n.reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return failuresPerMinute * time.Since(p.start).Minutes() }))
+			n.api.m.Set(own)
+		}
+		restart(1)
+		p.until(11 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineRulesFail n0"}, p.firing())
+		restart(1)
+		p.until(14 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineRulesFail n0"}, p.firing())
+		restart(0)
+		p.until(16 * time.Minute)
+		require.Empty(p.t, p.firing())
+	})
+}
+
 func FuzzLoadLocalAlerts(f *testing.F) {
 	f.Add(`[{"rule":"A","labels":{"alertname":"A"},"fired":"2026-01-01T00:00:00Z","sent":"2999-01-01T00:00:00Z","extended":true}]`)
 	f.Fuzz(func(t *testing.T, text string) {
