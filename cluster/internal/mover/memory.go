@@ -12,18 +12,33 @@ import (
 // rejects new series, or the node runs out of memory.
 
 // memoryNeeds returns the memory that a new replica of each shard needs, if any replica has reported it. That includes
-// an eighth for the series that are added later.
+// a margin for the series that are added later.
 func (s *Survey) memoryNeeds() map[int]int64 {
 	needs := map[int]int64{}
 	for _, node := range s.Nodes {
 		if node.Placement == nil {
 			continue
 		}
+		margin := node.memoryMargin()
 		for shard, bytes := range node.Placement.SeriesBytes {
-			needs[shard] = max(needs[shard], bytes+bytes/8)
+			needs[shard] = max(needs[shard], bytes+int64(margin*float64(bytes)))
 		}
 	}
 	return needs
+}
+
+// memoryMargin returns the fraction that memoryNeeds adds to the shards of a node. It is at most half of the margin that
+// they have there, so that a node of the same size can replace a nearly full one.
+func (n *NodeReport) memoryMargin() float64 {
+	const maxMargin = 1.0 / 8
+	var used int64
+	for _, bytes := range n.Placement.SeriesBytes {
+		used += bytes
+	}
+	if n.FreeSeriesBytes == nil || used <= 0 {
+		return maxMargin
+	}
+	return min(maxMargin, float64(max(0, *n.FreeSeriesBytes))/float64(2*used))
 }
 
 // freeMemory returns the memory for series that is left on the nodes that have a limit.
