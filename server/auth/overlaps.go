@@ -27,6 +27,10 @@ func (a *Authenticator) overlapWarnings() (warnings []string) {
 				}
 			}
 		}
+		for _, ms := range t.presumedOwn() {
+			found[fmt.Sprintf("the rules of team %q can overwrite series in %s, which another team reads; "+
+				"define %[1]q in teams, with this selector in scope if it owns these series, or in also-reads if it does not", t.Name, selectorText(ms))] = true
+		}
 		for _, ms := range t.readByPeers() {
 			found[fmt.Sprintf("team %q and a team that only reads both list %s, so new rules do not own its series, but existing rules can still write them; "+
 				"define both teams in teams, with the selector in the scope of at most one", t.Name, selectorText(ms))] = true
@@ -38,6 +42,29 @@ func (a *Authenticator) overlapWarnings() (warnings []string) {
 		warnings = append(warnings[:maxReportedOverlaps], fmt.Sprintf("%d more overlaps between teams are not listed", omitted))
 	}
 	return warnings
+}
+
+// presumedOwn returns the selectors that new rules of a team without a definition own, although another team reads their
+// series. The settings do not state whether that team expects the results, which TeamLabel would hide from it.
+func (t *team) presumedOwn() []selector {
+	if t.Scope != nil || len(t.editors) == 0 {
+		return nil
+	}
+	var read []selector
+	for _, other := range t.others() {
+		read = append(read, without(slices.Concat(other.own, other.shared), other.changes)...)
+	}
+	var presumed []selector
+	for _, own := range without(selectorsOf(t.widest), slices.Concat(t.shared, t.readByPeers())) {
+		overlaps := func(ms selector) bool {
+			selectsAll := usesLabelsOf(ms, nil)
+			return !selectsAll && !areDisjoint(own, ms) && grants(ms, own) && hasExample(slices.Concat(own, ms))
+		}
+		if slices.ContainsFunc(read, overlaps) {
+			presumed = append(presumed, own)
+		}
+	}
+	return presumed
 }
 
 // overlapWarning returns "" unless the team can write series that match both own and a selector of another team, and

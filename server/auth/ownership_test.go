@@ -114,6 +114,34 @@ func TestNewRulesDoNotOwnWhatAnotherTeamReads(t *testing.T) {
 	}
 }
 
+func TestWarningIfRulesOwnWhatAnotherTeamReads(t *testing.T) {
+	const shop = `({ns="shop"} or {job="node"})`
+	const warning = `the rules of team "shop" can overwrite series in {job="node"}`
+	defined := []Team{{Name: "shop", Scope: scopeFrom(t, `{ns="shop"}`), AlsoReads: scopeFrom(t, `{job="node"}`)}}
+	for reads, want := range map[string]bool{
+		shop:                    true,
+		`{job=~"node|api"}`:     true,
+		`{job="node",zone="a"}`: true,
+		`{job="node"}`:          false, // New rules do not own it.
+		`{job="api"}`:           false,
+		`{job=~".+"}`:           false,
+	} {
+		editor := editorToken(t, "shop", "shop", shop)
+		reader := editorToken(t, "pay", "pay", reads)
+		reader.Role = Read
+		a := withTeams(t, nil, editor, reader)
+		require.Equal(t, want, strings.Contains(fmt.Sprint(a.Warnings()), warning), "if the other team reads %s", reads)
+		owner := OwnerOf(requestOf(t, a, "shop", ""))
+
+		a = withTeams(t, defined, editor, reader)
+		require.NotContains(t, fmt.Sprint(a.Warnings()), "can overwrite")
+		require.True(t, isLabeled(t, a, owner, `load{job="node"}`), "the remedy applies to existing rules")
+
+		editor.Role = Write
+		require.NotContains(t, fmt.Sprint(withTeams(t, nil, editor, reader).Warnings()), "can overwrite", "a sender has no rules")
+	}
+}
+
 func TestSelectorAddedToOwnScope(t *testing.T) {
 	platform := editorToken(t, "platform", "platform", `{job="node"}`)
 	owner := OwnerOf(requestOf(t, withTeams(t, nil, editorToken(t, "shop", "shop", `{ns="shop"}`), platform), "shop", ""))
