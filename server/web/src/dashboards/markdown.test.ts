@@ -29,6 +29,7 @@ test.each([
   ['[x](javascript:alert(1)) [y](file:///etc) [z](ssh://host)', 'p(x y z)'],
   ['[a][Run Book], [run book][], [run book], x[5m]\n\n[run book]: https://example.com', 'p(a[https://example.com](a), a[https://example.com](run book), a[https://example.com](run book), x[5m])'],
   ['[a][b]\n\n[b]: javascript:alert(1)', 'p(a)'],
+  ['- [critical]: page\n\n> [runbook]: https://example.com', 'ul(li(p([critical]: page)))blockquote(p([runbook]: https://example.com))'],
   ['node_cpu_seconds_total in rules.md', 'p(node_cpu_seconds_total in rules.md)'],
 ])('%s', (text, want) => {
   expect(shown(text)).toBe(want)

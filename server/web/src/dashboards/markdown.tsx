@@ -84,6 +84,8 @@ class Renderer {
       case 'Link':
       case 'Image': // The Content-Security-Policy forbids images from other sites.
         return this.link(node)
+      case 'LinkReference': // Only a top-level one defines a link.
+        return node.parent?.type.isTop ? null : <p>{this.source(node)}</p>
       case 'Autolink':
         return this.blocks(node)
       case 'URL':
