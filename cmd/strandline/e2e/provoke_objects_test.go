@@ -50,7 +50,7 @@ func unmountStore(t *testing.T, d *drill) {
 
 func unmountStoreForLong(t *testing.T, d *drill) {
 	const threshold = 70 * time.Second // the age reaches a minute in normal operation
-	d.replaceInRules(t, "age_seconds > 300", "age_seconds > 70")
+	d.replaceInRules(t, "> 300", "> 70")
 	defer newStoreDrill(t, d, keepBackups).unmount(t)()
 	time.Sleep(threshold)
 	d.fires(t)

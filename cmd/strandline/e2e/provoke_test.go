@@ -32,7 +32,7 @@ var provoke = flag.Bool("provoke", false, "make the faults of TestProvokedAlerts
 func TestProvokedAlerts(t *testing.T) {
 	t.Parallel()
 	faults := map[string]func(*testing.T, *drill){
-		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": cutLinkForLong,
+		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": blockReplication,
 		"ReplicaIncomplete": loseFolder, "MoveFailing": killTargetOfMove, "LogDamaged": damageLog, "CertificateEnds": ageCertificate,
 		"ReadOnly": fillMostOfDisk, "MetricsMissing": disableSelfScrape, "WritesFail": forwardWithoutID, "DiskFillsUp": fillDiskSlowly,
 		"DiskSlow": delaySyncs, "BlocksDamaged": damageBlock, "SamplesRefused": sendFromFuture, "SeriesLimitNear": sendManySeries,
@@ -370,7 +370,7 @@ func pauseOften(t *testing.T, d *drill) {
 	})
 	d.fires(t)
 	stop()
-	c.restart(t, 2)
+	time.Sleep(2 * time.Minute) // The other nodes remember the interruptions for longer than one wait.
 }
 
 func breakAlertmanager(t *testing.T, d *drill) {

@@ -76,28 +76,29 @@ func killMajority(t *testing.T, d *drill) {
 	d.inside = c.nodes[0].base
 }
 
-// cutFromEvaluator cuts the link between the node that evaluates and one other. Both reach the third.
-func cutFromEvaluator(t *testing.T, d *drill) (mend func()) {
-	t.Helper()
+// cutLink disconnects the metadata leader from one other node. Both reach the third.
+func cutLink(t *testing.T, d *drill) {
 	c, m := d.cluster(t)
 	i := c.awaitEvaluator(t)
 	d.inside = c.nodes[(i+2)%3].base
 	m.stall(i, (i+1)%3, true)
-	return func() { m.stall(i, (i+1)%3, false) }
-}
-
-func cutLink(t *testing.T, d *drill) {
-	defer cutFromEvaluator(t, d)()
+	defer m.stall(i, (i+1)%3, false)
 	d.fires(t)
 	d.sees(t, "min(min_over_time(up[3s])) == 1")
 }
 
-// cutLinkForLong lets a failing link raise the alert, because no other fault makes a replica lag reliably.
-func cutLinkForLong(t *testing.T, d *drill) {
-	d.replaceInRules(t, `"link|inbound|outbound"`, `"inbound|outbound"`)
-	defer cutFromEvaluator(t, d)()
-	d.sees(t, "strandline_cluster_staleness_seconds > 40") // no one wait is longer than a minute
-	d.fires(t, "PeerUnreachable")
+// blockReplication lets a blocked cluster port raise the alert, because no other fault makes a replica lag reliably.
+func blockReplication(t *testing.T, d *drill) {
+	d.replaceInRules(t, `"link|inbound|outbound"`, `"link|outbound"`)
+	_, m := d.cluster(t)
+	m.set(func() {
+		for _, from := range []string{"n1", "n2"} {
+			m.mu.rules[[2]string{from, "n3"}] = linkRule{stall: [2]bool{true, true}}
+		}
+	})
+	defer m.set(func() { clear(m.mu.rules) })
+	d.sees(t, "strandline_cluster_staleness_seconds > 40") // The threshold of the alert takes longer than one wait.
+	d.fires(t, "NodeUnhealthy")
 }
 
 // withBlocks starts a cluster of one shard with some 20 MB in blocks, which its log has let go of.
@@ -139,7 +140,9 @@ func loseFolder(t *testing.T, d *drill) {
 	c.restart(t, 2)
 }
 
+// killTargetOfMove lets a dead node raise the alert, which normally yields to StrandlineNodeDown.
 func killTargetOfMove(t *testing.T, d *drill) {
+	d.replaceInRules(t, `unless on () up{job="strandline"} == 0`, "")
 	c := withBlocks(t, d)
 	addr, listen := freeAddr(t), freeAddr(t)
 	n4 := c.launchFourth(t, addr, listen)
