@@ -148,3 +148,17 @@ func TestLookupOmitsSeriesDeletedFromBlock(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, values, 1999)
 }
+
+func TestKnownValuesCacheNoPostings(t *testing.T) {
+	const series = 9000
+	for _, matchers := range [][]*labels.Matcher{nil, {labels.MustNewMatcher(labels.MatchNotEqual, "pod", "")}} {
+		first, _ := flushedPods(t, 0, 10)
+		second, cache := flushedPods(t, 0, series)
+		before := cache.Stats().Bytes
+		lookup := LookUpValues("node", allTimeRequest(matchers...))
+		require.NoError(t, lookup.Add(t.Context(), first))
+		require.NoError(t, lookup.Add(t.Context(), second))
+		require.Equal(t, []string{"0", "1", "2"}, lookup.Result())
+		require.Less(t, cache.Stats().Bytes-before, int64(series), "postings would take four bytes per series")
+	}
+}

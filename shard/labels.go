@@ -145,11 +145,8 @@ func (c labelValues) hasAll(ctx context.Context, r *block.Reader) (bool, error) 
 	if c.len() == 0 || slices.ContainsFunc(c.matchers, c.matchesOwnLabel) {
 		return false, nil
 	}
-	err := index.Cancelable(ctx, r).Values(c.name, "", c.lacks, func(string, []uint32) error { return errStopValues })
-	if errors.Is(err, errStopValues) {
-		return false, nil
-	}
-	return err == nil, err
+	missing, err := r.WithContext(ctx).AnyValue(c.name, c.lacks)
+	return err == nil && !missing, err
 }
 
 func (c labelValues) addSeries(key []byte) int {
@@ -200,14 +197,14 @@ type labelSearch struct {
 // searchBlock evaluates the matchers only if the collector cannot apply them and the block may add to the result.
 func (s labelSearch) searchBlock(ctx context.Context) error {
 	err := s.sel.readIndex(ctx, s.block, func() (err error) {
-		s.hides, err = s.sel.hidesSeriesOf(ctx, s.block)
-		s.all = err == nil && !s.hides && s.c.filters()
-		if err != nil || s.all {
-			return err
-		}
 		r := s.block.r.WithContext(ctx)
 		complete, err := s.c.hasAll(ctx, r)
 		if err != nil || complete {
+			return err
+		}
+		s.hides, err = s.sel.hidesSeriesOf(ctx, s.block)
+		s.all = err == nil && !s.hides && s.c.filters()
+		if err != nil || s.all {
 			return err
 		}
 		s.matches, err = index.Select(index.Cancelable(ctx, r), s.sel.matchers)

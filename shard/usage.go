@@ -148,7 +148,7 @@ func (s *Shard) AddUsageByMetric(ctx context.Context, usage map[string]Usage, no
 	sel.EndSnapshot()
 	for _, b := range sel.v.blocks {
 		if err == nil && b.r != nil { // not quarantined
-			err = addBlockUsage(ctx, sel, b, usage)
+			err = addBlockUsage(block.OnePass(ctx), sel, b, usage)
 		}
 	}
 	return err

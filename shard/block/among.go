@@ -25,7 +25,7 @@ func (a *among) Values(name, prefix string, keep func(string) bool, emit func(st
 	if prefix != "" {
 		return a.Reader.Values(name, prefix, keep, emit)
 	}
-	return a.eachPostingsPage(name, "", func(p *postings) (bool, error) {
+	return a.eachPostingsPage(name, "", a.postingsOf, func(p *postings) (bool, error) {
 		for i := a.next(p, 0); i < p.len(); i = a.next(p, i+1) {
 			if keep != nil && !keep(p.value(i)) {
 				continue

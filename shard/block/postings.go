@@ -1,6 +1,7 @@
 package block
 
 import (
+	"context"
 	"slices"
 	"sort"
 	"strings"
@@ -90,16 +91,29 @@ func (r *Reader) Values(name, prefix string, keep func(string) bool, emit func(s
 
 // ValueNames implements index.Source.
 func (r *Reader) ValueNames(name string, fn func(string)) error {
-	return r.eachValue(name, "", func(v string, _ []uint32) (bool, error) {
+	_, err := r.AnyValue(name, func(v string) bool {
 		fn(v)
-		return true, nil
+		return false
 	})
+	return err
+}
+
+// AnyValue reports whether a value of a label satisfies match, which it calls in ascending order. Unlike Values, it caches no
+// postings, which take four bytes for every series of the block.
+func (r *Reader) AnyValue(name string, match func(string) bool) (found bool, _ error) {
+	err := r.eachPostingsPage(name, "", r.valuesOf, func(p *postings) (bool, error) {
+		for i := 0; i < p.len() && !found; i++ {
+			found = match(p.value(i))
+		}
+		return !found, context.Cause(r.f.ctx)
+	})
+	return found, err
 }
 
 // eachValue calls fn with the values of a label that are not less than from, in ascending order, and
 // with their ordinals. It stops if fn returns false.
 func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (more bool, _ error)) error {
-	return r.eachPostingsPage(name, from, func(p *postings) (bool, error) {
+	return r.eachPostingsPage(name, from, r.postingsOf, func(p *postings) (bool, error) {
 		for i := sort.Search(p.len(), func(i int) bool { return p.value(i) >= from }); i < p.len(); i++ {
 			if more, err := fn(p.value(i), p.list(i)); err != nil || !more {
 				return false, err
@@ -109,8 +123,8 @@ func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (m
 	})
 }
 
-// eachPostingsPage is like eachValue for the pages that can contain those values.
-func (r *Reader) eachPostingsPage(name, from string, fn func(*postings) (more bool, _ error)) error {
+// eachPostingsPage is like eachValue for the pages that can contain those values. read is postingsOf or valuesOf.
+func (r *Reader) eachPostingsPage(name, from string, read func(*piece, bool) (*postings, error), fn func(*postings) (more bool, _ error)) error {
 	table, err := r.labels()
 	if err != nil {
 		return err
@@ -125,7 +139,7 @@ func (r *Reader) eachPostingsPage(name, from string, fn func(*postings) (more bo
 	}
 	first := sort.Search(len(pieces), func(k int) bool { return pieces[k].from > from }) - 1
 	for k := max(0, first); k < len(pieces); k++ {
-		p, err := r.postingsOf(&pieces[k], k == 0)
+		p, err := read(&pieces[k], k == 0)
 		if err != nil {
 			return err
 		}
@@ -147,6 +161,9 @@ type postingsStart struct{ value, ids int }
 
 func (p *postings) len() int { return len(p.starts) - 1 }
 
+// size returns the memory in bytes.
+func (p *postings) size() int { return len(p.values) + 4*cap(p.ids) + 16*cap(p.starts) }
+
 func (p *postings) list(i int) []uint32 { return slices.Clip(p.ids[p.starts[i].ids:p.starts[i+1].ids]) }
 
 func (p *postings) value(i int) string { return p.values[p.starts[i].value:p.starts[i+1].value] }
@@ -154,20 +171,42 @@ func (p *postings) value(i int) string { return p.values[p.starts[i].value:p.sta
 // postingsOf returns the contents of a piece, which is the first of its label if first is set.
 func (r *Reader) postingsOf(at *piece, first bool) (*postings, error) {
 	return cached(r, at.off, func() (*postings, int, error) {
-		b, err := r.readPiece(at)
+		p, err := r.readPostings(at, first)
 		if err != nil {
 			return nil, 0, err
 		}
-		c := cursor{varint.Reader{B: b}}
-		if first {
-			c.Uvarint() // the number of all values
-		}
-		p := c.postings(r.meta.Series)
-		if c.Bad {
-			return nil, 0, r.corrupt(at.off, errFormat)
-		}
-		return p, len(p.values) + 4*cap(p.ids) + 16*cap(p.starts), nil
+		return p, p.size(), nil
 	})
+}
+
+// valuesOf is postingsOf for a caller that does not use postings.list.
+func (r *Reader) valuesOf(at *piece, first bool) (*postings, error) {
+	// No piece starts at this offset, and piecesOf uses the previous one.
+	return cached(r, at.off+2, func() (*postings, int, error) {
+		p, err := r.readPostings(at, first)
+		if err != nil {
+			return nil, 0, err
+		}
+		p.ids = nil
+		return p, p.size(), nil
+	})
+}
+
+// readPostings is postingsOf without the cache.
+func (r *Reader) readPostings(at *piece, first bool) (*postings, error) {
+	b, err := r.readPiece(at)
+	if err != nil {
+		return nil, err
+	}
+	c := cursor{varint.Reader{B: b}}
+	if first {
+		c.Uvarint() // the number of all values
+	}
+	p := c.postings(r.meta.Series)
+	if c.Bad {
+		return nil, r.corrupt(at.off, errFormat)
+	}
+	return p, nil
 }
 
 // postings decodes the rest of a piece in a block with the given number of series.
