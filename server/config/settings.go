@@ -162,6 +162,6 @@ func querying() []Setting {
 		{Name: "promql-features", Type: "list", List: true, Help: "PromQL features to enable, named as in Prometheus' `--enable-feature`, such as `promql-experimental-functions`.", set: texts(func(c *Config) *[]string { return &c.PromQLFeatures }, query.CheckFeature)},
 		{Name: "replica-label", Type: "string", Default: "__replica__", Help: "Label that distinguishes the replicas of an HA pair. Queries merge their series into one, without gaps when a replica is down. If empty, HA deduplication is disabled.", set: text(func(c *Config) *string { return &c.ReplicaLabel }, true)},
 		{Name: "query-max-response-bytes", Type: "size", Default: "256MiB", Help: "Maximum size of a query response before compression.", set: size(func(c *Config) *int64 { return &c.QueryMaxResponseBytes }, 1024)},
-		{Name: "query-cache-bytes", Type: "size", Default: "64MiB", Help: "Maximum size of the query cache, which lets repeated queries reuse their label work and compute only new or changed steps. 0 disables the cache. If it is not set, it is at most 1/16 of the memory limit.", set: size(func(c *Config) *int64 { return &c.QueryCacheBytes }, 0)},
+		{Name: "query-cache-bytes", Type: "size", Default: "256MiB", Help: "Maximum size of the query cache, which lets repeated queries reuse their label work and compute only new or changed steps. 0 disables the cache. If it is not set, it is at most 1/16 of the memory limit.", set: size(func(c *Config) *int64 { return &c.QueryCacheBytes }, 0)},
 	}
 }
