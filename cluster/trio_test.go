@@ -165,8 +165,11 @@ func (c *trio) open(name string) (*member, error) { return c.openWhile(name, fun
 func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) {
 	m := &member{}
 	o := c.opts
-	o.Name, o.Listen, o.Dir = name, c.peers[name], filepath.Join(c.dir, name)
-	if o.Join = c.joining[name]; o.Join == "" {
+	o.Name = name
+	o.Listen = c.peers[name]
+	o.Dir = filepath.Join(c.dir, name)
+	o.Join = c.joining[name]
+	if o.Join == "" {
 		o.Peers = map[string]string{"n1": c.peers["n1"], "n2": c.peers["n2"], "n3": c.peers["n3"]}
 	}
 	if c.adjust != nil {
@@ -199,6 +202,8 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 	ctx, cancel := context.WithTimeout(c.ctx, 20*time.Second)
 	defer cancel()
 	eo := &engine.Options{
+		ReadTemporality: true,
+
 		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20, ReplicateEarly: true,
 		OnFailure: func(err error) { c.t.Errorf("%s failed: %v", name, err) },
 		Replicate: func(r *engine.Replicas) (engine.Committer, error) {

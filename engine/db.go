@@ -348,6 +348,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.Reserve = max(0, db.opts.MinFreeBytes)
 	o.DisableRollups = db.opts.DisableRollups
 	o.ColumnarHistograms = func() bool { return db.histograms.useColumns(db.set) }
+	o.PlainStarts = !db.opts.ReadTemporality
 	o.Bucket = db.bucket
 	o.InitialLayout = func() (int, string) { return db.set.Base, db.set.PairLabel }
 	o.Levels = func() (int, int) { return db.set.Level(), CreationLevel(db) }

@@ -131,6 +131,10 @@ type Options struct {
 	// RecordCreation records the CreationLevel of a new standalone store. The server sets it, because a store
 	// that another program has filled must not get the server's new defaults.
 	RecordCreation bool
+	// ReadTemporality makes reads, feeds and tails return the stored temporality of samples in their start timestamps;
+	// see package temporality. By default, they return plain times, so queries must infer which samples are deltas.
+	// All nodes of a cluster must have the same value. The server sets it.
+	ReadTemporality bool
 	// OnFailure is called once, from one of the engine's goroutines, if a WAL write or a file
 	// update fails. From then on, the engine returns model.ErrFailed, and the process should be
 	// restarted.

@@ -79,17 +79,9 @@ func readAll[T any](ctx context.Context, db *DB, read func(*part) (T, error)) (T
 }
 
 // Select returns the series that match req and may have samples in its time range, sorted by
-// labels. The caller must close the selection. Its start timestamps are plain times, whereas those of
-// SelectAll include any stored temporality; see package temporality.
+// labels. The caller must close the selection.
 func (db *DB) Select(ctx context.Context, req *model.SelectRequest) (*model.Selection, error) {
-	sel, err := model.Select(ctx, db, req)
-	if err != nil || !db.recordsTemporality() {
-		return sel, err
-	}
-	for i, s := range sel.Series {
-		sel.Series[i] = plainSeries{s.(model.KeyedSeries)} // the only type that shards return
-	}
-	return sel, nil
+	return model.Select(ctx, db, req)
 }
 
 // SelectAll implements model.Reader. It reads all shards at one instant, so it sees either all of a

@@ -105,18 +105,3 @@ func seriesHasDeltas(b *model.Batch, s *model.BatchSeries) bool {
 	isDelta := func(h model.HistogramSample) bool { return temporality.IsDelta(h.ST) }
 	return len(b.ST) > 0 && slices.ContainsFunc(b.ST[s.From:s.To], temporality.IsDelta) || slices.ContainsFunc(b.Hist[s.HFrom:s.HTo], isDelta)
 }
-
-// plainSeries is a series whose start timestamps are read without their temporality.
-type plainSeries struct{ model.KeyedSeries }
-
-func (s plainSeries) Read(dst *model.Columns) error {
-	floats, histograms := len(dst.ST), len(dst.Hist)
-	if err := s.KeyedSeries.Read(dst); err != nil {
-		return err
-	}
-	dst.ST = temporality.AppendStarts(dst.ST[:floats], dst.ST[floats:])
-	for i := histograms; i < len(dst.Hist); i++ {
-		dst.Hist[i].ST = temporality.Start(dst.Hist[i].ST)
-	}
-	return nil
-}

@@ -53,7 +53,7 @@ func (f *fixture) requireStarts(want ...storedStart) {
 }
 
 func TestTemporalityRequiresItsLevel(t *testing.T) {
-	f := newFixture(t, Options{MaxLevel: new(LevelWebhooksAndTemporality - 1)})
+	f := newFixture(t, Options{ReadTemporality: true, MaxLevel: new(LevelWebhooksAndTemporality - 1)})
 	b := withTemporality(temporality.Delta, 0, 10)
 	f.append(b)
 	require.Equal(t, withTemporality(temporality.Delta, 0, 10), b, "the batch after Append")
@@ -77,7 +77,7 @@ func TestTemporalityRequiresItsLevel(t *testing.T) {
 }
 
 func TestDeltaWithoutStartFollowsPreviousSample(t *testing.T) {
-	f := newFixture(t, Options{})
+	f := newFixture(t, Options{ReadTemporality: true})
 	for _, at := range []int64{-400_000, -340_000, -340_000, -210_000, -210_000, -70_000, -70_000} { // with retries
 		f.append(withTemporality(temporality.Delta, at, at))
 	}
@@ -96,4 +96,47 @@ func TestSelectReturnsPlainStarts(t *testing.T) {
 	require.NoError(t, sel.Series[1].Read(&histograms))
 	require.Equal(t, []int64{start.UnixMilli()}, floats.ST)
 	require.Equal(t, start.UnixMilli(), histograms.Hist[0].ST)
+}
+
+func TestReadsReturnPlainStartsByDefault(t *testing.T) {
+	f := newFixture(t, Options{})
+	feed, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
+	require.NoError(t, err)
+	defer feed.Close()
+	f.append(withTemporality(temporality.Delta, 0, 10))
+	var batch model.FeedBatch
+	require.NoError(t, feed.Poll(&batch))
+	require.Len(t, batch.Samples, 2)
+	for _, s := range batch.Samples {
+		require.Equal(t, start.UnixMilli(), s.ST)
+		require.True(t, s.Hist == nil || s.Hist.ST == s.ST, "the start timestamp of the histogram")
+	}
+
+	for range 2 { // from the head, and from blocks
+		f.requireStarts(storedStart{temporality.Unrecorded, 0})
+		require.Equal(t, []int64{start.UnixMilli(), start.UnixMilli()}, windowStarts(t, f.DB))
+		f.flush()
+	}
+	f.close()
+	f.opts.ReadTemporality = true
+	f.open()
+	f.requireStarts(storedStart{temporality.Delta, 0})
+}
+
+// windowStarts returns the start timestamps that ReadWindows returns for all series in the second after start.
+func windowStarts(t *testing.T, db *DB) (starts []int64) {
+	sel, err := db.Select(t.Context(), &model.SelectRequest{MaxT: math.MaxInt64 / 2})
+	require.NoError(t, err)
+	defer sel.Close()
+	w := &model.Windows{First: start.UnixMilli() + 1000, Width: 1000, Count: 1, Need: model.NeedAll, Starts: model.AllStarts}
+	for _, s := range sel.Series {
+		c := model.Columns{Histograms: &model.HistogramColumns{}}
+		require.NoError(t, s.(model.WindowedSeries).ReadWindows(&c, w))
+		starts = append(starts, c.ST...)
+		starts = append(starts, c.Histograms.ST...)
+		for _, h := range c.Hist {
+			starts = append(starts, h.ST)
+		}
+	}
+	return starts
 }

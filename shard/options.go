@@ -37,6 +37,8 @@ type Options struct {
 	InitialLayout func() (shards int, pairLabel string)
 	// Levels returns the store's feature level, and that at which it was created. Tier objects record both. It may be nil.
 	Levels func() (current, creation int)
+	// PlainStarts removes the temporality from the start timestamps that selections, watches and tails return.
+	PlainStarts bool
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.

@@ -109,7 +109,12 @@ func (r *seriesReader) chunk(b *liveBlock, m *block.ChunkMeta) (_ []byte, err er
 }
 
 // Read implements model.Series. It decodes directly into the columns if they are empty.
-func (x *selected) Read(dst *model.Columns) error { return x.read(dst, x.planner.plan(readKind{})) }
+func (x *selected) Read(dst *model.Columns) error {
+	if x.sel.q.opts.PlainStarts {
+		defer removeTemporality(dst, len(dst.ST), len(dst.Hist))
+	}
+	return x.read(dst, x.planner.plan(readKind{}))
+}
 
 func (x *selected) read(dst *model.Columns, plan *block.Plan) error {
 	r := x.sel.reader(dst)

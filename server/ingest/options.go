@@ -34,7 +34,8 @@ type Options struct {
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
 	AwaitDrops bool
 	// RecordTemporality passes the temporality of samples to the Appender, in their start timestamps; see package
-	// temporality. By default, it gets plain times, so queries must infer which samples are deltas.
+	// temporality. By default, it gets plain times, so queries must infer which samples are deltas. Set it
+	// together with ReadTemporality in the options of the engine.
 	RecordTemporality bool
 	// DropConfirmer is optional.
 	DropConfirmer DropConfirmer

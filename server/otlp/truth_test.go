@@ -104,7 +104,7 @@ type truthStore struct {
 }
 
 func newTruthStore(t *testing.T) *truthStore {
-	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
+	db, err := engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Shards: 2, Retention: -1, MinFreeBytes: -1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	in, err := ingest.New(db, &ingest.Options{RecordTemporality: true})

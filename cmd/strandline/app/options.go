@@ -37,10 +37,11 @@ func engineOptions(env *environment) *engine.Options {
 		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: env.pool.Short, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
 		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, BackupRate: c.BackupRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
-		MaxLevel:       c.MaxFeatureLevel,
-		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
-		ReplicateEarly: true,
-		RecordCreation: true,
+		MaxLevel:        c.MaxFeatureLevel,
+		MaxOpenFiles:    blockFilesWithin(maxOpenFiles()),
+		ReplicateEarly:  true,
+		RecordCreation:  true,
+		ReadTemporality: true,
 	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
 		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner
