@@ -139,6 +139,7 @@ func (c *comparison) send(t *testing.T, kind string, body []byte) (lines []strin
 // check compares the translations of a generated request, as protobuf and as JSON.
 func (c *comparison) check(t *testing.T, seed uint64, settings config.OTLPConfig) {
 	md := (&generator{Rand: rand.New(rand.NewPCG(seed, 0))}).request()
+	removeGaugeExemplars(md)
 	if settings.ConvertHistogramsToNHCB {
 		removeInfiniteBounds(md)
 	}
@@ -161,6 +162,22 @@ func decodeAsCollector(t *testing.T, kind string, body []byte) pmetric.Metrics {
 	md, err := u.UnmarshalMetrics(body)
 	require.NoError(t, err)
 	return md
+}
+
+// removeGaugeExemplars removes the exemplars that Prometheus discards. See TestGaugeExemplarsAreStored.
+func removeGaugeExemplars(md pmetric.Metrics) {
+	for _, r := range md.ResourceMetrics().All() {
+		for _, s := range r.ScopeMetrics().All() {
+			for _, m := range s.Metrics().All() {
+				if m.Type() != pmetric.MetricTypeGauge {
+					continue
+				}
+				for _, p := range m.Gauge().DataPoints().All() {
+					p.Exemplars().RemoveIf(func(pmetric.Exemplar) bool { return true })
+				}
+			}
+		}
+	}
 }
 
 // removeInfiniteBounds replaces the bounds that a native histogram cannot have.

@@ -129,7 +129,7 @@ func (d *decoder) readPoint(b []byte, kind metricKind, p *rawPoint) {
 		case f.number == fieldInvalidJSON:
 			p.invalidJSON = f.string()
 		case kind == kindGauge || kind == kindSum:
-			d.numberField(&f, p, kind == kindSum)
+			d.numberField(&f, p)
 		case f.number == 4:
 			p.dist.count = f.fixed64()
 		case f.number == 5:
@@ -155,14 +155,12 @@ func (d *decoder) readPoint(b []byte, kind metricKind, p *rawPoint) {
 	}
 }
 
-func (d *decoder) numberField(f *fields, p *rawPoint, keepExemplars bool) {
+func (d *decoder) numberField(f *fields, p *rawPoint) {
 	switch f.number {
 	case 4:
 		p.value, p.hasValue = f.double(), true
 	case 5:
-		if keepExemplars {
-			d.addExemplar(f.bytes())
-		}
+		d.addExemplar(f.bytes())
 	case 6:
 		p.value, p.hasValue = float64(int64(f.fixed64())), true
 	case 7:

@@ -118,3 +118,11 @@ func TestStoreUsesDefaultTimestamp(t *testing.T) {
 	})
 	require.Equal(t, []int64{1700000000000, 1700000001000}, parseExport(t, []byte(dump(t, s)))["g"])
 }
+
+func TestGaugeExemplarsAreStored(t *testing.T) {
+	document := request(gauge(at(0, `"asInt":"2","exemplars":[{"asInt":"1","spanId":"00000000000000ab"}]`)))
+	for kind, body := range map[string][]byte{typeJSON: []byte(document), typeProtobuf: toProto(t, document)} {
+		_, s := ours(t, kind, body, false)
+		require.Contains(t, dump(t, s), `{span_id="00000000000000ab"}`, kind)
+	}
+}
