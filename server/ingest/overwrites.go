@@ -3,6 +3,7 @@ package ingest
 import (
 	"hash/maphash"
 	"log/slog"
+	"runtime"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,9 +21,31 @@ type overwrites struct {
 	log    *slog.Logger
 	count  prometheus.Counter
 	logged rate.Sometimes
+	seed   maphash.Seed
 	mu     struct {
 		sync.Mutex
-		current, previous map[SampleID]uint64 // fingerprints
+		current, previous *fingerprintTable // allocated when they are first used
+		used              int               // slots of current
+		hashes            []uint64          // scratch of record
+	}
+}
+
+// fingerprintTable is a hash table with linear probing for up to recentSamples samples. Unlike a Go map, it can be prefetched.
+type fingerprintTable [fingerprintSlots]fingerprintSlot
+
+const fingerprintSlots = 2 * recentSamples
+
+type fingerprintSlot struct {
+	hash        uint64 // of the SampleID; 0 if the slot is empty
+	fingerprint uint64
+}
+
+// find returns the slot with a hash, or the empty slot for it.
+func (t *fingerprintTable) find(hash uint64) *fingerprintSlot {
+	for i := hash; ; i++ {
+		if slot := &t[i%fingerprintSlots]; slot.hash == hash || slot.hash == 0 {
+			return slot
+		}
 	}
 }
 
@@ -33,7 +56,7 @@ type SampleID struct {
 }
 
 func newOverwrites(log *slog.Logger, count prometheus.Counter) *overwrites {
-	return &overwrites{log: log, count: count, logged: rate.Sometimes{Interval: tellEvery}}
+	return &overwrites{log: log, count: count, logged: rate.Sometimes{Interval: tellEvery}, seed: maphash.MakeSeed()}
 }
 
 // SampleID returns the ID that a sample has after the steps of Request.append, or the zero ID if they drop
@@ -56,31 +79,62 @@ func (r *Request) SampleID(key []byte, t int64) (SampleID, error) {
 // The fingerprint must distinguish the sample from others with its ID, and must be the same in a retry.
 // An overwrite is counted and logged, with the text that series returns.
 func (r *Request) Overwrites(id SampleID, fingerprint uint64, series func() string) bool {
-	o := r.h.overwrites
-	if last, ok := o.swap(id, fingerprint); !ok || last == fingerprint {
-		return false
-	}
-	o.count.Inc()
-	o.logged.Do(func() {
-		o.log.WarnContext(r.Context(), "points of one series within the same millisecond overwrite each other; "+
-			"aggregate them in the sender, or add a tag or attribute that distinguishes them (logged at most once per minute)", "series", series())
-	})
-	return true
+	return len(r.Overwriting([]SampleID{id}, []uint64{fingerprint}, func(int) string { return series() })) > 0
 }
 
-func (o *overwrites) swap(id SampleID, fingerprint uint64) (last uint64, ok bool) {
+// Overwriting is Overwrites for several samples, each with its fingerprint. It returns the indexes of those that replace
+// another sample. Other requests wait for it, so pass at most a few hundred samples.
+func (r *Request) Overwriting(ids []SampleID, fingerprints []uint64, series func(i int) string) []int {
+	o := r.h.overwrites
+	found := o.record(ids, fingerprints)
+	if len(found) == 0 {
+		return nil
+	}
+	o.count.Add(float64(len(found)))
+	o.logged.Do(func() {
+		o.log.WarnContext(r.Context(), "points of one series within the same millisecond overwrite each other; "+
+			"aggregate them in the sender, or add a tag or attribute that distinguishes them (logged at most once per minute)", "series", series(found[0]))
+	})
+	return found
+}
+
+func (o *overwrites) record(ids []SampleID, fingerprints []uint64) (overwriting []int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if last, ok = o.mu.current[id]; !ok {
-		last, ok = o.mu.previous[id]
-	}
-	if len(o.mu.current) == recentSamples {
-		o.mu.current, o.mu.previous = o.mu.previous, o.mu.current
-		clear(o.mu.current)
-	}
 	if o.mu.current == nil {
-		o.mu.current = map[SampleID]uint64{}
+		o.mu.current = new(fingerprintTable)
+		o.mu.previous = new(fingerprintTable)
 	}
-	o.mu.current[id] = fingerprint
-	return last, ok
+	o.mu.hashes = o.mu.hashes[:0]
+	for _, id := range ids {
+		o.mu.hashes = append(o.mu.hashes, max(1, maphash.Comparable(o.seed, id)))
+	}
+	var prefetched uint64
+	for _, hash := range o.mu.hashes { // No branch depends on these loads, so their cache misses overlap.
+		prefetched += o.mu.current[hash%fingerprintSlots].hash + o.mu.previous[hash%fingerprintSlots].hash
+	}
+	runtime.KeepAlive(prefetched)
+	for i, hash := range o.mu.hashes {
+		if last := o.swapLocked(hash, fingerprints[i]); last.hash != 0 && last.fingerprint != fingerprints[i] {
+			overwriting = append(overwriting, i)
+		}
+	}
+	return overwriting
+}
+
+// swapLocked records the fingerprint of a sample, and returns the previous record, which may be empty.
+func (o *overwrites) swapLocked(hash, fingerprint uint64) fingerprintSlot {
+	slot := o.mu.current.find(hash)
+	last := *slot
+	if last.hash == 0 {
+		last = *o.mu.previous.find(hash)
+		o.mu.used++
+	}
+	*slot = fingerprintSlot{hash, fingerprint}
+	if o.mu.used == recentSamples {
+		o.mu.current, o.mu.previous = o.mu.previous, o.mu.current
+		clear(o.mu.current[:])
+		o.mu.used = 0
+	}
+	return last
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"math/bits"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 
 	"golang.org/x/time/rate"
@@ -22,14 +23,17 @@ const (
 
 // senders detects series that several senders write to. It is safe for concurrent use.
 type senders struct {
-	log     *slog.Logger
-	logged  rate.Sometimes
-	buckets func() *[senderBuckets]senderBucket // allocates the table when it is first used
+	log    *slog.Logger
+	logged rate.Sometimes
+	mu     struct {
+		sync.Mutex
+		buckets *[senderBuckets]senderBucket // allocated when it is first used
+	}
 }
 
 type senderBucket struct {
-	mu      sync.Mutex
 	entries [sendersPerBucket]senderHistory
+	_       [8]byte // aligns buckets with cache lines
 }
 
 // senderHistory finds a cycle of any length in the senders of a series with Brent's algorithm: each sender
@@ -43,28 +47,50 @@ type senderHistory struct {
 }
 
 func newSenders(log *slog.Logger) *senders {
-	return &senders{
-		log:     log,
-		logged:  rate.Sometimes{Interval: tellEvery},
-		buckets: sync.OnceValue(func() *[senderBuckets]senderBucket { return new([senderBuckets]senderBucket) }),
-	}
+	return &senders{log: log, logged: rate.Sometimes{Interval: tellEvery}}
 }
 
 // Alternates records that a sender wrote to the series of id. It reports whether another sender has written
 // to that series since an earlier write of this one, which neither a restart nor a retry causes. If so, it
 // logs warning. With more than two senders, it reports only some of their writes.
 func (r *Request) Alternates(id SampleID, sender uint64, warning func() string) bool {
+	return r.FirstAlternating([]SampleID{id}, []uint64{sender}, func(int) string { return warning() }) >= 0
+}
+
+// FirstAlternating is Alternates for several samples, each with its sender. It records all of them, and returns the index of
+// the first that alternates, or -1. Other requests wait for it, so pass at most a few hundred samples.
+func (r *Request) FirstAlternating(ids []SampleID, senders []uint64, warning func(i int) string) int {
 	s := r.h.senders
-	if !s.buckets()[id.series%senderBuckets].record(id, sender) {
-		return false
+	first := s.record(ids, senders)
+	if first >= 0 {
+		s.logged.Do(func() { s.log.WarnContext(r.Context(), warning(first)+" (logged at most once per minute)") })
 	}
-	s.logged.Do(func() { s.log.WarnContext(r.Context(), warning()+" (logged at most once per minute)") })
-	return true
+	return first
+}
+
+func (s *senders) record(ids []SampleID, senders []uint64) (first int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.buckets == nil {
+		s.mu.buckets = new([senderBuckets]senderBucket)
+	}
+	buckets := s.mu.buckets
+	var prefetched uint64
+	for _, id := range ids { // No branch depends on these loads, so their cache misses overlap.
+		b := &buckets[id.series%senderBuckets]
+		prefetched += b.entries[0].series + b.entries[sendersPerBucket-1].series
+	}
+	runtime.KeepAlive(prefetched)
+	first = -1
+	for i, id := range ids {
+		if buckets[id.series%senderBuckets].record(id, senders[i]) && first < 0 {
+			first = i
+		}
+	}
+	return first
 }
 
 func (b *senderBucket) record(id SampleID, sender uint64) (alternates bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
 	first := senderHistory{series: id.series, last: sender, lastT: int32(id.ms)}
 	for i := range b.entries {
 		switch h := &b.entries[i]; h.series {

@@ -30,8 +30,9 @@ type appender struct {
 	// resourceRemedy is the advice for the first two resources of the request that share a series.
 	resourceRemedy string
 
-	samples   sampleSet // of the whole request
-	flushed   int       // series in earlier batches
+	samples   sampleSet  // of the whole request
+	unchecked checkBatch // for checkSenders
+	flushed   int        // series in earlier batches
 	hasDeltas bool
 }
 
@@ -133,6 +134,7 @@ func (a *appender) warn(warning string) { a.warning = cmp.Or(a.warning, warning)
 
 // flush stores the batch, unless the request has failed.
 func (a *appender) flush() {
+	a.checkSenders()
 	if a.err == nil && len(a.batch.Series) > 0 {
 		res, err := a.request.Append(&a.batch)
 		a.fail(err)

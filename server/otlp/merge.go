@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -31,7 +32,7 @@ func (a *appender) merge(key []byte, s sample) error {
 		a.hasDeltas = true
 		p.origin += maphash.Bytes(a.seed, key) // Relabeling can remove what distinguishes it from a retry.
 	} else if !p.checked && !p.stale { // A stale marker need not have the start time of its series.
-		a.checkSender(id, p)
+		a.queueSenderCheck(id, s.point)
 	}
 	old, seen := a.samples.find(id)
 	if seen {
@@ -142,16 +143,22 @@ func (a *appender) overwritten() (n int, err error) {
 		return 0, nil
 	}
 	points := map[int32]bool{}
-	for _, s := range a.samples.all {
-		p := &a.points[s.point]
-		name := func() string { return strings.Clone(a.metrics[p.metric].name) }
-		if p.delta == 0 || p.rejected || !a.request.Overwrites(s.id, p.origin+math.Float64bits(s.v), name) {
-			continue
+	var b checkBatch
+	name := func(i int) string { return strings.Clone(a.metrics[a.points[b.points[i]].metric].name) }
+	for samples := range slices.Chunk(a.samples.all, checkBatchSize) {
+		b.n = 0
+		for _, s := range samples {
+			if p := &a.points[s.point]; p.delta != 0 && !p.rejected {
+				b.add(s.id, p.origin+math.Float64bits(s.v), s.point)
+			}
 		}
-		points[s.point] = true
-		if err == nil {
-			err = fmt.Errorf("metric %.200q: a delta replaced one of an earlier request with the same series and millisecond; %s", name(), a.advice(p))
-			a.merged = cmp.Or(a.merged, err.Error())
+		for _, i := range a.request.Overwriting(b.ids[:b.n], b.origins[:b.n], name) {
+			points[b.points[i]] = true
+			if err == nil {
+				err = fmt.Errorf("metric %.200q: a delta replaced one of an earlier request with the same series and millisecond; %s",
+					name(i), a.advice(&a.points[b.points[i]]))
+				a.merged = cmp.Or(a.merged, err.Error())
+			}
 		}
 	}
 	return len(points), err

@@ -54,3 +54,22 @@ func (s *sampleSet) find(id ingest.SampleID) (_ *sample, existed bool) {
 		}
 	}
 }
+
+// checkBatchSize is the number of samples that are compared with those of other requests in one call. The tables of
+// recent samples are larger than the CPU cache, so individual lookups are several times slower.
+const checkBatchSize = 128
+
+// checkBatch has the samples that wait for that comparison.
+type checkBatch struct {
+	ids     [checkBatchSize]ingest.SampleID
+	origins [checkBatchSize]uint64
+	points  [checkBatchSize]int32
+	n       int
+}
+
+func (b *checkBatch) add(id ingest.SampleID, origin uint64, point int32) {
+	b.ids[b.n] = id
+	b.origins[b.n] = origin
+	b.points[b.n] = point
+	b.n++
+}

@@ -49,20 +49,35 @@ func (h *Handler) noteMerged(text string) {
 	h.merged.Store(report)
 }
 
-// checkSender warns if the values of several processes or libraries alternate in a series, which makes
-// rates meaningless. One series of a point is enough, because its series have the same attributes.
-func (a *appender) checkSender(id ingest.SampleID, p *point) {
+// queueSenderCheck passes a point to checkSenders. One of its series is enough, because they have the same attributes.
+func (a *appender) queueSenderCheck(id ingest.SampleID, point int32) {
+	p := &a.points[point]
 	p.checked = true
-	warning := func() string {
-		return fmt.Sprintf("metric %.200q: several senders write to the same series, so its values alternate; %s", a.metrics[p.metric].name, a.advice(p))
-	}
-	if a.request.Alternates(id, p.origin, warning) && a.merged == "" {
-		a.merged = warning()
+	a.unchecked.add(id, p.origin, point)
+	if a.unchecked.n == checkBatchSize {
+		a.checkSenders()
 	}
 }
 
+// checkSenders warns if the values of several processes or libraries alternate in the series of a queued point, which
+// makes rates meaningless.
+func (a *appender) checkSenders() {
+	b := &a.unchecked
+	if b.n == 0 {
+		return
+	}
+	warning := func(i int) string {
+		p := &a.points[b.points[i]]
+		return fmt.Sprintf("metric %.200q: several senders write to the same series, so its values alternate; %s", a.metrics[p.metric].name, a.advice(p))
+	}
+	if i := a.request.FirstAlternating(b.ids[:b.n], b.origins[:b.n], warning); i >= 0 && a.merged == "" {
+		a.merged = warning(i)
+	}
+	b.n = 0
+}
+
 // checkResources warns if two points with the same series and timestamp are from different resources. Even if
-// their values are equal, a sum then lacks one of them. This replaces the warning of checkSender, which knows only
+// their values are equal, a sum then lacks one of them. This replaces the warning of checkSenders, which knows only
 // one of the senders.
 func (a *appender) checkResources(first, p *point) {
 	if a.resourceRemedy != "" || a.resourceOf(first).hash == a.resourceOf(p).hash {
