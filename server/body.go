@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/routing"
 )
 
@@ -109,8 +110,8 @@ type pooledBodyKey struct{}
 func (s *Server) growBody(ctx *fasthttp.RequestCtx, r *routing.Route, body []byte, size int) []byte {
 	var pooled *[]byte
 	// The smaller buffers of a very large body would stay in the pool without saving much garbage.
-	if r.PoolBody && ctx.Request.Header.ContentLength() <= maxPooledBody {
-		pooled = s.bodyBuffers.get(size)
+	if r.PoolBody && ctx.Request.Header.ContentLength() <= bodypool.MaxSize {
+		pooled = s.bodyBuffers.Get(size)
 	}
 	if pooled == nil {
 		body = append(make([]byte, 0, size), body...)
@@ -127,7 +128,7 @@ func (s *Server) growBody(ctx *fasthttp.RequestCtx, r *routing.Route, body []byt
 func (s *Server) recycleBody(ctx *fasthttp.RequestCtx) {
 	if buffer, ok := ctx.UserValue(pooledBodyKey{}).(*[]byte); ok {
 		ctx.RemoveUserValue(pooledBodyKey{})
-		s.bodyBuffers.put(buffer)
+		s.bodyBuffers.Put(buffer)
 	}
 }
 

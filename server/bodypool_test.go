@@ -17,28 +17,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/bodypool"
 )
-
-func TestBodyPoolSizes(t *testing.T) {
-	var p bodyPool
-	require.Nil(t, p.get(minPooledBody), "a buffer below the smallest class")
-	require.Nil(t, p.get(maxPooledBody+1), "a buffer above the largest class")
-	var classes []int
-	for size := minPooledBody + 1; size <= maxPooledBody; {
-		buffer := p.get(size)
-		capacity := cap(*buffer)
-		require.GreaterOrEqual(t, capacity, size, "capacity for %d bytes", size)
-		require.LessOrEqual(t, capacity, size+size/4, "capacity for %d bytes", size)
-		class, _ := sizeClass(size)
-		returnedTo, _ := sizeClass(capacity)
-		require.Equal(t, class, returnedTo, "class to which a buffer for %d bytes returns", size)
-		p.put(buffer)
-		classes = append(classes, class)
-		size = capacity + 1
-	}
-	require.IsIncreasing(t, classes, "each capacity must have its own class")
-	require.Len(t, classes, len(p.classes), "number of classes")
-}
 
 // checksums is a feature that responds with the checksum of a request's body.
 type checksums struct{}
@@ -60,7 +40,7 @@ func TestPooledBodiesStayIntact(t *testing.T) {
 	for seed := range 4 {
 		senders.Go(func() {
 			random := rand.NewChaCha8([32]byte{byte(seed)})
-			for _, size := range []int{100, minPooledBody + 1, 64 << 10, 300_000, 1 << 20, maxPooledBody + 1, 300_001, 20_000} {
+			for _, size := range []int{100, bodypool.MinSize + 1, 64 << 10, 300_000, 1 << 20, bodypool.MaxSize + 1, 300_001, 20_000} {
 				body := make([]byte, size)
 				_, _ = random.Read(body) // It does not fail.
 				res, err := http.Post(url, "text/plain", bytes.NewReader(body))

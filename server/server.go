@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
@@ -36,7 +37,7 @@ type Server struct {
 	watcher     *socket.Watcher     // of queued requests
 	page        *web.Page
 	pathPrefix  string // path of ExternalURL without a trailing slash
-	bodyBuffers bodyPool
+	bodyBuffers bodypool.Pool
 	early       atomic.Pointer[early] // nil: requests get 503 until the server is mounted
 	mounted     atomic.Pointer[handlers]
 	auth        atomic.Pointer[auth.Authenticator] // nil: everyone is admin

@@ -65,12 +65,21 @@ func (r *Request) decompress(encoding string, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	r.budget.decoded = size
-	plain := make([]byte, size)
+	plain := r.allocateBody(int(size))
 	if err := z.Reset(bytes.NewReader(body)); err != nil {
 		return nil, err
 	}
 	_, err = io.ReadFull(z, plain)
 	return plain, err
+}
+
+// allocateBody returns memory for the decompressed body, which is valid until the request ends. It is not zeroed.
+func (r *Request) allocateBody(size int) []byte {
+	r.pooledBody = r.h.bodies.Get(size)
+	if r.pooledBody == nil {
+		return make([]byte, size)
+	}
+	return (*r.pooledBody)[:size:size]
 }
 
 // gunzipDeclared decompresses a body in one pass, into memory of the size in its trailer. It returns nil if
@@ -87,7 +96,7 @@ func (r *Request) gunzipDeclared(body []byte, reserved *int64) ([]byte, error) {
 	if err := r.budget.grow(reserved, size); err != nil {
 		return nil, err
 	}
-	plain := make([]byte, size)
+	plain := r.allocateBody(int(size))
 	if !gunzipExactly(plain, body) {
 		return nil, nil
 	}

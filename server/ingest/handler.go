@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -68,6 +69,7 @@ type Handler struct {
 	relabeler  *relabeler.Relabeler
 	dropper    *relabeler.Relabeler // has only the drops; see WithDrops
 	decoders   sync.Pool
+	bodies     bodypool.Pool // decompressed
 	slots      chan struct{}
 	failures   *rejectlog.Logger
 	databases  influxDatabases

@@ -28,6 +28,8 @@ type Request struct {
 	client client
 	// messages, if not nil, receives the batches and stores them later.
 	messages *MessageWriter
+	// pooledBody, if not nil, is the buffer of the decompressed body.
+	pooledBody *[]byte
 
 	dropped       relabeler.Dropped
 	replaced      int   // estimates
@@ -100,6 +102,10 @@ func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
 
 // release returns the request's memory and counts its size.
 func (r *Request) release() {
+	if r.pooledBody != nil {
+		r.h.bodies.Put(r.pooledBody)
+		r.pooledBody = nil
+	}
 	r.budget.release()
 	r.h.metrics.wireBytes.Add(float64(r.budget.wire))
 	r.h.metrics.bodyBytes.Add(float64(r.budget.decoded))

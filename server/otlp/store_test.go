@@ -126,3 +126,16 @@ func TestGaugeExemplarsAreStored(t *testing.T) {
 		require.Contains(t, dump(t, s), `{span_id="00000000000000ab"}`, kind)
 	}
 }
+
+func TestDecompressedBodiesAreReusedSafely(t *testing.T) {
+	plain, want := newIngest(t, nil)
+	compressed, got := newIngest(t, nil)
+	for i := range 4 {
+		document := strings.ReplaceAll(export, "shop", strings.Repeat("x", i+1))
+		body := []byte(strings.Repeat(" ", 100_000-100*i) + document)
+		New(plain, nil).Handle(jsonRequest("", body))
+		New(compressed, nil).Handle(jsonRequest("gzip", fasthttp.AppendGzipBytes(nil, body)))
+	}
+	require.Contains(t, dump(t, got), "xxxx")
+	require.Equal(t, dump(t, want), dump(t, got))
+}

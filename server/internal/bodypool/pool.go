@@ -1,21 +1,21 @@
-package server
+package bodypool
 
 import (
 	"math/bits"
 	"sync"
 )
 
-// Bodies of more than minPooledBody and at most maxPooledBody bytes use pooled buffers.
+// Bodies of more than MinSize and at most MaxSize bytes use pooled buffers.
 const (
 	minPooledShift = 14
 	maxPooledShift = 22
-	minPooledBody  = 1 << minPooledShift
-	maxPooledBody  = 1 << maxPooledShift
+	MinSize        = 1 << minPooledShift
+	MaxSize        = 1 << maxPooledShift
 )
 
-// bodyPool reuses the buffers of request bodies, which would be most of a server's garbage. It has four size classes
+// Pool reuses the buffers of request bodies, which would be most of a server's garbage. It has four size classes
 // per power of two, so a buffer is at most a quarter larger than the memory that is charged for it.
-type bodyPool struct {
+type Pool struct {
 	classes [4 * (maxPooledShift - minPooledShift)]sync.Pool // of *[]byte
 }
 
@@ -26,9 +26,9 @@ func sizeClass(size int) (class, capacity int) {
 	return 4*(shift+2-minPooledShift) + quarters - 4, (quarters + 1) << shift
 }
 
-// get returns an empty buffer with a capacity of at least size, or nil if that size is not pooled.
-func (p *bodyPool) get(size int) *[]byte {
-	if size <= minPooledBody || size > maxPooledBody {
+// Get returns an empty buffer with a capacity of at least size, or nil if that size is not pooled.
+func (p *Pool) Get(size int) *[]byte {
+	if size <= MinSize || size > MaxSize {
 		return nil
 	}
 	class, capacity := sizeClass(size)
@@ -38,8 +38,8 @@ func (p *bodyPool) get(size int) *[]byte {
 	return new(make([]byte, 0, capacity))
 }
 
-// put returns a result of get to the pool.
-func (p *bodyPool) put(buffer *[]byte) {
+// Put returns a result of Get to the pool.
+func (p *Pool) Put(buffer *[]byte) {
 	class, _ := sizeClass(cap(*buffer))
 	p.classes[class].Put(buffer)
 }
