@@ -54,15 +54,24 @@ type layout struct {
 	keys   []string
 	slots  []slot
 	joined []byte
+
+	// shared has the encoded shared labels whose names no slot has. It is valid only if merged is set.
+	shared []byte
+	merged bool
 }
 
 type slot struct {
 	name      string
 	attribute int  // index
 	continues bool // the next slot has the same name
+
+	// merge sets these.
+	sharedEnd int          // the length of the labels in layout.shared that precede the slot
+	sameName  *sharedLabel // nil if no shared label has the name of the slot
 }
 
 func (l *layout) reset() {
+	l.merged = false
 	l.keys = emptied(l.keys)
 	l.slots = emptied(l.slots)
 }
@@ -97,27 +106,50 @@ func (l *layout) arrange(attributes []attribute, names *labelNames) error {
 	return nil
 }
 
-// appendLabels appends the labels of the arranged attributes, merged with the sorted shared labels, to a key.
-func (l *layout) appendLabels(key []byte, attributes []attribute, shared []sharedLabel) []byte {
-	for i := 0; i < len(l.slots); i++ {
-		name, value := l.slots[i].name, attributes[l.slots[i].attribute].value
-		if l.slots[i].continues {
-			value, i = l.join(attributes, i)
-		}
-		for len(shared) > 0 && shared[0].name <= name {
-			if s := &shared[0]; s.name != name {
-				key = appendLabel(key, s.name, s.value)
-			} else if s.overrides || value == "" {
-				value = s.value
+// merge finds the positions of the sorted shared labels among the slots.
+func (l *layout) merge(shared []sharedLabel) {
+	l.shared = l.shared[:0]
+	for i := range l.slots {
+		s := &l.slots[i]
+		s.sameName = nil
+		for ; len(shared) > 0 && shared[0].name <= s.name; shared = shared[1:] {
+			if shared[0].name == s.name {
+				s.sameName = &shared[0]
+			} else {
+				l.shared = appendLabel(l.shared, shared[0].name, shared[0].value)
 			}
-			shared = shared[1:]
 		}
-		key = appendLabel(key, name, value)
+		s.sharedEnd = len(l.shared)
 	}
 	for _, s := range shared {
-		key = appendLabel(key, s.name, s.value)
+		l.shared = appendLabel(l.shared, s.name, s.value)
 	}
-	return key
+	l.merged = true
+}
+
+// appendLabels appends the labels of the arranged attributes, merged with the sorted shared labels, to a key. The caller
+// must clear l.merged when the shared labels change.
+func (l *layout) appendLabels(key []byte, attributes []attribute, shared []sharedLabel) []byte {
+	if !l.merged {
+		l.merge(shared)
+	}
+	copied := 0
+	for i := 0; i < len(l.slots); i++ {
+		s := &l.slots[i]
+		value := attributes[s.attribute].value
+		if s.continues {
+			value, i = l.join(attributes, i)
+		}
+		if s.sameName != nil && (s.sameName.overrides || value == "") {
+			value = s.sameName.value
+		}
+		if s.sharedEnd > copied {
+			key = append(key, l.shared[copied:s.sharedEnd]...)
+			copied = s.sharedEnd
+		}
+		key = appendLabel(key, s.name, value)
+	}
+	return append(key, l.shared[copied:]...)
 }
 
 // join returns the values of all attributes with the label name of slot i, separated by semicolons, and the

@@ -80,6 +80,7 @@ func (t *translator) resource(r resource) {
 
 // enterScope sets t.sharedLabels.
 func (t *translator) enterScope(s *scope) (err error) {
+	t.pointLayout.merged = false
 	t.sharedLabels = append(emptied(t.sharedLabels), t.resourceLabels...)
 	if t.settings.promotesScope(s) {
 		t.sharedLabels, err = t.names.appendScope(t.sharedLabels, s, within(t.attributes, s.attributes))
@@ -248,6 +249,7 @@ func (t *translator) targetInfo(attributes []attribute) {
 	if !t.settings.KeepIdentifyingResourceAttributes {
 		t.targetAttributes = slices.DeleteFunc(t.targetAttributes, func(a attribute) bool { return isIdentifying(a.key) })
 	}
+	t.resourceLayout.merged = false
 	t.sharedLabels = appendIdentity(emptied(t.sharedLabels), attributes)
 	if err := t.setLabels(&t.resourceLayout, t.targetAttributes, t.sharedLabels); err != nil {
 		t.out.warn(fmt.Sprintf("target_info was not stored: resource attribute: %v", err))

@@ -36,15 +36,25 @@ func (f *fields) next() bool {
 	if len(b) == 0 || f.meter.err != nil {
 		return false
 	}
-	if tag := b[0]; tag >= 8 && tag < 0x80 && len(b) >= 2 { // The two most common forms.
-		f.number, f.typ = protowire.Number(tag>>3), protowire.Type(tag&7)
+	if tag := b[0]; tag >= 8 && tag < 0x80 && len(b) >= 2 { // The most common forms.
+		f.number = protowire.Number(tag >> 3)
+		f.typ = protowire.Type(tag & 7)
 		if end := 2 + int(b[1]); f.typ == protowire.BytesType && b[1] < 0x80 && end <= len(b) {
-			f.data, f.rest = b[2:end], b[end:]
+			f.data = b[2:end]
+			f.rest = b[end:]
 			return true
 		}
 		if f.typ == protowire.Fixed64Type && len(b) >= 9 {
-			f.bits, f.rest = binary.LittleEndian.Uint64(b[1:]), b[9:]
+			f.bits = binary.LittleEndian.Uint64(b[1:])
+			f.rest = b[9:]
 			return true
+		}
+		if f.typ == protowire.BytesType && len(b) >= 3 && b[1] >= 0x80 && b[2] < 0x80 { // such as a data point
+			if end := 3 + int(b[1]&0x7f) + int(b[2])<<7; end <= len(b) {
+				f.data = b[3:end]
+				f.rest = b[end:]
+				return true
+			}
 		}
 	}
 	return f.nextOfAnyForm()
