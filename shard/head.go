@@ -3,6 +3,7 @@ package shard
 import (
 	"hash/maphash"
 	"math"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -183,8 +184,11 @@ func (s *Shard) SkipNumbers(no uint32) {
 // keys would cause cache misses. One hash has a secret seed, so clients cannot construct a collision, and a
 // random one is improbable. The outcome of apply must not depend on that seed.
 func (h *head) number(items []Item) {
-	for i := range items {
-		items[i].seeded = h.seededHash(items[i].Key)
+	for group := range slices.Chunk(items, prefetchedKeys) {
+		prefetchKeys(group)
+		for i := range group {
+			group[i].seeded = h.seededHash(group[i].Key)
+		}
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -197,6 +201,23 @@ func (h *head) number(items []Item) {
 	for i := range items {
 		items[i].no = byKey.Find(items[i].Hash, items[i].seeded, nil)
 	}
+}
+
+// prefetchedKeys is a number of typical keys that fit in the first-level CPU cache.
+const prefetchedKeys = 32
+
+// prefetchKeys loads keys into the CPU cache, so that the cache misses overlap. The keys of one shard are scattered
+// across their request, which defeats the hardware prefetcher.
+func prefetchKeys(items []Item) {
+	const line = 64
+	var sum byte
+	for i := range items {
+		key := items[i].Key
+		for at := len(key) - 1; at >= 0; at -= line {
+			sum += key[at] + key[0]
+		}
+	}
+	runtime.KeepAlive(sum) // otherwise the compiler removes the loads
 }
 
 // numberByRefs is number for a batch with references. It looks up only the series whose number is unknown or has ended.
