@@ -22,6 +22,17 @@ const (
 	kindSummary     metricKind = 11
 )
 
+// attributeField returns the number of the field of a data point that has its attributes.
+func (k metricKind) attributeField() protowire.Number {
+	switch k {
+	case kindHistogram:
+		return 9
+	case kindExponential:
+		return 1
+	}
+	return 7
+}
+
 // The values of AggregationTemporality.
 const (
 	temporalityDelta      = 1
@@ -74,6 +85,7 @@ type decoder struct {
 	bounds        []uint64 // the bits of bucket bounds or quantiles
 	text          arena    // formatted attribute values and the labels of exemplars
 	scratch       []byte
+	attributeSets attributeSets
 
 	invalid    int   // data points that are not in points
 	firstErr   error // why the first data point was rejected

@@ -114,14 +114,16 @@ func (d *decoder) addPoint(b []byte, m *metric, in inherited) error {
 }
 
 func (d *decoder) readPoint(b []byte, kind metricKind, p *rawPoint) {
-	p.attributes.from = len(d.attributes)
 	p.exemplars.from = len(d.exemplars)
 	p.dist.bounds.from = len(d.bounds)
 	p.dist.positive.counts.from = len(d.counts)
 	var signs [2][]byte // the positive and negative buckets of an exponential histogram
 	f := d.fields(b)    // As a loop variable, it would be copied in every iteration.
-	for f.next() {
+	attributeField := kind.attributeField()
+	for rest := b; f.next(); rest = f.rest {
 		switch {
+		case f.number == attributeField:
+			p.attributes = d.addPointAttributes(p.attributes, &f, rest)
 		case f.number == 2:
 			p.startNano = f.fixed64()
 		case f.number == 3:
@@ -144,7 +146,6 @@ func (d *decoder) readPoint(b []byte, kind metricKind, p *rawPoint) {
 			d.exponentialField(&f, p)
 		}
 	}
-	p.attributes.to = len(d.attributes)
 	p.exemplars.to = len(d.exemplars)
 	p.dist.bounds.to = len(d.bounds)
 	p.dist.positive.counts.to = len(d.counts)
@@ -163,8 +164,6 @@ func (d *decoder) numberField(f *fields, p *rawPoint) {
 		d.addExemplar(f.bytes())
 	case 6:
 		p.value, p.hasValue = float64(int64(f.fixed64())), true
-	case 7:
-		d.addAttribute(f.bytes())
 	case 8:
 		p.flags = f.varint()
 	}
@@ -178,8 +177,6 @@ func (d *decoder) histogramField(f *fields, p *rawPoint) {
 		d.bounds = f.appendNumbers(d.bounds, protowire.Fixed64Type)
 	case 8:
 		d.addExemplar(f.bytes())
-	case 9:
-		d.addAttribute(f.bytes())
 	case 10:
 		p.flags = f.varint()
 	}
@@ -187,8 +184,6 @@ func (d *decoder) histogramField(f *fields, p *rawPoint) {
 
 func (d *decoder) exponentialField(f *fields, p *rawPoint) {
 	switch f.number {
-	case 1:
-		d.addAttribute(f.bytes())
 	case 6:
 		p.dist.scale = f.sint32()
 	case 7:
@@ -204,8 +199,6 @@ func (d *decoder) summaryField(f *fields, p *rawPoint) {
 	switch f.number {
 	case 6:
 		d.addQuantile(f.bytes())
-	case 7:
-		d.addAttribute(f.bytes())
 	case 8:
 		p.flags = f.varint()
 	}
