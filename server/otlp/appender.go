@@ -51,8 +51,7 @@ func (a *appender) resetBatch() {
 }
 
 // add adds a sample of a data point with its exemplars, which it sorts. The key must be from a.keys.
-func (a *appender) add(key []byte, s sample, exemplars []model.Exemplar) {
-	series := a.beginSeries(key)
+func (a *appender) add(key []byte, s *sample, exemplars []model.Exemplar) {
 	source := &a.points[s.point]
 	a.fail(a.merge(key, s))
 	if len(exemplars) > 0 {
@@ -63,16 +62,15 @@ func (a *appender) add(key []byte, s sample, exemplars []model.Exemplar) {
 			a.batch.Exemplars = push(a.meter, a.batch.Exemplars, e)
 		}
 	}
-	a.endSeries(series, source)
+	a.endSeries(key, source)
 }
 
 // addInfo adds a series with the value 1 at the given times. The key must be from a.keys.
 func (a *appender) addInfo(key []byte, times []int64) {
-	series := a.beginSeries(key)
 	for _, t := range times {
 		a.appendFloat(t, 0, 1)
 	}
-	a.endSeries(series, nil)
+	a.endSeries(key, nil)
 }
 
 func (a *appender) appendFloat(t, start int64, v float64) {
@@ -82,20 +80,23 @@ func (a *appender) appendFloat(t, start int64, v float64) {
 	b.V = append(b.V, v)
 }
 
-func (a *appender) beginSeries(key []byte) model.BatchSeries {
+// endSeries adds a series with the samples and exemplars since the previous one, unless there are none. It stores the
+// batch if that is full.
+func (a *appender) endSeries(key []byte, source *point) {
 	b := &a.batch
-	return model.BatchSeries{Key: key, From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
-}
-
-// endSeries adds s to the batch unless it is empty, and stores the batch if it is full.
-func (a *appender) endSeries(s model.BatchSeries, source *point) {
-	b := &a.batch
-	s.To, s.HTo, s.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
-	if s.To > s.From || s.HTo > s.HFrom || s.ETo > s.EFrom {
-		b.Series = append(b.Series, s)
+	previous := &model.BatchSeries{}
+	if len(b.Series) > 0 {
+		previous = &b.Series[len(b.Series)-1]
+	}
+	if len(b.T) > previous.To || len(b.Hist) > previous.HTo || len(b.Exemplars) > previous.ETo {
+		s := extend(&b.Series)
+		s.Key = key
+		s.From, s.To = previous.To, len(b.T)
+		s.HFrom, s.HTo = previous.HTo, len(b.Hist)
+		s.EFrom, s.ETo = previous.ETo, len(b.Exemplars)
 		a.sources = append(a.sources, source)
 	}
-	a.size += len(s.Key)
+	a.size += len(key)
 	if len(b.T)+len(b.Hist) >= batchSamples || a.size >= batchBytes {
 		a.flush()
 	}
@@ -126,7 +127,7 @@ func (a *appender) reject(p *point, key []byte, reason error) {
 // skip rejects a data point instead of adding its only sample. The key must be from a.keys.
 func (a *appender) skip(p *point, key []byte, reason error) {
 	a.reject(p, key, reason)
-	a.endSeries(a.beginSeries(key), p)
+	a.endSeries(key, p)
 }
 
 // warn sets the warning of the response, unless there is one.

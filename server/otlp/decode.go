@@ -130,6 +130,7 @@ func (d *decoder) decode(body []byte) error {
 // resourceMetrics, like the methods for the nested messages, reads the message twice, because the fields
 // that data points inherit may follow them.
 func (d *decoder) resourceMetrics(b []byte) {
+	prefetch(b)
 	r := resource{attributes: span{from: len(d.attributes)}, scopes: span{from: len(d.scopes)}}
 	scopeField := protowire.Number(1000) // deprecated, and only used if there is no field 2
 	for f := d.fields(b); f.next(); {

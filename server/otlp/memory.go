@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"runtime"
 	"slices"
 	"unsafe"
 )
@@ -48,6 +49,25 @@ func push[T any](m *meter, s []T, v T) []T {
 		s = append(make([]T, 0, 2*len(s)), s...)
 	}
 	return append(s, v)
+}
+
+// extend appends a zero element to a slice, and returns it. Setting its fields is faster than appending a struct that was
+// just built, because the CPU cannot copy that until all earlier stores have reached the cache.
+func extend[T any](s *[]T) *T {
+	var zero T
+	*s = append(*s, zero)
+	return &(*s)[len(*s)-1]
+}
+
+// prefetch loads the start of a message into the CPU cache, so that the cache misses overlap. They cannot while the
+// message is scanned, because the position of each field depends on the previous one.
+func prefetch(b []byte) {
+	const line, maxBytes = 64, 128 << 10
+	var sum byte
+	for i := 0; i < min(len(b), maxBytes); i += line {
+		sum += b[i]
+	}
+	runtime.KeepAlive(sum) // otherwise the compiler removes the loads
 }
 
 // emptied returns s with a length of 0, and without references to a request's body.

@@ -18,7 +18,7 @@ import (
 // series after relabeling and the same timestamp, merge replaces it: deltas with their sum, and other
 // samples with the later one. An earlier sample that is already stored is overwritten, so a retry of
 // the request has the same result.
-func (a *appender) merge(key []byte, s sample) error {
+func (a *appender) merge(key []byte, s *sample) error {
 	p := &a.points[s.point]
 	id, err := a.request.SampleID(key, p.t)
 	if err != nil {
@@ -36,11 +36,10 @@ func (a *appender) merge(key []byte, s sample) error {
 	}
 	old, seen := a.samples.find(id)
 	if seen {
-		if err := a.combine(key, *old, &s); err != nil {
+		if err := a.combine(key, *old, s); err != nil {
 			return err
 		}
 	}
-	s.id = id
 	if seen && old.entry >= a.flushed && old.native == s.native {
 		s.entry = old.entry
 		a.replace(s)
@@ -48,11 +47,14 @@ func (a *appender) merge(key []byte, s sample) error {
 		s.entry = a.flushed + len(a.batch.Series)
 		a.appendSample(s)
 	}
-	*old = s
+	old.v = s.v // A copy of the struct would be slower; see extend.
+	old.entry = s.entry
+	old.point = s.point
+	old.native = s.native
 	return nil
 }
 
-func (a *appender) appendSample(s sample) {
+func (a *appender) appendSample(s *sample) {
 	p := &a.points[s.point]
 	if s.native {
 		a.batch.Hist = append(a.batch.Hist, a.histogramSample(p))
@@ -62,7 +64,7 @@ func (a *appender) appendSample(s sample) {
 }
 
 // replace overwrites the sample of the series s.entry, which is in the batch.
-func (a *appender) replace(s sample) {
+func (a *appender) replace(s *sample) {
 	b, p := &a.batch, &a.points[s.point]
 	i := s.entry - a.flushed
 	a.sources[i] = p

@@ -21,9 +21,10 @@ type sample struct {
 // sampleSet has the samples of a request by ID. It is a hash table with linear probing, whose slots are small
 // enough to stay in the CPU cache. With a Go map, every sample causes a cache miss.
 type sampleSet struct {
-	seed  maphash.Seed
-	all   []sample
-	slots []uint32 // 1 + an index in all, or 0 if the slot is empty
+	seed maphash.Seed
+	all  []sample
+	// A slot is 0 if it is empty. Its bits below len(slots) are 1 + an index in all, and the others are from the hash.
+	slots []uint32
 }
 
 // init empties the set, and makes room for n samples.
@@ -42,14 +43,18 @@ func (s *sampleSet) init(m *meter, seed maphash.Seed, n int) {
 // find returns the sample with the given ID, which the caller may replace. If the set has none, it adds
 // an empty one.
 func (s *sampleSet) find(id ingest.SampleID) (_ *sample, existed bool) {
-	for i := maphash.Comparable(s.seed, id); ; i++ {
-		slot := &s.slots[i&uint64(len(s.slots)-1)]
+	hash := maphash.Comparable(s.seed, id)
+	mask := uint32(len(s.slots) - 1)
+	tag := uint32(hash) &^ mask
+	for i := uint32(hash); ; i++ {
+		slot := &s.slots[i&mask]
 		if *slot == 0 {
-			s.all = append(s.all, sample{id: id})
-			*slot = uint32(len(s.all))
-			return &s.all[*slot-1], false
+			added := extend(&s.all)
+			added.id = id
+			*slot = tag | uint32(len(s.all))
+			return added, false
 		}
-		if found := &s.all[*slot-1]; found.id == id {
+		if found := &s.all[*slot&mask-1]; *slot&^mask == tag && found.id == id {
 			return found, true
 		}
 	}

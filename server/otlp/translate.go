@@ -165,7 +165,7 @@ func (t *translator) point(i int, kind metricKind, f *family) {
 			return
 		}
 		t.distributions[p.distribution].native = h
-		t.out.add(key, sample{point: int32(i), v: h.Sum, native: true}, exemplars)
+		t.out.add(key, &sample{point: int32(i), v: h.Sum, native: true}, exemplars)
 	}
 }
 
@@ -173,7 +173,7 @@ func (t *translator) float(i int, key []byte, v float64, exemplars []model.Exemp
 	if t.points[i].stale {
 		v = math.Float64frombits(value.StaleNaN)
 	}
-	t.out.add(key, sample{point: int32(i), v: v}, exemplars)
+	t.out.add(key, &sample{point: int32(i), v: v}, exemplars)
 }
 
 func (t *translator) summary(i int, f *family) {
