@@ -107,6 +107,7 @@ func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
 	page.Configure(s.Config)
 	r := l.fetch(page, s, tx)
 	defer r.Release()
+	duration := time.Since(start) // before Skip, which can wait for other nodes
 	if l.shared.ctx.Err() != nil || r.Err != nil && tx.Skip(r) {
 		return
 	}
@@ -115,7 +116,6 @@ func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
 		lastError = fmt.Errorf("%.*v", MaxErrorLength, r.Err)
 		l.logger.Debug("Scrape failed", "target", l.target.Target, "err", lastError)
 	}
-	duration := time.Since(start)
 	l.target.Report(tx.Time(), duration, lastError)
 	l.shared.metrics.count(r)
 	r.AddReport(duration, l.timeout)
