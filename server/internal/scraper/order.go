@@ -21,6 +21,9 @@ const (
 	renewalTime = time.Second
 	// confirmTimeout limits one request for the confirmation of a grant.
 	confirmTimeout = 2 * time.Second
+	// electionTime is the minimum time that a scrape waits for its confirmation, even if that delays the next one. It covers an
+	// election and the new leader's first round, which waits for the failed node.
+	electionTime = 5 * time.Second
 	// maxSetback is the largest step back of the clock after which scrapes are discarded until the clock has caught
 	// up. After a larger one, the outage would do more harm than samples that overlap with earlier ones.
 	maxSetback = time.Minute
@@ -78,7 +81,7 @@ func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestam
 		return errMoved
 	}
 	untilNext := start.time.Add(target.Interval()).Sub(o.Now())
-	return t.confirmGrant(start.unit, start.grant, max(untilNext, renewalTime))
+	return t.confirmGrant(start.unit, start.grant, max(untilNext, electionTime))
 }
 
 // confirmGrant returns nil if this node had a unit at some time after the call, within a timeout of at least renewalTime. The

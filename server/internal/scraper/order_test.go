@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,5 +98,30 @@ func TestResumedMachineDoesNotTrustItsLease(t *testing.T) {
 		f := newTermFixture(t, &resumed{granting{grants: map[uint64]uint64{unitOf(target.Target): 1}, err: model.ErrUnavailable}, time.Now()})
 		require.Empty(t, f.scrape(target, "a"))
 		require.Equal(t, skipUnconfirmed, f.scraper.skips.last(target).reason)
+	})
+}
+
+// electing is a cluster that has no leader until a given time.
+type electing struct {
+	granting
+	until time.Time
+}
+
+func (e *electing) Confirm(ctx context.Context, id, grant uint64) (bool, error) {
+	if time.Now().Before(e.until) {
+		return false, model.ErrUnavailable
+	}
+	return e.granting.Confirm(ctx, id, grant)
+}
+
+func TestScrapeSurvivesElectionBeyondItsInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := newTarget("a")
+		cluster := &electing{until: time.Now().Add(4 * time.Second)}
+		cluster.granting = granting{grants: map[uint64]uint64{unitOf(target.Target): 1}, doubtful: true}
+		f := newTermFixture(t, cluster)
+		due := f.now
+		respondSlowly := func() { f.now = f.now.Add(target.Interval() - time.Second) }
+		require.Equal(t, []int64{due.UnixMilli()}, f.scrapeAt(target, respondSlowly, due, "a 1\n"))
 	})
 }
