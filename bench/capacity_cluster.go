@@ -134,7 +134,7 @@ func measureScrapingCluster(ctx context.Context, out *report, binary, serveArgs 
 	if err != nil {
 		return 0, err
 	}
-	series, err = headSeries(ctx, c.nodes[0])
+	series, err = awaitHeadSeries(ctx, c.nodes[0])
 	if err != nil {
 		return 0, err
 	}
@@ -179,6 +179,7 @@ func fillByScraping(ctx context.Context, p *peers.Process, targets *podTargets, 
 		}
 		stored = series
 		grown = time.Now()
+		fmt.Fprintf(os.Stderr, "%d series, %d targets\n", stored, len(targets.groups))
 		scraped := int64(stored / seriesPerTarget)
 		early := min(scraped+limit/earlyBytesPerTarget, limit/nearlyFullBytesPerTarget)
 		want := max(early, scraped+max(1, limit/lateBytesPerTarget))
@@ -193,6 +194,17 @@ func fillByScraping(ctx context.Context, p *peers.Process, targets *podTargets, 
 func headSeries(ctx context.Context, p *peers.Process) (int, error) {
 	series, err := counter(ctx, p.Base, "strandline_head_series")
 	return int(series), err
+}
+
+// awaitHeadSeries retries headSeries for up to targetsTimeout, because a full node can reject the request.
+func awaitHeadSeries(ctx context.Context, p *peers.Process) (int, error) {
+	began := time.Now()
+	for {
+		series, err := headSeries(ctx, p)
+		if err == nil || time.Since(began) > targetsTimeout || !clock.Sleep(ctx, clock.Real{}, targetsPollInterval) {
+			return series, err
+		}
+	}
 }
 
 type activeTarget struct {

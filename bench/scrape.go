@@ -70,6 +70,7 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	out.printf("\n20 targets resemble node-exporter, 20 cAdvisor (HTTPS, timestamps and long labels), and a large one kube-state-metrics.\n" +
 		"All respond with gzip. The servers run at the same time with their default settings, except that Strandline does not store its\n" +
 		"own metrics. Memory is the peak since startup. The run ends before Strandline or Prometheus writes a block.\n")
+	defer run.printSummary(out) // also after a failure, for the measurements that are complete
 	for _, scenario := range scenarios {
 		if err := run.compare(ctx, out, scenario); err != nil {
 			return fmt.Errorf("%s: %w", scenario.name, err)
@@ -80,10 +81,13 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 			return fmt.Errorf("capacity: %w", err)
 		}
 	}
+	return nil
+}
+
+func (r *scrapeRun) printSummary(out *report) {
 	out.printf("\n## Summary\n")
 	out.table("Strandline", "Result", "Target")
-	out.printf("%s", strings.Join(run.summary, ""))
-	return nil
+	out.printf("%s", strings.Join(r.summary, ""))
 }
 
 // measureCapacity fills a scraping cluster whose nodes have a memory limit in MiB.
@@ -92,8 +96,11 @@ func (r *scrapeRun) measureCapacity(ctx context.Context, out *report, limit int6
 		return err
 	}
 	series, err := measureScrapingCluster(ctx, out, r.strandline.Binary, r.serveArgs, limit<<20, r.dir)
+	if err != nil {
+		return err
+	}
 	r.summarize("Series in a scraping cluster with %d MiB per node | %d | 2000000 with 2048 MiB", limit, series)
-	return err
+	return nil
 }
 
 // summarize adds a row to the summary.
