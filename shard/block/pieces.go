@@ -18,6 +18,14 @@ const (
 	directoryHead  = len(directoryStart) + 4
 )
 
+// The cache key of decoded postings is their offset. Other data about them adds one of these to it. No other piece
+// starts there, because a value and its postings take at least four bytes.
+const (
+	directoryKey = 1 + iota // see Reader.piecesOf
+	unionKey                // see Reader.Has
+	valuesKey               // see Reader.valuesOf
+)
+
 // piece is some values of a label with their postings.
 type piece struct {
 	place
@@ -28,7 +36,7 @@ type piece struct {
 
 // piecesOf returns the pieces of a section of postings.
 func (r *Reader) piecesOf(p place) ([]piece, error) {
-	return cached(r, p.off+1, func() (pieces []piece, size int, err error) { // no section begins there
+	return cached(r, p.off+directoryKey, func() (pieces []piece, size int, err error) {
 		pieces, err = r.readDirectory(p)
 		for i := range pieces {
 			size += 48 + len(pieces[i].from)

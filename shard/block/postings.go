@@ -67,7 +67,7 @@ func (r *Reader) Has(name string) ([]uint32, error) {
 	if !ok {
 		return nil, nil
 	}
-	return cached(r, section.off+2, func() (all []uint32, _ int, _ error) { // no section starts there
+	return cached(r, section.off+unionKey, func() (all []uint32, _ int, _ error) {
 		err := r.eachValue(name, "", func(_ string, ids []uint32) (bool, error) {
 			all = append(all, ids...)
 			return true, nil
@@ -181,8 +181,7 @@ func (r *Reader) postingsOf(at *piece, first bool) (*postings, error) {
 
 // valuesOf is postingsOf for a caller that does not use postings.list.
 func (r *Reader) valuesOf(at *piece, first bool) (*postings, error) {
-	// No piece starts at this offset, and piecesOf uses the previous one.
-	return cached(r, at.off+2, func() (*postings, int, error) {
+	return cached(r, at.off+valuesKey, func() (*postings, int, error) {
 		p, err := r.readPostings(at, first)
 		if err != nil {
 			return nil, 0, err
