@@ -71,7 +71,8 @@ type heapFixture struct {
 }
 
 func startHeapFixture(t *testing.T) *heapFixture {
-	f := &heapFixture{member: member{"n1", new(atomic.Pointer[Scraper])}, now: time.Now(),
+	// A first scrape within timeTolerance of the stopped clock would get a later timestamp than the following ones.
+	f := &heapFixture{member: member{"n1", new(atomic.Pointer[Scraper])}, now: time.Now().Add(-2 * timeTolerance),
 		paused: make(chan struct{}), resumed: make(chan struct{}), moved: make(chan struct{})}
 	f.move = sync.OnceFunc(func() { close(f.moved) })
 	f.respond(writeSeries)
