@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,36 +34,53 @@ import (
 // divergedDir is where, in the data folder, the states of such replicas lie.
 const divergedDir = "diverged"
 
-// contradicts tells whether an entry of a leader of a term is another than the one that was
-// applied here. All that was applied is in the log of every leader of that term or a later one.
-func (g *group) contradicts(theirs raftlog.Position, term uint64) bool {
-	r, applied := g.started.Load(), g.fsm.position()
-	if r == nil || theirs.Index == 0 || theirs.Index > applied.Index || term < r.CurrentTerm() {
+// contradicts reports whether this replica has applied an entry with the same index and another term.
+func (g *group) contradicts(theirs raftlog.Position) bool {
+	applied := g.fsm.position()
+	if theirs.Index == 0 || theirs.Index > applied.Index {
 		return false
 	}
 	ours := raft.Log{Term: applied.Term}
 	if theirs.Index < applied.Index && g.cached.GetLog(theirs.Index, &ours) != nil {
-		return false // the log has let go of it
+		return false // it has been truncated
 	}
 	return ours.Term != theirs.Term
 }
 
-// RejectDiverged returns nil if a leader's request agrees with the applied entries. Logs that share an entry also
-// share all earlier ones, so it compares only the last entry that both have.
+// lastContradiction returns the last entry of a request that contradicts an applied one. Comparing only the last common entry
+// is not sufficient: after a node has lost its votes, two leaders can have written the same index in the same term.
+func (g *group) lastContradiction(r *raft.AppendEntriesRequest) (_ raftlog.Position, found bool) {
+	for _, e := range slices.Backward(r.Entries) {
+		if theirs := (raftlog.Position{Term: e.Term, Index: e.Index}); g.contradicts(theirs) {
+			return theirs, true
+		}
+	}
+	previous := raftlog.Position{Term: r.PrevLogTerm, Index: r.PrevLogEntry}
+	return previous, g.contradicts(previous)
+}
+
+// RejectDiverged returns nil if a leader's request agrees with the applied entries, or if Raft will reject it for its term.
 func (g *group) RejectDiverged(command any) error {
 	var theirs raftlog.Position
 	var term uint64
+	var diverged bool
 	switch r := command.(type) {
 	case *raft.AppendEntriesRequest:
-		term, theirs = r.Term, raftlog.Position{Term: r.PrevLogTerm, Index: r.PrevLogEntry}
-		if applied := g.fsm.consumed(); applied > r.PrevLogEntry && len(r.Entries) > 0 {
-			e := r.Entries[min(applied-r.PrevLogEntry, uint64(len(r.Entries)))-1]
-			theirs = raftlog.Position{Term: e.Term, Index: e.Index}
-		}
+		term = r.Term
+		theirs, diverged = g.lastContradiction(r)
 	case *raft.InstallSnapshotRequest:
-		term, theirs = r.Term, raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex}
+		term = r.Term
+		theirs = raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex}
+		diverged = g.contradicts(theirs)
 	}
-	if !g.contradicts(theirs, term) {
+	if !diverged {
+		return nil
+	}
+	r := g.started.Load()
+	if r == nil { // The current term is not known yet. The leader retries.
+		return raftlog.ErrDiverged
+	}
+	if term < r.CurrentTerm() {
 		return nil
 	}
 	g.quarantine(fmt.Sprintf("the leader's entry %d differs from the one that this replica applied", theirs.Index), theirs)

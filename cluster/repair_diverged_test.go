@@ -189,3 +189,21 @@ func TestStateOfAnotherLeader(t *testing.T) {
 		}
 	})
 }
+
+// After a fork, two logs can agree on the term of an entry, and differ before it.
+func TestContradictionBeforeCommonEntry(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		c.checkAll()
+		_, follower := c.leaderOf(0)
+		g := c.nodes[follower].node.groups.get(0)
+		at := g.fsm.position()
+		entries := []*raft.Log{{Index: at.Index - 1, Term: at.Term - 1}, {Index: at.Index, Term: at.Term}}
+		err := g.RejectDiverged(&raft.AppendEntriesRequest{Term: g.raft.CurrentTerm(), PrevLogEntry: at.Index - 2, Entries: entries})
+		if !errors.Is(err, raftlog.ErrDiverged) {
+			t.Fatalf("got error %v, want %v", err, raftlog.ErrDiverged)
+		}
+		c.await("equal replicas", c.equal)
+	})
+}
