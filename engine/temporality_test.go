@@ -140,3 +140,20 @@ func windowStarts(t *testing.T, db *DB) (starts []int64) {
 	}
 	return starts
 }
+
+func TestFeedHasPlainStartsAfterAnotherWasClosed(t *testing.T) {
+	f := newFixture(t, Options{})
+	first, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
+	require.NoError(t, err)
+	first.Close()
+	feed, err := f.DB.Subscribe(t.Context(), &model.FeedRequest{})
+	require.NoError(t, err)
+	defer feed.Close()
+	f.append(withTemporality(temporality.Delta, 0, 10))
+	var batch model.FeedBatch
+	require.NoError(t, feed.Poll(&batch))
+	require.Len(t, batch.Samples, 2)
+	for _, s := range batch.Samples {
+		require.Equal(t, start.UnixMilli(), s.ST)
+	}
+}

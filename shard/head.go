@@ -73,6 +73,8 @@ type head struct {
 	usage     struct{ series, bytes, samples atomic.Int64 } // see SeriesUsage and SampleBytes
 
 	publishedHistory atomic.Pointer[HistoryUsage] // mu.history, for Shard.History
+
+	plainStarts bool // see Options.PlainStarts
 }
 
 // Counts are totals since the shard was opened.

@@ -112,8 +112,6 @@ type watching struct {
 	gathered []gathered          // scratch of takeLocked
 	delta    Delta               // for sinks to look at
 	wake     []Sink              // to be woken by whoever applies next
-
-	plainStarts bool // see Options.PlainStarts
 }
 
 // Watch hands everything that is applied to matching series from now on to sink, until Unwatch. A
@@ -331,7 +329,7 @@ func (h *head) dirtyLocked(w *Watch) {
 func (h *head) gatherLocked(x *series, t, st int64, v float64, hist *model.HistogramSample) {
 	wt := &h.mu.watch
 	wt.log = append(wt.log, model.FeedSample{Series: x.no, T: t, ST: st, V: v, Hist: hist})
-	if wt.plainStarts {
+	if h.plainStarts {
 		removeFeedTemporality(&wt.log[len(wt.log)-1])
 	}
 	wt.urgent = wt.urgent || x.watched == urgently
