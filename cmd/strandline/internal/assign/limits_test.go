@@ -47,7 +47,7 @@ func TestUnhealthyNodeKeepsWhatDoesNotFitElsewhere(t *testing.T) {
 		n.measure(2000)
 		n.penalize("n1", 1, 1)
 		n.penalize("n2", 1, 1)
-		n.after(time.Minute, "6 6 18")
+		n.after(time.Minute, "5 5 20")
 	})
 }
 
@@ -57,7 +57,7 @@ func TestPreviousReleaseIsAssumedToHaveTheSameCapacity(t *testing.T) {
 		n.measure(2000)
 		n.penalize("n1", 1, 1)
 		n.penalize("n2", 1, 1)
-		n.after(time.Minute, "6 6 18")
+		n.after(time.Minute, "5 5 20")
 	})
 }
 

@@ -206,7 +206,11 @@ func (p *placement) place() {
 
 // promote moves a unit to a more preferred node, if one has memory for it.
 func (p *placement) promote() {
-	if n := p.firstFit(p.outcome.tiers[:p.tier()], optionalFill); n != nil {
+	fill := optionalFill
+	if p.owner.fitness.penalty > 0 { // The unit may not work at all there, for example because the disk is full.
+		fill = 1
+	}
+	if n := p.firstFit(p.outcome.tiers[:p.tier()], fill); n != nil {
 		p.moveTo(n)
 	}
 }
