@@ -74,7 +74,7 @@ func (d *deployment) scrapeMemoryRatio(s *strandline) float64 {
 // fill gives the ballast its series, and checks that they have the intended size.
 func (d *deployment) fill() {
 	d.targets.filled.Store(true)
-	d.awaitBallast(d.nodes[0])
+	d.awaitBallast(d.nodes[0], 0)
 	var fill float64
 	for _, n := range d.nodes {
 		fill += d.scrapeMemoryRatio(&n.strandline) / float64(len(d.nodes)-1)
@@ -83,8 +83,17 @@ func (d *deployment) fill() {
 	require.Greater(d.t, fill, 0.7)
 }
 
-// awaitBallast waits until a node returns a new successful scrape of each target.
-func (d *deployment) awaitBallast(n *rehearsalNode) {
+// awaitBallast waits until a node returns a new successful scrape of as many targets as fit without a number of failed nodes.
+// The cluster is sized for one failure, so that is all of them unless there are more.
+func (d *deployment) awaitBallast(n *rehearsalNode, failed int) {
+	perNode := int(float64(ballastTargets()) / float64(len(d.nodes)-1) / ballastFill)
+	want := min(ballastTargets(), perNode*(len(d.nodes)-failed))
 	expr := fmt.Sprintf(`up{job="ballast"} == 1 and timestamp(up{job="ballast"}) > %d / 1000`, time.Now().UnixMilli())
-	d.await("a scrape of all ballast targets", func() error { return expectSeries(d.t, n.base, expr, ballastTargets()) })
+	d.await("a scrape of the ballast targets", func() error {
+		got, err := instant(d.t.Context(), n.base, expr, time.Now().UnixMilli())
+		if err == nil && len(got) < want {
+			return fmt.Errorf("got %d targets, want at least %d: %v", len(got), want, got)
+		}
+		return err
+	})
 }

@@ -185,7 +185,7 @@ func (s *scene) changeConfiguration() (heal func()) {
 	for i, n := range s.nodes {
 		if i == len(s.nodes)/2 {
 			s.stop(n)
-			s.awaitBallast(s.nodes[0])
+			s.awaitBallast(s.nodes[0], 0)
 			s.launch(n)
 			s.awaitReady(n)
 		} else {

@@ -19,6 +19,7 @@ type scene struct {
 	victims []*rehearsalNode
 	// lostZone is the zone in which replicas are unavailable. Further replicas can fail only there.
 	lostZone string
+	failed   int // the number of victims in that zone
 
 	serving     []*rehearsalNode // must accept writes and return them; empty if the store is unavailable
 	expected    []builtInAlert   // must reach Alertmanager before the faults are healed
@@ -167,6 +168,7 @@ func (s *scene) pickReplica(preferences ...[]*rehearsalNode) *rehearsalNode {
 	}
 	victim := s.pick(preferences...)
 	s.lostZone = victim.zone
+	s.failed++
 	s.excuse(victim)
 	return victim
 }

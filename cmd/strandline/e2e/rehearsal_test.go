@@ -37,7 +37,7 @@ func TestRehearsal(t *testing.T) {
 	require.NoError(t, err)
 	d := deploy(t)
 	r := &rehearsal{deployment: d, samples: startSampleLedger(d), deltas: startDeltaLedger(d)}
-	r.awaitService(r.nodes)
+	r.awaitService(r.nodes, 0)
 
 	// The choice of nodes depends on the cluster's state, so it has its own source, and cannot change the schedule.
 	order := rand.New(rand.NewPCG(*rehearsalSeed, 0))
@@ -54,7 +54,7 @@ func TestRehearsal(t *testing.T) {
 
 	r.logf("checking the ledgers")
 	r.standby.unreachable.Store(false)
-	r.awaitService(r.nodes)
+	r.awaitService(r.nodes, 0)
 	r.alerts.endConditions()
 	r.deltas.stop()
 	r.samples.stopWriting()
@@ -86,7 +86,7 @@ func (r *rehearsal) play(rng *rand.Rand, faults []rehearsalFault) {
 	}
 	injected := time.Now()
 	if len(s.serving) > 0 {
-		r.awaitService(s.serving)
+		r.awaitService(s.serving, s.failed)
 	}
 	for _, want := range s.expected {
 		r.await(fmt.Sprint("the built-in alert ", want), func() error { return r.alerts.hasBuiltIn(want) })
@@ -111,7 +111,8 @@ func (r *rehearsal) play(rng *rand.Rand, faults []rehearsalFault) {
 }
 
 // awaitService waits until the given nodes accept writes and return them, and until new conditions are alerted on.
-func (r *rehearsal) awaitService(nodes []*rehearsalNode) {
+// failed is the number of nodes that cannot scrape.
+func (r *rehearsal) awaitService(nodes []*rehearsalNode, failed int) {
 	episode := r.alerts.nextEpisode()
 	r.samples.awaitWritesAndReads(nodes)
 	r.await(fmt.Sprint("the alerts of episode ", episode), r.alerts.allArrived)
@@ -119,7 +120,7 @@ func (r *rehearsal) awaitService(nodes []*rehearsalNode) {
 		expr := fmt.Sprintf(series, episode)
 		r.await(expr, func() error { return expectSeries(r.t, nodes[0].base, expr, conditionGroups) })
 	}
-	r.awaitBallast(nodes[0])
+	r.awaitBallast(nodes[0], failed)
 	r.logf("episode %d is complete; serving: %s", episode, strings.Trim(fmt.Sprint(nodes), "[]"))
 }
 
