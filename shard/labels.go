@@ -62,6 +62,9 @@ func (c labelNames) hasAll(_ context.Context, r *block.Reader) (bool, error) {
 	if err != nil || !slices.ContainsFunc(names, c.lacks) {
 		return err == nil, err
 	}
+	if c.filters() { // All series match.
+		return false, nil
+	}
 	names, err = r.NamesOf(c.matchers)
 	return !slices.ContainsFunc(names, c.lacks), err
 }
