@@ -15,6 +15,7 @@ import (
 type temporalityLevel struct {
 	first   sync.Once
 	failure atomic.Pointer[string] // the reason why the last attempt failed, if it did
+	warned  atomic.Bool            // see warnOfPlainReplicas
 }
 
 // prepareTemporality returns the batch to store in place of b, which it does not modify.
@@ -53,8 +54,17 @@ func (db *DB) prepareTemporalityEarly(b *model.Batch) (*model.Batch, error) {
 // only after all nodes have confirmed that they support it.
 func (db *DB) recordsTemporality() bool { return db.set.Level() >= LevelWebhooksAndTemporality }
 
+// warnOfPlainReplicas logs once if this node hides the temporality from a cluster that can store it.
+func (db *DB) warnOfPlainReplicas() {
+	hides := db.opts.Replicate != nil && !db.opts.ReadTemporality && db.recordsTemporality()
+	if hides && !db.temporality.warned.Swap(true) {
+		db.opts.Logger.Warn("this node ignores the temporality that the cluster stores, so its results for deltas can differ from those of other nodes; set engine.Options.ReadTemporality")
+	}
+}
+
 // retryTemporalityLevel is the background task of temporalityLevel.
 func (db *DB) retryTemporalityLevel(ctx context.Context) error {
+	db.warnOfPlainReplicas()
 	if db.temporality.failure.Load() != nil && !db.recordsTemporality() {
 		db.raiseTemporalityLevel(ctx)
 	}
