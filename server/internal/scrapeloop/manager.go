@@ -22,6 +22,8 @@ type Target struct {
 	*scrape.Target
 	// Job is the name of its job, which can differ from its job label.
 	Job string
+	// Ordinal distinguishes the active targets of a job that have the same URL. A new target gets the lowest unused one.
+	Ordinal int
 }
 
 // Storage receives the scrapes. It is called concurrently for different targets.

@@ -81,6 +81,7 @@ func (p *pool) sync(groups []*targetgroup.Group, seed uint64) {
 	start := time.Now()
 	job := p.settings.Load().Job
 	loops, list, failures := p.relabel(job.Config, groups)
+	p.assignOrdinals(loops)
 	p.configure(job, len(loops))
 	p.listing.Store(list)
 	for hash, l := range p.loops {
@@ -95,6 +96,31 @@ func (p *pool) sync(groups []*targetgroup.Group, seed uint64) {
 	}
 	p.loops = loops
 	p.shared.metrics.synced(p.name, len(loops), failures, time.Since(start))
+}
+
+// assignOrdinals sets Target.Ordinal for the loops that are not running yet.
+func (p *pool) assignOrdinals(loops map[uint64]*loop) {
+	type slot struct {
+		url     string
+		ordinal int
+	}
+	used := map[slot]bool{}
+	var added []*loop
+	for hash, l := range loops {
+		if p.loops[hash] == nil {
+			added = append(added, l)
+		} else {
+			used[slot{l.url, l.target.Ordinal}] = true
+		}
+	}
+	next := map[string]int{} // by URL
+	for _, l := range added {
+		for used[slot{l.url, next[l.url]}] {
+			next[l.url]++
+		}
+		l.target.Ordinal = next[l.url]
+		next[l.url]++
+	}
 }
 
 // relabel returns a loop for each distinct target, which is the existing one if possible, and the number of invalid targets.

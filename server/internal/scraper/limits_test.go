@@ -174,7 +174,9 @@ func TestRejectedTargetHasACost(t *testing.T) {
 func TestMemoryBudget(t *testing.T) {
 	m := newMemoryBudget(200 << 20)
 	b := newTarget("b", "__scheme__", "http", "__address__", "b")
-	set := func(host string, mib int64) error { return m.reserve(targetKey{"j", "http://" + host}, mib<<20) }
+	set := func(host string, mib int64) error {
+		return m.reserve(targetKey{job: "j", url: "http://" + host}, mib<<20)
+	}
 	require.NoError(t, set("a", 40))
 	require.NoError(t, set("b", 30))
 	require.NoError(t, set("e", 35))
@@ -192,7 +194,7 @@ func TestMemoryBudget(t *testing.T) {
 func TestLimitTargetBytes(t *testing.T) {
 	s := New(Options{MemoryBytes: 200 << 20})
 	set := func(host string, mib int64) error {
-		return s.memory.reserve(targetKey{"job", "http://" + host}, mib<<20)
+		return s.memory.reserve(targetKey{job: "job", url: "http://" + host}, mib<<20)
 	}
 	require.NoError(t, set("a", 40))
 	s.LimitTargetBytes(30 << 20)
@@ -202,4 +204,18 @@ func TestLimitTargetBytes(t *testing.T) {
 	require.NoError(t, set("b", 40))
 	require.ErrorContains(t, set("c", 40), "raise scrape-memory-bytes")
 	require.EqualValues(t, 80<<20, s.TargetBytes())
+}
+
+func TestTargetsWithTheSameURLAreChargedSeparately(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "a 1") })
+	s, _, _ := startScraper(t, Options{}, fmt.Sprintf(`
+global: {scrape_interval: 1s}
+scrape_configs:
+- {job_name: a, static_configs: [{targets: [%[1]q], labels: {copy: a}}, {targets: [%[1]q], labels: {copy: b}}]}
+`, addr))
+	eventually(t, func(c *assert.CollectT) {
+		s.memory.mu.Lock()
+		defer s.memory.mu.Unlock()
+		require.Len(c, s.memory.charges, 2)
+	})
 }

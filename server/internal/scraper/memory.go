@@ -40,9 +40,12 @@ type memoryBudget struct {
 }
 
 // targetKey omits the labels of a target, so that one whose labels change keeps its memory.
-type targetKey struct{ job, url string }
+type targetKey struct {
+	job, url string
+	ordinal  int // see scrapeloop.Target
+}
 
-func keyOf(t *scrapeloop.Target) targetKey { return targetKey{t.Job, t.String()} }
+func keyOf(t *scrapeloop.Target) targetKey { return targetKey{t.Job, t.String(), t.Ordinal} }
 
 // newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for writes.
 func newMemoryBudget(n int64) *memoryBudget {
