@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -26,9 +28,8 @@ import (
 //
 // Until Started is noted the folder is still that of a single node as well.
 
-// checkMayGrow refuses the data of a single node if a cluster runs already that this node is to be
-// part of. Such data can begin a cluster, and not come into one: there would be two, each taking
-// writes. Nodes that are away are not waited for, so watchAlone goes on looking.
+// checkMayGrow rejects standalone data if the peers already have a cluster. Such data can bootstrap a cluster but
+// cannot join one, so there would be two clusters that both accept writes.
 func (n *Node) checkMayGrow(ctx context.Context) error {
 	me := n.identity.get()
 	begins := me.Cluster == "" && n.storage.holdsStandaloneData()
@@ -36,10 +37,39 @@ func (n *Node) checkMayGrow(ctx context.Context) error {
 		return fmt.Errorf("%w: %s contains standalone data, which can bootstrap a cluster (cluster-peers) but cannot join one (cluster-join); empty the directory first",
 			ErrIdentity, n.opts.Dir)
 	}
-	if !begins && !me.Alone {
+	if begins {
+		return n.awaitNewPeers(ctx)
+	}
+	if !me.Alone {
 		return nil
 	}
-	return n.checkNoOtherCluster(ctx)
+	_, err := n.checkNoOtherCluster(ctx)
+	return err
+}
+
+// awaitNewPeers waits until all peers, except those in Options.Without, report that they belong to no cluster.
+// The node does not listen yet, because they would mistake it for a node without data.
+func (n *Node) awaitNewPeers(ctx context.Context) error {
+	defer n.waitsFor("")
+	var logged time.Time
+	for {
+		missing, err := n.checkNoOtherCluster(ctx)
+		if err != nil || len(missing) == 0 {
+			return err
+		}
+		reason := fmt.Sprintf("waiting to bootstrap a cluster from standalone data; waiting for %s; start the other nodes with empty data directories, "+
+			"or list an unavailable one in cluster-without; to join an existing cluster instead, move %s away", strings.Join(missing, ", "), n.opts.Dir)
+		n.waitsFor(reason)
+		if time.Since(logged) > 5*time.Second {
+			n.opts.Logger.Info("cluster: " + reason)
+			logged = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(aloneEvery):
+		}
+	}
 }
 
 // watchAlone is the goroutine that stops a cluster which began with this folder once a listed node turns
@@ -53,7 +83,7 @@ func (n *Node) watchAlone() {
 			}
 			return
 		}
-		if err := n.checkNoOtherCluster(n.ctx); err != nil {
+		if _, err := n.checkNoOtherCluster(n.ctx); err != nil {
 			n.fail(stopError{err})
 			return
 		}
@@ -63,8 +93,9 @@ func (n *Node) watchAlone() {
 	}
 }
 
-// checkNoOtherCluster asks the listed nodes that answer for their cluster.
-func (n *Node) checkNoOtherCluster(ctx context.Context) error {
+// checkNoOtherCluster returns an error if a peer belongs to another cluster. Otherwise, it describes the peers that
+// did not respond and are not in Options.Without.
+func (n *Node) checkNoOtherCluster(ctx context.Context) (missing []string, _ error) {
 	visits, closeLinks := n.visit(ctx)
 	defer closeLinks()
 	ours := n.identity.get().Cluster
@@ -72,13 +103,18 @@ func (n *Node) checkNoOtherCluster(ctx context.Context) error {
 		if name == n.name {
 			continue
 		}
-		if peer, err := helloOn(ctx, visits.Link(name)); err == nil && peer.Cluster != "" && peer.Cluster != ours {
-			return fmt.Errorf("%w: %s contains standalone data, which can bootstrap a cluster, but node %s already belongs to cluster %s; to join that cluster, "+
+		link := visits.Link(name)
+		peer, err := helloOn(ctx, link)
+		if err != nil && !slices.Contains(n.opts.Without, name) {
+			missing = append(missing, link.Awaited())
+		}
+		if err == nil && peer.Cluster != "" && peer.Cluster != ours {
+			return nil, fmt.Errorf("%w: %s contains standalone data, which can bootstrap a cluster, but node %s already belongs to cluster %s; to join that cluster, "+
 				"move this directory away and start with an empty one; to bootstrap from this data, stop the other nodes and empty their data directories",
 				ErrIdentity, n.opts.Dir, name, peer.Cluster)
 		}
 	}
-	return nil
+	return missing, nil
 }
 
 // adoptStandaloneData gives a data directory with standalone data the identity of a one-node cluster.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
@@ -48,8 +50,7 @@ func TestGrowWithoutTheFirst(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
 		c.single(true)
-		c.start("n1")
-		c.start("n2")
+		c.growWithoutThird()
 		c.join("n4", "n1")
 		for _, name := range []string{"n2", "n4"} {
 			c.await("three that vote for the metadata", func() error {
@@ -85,7 +86,7 @@ func TestGrowBeside(t *testing.T) {
 		if err := os.CopyFS(filepath.Join(c.dir, "n2"), os.DirFS(filepath.Join(c.dir, "n1"))); err != nil {
 			t.Fatal(err)
 		}
-		c.start("n1")
+		c.growAlone()
 		refused := func(want string) {
 			t.Helper()
 			m, err := c.open("n2")
@@ -112,8 +113,70 @@ func TestGrowBeside(t *testing.T) {
 	})
 }
 
-// TestGrowUnseen: a host that is set up anew runs alone at first, and then as a node while it is cut off
-// from its cluster. It stops once it reaches that, does not start again, and enters with an empty folder.
+// growWithoutThird bootstraps a cluster from the standalone data of n1 while n3 is unavailable.
+func (c *trio) growWithoutThird() {
+	c.t.Helper()
+	c.opts.Without = []string{"n3"}
+	c.startTogether("n1", "n2")
+	c.opts.Without = nil
+}
+
+// growAlone starts n1 as if its peers had reported that they are new, and had stopped before they joined.
+func (c *trio) growAlone() {
+	c.t.Helper()
+	configure := c.engine
+	defer func() { c.engine = configure }()
+	c.engine = func(name string, eo *engine.Options) {
+		if configure != nil {
+			configure(name, eo)
+		}
+		start := eo.Replicate
+		eo.Replicate = func(r *engine.Replicas) (engine.Committer, error) {
+			o := Options{Name: name, Dir: filepath.Join(c.dir, name), FS: eo.FS}
+			o.EnsureDefaults()
+			st, err := openStorage(c.ctx, &o, r)
+			if err != nil {
+				return nil, err
+			}
+			if err := st.adoptStandaloneData(); err != nil {
+				return nil, err
+			}
+			return start(r)
+		}
+	}
+	c.start("n1")
+}
+
+// A reinstalled host has run in standalone mode, and starts as a node while it cannot reach its cluster.
+func TestStandaloneDataWaitsForPeers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.stop("n1")
+		c.loseFolder("n1")
+		c.single(false)
+		c.net.isolate(c.peers["n1"], true)
+		var reasons []string
+		c.opts.OnWait = func(reason string) {
+			reasons = append(reasons, reason)
+			if len(reasons) == 2 {
+				c.net.isolate(c.peers["n1"], false)
+			}
+		}
+		m, err := c.open("n1")
+		if err == nil {
+			require.NoError(t, m.db.Close())
+		}
+		require.ErrorContains(t, err, "already belongs to cluster")
+		require.Regexp(t, "waiting for n2.*, n3.*cluster-without", reasons[0])
+
+		c.opts.OnWait = nil
+		c.single(false)
+		c.acked = map[string]map[int64]uint64{}
+	})
+}
+
+// A node that has bootstrapped alone, as earlier versions did without waiting, stops when it reaches the cluster of its
+// peers. It does not start again, and joins with an empty data directory.
 func TestGrowUnseen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})
@@ -123,7 +186,7 @@ func TestGrowUnseen(t *testing.T) {
 		stopped := make(chan error, 1)
 		c.engine = func(_ string, o *engine.Options) { o.OnFailure = func(err error) { stopped <- err } }
 		c.net.isolate(c.peers["n1"], true)
-		c.start("n1")
+		c.growAlone()
 		c.mustWrite("n1", 1000, 1)
 		c.net.isolate(c.peers["n1"], false)
 		theirs := "belongs to cluster " + c.nodes["n2"].node.identity.get().Cluster
@@ -163,8 +226,7 @@ func TestGrownStays(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
 		c.single(true)
-		c.start("n1")
-		c.start("n2")
+		c.growWithoutThird()
 		c.await("that the first knows of the second", func() error {
 			if c.nodes["n1"].node.identity.get().Alone {
 				return errors.New("it is alone")
@@ -193,7 +255,7 @@ func TestGrowCrash(t *testing.T) {
 			if !grown {
 				c.single(false) // as a single node
 			}
-			c.start("n1")
+			c.growAlone()
 			c.mustWrite("n1", 9000, 1)
 			c.check("n1")
 			c.stop("n1")

@@ -435,7 +435,7 @@ func TestRestoredClusterKeepsHistory(t *testing.T) {
 		suspended := func() bool {
 			return strings.Contains(fmt.Sprint(c.nodes["n1"].db.RetentionWarnings()), "is suspended")
 		}
-		c.start("n1")
+		c.growAlone()
 		require.Greater(t, c.blockBytes("n1"), limit+1)
 		for _, name := range []string{"n2", "n3", "n4", "n5", "n6"} {
 			c.start(name)

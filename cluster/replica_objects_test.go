@@ -274,7 +274,7 @@ func TestStoreIDAfterGrowthAndRecovery(t *testing.T) {
 		require.NoError(t, errors.Join(c.writeAt(&member{db: db}, 0, 20), db.SyncObjects(t.Context()), db.Close()))
 		store := db.ObjectStatus().Store
 
-		c.start("n1")
+		c.growAlone()
 		c.mustWrite("n1", 20, 5)
 		require.Equal(t, store, c.catchUp(5*time.Second, "n1"))
 		c.start("n2")

@@ -140,8 +140,14 @@ func emptyTrio(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
 // startAll starts all nodes at once.
 func (c *trio) startAll() {
 	c.t.Helper()
+	c.startTogether(slices.Collect(maps.Keys(c.peers))...)
+}
+
+// startTogether starts nodes that wait for each other.
+func (c *trio) startTogether(names ...string) {
+	c.t.Helper()
 	var wg sync.WaitGroup
-	for name := range c.peers {
+	for _, name := range names {
 		wg.Go(func() {
 			m, err := c.open(name)
 			if err != nil {
