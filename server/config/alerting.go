@@ -21,14 +21,14 @@ const SelfAlertsWarning = "self-alerts is not set, so no alert reports an unheal
 // explicitly disabled the alerts that report a failure of alerting.
 func (c *Config) LacksSelfAlerts() bool {
 	_, inFile := c.alerting["alertmanagers[0]"]
-	return (len(c.Alertmanagers) > 0 || inFile) && !c.IsSet("self-alerts") && !c.Isolated
+	return (len(c.Alertmanagers) > 0 || inFile) && !c.SelfAlerts && !c.IsSet("self-alerts") && !c.Isolated
 }
 
 // alerting are the settings of rules and alerts.
 func alerting() []Setting {
 	return []Setting{
 		{Name: "rule-files", Type: "list", List: true, Reloadable: true, Help: "Prometheus rule files to load. The wildcards `*` and `?` are supported.", set: files(func(c *Config) *[]string { return &c.RuleFiles })},
-		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If an Alertmanager is configured, the server warns until you set this to true or false.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
+		{Name: "self-alerts", Type: "bool", Default: "false", Switch: true, Reloadable: true, Help: "Evaluate the built-in alerts for monitoring Strandline, which `strandline self-alerts` prints. If this is not set, they are enabled when an Alertmanager is configured, unless self-scrape-interval is 0 or the data was created before version 0.6.0.", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
 		{Name: "rule-interval", Type: "duration", Default: "1m", Reloadable: true, Help: "Default evaluation interval for rule groups, and default step for subqueries.", set: duration(func(c *Config) *time.Duration { return &c.RuleInterval }, false)},
 		{Name: "rule-query-offset", Type: "duration", Default: "0s", Reloadable: true, Help: "Default query offset for rule groups: how far in the past their rules are evaluated.", set: duration(func(c *Config) *time.Duration { return &c.RuleQueryOffset }, true)},
 		{Name: "slo", Help: "List of SLOs, each with name, target, good and total (or error-ratio), window and labels.", Reloadable: true, FileOnly: true},

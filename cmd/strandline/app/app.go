@@ -155,6 +155,7 @@ type instance struct {
 func (in *instance) serve(ctx context.Context) error {
 	var pollReady <-chan time.Time
 	retired := make(chan struct{})
+	defaultsKnown := make(chan error, 1)
 	pollFiles := time.Tick(in.env.cfg.AutoReloadInterval)
 	for started := in.startup.done; ; {
 		select {
@@ -162,8 +163,15 @@ func (in *instance) serve(ctx context.Context) error {
 			if err := in.finishStartup(); err != nil {
 				return errors.Join(err, in.abort())
 			}
-			started, pollReady = nil, in.reportReady()
+			started = nil
+			pollReady = in.reportReady()
 			defer background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
+			store := in.services.store
+			defer background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
+		case err := <-defaultsKnown:
+			if err == nil && in.settings.undecidedSelfAlerts != nil {
+				in.updateSettings(in.settings)
+			}
 		case <-retired:
 			return in.stop("removed from the cluster")
 		case <-pollReady:
@@ -196,11 +204,12 @@ func (in *instance) serve(ctx context.Context) error {
 // finishStartup configures the services that have started and mounts their endpoints.
 func (in *instance) finishStartup() error {
 	s := in.startup
-	in.startup, in.services = nil, s.services
+	in.startup = nil
+	in.services = s.services
 	if s.err != nil {
 		return s.err
 	}
-	in.services.apply(in.settings)
+	in.updateSettings(in.settings)
 	in.services.reportConditions()
 	in.services.compareAccess()
 	if err := in.front.server.MountFeatures(in.services.api.API); err != nil {

@@ -52,10 +52,12 @@ func newEnvironment(c *config.Config, log io.Writer, version string, reg *promet
 
 // logWarnings logs the settings that probably do not have the intended effect.
 func (e *environment) logWarnings(c *config.Config) {
-	for _, w := range c.Warnings() {
-		e.log.Warn("check the configuration", "warning", w)
+	for _, w := range warningsForAnyStore(c) {
+		e.logWarning(w)
 	}
 }
+
+func (e *environment) logWarning(text string) { e.log.Warn("check the configuration", "warning", text) }
 
 func (e *environment) startTracing() (err error) {
 	if c := e.cfg; c.TracesURL != "" {

@@ -47,8 +47,7 @@ func (in *instance) applyTokens(next *settings) error {
 	if err := in.front.apply(next.Config, in.env.cfg); err != nil {
 		return err
 	}
-	in.setSettings(next)
-	in.env.reloads.setCurrent(in.env.cfg.InForce(next.Config))
+	in.updateSettings(next)
 	in.env.log.Info("tokens reloaded")
 	return nil
 }

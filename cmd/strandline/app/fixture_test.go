@@ -68,6 +68,7 @@ func startFixture(t *testing.T, extra ...string) *fixture {
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "metrics"))
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
+	extra = append([]string{"self-alerts", "false"}, extra...)
 	extra = append(extra, "kafka-brokers", broker.ListenAddrs()[0], "kafka-topics", "metrics=otlp")
 	flags := testFlags(t.TempDir(), append(extra, "scrape-config", scrape, "rule-files", rules, "alertmanagers", receiver.URL, "webhook-allow", "127.0.0.1/32",
 		"replica-label", "replica", "backup-dir", t.TempDir(), "backup-schedule", "0 0 1 1 *",

@@ -6,19 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-const (
-	// resourceIdentityLevel is the engine.CreationLevel from which otlp-identify-resources is true by default.
-	resourceIdentityLevel = 10
-	// creationLevelWait is how long a write waits for the records of a node that is starting.
-	creationLevelWait = 10 * time.Second
-)
+// creationLevelWait is how long a write waits for the records of a node that is starting.
+const creationLevelWait = 10 * time.Second
 
 // identityDefault is the store's default for otlp-identify-resources. It is safe for concurrent use.
 type identityDefault struct {
@@ -41,24 +36,9 @@ func (d *identityDefault) get(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("%w: the node is starting, and has not loaded the default of otlp-identify-resources yet", model.ErrOverloaded)
 	}
-	identify := engine.CreationLevel(store) >= resourceIdentityLevel
+	identify := hasNewDefaults(store)
 	d.known.Store(&identify)
 	return identify, nil
-}
-
-// awaitClusterMap waits until a node has the first map of its cluster, or a later one.
-func awaitClusterMap(ctx context.Context, store model.WatchableRecordStore) error {
-	key := placement.ShardKey(0)
-	changed, stop := store.WatchRecords(key)
-	defer stop()
-	for len(store.Records(key)) == 0 {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
 }
 
 func (f *frontend) configureOTLP(c *config.Config) {

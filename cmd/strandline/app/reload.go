@@ -17,6 +17,8 @@ type settings struct {
 	*config.Config
 	groups     []rules.GroupSpec
 	collection *collect.Config
+	// undecidedSelfAlerts are the groups that withStoreDefaults has yet to add or discard.
+	undecidedSelfAlerts []rules.GroupSpec
 }
 
 func loadSettings(load func() (*config.Config, error)) (*settings, error) {
@@ -33,7 +35,13 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &settings{c, groups, collection}, nil
+	loaded := &settings{Config: c, groups: groups, collection: collection}
+	if storeDecidesSelfAlerts(c) {
+		if loaded.undecidedSelfAlerts, err = rules.Own(ruleDefaults(c)); err != nil {
+			return nil, err
+		}
+	}
+	return loaded, nil
 }
 
 // reload loads the settings again and applies those that do not require a restart. If it fails, the
@@ -62,7 +70,7 @@ func (in *instance) reload() error {
 	}
 	setLevel(&env.level, next.LogLevel)
 	in.setSettings(next)
-	env.reloads.succeeded(env.cfg.InForce(next.Config))
+	env.reloads.succeeded(env.cfg.InForce(in.settings.Config))
 	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
 	if in.services != nil {
@@ -77,10 +85,16 @@ func (in *instance) reload() error {
 
 // setSettings passes settings that the frontend has accepted to the services.
 func (in *instance) setSettings(next *settings) {
-	in.settings = next
+	in.settings = in.withStoreDefaults(next)
 	if in.services != nil { // otherwise finishStartup applies them
-		in.services.apply(next)
+		in.services.apply(in.settings)
 	}
+}
+
+// updateSettings is setSettings for a change that does not count as a reload.
+func (in *instance) updateSettings(next *settings) {
+	in.setSettings(next)
+	in.env.reloads.setCurrent(in.env.cfg.InForce(in.settings.Config))
 }
 
 // reloadStatus has the settings in effect and the result of the last reload. It is safe for concurrent use.

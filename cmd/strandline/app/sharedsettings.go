@@ -24,6 +24,9 @@ func sharedSettings(loaded *settings, initial *config.Config) map[string]cluster
 		}
 		shared[name] = s
 	}
+	if loaded.undecidedSelfAlerts != nil { // A node that is starting must not appear to differ.
+		delete(shared, "self-alerts")
+	}
 	return shared
 }
 

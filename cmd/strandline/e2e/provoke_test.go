@@ -383,7 +383,7 @@ func breakAlertmanager(t *testing.T, d *drill) {
 	t.Cleanup(manager.Close)
 	file := filepath.Join(t.TempDir(), "rules.yml")
 	write(t, file, "groups: [{name: g, interval: 1s, rules: [{alert: Always, expr: up}]}]")
-	d.single(t, t.TempDir(), "--rule-files", file, "--alertmanagers", manager.URL, "--alert-resend-delay=1s")
+	d.single(t, t.TempDir(), "--rule-files", file, "--alertmanagers", manager.URL, "--self-alerts=false", "--alert-resend-delay=1s")
 	broken.Store(true)
 	d.fires(t)
 	broken.Store(false)

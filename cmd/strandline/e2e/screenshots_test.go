@@ -100,7 +100,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	_, alertmanager := startAlertmanager(t)
 	s := serve(t, t.TempDir(), "--self-scrape-interval=1s", "--dashboards", "testdata/dashboards", "--rule-files", rules, "--config", config,
-		"--alertmanagers", alertmanager)
+		"--alertmanagers", alertmanager, "--self-alerts=false")
 	now := time.Now()
 	if status, text := sendV1(t, s.base, shop(now)); status/100 != 2 {
 		t.Fatal(status, text)

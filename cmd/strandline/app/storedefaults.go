@@ -1,0 +1,78 @@
+package app
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// newDefaultsLevel is the engine.CreationLevel of version 0.6.0, which changed some defaults for new stores only.
+const newDefaultsLevel = 10
+
+// hasNewDefaults reports whether a store was created by version 0.6.0 or later. A cluster node must have its map.
+func hasNewDefaults(store model.RecordStore) bool {
+	return engine.CreationLevel(store) >= newDefaultsLevel
+}
+
+func hasClusterMap(store model.RecordStore) bool {
+	return len(store.Records(placement.ShardKey(0))) > 0
+}
+
+// awaitClusterMap waits until a node has the first map of its cluster, or a later one.
+func awaitClusterMap(ctx context.Context, store model.WatchableRecordStore) error {
+	changed, stop := store.WatchRecords(placement.ShardKey(0))
+	defer stop()
+	for !hasClusterMap(store) {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// knowsDefaults reports whether the result of hasNewDefaults is final.
+func (s *storage) knowsDefaults() bool { return s.cluster == nil || hasClusterMap(s.db) }
+
+// awaitDefaults waits until knowsDefaults is true.
+func (s *storage) awaitDefaults(ctx context.Context) error {
+	if s.knowsDefaults() {
+		return nil
+	}
+	return awaitClusterMap(ctx, s.db)
+}
+
+// storeDecidesSelfAlerts reports whether these settings enable self-alerts on a new store, but not on an older one.
+// Without self-scraping, StrandlineMetricsMissing would fire permanently.
+func storeDecidesSelfAlerts(c *config.Config) bool {
+	return c.LacksSelfAlerts() && c.SelfScrapeInterval > 0
+}
+
+// warningsForAnyStore returns the warnings about c that do not depend on the defaults of the store.
+func warningsForAnyStore(c *config.Config) []string {
+	return slices.DeleteFunc(c.Warnings(), func(w string) bool {
+		return w == config.SelfAlertsWarning && storeDecidesSelfAlerts(c)
+	})
+}
+
+// withStoreDefaults returns the settings with the store's default of self-alerts, if that is needed and known.
+func (in *instance) withStoreDefaults(s *settings) *settings {
+	if s.undecidedSelfAlerts == nil || in.services == nil || !in.services.store.knowsDefaults() {
+		return s
+	}
+	decided := *s
+	decided.undecidedSelfAlerts = nil
+	if !hasNewDefaults(in.services.store.db) {
+		in.env.logWarning(config.SelfAlertsWarning)
+		return &decided
+	}
+	decided.Config = s.WithValues(map[string]string{"self-alerts": "true"})
+	decided.SelfAlerts = true
+	decided.groups = slices.Concat(s.groups, s.undecidedSelfAlerts)
+	return &decided
+}
