@@ -127,7 +127,7 @@ func (c writeCase) measure(ctx context.Context, s peers.Spec, dir, path string, 
 			return 0, err
 		}
 		defer topic.close()
-		s = s.WithArgs("--kafka-brokers", topic.broker.ListenAddrs()[0], "--kafka-topics", "metrics=remote-write")
+		s = s.WithArgs("--kafka-brokers", topic.broker.ListenAddrs()[0], "--kafka-topics", "metrics=remote-write", "--kafka-group", "strandline")
 		if c.rate == 0 {
 			if err := sendPaced(ctx, path, 0, topic.produce); err != nil {
 				return 0, err

@@ -20,6 +20,7 @@ func newConsumer(o *Options) (*kafka.Consumer, error) {
 	return kafka.New(kafka.Options{
 		Settings:     &settings.Kafka,
 		InstanceID:   kafkaInstanceID(settings),
+		Identify:     o.KafkaIdentity,
 		MaxBodyBytes: settings.MaxBodyBytes,
 		Clustered:    settings.ClusterNode != "",
 		MemoryBytes:  o.KafkaMemoryBytes,

@@ -37,6 +37,9 @@ type Options struct {
 	Cluster Cluster
 	// Placement lets Cluster respect the limits of this node. It is optional.
 	Placement Placement
+	// KafkaIdentity returns the ID of this cluster or standalone server, and the consumer group that replaces kafka-group.
+	// It may block, and may fail only if the context is canceled. Without it, a group that is shared is not reported.
+	KafkaIdentity func(context.Context) (installation, group string, err error)
 
 	// SetRules receives all rule groups during each reload, and afterwards whenever a Kubernetes object changes.
 	// SetAlertmanagers receives all Alertmanagers in the same way; see [alertmanager.Sender.Set]. Neither is called

@@ -40,7 +40,7 @@ func kafka() []Setting {
 	return []Setting{
 		{Name: "kafka-brokers", Type: "list", List: true, Help: "Kafka brokers to connect to first, each as `host:port`. If empty, the Kafka consumer is disabled.", set: texts(func(c *Config) *[]string { return &c.Kafka.Brokers }, kafkaBroker)},
 		{Name: "kafka-topics", Type: "list", List: true, Help: "Kafka topics to consume, each as `topic=format`. The format is " + kafkaFormats + ".", set: kafkaTopics},
-		{Name: "kafka-group", Type: "string", Default: "strandline", Help: "Kafka consumer group. Use the same value on every node of a cluster, and a different one for each cluster or standalone server.", set: text(func(c *Config) *string { return &c.Kafka.Group }, false)},
+		{Name: "kafka-group", Type: "string", Default: "strandline", Help: "Kafka consumer group. Each cluster or standalone server needs its own. If this is not set, its ID is appended to the default, as in `strandline-ID`, unless the data was created before version 0.6.0.", set: text(func(c *Config) *string { return &c.Kafka.Group }, false)},
 		{Name: "kafka-influx-precision", Type: "string", Default: "ns", Help: "Unit of the timestamps in Kafka topics with the influx format: ns, us, ms or s.", set: oneOf(func(c *Config) *string { return &c.Kafka.InfluxPrecision }, "ns", "us", "ms", "s")},
 		{Name: "kafka-tls", Type: "bool", Default: "false", Switch: true, Help: "Connect to Kafka with TLS. Setting kafka-tls-ca or kafka-tls-cert also enables it.", set: boolean(func(c *Config) *bool { return &c.Kafka.TLS })},
 		{Name: "kafka-tls-ca", Type: "path", Help: "Certificate (PEM) of the CA that signed the certificates of the Kafka brokers. If empty, the system's CAs are used.", set: file(func(c *Config) *string { return &c.Kafka.TLSCA }, true)},

@@ -25,6 +25,7 @@ func (s *services) startCollector() (err error) {
 		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,
 		KafkaMemoryBytes:  env.memory().kafka,
+		KafkaIdentity:     s.store.kafkaIdentity,
 		Budget:            env.budget,
 		UserAgent:         "Strandline/" + env.version,
 		OwnsProcess:       env.ownsProcess,

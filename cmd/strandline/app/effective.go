@@ -7,10 +7,12 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 )
 
-// reportedSettings returns the settings in effect for the API, without secrets. maxSeries is the series limit in effect.
-func (e *environment) reportedSettings(maxSeries int) *config.Config {
+// reportedSettings returns the settings in effect for the API, without secrets.
+func (e *environment) reportedSettings(store *storage) *config.Config {
 	c := e.reloads.current().Redacted()
-	return c.WithValues(derivedValues(c, debug.SetMemoryLimit(-1), maxOpenFiles(), maxSeries))
+	values := derivedValues(c, debug.SetMemoryLimit(-1), maxOpenFiles(), store.db.MaxSeries())
+	values["kafka-group"] = store.kafkaGroup()
+	return c.WithValues(values)
 }
 
 // derivedValues returns the values of the settings that the limits on memory and open files have changed.

@@ -52,9 +52,9 @@ func apiOptions(env *environment, store *storage) *api.Options {
 		Clock:            env.clock(),
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
-		Config:           func() string { return env.reportedSettings(store.db.MaxSeries()).YAML() },
+		Config:           func() string { return env.reportedSettings(store).YAML() },
 		Flags: func() map[string]string {
-			return withRecordedRetention(env.reportedSettings(store.db.MaxSeries()).Values(), env.reloads.current(), store.db.Retention())
+			return withRecordedRetention(env.reportedSettings(store).Values(), env.reloads.current(), store.db.Retention())
 		},
 		Reloads:           env.reloads.last,
 		CurrentRetention:  func() string { return retention(store.db.Retention()) },

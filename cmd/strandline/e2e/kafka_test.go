@@ -42,7 +42,7 @@ func newKafka(t *testing.T) *kafkaBroker {
 }
 
 func (k *kafkaBroker) flags() []string {
-	return []string{"--kafka-brokers", k.ListenAddrs()[0], "--kafka-topics", kafkaTopic + "=remote-write"}
+	return []string{"--kafka-brokers", k.ListenAddrs()[0], "--kafka-topics", kafkaTopic + "=remote-write", "--kafka-group", kafkaGroup}
 }
 
 // produce writes one record per partition and timestamp, starting at first. The ledger counts a sample

@@ -33,12 +33,15 @@ const (
 	leaveTimeout = 3 * time.Second
 )
 
-// Options configure a Consumer. All fields except MemoryBytes are required.
+// Options configure a Consumer. All fields except MemoryBytes and Identify are required.
 type Options struct {
 	Settings *config.Kafka
 	// InstanceID is unique in the group and stays the same after a restart, so that a process replaces its
 	// predecessor. Otherwise, each killed process stays a member, and the group waits for it to time out.
 	InstanceID string
+	// Identify waits until the ID of this cluster or standalone server and its group are known. The group replaces
+	// that of Settings. It returns an error only if the context is canceled.
+	Identify func(context.Context) (installation, group string, err error)
 	// MaxBodyBytes limits the size of a decompressed record batch, unless it is below 32 MiB.
 	MaxBodyBytes int64
 	// MemoryBytes limits the decompressed records, with three quarters for one batch. 0 means no limit.
@@ -62,6 +65,7 @@ type Consumer struct {
 	decompressor decompressor
 	metrics      *metrics
 	status       status
+	membership   membership // set when Run starts
 
 	topicIDs, recreatedAt sync.Map                           // kadm.TopicID and time.Time, by topic
 	stopMember            atomic.Pointer[context.CancelFunc] // makes Run start a new group member
@@ -105,6 +109,9 @@ func New(o Options) (_ *Consumer, err error) {
 // leaves the group. It retries after every failure.
 func (c *Consumer) Run(ctx context.Context) {
 	defer c.monitor.Close()
+	if c.identify(ctx) != nil {
+		return
+	}
 	var lag sync.WaitGroup
 	defer lag.Wait()
 	lag.Go(func() { c.watchLag(ctx) })
@@ -137,8 +144,8 @@ func (c *Consumer) consume(ctx context.Context) error {
 		member, _ := client.GroupMetadata()
 		client.CloseAllowingRebalance() // commits the marked offsets
 		if member != "" {               // A client with an instance ID does not leave. If this fails, its session expires.
-			leave := kmsg.LeaveGroupRequest{Group: c.o.Settings.Group, MemberID: member,
-				Members: []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &c.o.InstanceID}}}
+			leave := kmsg.LeaveGroupRequest{Group: c.membership.group, MemberID: member,
+				Members: []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &c.membership.instanceID}}}
 			_, _ = leave.RequestWith(clientCtx, c.monitor)
 		}
 		c.metrics.assigned.Set(0)
@@ -185,8 +192,8 @@ func (c *Consumer) groupOptions() []kgo.Opt {
 		return n
 	}
 	return []kgo.Opt{
-		kgo.ConsumerGroup(c.o.Settings.Group), kgo.ConsumeTopics(c.topics...), kgo.AdjustFetchOffsetsFn(c.rewind),
-		kgo.SessionTimeout(sessionTimeout), kgo.InstanceID(c.o.InstanceID), kgo.HeartbeatInterval(time.Second),
+		kgo.ConsumerGroup(c.membership.group), kgo.ConsumeTopics(c.topics...), kgo.AdjustFetchOffsetsFn(c.rewind),
+		kgo.SessionTimeout(sessionTimeout), kgo.InstanceID(c.membership.instanceID), kgo.HeartbeatInterval(time.Second),
 		kgo.MetadataMaxAge(time.Minute), // finds new topics and partitions
 		kgo.FetchMaxBytes(fetchBytes), kgo.WithDecompressor(&c.decompressor), kgo.WithPools(batchMarker{}),
 		// Without the markers of transactions, the committed offset would never reach the end.
@@ -196,7 +203,7 @@ func (c *Consumer) groupOptions() []kgo.Opt {
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 			if n := count(partitions); n > 0 {
 				c.metrics.assigned.Add(n)
-				c.o.Logger.Info("Kafka partitions assigned", "partitions", partitions)
+				c.o.Logger.Info("Kafka partitions assigned", "group", c.membership.group, "partitions", partitions)
 			}
 		}),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {

@@ -10,7 +10,10 @@
 // the member is paused or has left.
 //
 // Each server is a static member of the group, with a group.instance.id derived from its host name,
-// data directory, node name and topics. Partitions take turns: after two seconds, the remaining batches
+// data directory, node name and topics. It ends with the ID of the installation, so that members can detect
+// a group that several installations share (membership.go).
+//
+// Partitions take turns: after two seconds, the remaining batches
 // of a partition wait for the next fetch, so that slow batches do not block other topics.
 //
 // The methods of a Consumer are safe for concurrent use. Run waits for all of its goroutines.

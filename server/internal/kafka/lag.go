@@ -73,6 +73,7 @@ func (c *Consumer) watchLag(ctx context.Context) {
 		c.status.report(unreachable, err)
 		if err == nil {
 			c.metrics.up.Set(1)
+			c.checkMembers(ctx)
 		} else {
 			c.metrics.up.Set(0)
 		}
@@ -98,7 +99,7 @@ func (c *Consumer) measureLag(ctx context.Context, backlogs map[partitionID]back
 	starts, err1 := admin.ListStartOffsets(ctx, c.topics...)
 	ends, err2 := admin.ListCommittedOffsets(ctx, c.topics...) // the end of committed transactions
 	now := time.Now()
-	commits, err3 := admin.FetchOffsets(ctx, c.o.Settings.Group)
+	commits, err3 := admin.FetchOffsets(ctx, c.membership.group)
 	if errors.Is(err3, kerr.GroupIDNotFound) { // No member has joined yet.
 		err3 = nil
 	}

@@ -25,6 +25,7 @@ const (
 	unreachable problemKind = iota
 	paused
 	lagging
+	sharedGroup
 	// These are events, which are listed for some time after they last occurred.
 	clientFailed
 	skipped
@@ -44,6 +45,8 @@ func (k problemKind) describe() (string, time.Duration) {
 		return "Kafka consumption is paused because samples cannot be stored", 0
 	case lagging:
 		return "Kafka consumption is lagging", 0
+	case sharedGroup:
+		return "samples from Kafka are missing because another installation uses the same consumer group", 0
 	case clientFailed:
 		return "a Kafka request failed and will be retried", time.Minute
 	case skipped:
