@@ -4,8 +4,9 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CACHE := $(CURDIR)/.cache
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -X main.version=$(VERSION)
+VERSION := $(shell cat cmd/strandline/VERSION)
+COMMIT := $(shell git describe --always --dirty --exclude '*' 2>/dev/null)
+LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 # go.mod selects the version of Prometheus.
 PROMETHEUS := github.com/prometheus/prometheus/cmd/prometheus
 PROMTOOL := github.com/prometheus/prometheus/cmd/promtool
@@ -59,6 +60,7 @@ DIST := bin/dist
 
 # The build is reproducible for a given commit and Go version.
 dist: ## build the release artifacts in bin/dist: static binaries, packages, images, the Helm chart and checksums
+	@grep -qxE '[0-9]+\.[0-9]+\.[0-9]+(-[0-9a-z.]+)?' <<<'$(VERSION)' || { echo "VERSION is $(VERSION); use the form 1.2.3 or 1.2.3-rc.1"; exit 1; }
 	@rm -rf $(DIST); mkdir -p $(DIST)
 	@for p in $(PLATFORMS); do \
 		echo "building $(DIST)/strandline-$${p/\//-}"; \
@@ -257,7 +259,9 @@ WITH_KUBE := PATH=$(KUBE)/bin:$$PATH KUBECONFIG=/dev/null
 setup-kubernetes:
 	@[ -x $(KUBE)/bin/helm ] || { command -v micromamba >/dev/null && micromamba create -qy -p $(KUBE) -c conda-forge $(KUBERNETES); } || true
 
-manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after changing the Helm chart
+manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after changing the Helm chart or the version
+	sed -i 's/^version: .*/version: $(VERSION)/; s/^appVersion: .*/appVersion: "$(VERSION)"/' $(PACKAGE)/chart/Chart.yaml
+	sed -i 's/newTag: .*/newTag: $(VERSION)/' $(PACKAGE)/kubernetes/kustomization.yaml
 	$(WITH_KUBE) $(PACKAGE)/manifests.sh $(PACKAGE)/kubernetes
 
 # The namespaces have no route to the outside, and no process, mount or address outlives them.

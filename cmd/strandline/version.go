@@ -2,39 +2,43 @@ package main
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/engine"
 )
 
-// version is set by the linker (see the Makefile). `go install` sets none: see release.
-var version string
+// versionFile is the source of the version of the binary, the packages, the image and the chart.
+//
+//go:embed VERSION
+var versionFile string
 
-// release returns the version of this program: as the linker was told it, or else that of the
-// module, which Go records when it is asked for a version.
-func release() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		info = &debug.BuildInfo{}
-	}
-	return releaseFrom(version, info.Main.Version)
-}
+// The Makefile sets these through the linker, and `go install` leaves them empty. version overrides versionFile.
+var version, commit string
 
-func releaseFrom(linked, module string) string {
-	if module == "(devel)" { // built from a checkout
-		module = ""
+// release returns the semantic version of this program.
+func release() string { return cmp.Or(version, strings.TrimSpace(versionFile)) }
+
+// builtFrom returns the commit or the module version of the source, or "unknown". It distinguishes the builds
+// between two releases.
+func builtFrom() string {
+	var module string
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "(devel)" {
+		module = info.Main.Version
 	}
-	return cmp.Or(linked, module, "dev")
+	return cmp.Or(commit, module, "unknown")
 }
 
 // versionText identifies the binary on its first line. The second line has the feature level, which
 // determines whether the binary can open a data directory.
 func versionText() string {
-	return fmt.Sprintf("strandline %s %s %s/%s\nmaximum feature level: %d", release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, engine.LevelNewest)
+	return fmt.Sprintf("strandline %s %s %s/%s\nmaximum feature level: %d\nbuilt from: %s",
+		release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, engine.LevelNewest, builtFrom())
 }
 
 func newVersion() *cobra.Command {

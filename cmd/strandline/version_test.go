@@ -23,15 +23,17 @@ func TestVersionPrintsFeatureLevel(t *testing.T) {
 	require.Contains(t, read(t, "manual/compatibility.md"), fmt.Sprintf("\n| %d | ", engine.LevelNewest), "describe the level in the manual")
 }
 
-func TestReleaseFrom(t *testing.T) {
-	for _, c := range []struct{ linked, module, want string }{
-		{"v1.2.0-3-gabcdef0", "v1.2.0", "v1.2.0-3-gabcdef0"},
-		{"", "v1.2.0", "v1.2.0"},
-		{"", "(devel)", "dev"},
-		{"", "", "dev"},
+// Like `go install`, `go test` passes no version to the linker.
+func TestVersionComesFromOneFile(t *testing.T) {
+	want := strings.TrimSpace(read(t, "VERSION"))
+	require.Regexp(t, `^\d+\.\d+\.\d+(-[0-9a-z.]+)?$`, want)
+	require.NotRegexp(t, `^0\.0\.`, want, "earlier packages and charts have the version 0.0.TIME")
+	require.Contains(t, versionText(), "strandline "+want+" ")
+	for file, format := range map[string]string{
+		"chart/Chart.yaml":              "\nversion: %[1]s\nappVersion: %[1]q\n",
+		"kubernetes/kustomization.yaml": "newTag: %s\n",
+		"kubernetes/nodes.yaml":         `image: "strandline:%s"`,
 	} {
-		if got := releaseFrom(c.linked, c.module); got != c.want {
-			t.Errorf("%+v: got %s", c, got)
-		}
+		require.Contains(t, read(t, "package/"+file), fmt.Sprintf(format, want), "run `make manifests`")
 	}
 }

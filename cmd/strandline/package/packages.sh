@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds packages, images and the Helm chart from the binaries in $DIST, using the nfpm module $NFPM. $1 is the
-# version. `make dist` runs this script.
+# semantic version. `make dist` runs this script.
 set -euo pipefail
 
 host=$DIST/strandline-$(go env GOHOSTOS)-$(go env GOHOSTARCH)
@@ -9,15 +9,11 @@ trap 'rm -rf "$GENERATED"' EXIT
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # the time stamp of every file
 export GENERATED SOURCE_DATE_EPOCH
 
-# A package version must start with a digit and increase over time. Without a tag, use the commit
-# time.
-case $1 in
-v[0-9]*) PACKAGE_VERSION=$(sed -E 's/^v//; s/-([0-9]+)-g([0-9a-f]+)/+\1.\2/; s/-/~/g' <<<"$1") ;;
-*) PACKAGE_VERSION=0.0.$(TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S)+${1//-/.} ;;
-esac
+# Debian and RPM sort a pre-release before its release only if it has a tilde.
+PACKAGE_VERSION=$(tr - '~' <<<"$1")
 export PACKAGE_VERSION
 
-cmd/strandline/package/chart.sh "$DIST" "${PACKAGE_VERSION//\~/-}" "$1"
+cmd/strandline/package/chart.sh "$DIST" "$1"
 
 mkdir "$GENERATED/man"
 "$host" man-pages "$GENERATED/man"

@@ -160,16 +160,16 @@ func TestPackagedChart(t *testing.T) {
 	var archives [2][]byte
 	for i := range archives {
 		dir := t.TempDir()
-		out, err := output("../chart.sh", dir, "1.2.3+4.abc", "v1.2.3-4-gabc")
+		out, err := output("../chart.sh", dir, "1.2.3-rc.4")
 		require.NoError(t, err, out)
-		file := filepath.Join(dir, "strandline-1.2.3+4.abc.tgz")
+		file := filepath.Join(dir, "strandline-1.2.3-rc.4.tgz")
 		archives[i], err = os.ReadFile(file)
 		require.NoError(t, err)
 		out, err = output("helm", "lint", "--strict", "--kube-version", "1.34.0", file)
 		require.NoError(t, err, out)
 		out, err = output("helm", "template", file, "--kube-version", "1.34.0")
 		require.NoError(t, err, out)
-		require.Contains(t, out, `image: "strandline:v1.2.3-4-gabc"`)
+		require.Contains(t, out, `image: "strandline:1.2.3-rc.4"`)
 	}
 	require.Equal(t, archives[0], archives[1])
 }

@@ -15,4 +15,4 @@ configMapGenerator:
   files: [strandline.yml, prometheus.yml]
 images:
 - name: strandline
-  newTag: latest
+  newTag: 0.6.0

@@ -51,7 +51,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
       - name: strandline
-        image: "strandline:latest"
+        image: "strandline:0.6.0"
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false

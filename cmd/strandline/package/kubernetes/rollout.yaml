@@ -82,7 +82,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: rollout
-        image: "strandline:latest"
+        image: "strandline:0.6.0"
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
