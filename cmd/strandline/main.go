@@ -35,17 +35,36 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "strandline",
 		Short:         "A time-series database for metrics",
+		Example:       "  strandline serve\n  strandline manual tutorial",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       versionText(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(explainMissingCommand)
-	root.AddCommand(newServe(), newQuery(), newLive(), newDashboard(), newImport(), newCompare(), newCopy(), newResend(), newExport(), newDelete(), newBackfill(), newRetention(), newRelabel(), newCheck(), newInspect(), newBackup(), newRestore(), newRecover(), newCluster(), newManual(), newLicences(), newSelfAlerts(), newVersion(), newManPages())
+	addGroup(root, "Run a server", newServe(), newCheck(), newCluster())
+	addGroup(root, "Query and monitor", newQuery(), newLive(), newDashboard(), newSelfAlerts())
+	addGroup(root, "Manage data", newRetention(), newRelabel(), newDelete(), newBackfill())
+	addGroup(root, "Migrate", newImport(), newCompare(), newCopy(), newExport())
+	addGroup(root, "Back up and repair", newBackup(), newRestore(), newRecover(), newResend(), newInspect())
+	const helpGroup = "Get help"
+	addGroup(root, helpGroup, newManual(), newVersion(), newLicences(), newManPages())
+	root.SetHelpCommandGroupID(helpGroup)
+	root.SetCompletionCommandGroupID(helpGroup)
 	for _, cmd := range root.Commands() {
 		if !cmd.Runnable() { // for a misspelled subcommand, cobra would print help and exit with status 0
-			cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+			cmd.Args = cobra.NoArgs
+			cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 		}
 	}
 	return root
+}
+
+// addGroup adds commands that the help lists under the heading of a task.
+func addGroup(root *cobra.Command, task string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: task, Title: task + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = task
+		root.AddCommand(cmd)
+	}
 }

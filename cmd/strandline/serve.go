@@ -23,6 +23,9 @@ func newServe() *cobra.Command {
 			signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 			defer signal.Stop(signals)
 			c := app.Config{Settings: settingsOf(cmd, &file), SettingsFile: file, Log: cmd.ErrOrStderr(), Version: release(), OwnsProcess: true}
+			if terminal, ok := terminalOf(cmd.ErrOrStderr()); ok {
+				welcomeWhenReady(&c, &escapingWriter{w: terminal})
+			}
 			return runWithSignals(app.Run, c, signals)
 		},
 	}

@@ -23,9 +23,12 @@ Values:
   Flags without a type are booleans. Disable one with --flag=false.
 `
 
-// addSettingFlags adds a flag for every setting that is not file-only, and groups the flags by topic
-// in the command's help.
+// addSettingFlags adds a flag for every setting that is not file-only. The command's help lists the
+// common ones, and --help-all lists all of them by topic.
 func addSettingFlags(cmd *cobra.Command) {
+	common := pflag.NewFlagSet("common", pflag.ContinueOnError)
+	common.SortFlags = false
+	common.AddFlagSet(cmd.Flags()) // the command's own flags
 	for _, s := range config.Settings() {
 		if s.FileOnly {
 			continue
@@ -36,13 +39,32 @@ func addSettingFlags(cmd *cobra.Command) {
 			f.NoOptDefVal = "true"
 		}
 	}
-	cmd.SetUsageFunc(printUsageByTopic)
+	for name := range strings.FieldsSeq(commonFlags) {
+		common.AddFlag(cmd.Flags().Lookup(name))
+	}
+	cmd.SetUsageFunc(func(cmd *cobra.Command) error { return printCommonUsage(cmd, common) })
+	cmd.Flags().BoolFunc("help-all", "list all flags by topic", func(value string) error {
+		cmd.SetUsageFunc(printUsageByTopic)
+		return cmd.Flags().Set("help", value)
+	})
 	cmd.SetFlagErrorFunc(explainPrometheusFlag)
+}
+
+// helpWidth is the column at which the descriptions of flags are wrapped.
+const helpWidth = 120
+
+// commonFlags are the settings that most users need, in the order of the help.
+const commonFlags = `data listen retention retention-bytes scrape config.file rule-files alertmanagers
+	external-url backup-dir log-level`
+
+func printCommonUsage(cmd *cobra.Command, common *pflag.FlagSet) error {
+	_, err := fmt.Fprintf(cmd.OutOrStderr(), "Usage:\n  %s\n\nCommon flags:\n%s\nRun `%s --help-all` for all flags, including those for TLS, clusters and limits.\n",
+		cmd.UseLine(), common.FlagUsagesWrapped(helpWidth), cmd.CommandPath())
+	return err
 }
 
 // printUsageByTopic prints the command's own flags, followed by the settings of each topic.
 func printUsageByTopic(cmd *cobra.Command) error {
-	const width = 120
 	headings := []string{"Flags"}
 	headingOf := map[string]string{}
 	for _, s := range config.Settings() {
@@ -58,7 +80,7 @@ func printUsageByTopic(cmd *cobra.Command) error {
 				group.AddFlag(f)
 			}
 		})
-		fmt.Fprintf(&b, "\n%s:\n%s", heading, group.FlagUsagesWrapped(width))
+		fmt.Fprintf(&b, "\n%s:\n%s", heading, group.FlagUsagesWrapped(helpWidth))
 	}
 	_, err := fmt.Fprint(cmd.OutOrStderr(), b.String(), valueSyntax)
 	return err

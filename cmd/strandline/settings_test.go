@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/require"
 )
 
 // TestListFlagsAdd: a flag of values separated by commas that is there twice has the values of
@@ -29,12 +30,33 @@ func TestListFlagsAdd(t *testing.T) {
 	}
 }
 
+func helpOf(t *testing.T, cmd *cobra.Command, args ...string) string {
+	var out strings.Builder
+	cmd.SetOut(&out)
+	cmd.SetArgs(args)
+	require.NoError(t, cmd.Execute())
+	return out.String()
+}
+
+func TestServeHelpListsCommonFlags(t *testing.T) {
+	help := helpOf(t, newRoot(), "serve", "--help")
+	require.Equal(t, 12, strings.Count(help, "\n      --"), help)
+	require.Contains(t, help, "strandline serve --help-all")
+	require.Contains(t, helpOf(t, newRoot(), "check", "config", "--help"), "      --test-object-store")
+}
+
+func TestHelpGroupsAllCommands(t *testing.T) {
+	help := helpOf(t, newRoot(), "--help")
+	require.Contains(t, help, "Run a server:")
+	require.NotContains(t, help, "Additional Commands:", "add the command with addGroup")
+}
+
 // TestFlagHelp checks that the help lists each flag once, under its topic and with its type.
 func TestFlagHelp(t *testing.T) {
 	got := map[string]string{}
 	var heading string
 	cmd := newServe()
-	for line := range strings.Lines(cmd.UsageString()) {
+	for line := range strings.Lines(helpOf(t, cmd, "--help-all")) {
 		if !strings.HasPrefix(line, " ") {
 			heading = strings.TrimSpace(line)
 		} else if rest, ok := strings.CutPrefix(line, "      --"); ok {
@@ -54,7 +76,7 @@ func TestFlagHelp(t *testing.T) {
 		}
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if _, listed := got[f.Name]; !listed || f.Value.Type() == "" {
+		if _, listed := got[f.Name]; !listed && f.Name != "help" || f.Value.Type() == "" {
 			t.Errorf("--%s: listed %v, type %q", f.Name, listed, f.Value.Type())
 		}
 	})
@@ -62,7 +84,7 @@ func TestFlagHelp(t *testing.T) {
 
 func TestBooleanFlagsNeedNoValue(t *testing.T) {
 	newServe().Flags().VisitAll(func(f *pflag.Flag) {
-		if isBool := f.Value.Type() == "bool" || f.DefValue == "true" || f.DefValue == "false"; isBool != (f.NoOptDefVal == "true") {
+		if isBool := f.Value.Type() == "bool" || f.Value.Type() == "boolfunc" || f.DefValue == "true" || f.DefValue == "false"; isBool != (f.NoOptDefVal == "true") {
 			t.Errorf("--%s has the type %s, and the value %q without an argument", f.Name, f.Value.Type(), f.NoOptDefVal)
 		}
 	})

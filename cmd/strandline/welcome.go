@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+
+	"github.com/strandline-db/strandline/cmd/strandline/app"
+	"github.com/strandline-db/strandline/server/config"
+)
+
+// welcomeWhenReady makes a server print its address, its data directory and the next step once it is ready.
+func welcomeWhenReady(c *app.Config, w io.Writer) {
+	var initial *config.Config
+	load := c.Settings
+	c.Settings = func() (*config.Config, error) {
+		settings, err := load()
+		initial = cmp.Or(initial, settings)
+		return settings, err
+	}
+	c.OnReady = func(addr string) { fmt.Fprint(w, welcomeText(initial, addr)) }
+}
+
+func welcomeText(c *config.Config, addr string) string {
+	dir, err := filepath.Abs(c.Data)
+	if err != nil {
+		dir = c.Data
+	}
+	next := "To monitor this host, run node_exporter and restart with --scrape localhost:9100."
+	if len(c.ScrapeTargets) > 0 || c.ScrapeConfig != "" || c.ConfigFile != "" {
+		next = "Open the web UI to check your scrape targets and graph their metrics."
+	}
+	return fmt.Sprintf(`
+Strandline %s is ready. Press Ctrl-C to stop it.
+
+  Web UI and API:  %s
+  Data directory:  %s
+
+%s
+For a tour, run "strandline manual tutorial".
+
+`, release(), cmp.Or(c.ExternalURL, localURL(c, addr)), dir, next)
+}
+
+// localURL returns the URL at which a browser on this host reaches the listen address.
+func localURL(c *config.Config, addr string) string {
+	if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host).IsUnspecified() {
+		addr = net.JoinHostPort("localhost", port)
+	}
+	if c.TLSCert != "" {
+		return "https://" + addr
+	}
+	return "http://" + addr
+}
