@@ -28,6 +28,7 @@ FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEED := 1
 FAULTS :=
+ARGS :=
 SEEDS := 100000
 ROUNDS := 0
 CASES := small,million,killed,churn
@@ -52,8 +53,15 @@ help: ## list the targets
 
 BUILD := go build -buildvcs=false
 
+# Replaces the import paths that the flag -v prints with a count every 10 seconds. Downloads and errors pass through.
+COMPILE_PROGRESS := { count=0; next=10; while IFS= read -r line; do \
+	if [[ -z $$line || $$line = *[[:space:]:]* ]]; then echo "$$line" >&2; continue; fi; \
+	count=$$((count + 1)); \
+	if ((SECONDS >= next)); then echo "  compiling package $$count after $${SECONDS}s: $$line"; next=$$((SECONDS + 10)); fi; done; }
+
 build: ## build bin/strandline
-	$(BUILD) -ldflags '$(LDFLAGS)' -o bin/strandline ./cmd/strandline
+	@echo "Building bin/strandline. The first build downloads and compiles over 1,000 packages, which takes several minutes."
+	@$(LAZY_GC) $(BUILD) -v -ldflags '$(LDFLAGS)' -o bin/strandline ./cmd/strandline 2>&1 | $(COMPILE_PROGRESS)
 
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST := bin/dist
@@ -95,8 +103,8 @@ screenshots: ## save a screenshot of each web UI view in bin/screenshots; requir
 	@$(MODULES)
 	go test -count=1 ./cmd/strandline/e2e -run TestScreenshots -args -screenshots $(CURDIR)/bin/screenshots
 
-run: build ## build, then serve on ./data at 127.0.0.1:9595
-	./bin/strandline serve --data ./data
+run: build ## build, then serve on ./data at 127.0.0.1:9595; ARGS='--scrape localhost:9100' adds flags
+	./bin/strandline serve --data ./data $(ARGS)
 
 CLUSTER := n1=127.0.0.1:9701,n2=127.0.0.1:9702,n3=127.0.0.1:9703
 
@@ -186,10 +194,18 @@ DEFAULT_GC := $(E2E) cmd/strandline server/live server
 
 # Parallel jobs would otherwise compile shared packages twice and starve running tests.
 compile-tests: $(TESTTIER)
-	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
+	@echo "Compiling the tests. The first time, this takes several minutes."
+	@$(LAZY_GC) go list -v -export -test -tags invariants ./... 2>&1 >/dev/null | $(COMPILE_PROGRESS)
+
+# Adds the number of finished packages and the elapsed time to the result of each package.
+TEST_PROGRESS = { count=0; while IFS= read -r line; do \
+	case $$line in ok\ \ $$'\t'* | FAIL$$'\t'*) \
+		count=$$((count + 1)); line+=" [$$count of $(words $(filter-out $(S3),$(TESTED))) packages, $${SECONDS}s]";; \
+	esac; printf '%s\n' "$$line"; done; }
 
 test: compile-tests ## run the tests that need only Go; installs nothing
-	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(DEFAULT_GC)))
+	@echo "Running the tests, which takes about 8 minutes on two cores. The slowest packages are first."
+	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(DEFAULT_GC))) | $(TEST_PROGRESS)
 
 SELECTION = $(call tier,basic)
 
