@@ -15,6 +15,7 @@ VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
 MINIO := 2025.01.20.14.49.07
 KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
+ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 # The latest release.
@@ -45,7 +46,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests compile-race compile-ahead
 .PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
-.PHONY: check go-check web-check api-check race fuzz alerts-test soak
+.PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-otlp peers figures microbench
 
 help: ## list the targets
@@ -318,8 +319,16 @@ quick: ## run the short tests, using the test cache; installs nothing
 	@$(LAZY_GC) go test -short -tags invariants -vet=off -ldflags=-w $(addprefix ./,$(filter-out $(SKIPPED),$(TESTED)))
 	@echo "Skipped $(SKIPPED). Run one with, for example, make test/cluster."
 
-check: ## formatting, dense statements, vet, staticcheck, import direction, API compatibility; the web UI if Node is installed
-	@$(MAKE) $(QUEUE) go-check web-check
+check: ## formatting, dense statements, vet, staticcheck, import direction, API compatibility; the web UI if Node is installed, and the workflows if micromamba is
+	@$(MAKE) $(QUEUE) go-check web-check workflow-check
+
+ACTIONLINT_DIR := $(CACHE)/actionlint-$(ACTIONLINT)
+
+# The optional linters are disabled, so that the result does not depend on which programs are installed.
+workflow-check:
+	@if [ -x $(ACTIONLINT_DIR)/bin/actionlint ] || { command -v micromamba >/dev/null && micromamba create -qy -p $(ACTIONLINT_DIR) -c conda-forge actionlint=$(ACTIONLINT); }; \
+	then $(ACTIONLINT_DIR)/bin/actionlint -shellcheck= -pyflakes= .github/workflows/*.yml; \
+	else echo "Skipped the workflow check: it requires micromamba to install actionlint"; $(FAIL_IN_CI); fi
 
 go-check: api-check
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }

@@ -36,10 +36,10 @@ jobs:
         if: matrix.target == 'check' || matrix.target == 'test-browser'
         with:
           node-version: 20
-      - if: matrix.target == 'test-kubernetes' || matrix.target == 'test-peers'
+      - if: matrix.target == 'check' || matrix.target == 'test-kubernetes' || matrix.target == 'test-peers'
         run: apt-get update -q && apt-get install -qy --no-install-recommends bzip2 # to unpack micromamba
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.target == 'test-kubernetes' || matrix.target == 'test-peers'
+        if: matrix.target == 'check' || matrix.target == 'test-kubernetes' || matrix.target == 'test-peers'
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
