@@ -98,7 +98,7 @@ func backups() []Setting {
 		{Name: "backup-schedule", Type: "cron", Help: "Cron schedule for backups to backup-dir, in local time, such as `30 3 * * *` (daily at 3:30), `@hourly`, `@daily` or `@weekly`. If empty, no backups are scheduled.", set: cron(func(c *Config) *string { return &c.BackupSchedule })},
 		{Name: "backup-rate", Type: "size", Default: "128MiB", Help: "Maximum rate, in bytes per second, at which a backup to a directory reads blocks to copy and verify them. 0 means no limit.", set: size(func(c *Config) *int64 { return &c.BackupRate }, 0)},
 		{Name: "backup-keep", Type: "int", Default: "7", Help: "Number of scheduled backups to keep.", set: count(func(c *Config) *int { return &c.BackupKeep }, 1, 100_000)},
-		{Name: "isolated", Type: "bool", Default: "false", Switch: true, Help: "Run a restored copy without affecting the systems of the original. Disables scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups and the object store, whatever their settings.", set: boolean(func(c *Config) *bool { return &c.Isolated })},
+		{Name: "isolated", Type: "bool", Default: "false", Switch: true, Help: "Run a restored copy without affecting the systems of the original. Disables scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups, forwarding and the object store, whatever their settings.", set: boolean(func(c *Config) *bool { return &c.Isolated })},
 	}
 }
 
