@@ -12,7 +12,7 @@ import (
 )
 
 // TestDocumentedHistogramDifferences compares with Prometheus' own storage, for the cases that the
-// manual lists under "Prometheus compatibility".
+// manual lists under "Differences from Prometheus".
 func TestDocumentedHistogramDifferences(t *testing.T) {
 	of := func(hint histogram.CounterResetHint, buckets ...float64) *histogram.FloatHistogram {
 		h := &histogram.FloatHistogram{CounterResetHint: hint, ZeroThreshold: 0.001, ZeroCount: 4, Count: 4, PositiveBuckets: buckets}

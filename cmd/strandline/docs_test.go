@@ -138,14 +138,14 @@ func texts(t *testing.T) string {
 	return b.String()
 }
 
-// TestMessagesExist holds the headings of the troubleshooting page to what the product says. In a
+// TestMessagesExist holds the headings of the errors page to what the product says. In a
 // quotation capitals, such as NODE, and dots stand for what differs from case to case, and a colon
 // for an error that wraps another.
 func TestMessagesExist(t *testing.T) {
 	said := texts(t) + syscall.EADDRINUSE.Error()
 	quotes := regexp.MustCompile("`([^`]+)`")
 	varies := regexp.MustCompile(`: |\[?\.\.\.\]?|\b(CLUSTER|NODE|NAME|N|M)\b`)
-	for line := range strings.Lines(read(t, "manual/troubleshooting.md")) {
+	for line := range strings.Lines(read(t, "manual/errors.md")) {
 		if !strings.HasPrefix(line, "### ") {
 			continue
 		}

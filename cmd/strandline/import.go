@@ -35,7 +35,7 @@ func newImport() *cobra.Command {
   - a file of CSV, InfluxDB line protocol (including influx_inspect export), JSON lines, OpenMetrics or
     Prometheus text; - reads standard input
   - a Prometheus data directory or snapshot
-  - the bucket of Thanos or Mimir, or a directory with its blocks; see "strandline manual thanos-mimir"
+  - the bucket of Thanos or Mimir, or a directory with its blocks; see "strandline manual migration"
   - another server, read through remote read or the VictoriaMetrics export API
 
 Data read from a server is verified against that server's own counts. The exit status is 1 if anything was
@@ -44,7 +44,7 @@ directory, a server, or a CSV or line protocol file resumes where it stopped. Re
 nothing twice, except lines without a timestamp, which get the time of each import.
 
 By default, an import from a directory, a server or JSON lines skips the periods in which the destination has
-its own samples of a series, and follows the destination's labels. See "strandline manual import".
+its own samples of a series, and follows the destination's labels. See "strandline manual migration".
 
 --dry-run reads the whole source, or the newest blocks of a bucket, and compares the data with --server. If it
 cannot read from that server, it prints a note and describes only the source.`,

@@ -9,12 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/manualindex"
 	"github.com/strandline-db/strandline/cmd/strandline/manual"
-	"github.com/strandline-db/strandline/server/web"
 )
 
 var errNoPage = errors.New("no such page; `strandline manual` lists them")
@@ -25,14 +24,14 @@ func newManual() *cobra.Command {
 		Short: "List the pages of the manual, or print one",
 		Example: `  strandline manual incidents
   strandline manual cluster
-  strandline manual troubleshooting | grep -A6 'part of the message'`,
+  strandline manual errors | grep -A6 'part of the message'`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(manual.Names(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return listPages(cmd.OutOrStdout())
 			}
-			text, err := manual.Page(web.ManualPage(args[0]))
+			text, err := manual.Page(args[0])
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], errNoPage)
 			}
@@ -41,21 +40,22 @@ func newManual() *cobra.Command {
 	}
 }
 
-// listPages writes the name and the title of each page.
+// listPages writes the name and the title of each page, grouped by task.
 func listPages(w io.Writer) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, name := range manual.Names() {
-		text, err := manual.Page(name)
-		if err != nil {
-			return err
+	var list strings.Builder
+	for _, group := range manualindex.Groups() {
+		fmt.Fprintf(&list, "%s:\n", group.Title)
+		for _, name := range group.Pages {
+			text, err := manual.Page(name)
+			if err != nil {
+				return err
+			}
+			title, _, _ := strings.Cut(string(text), "\n")
+			fmt.Fprintf(&list, "  %-21s %s\n", name, strings.TrimPrefix(title, "# "))
 		}
-		title, _, _ := strings.Cut(string(text), "\n")
-		fmt.Fprintf(t, "%s\t%s\n", name, strings.TrimPrefix(title, "# "))
+		list.WriteString("\n")
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintln(w, "\nIf something is failing now, start with `strandline manual incidents`.")
+	_, err := fmt.Fprintln(w, list.String()+"If something is failing now, start with `strandline manual incidents`.")
 	return err
 }
 

@@ -3,17 +3,21 @@ package main
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/manualindex"
 	"github.com/strandline-db/strandline/cmd/strandline/manual"
 	"github.com/strandline-db/strandline/server/config"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the list in manual/configuration.md")
+var rewrite = flag.Bool("rewrite", false, "rewrite the generated parts of the manual")
 
 // settingsList is the documentation of all settings, as the last part of their page.
 func settingsList() string {
@@ -136,6 +140,28 @@ func TestManualPrintsPages(t *testing.T) {
 	}
 }
 
+func TestManualContents(t *testing.T) {
+	var printed, contents strings.Builder
+	require.NoError(t, listPages(&printed))
+	contents.WriteString("# Manual\n")
+	var grouped []string
+	for _, group := range manualindex.Groups() {
+		grouped = append(grouped, group.Pages...)
+		require.Contains(t, printed.String(), group.Title+":\n  "+group.Pages[0]+" ")
+		require.Contains(t, read(t, repository+"/README.md"), "manual/README.md#"+strings.ToLower(group.Title))
+		fmt.Fprintf(&contents, "\n## %s\n\n", group.Title)
+		for _, name := range group.Pages {
+			title, _, _ := strings.Cut(read(t, "manual/"+name+".md"), "\n")
+			fmt.Fprintf(&contents, "- [%s](%s.md)\n", strings.TrimPrefix(title, "# "), name)
+		}
+	}
+	require.ElementsMatch(t, manual.Names(), grouped, "every page must be in exactly one group")
+	if *rewrite {
+		require.NoError(t, os.WriteFile("manual/README.md", []byte(contents.String()), 0o644))
+	}
+	require.Equal(t, contents.String(), read(t, "manual/README.md"), "run the test with -rewrite")
+}
+
 func TestManualIndexNamesIncidentGuide(t *testing.T) {
 	var out strings.Builder
 	if err := listPages(&out); err != nil {
@@ -149,7 +175,7 @@ func TestManualIndexNamesIncidentGuide(t *testing.T) {
 func TestManualAcceptsPageAliases(t *testing.T) {
 	for alias, name := range map[string]string{
 		"disk": "storage", "move": "migration", "objectives": "slos", "page": "web-ui",
-		"pair": "ha-deduplication", "series": "cardinality", "settings": "configuration",
+		"pair": "ingestion", "series": "cardinality", "settings": "configuration",
 	} {
 		var out strings.Builder
 		cmd := newRoot()

@@ -14,7 +14,7 @@ func prometheusFlags() map[string]string {
 		always  = "remove it, because the endpoints are always enabled"
 		admin   = always + " and require the admin role"
 		remove  = "remove it, because Strandline has no equivalent"
-		console = "remove it, because console templates are not supported; see `strandline manual dashboards`"
+		console = "remove it, because console templates are not supported; see `strandline manual web-ui`"
 	)
 	return map[string]string{
 		"storage.tsdb.path":                        "use --data with a new directory, and copy the samples with `strandline import`",
@@ -58,7 +58,7 @@ func prometheusFlags() map[string]string {
 func explainPrometheusFlag(_ *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		if advice := prometheusFlags()[unknown.GetSpecifiedName()]; advice != "" {
-			return fmt.Errorf("%w is a Prometheus flag: %s (`strandline manual prometheus-config` lists all equivalents)", err, advice)
+			return fmt.Errorf("%w is a Prometheus flag: %s (`strandline manual scraping` lists all equivalents)", err, advice)
 		}
 	}
 	return err

@@ -21,7 +21,7 @@ func runCheckConfig(args ...string) (output string, err error) {
 }
 
 func TestPrometheusFlagsNameTheirEquivalent(t *testing.T) {
-	serve, page := newServe(), read(t, "manual/prometheus-config.md")
+	serve, page := newServe(), read(t, "manual/scraping.md")
 	for name, advice := range prometheusFlags() {
 		require.ErrorContains(t, serve.FlagErrorFunc()(serve, serve.ParseFlags([]string{"--" + name + "=1"})), "--"+name+" is a Prometheus flag: "+advice)
 		require.True(t, strings.Contains(page, "`--"+name+"`"), "the manual does not list --%s", name)

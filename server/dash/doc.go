@@ -1,7 +1,7 @@
 // Package dash serves /api/v1/metrics/realtime and /api/v1/metrics/historical, which return the latest
 // values of metrics and the values of one metric over a time range. Responses are plain JSON for
 // clients that do not use PromQL, and errors use the Prometheus envelope.
-// cmd/strandline/manual/values.md describes the requests and responses.
+// server/api/DESIGN.md describes the requests and responses.
 //
 // The name of the package and its dashboard-* settings are historical. The dashboards of the web UI do not
 // use it; see package dashboards.

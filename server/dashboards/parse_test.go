@@ -46,7 +46,7 @@ func TestFaults(t *testing.T) {
 
 // TestExamples: each YAML example in the manual that is a whole dashboard can be read.
 func TestExamples(t *testing.T) {
-	for _, name := range []string{"dashboards", "dashboard-format"} {
+	for _, name := range []string{"web-ui", "dashboard-format"} {
 		page, err := os.ReadFile("../../cmd/strandline/manual/" + name + ".md")
 		if err != nil {
 			t.Fatal(err)

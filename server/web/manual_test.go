@@ -10,7 +10,9 @@ func TestManualAliasRedirects(t *testing.T) {
 		location string
 	}{
 		{"/manual?page=settings&at=reload", 302, "manual?page=configuration&at=reload"},
-		{"/manual?page=pair", 302, "manual?page=ha-deduplication"},
+		{"/manual?page=pair", 302, "manual?page=ingestion&at=ha-deduplication"},
+		{"/manual?page=scaling&at=zones", 302, "manual?page=cluster&at=zones"},
+		{"/manual?page=troubleshooting", 302, "manual?page=errors"},
 		{"/manual?page=configuration", 200, ""},
 		{"/manual", 200, ""},
 		{"/dashboards?page=settings", 200, ""},

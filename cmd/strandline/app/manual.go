@@ -3,6 +3,7 @@ package app
 import (
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/manualindex"
 	"github.com/strandline-db/strandline/cmd/strandline/manual"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
@@ -13,8 +14,9 @@ import (
 type manualFeature struct{ featureDefaults }
 
 type manualPage struct {
-	Name string `json:"name"`
-	Text string `json:"text"`
+	Name  string `json:"name"`
+	Text  string `json:"text"`
+	Group string `json:"group"`
 }
 
 // Routes implements server.Feature.
@@ -32,9 +34,11 @@ func (manualFeature) Routes() []api.Route {
 
 func serveManual(rc *fasthttp.RequestCtx) {
 	var all []manualPage
-	for _, name := range manual.Names() {
-		text, _ := manual.Page(name) // listed pages exist
-		all = append(all, manualPage{name, string(text)})
+	for _, group := range manualindex.Groups() {
+		for _, name := range group.Pages {
+			text, _ := manual.Page(name) // listed pages exist
+			all = append(all, manualPage{Name: name, Text: string(text), Group: group.Title})
+		}
 	}
 	httpjson.Write(rc, fasthttp.StatusOK, map[string]any{"status": "success", "data": all})
 }

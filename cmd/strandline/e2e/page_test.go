@@ -250,6 +250,25 @@ func TestPageBrowse(t *testing.T) {
 	}
 }
 
+// TestPageManualFormerLink follows the runbook link of an earlier release, from outside and from within the web UI.
+//
+//tier:browser
+func TestPageManualFormerLink(t *testing.T) {
+	t.Parallel()
+	s := servePage(t, t.TempDir())
+	link := s.base + "/manual?page=kubernetes-alerts&at=jobfailed"
+	const arrived = `location.search === '?page=runbooks&at=jobfailed' && document.getElementById('jobfailed') !== null` +
+		` && document.querySelector('.manual [aria-label=Repair] [aria-current=page]') !== null`
+	p := newTab(t)
+	p.open(link)
+	p.await("the runbook", arrived)
+
+	p.open(s.base + "/manual")
+	p.await("the list of pages", `location.search === '' && document.querySelector('.manual nav a') !== null`)
+	p.read(`{ const a = document.querySelector('.manual nav a'); a.href = ` + quote(link) + `; a.click() }; ''`)
+	p.await("the runbook after a click", arrived)
+}
+
 // TestPageFind: Ctrl-K leads to a metric, a setting in the manual and a dashboard, by keyboard alone.
 //
 //tier:browser

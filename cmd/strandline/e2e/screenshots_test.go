@@ -45,7 +45,7 @@ var views = []struct{ name, path, ready string }{
 	{"kiosk", "dashboards?id=shop&kiosk", `document.querySelectorAll('.panel b').length > 8 && ` + state + ` === 'live'`},
 	{"share", "dashboards?id=shop", `document.querySelector('.share') !== null || document.querySelector('.acts-of-board [aria-expanded=false]')?.click()`},
 	{"visualizations", "dashboards?id=visualizations", `document.querySelectorAll('.tabular tbody tr').length === 5 && document.querySelector('.periods i') !== null`},
-	{"manual", "manual?page=live", `document.querySelector('.markdown') !== null`},
+	{"manual", "manual?page=queries", `document.querySelector('.markdown') !== null`},
 	{"alerts", "alerts", `document.querySelectorAll('.row').length > 2 && document.querySelectorAll('.strip path:last-child[d^=M]').length > 0`},
 	{"alert", "alerts?search=busy", `document.querySelector('.row')?.ariaExpanded === 'true' && document.querySelector('.details').innerText.includes('Fired') || document.querySelector('.row[aria-expanded=false]')?.click()`},
 	{"alert-page", "alerts?search=busy", `document.querySelector('.detail-page .legend') !== null || (document.querySelector('.details a') ?? document.querySelector('.row[aria-expanded=false]'))?.click()`},

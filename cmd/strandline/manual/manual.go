@@ -7,9 +7,13 @@ package manual
 import (
 	"embed"
 	"strings"
+
+	"github.com/strandline-db/strandline/server/web"
 )
 
-//go:embed *.md
+// The pattern omits README.md, which is the table of contents for readers of the repository.
+//
+//go:embed [a-z]*.md
 var pages embed.FS
 
 // Names returns the names of all pages, sorted.
@@ -22,5 +26,6 @@ func Names() []string {
 	return names
 }
 
-// Page returns the Markdown text of a page. It fails if there is no page with that name.
-func Page(name string) ([]byte, error) { return pages.ReadFile(name + ".md") }
+// Page returns the Markdown text of a page. For the name of a former page, it returns the page that
+// has its contents now. It fails for any other name.
+func Page(name string) ([]byte, error) { return pages.ReadFile(web.ManualPage(name) + ".md") }

@@ -270,7 +270,7 @@ func TestEveryChartAlertHasTestAndRunbook(t *testing.T) {
 	require.NoError(t, err)
 	gaps, err := os.ReadFile("charttest/testdata/gaps.yaml")
 	require.NoError(t, err)
-	runbooks, err := os.ReadFile("../manual/kubernetes-alerts.md")
+	runbooks, err := os.ReadFile("../manual/runbooks.md")
 	require.NoError(t, err)
 	for _, a := range chartAlerts(t) {
 		require.Contains(t, string(tests), "\n  - alertname: "+a.Alert+"\n", "the test of %s", a.Alert)

@@ -77,7 +77,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Samples are being rejected, and senders will not retry them.
-      description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual troubleshooting`.
+      description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual errors`.
   - alert: StrandlineKafkaLag
     expr: >-
       max without (instance, node) (strandline_kafka_lag_seconds) > 60
@@ -86,7 +86,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
-      description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
+      description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual ingestion`.
   - alert: StrandlineKafkaRecordsSkipped
     expr: >-
       rate(strandline_kafka_skipped_records_total{node=""}[10m]) > 0
@@ -156,7 +156,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Strandline has switched to a new store ID in the object store.
-      description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual object-storage`. The alert resolves after 24 hours.
+      description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual backup`. The alert resolves after 24 hours.
   - alert: StrandlineObjectDeletionPending
     expr: max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1
     labels: {severity: warning}

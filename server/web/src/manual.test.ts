@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { entriesOf, type Entry } from './manual'
+import { entriesOf, groupsOf, type Entry } from './manual'
 
 const entries = (name: string, ...lines: string[]): Entry[] => entriesOf({ name, title: 'Title', text: ['# Title', ...lines].join('\n') })
 
@@ -21,6 +21,13 @@ test('the configuration page has an entry for each setting', () => {
     ['users', 'every-setting', 'Users (see below): one per line.'],
     ['insecure', 'every-setting', 'Allow plain HTTP.'],
   ])
+})
+
+test('pages are grouped in the order of the server', () => {
+  const page = { title: '', text: '' }
+  const groups = groupsOf([{ ...page, name: 'tutorial', group: 'Start' }, { ...page, name: 'install', group: 'Start' }, { ...page, name: 'rules', group: 'Alert' }])
+  expect(groups.map(g => [g.title, g.pages.map(p => p.name)])).toEqual([['Start', ['tutorial', 'install']], ['Alert', ['rules']]])
+  expect(groupsOf([{ ...page, name: 'rules' }]).map(g => g.title)).toEqual(['Pages'])
 })
 
 test('lists on other pages are not settings', () => {

@@ -2,14 +2,19 @@ import { anchor } from './format'
 import type { Server } from './server'
 
 /** A page of the user's manual, in Markdown. */
-export interface ManualPage { name: string, title: string, text: string }
+export interface ManualPage { name: string, title: string, text: string, group?: string }
 
 /** A search result in the manual: a page, a section or a setting. at is the anchor within the page. */
 export interface Entry { page: ManualPage, name: string, at: string, text: string, setting?: boolean }
 
 export async function readManual(server: Server): Promise<ManualPage[]> {
-  const all = await server.ask('manual') as { name: string, text: string }[]
+  const all = await server.ask('manual') as Omit<ManualPage, 'title'>[]
   return all.map(p => ({ ...p, title: p.text.split('\n', 1)[0]?.replace(/^# /, '') ?? p.name }))
+}
+
+/** Groups the pages by task, in the server's order. A node of an earlier release reports no groups. */
+export function groupsOf(pages: ManualPage[]): { title: string, pages: ManualPage[] }[] {
+  return [...new Set(pages.map(p => p.group))].map(group => ({ title: group ?? 'Pages', pages: pages.filter(p => p.group === group) }))
 }
 
 /** Returns the relative URL of a manual page and anchor. Pass string literals, so that TestWebUILinksToManual can check them. */

@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, useAddress } from './address'
 import { Markdown } from './dashboards/markdown'
-import { manualLink, readManual, type ManualPage } from './manual'
+import { groupsOf, manualLink, readManual, type ManualPage } from './manual'
 import { Page } from './page'
 import { errorMessage } from './server'
 import { useSession } from './session'
@@ -31,10 +31,21 @@ export function Reader(): JSX.Element {
     document.title = `${page?.title ?? 'Manual'} – Strandline`
     if (page) document.getElementById(p.get('at') ?? '')?.scrollIntoView()
   }, [page, p])
+  useEffect(() => {
+    if (page || name === '' || pages.length === 0) return
+    // The server redirects the names of former pages, but a click within the UI does not request the URL.
+    const requested = location.href
+    fetch(requested).then(response => {
+      if (response.redirected && location.href === requested) location.replace(response.url)
+    }, (e: unknown) => fail(errorMessage(e)))
+  }, [name, pages])
   return <Page>
     {error !== '' && <p class="error" role="alert">{error}</p>}
     <div class="manual">
-      <nav aria-label="Manual pages">{pages.map(x => <a key={x.name} href={base + manualLink(x.name)} aria-current={x === page ? 'page' : undefined}>{x.title}</a>)}</nav>
+      <nav aria-label="Manual pages">{groupsOf(pages).map(group => <div key={group.title} role="group" aria-label={group.title}>
+        <b>{group.title}</b>
+        {group.pages.map(x => <a key={x.name} href={base + manualLink(x.name)} aria-current={x === page ? 'page' : undefined}>{x.title}</a>)}
+      </div>)}</nav>
       {page ? <Markdown text={page.text} leads={leads} /> : pages.length > 0 && <p class="note">{name === '' ? 'Select a page.' : `The manual has no page named “${name}”.`} You can also read the manual in a terminal with <code>strandline manual</code>.</p>}
     </div>
   </Page>

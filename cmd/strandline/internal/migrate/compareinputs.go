@@ -117,7 +117,7 @@ func (c *comparer) checkExternalLabels(ctx context.Context, external map[string]
 		fmt.Fprintln(errOut, "note: cannot check whether the external labels split series:", err)
 	case len(split) > 0:
 		return fmt.Errorf("series are split by external labels: this server has %s both with and without %s, so sums count it twice; "+
-			"see `strandline manual troubleshooting`, or pass --ignore-label if they are different targets", client.SeriesName(split[0].Metric), list)
+			"see `strandline manual errors`, or pass --ignore-label if they are different targets", client.SeriesName(split[0].Metric), list)
 	case len(stored) > 0:
 		fmt.Fprintln(errOut, "note: this server stores these labels, but its own scrapes do not add them; "+
 			"read `strandline manual migration` before it takes over the scraping")

@@ -78,7 +78,7 @@ func writeComparedSamples(w io.Writer, c *samplediff.Comparison) error {
 func samplesVerdict(c *samplediff.Comparison) error {
 	switch {
 	case c.Differences.Total() > 0:
-		return errors.New("the samples differ; see `strandline manual compare`")
+		return errors.New("the samples differ; see `strandline manual migration`")
 	case c.Equal == 0:
 		return fmt.Errorf("%w: neither server has samples in the selection; check --match, --start, --end and the credentials", errNothingCompared)
 	}

@@ -155,14 +155,14 @@ func (m *importer) report(ctx context.Context, s *transfer.Sender, name string, 
 	if n := s.Merged(); n > 0 {
 		text := fmt.Sprintf("%s merged into another series by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were"))
 		if m.knowsRelabeling {
-			notes = append(notes, text+" (see `strandline manual relabeling`)")
+			notes = append(notes, text+" (see `strandline manual cardinality`)")
 		} else {
-			merged = fmt.Errorf("%s, and may have overwritten others: keep a label that distinguishes the series (see `strandline manual relabeling`)", text)
+			merged = fmt.Errorf("%s, and may have overwritten others: keep a label that distinguishes the series (see `strandline manual cardinality`)", text)
 		}
 	}
 	if n := s.Replaced(); n > 0 {
 		notes = append(notes, fmt.Sprintf("%s replaced estimates in downsampled data, as retries do; if they are new, counts and sums are too low "+
-			"until you import all samples of those half hours again (see `strandline manual downsampling`)", english.Plural(n, "sample", "")))
+			"until you import all samples of those half hours again (see `strandline manual retention`)", english.Plural(n, "sample", "")))
 	}
 	if s.Stored()+s.Dropped()+omitted+m.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)

@@ -121,7 +121,7 @@ func (m *importer) openDestination(ctx context.Context, kind sourceKind) error {
 	}
 	if checksByDefault { // The import can take hours, so the user must be able to stop it in time.
 		m.describe("Warning", "the destination cannot be read, so periods that it has scraped itself will be stored twice; "+
-			"to prevent that, set --read-token-file or --end (see `strandline manual import`)")
+			"to prevent that, set --read-token-file or --end (see `strandline manual migration`)")
 	}
 	m.notes = append(m.notes, fmt.Sprintf("overlaps and label conflicts were not checked: %v", err))
 	return nil
@@ -201,7 +201,7 @@ func (m *importer) externalLabelsToDrop(ctx context.Context, from *remotedata.Se
 	}
 	if len(splitting) > 0 {
 		m.describe("Warning", fmt.Sprintf("scraping does not add external labels (%s), so the series will be split if the destination scrapes these targets; "+
-			"in that case, set --external-labels=drop (see `strandline manual import`)", strings.Join(splitting, ", ")))
+			"in that case, set --external-labels=drop (see `strandline manual migration`)", strings.Join(splitting, ", ")))
 	}
 	return names, nil
 }

@@ -1,5 +1,5 @@
 # Values for running next to kube-prometheus-stack in the namespace monitoring. If it is in another namespace, replace that
-# name below. See `strandline manual kubernetes-stack`.
+# name below. See `strandline manual kubernetes`.
 kubernetes:
   # Its monitors for the kubelet and the control plane authenticate with the service account's token.
   trustedNamespaces: [monitoring]

@@ -1,5 +1,5 @@
 # Values for taking over from kube-prometheus-stack before you uninstall it. Add your receivers in another file, and keep
-# your other values with --reset-then-reuse-values. See `strandline manual kubernetes-stack`.
+# your other values with --reset-then-reuse-values. See `strandline manual kubernetes`.
 monitoring:
   enabled: true
   # The stack's node-exporter has port 9100 until it is uninstalled.

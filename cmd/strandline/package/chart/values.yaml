@@ -82,7 +82,7 @@ alertmanagers: []
 # Evaluate the alerts about Strandline itself. With auto, only if an Alertmanager is configured.
 selfAlerts: auto
 
-# Exporters, alerts and Alertmanager, for a cluster that has no other monitoring. See `strandline manual kubernetes-stack`.
+# Exporters, alerts and Alertmanager, for a cluster that has no other monitoring. See `strandline manual kubernetes`.
 monitoring:
   # Install each of the following components that is enabled.
   enabled: false
@@ -142,7 +142,7 @@ monitoring:
     # NetworkPolicy peers that may connect to Alertmanager, in addition to Strandline.
     allowFrom: []
     extraArgs: []
-  # The alerts in `strandline manual kubernetes-alerts`.
+  # The alerts in `strandline manual runbooks`.
   alerts:
     enabled: true
     # Names of alerts to omit.

@@ -247,7 +247,7 @@ func (w *webhookReceiver) awaitAlert(t *testing.T, key string) (annotations map[
 func testNotifications(t *testing.T, r *release, stack *kubelet, receiver *webhookReceiver) {
 	annotations := receiver.awaitAlert(t, "/pager/PodCrashLooping/crashing")
 	require.Equal(t, "Container app of pod monitoring/crashing keeps crashing.", annotations["summary"])
-	require.Equal(t, "https://metrics.example/manual?page=kubernetes-alerts&at=podcrashlooping", annotations["runbook_url"])
+	require.Equal(t, "https://metrics.example/manual?page=runbooks&at=podcrashlooping", annotations["runbook_url"])
 	starts, _ := stack.container("crashing")
 	require.Greater(t, starts, 1, "the liveness probe must restart the container")
 	receiver.awaitAlert(t, "/heartbeat/Watchdog/")

@@ -136,7 +136,7 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
     <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
     {label && <p class="note">After the drop or its undo, a sum can count a series twice for a few seconds, until the old series is marked as stale.</p>}
     {effect.raisesFeatureLevel && <p class="warning">
-      This is the first drop. It raises the <a href={base + manualLink('compatibility', 'feature-levels')}>feature level</a> permanently: you can no longer roll back to a release without drops, even after an undo.
+      This is the first drop. It raises the <a href={base + manualLink('upgrading', 'feature-levels')}>feature level</a> permanently: you can no longer roll back to a release without drops, even after an undo.
     </p>}
   </>
 }

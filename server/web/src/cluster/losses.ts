@@ -14,8 +14,8 @@ interface Failure {
   manual: string
 }
 
-const alerting = manualLink('troubleshooting', 'rules-and-alerts')
-const writes = manualLink('troubleshooting', 'writes')
+const alerting = manualLink('errors', 'rules-and-alerts')
+const writes = manualLink('errors', 'writes')
 const were = (n: number, one: string, many = `${one}s`): string => plural(n, `${one} was`, `${many} were`)
 
 const reasons: Labels = {

@@ -25,7 +25,7 @@ export function backupSummary(h: ObjectStoreHealth): string {
 }
 
 export function objectStoreProblems(h: ObjectStoreHealth): Problem[] {
-  const manual = manualLink('object-storage', 'continuous-backup')
+  const manual = manualLink('backup', 'continuous-backup')
   const found: Problem[] = h.notifications.filter(text => text.startsWith(prefix)).map(what => ({ what, remedy: '', manual }))
   for (const [node, failing] of h.failing) {
     if (failing > 0 && node !== h.node) found.push({ what: `Uploads from ${node} to the object store are failing.`, remedy: 'Its server log shows the error. To test its access, run:', command: 'strandline check config --test-object-store FILE' })

@@ -34,12 +34,12 @@ const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${tex
 
 function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<Problem, 'what'> {
   if (quorumLost) return { remedy: 'Restart the node if you can.' }
-  if (replicas === 0) return { remedy: 'It has no replicas: any that it had were rebuilt on other nodes. Restart it and rebalance, or remove it:', command: `strandline cluster remove ${name}`, manual: manualLink('scaling', 'automatic-healing') }
+  if (replicas === 0) return { remedy: 'It has no replicas: any that it had were rebuilt on other nodes. Restart it and rebalance, or remove it:', command: `strandline cluster remove ${name}`, manual: manualLink('cluster', 'automatic-healing') }
   return { remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') }
 }
 
 function quorumRemedy(downZone: string | undefined): Omit<Problem, 'what'> {
-  if (downZone) return { remedy: `Zone ${downZone} is down. Writes resume when it returns.`, manual: manualLink('scaling', 'zone-failures-during-a-move') }
+  if (downZone) return { remedy: `Zone ${downZone} is down. Writes resume when it returns.`, manual: manualLink('cluster', 'zone-failures-during-a-move') }
   return { remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') }
 }
 
@@ -77,11 +77,11 @@ export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarni
   if (underReplicated.length > 0) {
     const what = `${plural(underReplicated.length, 'shard')} ${underReplicated.length === 1 ? 'has' : 'have'} fewer than three available replicas.`
     const remedy = nodes.every(n => n.answers) ? { remedy: 'Make sure that the cluster has at least three nodes, then run:', command: 'strandline cluster rebalance' } : { remedy: healing ? sentence(healing) : '' }
-    found.push({ what, ...remedy, manual: manualLink('scaling', 'automatic-healing') })
+    found.push({ what, ...remedy, manual: manualLink('cluster', 'automatic-healing') })
   }
   if (healingPaused) found.push({ what: 'Automatic healing is paused.', remedy: 'After the maintenance, run:', command: 'strandline cluster resume-healing' })
   if (settingDifferences.length > 0) found.push({ what: `Settings differ between nodes: ${settingDifferences.map(d => d.setting).join(', ')}.`, remedy: 'This is expected during a rolling change. Otherwise, give all nodes the same values, then reload or restart them.', manual: manualLink('cluster', 'settings-that-must-be-equal') })
-  for (const warning of zoneWarnings) found.push({ what: sentence(warning), remedy: '', manual: manualLink('scaling', 'zones') })
+  for (const warning of zoneWarnings) found.push({ what: sentence(warning), remedy: '', manual: manualLink('cluster', 'zones') })
   return [...found, ...replicaProblems(groups)]
 }
 
@@ -115,9 +115,9 @@ const reportedElsewhere = ['Configuration reload has failed', 'The disk is nearl
 
 export function notificationProblems(notifications: string[]): Problem[] {
   return notifications.filter(text => !reportedElsewhere.some(prefix => text.startsWith(prefix))).map(what => {
-    if (what.startsWith('Scraping:')) return { what, remedy: '', manual: manualLink('troubleshooting', 'scraping') }
-    if (what.startsWith('Kubernetes:')) return { what, remedy: '', manual: manualLink('troubleshooting', 'kubernetes-discovery') }
-    return what.includes('Kafka') ? { what, remedy: '', manual: manualLink('kafka', 'monitoring') } : { what, remedy: '' }
+    if (what.startsWith('Scraping:')) return { what, remedy: '', manual: manualLink('errors', 'scraping') }
+    if (what.startsWith('Kubernetes:')) return { what, remedy: '', manual: manualLink('errors', 'kubernetes-discovery') }
+    return what.includes('Kafka') ? { what, remedy: '', manual: manualLink('ingestion', 'monitoring') } : { what, remedy: '' }
   })
 }
 

@@ -21,7 +21,7 @@ export function SplitAdvice({ shards, recommended }: { shards: number, recommend
     <h2>Shard split is due <i>{plural(shards, 'shard')}, {recommended} recommended</i></h2>
     <p class="note">
       The cluster has too few shards to balance its nodes. Run <code>strandline cluster split</code>, and
-      then <code>strandline cluster rebalance</code>. <a href={base + manualLink('scaling', 'splitting-shards')}>Learn more</a>
+      then <code>strandline cluster rebalance</code>. <a href={base + manualLink('cluster', 'splitting-shards')}>Learn more</a>
     </p>
   </section>
 }

@@ -1,4 +1,4 @@
-# The alerts of monitoring.enabled. Each has a runbook in `strandline manual kubernetes-alerts`, which the chart links.
+# The alerts of monitoring.enabled. Each has a runbook in `strandline manual runbooks`, which the chart links.
 # The expressions aggregate away the labels of the exporter, so an alert continues when the exporter's pod is replaced,
 # and fires once if two exporters report the same object.
 #

@@ -121,7 +121,7 @@ relabel_configs:
 {{- $rules := list }}
 {{- range .rules }}
 {{- $known = append $known .alert }}
-{{- $_ := set .annotations "runbook_url" (printf "{{ $externalURL }}/manual?page=kubernetes-alerts&at=%s" (lower .alert)) }}
+{{- $_ := set .annotations "runbook_url" (printf "{{ $externalURL }}/manual?page=runbooks&at=%s" (lower .alert)) }}
 {{- if not (has .alert ($values.disabled | default list)) }}
 {{- $rules = append $rules (mergeOverwrite . (get $overrides .alert | default dict)) }}
 {{- end }}
@@ -130,7 +130,7 @@ relabel_configs:
 {{- end }}
 {{- range concat (keys $overrides) ($values.disabled | default list) }}
 {{- if not (has . $known) }}
-{{- fail (printf "monitoring.alerts refers to the unknown alert %q; `strandline manual kubernetes-alerts` lists the names" .) }}
+{{- fail (printf "monitoring.alerts refers to the unknown alert %q; `strandline manual runbooks` lists the names" .) }}
 {{- end }}
 {{- end }}
 {{- toYaml (dict "groups" $groups) }}
