@@ -1,1 +1,0 @@
-import{Xn as e,Zn as t}from"./index-DpR6vhA-.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
