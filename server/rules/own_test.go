@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/promql/promqltest"
 	"github.com/stretchr/testify/assert"
@@ -74,9 +77,10 @@ func TestOwnAlerts(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, groups, 3)
 	faults := map[string]string{ // what is added by a fault, from a second instance
-		"StrandlineNodeDown":          "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
-		"StrandlineNoLeader":          `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
-		"StrandlinePeerUnreachable":   `strandline_cluster_node_unhealthy{instance="a",member="n2",cause="link"} 1x360`,
+		"StrandlineNodeDown": "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
+		"StrandlineNoLeader": `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
+		"StrandlinePeerUnreachable": `strandline_cluster_node_unhealthy{instance="c",member="n2",cause="link"} 1x360
+	strandline_cluster_peer_connected{instance="c",peer="n2"} 0x360`,
 		"StrandlineReplicaBehind":     `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
 		"StrandlineReplicaIncomplete": `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
 		"StrandlineUnderReplicated":   `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
@@ -135,65 +139,93 @@ func TestOwnAlerts(t *testing.T) {
 	for fault, series := range faults {
 		cases = append(cases, [2]string{fault, series})
 	}
-	// One cause raises one alert, although all nodes observe it and it has symptoms.
+	// One cause raises one alert, although it has symptoms.
 	unhealthy := func(member, cause string) string {
 		return fmt.Sprintf(`strandline_cluster_node_unhealthy{instance="c",member=%q,cause=%q} 1x360`, member, cause)
-	}
-	onTwoNodes := func(alert string) string {
-		return strings.ReplaceAll(faults[alert], `instance="c"`, `instance="c",node="c"`) + "\n\t" +
-			strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d",node="d"`)
 	}
 	outage := strings.Join([]string{faults["StrandlineWritesFail"], faults["StrandlineQueriesFail"], faults["StrandlineRulesFail"],
 		faults["StrandlineRuleEvaluationsMissed"], faults["StrandlineReplicaBehind"], faults["StrandlineScrapesSkipped"]}, "\n\t")
 	for alert, series := range map[string][]string{
-		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineMoveFailing"], faults["StrandlineUnderReplicated"],
+		"NodeDown": {faults["StrandlineNodeDown"], unhealthy("n3", "down"), faults["StrandlineUnderReplicated"],
 			`strandline_cluster_peer_connected{job="strandline",instance="c",peer="n3"} 0x360`},
 		"NoLeader": {faults["StrandlineNoLeader"], unhealthy("n1", "isolated"), unhealthy("n2", "down"), outage},
 		"ReadOnly": {faults["StrandlineReadOnly"], unhealthy("n3", "disk"), outage, faults["StrandlineMetricsMissing"],
 			faults["StrandlineTierFull"], faults["StrandlineDiskFillsUp"], faults["StrandlineDiskTooSmall"], faults["StrandlineKafkaLag"]},
-		"PeerUnreachable":    {unhealthy("n1", "link"), unhealthy("n2", "link"), faults["StrandlineReplicaBehind"]},
+		"PeerUnreachable":    {unhealthy("n1", "link"), faults["StrandlinePeerUnreachable"], faults["StrandlineReplicaBehind"]},
 		"NodeUnhealthy":      {unhealthy("n1", "alertmanager"), faults["StrandlineAlertsNotSent"]},
 		"UnderReplicated":    {faults["StrandlineUnderReplicated"], `strandline_cluster_replicas_incomplete{job="strandline",instance="c"} 1x360`, `strandline_cluster_peer_connected{job="strandline",instance="c",peer="n2"} 1x360`},
 		"BlocksDamaged":      {faults["StrandlineBlocksDamaged"], faults["StrandlineQueriesFail"]},
-		"BackupBehind":       {onTwoNodes("StrandlineBackupBehind"), onTwoNodes("StrandlineUploadsFail"), onTwoNodes("StrandlineObjectTierFails"), onTwoNodes("StrandlineObjectCleanupFails")},
-		"UploadsFail":        {onTwoNodes("StrandlineUploadsFail"), onTwoNodes("StrandlineObjectCleanupFails")},
-		"ObjectTierFails":    {onTwoNodes("StrandlineObjectTierFails"), onTwoNodes("StrandlineUploadsFail")},
-		"KafkaUnreachable":   {onTwoNodes("StrandlineKafkaUnreachable"), faults["StrandlineKafkaLag"]},
-		"KubernetesAPIFails": {onTwoNodes("StrandlineKubernetesAPIFails"), unhealthy("n1", "discovery")},
-		"SettingsNotRead":    {onTwoNodes("StrandlineSettingsNotRead"), faults["StrandlineSettingsDiffer"]},
-		"AlertsNotSent":      {onTwoNodes("StrandlineAlertsNotSent")},
-		"OIDCProviderFails":  {onTwoNodes("StrandlineOIDCProviderFails")},
-		"SamplesRefused":     {onTwoNodes("StrandlineSamplesRefused")},
-		"SeriesLimitNear":    {onTwoNodes("StrandlineSeriesLimitNear")},
+		"BackupBehind":       {faults["StrandlineBackupBehind"], faults["StrandlineUploadsFail"], faults["StrandlineObjectTierFails"], faults["StrandlineObjectCleanupFails"]},
+		"UploadsFail":        {faults["StrandlineUploadsFail"], faults["StrandlineObjectCleanupFails"]},
+		"ObjectTierFails":    {faults["StrandlineObjectTierFails"], faults["StrandlineUploadsFail"]},
+		"KafkaUnreachable":   {faults["StrandlineKafkaUnreachable"], faults["StrandlineKafkaLag"]},
+		"KubernetesAPIFails": {faults["StrandlineKubernetesAPIFails"], unhealthy("n1", "discovery")},
+		"SettingsNotRead":    {faults["StrandlineSettingsNotRead"], faults["StrandlineSettingsDiffer"]},
 	} {
 		cases = append(cases, [2]string{"Strandline" + alert, strings.Join(series, "\n\t")})
 	}
-	// Unrelated servers have separate alerts, which users route by the instance label.
+	// Servers and nodes have separate alerts, which users route and silence by the labels instance and node.
 	for _, alert := range []string{"SamplesRefused", "SeriesLimitNear", "KafkaUnreachable", "KafkaRecordsSkipped", "OIDCProviderFails",
-		"AlertsNotSent", "BackupBehind", "UploadsFail", "ObjectTierFails", "ObjectCleanupFails", "KubernetesAPIFails", "SettingsNotRead"} {
+		"AlertsNotSent", "BackupBehind", "UploadsFail", "ObjectTierFails", "ObjectCleanupFails", "KubernetesAPIFails", "SettingsNotRead",
+		"PeerUnreachable", "ScrapesSkipped"} {
 		alert = "Strandline" + alert
-		other := strings.ReplaceAll(faults[alert], `instance="c"`, `instance="d"`)
-		cases = append(cases, [2]string{alert + ", " + alert, faults[alert] + "\n\t" + other})
+		for _, target := range []string{`instance=%q`, `instance="c",node=%q`} {
+			first := strings.ReplaceAll(faults[alert], `instance="c"`, fmt.Sprintf(target, "c"))
+			second := strings.ReplaceAll(faults[alert], `instance="c"`, fmt.Sprintf(target, "d"))
+			cases = append(cases, [2]string{alert + ", " + alert, first + "\n\t" + second})
+		}
 	}
-	cases = append(cases, [2]string{"StrandlineBackupBehind", strings.Join([]string{faults["StrandlineBackupBehind"],
-		faults["StrandlineUploadsFail"], faults["StrandlineObjectTierFails"], faults["StrandlineObjectCleanupFails"]}, "\n\t")})
+	failedHealing := faults["StrandlineNodeDown"] + "\n\t" + faults["StrandlineMoveFailing"]
+	cases = append(cases, [2]string{"StrandlineNodeDown, StrandlineMoveFailing", failedHealing})
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
 	for _, c := range cases {
 		fault := c[0]
 		series := c[1]
 		store := promqltest.LoadedStorage(t, sound+"\t"+series)
-		var firing []string
-		for _, r := range slices.Concat(groups[0].Rules, groups[1].Rules, groups[2].Rules) {
-			require.Contains(t, faults, r.Name)
-			q, err := engine.NewInstantQuery(context.Background(), store, nil, r.Query, time.Unix(6*3600, 0))
+		stored := func(ctx context.Context, expr string, at time.Time) (promql.Vector, error) {
+			q, err := engine.NewInstantQuery(ctx, store, nil, expr, at)
 			require.NoError(t, err)
-			v, err := q.Exec(context.Background()).Vector()
-			require.NoError(t, err, r.Name)
-			for range v {
-				firing = append(firing, r.Name)
-			}
-			q.Close()
+			defer q.Close()
+			v, err := q.Exec(ctx).Vector()
+			return slices.Clone(v), err
 		}
-		assert.Equal(t, fault, strings.Join(firing, ", "), "the alerts for:\n\t%s", series)
+		end := time.Unix(6*3600, 0)
+		inMemory := replayInMemory(t, &groups[2], stored, end)
+		for source, local := range map[string]QueryFunc{"storage": stored, "memory": inMemory} {
+			var firing []string
+			for i, query := range []QueryFunc{stored, stored, local} {
+				for _, r := range groups[i].Rules {
+					require.Contains(t, faults, r.Name)
+					v, err := query(t.Context(), r.Query, end)
+					require.NoError(t, err, r.Name)
+					for range v {
+						firing = append(firing, r.Name)
+					}
+				}
+			}
+			assert.Equal(t, fault, strings.Join(firing, ", "), "the alerts from %s for:\n\t%s", source, series)
+		}
 	}
+}
+
+// replayInMemory returns the query function of a local group that has gathered the stored series for 20 minutes until end.
+func replayInMemory(t *testing.T, g *GroupSpec, stored QueryFunc, end time.Time) QueryFunc {
+	var families []*dto.MetricFamily
+	gatherer := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return families, nil })
+	query := localOptions(&Options{Gatherer: gatherer}, g).Query
+	for at := end.Add(-20 * time.Minute); !at.After(end); at = at.Add(time.Minute) {
+		samples, err := stored(t.Context(), `{__name__=~".+",__name__!="up"}`, at)
+		require.NoError(t, err)
+		families = nil
+		for _, s := range samples {
+			m := &dto.Metric{Gauge: &dto.Gauge{Value: &s.F}}
+			for name, value := range s.Metric.Map() {
+				m.Label = append(m.Label, &dto.LabelPair{Name: &name, Value: &value})
+			}
+			families = append(families, &dto.MetricFamily{Name: new(s.Metric.Get("__name__")), Metric: []*dto.Metric{m}})
+		}
+		_, err = query(t.Context(), "vector(1)", at)
+		require.NoError(t, err)
+	}
+	return query
 }

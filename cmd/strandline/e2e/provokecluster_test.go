@@ -140,9 +140,7 @@ func loseFolder(t *testing.T, d *drill) {
 	c.restart(t, 2)
 }
 
-// killTargetOfMove lets a dead node raise the alert, which normally yields to StrandlineNodeDown.
 func killTargetOfMove(t *testing.T, d *drill) {
-	d.replaceInRules(t, `unless on () up{job="strandline"} == 0`, "")
 	c := withBlocks(t, d)
 	addr, listen := freeAddr(t), freeAddr(t)
 	n4 := c.launchFourth(t, addr, listen)

@@ -3,9 +3,8 @@
 # scrape job is named strandline. Summaries prefer the node label, because all nodes that listen on
 # 0.0.0.0 have the same instance label.
 #
-# One cause raises one alert. An alert about a symptom has an "unless" for each cause with its own alert,
-# and an alert about something that the nodes share has no instance and no node label. Series without a
-# node label can come from unrelated servers, so their alerts keep the instance label.
+# One cause raises alerts of one name, which Alertmanager can group. An alert about a symptom has an
+# "unless" for each cause with its own alert. Routes and silences depend on the labels, so keep them.
 groups:
 # The interval is short so that this alert can inhibit StrandlineNoLeader within Alertmanager's default group_wait.
 - name: strandline-nodes
@@ -43,11 +42,11 @@ groups:
     annotations:
       summary: '{{ $value }} shards have had fewer than three available replicas for more than an hour.'
       description: Another failure can make them unavailable. Run `strandline cluster status` to see why they are not being rebuilt. After a node was removed by force, run `strandline cluster rebalance`.
+  # This does not yield to StrandlineNodeDown, because healing moves replicas only while a node is down.
   - alert: StrandlineMoveFailing
     expr: >-
       max(strandline_cluster_moves{state="failing"}) > 0
       unless sum(rate(strandline_cluster_fetched_bytes_total[5m])) > 0
-      unless on () up{job="strandline"} == 0
     for: 10m
     labels: {severity: warning}
     annotations:
@@ -70,13 +69,11 @@ groups:
       summary: Token {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}.
       description: Give its clients a new token, and then remove it from the configuration. Writers drop the samples that are rejected after it expires.
   - alert: StrandlineSamplesRefused
-    expr: >-
-      sum without (reason) (rate(strandline_ingest_refused_series_total{node=""}[10m])) > 0
-      or sum without (instance, node, reason) (rate(strandline_ingest_refused_series_total{node!=""}[10m])) > 0
+    expr: sum without (reason) (rate(strandline_ingest_refused_series_total[10m])) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Samples are being rejected, and senders will not retry them.
+      summary: '{{ or $labels.node $labels.instance }} is rejecting samples, and senders will not retry them.'
       description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual errors`.
   - alert: StrandlineKafkaLag
     expr: >-
@@ -88,12 +85,10 @@ groups:
       summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
       description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual ingestion`.
   - alert: StrandlineKafkaRecordsSkipped
-    expr: >-
-      rate(strandline_kafka_skipped_records_total{node=""}[10m]) > 0
-      or sum without (instance, node) (rate(strandline_kafka_skipped_records_total{node!=""}[10m])) > 0
+    expr: rate(strandline_kafka_skipped_records_total[10m]) > 0
     labels: {severity: warning}
     annotations:
-      summary: 'Strandline has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
+      summary: '{{ or $labels.node $labels.instance }} has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
       description: The web UI and the server log show an offset and the error. For invalid records, check the format in kafka-topics. For deleted records, increase the retention of the topic.
   - alert: StrandlineRemoteWriteBehind
     expr: max without (instance, node) (strandline_remote_write_lag_seconds) > 60
@@ -109,13 +104,11 @@ groups:
       summary: The remote write destination {{ $labels.destination }} has rejected samples.
       description: The Cluster page of the web UI and the server log show the reason. Correct it, and run `strandline resend`. See `strandline manual remote-write`.
   - alert: StrandlineSeriesLimitNear
-    expr: >-
-      strandline_series_limit_used_ratio{node=""} >= 0.8
-      or max without (instance, node) (strandline_series_limit_used_ratio{node!=""} >= 0.8)
+    expr: strandline_series_limit_used_ratio >= 0.8
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: 'The series are at {{ $value | humanizePercentage }} of the {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
+      summary: '{{ or $labels.node $labels.instance }} is at {{ $value | humanizePercentage }} of its {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
       description: New series are rejected once the limit is reached. Look for high-cardinality labels in the web UI under Metrics > Cardinality, or raise the limit.
   - alert: StrandlineDiscoveryFails
     expr: max without (instance, node) (strandline_discovery_failing) == 1
@@ -204,12 +197,14 @@ groups:
       summary: 'Node {{ $labels.member }} is unhealthy (cause: {{ $labels.cause }}).'
       description: Other nodes take over its work if they can. Run `strandline cluster status` for details, and see `strandline manual cluster` for the causes.
   - alert: StrandlinePeerUnreachable
-    expr: max without (instance, node, member, cause) (strandline_cluster_node_unhealthy{cause="link"})
+    expr: >-
+      strandline_cluster_peer_connected == 0
+      and on (instance, node, peer) label_replace(strandline_cluster_node_unhealthy{cause="link"}, "peer", "$1", "member", "(.+)")
     for: 40s
     labels: {severity: warning}
     annotations:
-      summary: 'These nodes cannot connect to each other, although other nodes reach them:{{ range query "max by (member) (strandline_cluster_node_unhealthy{cause=`link`})" | sortByLabel "member" }} {{ .Labels.member }}{{ end }}.'
-      description: Check the network and firewalls between them, and their certificates (cluster-tls-cert). Until then, requests are relayed through a third node.
+      summary: '{{ or $labels.node $labels.instance }} cannot connect to node {{ $labels.peer }}, although other nodes can.'
+      description: Check the network and firewalls between the two nodes, and their certificates (cluster-tls-cert). Until then, requests are relayed through a third node.
   - alert: StrandlineReadOnly
     expr: strandline_read_only == 1
     labels: {severity: critical}
@@ -283,15 +278,11 @@ groups:
       summary: Certificate {{ $labels.file }} on {{ or $labels.node $labels.instance }} expires in {{ $value | humanizeDuration }}.
       description: Replace the file. The server reloads certificates and CAs automatically. To change a CA, see `strandline manual security`.
   - alert: StrandlineOIDCProviderFails
-    expr: >-
-      max without (endpoint) (
-      rate(strandline_oidc_request_failures_total{node=""}[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
-      or max without (instance, node, endpoint) (
-      rate(strandline_oidc_request_failures_total{node!=""}[15m]) / rate(strandline_oidc_requests_total[15m])) > 0.5
+    expr: rate(strandline_oidc_request_failures_total[15m]) / rate(strandline_oidc_requests_total[15m]) > 0.5
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Most requests to an endpoint of the OpenID Connect provider {{ $labels.issuer }} are failing.
+      summary: 'Most requests from {{ or $labels.node $labels.instance }} to the OpenID Connect provider {{ $labels.issuer }} are failing (endpoint: {{ $labels.endpoint }}).'
       description: Users may be unable to sign in, and JWTs with a new key are rejected. The server log has the cause. Check the provider, the network, its CA certificate and the client secret.
   - alert: StrandlineWritesFail
     expr: >-
@@ -306,22 +297,20 @@ groups:
       description: Check the server log for the cause. Senders buffer the samples and retry for a limited time.
   - alert: StrandlineScrapesSkipped
     expr: >-
-      max without (instance, node) (max_over_time(strandline_scrape_skipped_targets[1m]) > 0
+      max_over_time(strandline_scrape_skipped_targets[1m]) > 0
       unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
-      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1))
+      or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: 'Strandline cannot scrape or store some targets (reason: {{ $labels.reason }}), so their alerts can neither fire nor resolve.'
+      summary: '{{ or $labels.node $labels.instance }} cannot scrape or store some targets (reason: {{ $labels.reason }}), so their alerts can neither fire nor resolve.'
       description: The Targets page of the web UI shows the error of each target. If the reason is memory, raise the memory limit or scrape-memory-bytes, or add nodes. See `strandline manual scraping`.
   - alert: StrandlineKafkaUnreachable
-    expr: >-
-      strandline_kafka_up{node=""} == 0
-      or max without (instance, node) (strandline_kafka_up{node!=""} == 0)
+    expr: strandline_kafka_up == 0
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ or $labels.instance (query "topk(1, strandline_kafka_up{node!=``} == 0)" | first | label "node") }} cannot read the offsets of its Kafka topics.'
+      summary: '{{ or $labels.node $labels.instance }} cannot read the offsets of its Kafka topics.'
       description: The web UI and the server log show the error. Check the brokers, the credentials, and that every topic in kafka-topics exists.
   - alert: StrandlineMemoryShort
     expr: process_resident_memory_bytes{job="strandline"} > 0.95 * go_gc_gomemlimit_bytes{job="strandline"}
@@ -344,14 +333,12 @@ groups:
       description: The error label of strandline_query_failures_total shows the type of failure, and the server log shows the cause. Use `strandline query --trace` to analyze slow queries.
   - alert: StrandlineAlertsNotSent
     expr: >-
-      (rate(strandline_alertmanager_errors_total{node=""}[5m]) > 0 or rate(strandline_alertmanager_dropped_total{node=""}[5m]) > 0
-      or max without (instance, node) (
-      rate(strandline_alertmanager_errors_total{node!=""}[5m]) > 0 or rate(strandline_alertmanager_dropped_total{node!=""}[5m]) > 0))
+      (rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0)
       unless on (job) strandline_cluster_node_unhealthy{cause="alertmanager"}
     for: 10m
     labels: {severity: critical}
     annotations:
-      summary: Alerts cannot be sent to {{ $labels.alertmanager }}.
+      summary: '{{ or $labels.node $labels.instance }} is failing to send alerts to {{ $labels.alertmanager }}.'
       description: Check the URL in the alertmanagers setting, and that Alertmanager is running. The server log shows the error.
   - alert: StrandlineBackupFails
     expr: strandline_backup_last_successful == 0
@@ -360,63 +347,51 @@ groups:
       summary: The last scheduled backup on {{ or $labels.node $labels.instance }} failed.
       description: The server log shows the cause. Check the backup-dir setting and the free space on its disk.
   - alert: StrandlineBackupBehind
-    expr: >-
-      strandline_backup_recovery_point_age_seconds{node=""} > 300
-      or max without (instance, node) (strandline_backup_recovery_point_age_seconds{node!=""} > 300)
+    expr: strandline_backup_recovery_point_age_seconds > 300
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.instance (query "topk(1, strandline_backup_recovery_point_age_seconds{node!=``} > 300)" | first | label "node") }}.
+      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.node $labels.instance }}.
       description: The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.
   - alert: StrandlineUploadsFail
     expr: >-
-      strandline_object_store_failing{node=""} == 1
-      unless on (instance) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
-      or max without (instance, node) (strandline_object_store_failing{node!=""} == 1)
-      unless on (job) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
+      strandline_object_store_failing == 1
+      unless on (instance, node) (strandline_backup_recovery_point_age_seconds > 300 or strandline_object_tier_failing == 1)
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Uploads from {{ or $labels.instance (query "topk(1, strandline_object_store_failing{node!=``} == 1)" | first | label "node") }} to the object store are failing.
+      summary: Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.
       description: The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.
   - alert: StrandlineObjectTierFails
     expr: >-
-      strandline_object_tier_failing{node=""} == 1
-      unless on (instance) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
-      or max without (instance, node) (strandline_object_tier_failing{node!=""} == 1)
-      unless on (job) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
+      strandline_object_tier_failing == 1
+      unless on (instance, node) (strandline_backup_recovery_point_age_seconds > 300 and strandline_object_store_failing == 1)
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: The object-store tier on {{ or $labels.instance (query "topk(1, strandline_object_tier_failing{node!=``} == 1)" | first | label "node") }} cannot move or find blocks.
+      summary: The object-store tier on {{ or $labels.node $labels.instance }} cannot move or find blocks.
       description: The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.
   - alert: StrandlineObjectCleanupFails
     expr: >-
-      strandline_object_store_gc_failing{node=""} == 1
-      unless on (instance) strandline_object_store_failing == 1
-      or max without (instance, node) (strandline_object_store_gc_failing{node!=""} == 1)
-      unless on (job) strandline_object_store_failing == 1
+      strandline_object_store_gc_failing == 1
+      unless on (instance, node) strandline_object_store_failing == 1
     labels: {severity: warning}
     annotations:
-      summary: Garbage collection in the object store failed on {{ or $labels.instance (query "topk(1, strandline_object_store_gc_failing{node!=``} == 1)" | first | label "node") }}.
+      summary: Garbage collection in the object store failed on {{ or $labels.node $labels.instance }}.
       description: Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.
   - alert: StrandlineKubernetesAPIFails
-    expr: >-
-      strandline_kubernetes_api_failing{node=""} == 1
-      or max without (instance, node) (strandline_kubernetes_api_failing{node!=""} == 1)
+    expr: strandline_kubernetes_api_failing == 1
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ or $labels.instance (query "topk(1, strandline_kubernetes_api_failing{node!=``} == 1)" | first | label "node") }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
+      summary: '{{ or $labels.node $labels.instance }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
       description: The web UI shows the cause. Check the API server, the network policies and the permissions of the service account.
   - alert: StrandlineSettingsNotRead
-    expr: >-
-      strandline_config_last_reload_successful{node=""} == 0
-      or max without (instance, node) (strandline_config_last_reload_successful{node!=""} == 0)
+    expr: strandline_config_last_reload_successful == 0
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: '{{ or $labels.instance (query "topk(1, strandline_config_last_reload_successful{node!=``} == 0)" | first | label "node") }} failed to reload its configuration and is using the previous one.'
+      summary: '{{ or $labels.node $labels.instance }} failed to reload its configuration and is using the previous one.'
       description: Run `strandline check config FILE` to find the error, fix it, and reload again.
   - alert: StrandlineRulesFail
     expr: >-
