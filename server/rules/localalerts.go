@@ -19,36 +19,37 @@ import (
 // localAlertsFile is a file in Options.StateDir; see FORMAT.md.
 const localAlertsFile = "self-alerts.json"
 
-// localWarmUp is how long an alert about this node keeps firing after a restart without a result. A new process has no
+// localWarmUp is how long an alert about this node keeps its state after a restart without a result. A new process has no
 // rates yet, and must first repeat the operation that was failing.
 const localWarmUp = time.Minute
 
 // localAlerts decides how the alerts of a local group end, and keeps them across a restart. Only the group's goroutine
 // uses it.
 //
-// An alert is long-lived if it is valid for long enough to outlast a restart, and is sent as resolved. In a cluster, any
-// node can send an alert that has no instance label. One node must not resolve it for the others, so it normally has a
-// short validity, and ends by expiring. While the storage is unavailable, this node may be the only one left, so such
-// an alert becomes long-lived. It is then resolved once, when the storage is available again.
+// An alert about this node is valid for long enough to outlast a restart, and is sent as resolved. In a cluster, several
+// nodes send an alert that has no instance label. One node must not resolve it for the others, so it has a short
+// validity, and ends by expiring.
 type localAlerts struct {
 	file     string // can be empty
-	outages  *Outages
 	cluster  bool
-	validity time.Duration   // of a long-lived alert
-	extended map[string]bool // the label keys of the shared alerts that were sent as long-lived
+	validity time.Duration // of an alert about this node
 	saved    []byte
 	restored map[*rule]time.Time // when the alerts about this node were loaded
 }
 
-// savedAlert is a firing alert in localAlertsFile.
+// savedAlert is an alert in localAlertsFile.
 type savedAlert struct {
-	sentAlert
-	Extended bool `json:"extended,omitempty"`
+	Rule        string        `json:"rule"`
+	Labels      labels.Labels `json:"labels"`
+	Annotations labels.Labels `json:"annotations"`
+	ActiveAt    time.Time     `json:"active"`
+	FiredAt     time.Time     `json:"fired,omitzero"`
+	SeenAt      time.Time     `json:"seen"` // when it was last sent or, if it is pending, last returned by its query
 }
 
 func newLocalAlerts(shared *Options) *localAlerts {
-	l := &localAlerts{outages: shared.Outages, cluster: shared.Cluster != nil, extended: map[string]bool{},
-		restored: map[*rule]time.Time{}, validity: validPeriods * max(shared.ResendDelay, time.Minute)}
+	l := &localAlerts{cluster: shared.Cluster != nil, restored: map[*rule]time.Time{},
+		validity: validPeriods * max(shared.ResendDelay, time.Minute)}
 	if shared.StateDir != "" {
 		l.file = filepath.Join(shared.StateDir, localAlertsFile)
 	}
@@ -74,19 +75,10 @@ func (l *localAlerts) outgoing(due []Alert) (list []Alert) {
 	if l == nil {
 		return due
 	}
-	unavailable := l.outages.ongoing()
 	for _, a := range due {
-		key := labelKey(a.Labels)
-		switch {
-		case !l.isShared(a.Labels):
+		if !l.isShared(a.Labels) {
 			a.ValidUntil = a.LastSentAt.Add(l.validity)
-		case a.State == Firing && unavailable:
-			a.ValidUntil = a.LastSentAt.Add(l.validity)
-			l.extended[key] = true
-		case a.State == Firing:
-		case l.extended[key] && !unavailable:
-			delete(l.extended, key)
-		default:
+		} else if a.State != Firing {
 			continue
 		}
 		list = append(list, a)
@@ -94,7 +86,8 @@ func (l *localAlerts) outgoing(due []Alert) (list []Alert) {
 	return list
 }
 
-// loadLocalAlerts restores the alerts that may still fire in Alertmanager. Evaluations continue or resolve them.
+// loadLocalAlerts restores the alerts from before a short downtime, which does not count toward their "for" duration.
+// Evaluations continue or resolve them.
 func (g *group) loadLocalAlerts() {
 	if g.local.file == "" {
 		return
@@ -113,21 +106,23 @@ func (g *group) loadLocalAlerts() {
 	}
 	for _, s := range list {
 		i := slices.IndexFunc(g.rules, func(r *rule) bool { return r.spec.Name == s.Rule })
-		if i < 0 || g.o.Clock.Now().Sub(s.LastSentAt) > g.local.validity {
+		if i < 0 || g.o.Clock.Now().Sub(s.SeenAt) > g.local.validity {
 			continue
 		}
-		g.rules[i].alerts.Put([]Alert{{State: Firing, Labels: s.Labels, Annotations: s.Annotations,
-			ActiveAt: s.FiredAt.Add(-g.rules[i].spec.For), FiredAt: s.FiredAt}})
+		a := Alert{State: Firing, Labels: s.Labels, Annotations: s.Annotations, ActiveAt: s.ActiveAt, FiredAt: s.FiredAt}
+		if s.FiredAt.IsZero() {
+			a.State = Pending
+			a.returnedAt = s.SeenAt
+			a.interrupted = true
+		}
+		g.rules[i].alerts.Put([]Alert{a})
 		if !g.local.isShared(s.Labels) {
 			g.local.restored[g.rules[i]] = g.o.Clock.Now()
-		}
-		if s.Extended {
-			g.local.extended[labelKey(s.Labels)] = true
 		}
 	}
 }
 
-// saveLocalAlerts writes the firing alerts if they have changed. It does not wait for the disk, and tolerates a full one.
+// saveLocalAlerts writes the active alerts if they have changed. It does not wait for the disk, and tolerates a full one.
 func (g *group) saveLocalAlerts() {
 	if g.local == nil || g.local.file == "" {
 		return
@@ -135,10 +130,11 @@ func (g *group) saveLocalAlerts() {
 	var list []savedAlert
 	for _, r := range g.rules {
 		for _, a := range r.alerts.Active() {
-			if a.State == Firing {
-				sent := sentAlert{Rule: r.spec.Name, Labels: a.Labels, Annotations: a.Annotations, FiredAt: a.FiredAt, LastSentAt: a.LastSentAt, ValidUntil: a.ValidUntil}
-				list = append(list, savedAlert{sent, g.local.extended[labelKey(a.Labels)]})
+			s := savedAlert{Rule: r.spec.Name, Labels: a.Labels, Annotations: a.Annotations, ActiveAt: a.ActiveAt, FiredAt: a.FiredAt, SeenAt: a.LastSentAt}
+			if a.State == Pending {
+				s.SeenAt = a.returnedAt
 			}
+			list = append(list, s)
 		}
 	}
 	text, err := json.Marshal(list)

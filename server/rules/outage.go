@@ -161,11 +161,8 @@ func (o *Outages) availableFor() time.Duration {
 	return o.mu.last.Sub(o.mu.first)
 }
 
-// ongoing reports whether the storage is unavailable. It returns false if o is nil.
+// ongoing reports whether the storage is unavailable.
 func (o *Outages) ongoing() bool {
-	if o == nil {
-		return false
-	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.mu.ongoing

@@ -406,36 +406,30 @@ func TestBuiltInAlertOutlastsARestartWithoutQuorum(t *testing.T) {
 	})
 }
 
-func TestSharedAlertOutlastsARestartWithoutQuorum(t *testing.T) {
+func TestBuiltInAlertOfOneNodeOutlastsRestarts(t *testing.T) {
 	inCluster(t, "groups: []", func(p *process, c *testCluster) {
 		own, err := Own(p.engine.Parser(), Defaults{Interval: time.Minute})
 		require.NoError(p.t, err)
 		n := c.nodes[0]
-		unhealthy := prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_cluster_node_unhealthy"})
-		unhealthy.Set(1)
-		p.unsynced.Store(true)
-		n.reg.MustRegister(unhealthy)
-		n.api.m.Set(own)
-		p.until(90 * time.Second)
-		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
+		stopUntil := func(end time.Duration) {
+			n.api.m.Close()
+			p.until(end)
+			n.start()
+			n.reg.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_kafka_up", ConstLabels: prometheus.Labels{"node": "n0"}}))
+			n.api.m.Set(own)
+		}
+		stopUntil(time.Second)
+		p.until(3 * time.Minute)
+		stopUntil(6 * time.Minute)
+		p.until(7 * time.Minute)
+		require.Empty(p.t, p.firing(), "the condition was observed for four of five minutes")
+		p.until(9 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineKafkaUnreachable n0"}, p.firing())
 
-		n.api.m.Close()
-		p.until(4*time.Minute + 30*time.Second)
-		n.start()
-		n.reg.MustRegister(unhealthy)
-		n.api.m.Set(own)
-		p.until(10 * time.Minute)
-		require.Equal(p.t, []string{"StrandlineNodeUnhealthy other"}, p.firing())
+		stopUntil(12 * time.Minute)
+		p.until(13 * time.Minute)
+		require.Equal(p.t, []string{"StrandlineKafkaUnreachable n0"}, p.firing())
 		require.Len(p.t, slices.Compact(p.sent()), 1, "the start time must not change")
-
-		unhealthy.Set(0)
-		p.until(11 * time.Minute)
-		require.Empty(p.t, p.sent(), "another node may still report it")
-		p.unsynced.Store(false)
-		p.until(11*time.Minute + 30*time.Second)
-		require.Empty(p.t, p.firing())
-		p.until(15 * time.Minute)
-		require.Len(p.t, p.sent(), 1, "it is resolved only once")
 	})
 }
 
@@ -464,7 +458,7 @@ func TestBuiltInAlertOnARateOutlastsARestart(t *testing.T) {
 }
 
 func FuzzLoadLocalAlerts(f *testing.F) {
-	f.Add(`[{"rule":"A","labels":{"alertname":"A"},"fired":"2026-01-01T00:00:00Z","sent":"2999-01-01T00:00:00Z","extended":true}]`)
+	f.Add(`[{"rule":"A","labels":{"alertname":"A"},"fired":"2026-01-01T00:00:00Z","seen":"2999-01-01T00:00:00Z"}]`)
 	f.Fuzz(func(t *testing.T, text string) {
 		o := &Options{StateDir: t.TempDir()}
 		o.EnsureDefaults()
