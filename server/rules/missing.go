@@ -12,6 +12,10 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/monotone"
 )
 
+// noDataAnnotation keeps an alert pending while its value is "true". A rule that continues its alerts during a gap in their
+// source sets it, because an expression alone cannot keep a timer running without also letting the alert fire.
+const noDataAnnotation = "strandline_no_data"
+
 // gap is a period in which Strandline itself may have failed to store samples.
 type gap struct {
 	since time.Time
@@ -80,6 +84,9 @@ func (m missingData) holds(a *Alert) bool {
 
 // postpones reports whether a pending alert must not start to fire, because a gap can be its cause.
 func (m missingData) postpones(a *Alert) bool {
+	if a.Annotations.Get(noDataAnnotation) == "true" {
+		return true
+	}
 	return m.firesOnGap && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
 }
 

@@ -17,6 +17,27 @@ func TestAlertRules(t *testing.T) {
 	require.NoError(t, err, out)
 }
 
+func TestContinuedAlertsCannotStartToFire(t *testing.T) {
+	needTools(t)
+	out, err := render("monitoring.enabled=true,monitoring.alerts.overrides.JobFailed.expr=-up")
+	require.NoError(t, err, out)
+	var file struct {
+		Groups []struct {
+			Rules []struct {
+				Alert, Expr string
+				Annotations map[string]string
+			}
+		}
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(renderedFiles(t, out)["alerts.yml"]), &file))
+	require.NotEmpty(t, file.Groups)
+	for _, g := range file.Groups {
+		for _, r := range g.Rules {
+			require.Equal(t, strings.Contains(r.Expr, "ALERTS"), r.Annotations["strandline_no_data"] == "{{ eq $value -1.0 }}", r.Alert)
+		}
+	}
+}
+
 // renderedFiles returns the files of all rendered Secrets by name.
 func renderedFiles(t *testing.T, manifest string) map[string]string {
 	files := map[string]string{}

@@ -5,6 +5,7 @@
 # A gap in the source must neither resolve an alert nor restart its timer. A range bridges it, or else the last clause
 # continues the alert from ALERTS while its source is missing, with the value -1. That lasts for five minutes. The firing
 # alerts of kube-state-metrics continue until it returns, because it cannot disappear with a node or a volume.
+# The chart adds the annotation strandline_no_data to these rules, so that a pending alert cannot fire on the value -1.
 groups:
 - name: monitoring
   rules:

@@ -123,7 +123,11 @@ relabel_configs:
 {{- $known = append $known .alert }}
 {{- $_ := set .annotations "runbook_url" (printf "{{ $externalURL }}/manual?page=runbooks&at=%s" (lower .alert)) }}
 {{- if not (has .alert ($values.disabled | default list)) }}
-{{- $rules = append $rules (mergeOverwrite . (get $overrides .alert | default dict)) }}
+{{- $rule := mergeOverwrite . (get $overrides .alert | default dict) }}
+{{- if regexMatch `or -max by .*ALERTS` (toString $rule.expr) }}
+{{- $_ := set $rule.annotations "strandline_no_data" "{{ eq $value -1.0 }}" }}
+{{- end }}
+{{- $rules = append $rules $rule }}
 {{- end }}
 {{- end }}
 {{- if $rules }}{{ $groups = append $groups (dict "name" .name "rules" $rules) }}{{ end }}

@@ -1,0 +1,26 @@
+package rules
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAlertWithoutDataKeepsItsState(t *testing.T) {
+	values := []float64{1, -1, -1, -1, 1, -1} // one per minute
+	query := func(_ context.Context, _ string, at time.Time) (promql.Vector, error) {
+		return promql.Vector{{F: values[at.Unix()/60]}}, nil
+	}
+	spec := &Spec{Name: "A", Alerting: true, For: 2 * time.Minute, Annotations: labels.FromStrings("strandline_no_data", "{{ eq $value -1.0 }}")}
+	alerts := NewAlerts(spec, &Environment{Query: query, Logger: slog.New(slog.DiscardHandler)})
+	for minute, want := range []State{Pending, Pending, Pending, Pending, Firing, Firing} {
+		_, err := alerts.Evaluate(t.Context(), time.Unix(int64(60*minute), 0), 0, 0)
+		require.NoError(t, err)
+		require.Equal(t, want, alerts.state(), "minute %d", minute)
+	}
+}
