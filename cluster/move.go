@@ -116,12 +116,6 @@ type prober struct{ n *Node }
 
 func (p prober) Addresses(name string) []string { return p.n.addresses.Lookup(name) }
 func (p prober) Draining() bool                 { return p.n.wantsNoLeadership() }
-func (p prober) RetentionBytes() int64          { return p.n.replicas.RetentionBytes() }
-
-func (p prober) LimitsMemory() bool {
-	_, limit := p.n.replicas.SeriesMemory()
-	return limit > 0
-}
 
 func (p prober) Ping(ctx context.Context, name string) error {
 	_, err := p.n.hello(ctx, name)
@@ -129,7 +123,7 @@ func (p prober) Ping(ctx context.Context, name string) error {
 }
 
 func (p prober) Survey(ctx context.Context, names []string) *mover.Survey {
-	s := &mover.Survey{Nodes: map[string]mover.NodeReport{}, Limit: p.RetentionBytes()}
+	s := &mover.Survey{Nodes: map[string]mover.NodeReport{}, Limit: p.n.replicas.RetentionBytes()}
 	statuses, hellos := p.n.askStatuses(ctx, names)
 	for name, h := range hellos {
 		r := mover.NodeReport{Responds: h.Name != "", Running: statuses[name] != nil, Connected: h.Connected, Placement: h.Placement,

@@ -123,15 +123,27 @@ func (s *Survey) hasSpaceFor(m *placement.Map, moves []placement.Move) bool {
 
 // checkCapacity fails with ErrRefused if moves would take a node above retention-bytes or its memory for series.
 func (mv *Mover) checkCapacity(ctx context.Context, m *placement.Map, moves []placement.Move) error {
-	if mv.Prober.RetentionBytes() <= 0 && !mv.Prober.LimitsMemory() {
-		return nil
+	s := mv.surveyMoves(ctx, m, moves)
+	return cmp.Or(s.checkRetentionBytes(m, moves), s.checkMemory(moves))
+}
+
+// checkArrival is the last check of the capacity before a replica is copied, so the destination must respond.
+func (mv *Mover) checkArrival(ctx context.Context, m *placement.Map, x *placement.Move) error {
+	moves := arrivals(m, x)
+	s := mv.surveyMoves(ctx, m, moves)
+	if !s.Nodes[x.To].Running || !s.Nodes[x.To].Responds {
+		return wire.Unavailable("cannot determine whether shard %d fits on node %s, because that node did not respond; start it, or cancel the plan", x.Shard, x.To)
 	}
+	return cmp.Or(s.checkRetentionBytes(m, moves), s.checkMemory(moves))
+}
+
+// surveyMoves returns the state of the destinations, and of the nodes that have the shards.
+func (mv *Mover) surveyMoves(ctx context.Context, m *placement.Map, moves []placement.Move) *Survey {
 	var names []string
 	for _, x := range moves {
 		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
 	}
-	s := mv.Prober.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
-	return cmp.Or(s.checkRetentionBytes(m, moves), s.checkMemory(moves))
+	return mv.Prober.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
 }
 
 // checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.

@@ -68,8 +68,6 @@ type Prober interface {
 	Ping(ctx context.Context, name string) error
 	Addresses(name string) []string // the most likely first
 	Draining() bool                 // whether this node is shutting down or low on disk space
-	RetentionBytes() int64          // the size limit per node; 0 means no limit
-	LimitsMemory() bool             // whether this node has a limit on the memory for series
 }
 
 // Options configure a Mover. The interfaces, Logger and Tracer are required.

@@ -29,7 +29,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakeCluster struct {
 	Prober // methods that no test reaches
 	Peers
-	mu struct {
+	spare NodeReport // of n4
+	mu    struct {
 		sync.Mutex
 		records  map[string]model.Record
 		revision uint64
@@ -40,8 +41,10 @@ type fakeCluster struct {
 }
 
 func newFakeCluster(t *testing.T) (*fakeCluster, *Mover) {
-	c := &fakeCluster{}
-	c.mu.records, c.mu.hashes, c.mu.view = map[string]model.Record{}, map[string]uint64{}, wire.GroupView{Index: 1, Leader: "n1"}
+	c := &fakeCluster{spare: NodeReport{Responds: true, Running: true}}
+	c.mu.records = map[string]model.Record{}
+	c.mu.hashes = map[string]uint64{}
+	c.mu.view = wire.GroupView{Index: 1, Leader: "n1"}
 	replicas := []string{"n1", "n2", "n3"}
 	for _, name := range replicas {
 		c.mu.view.Servers = append(c.mu.view.Servers, wire.ServerView{ID: wire.ServerID(name, ""), Node: name, Voter: true})
@@ -75,8 +78,11 @@ func (c *fakeCluster) AsLeader(ctx context.Context) (*placement.Map, error) { re
 func (*fakeCluster) Draining() bool                                         { return false }
 func (*fakeCluster) Term() uint64                                           { return 1 }
 func (*fakeCluster) Self() string                                           { return "n2" }
-func (*fakeCluster) LimitsMemory() bool                                     { return false }
-func (*fakeCluster) RetentionBytes() int64                                  { return 0 }
+
+func (c *fakeCluster) Survey(context.Context, []string) *Survey {
+	replica := NodeReport{Responds: true, Running: true, Placement: &PlacementReport{SeriesBytes: map[int]int64{0: 100}}}
+	return &Survey{Nodes: map[string]NodeReport{"n1": replica, "n4": c.spare}}
+}
 
 func (*fakeCluster) IgnoreConflictIf(_ context.Context, err error, _ func(*placement.Map) bool) error {
 	return err
@@ -182,6 +188,26 @@ func TestMoveOfLeader(t *testing.T) {
 		require.Equal(t, []string{"n2", "n3", "n4"}, c.Current().Shards[0].Replicas)
 		require.Equal(t, []string{"n2", "n3", "n4"}, c.members())
 		require.Equal(t, "n4", c.mu.view.Leader)
+	})
+}
+
+// Only the destination has a memory limit, and it is down when the move is requested.
+func TestMoveWaitsForTheMemoryOfItsDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, mv := newFakeCluster(t)
+		c.spare = NodeReport{}
+		require.NoError(t, mv.MoveShard(t.Context(), 0, "n1", "n4"))
+		runPlans(t, mv)
+		require.Contains(t, c.Current().Moves[0].Error, "did not respond")
+
+		c.spare = NodeReport{Responds: true, Running: true, FreeSeriesBytes: new(int64(50))}
+		runPlans(t, mv)
+		require.Contains(t, c.Current().Moves[0].Error, "raise its memory limit")
+		require.Equal(t, []string{"n1", "n2", "n3"}, c.members())
+
+		c.spare.FreeSeriesBytes = new(int64(200))
+		runPlans(t, mv)
+		require.Equal(t, []string{"n2", "n3", "n4"}, c.members())
 	})
 }
 

@@ -51,7 +51,7 @@ func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Mo
 			x.Phase = placement.PhaseHandover
 			return nil, nil
 		}
-		if err := c.checkCapacity(ctx, m, arrivals(m, x)); err != nil {
+		if err := c.checkArrival(ctx, m, x); err != nil {
 			return nil, err
 		}
 		x.Phase = placement.PhaseAdding
