@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -52,7 +53,7 @@ func newWorkload(o *Options, s *scraper.Scraper) (_ *workload, err error) {
 		if w.watcher, err = kube.NewWatcher(settings, o.UserAgent, filepath.Join(o.Settings.Data, "kubernetes-objects.json"), o.Logger); err != nil {
 			return nil, err
 		}
-		w.mu.pending = []providers.Pending{{Source: "the list of Kubernetes objects"}}
+		w.mu.pending = []providers.Pending{{Source: "the list of Kubernetes objects", Since: time.Now(), Kubernetes: true}}
 	}
 	o.Registerer.MustRegister(w, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_kubernetes_api_failing",
 		Help: "Whether targets or objects may be missing or outdated because requests to the Kubernetes API server fail."},
@@ -79,9 +80,13 @@ func (w *workload) setObjects(objects []kube.Object, pending []kube.Pending) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.watched = objects
+	since := time.Now()
+	if len(w.mu.pending) > 0 {
+		since = w.mu.pending[0].Since
+	}
 	w.mu.pending = nil
 	for _, p := range pending {
-		w.mu.pending = append(w.mu.pending, providers.Pending{Source: p.Source, Failed: p.Failed})
+		w.mu.pending = append(w.mu.pending, providers.Pending{Source: p.Source, Failed: p.Failed, Since: since, Kubernetes: true})
 	}
 	if w.mu.file != nil {
 		scrape, groups := w.combineLocked(*w.objects.Load())

@@ -56,6 +56,12 @@ func (w *workload) failures() []kube.Problem {
 	if w.watcher != nil {
 		problems = append(problems, w.watcher.Problems()...)
 	}
+	if len(problems) > 0 { // They explain why a source has not synchronized.
+		return problems
+	}
+	for _, n := range w.scraper.KubernetesHangs() {
+		problems = append(problems, kube.Problem{Text: n.Text, Since: n.Date})
+	}
 	return problems
 }
 

@@ -59,10 +59,11 @@ type provider struct {
 
 // Pending is a source of targets, Alertmanagers or Kubernetes objects that has not delivered all of them yet.
 type Pending struct {
-	Source string // such as `http discovery of job "web"`
-	Failed bool   // it has reported an error, so it may never synchronize
-	Since  time.Time
-	Job    string // of a discovery provider
+	Source     string // such as `http discovery of job "web"`
+	Failed     bool   // it has reported an error, so it may never synchronize
+	Since      time.Time
+	Job        string // of a provider of scrape targets
+	Kubernetes bool   // it reads from the Kubernetes API server
 }
 
 // Changed receives a value after Apply, and when a provider has synchronized.
@@ -214,9 +215,11 @@ func (s *Set) Pending() (list []Pending) {
 			}
 			owner := fmt.Sprintf("job %q", job)
 			if s.failures.alerting {
+				job = ""
 				owner = "the Alertmanagers"
 			}
-			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: sub.failingLocked(), Since: sub.created, Job: job})
+			list = append(list, Pending{Source: fmt.Sprintf("%s discovery of %s", sub.Name(), owner), Failed: sub.failingLocked(),
+				Since: sub.created, Job: job, Kubernetes: sub.Name() == "kubernetes"})
 		}
 	}
 	return list

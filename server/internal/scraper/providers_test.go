@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/discovery"
 	sdhttp "github.com/prometheus/prometheus/discovery/http"
+	"github.com/prometheus/prometheus/discovery/kubernetes"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -96,7 +97,7 @@ func TestSlowAndFailingProviders(t *testing.T) {
 	close(release)
 	awaitDiscoveryProblem(t, s, `http discovery of job "b" has not synchronized`)
 	eventually(t, func(c *assert.CollectT) { require.False(c, s.Starting(), "the remaining provider has failed") })
-	require.Equal(t, 1, testutil.CollectAndCount(newDiscoveryMetric(s.targets, s.o.OtherPending)))
+	require.Equal(t, 1, testutil.CollectAndCount(newDiscoveryMetric(s)))
 	require.Equal(t, []string{"b"}, s.targets.FailingJobs())
 	require.False(t, s.Synchronized())
 }
@@ -166,6 +167,22 @@ func TestStartAndReloadAreBounded(t *testing.T) {
 		time.Sleep(reloadGrace)
 		require.Equal(t, `http discovery of job "a" has not synchronized`, s.DiscoveryProblem())
 		require.False(t, s.Starting())
+	})
+}
+
+func TestHangingDiscoveryIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Options{})
+		require.NoError(t, s.Apply(&promconfig.Config{}))
+		s.targets.Apply(map[string]discovery.Configs{"web": {&sdhttp.SDConfig{}}, "pods": {&kubernetes.SDConfig{}}}, nil) // nothing runs them
+		time.Sleep(maxStartTime - time.Second)
+		require.Zero(t, testutil.CollectAndCount(newDiscoveryMetric(s)))
+		require.Empty(t, s.KubernetesHangs())
+
+		time.Sleep(time.Second)
+		require.Equal(t, 1, testutil.CollectAndCount(newDiscoveryMetric(s)))
+		require.Contains(t, fmt.Sprint(s.Notifications()), `http discovery of job "web" has not synchronized`)
+		require.Contains(t, fmt.Sprint(s.KubernetesHangs()), `kubernetes discovery of job "pods" has not synchronized`)
 	})
 }
 

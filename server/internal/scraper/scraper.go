@@ -163,8 +163,8 @@ func New(o Options) *Scraper {
 	s.providers = providers.NewFactory(o.Registerer, o.UserAgent, s.memory.targetLimit/2) // as for the response of a target
 	s.targets = s.providers.NewSet(providers.Scraping)
 	s.reachability = newReachability(o.Placement, s.endpoints.Load, o.Logger)
-	o.Registerer.MustRegister(newDiscoveryMetric(s.targets, o.OtherPending))
 	s.pendingObjects.Store(&[]providers.Pending{{Source: "the scrape configuration"}})
+	o.Registerer.MustRegister(newDiscoveryMetric(s))
 	s.created = time.Now()
 	s.loadTargets()
 	s.loadDiscovered()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/internal/providers"
 )
 
@@ -63,6 +64,28 @@ func (s *Scraper) syncState() (pending []providers.Pending, started time.Time) {
 		started = *t
 	}
 	return pending, started
+}
+
+// hanging returns the sources that have neither synchronized nor reported an error within maxStartTime. It selects either
+// those of Kubernetes, which have their own alert, or all others.
+func (s *Scraper) hanging(kubernetes bool) []providers.Pending {
+	pending := slices.Concat(*s.pendingObjects.Load(), s.targets.Pending(), s.o.OtherPending())
+	return slices.DeleteFunc(pending, func(p providers.Pending) bool {
+		return p.Kubernetes != kubernetes || p.Failed || time.Since(cmp.Or(p.Since, s.created)) < maxStartTime
+	})
+}
+
+// KubernetesHangs returns a notification if a source is still waiting for its first result from the Kubernetes API server.
+func (s *Scraper) KubernetesHangs() []api.Notification { return describeHanging(s.hanging(true)) }
+
+// describeHanging returns at most one notification, because many jobs can use the same server.
+func describeHanging(sources []providers.Pending) []api.Notification {
+	if len(sources) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(sources, func(a, b providers.Pending) int { return cmp.Compare(a.Source, b.Source) })
+	text := fmt.Sprintf("Discovery: %.200s has not synchronized, so its results may be missing or outdated. Check that its server responds.", first.Source)
+	return []api.Notification{{Text: text, Date: first.Since.UTC(), Active: true}}
 }
 
 // pendingTargets omits the providers of confined objects that have failed or are overdue. Otherwise, a team's mistake

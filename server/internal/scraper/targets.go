@@ -33,7 +33,7 @@ func (s *Scraper) Pools() []string { return s.config.Load().JobNames() }
 
 // Notifications returns the scraping problems of this node.
 func (s *Scraper) Notifications() []api.Notification {
-	return append(s.targets.Failures(time.Now()), s.endpoints.Load().notifications()...)
+	return slices.Concat(s.targets.Failures(time.Now()), describeHanging(s.hanging(false)), s.endpoints.Load().notifications())
 }
 
 // Targets implements api.Scraper.
