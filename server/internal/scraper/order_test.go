@@ -101,6 +101,20 @@ func TestResumedMachineDoesNotTrustItsLease(t *testing.T) {
 	})
 }
 
+// unleased is the cluster of a node whose lease has expired.
+type unleased struct{ granting }
+
+func (*unleased) Epoch() uint64 { return 0 }
+
+func TestExpiredLeaseIsNoMove(t *testing.T) {
+	target := newTarget("a")
+	for want, cluster := range map[skipReason]Cluster{skipUnconfirmed: &unleased{}, "": &granting{}} {
+		f := newTermFixture(t, cluster)
+		require.Empty(t, f.scrape(target, "a"))
+		require.Equal(t, want, f.scraper.skips.last(target).reason)
+	}
+}
+
 // electing is a cluster that has no leader until a given time.
 type electing struct {
 	granting

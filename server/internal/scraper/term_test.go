@@ -286,6 +286,8 @@ func TestPendingMarkersAreBounded(t *testing.T) {
 // deposed is a cluster in which this node has been replaced, but does not know it yet.
 type deposed struct{ Cluster }
 
+func (deposed) Epoch() uint64 { return 1 }
+
 func (deposed) Grant(uint64) uint64 { return 1 }
 
 func (deposed) Fence(uint64) (int64, bool) { return 0, true }

@@ -62,6 +62,9 @@ func (tx *transaction) Commit(r *scrapepage.Result) {
 		s.skips.recordStored(tx.target)
 		return
 	}
+	if errors.Is(err, errMoved) && s.o.Cluster != nil && s.o.Cluster.Epoch() == 0 { // Without a quorum, no node takes over.
+		err = fmt.Errorf("%w: its lease has expired", errUnconfirmed)
+	}
 	reason := storeSkipReason(err)
 	s.recordSkip(tx.target, skip{reason: reason, err: fmt.Errorf("the scrape was not stored: %w", err)})
 	if reason != skipMoved {

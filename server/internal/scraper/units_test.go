@@ -33,6 +33,8 @@ func (g *granting) Grant(id uint64) uint64 { return g.grants[id] }
 
 func (g *granting) Fence(uint64) (int64, bool) { return g.after, !g.doubtful }
 
+func (*granting) Epoch() uint64 { return 1 }
+
 func (g *granting) Confirm(_ context.Context, id, grant uint64) (bool, error) {
 	return g.removed || !g.replaced && grant != 0 && grant == g.grants[id], g.err
 }
