@@ -107,11 +107,12 @@ type fleet struct {
 	costs, sizes []float64 // by unit
 	nodes        []node    // without their offers and running units
 	versions     []uint64  // by node
+	leader       string
 }
 
 // randomFleet returns three to nine nodes whose capacity is between 0.8 and 3 times the size of their units.
 func randomFleet(rng *rand.Rand) *fleet {
-	f := &fleet{nodes: make([]node, 3+rng.IntN(7))}
+	f := &fleet{nodes: make([]node, 3+rng.IntN(7)), leader: "n1"}
 	var total float64
 	for range 10 * len(f.nodes) {
 		size := float64(2 + rng.IntN(1+rng.IntN(1000)))
@@ -157,7 +158,7 @@ func (f *fleet) replan(count int, previous map[uint64]unit) map[uint64]unit {
 		n.share[unreachableList] = f.nodes[i].share[unreachableList]
 		nodes = append(nodes, &n)
 	}
-	return plan(nodes, "n1", previous)
+	return plan(nodes, f.leader, previous)
 }
 
 // free returns the memory that a plan leaves on the first count nodes.
@@ -234,5 +235,36 @@ func TestSharedProblemMovesNothing(t *testing.T) {
 			f.versions[i] = 1
 		}
 		require.Empty(t, moved(units, f.replan(len(f.nodes), units)), "seed %d", seed)
+	}
+}
+
+// The coordinator lists the nodes by name, so renaming them reorders the list. That may break ties between new owners
+// differently, but it must not take a unit from any node.
+func TestRenamingMovesNothing(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		f := randomFleet(rng)
+		f.disturb(rng)
+		units := map[uint64]unit{}
+		for id := range f.sizes {
+			units[uint64(id)] = unit{cost: f.costs[id], size: f.sizes[id]}
+		}
+		units = f.settle(t, len(f.nodes), units, seed)
+
+		renamed := &fleet{costs: f.costs, sizes: f.sizes}
+		names := map[string]string{}
+		for position, i := range rng.Perm(len(f.nodes)) {
+			n := f.nodes[i]
+			n.name = f.nodes[position].name
+			names[f.nodes[i].name] = n.name
+			renamed.nodes = append(renamed.nodes, n)
+			renamed.versions = append(renamed.versions, f.versions[i])
+		}
+		renamed.leader = names[f.leader]
+		for id, u := range units {
+			u.owner = names[u.owner]
+			units[id] = u
+		}
+		require.Empty(t, moved(units, renamed.replan(len(f.nodes), units)), "seed %d", seed)
 	}
 }
