@@ -17,13 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startAlertmanager starts a standalone Alertmanager that sends no notifications, and returns its URL.
-func startAlertmanager(t *testing.T) (*child, string) {
+// startAlertmanager starts a standalone Alertmanager that sends no notifications, and returns its URL. sections
+// are added to its configuration.
+func startAlertmanager(t *testing.T, sections ...string) (*child, string) {
 	t.Helper()
 	program := need(t, "apt-get install prometheus-alertmanager", func() (string, error) { return exec.LookPath("prometheus-alertmanager") })
-	dir, addr := t.TempDir(), freeAddr(t)
+	dir := t.TempDir()
+	addr := freeAddr(t)
 	config := filepath.Join(dir, "alertmanager.yml")
-	require.NoError(t, os.WriteFile(config, []byte("route: {receiver: none}\nreceivers: [{name: none}]\n"), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte("route: {receiver: none}\nreceivers: [{name: none}]\n"+strings.Join(sections, "\n")), 0o600))
 	c := start(t, program, "--config.file="+config, "--storage.path="+dir, "--web.listen-address="+addr, "--cluster.listen-address=")
 	awaitReady(t, c, "http://"+addr+"/-/ready")
 	return c, "http://" + addr
