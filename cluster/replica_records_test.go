@@ -13,13 +13,19 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// finishUploads lets the uploads in progress end, because they use the state of the backup from their start. It takes
+// only virtual time, and no new upload becomes due while the manual clock stands still.
+func (c *backedUpTrio) finishUploads() { time.Sleep(time.Second) }
+
 // uploadRecord changes a record, and returns the size of the object that backs the change up.
 func (c *backedUpTrio) uploadRecord(store, key string, value []byte) (size int64) {
 	c.t.Helper()
+	c.finishUploads()
 	before := len(c.store.Objects(store + "/meta/"))
 	change := &model.RecordChange{Changes: []model.Change{{Key: key, Value: value}}}
 	require.NoError(c.t, c.nodes["n1"].db.ChangeRecords(c.t.Context(), change))
 	c.advanceUntil("an upload of the records", 5*time.Second, func() error {
+		c.finishUploads()
 		metas := c.store.Objects(store + "/meta/")
 		if len(metas) == before {
 			return errors.New("no new object")
@@ -66,7 +72,6 @@ func TestClusterUploadsRecordIncrements(t *testing.T) {
 		require.False(t, isFull())
 
 		c.claimAsEarlierRelease()
-		c.catchUp(time.Second, "n1", "n2", "n3") // An upload that is in progress still uses the previous state.
 		for i := range 5 {
 			require.True(t, isFull(), "upload %d after the claim of an earlier release is full", i)
 		}
