@@ -54,11 +54,18 @@ func (h *head) addIntervalLocked(r *reader, s *series, b blob, tooOld bool) int 
 	h.saveLocked(s)
 	s.active.addInterval(&h.mem, iv)
 	s.idle = idleness{}
-	h.mu.samples, h.mu.counts.Samples = h.mu.samples+int64(len(iv.T)), h.mu.counts.Samples+int64(len(iv.T))
-	h.mu.minT, h.mu.maxT = min(h.mu.minT, s.active.minT), max(h.mu.maxT, s.active.maxT)
+	h.mu.samples += int64(len(iv.T))
+	h.mu.counts.Samples += int64(len(iv.T))
+	h.mu.minT = min(h.mu.minT, s.active.minT)
+	h.mu.maxT = max(h.mu.maxT, s.active.maxT)
+	h.mu.written.times.mark(b.t)
 	h.mu.changes.mark(b.t)
 	for _, t := range h.mu.tails {
-		t.downsampled.Add(int64(len(iv.T)))
+		if t.summaries {
+			t.overflowed = true
+		} else {
+			t.downsampled.Add(int64(len(iv.T)))
+		}
 	}
 	if s.watched != unwatched {
 		h.resetWatchesLocked()

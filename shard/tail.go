@@ -44,7 +44,8 @@ func (h *head) setWriteHistory(history writeHistory) {
 // exactly the new samples, from a buffer of limited size. Otherwise, Restart reports their time ranges, and Read
 // returns a superset of them from storage. A Tail never delays writes, and does not pin log entries or blocks.
 //
-// Deletions and downsampled intervals are not returned. A batch is valid until the function that receives it returns.
+// Deletions are not returned, and downsampled intervals only after IncludeDownsampled. A batch is valid until the
+// function that receives it returns.
 //
 // Methods fail with ErrTailReplaced after the replica has been split, replaced or removed. Restart, Next, Read and
 // Overflowed must be called by one goroutine at a time. The other methods are safe for concurrent use.
@@ -61,6 +62,7 @@ type Tail struct {
 	buffer     []byte // see tailRecord
 	minT       int64  // no record in buffer is older
 	overflowed bool
+	summaries  bool // see IncludeDownsampled
 
 	spare []byte // the buffer that Next has decoded
 }
@@ -130,8 +132,15 @@ func (cs Cutoffs) times() (times []int64) {
 	return times
 }
 
-// TakeDownsampled returns the number of samples that were written as downsampled data since the last call. A Tail
-// does not return them.
+// IncludeDownsampled makes Read return downsampled intervals, each as a model.Summary. The buffer cannot hold them, so it
+// overflows when one is written. It must be called before Restart.
+func (t *Tail) IncludeDownsampled() {
+	defer t.q.hold().release()
+	t.summaries = true
+}
+
+// TakeDownsampled returns the number of samples that were written as downsampled data since the last call, and that
+// the Tail does not return.
 func (t *Tail) TakeDownsampled() int64 { return t.downsampled.Swap(0) }
 
 // Written returns the last applied log index, and time ranges that cover all samples of the entries above after. The
@@ -262,6 +271,11 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 		return ErrTailReplaced
 	}
 	t.discardLocked(within)
+	summarizes := t.summaries && within.MinT < downsampledTo(t.q.head.mu.dedups)
+	if summarizes { // A summary requires all samples of its interval.
+		after = 0
+		within = wholeIntervals(within.MinT, within.MaxT)
+	}
 	sel := held.Fix([]*model.SelectRequest{{MinT: within.MinT, MaxT: within.MaxT}})[0]
 	sel.writtenAfter = after
 	defer func() {
@@ -269,7 +283,7 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 			err = closeErr
 		}
 	}()
-	r := seriesReader{ctx: ctx, memory: budget.Meter{Read: budget.Of(ctx)}}
+	r := seriesReader{ctx: ctx, memory: budget.Meter{Read: budget.Of(ctx)}, estimates: summarizes, fill: model.FillSpread}
 	defer r.memory.ReleaseTo(0)
 	var b model.Batch
 	return sel.eachSeries(ctx, func(x *selected) error {
@@ -279,11 +293,24 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 			return err
 		}
 		b.Reset()
+		addSummaries(&b, x.Key(), r.m.cols.Summarize())
 		if err := r.addGathered(&b, x.Key()); err != nil || len(b.Series) == 0 {
 			return err
 		}
 		return emit(t.visible(&b))
 	})
+}
+
+// addSummaries adds an entry with the summaries of a series, if there are any.
+func addSummaries(b *model.Batch, key []byte, summaries []model.Summary) {
+	if len(summaries) == 0 {
+		return
+	}
+	beginSeries(b, key)
+	for _, s := range summaries {
+		b.Exemplars = append(b.Exemplars, s.Exemplar())
+	}
+	b.Series[len(b.Series)-1].ETo = len(b.Exemplars)
 }
 
 // discardLocked removes a time range from the buffer. Writes wait for it, so it avoids the scan for the ranges of a backlog.
@@ -303,7 +330,7 @@ func (t *Tail) discardLocked(within model.TimeRange) {
 	t.buffer = kept
 }
 
-// addGathered adds the result of gather to an empty batch. A receiver reads the floats of an entry before its
+// addGathered adds the result of gather to a batch. A receiver reads the floats of an entry before its
 // histograms, so a float that follows a histogram begins another entry.
 func (r *seriesReader) addGathered(b *model.Batch, key []byte) error {
 	c, histograms := &r.m.cols, r.m.hist
