@@ -32,7 +32,7 @@ const maxTime = math.MaxInt64 / 4
 // The batch and the memory it refers to must not be modified until Append returns, and may be
 // reused afterwards. Append is safe for concurrent use.
 func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	return db.appendIf(ctx, b, db.appendable)
+	return db.appendIf(ctx, b, db.appendable, db.storeWritten)
 }
 
 // appendable returns the reason why Append rejects writes, or nil.
@@ -55,11 +55,22 @@ func (db *DB) appendable() error {
 //
 // Server only.
 func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	return db.appendIf(ctx, b, db.urgentlyWritable)
+	return db.appendIf(ctx, b, db.urgentlyWritable, db.storeWritten)
+}
+
+// storeFunc stores the series of a batch.
+type storeFunc func(context.Context, *model.Batch) (model.AppendResult, error)
+
+// storeWritten is the storeFunc for the writes and imports of clients.
+func (db *DB) storeWritten(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if model.IsHistory(ctx) {
+		return db.storeHistory(ctx, b)
+	}
+	return db.store(ctx, b)
 }
 
 // appendIf stores a batch unless check fails.
-func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error) (res model.AppendResult, err error) {
+func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error, store storeFunc) (res model.AppendResult, err error) {
 	if ctx == nil {
 		ctx = context.Background()
 	}
@@ -81,10 +92,6 @@ func (db *DB) appendIf(ctx context.Context, b *model.Batch, check func() error) 
 	}
 	if b, err = db.prepareTemporality(ctx, b); err != nil {
 		return res, err
-	}
-	store := db.store
-	if model.IsHistory(ctx) {
-		store = db.storeHistory
 	}
 	if res, err = store(ctx, b); err != nil {
 		return model.AppendResult{}, err

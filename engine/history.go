@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -25,32 +26,49 @@ func (db *DB) storeHistory(ctx context.Context, b *model.Batch) (res model.Appen
 	}
 	cutoff := db.writeTime().Add(-db.opts.IdleAfter).UnixMilli()
 	active, old := divideSeries(b, func(i int) bool { return !b.EndsBefore(i, cutoff) })
-	if len(active) > 0 {
-		more, err := db.store(ctx, subset(b, active))
-		if err != nil {
-			return res, err
-		}
-		addResult(&res, &more, func(series int) int { return active[series] })
+	if err := db.storeActive(ctx, b, active, &res); err != nil {
+		return res, err
 	}
 	if model.IsLimitedHistory(ctx) {
 		if old, err = db.admitHistory(b, old, &res); err != nil {
 			return res, err
 		}
 	}
-	if len(old) == 0 {
-		return res, nil
+	err = db.storeHistorical(ctx, b, old, &res)
+	return res, err
+}
+
+// storeActive stores the series at some positions within the series limits, and adds the outcome to res.
+func (db *DB) storeActive(ctx context.Context, b *model.Batch, positions []int, res *model.AppendResult) error {
+	if len(positions) == 0 {
+		return nil
 	}
-	more, err := db.storeWithLimit(ctx, subset(b, old), historyLimit)
+	more, err := db.store(ctx, subset(b, positions))
 	if err != nil {
-		return res, err
+		return err
+	}
+	addResult(res, &more, func(series int) int { return positions[series] })
+	return nil
+}
+
+// storeHistorical stores the series at some positions as historical ones, and adds the outcome to res.
+func (db *DB) storeHistorical(ctx context.Context, b *model.Batch, positions []int, res *model.AppendResult) error {
+	if len(positions) == 0 {
+		return nil
+	}
+	more, err := db.storeWithLimit(ctx, subset(b, positions), historyLimit)
+	if err != nil {
+		return err
 	}
 	// The client waits instead of this call, which would occupy one of the slots that all writes share.
-	if errors.Is(more.Err(), model.ErrSeriesLimit) {
-		return res, model.ErrHistoryFull
+	if slices.ContainsFunc(more.Rejected, exceedsLimit) {
+		return model.ErrHistoryFull
 	}
-	addResult(&res, &more, func(series int) int { return old[series] })
-	return res, nil
+	addResult(res, &more, func(series int) int { return positions[series] })
+	return nil
 }
+
+func exceedsLimit(r model.Rejection) bool { return errors.Is(r.Err, model.ErrSeriesLimit) }
 
 // admitHistory returns the positions of the historical series that the series limits allow, and adds the others to res.
 func (db *DB) admitHistory(b *model.Batch, positions []int, res *model.AppendResult) (admitted []int, _ error) {

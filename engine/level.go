@@ -70,6 +70,13 @@ func (db *DB) EnableRuleWebhooks(ctx context.Context) error {
 	return db.enableLevel(ctx, LevelWebhooksAndTemporality)
 }
 
+// EnableStandby is EnableDrops for the role in a standby pair, which an older binary would ignore.
+//
+// Server only.
+func (db *DB) EnableStandby(ctx context.Context) error {
+	return db.enableLevel(ctx, LevelWebhooksAndTemporality)
+}
+
 // DropsEnabled reports whether the data directory has reached LevelDrops.
 //
 // Server only.
