@@ -62,6 +62,7 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 	options := scraper.Options{
 		Appender:          o.Ingest,
 		StoredKey:         o.Ingest.KeyAfterRelabeling,
+		Paused:            o.Paused,
 		Node:              o.Settings.ClusterNode,
 		UserAgent:         o.UserAgent,
 		StateFile:         filepath.Join(o.Settings.Data, "scrape-targets.json"),

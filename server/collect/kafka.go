@@ -24,6 +24,7 @@ func newConsumer(o *Options) (*kafka.Consumer, error) {
 		MaxBodyBytes: settings.MaxBodyBytes,
 		Clustered:    settings.ClusterNode != "",
 		MemoryBytes:  o.KafkaMemoryBytes,
+		Paused:       o.Paused,
 		Ingest:       o.Ingest,
 		OTLP:         o.OTLP,
 		Logger:       o.Logger,

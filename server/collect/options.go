@@ -40,6 +40,9 @@ type Options struct {
 	// KafkaIdentity returns the ID of this cluster or standalone server, and the consumer group that replaces kafka-group.
 	// It may block, and may fail only if the context is canceled. Without it, a group that is shared is not reported.
 	KafkaIdentity func(context.Context) (installation, group string, err error)
+	// Paused is polled concurrently. While it returns true, nothing is scraped or consumed and no stale markers are
+	// written, but discovery continues. It is optional.
+	Paused func() bool
 
 	// SetRules receives all rule groups during each reload, and afterwards whenever a Kubernetes object changes.
 	// SetAlertmanagers receives all Alertmanagers in the same way; see [alertmanager.Sender.Set]. Neither is called

@@ -169,12 +169,15 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 		})
 	}
 	if p == protocolV2 || errors.Is(err, errRefused) { // for 1.0 too: how much of it is stored
-		head := &ctx.Response.Header
-		head.Set(headerSamples, strconv.Itoa(res.Samples))
-		head.Set(headerHistograms, strconv.Itoa(res.Histograms))
-		head.Set(headerExemplars, strconv.Itoa(res.Exemplars))
+		reportWritten(&ctx.Response.Header, &res)
 	}
 	h.conclude(ctx, p, err)
+}
+
+func reportWritten(head *fasthttp.ResponseHeader, res *model.AppendResult) {
+	head.Set(headerSamples, strconv.Itoa(res.Samples))
+	head.Set(headerHistograms, strconv.Itoa(res.Histograms))
+	head.Set(headerExemplars, strconv.Itoa(res.Exemplars))
 }
 
 // maxErrorText limits an error message, in bytes. Parsers quote whole lines in their errors.
@@ -292,6 +295,9 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 // stored. Otherwise, everything is durable except what relabeling dropped and what the result lists as
 // rejected.
 func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if err := h.checkGate(); err != nil {
+		return model.AppendResult{}, err
+	}
 	if err := h.enter(ctx, h.o.RequestTimeout); err != nil {
 		return model.AppendResult{}, err
 	}

@@ -41,8 +41,17 @@ type Options struct {
 	DropConfirmer DropConfirmer
 	// ForwardChecker is optional.
 	ForwardChecker ForwardChecker
+	// Gate is optional.
+	Gate Gate
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.
 	Clock clock.Clock
+}
+
+// Gate lets a server reject all writes, except those of Handler.HandleCopy.
+type Gate interface {
+	// CheckWrite is called concurrently, before a request is decoded and before each batch is acknowledged. Its error
+	// fails the write.
+	CheckWrite() error
 }
 
 // DropConfirmer checks that the drops are still in effect.

@@ -28,6 +28,8 @@ type Request struct {
 	client client
 	// messages, if not nil, receives the batches and stores them later.
 	messages *MessageWriter
+	// copyTo, if not nil, receives the batches unchanged; see Handler.HandleCopy.
+	copyTo Appender
 	// pooledBody, if not nil, is the buffer of the decompressed body.
 	pooledBody *[]byte
 
@@ -50,9 +52,24 @@ type Request struct {
 	metadataErr error  // the first rejection of metadata
 }
 
-// serve runs handle in one of the Handler's slots, with a context that is canceled when the client
+// serve is serveInSlot for the write of a client, which must pass Options.Gate.
+func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) error {
+	if err := h.checkGate(); err != nil {
+		return err
+	}
+	return h.serveInSlot(rc, isText, handle)
+}
+
+func (h *Handler) checkGate() error {
+	if h.o.Gate == nil {
+		return nil
+	}
+	return h.o.Gate.CheckWrite()
+}
+
+// serveInSlot runs handle in one of the Handler's slots, with a context that is canceled when the client
 // disconnects. The request sets the labels of extra_label, unless handle parses a text and does that itself.
-func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) (err error) {
+func (h *Handler) serveInSlot(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) (err error) {
 	var extra map[string]string
 	if !isText {
 		if extra, err = extraLabelsOf(rc); err != nil {

@@ -17,6 +17,9 @@ import (
 
 // append runs all stages. The indexes in the result refer to b.
 func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
+	if r.copyTo != nil {
+		return r.appendCopy(b)
+	}
 	h := r.h
 	w := &stagedBatch{Batch: b}
 	defer w.release()
@@ -70,6 +73,9 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 		if err != nil {
 			return res, err
 		}
+	}
+	if err := h.checkGate(); err != nil { // The server can have become a standby since the request began.
+		return model.AppendResult{}, err
 	}
 
 	// 9. Metrics, the log and the response headers.

@@ -105,14 +105,14 @@ func (m *Manager) Close() error {
 	return nil
 }
 
-// control is the one that starts and stops groups.
+// control starts and stops the groups until the Manager is closed.
 func (m *Manager) control() {
-	var lead <-chan struct{}
+	var lead, granted <-chan struct{}
 	if m.o.Leadership != nil {
 		lead = m.o.Leadership.Changed()
 	}
 	if m.o.Cluster != nil {
-		lead = m.o.Cluster.Changed()
+		granted = m.o.Cluster.Changed()
 	}
 	for {
 		m.arrange(m.evaluates())
@@ -122,6 +122,7 @@ func (m *Manager) control() {
 			return
 		case <-m.changed:
 		case <-lead:
+		case <-granted:
 		}
 	}
 }

@@ -26,7 +26,7 @@ type Notifier interface {
 	Send([]alertmanager.Alert)
 }
 
-// Leadership reports whether this node is the one of its cluster that evaluates. Both
+// Leadership reports whether this node may evaluate rules and send alerts. Both
 // methods are safe for concurrent use.
 type Leadership interface {
 	Leads() bool
@@ -65,7 +65,7 @@ type Options struct {
 	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
 	Sync        func(ctx context.Context, w model.Applied) error
 	Leadership  Leadership // nil: always this node
-	Cluster     Cluster    // distributes the groups, in which case Leadership must be nil; nil: this node evaluates all
+	Cluster     Cluster    // distributes the groups while this node leads; nil: this node evaluates all
 	ExternalURL *url.URL   // of this server; nil: unknown
 	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
@@ -171,7 +171,6 @@ func (o *Options) Validate() error {
 	check(o.Query != nil, "Query is missing")
 	check(o.Queryable != nil, "Queryable is missing")
 	check(o.Appender != nil, "Appender is missing")
-	check(o.Leadership == nil || o.Cluster == nil, "Leadership and Cluster are both set")
 	check(o.ResendDelay > 0 && o.OutageTolerance > 0 && o.ForGracePeriod > 0, "durations must be positive")
 	return errors.Join(errs...)
 }

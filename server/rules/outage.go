@@ -90,6 +90,13 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	}
 }
 
+// Record records an outage that Watch cannot detect, such as the time from the failure of another server to its
+// replacement by this one.
+func (o *Outages) Record(start, end time.Time) {
+	o.recordFailure(start)
+	o.endOutage(end)
+}
+
 func (o *Outages) recordFailure(t time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

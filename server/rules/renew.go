@@ -17,6 +17,9 @@ const minRenewInterval = 500 * time.Millisecond
 // counts from the last evaluation that sent an alert, even if the group moves.
 func (m *Manager) renew() {
 	for clock.Sleep(m.ctx, m.o.Clock, max(min(m.o.ResendDelay/2, minClusterValidity/validPeriods), minRenewInterval)) {
+		if !m.evaluates() {
+			continue
+		}
 		for _, g := range m.list() {
 			if g.grant != 0 {
 				g.resend(g.overdue, g.source(), false)

@@ -60,10 +60,10 @@ func (g *group) report(path string, f *filter) groupReport {
 // as running is listed if this node has it, with only the alerts that were last sent as firing.
 func (a *API) reports(path string, f *filter, query string) (list []groupReport, warnings []string) {
 	list = a.localReports(path, f)
+	if !a.m.evaluates() {
+		warnings = []string{cmp.Or(a.NotEvaluated, "rules are evaluated by another node of the cluster: query that node for their state")}
+	}
 	if a.m.o.Cluster == nil {
-		if !a.m.evaluates() {
-			warnings = []string{cmp.Or(a.NotEvaluated, "rules are evaluated by another node of the cluster: query that node for their state")}
-		}
 		return list, warnings
 	}
 	remote, failed, err := callReports(path).OnPeers(context.Background(), a.m.o.Cluster, query)

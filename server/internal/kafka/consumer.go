@@ -29,11 +29,13 @@ const (
 	fetchBytes = 4 << 20
 	// sessionTimeout is how long the partitions of a node that has crashed stay assigned to it.
 	sessionTimeout = 10 * time.Second
+	// pauseInterval is how often Options.Paused is polled.
+	pauseInterval = 500 * time.Millisecond
 	// leaveTimeout limits the time for the last commit and for leaving the group.
 	leaveTimeout = 3 * time.Second
 )
 
-// Options configure a Consumer. All fields except MemoryBytes and Identify are required.
+// Options configure a Consumer. All fields except MemoryBytes, Identify and Paused are required.
 type Options struct {
 	Settings *config.Kafka
 	// InstanceID is unique in the group and stays the same after a restart, so that a process replaces its
@@ -46,6 +48,8 @@ type Options struct {
 	MaxBodyBytes int64
 	// MemoryBytes limits the decompressed records, with three quarters for one batch. 0 means no limit.
 	MemoryBytes int64
+	// Paused keeps this node out of the group while it returns true. It is polled.
+	Paused func() bool
 	// Clustered makes a node that cannot store samples leave the group for a while, so that its
 	// partitions move to the other nodes.
 	Clustered  bool
@@ -112,11 +116,15 @@ func (c *Consumer) Run(ctx context.Context) {
 	if c.identify(ctx) != nil {
 		return
 	}
-	var lag sync.WaitGroup
-	defer lag.Wait()
-	lag.Go(func() { c.watchLag(ctx) })
-	for ctx.Err() == nil {
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	watchers.Go(func() { c.watchLag(ctx) })
+	for c.awaitPaused(ctx, false) {
 		member, stop := context.WithCancel(ctx)
+		watchers.Go(func() {
+			c.awaitPaused(member, true)
+			stop()
+		})
 		c.stopMember.Store(&stop)
 		if err := c.consume(member); err != nil && member.Err() == nil {
 			c.o.Logger.Warn("left the Kafka consumer group so that other nodes take over", "rejoin_after", c.rejoinAfter, "err", err)
@@ -127,6 +135,15 @@ func (c *Consumer) Run(ctx context.Context) {
 			c.setPaused(nil)
 		}
 	}
+}
+
+// awaitPaused waits until Options.Paused has a value. It returns false if ctx has ended.
+func (c *Consumer) awaitPaused(ctx context.Context, want bool) bool {
+	isPaused := func() bool { return c.o.Paused != nil && c.o.Paused() }
+	for ctx.Err() == nil && isPaused() != want {
+		clock.Sleep(ctx, clock.Real{}, pauseInterval)
+	}
+	return ctx.Err() == nil
 }
 
 // consume joins the group and stores records, until ctx is canceled or this node must leave the group.

@@ -28,6 +28,8 @@ import (
 const (
 	// reactionTime is how long a change of the configuration or of the discovered targets may go unnoticed.
 	reactionTime = 100 * time.Millisecond
+	// pauseInterval is how often a standalone server polls Options.Paused.
+	pauseInterval = 500 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
 	// minSlots is the minimum number of scrapes that can be written concurrently. It exceeds
@@ -69,6 +71,8 @@ type Options struct {
 	Registerer  prometheus.Registerer
 	// DirectAppender stores the stale markers of series that were found in Storage, without relabeling them. The default is Appender.
 	DirectAppender ingest.Appender
+	// Paused, if set, stops the scrapes while it returns true, like the loss of a lease.
+	Paused func() bool
 	// Now returns the time for the timestamps of samples. The default is time.Now.
 	Now func() time.Time
 	// StoredKey returns the key under which Appender stores a series, or nil if it drops the series. The default
@@ -288,6 +292,8 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 		ticker := time.NewTicker(reactionTime)
 		defer ticker.Stop()
 		poll, granted = ticker.C, s.o.Cluster.Changed()
+	} else if s.o.Paused != nil {
+		poll = time.Tick(pauseInterval)
 	}
 	var discovered map[string][]*targetgroup.Group
 	withhold := true // the targets of Fallback jobs, until the first time that all Covering jobs are known
@@ -347,6 +353,9 @@ func (s *Scraper) assign(ctx context.Context, latest chan map[string][]*targetgr
 
 // epoch is Cluster.Epoch. A standalone node needs no lease.
 func (s *Scraper) epoch() uint64 {
+	if s.o.Paused != nil && s.o.Paused() {
+		return 0
+	}
 	if s.o.Cluster == nil {
 		return 1
 	}

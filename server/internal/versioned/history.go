@@ -38,7 +38,10 @@ func (s *Set) historyKey(id string, rev uint64) string {
 // history returns the records of earlier versions whose keys have the prefix, newest first.
 func (s *Set) history(keyPrefix string) []model.Record {
 	records := s.Store.Records(keyPrefix)
-	slices.SortFunc(records, func(a, b model.Record) int { return cmp.Compare(b.Rev, a.Rev) })
+	slices.SortFunc(records, func(a, b model.Record) int {
+		// A standby receives several versions in one revision. Their keys end in a decimal number.
+		return cmp.Or(cmp.Compare(b.Rev, a.Rev), len(b.Key)-len(a.Key), strings.Compare(b.Key, a.Key))
+	})
 	return records
 }
 
