@@ -32,6 +32,8 @@ func remoteCommands(t *testing.T) map[string][]string {
 		"recover":   {""},
 		"relabel":   {"m"},
 		"resend":    {""},
+		"standby":   {""},
+		"promote":   {""},
 		"retention": {""},
 		"compare":   {"--with URL", "--with WORKING --samples", "--with URL --samples --server WORKING"},
 		"copy":      {"--to WORKING/api/v1/write", "--to URL/api/v1/write --server WORKING", "--to URL/api/v1/write --server WORKING --no-verify"},

@@ -53,6 +53,7 @@ type Config struct {
 	ScrapeTargets     []string
 	ScrapeMemoryBytes int64 // 0: automatic
 	Kubernetes        Kubernetes
+	Standby           Standby
 
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
@@ -165,7 +166,7 @@ func Load(file []byte, flags map[string]string) (*Config, error) {
 		}
 	}
 	if len(errs) == 0 {
-		errs = c.relations()
+		errs = append(c.relations(), c.loadStandby())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

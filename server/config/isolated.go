@@ -9,6 +9,7 @@ const IsolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, a
 func (c *Config) isolate() {
 	c.ConfigFile = ""
 	c.RemoteWrite = false
+	c.Standby = Standby{}
 	c.ScrapeConfig = ""
 	c.ScrapeTargets = nil
 	c.SelfScrapeInterval = 0

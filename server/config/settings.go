@@ -32,6 +32,7 @@ func Settings() []Setting {
 		topic("Relabeling", relabeling()),
 		topic("Storage", storing()),
 		topic("Backup", backups()),
+		topic("Standby", standby()),
 		topic("Object store", objectStore()),
 		topic("Query", querying()),
 		topic("Live query", liveQueries()),

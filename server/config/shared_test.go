@@ -21,7 +21,8 @@ func perNodeSettings() map[string]string {
 		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
 		"how files are watched":            "config.auto-reload config.auto-reload-interval",
 		"diagnostics":                      "log-level traces-url traces-ratio",
-		"how the node connects to a service": `alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
+		"how the node connects to a service": `standby-token-file standby-tls-ca
+			alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
 			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style
 			object-store-instance-credentials kubernetes-kubeconfig kubernetes-kubelet-insecure-tls`,
 		"resources and timeouts": `max-connections auto-gomemlimit-ratio write-relabel-cache-bytes flush-interval head-bytes series-idle-after
@@ -116,6 +117,8 @@ func TestSharedValues(t *testing.T) {
 		"rule-query-offset":       {"60s", "1m", "2m", "1m", ""},
 		"external-labels":         {"b=1,a=2", "{a: 2, b: 1}", "a=1,b=2", "a=2,b=1", ""},
 		"alertmanagers":           {"http://b/,http://a", "http://a,http://b", "http://a", "http://a,http://b", ""},
+		"standby-at":              {"http://a", "http://a/", "http://b", "http://a", ""},
+		"standby-of":              {"http://a", "http://a/", "http://b", "http://a", ""},
 		"alertmanager-user":       {"a", "'a'", "b", "a", "alertmanager-password-file: f\n"},
 		"alert-resend-delay":      {"60s", "1m", "2m", "1m", ""},
 		"alert-outage-tolerance":  {"60s", "1m", "2m", "1m", ""},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -27,7 +28,7 @@ func (assignmentFeature) startTasks(s *services) (stop func()) {
 	if s.assignment == nil {
 		return func() {}
 	}
-	stopMember := background(func(ctx context.Context) { s.assignment.Run(ctx, s.collector) })
+	stopMember := background(func(ctx context.Context) { s.assignment.Run(ctx, startupState{s.collector, s.standby.Service}) })
 	stopReports := background(func(ctx context.Context) {
 		for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), ruleMemoryInterval)) {
 			s.assignment.Work(assign.RuleGroups).SetMemory(s.rules.manager.UnitMemory())
@@ -38,6 +39,15 @@ func (assignmentFeature) startTasks(s *services) (stop func()) {
 		stopMember()
 	}
 }
+
+// startupState also keeps work away from a node that is waiting for the other side of its standby pair.
+type startupState struct {
+	assign.Discovery
+	role *standby.Service
+}
+
+// Starting implements assign.Discovery.
+func (s startupState) Starting() bool { return s.Discovery.Starting() || s.role.Waiting() }
 
 // ruleMemoryInterval is how often the memory of the rule groups is reported to the cluster.
 const ruleMemoryInterval = 5 * time.Second

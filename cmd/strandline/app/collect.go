@@ -21,6 +21,7 @@ func (s *services) startCollector() (err error) {
 		OTLP:              s.front.otlp,
 		Storage:           s.query.Queryable(),
 		Appender:          s.store.db,
+		Paused:            func() bool { return !s.standby.Active() },
 		SetRules:          func(groups []rules.GroupSpec) { s.rules.catalog.SetConfigured(groups) },
 		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,

@@ -12,7 +12,7 @@ type dashboardFeature struct {
 }
 
 func (f *dashboardFeature) start(s *services) (err error) {
-	o := &dashboards.Options{Store: s.store.db, Import: grafana.Convert, Export: grafana.Export}
+	o := &dashboards.Options{Store: s.documents(), Import: grafana.Convert, Export: grafana.Export}
 	if s.store.cluster != nil {
 		o.Sync = assignCluster{s.store.cluster}.SyncMetadata
 	}

@@ -40,6 +40,7 @@ type frontend struct {
 	otlp       *otlp.Handler
 	drops      *waste.DropWatcher
 	loops      forward.LoopGuard
+	gate       writeGate
 
 	identityDefault *identityDefault
 }
@@ -141,10 +142,11 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	if env.cfg.ClusterNode != "" {
 		f.drops.Sync = env.syncMetadata
 	}
+	f.gate.hasPeer = env.cfg.Standby.At != "" || env.cfg.Standby.Of != ""
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
-		ForwardChecker: &f.loops, RecordTemporality: true,
+		ForwardChecker: &f.loops, Gate: &f.gate, RecordTemporality: true,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {

@@ -28,7 +28,7 @@ func (f *prometheusFeature) start(s *services) error {
 		return s.rules.previews.InView(ctx, p)
 	}
 	o.Delete = func(ctx context.Context, d *api.Deletion) error {
-		if err := s.admin.Delete(ctx, d); err != nil {
+		if err := s.standby.Delete(ctx, d, s.admin.Delete); err != nil {
 			return err
 		}
 		if err := s.rules.backfills.RecordDeletion(context.WithoutCancel(ctx), d.Selectors, d.MinT, d.MaxT); err != nil {

@@ -30,6 +30,9 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDestinationNames(collection); err != nil {
+		return nil, err
+	}
 	c = collection.Settings
 	groups, err := loadRules(c)
 	if err != nil {

@@ -1,11 +1,16 @@
 package app
 
 import (
+	"context"
+	"fmt"
+
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/collect"
 )
 
-// remoteWriteFeature forwards samples to the receivers in the remote_write section of config.file.
+// remoteWriteFeature forwards samples to the receivers in the remote_write section of config.file, and to the standby.
 type remoteWriteFeature struct {
 	featureDefaults
 	forwarder *forward.Forwarder
@@ -16,9 +21,14 @@ func (f *remoteWriteFeature) start(s *services) error {
 	store := s.store
 	o := forward.Options{Shards: store.db.Tails(), Store: store.db, Node: env.cfg.ClusterNode, Guard: &s.front.loops, ReplicaLabel: env.cfg.ReplicaLabel,
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().remoteWrite, Budget: env.budget, Logger: env.log, Registerer: env.reg}
+	o.Role = s.standby.Forwarding
+	o.Sync = s.standby.Sync
 	if store.cluster != nil {
 		o.Now = store.cluster.Now
-		o.Sync = env.syncMetadata
+		o.SyncShards = func(ctx context.Context) error {
+			_, _, err := store.cluster.Sync(ctx, cluster.Wanted{Level: cluster.Linearizable, Held: true})
+			return err
+		}
 	}
 	if env.cfg.SelfScrapeInterval > 0 {
 		o.OwnTarget = newSelfScrape(env, s.front, store, s.query).Target()
@@ -31,12 +41,23 @@ func (f *remoteWriteFeature) startTasks(*services) (stop func()) {
 	return background(f.forwarder.RemoveUnused)
 }
 
-func (f *remoteWriteFeature) reload(_ *services, c *settings) {
-	var endpoints []forward.Endpoint
+func (f *remoteWriteFeature) reload(s *services, c *settings) {
+	endpoints := s.standby.Endpoints()
 	for _, entry := range c.collection.RemoteWrite {
-		endpoints = append(endpoints, forward.Endpoint(entry))
+		endpoints = append(endpoints, forward.Endpoint{Name: entry.Name, Contents: entry.Contents, Config: entry.Config})
 	}
 	f.forwarder.Apply(endpoints, c.ExternalLabels)
+}
+
+// checkDestinationNames returns an error if an entry of remote_write would share the cursors of the standby.
+func checkDestinationNames(c *collect.Config) error {
+	pair := c.Settings.Standby
+	for _, entry := range c.RemoteWrite {
+		if entry.Name == forward.PeerName && pair.At+pair.Of != "" {
+			return fmt.Errorf("remote_write: the name %q is reserved for standby-at and standby-of; choose another one", entry.Name)
+		}
+	}
+	return nil
 }
 
 // Routes implements server.Feature.

@@ -117,6 +117,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	c := &responseChecker{doc: f.openAPI(), routes: allRoutes(t), validated: map[string]bool{}}
 	c.checkQueries(f)
 	c.checkChanges(f)
+	c.check(newStandbyPair(t).second.start().fixture, "POST /api/v1/admin/standby/promote?force=true", "", 200)
 	for _, r := range c.routes { // those that need no parameters
 		op, ok := c.doc.Paths[r.Path]["get"]
 		for _, p := range op.Parameters {

@@ -74,6 +74,8 @@ type ruleFeature struct {
 	backfills *rules.Backfills
 	previews  *rules.Previews
 	cutoff    httpjson.CallHandler
+
+	subscriptions *activeAssignment
 	// stopWatch stops the detection of outages. It is nil until that has started.
 	stopWatch func()
 }
@@ -106,18 +108,22 @@ func (r *ruleFeature) start(s *services) (err error) {
 	if err != nil {
 		return err
 	}
-	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(store.db), Store: store.db, Notifier: r.sender,
+	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(s.documents()), Store: s.documents(), Notifier: r.sender,
 		Budget: env.budget, StateBytes: env.memory().ruleState, AccessOf: front.server.AccessOf, Quotas: front.server.Quotas(),
 		TeamDiffers: func(team string) bool { return env.accessDiffers(auth.TeamSetting(team), false) },
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
-		Outages:  &rules.Outages{Tolerance: c.AlertOutageTolerance, Grace: c.AlertGracePeriod},
+		Outages:  s.outages,
 		StateDir: c.Data,
 		Starting: s.collector.Starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
 		Clock: env.clock(), Logger: env.log, Registerer: env.reg}
 	o.SkippedTargets = s.collector.SkippedTargets
+	o.Leadership = activeRole{s.standby.Service, s.standby.Watch()}
+	r.subscriptions = newActiveAssignment(s.standby.Service, s.assignment)
+	subscriptions := alerts.Assignment(r.subscriptions)
 	if c.Isolated {
 		o.Leadership = neverLeads{}
+		subscriptions = neverLeads{}
 	} else if store.cluster != nil {
 		work := s.assignment.Work(assign.RuleGroups)
 		o.Cluster = work
@@ -139,7 +145,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 	r.stopWatch = background(func(ctx context.Context) {
 		o.Outages.Watch(ctx, o.Clock, func(ctx context.Context) error { return checkStorage(ctx, store, o) })
 	})
-	catalog := rules.CatalogOptions{Store: store.db, Kinds: []rules.Kind{slo.Kind()}, TenantLabel: c.TenantLabel}
+	catalog := rules.CatalogOptions{Store: s.documents(), Kinds: []rules.Kind{slo.Kind()}, TenantLabel: c.TenantLabel}
 	if store.cluster != nil {
 		catalog.Sync = assignCluster{store.cluster}.SyncMetadata
 	}
@@ -154,14 +160,15 @@ func (r *ruleFeature) start(s *services) (err error) {
 	r.previews.Catalog = r.catalog
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
+	r.api.NotEvaluated = standbyWarning
 	if c.Isolated {
 		r.api.NotEvaluated = config.IsolatedWarning
 	}
 	if store.cluster != nil {
 		r.api.Leader = store.cluster
 	}
-	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Manager: r.manager, Catalog: r.catalog,
-		AccessOf: front.server.AccessOf, TeamDiffers: o.TeamDiffers, Assignment: subscriptionAssignment(s.assignment, c.Isolated),
+	r.alerts, err = alerts.New(&alerts.Options{Store: s.documents(), Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Manager: r.manager, Catalog: r.catalog,
+		AccessOf: front.server.AccessOf, TeamDiffers: o.TeamDiffers, Assignment: subscriptions,
 		MaxSubscriptions: c.AlertMaxSubscriptions, Clock: o.Clock, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Webhook: webhook.Options{Policy: catalog.WebhookPolicy, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
@@ -176,7 +183,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 }
 
 func (r *ruleFeature) startTasks(s *services) (stop func()) {
-	stopCatalog := background(r.catalog.Run, s.updateOwnersPeriodically)
+	stopCatalog := background(r.catalog.Run, r.subscriptions.run, s.updateOwnersPeriodically)
 	return func() {
 		r.backfills.Close()
 		stopCatalog()
@@ -220,17 +227,6 @@ func (r *ruleFeature) Notifications() []api.Notification {
 	}
 	text := fmt.Sprintf("%d stored rule groups, SLOs or alert subscriptions are not evaluated, such as %s", len(suspended), slices.Min(suspended))
 	return append(list, api.Notification{Text: text, Date: time.Now().UTC(), Active: true})
-}
-
-// subscriptionAssignment returns nil if this server always evaluates the alert subscriptions.
-func subscriptionAssignment(assignment *assign.Member, isolated bool) alerts.Assignment {
-	if isolated {
-		return neverLeads{}
-	}
-	if assignment == nil {
-		return nil
-	}
-	return assignment.Subscriptions()
 }
 
 // ruleQuery is rules.EngineQuery, but the operator's rules also use the reserve for rules on other nodes.

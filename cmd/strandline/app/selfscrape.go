@@ -29,7 +29,8 @@ func (selfScrapeFeature) startTasks(s *services) (stop func()) {
 	if s.env.cfg.SelfScrapeInterval == 0 {
 		return func() {}
 	}
-	return background(newSelfScrape(s.env, s.front, s.store, s.query).Run)
+	scrape := newSelfScrape(s.env, s.front, s.store, s.query)
+	return background(func(ctx context.Context) { s.standby.WhileActive(ctx, scrape.Run) })
 }
 
 // urgentAppender writes even when the disk is nearly full, so that an alert can report the full disk.

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -27,7 +28,9 @@ type services struct {
 	tracker    *querytracker.Tracker // nil if its file could not be created
 	assignment *assign.Member        // nil in standalone mode
 	collector  *collect.Collector
+	outages    *rules.Outages
 
+	standby     standbyFeature
 	node        nodeFeature
 	admin       adminFeature
 	tenants     tenantFeature
@@ -54,6 +57,7 @@ func (s *services) features() []feature {
 		memoryFeature{},     // first, because the tasks of all others need the pool until they have stopped
 		sessionFeature{},    // early, so that users can log in while other tasks take time to stop
 		selfScrapeFeature{}, // early, so that it records the shutdown of the others
+		&s.standby,
 		backupFeature{},
 		pushFeature{},
 		&s.node,
@@ -100,6 +104,10 @@ func (s *services) start(front *frontend, store *storage) (err error) {
 		return err
 	}
 	s.assignment = newAssignment(s.env, store.cluster)
+	s.outages = &rules.Outages{Tolerance: s.env.cfg.AlertOutageTolerance, Grace: s.env.cfg.AlertGracePeriod}
+	if err := s.startStandby(); err != nil {
+		return err
+	}
 	if err := s.startCollector(); err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ func (s *services) updateOwnersPeriodically(ctx context.Context) {
 // permanent, so a node whose teams differ from those of most nodes leaves this to the others.
 func (s *services) updateOwners(ctx context.Context) {
 	a := s.front.server.Authenticator()
-	if !a.HasTeams() || s.store.cluster != nil && !s.agreesOnTeams(a) {
+	if !a.HasTeams() || s.standby.CheckWrite() != nil || s.store.cluster != nil && !s.agreesOnTeams(a) {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, ownerUpdateTimeout)

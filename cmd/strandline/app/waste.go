@@ -53,8 +53,8 @@ func (f *wasteFeature) close() error {
 
 // start must precede the first query. The features that it uses may start later, but before the first request.
 func (f *wasteFeature) start(s *services) error {
-	o := waste.Options{Storage: s.store.db, Query: s.query, FS: vfs.OS{}, File: filepath.Join(s.env.cfg.Data, "metric-usage.json"),
-		Logger: s.env.log, Drops: s.front.drops, Reader: s.store.reader(), Appender: s.store.db,
+	o := waste.Options{Storage: s.documents(), Query: s.query, FS: vfs.OS{}, File: filepath.Join(s.env.cfg.Data, "metric-usage.json"),
+		Logger: s.env.log, Drops: s.front.drops, Reader: s.store.reader(), Appender: s.documents(),
 		RuleAccess:         func(o *rules.Origin) (*auth.Access, error) { return s.rules.catalog.AccessOf(o) },
 		OwnerAccess:        s.front.server.AccessOf,
 		SubscriptionAccess: func(id string) *auth.Access { return s.rules.alerts.AccessOf(id) },

@@ -38,6 +38,9 @@ func backlogOf(records map[int]record) []model.TimeRange {
 // saveBacklog updates the backlog record on the leader of shard 0. Each change is also uploaded by a continuous backup,
 // so an existing record is rarely replaced, unless the destination is stopping.
 func (c *coordinator) saveBacklog(ctx context.Context, records map[int]record, isStopping bool) error {
+	if c.isPeer() { // A peer gets all samples if there is no cursor.
+		return nil
+	}
 	if !c.o.Shards.Leads(0) || len(records) < c.o.Shards.Layout().Shards { // A shard without a cursor still needs the record.
 		return nil
 	}

@@ -205,6 +205,9 @@ func (c *coordinator) publish(records map[int]record) {
 			slowest = min(slowest, r.Since)
 			positions = append(positions, p)
 		}
+		if c.isPeer() { // Its history was written before it was added.
+			r.Since = max(r.Since, r.Start)
+		}
 		lag.add(r)
 	}
 	c.slowest.Store(slowest)
@@ -267,7 +270,7 @@ func (c *coordinator) claim(ctx context.Context, records map[int]record) error {
 		cursors[i] = start
 	}
 	err := changeRecords(ctx, c.o.Store, &change)
-	if err == nil && len(records) == 0 && len(tails) > 0 {
+	if err == nil && len(records) == 0 && len(tails) > 0 && !c.isPeer() {
 		c.log.Info("remote write has no saved position, so it begins with the samples that are written from now on; send earlier ones with strandline copy")
 	}
 	for i, tail := range tails {

@@ -28,6 +28,11 @@ type cursor struct {
 	// RepeatsUntil is set from the crash of an owner that was up to date until Pending is empty. That owner has probably
 	// delivered the pending samples up to this timestamp.
 	RepeatsUntil int64 `json:"repeatsUntil,omitempty"`
+
+	// These are the fields of the Role that the cursor accounts for.
+	Demotions uint64 `json:"demotions,omitempty"`
+	Peer      string `json:"peer,omitempty"`
+	Deletions uint64 `json:"deletions,omitempty"`
 }
 
 // extend returns the cursor at another index, given the time ranges of the entries up to it. The index is lower than

@@ -44,7 +44,7 @@ type destination struct {
 
 	log     *slog.Logger
 	metrics destinationMetrics
-	client  *lazyClient
+	client  remotewrite.Client
 	buffers chan *buffer
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -83,9 +83,14 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 	d := &destination{Endpoint: e, o: o, external: external, memoryBytes: memoryBytes, prefix: prefixOf(e.Name), metrics: m}
 	d.log = o.Logger.With("destination", e.Name)
 	d.client = &lazyClient{endpoint: e}
+	if e.isPeer() {
+		d.client = e.peer
+		d.allowsLoop = true // The roles prevent one.
+		external = labels.EmptyLabels()
+	}
 	d.sendsOneReplica = selectsReplica(e.Config.WriteRelabelConfigs, o.ReplicaLabel)
 	d.relabeler = newRelabeler(external, e.Config.WriteRelabelConfigs, memoryBytes/4)
-	d.mixesOwnMetrics = d.relabeler.sendsUnchanged(o.OwnTarget)
+	d.mixesOwnMetrics = !e.isPeer() && d.relabeler.sendsUnchanged(o.OwnTarget)
 	queue := &e.Config.QueueConfig
 	d.sendInterval = min(max(time.Duration(queue.BatchSendDeadline), o.tick/10), o.ticks(saveTicks))
 	for name, value := range e.Config.Headers {
@@ -97,6 +102,7 @@ func startDestination(o *Options, e Endpoint, external labels.Labels, memoryByte
 	options := d.senderOptions()
 	options.MaxSamples = queue.MaxSamplesPerSend
 	options.RetryAll = true
+	options.Exact = e.isPeer()
 	options.Observe = d.observe
 	options.Describe = d.describe
 	if string(e.Config.ProtobufMessage) != messageV2 {

@@ -40,6 +40,11 @@
 //
 // Older releases ignore the records, so no feature level is required. Backups omit the cursors.
 //
+// # Standby
+//
+// The other side of a standby pair is one more destination (peer.go). The cursors of a standby advance without
+// sending (role.go), so that all destinations continue from its promotion.
+//
 // # Loops
 //
 // Stored samples have no origin, so a loop cannot be filtered. LoopGuard (loop.go) rejects the requests that would close one.

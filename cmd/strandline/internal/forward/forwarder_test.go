@@ -312,6 +312,7 @@ func TestShardWaitsForTheSlowestOne(t *testing.T) {
 	f := newFixture(t)
 	now := time.Now().UnixMilli()
 	d := &destination{o: &Options{Now: time.Now, tick: time.Second}}
+	d.o.ensureDefaults()
 	d.slowest.Store(now - 2*maxSkew)
 	w := &worker{d: d, tail: f.db.Tails().Open(0, 1<<10)}
 	defer w.tail.Close()

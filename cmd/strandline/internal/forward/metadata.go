@@ -37,6 +37,9 @@ func (d *destination) sendMetadata(ctx context.Context) {
 	var last time.Time
 	for clock.Sleep(ctx, clock.Real{}, d.o.tick) {
 		isInSeries := d.sender.Protocol() == remotewrite.V2 && !d.isStrandline.Load()
+		if role := d.o.Role(); role.Passive || d.isPeer() && role.HoldsPeer {
+			continue
+		}
 		if isInSeries || !d.ownsMetadata.Load() || time.Since(last) < time.Duration(d.Config.MetadataConfig.SendInterval) {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -37,6 +38,8 @@ type Endpoint struct {
 	Name     string // identifies the cursors and the metrics; it is unique and not secret
 	Contents string // changes whenever Config does
 	Config   *config.RemoteWriteConfig
+
+	peer remotewrite.Client // set by PeerEndpoint
 }
 
 // Options configure a Forwarder. Shards and Store are required.
@@ -53,8 +56,11 @@ type Options struct {
 	Now          func() time.Time // must agree with the other nodes; default: time.Now
 	Logger       *slog.Logger
 	Registerer   prometheus.Registerer
-	// Sync waits until Store has all earlier changes of records. Default: it always has.
-	Sync func(context.Context) error
+	// Sync waits until Store and Role reflect all earlier changes of records. SyncShards waits until this node's
+	// replicas have all earlier writes. Default: they always do.
+	Sync, SyncShards func(context.Context) error
+	// Role is called concurrently, and must not block. Default: the zero Role.
+	Role func() Role
 
 	tick    time.Duration // the unit of the intervals below; default: 1s
 	created time.Time     // approximately when this process loaded its replicas
@@ -85,6 +91,12 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context) error { return nil }
+	}
+	if o.SyncShards == nil {
+		o.SyncShards = func(context.Context) error { return nil }
+	}
+	if o.Role == nil {
+		o.Role = func() Role { return Role{} }
 	}
 	o.created = o.Now()
 	if o.Logger == nil {

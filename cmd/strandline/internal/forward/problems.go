@@ -19,7 +19,7 @@ const (
 
 // ownMetricsProblem is reported because two servers that listen on the same address have the same labels.
 const ownMetricsProblem = `this server's own metrics are forwarded to another Strandline server as job="strandline", where they mix with its own ` +
-	"and disturb its alerts; change their job with write_relabel_configs, as `strandline manual standby` shows"
+	"and disturb its alerts; change their job with write_relabel_configs, or see `strandline manual standby`"
 
 // Problem is a condition that needs an operator's attention.
 type Problem struct {

@@ -67,6 +67,10 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 	if err != nil || !c.o.Shards.Current(i) || tail.LastSplit() < max(r.Split, layout.LastSplit(i)) {
 		return cursor{}, false
 	}
+	role := c.o.Role()
+	if !r.exists() && role.Passive && !c.isPeer() {
+		return cursor{Split: tail.LastSplit(), Index: index, After: index, Since: r.Start, Demotions: role.Demotions}, true
+	}
 	if !r.exists() {
 		first := cursor{Split: tail.LastSplit(), Since: r.Start, Cutoffs: tail.Cutoffs()}
 		first = first.extend(index, written).withoutBefore(r.Start)
@@ -80,6 +84,9 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 	// A leader does not wait for the index, because the log may have been shortened without a record of it.
 	if index < start.Index && !c.o.Shards.Leads(i) {
 		return cursor{}, false
+	}
+	if role.skips(start) {
+		return start, true
 	}
 	if hasCrashed := r.Owner != ""; hasCrashed && !r.isBehind() {
 		start.RepeatsUntil = r.Saved + c.o.ticks(takeoverTicks).Milliseconds()

@@ -25,7 +25,9 @@ type transmission struct {
 	since  int64   // cursor.Since
 	minT   int64   // older samples exceed sample_age_limit
 
-	mayRepeat bool // see cursor.RepeatsUntil
+	mayRepeat bool   // see cursor.RepeatsUntil
+	isBacklog bool   // the samples are read from storage
+	deletions uint64 // cursor.Deletions
 
 	withheld      []model.TimeRange // see withheldRanges
 	knowsWithheld bool
@@ -38,7 +40,7 @@ type transmission struct {
 
 // newTransmission returns a transmission from a cursor. The caller must acquire and release its buffer.
 func (d *destination) newTransmission(c cursor) *transmission {
-	t := &transmission{d: d, since: c.Since, minT: math.MinInt64}
+	t := &transmission{d: d, since: c.Since, minT: math.MinInt64, deletions: c.Deletions}
 	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
 		t.minT = d.o.Now().Add(-limit).UnixMilli()
 	}
@@ -94,12 +96,16 @@ func (t *transmission) flush(ctx context.Context) error {
 		return nil
 	}
 	defer b.reset()
+	if err := t.checkDeletions(ctx); err != nil {
+		return err
+	}
 	queue := &t.d.Config.QueueConfig
 	concurrency := min(maxLanes, queue.MaxShards)
 	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
 	b.divide(count, t.d.o.ReplicaLabel)
 	sender := t.d.sender
-	if hasSamplesBefore(&b.batch, t.since-historyAge) { // A standby must not count their series against its limits.
+	// A Strandline receiver must not count the series that have ended against its limits.
+	if t.d.isPeer() && t.isBacklog || hasSamplesBefore(&b.batch, t.since-historyAge) {
 		sender = t.d.historySender
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -154,7 +160,7 @@ func (t *transmission) gaps() []model.TimeRange {
 	return t.mu.rejected
 }
 
-// timeRangeOf returns the range of the floats and histograms of a batch's series.
+// timeRangeOf returns the range of the floats, histograms and summaries of a batch's series.
 func timeRangeOf(b *model.Batch) model.TimeRange {
 	r := model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	include := func(t int64) {
@@ -167,6 +173,11 @@ func timeRangeOf(b *model.Batch) model.TimeRange {
 		}
 		for _, h := range b.Hist[s.HFrom:s.HTo] {
 			include(h.T)
+		}
+		for _, e := range b.Exemplars[s.EFrom:s.ETo] {
+			if e.IsSummary() {
+				include(e.T)
+			}
 		}
 	}
 	return r

@@ -36,9 +36,11 @@ type worker struct {
 	err      error // valid after done is closed
 
 	// Only the worker's goroutine uses these.
-	indexTime int64  // when the tail was last restarted
-	skipWidth uint64 // of the next slice, while slices are empty
-	isPaced   bool   // the pending ranges are a replay; see replay.go
+	indexTime  int64  // when the tail was last restarted
+	skipWidth  uint64 // of the next slice, while slices are empty
+	peerWidth  uint64 // see nextPeerWidth
+	isOutdated bool   // the buffer of the tail must not be sent; see role.go
+	isPaced    bool   // the pending ranges are a replay; see replay.go
 
 	window atomic.Pointer[int64] // the start of the window of a replay that sendTail is sending, or nil
 
@@ -53,6 +55,9 @@ type worker struct {
 func startWorker(d *destination, tail *shard.Tail, c cursor) *worker {
 	w := &worker{d: d, tail: tail, stopping: make(chan struct{}), done: make(chan struct{})}
 	w.mu.cursor = c
+	if d.isPeer() {
+		tail.IncludeDownsampled()
+	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel
 	go func() {
@@ -95,6 +100,9 @@ func (w *worker) progress() (c cursor, progressed bool) {
 // because a replica that restarts no longer knows the time ranges of individual entries.
 func (w *worker) checkpoint() cursor {
 	c, _ := w.progress()
+	if w.d.o.Role().skips(c) {
+		return c
+	}
 	index, written, err := w.tail.Written(c.Index)
 	if err != nil { // the next tail determines them
 		return c
@@ -113,7 +121,9 @@ func (w *worker) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		isLast := isClosed(w.stopping)
 		pause, err := w.step(ctx)
-		if err != nil && !errors.Is(err, shard.ErrTailOverflow) {
+		if errors.Is(err, errRoleUnconfirmed) {
+			pause = w.d.o.tick
+		} else if err != nil && !errors.Is(err, shard.ErrTailOverflow) {
 			return err
 		}
 		if pause == 0 {
@@ -137,10 +147,21 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	if samples := w.tail.TakeDownsampled(); samples > 0 {
 		w.d.dropDownsampled(samples)
 	}
+	role := w.d.o.Role()
+	if w.d.isPeer() && !w.followPeer(role) {
+		return w.d.o.tick, nil
+	}
+	if role.Passive {
+		return w.passiveStep(ctx, role)
+	}
 	c, _ := w.progress()
 	c.Cutoffs = earlierCutoffs(c.Cutoffs, w.tail.Cutoffs())
 	w.advance(c, false)
-	if w.tail.Overflowed() {
+	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {
+		return 0, errRoleUnconfirmed
+	}
+	if w.isOutdated || w.tail.Overflowed() {
+		w.isOutdated = false
 		w.indexTime = w.d.o.Now().UnixMilli()
 		index, written, err := w.tail.Restart(c.Index)
 		if err != nil {
@@ -150,7 +171,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 		w.isPaced = isReplay(c.Pending) && c.Pending[0].MinT < c.Since-sliceWidth
 		w.advance(c, false)
 	}
-	if c.Since-maxSkew > w.d.slowest.Load() {
+	if !w.d.isPeer() && c.Since-maxSkew > w.d.slowest.Load() {
 		return w.d.o.tick, nil
 	}
 	if len(c.Pending) > 0 {
@@ -212,10 +233,7 @@ func (w *worker) sendPending(ctx context.Context, c cursor) error {
 // width doubles after an empty slice. A widened slice is only examined, and is halved if it has samples.
 func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	slice := c.Pending[0]
-	normal := uint64(sliceWidth)
-	if slice.MinT < c.Since-historySliceWidth {
-		normal = historySliceWidth
-	}
+	normal := w.normalWidth(c)
 	width := max(normal, w.skipWidth)
 	if distance(slice.MinT, slice.MaxT) >= width {
 		slice.MaxT = slice.MinT + int64(width-1)
@@ -229,8 +247,10 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 		return err
 	}
 	defer t.release()
+	t.isBacklog = true
 	t.mayRepeat = c.RepeatsUntil != 0 && slice.MinT <= c.RepeatsUntil
 	isEmpty := true
+	began := time.Now()
 	err := w.read(ctx, c.After, slice, func(b *model.Batch) error {
 		isEmpty = false
 		if isWide {
@@ -248,15 +268,28 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	if err != nil {
 		return err
 	}
-	if part, found := expiredPart(slice, c.Cutoffs, w.tail.Cutoffs(), w.d.sendsOneReplica); found {
+	if part, found := expiredPart(slice, c.Cutoffs, w.tail.Cutoffs(), w.d.sendsOneReplica); found && !w.d.isPeer() { // A peer gets what is stored.
 		w.d.countExpired(part)
 	}
 	w.skipWidth = 0
 	if isEmpty {
 		w.skipWidth = min(2*width, 1<<62)
+	} else {
+		w.peerWidth = nextPeerWidth(normal, time.Since(began))
 	}
 	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime).withGaps(t.gaps()), !isEmpty)
 	return nil
+}
+
+// normalWidth returns the width of the next slice that has samples.
+func (w *worker) normalWidth(c cursor) uint64 {
+	switch {
+	case w.d.isPeer():
+		return max(w.peerWidth, sliceWidth)
+	case c.Pending[0].MinT < c.Since-historySliceWidth:
+		return historySliceWidth
+	}
+	return sliceWidth
 }
 
 // read is shard.Tail.Read within the budget of reads.

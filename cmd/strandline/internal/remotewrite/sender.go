@@ -3,6 +3,7 @@ package remotewrite
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -43,6 +44,9 @@ type Options struct {
 	Client   Client                    // default: http.DefaultClient
 	Prepare  func(*http.Request) error // adds headers, such as credentials, to each attempt
 	Protocol Protocol                  // the preferred version
+	// Exact is for a receiver that is known to be a current Strandline server. It gets downsampled data, and must confirm
+	// each request in 2.0.
+	Exact bool
 	// MaxSamples is the maximum number of samples, histograms and exemplars per request. Default: 2,000.
 	MaxSamples int
 	Timeout    time.Duration // of one attempt; default: 30s
@@ -160,8 +164,11 @@ func (s *Sender) lacksV2() bool {
 // Send sends a batch, whose keys must be canonical, in consecutive requests. Rejected samples are not an error. After
 // an error, the result covers only the completed requests. Batch.Metadata is always sent in 1.0.
 func (s *Sender) Send(ctx context.Context, b *model.Batch) (Result, error) {
-	result := Result{Summaries: countSummaries(b)}
-	err := s.sendParts(&request{batch: b, series: b.Series}, s.o.MaxSamples, func(r *request) (*response, error) {
+	var result Result
+	if !s.o.Exact {
+		result.Summaries = countSummaries(b)
+	}
+	err := s.sendParts(&request{batch: b, series: b.Series, keepsSummaries: s.o.Exact}, s.o.MaxSamples, func(r *request) (*response, error) {
 		res, p, err := s.negotiate(ctx, r)
 		if err == nil && !mustHalve(r, res) {
 			result.Add(resultOf(r, p, res))
@@ -249,6 +256,9 @@ func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol
 	switch {
 	case err != nil:
 		return nil, p, err
+	case s.o.Exact && !first.counted && !mustHalve(r, first):
+		return nil, p, fmt.Errorf("%s %w", client.Redact(s.o.URL), ErrUnconfirmed)
+	case s.o.Exact:
 	case p == V2 && first.lacksV2():
 		s.lackedV2.Store(new(time.Now()))
 		second, err := send(V1)
@@ -277,6 +287,7 @@ func (s *Sender) encodeAndPost(ctx context.Context, f format, encode func(*Encod
 
 func resultOf(r *request, p Protocol, res *response) (result Result) {
 	sent := r.counts
+	sent.Samples += r.summarized
 	if p == V1 {
 		result.StartTimestamps = r.startTimestamps()
 	}

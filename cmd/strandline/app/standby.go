@@ -1,0 +1,156 @@
+package app
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/alerts"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// standbyWarning accompanies the rules and alerts that a standby lists.
+const standbyWarning = "this server is a standby, so it does not evaluate rules; query its primary for their state"
+
+// standbyFeature maintains the role of this server, and serves its routes. Its service starts before the collector and
+// all features, because they depend on the role.
+type standbyFeature struct {
+	featureDefaults
+	*standby.Service
+}
+
+func (f *standbyFeature) startTasks(*services) (stop func()) { return background(f.Run) }
+
+func (s *services) startStandby() (err error) {
+	env := s.env
+	o := standby.Options{
+		Settings: env.cfg.Standby,
+		Compared: func() map[string]string {
+			return map[string]string{"retention": retention(s.store.db.Retention()), "replica-label": env.cfg.ReplicaLabel, "tenant-label": env.cfg.TenantLabel}
+		},
+		DB:         s.store.db,
+		Reader:     s.store.reader(),
+		Budget:     env.budget,
+		Ingest:     s.front.ingest,
+		Leads:      func() bool { return true },
+		Sync:       func(context.Context) error { return nil },
+		Promoted:   func(missingSince time.Time) { s.outages.Record(missingSince, env.clock().Now()) },
+		Now:        env.clock().Now,
+		Logger:     env.log,
+		Registerer: env.reg,
+	}
+	if node := s.store.cluster; node != nil {
+		o.Leads = node.LeadsMetadata
+		o.Sync = assignCluster{node}.SyncMetadata
+	}
+	if s.standby.Service, err = standby.New(context.Background(), o); err != nil {
+		return err
+	}
+	s.front.gate.role.Store(s.standby.Service)
+	return nil
+}
+
+// writeGate rejects the writes of clients on a standby. It is safe for concurrent use.
+type writeGate struct {
+	hasPeer bool
+	role    atomic.Pointer[standby.Service] // nil until the storage is open
+}
+
+// CheckWrite implements ingest.Gate.
+func (g *writeGate) CheckWrite() error {
+	if role := g.role.Load(); role != nil {
+		return role.CheckWrite()
+	}
+	if g.hasPeer {
+		return standby.ErrStarting
+	}
+	return nil
+}
+
+// documentStore is the storage for the features whose records a standby receives, and must not change.
+type documentStore struct {
+	*engine.DB
+	role *standby.Service
+}
+
+func (s *services) documents() documentStore { return documentStore{s.store.db, s.standby.Service} }
+
+// ChangeRecords implements model.RecordStore.
+func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
+	if err := d.role.CheckWrite(); err != nil {
+		return err
+	}
+	return d.DB.ChangeRecords(ctx, c)
+}
+
+// Append implements rules.Appender, for the work that is in progress during a demotion.
+func (d documentStore) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if err := d.role.CheckWrite(); err != nil {
+		return model.AppendResult{}, err
+	}
+	return d.DB.Append(ctx, b)
+}
+
+// activeRole is the rules.Leadership of a server that evaluates rules unless it is a standby.
+type activeRole struct {
+	role    *standby.Service
+	changed <-chan struct{}
+}
+
+// Leads implements rules.Leadership.
+func (a activeRole) Leads() bool { return a.role.Active() }
+
+// Changed implements rules.Leadership.
+func (a activeRole) Changed() <-chan struct{} { return a.changed }
+
+// activeAssignment withholds the alert subscriptions from a standby.
+type activeAssignment struct {
+	role    *standby.Service
+	cluster alerts.Assignment // nil in standalone mode
+	changed chan struct{}
+}
+
+func newActiveAssignment(role *standby.Service, member *assign.Member) *activeAssignment {
+	a := &activeAssignment{role: role, changed: make(chan struct{})}
+	if member != nil {
+		a.cluster = member.Subscriptions()
+	}
+	return a
+}
+
+// Grant implements alerts.Assignment.
+func (a *activeAssignment) Grant() uint64 {
+	switch {
+	case !a.role.Active():
+		return 0
+	case a.cluster == nil:
+		return 1
+	}
+	return a.cluster.Grant()
+}
+
+// Changed implements alerts.Assignment.
+func (a *activeAssignment) Changed() <-chan struct{} { return a.changed }
+
+// run announces the changes of the role and of the cluster's grant until ctx ends.
+func (a *activeAssignment) run(ctx context.Context) {
+	role := a.role.Watch()
+	var granted <-chan struct{}
+	if a.cluster != nil {
+		granted = a.cluster.Changed()
+	}
+	for ctx.Err() == nil {
+		select {
+		case a.changed <- struct{}{}:
+		case <-ctx.Done():
+		}
+		select {
+		case <-role:
+		case <-granted:
+		case <-ctx.Done():
+		}
+	}
+}

@@ -1,0 +1,264 @@
+package app
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/wal/testport"
+)
+
+// standbyPair is two servers with authentication. first starts as the primary.
+type standbyPair struct {
+	first, second *standbySide
+	partitioned   atomic.Bool
+}
+
+type standbySide struct {
+	*fixture
+	name     string
+	flags    map[string]string
+	settings string
+	stop     func() error
+	markers  int
+}
+
+// newStandbyPair does not start the servers. extra has names and values of flags for both.
+func newStandbyPair(t *testing.T, extra ...string) *standbyPair {
+	p := &standbyPair{}
+	secret := filepath.Join(t.TempDir(), "standby.token")
+	require.NoError(t, os.WriteFile(secret, []byte("shared\n"), 0o600))
+	newSide := func(name string) (_ *standbySide, peerURL string) {
+		addr := testport.Addr(t)
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
+		proxy.ErrorLog = log.New(io.Discard, "", 0)
+		link := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if p.partitioned.Load() {
+				http.Error(w, "partitioned", http.StatusBadGateway)
+				return
+			}
+			proxy.ServeHTTP(w, r)
+		}))
+		t.Cleanup(link.Close)
+		common := []string{"listen", addr, "standby-token-file", secret, "retention", "0", "self-scrape-interval", "0"}
+		return &standbySide{
+			fixture: &fixture{t: t, url: "http://" + addr},
+			name:    name,
+			flags:   testFlags(t.TempDir(), slices.Concat(common, extra)...),
+			settings: fmt.Sprintf("tokens: [{name: test, sha256: \"%x\", role: admin}]\n", sha256.Sum256([]byte(fixtureToken))) +
+				"write-relabel-configs: [{source_labels: [__name__, hops], regex: 'relabeled;(.*)', target_label: hops, replacement: '${1}x'}]\n",
+		}, link.URL
+	}
+	var firstURL, secondURL string
+	p.first, firstURL = newSide("first")
+	p.second, secondURL = newSide("second")
+	p.first.flags["standby-at"] = secondURL
+	p.second.flags["standby-of"] = firstURL
+	return p
+}
+
+func (s *standbySide) start() *standbySide {
+	_, s.stop = runServer(s.t, Config{Log: s.t.Output(), Settings: func() (*config.Config, error) { return config.Load([]byte(s.settings), s.flags) }})
+	return s
+}
+
+func (s *standbySide) must(status int, method, target, body string) string {
+	s.t.Helper()
+	res, text := s.request(method, target, body)
+	require.Equal(s.t, status, res.StatusCode, "%s %s: %s", method, target, text)
+	return text
+}
+
+func (s *standbySide) write(format string, args ...any) {
+	s.t.Helper()
+	s.must(http.StatusNoContent, "POST", "/api/v1/import", fmt.Sprintf(format, args...)+"\n")
+}
+
+func (s *standbySide) export(selector string) []string {
+	s.t.Helper()
+	return slices.Sorted(strings.Lines(s.must(http.StatusOK, "GET", "/api/v1/export?start=0&match[]="+url.QueryEscape(selector), "")))
+}
+
+// awaitCopy waits until the standby has the samples of all shards that s has stored so far.
+func (s *standbySide) awaitCopy(to *standbySide) {
+	s.t.Helper()
+	to.await(standby.StatusPath, `"role":"standby"`)
+	for range 2 { // The first markers can be in the same step as earlier samples.
+		s.markers++
+		for i := range 8 {
+			s.write("marker{side=%q,n=\"%d\"} %d", s.name, i, s.markers)
+		}
+		to.await("/api/v1/query?query="+url.QueryEscape(fmt.Sprintf("count(marker{side=%q} == %d)", s.name, s.markers)), `"8"]`)
+	}
+}
+
+//tier:long
+func TestStandbyReceivesEverything(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t, "external-labels", "region=eu", "max-series-per-metric", "50")
+	a := p.first.start()
+	const halfHour = 1_600_002_000_000
+	downsampled := func(name string) {
+		a.write(`{"metric":{"__name__":%q},"values":[1,5],"timestamps":[%d,%d],"downsampled":{"dropped":[3,0],"excess":[6,0],"before":%d}}`,
+			name, halfHour, halfHour+240_000, halfHour+1_800_000)
+	}
+	a.write(`history{region="eu"} 1 1500000000000`)
+	downsampled("downsampled_history")
+	a.must(http.StatusAccepted, "POST", "/config/v1/rules/test", "{name: removed, rules: [{alert: A, expr: none}]}")
+	require.NoError(t, a.stop())
+	a.start()
+	b := p.second
+	b.flags["max-series-per-metric"] = "10"
+	b.start()
+	a.awaitCopy(b)
+	b.await("/api/v1/rules", "removed")
+
+	for _, request := range [][3]string{
+		{"POST", "/api/v1/import", "m 1\n"},
+		{"POST", "/api/v1/admin/tsdb/delete_series?match[]=history"},
+		{"POST", "/api/v1/admin/drops?metric=junk"},
+		{"DELETE", "/config/v1/rules/test"},
+		{"PUT", "/api/v1/dashboards/test", `{"title": "Test", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`},
+	} {
+		require.Contains(t, b.must(http.StatusServiceUnavailable, request[0], request[1], request[2]), "is a standby")
+	}
+	b.must(http.StatusForbidden, "POST", "/api/v1/standby/write", "")
+
+	downsampled("downsampled_import")
+	a.write("relabeled 1")
+	a.write("corrected 1 1700000000000")
+	for i := range 50 {
+		a.write(`pods{pod="%d"} 1`, i)
+	}
+	a.awaitCopy(b)
+	p.partitioned.Store(true)
+	a.write("corrected 2 1700000001000")
+	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=corrected", "")
+	a.write("corrected 3 1700000002000")
+	a.must(http.StatusAccepted, "DELETE", "/config/v1/rules/test", "")
+	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/test", `{"title": "Mirrored", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
+	p.partitioned.Store(false)
+	a.awaitCopy(b)
+
+	require.Equal(t, a.export(`{__name__=~".+"}`), b.export(`{__name__=~".+"}`))
+	require.Len(t, b.export("pods"), 50)
+	require.Contains(t, b.export("corrected")[0], `"values":[3]`)
+	require.Contains(t, b.export("downsampled_history")[0], `"dropped":[3,0]`)
+	b.await("/api/v1/dashboards/test", "Mirrored")
+	b.await("/api/v1/rules", `"groups":[]`)
+}
+
+//tier:long
+func TestStandbyTakesOverAlerts(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t, "rule-interval", "1s", "alert-resend-delay", "1s")
+	requests := map[*standbySide]*atomic.Int64{}
+	for _, s := range []*standbySide{p.first, p.second} {
+		count := new(atomic.Int64)
+		outside := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { count.Add(1) }))
+		t.Cleanup(outside.Close)
+		file := filepath.Join(t.TempDir(), "prometheus.yml")
+		const text = "scrape_configs: [{job_name: a, scrape_interval: 1s, static_configs: [{targets: [%q]}]}]\nremote_write: [{url: %q}]\n"
+		require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, text, outside.Listener.Addr(), outside.URL), 0o600))
+		s.flags["config.file"] = file
+		s.flags["remote-write"] = "true"
+		s.flags["alertmanagers"] = outside.URL
+		requests[s] = count
+	}
+	b := p.second.start()
+	require.Contains(t, b.must(http.StatusConflict, "POST", standby.PromotePath, ""), "has not received the history")
+	a := p.first.start()
+	a.must(http.StatusAccepted, "POST", "/config/v1/rules/test", "{name: g, rules: [{alert: A, expr: 'count(up)', for: 3s}]}")
+	a.await("/api/v1/alerts", `"state":"firing"`)
+	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/test", `{"title": "Later", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
+	b.await("/api/v1/dashboards/test", "Later")
+	a.awaitCopy(b)
+	require.Zero(t, requests[b].Load(), "a standby neither scrapes, notifies nor forwards")
+	require.NoError(t, a.stop())
+
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	promoted := time.Now().Unix() + 1
+	b.await("/api/v1/alerts", `"state":"firing"`)
+	for _, name := range []string{"up", "ALERTS"} {
+		b.await(fmt.Sprintf("/api/v1/query?query=timestamp(%s)>%d", name, promoted), `"value"`)
+	}
+	pending := `/api/v1/query?query=count_over_time(ALERTS{alertstate="pending"}[1h])&time=` + fmt.Sprint(promoted+600)
+	afterPromotion := b.must(http.StatusOK, "GET", pending, "")
+
+	p.partitioned.Store(true)
+	a.flags["isolated"] = "true"
+	a.start()
+	require.Equal(t, a.must(http.StatusOK, "GET", pending, ""), afterPromotion, "the alert was not pending again")
+	require.NoError(t, a.stop())
+	p.partitioned.Store(false)
+
+	a.flags["isolated"] = "false"
+	a.flags["remote-write"] = "false"
+	before := requests[a].Load()
+	a.start()
+	b.awaitCopy(a)
+	require.Equal(t, before, requests[a].Load(), "a former primary neither scrapes nor notifies")
+}
+
+//tier:long
+func TestStandbyMergesAfterPartition(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	a := p.first.start()
+	b := p.second.start()
+	a.write("kept 1 1700000000000")
+	a.awaitCopy(b)
+	p.partitioned.Store(true)
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+
+	now := time.Now().UnixMilli()
+	a.write("secret 1 %d", now)
+	a.write("result 0 %d\nresult 7 %d", now, now+1)
+	b.write("result 12 %d", now)
+	b.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=secret", "")
+	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=kept", "")
+	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/only", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
+	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
+	b.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Promoted", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
+	p.partitioned.Store(false)
+	b.awaitCopy(a)
+
+	for _, s := range []*standbySide{a, b} {
+		require.Contains(t, s.export("result")[0], `"values":[12,7]`)
+		require.Empty(t, s.export("secret"))
+		s.await("/api/v1/dashboards/only", "Former")
+		s.await("/api/v1/dashboards/both", "Promoted")
+		s.await("/api/v1/notifications", "a failover has discarded")
+	}
+	require.Len(t, b.export("kept"), 1, "a former primary deletes nothing")
+
+	// An empty server at the address of the primary must not empty the standby.
+	require.NoError(t, b.stop())
+	b.flags["data"] = filepath.Join(b.flags["data"], "empty")
+	b.flags["standby-at"] = b.flags["standby-of"]
+	delete(b.flags, "standby-of")
+	b.start()
+	for _, s := range []*standbySide{a, b} {
+		s.await(standby.StatusPath, "the standby has the data of another primary")
+	}
+	a.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	a.awaitCopy(b)
+	require.Equal(t, a.export("result"), b.export("result"))
+	b.await("/api/v1/dashboards/both", "Promoted")
+}

@@ -1,0 +1,92 @@
+package forward
+
+import (
+	"context"
+	"math"
+	"net/url"
+	"time"
+
+	commonconfig "github.com/prometheus/common/config"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// PeerName is the name of the destination that PeerEndpoint returns.
+const PeerName = "standby-peer"
+
+// PeerEndpoint returns the destination for the other side of a standby pair. It gets all stored samples exactly,
+// including the history and downsampled data.
+func PeerEndpoint(writeURL *url.URL, client remotewrite.Client) Endpoint {
+	c := config.DefaultRemoteWriteConfig
+	c.URL = &commonconfig.URL{URL: writeURL}
+	c.ProtobufMessage = messageV2
+	c.SendExemplars = true
+	c.QueueConfig.MaxSamplesPerSend = 10_000
+	c.QueueConfig.BatchSendDeadline = commonmodel.Duration(2 * time.Second)
+	return Endpoint{Name: PeerName, Config: &c, peer: client}
+}
+
+func (e *Endpoint) isPeer() bool { return e.peer != nil }
+
+// followPeer adapts the cursor to a new peer and to deletions. It returns false while nothing may be sent.
+func (w *worker) followPeer(role Role) bool {
+	c, _ := w.progress()
+	if role.Peer != "" && c.Peer != role.Peer {
+		c = cursor{Split: c.Split, Demotions: c.Demotions, Peer: role.Peer}
+		w.isOutdated = true
+	}
+	if c.Deletions != role.Deletions || role.HoldsPeer { // The buffer can have deleted samples.
+		c.Deletions = role.Deletions
+		w.isOutdated = true
+	}
+	w.advance(c, false)
+	return !role.HoldsPeer
+}
+
+// nextPeerWidth returns the width of the slice that follows one with a width and a duration. A peer accepts samples in
+// any order. Wide slices repeat fewer labels, but an interruption repeats the whole slice, and each series must fit in memory.
+func nextPeerWidth(width uint64, took time.Duration) uint64 {
+	const maxWidth = 4 * 24 * 60 * 60 * 1000
+	if took > time.Minute {
+		return width / 2
+	}
+	return min(2*width, maxWidth)
+}
+
+// checkDeletions returns an error if a deletion may have begun during the step. The peer would otherwise apply it to
+// samples that were written after it.
+func (t *transmission) checkDeletions(ctx context.Context) error {
+	if t.d.isPeer() && (t.d.o.Sync(ctx) != nil || t.d.o.Role().Deletions != t.deletions) {
+		return errRoleUnconfirmed
+	}
+	return nil
+}
+
+// PeerProgress describes what the peer has received from all shards.
+type PeerProgress struct {
+	// Until estimates the time up to which it has the samples, in Unix milliseconds. It is 0 if that is unknown.
+	Until int64
+	// Deletions is the value of Role.Deletions from before which no samples are in flight.
+	Deletions uint64
+	// Drained means that the role is passive, and that the peer has the whole backlog.
+	Drained bool
+}
+
+// ReadPeerProgress returns the progress according to the saved cursors, which are a few seconds behind.
+func ReadPeerProgress(store model.RecordStore, shards int, role Role) PeerProgress {
+	records := loadRecords(store, prefixOf(PeerName))
+	p := PeerProgress{Until: math.MaxInt64, Deletions: role.Deletions, Drained: true}
+	for i := range max(shards, len(records)) {
+		c := records[i].cursor
+		if c.Peer == "" || c.Peer != role.Peer {
+			return PeerProgress{}
+		}
+		p.Until = min(p.Until, c.Since)
+		p.Deletions = min(p.Deletions, c.Deletions)
+		p.Drained = p.Drained && role.skips(c) && len(c.Pending) == 0
+	}
+	return p
+}

@@ -1,0 +1,130 @@
+package standby
+
+import (
+	"context"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// withoutSuperseded returns the samples of a former primary that this side has neither deleted nor written since its
+// promotion. The series keep their positions.
+func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch) (*model.Batch, error) {
+	deletions, err := finishedDeletions(v)
+	if err != nil {
+		return nil, err
+	}
+	out := &model.Batch{Metadata: b.Metadata}
+	for i, entry := range b.Series {
+		ls := model.KeyLabels(entry.Key)
+		var stored []int64
+		if !b.EndsBefore(i, v.Promoted) {
+			if stored, err = s.storedTimes(ctx, ls, timesOf(b, entry)); err != nil {
+				return nil, err
+			}
+		}
+		deleted := deletedRanges(deletions, ls)
+		copySeries(out, b, entry, func(t int64) bool {
+			_, isStored := slices.BinarySearch(stored, t)
+			return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
+		})
+	}
+	return out, nil
+}
+
+// finishedDeletions returns the queued deletions, each without the times after it.
+func finishedDeletions(v *view) (list []api.Deletion, _ error) {
+	for _, r := range v.deletions {
+		d, err := decodeDeletion(r)
+		if err != nil {
+			return nil, err
+		}
+		selectors, err := d.matchers()
+		if err != nil {
+			return nil, err
+		}
+		if d.Finished != 0 {
+			list = append(list, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: min(d.MaxT, d.Finished)})
+		}
+	}
+	return list, nil
+}
+
+func deletedRanges(deletions []api.Deletion, ls labels.Labels) (ranges []model.TimeRange) {
+	matches := func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(ls) }
+	for _, d := range deletions {
+		if slices.ContainsFunc(d.Selectors, matches) {
+			ranges = append(ranges, model.TimeRange{MinT: d.MinT, MaxT: d.MaxT})
+		}
+	}
+	return ranges
+}
+
+func timesOf(b *model.Batch, entry model.BatchSeries) []int64 {
+	return appendTimes(nil, b.T[entry.From:entry.To], b.Hist[entry.HFrom:entry.HTo])
+}
+
+func appendTimes(dst, floats []int64, histograms []model.HistogramSample) []int64 {
+	dst = append(dst, floats...)
+	for _, h := range histograms {
+		dst = append(dst, h.T)
+	}
+	return dst
+}
+
+// storedTimes returns the sorted timestamps that a series has in the range of the given ones.
+func (s *Service) storedTimes(ctx context.Context, ls labels.Labels, times []int64) (stored []int64, _ error) {
+	if len(times) == 0 {
+		return nil, nil
+	}
+	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the backlog of the former primary"})
+	defer read.Close()
+	req := &model.SelectRequest{MinT: slices.Min(times), MaxT: slices.Max(times)}
+	ls.Range(func(l labels.Label) {
+		req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
+	})
+	err := model.Scan(ctx, s.o.Reader, req, func(series model.Series) error {
+		if !labels.Equal(series.Labels(), ls) {
+			return nil
+		}
+		cols := model.Columns{Context: ctx}
+		err := series.Read(&cols)
+		stored = appendTimes(stored, cols.T, cols.Hist)
+		return err
+	})
+	slices.Sort(stored)
+	return stored, err
+}
+
+// copySeries adds an entry to dst, with the samples and exemplars whose timestamps keep selects.
+func copySeries(dst, src *model.Batch, entry model.BatchSeries, keep func(t int64) bool) {
+	added := model.BatchSeries{Key: entry.Key, From: len(dst.T), HFrom: len(dst.Hist), EFrom: len(dst.Exemplars)}
+	for i := entry.From; i < entry.To; i++ {
+		if !keep(src.T[i]) {
+			continue
+		}
+		dst.T = append(dst.T, src.T[i])
+		dst.V = append(dst.V, src.V[i])
+		if len(src.ST) > 0 {
+			dst.ST = append(dst.ST, src.ST[i])
+		}
+	}
+	for _, h := range src.Hist[entry.HFrom:entry.HTo] {
+		if keep(h.T) {
+			dst.Hist = append(dst.Hist, h)
+		}
+	}
+	for _, e := range src.Exemplars[entry.EFrom:entry.ETo] {
+		if keep(e.T) {
+			dst.Exemplars = append(dst.Exemplars, e)
+		}
+	}
+	added.To = len(dst.T)
+	added.HTo = len(dst.Hist)
+	added.ETo = len(dst.Exemplars)
+	dst.Series = append(dst.Series, added)
+}

@@ -1,0 +1,107 @@
+package standby
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+type recordModel struct {
+	records map[string]model.Record
+	rev     uint64
+	cache   digestCache
+}
+
+func (m *recordModel) apply(changes ...model.Change) {
+	m.rev++
+	for _, c := range changes {
+		m.records[c.Key] = model.Record{Key: c.Key, Value: c.Value, Rev: m.rev}
+		if c.Delete {
+			delete(m.records, c.Key)
+		}
+	}
+}
+
+func (m *recordModel) documents() *documents {
+	return loadDocuments(slices.Collect(maps.Values(m.records)), "peer")
+}
+
+// send is leader.sendChanges. It stops after a number of its three steps.
+func (m *recordModel) send(to *recordModel, role Role, steps int) {
+	for _, c := range m.documents().unsent(&m.cache) {
+		m.apply(setBase("peer", c.Key, unknown))
+		if steps > 1 {
+			merged, _ := to.documents().merge(role, []model.Change{c})
+			to.apply(merged.Changes...)
+		}
+		if steps > 2 {
+			m.apply(setBase("peer", c.Key, digestOf(c)))
+		}
+	}
+}
+
+func TestDocumentsConverge(t *testing.T) {
+	keys := []string{"dashboards/a", "stored/b", "webhook/out/c", creationKey()}
+	rapid.Check(t, func(t *rapid.T) {
+		primary := &recordModel{records: map[string]model.Record{}}
+		other := &recordModel{records: map[string]model.Record{}}
+		other.apply(model.Change{Key: creationKey(), Value: []byte("new")})
+		edit := func(m *recordModel) {
+			value := rapid.SampledFrom([]string{"", "1", "2"}).Draw(t, "value")
+			m.apply(model.Change{Key: rapid.SampledFrom(keys).Draw(t, "key"), Value: []byte(value), Delete: value == ""})
+		}
+		for range 20 {
+			edit(primary)
+			primary.send(other, Standby, rapid.IntRange(1, 3).Draw(t, "steps"))
+			if rapid.Bool().Draw(t, "failover") {
+				edit(primary)
+				edit(other)
+				primary, other = other, primary
+				queued := primary.records["webhook/out/c"]
+				other.send(primary, Primary, rapid.IntRange(1, 3).Draw(t, "steps"))
+				other.send(primary, Primary, 3)
+				require.Equal(t, queued, primary.records["webhook/out/c"], "a former primary has changed a notification")
+			}
+		}
+		primary.send(other, Standby, 3)
+		for _, key := range keys {
+			require.Equal(t, primary.documents().asChange(key), other.documents().asChange(key))
+		}
+		require.Empty(t, primary.documents().unsent(&primary.cache))
+	})
+}
+
+func TestPeerCannotWriteOtherRecords(t *testing.T) {
+	for _, key := range []string{stateKey, "auth/session/key", "cluster/nodes/n1", "retention-policy/0"} {
+		_, err := decodeMessage([]byte(`{"from": {"version": 1}, "documents": [{"key": "` + key + `"}]}`))
+		require.ErrorContains(t, err, key)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add([]byte(`{"from":{"version":1},"documents":[{"key":"stored/a"}],"deletion":{"selectors":[[{"type":2,"name":"a","value":"b+"}]]}}`))
+	f.Add([]byte(`{"version":1,"id":"a","role":"primary","finished":1,"selectors":[[{"type":9}]]}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var records []model.Record
+		for _, key := range []string{stateKey, receivedKey, deletionPrefix + "1", basePrefix + "1"} {
+			records = append(records, model.Record{Key: key, Value: data})
+		}
+		v := loadView(records, Primary)
+		require.True(t, v.err == nil || v.Role == Standby)
+		_, _ = finishedDeletions(v)
+		m, err := decodeMessage(data)
+		if err != nil {
+			return
+		}
+		merged, _ := loadDocuments(records, "peer").merge(Standby, m.Documents)
+		require.GreaterOrEqual(t, len(merged.Changes), len(m.Documents))
+		if m.Deletion != nil {
+			_, _ = m.Deletion.matchers()
+		}
+	})
+}

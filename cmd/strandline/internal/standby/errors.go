@@ -1,0 +1,35 @@
+package standby
+
+import (
+	"errors"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// unavailableError is a model.ErrUnavailable with its own text. Senders retry it, and can then reach the primary.
+type unavailableError string
+
+func (e unavailableError) Error() string { return string(e) }
+
+func (unavailableError) Unwrap() error { return model.ErrUnavailable }
+
+const (
+	// ErrStandby rejects the writes and changes of clients.
+	ErrStandby = unavailableError("this server is a standby, which is read-only; use its primary, or run `strandline promote`")
+	// ErrStarting rejects writes until the role is known.
+	ErrStarting = unavailableError("the server is starting, and has not determined yet whether it is the primary; retry later")
+
+	// errNotPaired rejects data from any store other than the peer.
+	errNotPaired = unavailableError("the sender is not paired with this server; run `strandline standby` on both sides")
+	// errWrongRole rejects data from the peer while the roles do not allow it.
+	errWrongRole = unavailableError("this server accepts no data from its peer in their current roles; run `strandline standby` on both sides")
+)
+
+var (
+	// errNotConfigured rejects the requests for a pair on a server that has none.
+	errNotConfigured = errors.New("this server has neither standby-at nor standby-of")
+	// errWrongToken rejects a request that lacks the shared secret.
+	errWrongToken = errors.New("the request does not have the secret in standby-token-file")
+	// errBadState means that the role record cannot be decoded. The server then acts as a standby.
+	errBadState = errors.New("the record of the standby role is corrupt or requires a newer version of strandline")
+)

@@ -1,0 +1,107 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// pollTimeout limits an exchange that has no data, and the change of the state that follows it.
+const pollTimeout = 3 * time.Second
+
+// report is the state of one side, as the other receives it.
+type report struct {
+	identity
+	Revision uint64            `json:"revision"` // of the state record
+	Sent     received          `json:"sent"`
+	Settings map[string]string `json:"settings"` // see Options.Compared
+}
+
+func (r *report) check() error {
+	if r.Version != formatVersion {
+		return fmt.Errorf("version %d of the standby protocol is not supported; run the same release on both sides", r.Version)
+	}
+	return nil
+}
+
+// message is the body of a request to exchangePath.
+type message struct {
+	From report `json:"from"`
+	// Documents apply only if the receiver's state still has the Revision, so that a delayed message has no effect.
+	Documents []model.Change `json:"documents,omitempty"`
+	Revision  uint64         `json:"revision,omitempty"`
+	Deletion  *deletion      `json:"deletion,omitempty"`
+}
+
+func decodeMessage(body []byte) (*message, error) {
+	var m message
+	if err := json.Unmarshal(body, &m); err != nil {
+		return nil, err
+	}
+	for _, c := range m.Documents {
+		if kindOf(c.Key) == notMirrored {
+			return nil, fmt.Errorf("the record %.100q is not supported; run the same release on both sides", c.Key)
+		}
+	}
+	return &m, m.From.check()
+}
+
+// contact is the outcome of this node's requests to the peer. It is immutable.
+type contact struct {
+	peer report    // from the last response
+	at   time.Time // of that response; zero if there was none
+	err  error     // of the last request, or of recording its result
+}
+
+func (s *Service) report() report {
+	v := s.view.Load()
+	sent := received{At: s.o.Now().UnixMilli(), Until: s.progress(v).Until}
+	return report{identity: v.identity, Revision: v.rev, Sent: sent, Settings: s.o.Compared()}
+}
+
+// poll exchanges the state with the peer.
+func (s *Service) poll(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	previous := *s.contact.Load()
+	next := previous
+	peer, err := s.peer.send(limited, &message{From: s.report()})
+	if err == nil {
+		next = contact{peer: peer, at: time.Now()}
+		err = s.update(limited, func(own state) state { return own.afterResponse(peer.identity) })
+	}
+	if err != nil && previous.err == nil && ctx.Err() == nil {
+		s.o.Logger.Warn("failed to exchange the state with the other side of the standby pair; retrying", "url", s.peer.url.String(), "err", err)
+	}
+	next.err = err
+	s.contact.Store(&next)
+	s.refresh()
+}
+
+// receive applies a message of another side.
+func (s *Service) receive(ctx context.Context, m *message) error {
+	limited, cancel := context.WithTimeout(ctx, pollTimeout/2)
+	defer cancel()
+	// The sender must learn the role of this side even if that cannot change its records. The next message repeats this.
+	_ = s.update(limited, func(own state) state { return own.afterMessage(m.From.identity) })
+	if m.Deletion == nil && len(m.Documents) == 0 {
+		return nil
+	}
+	if err := s.Sync(ctx); err != nil {
+		return err
+	}
+	v := s.view.Load()
+	if err := v.accepts(m.From.identity); err != nil {
+		return err
+	}
+	if m.Deletion != nil {
+		return s.applyDeletion(ctx, v, m.Deletion)
+	}
+	if m.Revision != v.rev {
+		return model.ErrConflict
+	}
+	return s.applyDocuments(ctx, v, m.Documents)
+}

@@ -1,0 +1,133 @@
+package standby
+
+import (
+	"bytes"
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	commonconfig "github.com/prometheus/common/config"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/textfile"
+)
+
+const (
+	// headerSender has the ID of the sender's store, a space and its role.
+	headerSender = "X-Strandline-Standby-Sender"
+	// maxResponseBytes limits the response to a message.
+	maxResponseBytes = 1 << 20
+)
+
+// peerClient sends requests to the other side, and checks the secret in its requests. It is safe for concurrent use.
+type peerClient struct {
+	url       *url.URL
+	tokenFile string
+	http      *http.Client
+	sender    func() identity
+}
+
+func newPeerClient(base string, settings config.Standby, sender func() identity) (*peerClient, error) {
+	u, err := url.Parse(base)
+	if err != nil {
+		return nil, err
+	}
+	// This is the client of remote write, which rereads the CA file. It follows no redirects.
+	c, err := commonconfig.NewClientFromConfig(commonconfig.HTTPClientConfig{
+		TLSConfig:   commonconfig.TLSConfig{CAFile: settings.CAFile},
+		ProxyConfig: commonconfig.ProxyConfig{ProxyFromEnvironment: true},
+	}, "standby")
+	if err != nil {
+		return nil, fmt.Errorf("standby-tls-ca: %w", err)
+	}
+	return &peerClient{url: u, tokenFile: settings.TokenFile, http: c, sender: sender}, nil
+}
+
+// credentials returns the accepted values of the Authorization header, or nil if no secret is configured. The first
+// one is sent.
+func (p *peerClient) credentials() (values []string, _ error) {
+	if p.tokenFile == "" {
+		return nil, nil
+	}
+	text, err := textfile.Secret(p.tokenFile)
+	if err != nil {
+		return nil, fmt.Errorf("standby-token-file: %w", err)
+	}
+	for line := range strings.Lines(text) {
+		if token := strings.TrimSpace(line); token != "" {
+			values = append(values, "Bearer "+token)
+		}
+	}
+	if len(values) == 0 {
+		return nil, fmt.Errorf("standby-token-file: %s is empty; write the secret to it", p.tokenFile)
+	}
+	return values, nil
+}
+
+// authorize checks the Authorization header of a request. Any write token passes the server's own check, which is why
+// the absence of a secret is accepted only from an admin, as every client is without authentication.
+func (p *peerClient) authorize(header []byte, isAdmin bool) error {
+	accepted, err := p.credentials()
+	if err != nil || accepted == nil && isAdmin {
+		return err
+	}
+	for _, value := range accepted {
+		if subtle.ConstantTimeCompare(header, []byte(value)) == 1 {
+			return nil
+		}
+	}
+	return errWrongToken
+}
+
+// Do implements remotewrite.Client.
+func (p *peerClient) Do(r *http.Request) (*http.Response, error) {
+	credentials, err := p.credentials()
+	if err != nil {
+		return nil, err
+	}
+	if credentials != nil {
+		r.Header.Set("Authorization", credentials[0])
+	}
+	sender := p.sender()
+	r.Header.Set(headerSender, sender.ID+" "+string(sender.Role))
+	return p.http.Do(r)
+}
+
+// send sends a message once, and returns the state of the other side after it has applied the message.
+func (p *peerClient) send(ctx context.Context, m *message) (r report, _ error) {
+	body, err := json.Marshal(m)
+	if err != nil {
+		return r, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url.JoinPath(exchangePath).String(), bytes.NewReader(body))
+	if err != nil {
+		return r, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	res, err := p.Do(req)
+	if err != nil {
+		return r, err
+	}
+	defer res.Body.Close()
+	switch res.StatusCode {
+	case http.StatusNotFound:
+		return r, fmt.Errorf("%s; check the URL, and upgrade the other side", res.Status)
+	case http.StatusUnauthorized:
+		return r, fmt.Errorf("%s; give both sides the same standby-token-file", res.Status)
+	}
+	res.Body = io.NopCloser(io.LimitReader(res.Body, maxResponseBytes))
+	response, err := client.Decode(res)
+	if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal(response.Data, &r); err != nil {
+		return r, err
+	}
+	return r, r.check()
+}

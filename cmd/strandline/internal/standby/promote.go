@@ -1,0 +1,69 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// maxPromotedLag is the lag from which a promotion must be forced.
+const maxPromotedLag = time.Minute
+
+// Promote makes this side the primary. It does not need the other side. Unless force is set, it fails if this side was
+// far behind when the primary last responded.
+func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
+	if err := s.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if s.peer != nil {
+		s.poll(ctx)
+	}
+	err := s.retry(func(v *view) error {
+		last := s.contact.Load()
+		hasRival := v.isPairedWith(last.peer.identity) && last.peer.Role == Primary && last.peer.Term >= v.Term
+		switch {
+		case s.peer == nil && v.rev == 0:
+			return &query.Error{Kind: query.BadData, Err: errNotConfigured}
+		case v.role == Primary && !hasRival:
+			return nil
+		}
+		if err := checkPromotion(v.role, latestReceived(v, last)); err != nil && !force {
+			return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("%w; wait until `strandline standby` shows a small lag, or use --force", err)}
+		}
+		return s.save(ctx, v, v.afterMessage(last.peer.identity).promoted(s.o.Now().UnixMilli()), model.RecordChange{})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if s.peer != nil && s.contact.Load().err == nil {
+		s.poll(ctx) // demotes the other side
+	}
+	return s.Status(), nil
+}
+
+func checkPromotion(role Role, r received) error {
+	lag := time.UnixMilli(r.At).Sub(time.UnixMilli(r.Until))
+	switch {
+	case role == Primary:
+		return nil
+	case role == Demoted:
+		return errors.New("this side has not received the samples since the last promotion yet")
+	case r.Until == 0:
+		return errors.New("this side has not received the history of its primary yet")
+	case lag > maxPromotedLag:
+		return fmt.Errorf("this side was behind by %v when its primary last responded", lag.Round(time.Second))
+	}
+	return nil
+}
+
+// latestReceived returns the last progress that the primary has reported to this node or to the leader.
+func latestReceived(v *view, last *contact) received {
+	if v.isPairedWith(last.peer.identity) && last.peer.Role == Primary && last.peer.Sent.At > v.received.At {
+		return last.peer.Sent
+	}
+	return v.received
+}

@@ -1,0 +1,174 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// interval is the time between two exchanges, and between two rounds of the leader.
+const interval = time.Second
+
+// Options configure a Service. All fields are required, and the functions are called concurrently.
+type Options struct {
+	Settings config.Standby
+	// Compared returns the values of the settings that should be the same on both sides, by name.
+	Compared func() map[string]string
+	DB       *engine.DB
+	Reader   model.Reader // of all shards, without HA deduplication
+	Budget   *budget.Budget
+	Ingest   *ingest.Handler
+	// Leads reports whether this node is the metadata leader or a standalone server.
+	Leads func() bool
+	// Sync waits until DB has all earlier changes of records.
+	Sync func(context.Context) error
+	// Promoted is called before this node starts to work after a promotion. Samples may be missing since the given time.
+	Promoted   func(missingSince time.Time)
+	Now        func() time.Time // must agree with the other nodes
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Service is one node's part in a standby pair. A server without a pair also has one, and is always active.
+type Service struct {
+	o       Options
+	peer    *peerClient // nil unless one is configured
+	started time.Time
+	view    atomic.Pointer[view]
+	contact atomic.Pointer[contact]
+	failure atomic.Pointer[error] // of the leader's last round, or nil
+
+	mu struct {
+		sync.Mutex // serializes the changes of view
+		watchers   []chan struct{}
+	}
+}
+
+// New loads the role. If there is a peer, it waits a few seconds at most for its state.
+func New(ctx context.Context, o Options) (_ *Service, err error) {
+	s := &Service{o: o, started: time.Now()}
+	if url := cmp.Or(o.Settings.At, o.Settings.Of); url != "" {
+		if s.peer, err = newPeerClient(url, o.Settings, func() identity { return s.view.Load().identity }); err != nil {
+			return nil, err
+		}
+	}
+	s.contact.Store(&contact{})
+	s.refresh()
+	s.registerMetrics()
+	if s.peer != nil {
+		s.poll(ctx)
+	}
+	return s, nil
+}
+
+// Run follows the role and exchanges data with the peer until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	if s.peer != nil {
+		defer s.peer.http.CloseIdleConnections()
+		tasks.Go(func() { repeat(ctx, s.poll) })
+		tasks.Go(func() { repeat(ctx, newLeader(s).round) })
+	}
+	changed, stop := s.o.DB.WatchRecords(viewPrefix)
+	defer stop()
+	for {
+		s.refresh()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func repeat(ctx context.Context, task func(context.Context)) {
+	for clock.Sleep(ctx, clock.Real{}, interval) {
+		task(ctx)
+	}
+}
+
+// Active reports whether this node may scrape, evaluate rules and send notifications.
+func (s *Service) Active() bool { return s.view.Load().isActive() }
+
+// Waiting reports whether this node has just started, and is inactive only because its peer has not responded yet.
+func (s *Service) Waiting() bool {
+	v := s.view.Load()
+	return v.role == Primary && v.isWaiting
+}
+
+// Watch returns a new channel that receives a value after the result of Active has changed.
+func (s *Service) Watch() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed := make(chan struct{}, 1)
+	s.mu.watchers = append(s.mu.watchers, changed)
+	return changed
+}
+
+// WhileActive runs a task in each period in which this node is active, until ctx ends.
+func (s *Service) WhileActive(ctx context.Context, task func(context.Context)) {
+	changed := s.Watch()
+	for ctx.Err() == nil {
+		period, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		if s.Active() {
+			running.Go(func() { task(period) })
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		cancel()
+		running.Wait()
+	}
+}
+
+// CheckWrite returns ErrStandby unless this side accepts the writes and changes of clients.
+func (s *Service) CheckWrite() error {
+	if s.view.Load().role != Primary {
+		return ErrStandby
+	}
+	return nil
+}
+
+// Endpoints returns the destination for the peer's samples, if there is a peer.
+func (s *Service) Endpoints() []forward.Endpoint {
+	if s.peer == nil {
+		return nil
+	}
+	return []forward.Endpoint{forward.PeerEndpoint(s.peer.url.JoinPath(writePath), s.peer)}
+}
+
+// Forwarding is forward.Options.Role.
+func (s *Service) Forwarding() forward.Role {
+	v := s.view.Load()
+	return v.forwarding(len(v.deletions) > 0)
+}
+
+// Sync is forward.Options.Sync.
+func (s *Service) Sync(ctx context.Context) error {
+	if err := s.o.Sync(ctx); err != nil {
+		return err
+	}
+	s.refresh()
+	return nil
+}
+
+// progress returns what the peer has received in the state of a view.
+func (s *Service) progress(v *view) forward.PeerProgress {
+	return forward.ReadPeerProgress(s.o.DB, s.o.DB.Tails().Layout().Shards, v.forwarding(len(v.deletions) > 0))
+}

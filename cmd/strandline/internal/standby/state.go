@@ -1,0 +1,104 @@
+package standby
+
+import "github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+
+// formatVersion is the version of the records and messages.
+const formatVersion = 1
+
+// Role is the role of one side.
+type Role string
+
+// The roles.
+const (
+	Primary Role = "primary"
+	Demoted Role = "demoted" // a former primary that is delivering its backlog
+	Standby Role = "standby"
+)
+
+// identity is the part of the state that the two sides exchange.
+type identity struct {
+	Version int    `json:"version"`
+	ID      string `json:"id"` // of the store; empty until the state has been saved
+	Role    Role   `json:"role"`
+	Term    uint64 `json:"term"`             // increases with each promotion on either side
+	Dialed  string `json:"dialed,omitempty"` // the ID that has responded at the configured URL
+	Peer    string `json:"peer,omitempty"`   // the last Dialed that has also dialed this side
+}
+
+// state is the replicated state of one side. Times are in Unix milliseconds.
+type state struct {
+	identity
+	Promoted int64 `json:"promoted,omitempty"`
+	// Sealed means that all nodes of a demoted side have stopped writing. Demotions counts how often it has been set.
+	Sealed    bool   `json:"sealed,omitempty"`
+	Demotions uint64 `json:"demotions,omitempty"`
+	// Deletions is the number of this side's last deletion, and PeerDeletions that of the last one applied for the peer.
+	Deletions     uint64 `json:"deletions,omitempty"`
+	PeerDeletions uint64 `json:"peerDeletions,omitempty"`
+	// Discarded describes the last changes that a failover has discarded.
+	Discarded   string `json:"discarded,omitempty"`
+	DiscardedAt int64  `json:"discardedAt,omitempty"`
+}
+
+// outranks reports whether a side is a primary that was promoted after another side.
+func (i identity) outranks(other identity) bool { return i.Role == Primary && i.Term > other.Term }
+
+// isPairedWith reports whether another side is the peer.
+func (i identity) isPairedWith(other identity) bool { return other.ID != "" && i.Peer == other.ID }
+
+// accepts returns an error unless a side stores the samples and documents of a sender.
+func (i identity) accepts(sender identity) error {
+	switch {
+	case !i.isPairedWith(sender):
+		return errNotPaired
+	case i.Role == Standby && sender.Role == Primary, i.Role == Primary && sender.Role != Primary:
+		return nil
+	}
+	return errWrongRole
+}
+
+// afterResponse returns the state after the configured URL has responded. Only a primary can replace its peer, because
+// a standby would otherwise lose its documents to an empty server.
+func (s state) afterResponse(other identity) state {
+	if other.ID != "" && other.ID != s.ID && (s.Peer == "" || s.Role == Primary) {
+		s.Dialed = other.ID
+	}
+	return s.afterMessage(other)
+}
+
+// afterMessage returns the state after any message of another side. The message can be outdated.
+func (s state) afterMessage(other identity) state {
+	isMutual := other.ID != "" && s.Dialed == other.ID && other.Dialed == s.ID
+	if isMutual && s.Peer != other.ID && (s.Peer == "" || s.Role == Primary) {
+		s.Peer = other.ID
+		s.PeerDeletions = 0
+	}
+	if !s.isPairedWith(other) {
+		return s
+	}
+	if s.Role == Primary && other.outranks(s.identity) {
+		s.Role = Demoted
+	}
+	s.Term = max(s.Term, other.Term)
+	return s
+}
+
+// promoted returns the state after a promotion at a time.
+func (s state) promoted(now int64) state {
+	s.Role = Primary
+	s.Term++
+	s.Promoted = now
+	s.Sealed = false
+	return s
+}
+
+// forwarding returns what the cursors must do in this state.
+func (s state) forwarding(hasDeletions bool) forward.Role {
+	return forward.Role{
+		Passive:   s.Role == Standby || s.Sealed,
+		Demotions: s.Demotions,
+		Peer:      s.Peer,
+		HoldsPeer: s.Peer == "" || hasDeletions,
+		Deletions: s.Deletions,
+	}
+}

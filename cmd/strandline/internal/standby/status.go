@@ -1,0 +1,126 @@
+package standby
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/server/api"
+)
+
+// reportedDiscard is how long discarded changes are reported. It lasts until the morning after a failover.
+const reportedDiscard = 24 * time.Hour
+
+// Status describes a pair, as one node sees it.
+type Status struct {
+	Role     Role   `json:"role"`
+	PeerURL  string `json:"peerURL,omitempty"`  // empty if there is no pair
+	PeerRole Role   `json:"peerRole,omitempty"` // empty if the peer does not respond
+	// LagSeconds is the age of the oldest samples that the standby may lack. It is nil if that is unknown.
+	LagSeconds *float64 `json:"lagSeconds,omitempty"`
+	Problems   []string `json:"problems"`
+}
+
+// Status returns the current status.
+func (s *Service) Status() *Status {
+	v := s.view.Load()
+	last := s.contact.Load()
+	status := &Status{Role: v.role, Problems: s.problems(v, last)}
+	if s.peer == nil {
+		return status
+	}
+	status.PeerURL = s.peer.url.String()
+	if last.err == nil {
+		status.PeerRole = last.peer.Role
+	}
+	until := latestReceived(v, last).Until
+	if v.role == Primary {
+		until = s.progress(v).Until
+	}
+	if until != 0 {
+		status.LagSeconds = new(max(0, float64(s.o.Now().UnixMilli()-until)/1000))
+	}
+	return status
+}
+
+func (s *Service) problems(v *view, last *contact) []string {
+	problems := []string{}
+	if text := s.linkProblem(v, last); text != "" {
+		problems = append(problems, text)
+	}
+	if err := s.failure.Load(); err != nil {
+		problems = append(problems, fmt.Sprintf("synchronization fails: %v", *err))
+	}
+	if v.Discarded != "" && s.o.Now().Sub(time.UnixMilli(v.DiscardedAt)) < reportedDiscard {
+		problems = append(problems, "a failover has discarded "+v.Discarded)
+	}
+	if !v.isPairedWith(last.peer.identity) {
+		return problems
+	}
+	own := s.o.Compared()
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		if theirs, known := last.peer.Settings[name]; known && theirs != own[name] {
+			problems = append(problems, fmt.Sprintf("%s is %q here and %q on the other side, so their results can differ", name, own[name], theirs))
+		}
+	}
+	return problems
+}
+
+// linkProblem returns why no data flows between the two sides, or "".
+func (s *Service) linkProblem(v *view, last *contact) string {
+	other := last.peer.identity
+	switch {
+	case v.err != nil:
+		return v.err.Error()
+	case s.peer == nil && v.role != Primary:
+		return "this store is a standby, but neither standby-at nor standby-of is set; restore the setting, or run `strandline promote`"
+	case s.peer == nil:
+		return ""
+	case last.err != nil:
+		return fmt.Sprintf("the exchange with the other side fails: %.500s", api.Redact(last.err.Error()))
+	case other.ID == "":
+		return "the other side cannot record its role; check its status, and upgrade all of its nodes"
+	case other.ID == v.ID:
+		return "the URL leads to this store or to a copy of its data directory; a new standby needs an empty one"
+	case v.Role != Primary && v.Peer != "" && v.Peer != other.ID, other.Role != Primary && other.Peer != "" && other.Peer != v.ID:
+		return "the standby has the data of another primary; correct the URL, promote the standby, or give it an empty data directory"
+	case !v.isPairedWith(other) || !other.isPairedWith(v.identity):
+		return "the two sides are not paired yet; each must reach the other at its standby-at or standby-of"
+	case v.Role == other.Role && v.Term == other.Term:
+		return fmt.Sprintf("both sides have the role %s; run `strandline promote` on the one that should be the primary", v.Role)
+	}
+	return ""
+}
+
+// Notifications returns the problems of the pair.
+func (s *Service) Notifications() (list []api.Notification) {
+	for _, text := range s.problems(s.view.Load(), s.contact.Load()) {
+		list = append(list, api.Notification{Text: "Standby: " + text + ".", Date: s.started.UTC(), Active: true})
+	}
+	return list
+}
+
+func (s *Service) registerMetrics() {
+	isStandby := prometheus.GaugeOpts{Name: "strandline_standby", Help: "Whether this server is a standby, or a former primary that is becoming one."}
+	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(isStandby, func() float64 {
+		if s.CheckWrite() != nil {
+			return 1
+		}
+		return 0
+	}))
+	lag := prometheus.GaugeOpts{Name: "strandline_standby_lag_seconds",
+		Help: "Age of the oldest samples that the standby may lack. It is 0 without a standby, and infinite until the first samples are sent."}
+	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(lag, func() float64 {
+		if s.peer == nil {
+			return 0
+		}
+		if seconds := s.Status().LagSeconds; seconds != nil {
+			return *seconds
+		}
+		return math.Inf(1)
+	}))
+}

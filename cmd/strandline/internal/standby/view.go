@@ -1,0 +1,169 @@
+package standby
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// DESIGN.md describes the records. Backups omit them, so a restored store has no role and no peer.
+const (
+	viewPrefix     = engine.TailRecordPrefix + "standby/"
+	stateKey       = viewPrefix + "state"
+	receivedKey    = viewPrefix + "received"
+	deletionPrefix = viewPrefix + "deletions/"
+)
+
+const (
+	// startPatience is how long a primary that has started postpones its work for a peer that does not respond.
+	startPatience = 10 * time.Second
+	// pairingPatience replaces it if a promoted side responds, but is not paired with this store yet.
+	pairingPatience = time.Minute
+	// updateAttempts limits the conflicts with other changes of the state.
+	updateAttempts = 10
+)
+
+// view is what this node knows about its side. It is immutable.
+type view struct {
+	state
+	rev       uint64         // of the state record; 0 if there is none
+	err       error          // why that record cannot be decoded
+	deletions []model.Record // that the peer has not applied, oldest first
+	received  received
+
+	role      Role // also reflects a demotion that could not be recorded yet
+	isWaiting bool // for the first response of the peer
+}
+
+// received is the progress that the primary has last reported, in its Unix milliseconds.
+type received struct {
+	At    int64 `json:"at"`
+	Until int64 `json:"until"` // see forward.PeerProgress
+}
+
+func (v *view) isActive() bool { return v.role == Primary && !v.isWaiting }
+
+// loadView decodes the records with viewPrefix. initial is the role of a store that has not recorded one.
+func loadView(records []model.Record, initial Role) *view {
+	v := &view{state: state{identity: identity{Version: formatVersion, Role: initial}}}
+	for _, r := range records {
+		switch {
+		case r.Key == stateKey:
+			v.rev = r.Rev
+			if json.Unmarshal(r.Value, &v.state) != nil || v.Version != formatVersion {
+				v.state = state{identity: identity{Version: formatVersion, Role: Standby}}
+				v.err = errBadState
+			}
+		case r.Key == receivedKey:
+			_ = json.Unmarshal(r.Value, &v.received) // The zero value means that it is unknown.
+		case strings.HasPrefix(r.Key, deletionPrefix):
+			v.deletions = append(v.deletions, r)
+		}
+	}
+	return v
+}
+
+// refresh replaces the view, and announces a change of the role.
+func (s *Service) refresh() *view {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	initial := Primary
+	if s.o.Settings.Of != "" {
+		initial = Standby
+	}
+	v := loadView(s.o.DB.Records(viewPrefix), initial)
+	previous := s.view.Load()
+	last := s.contact.Load()
+	v.role = v.afterMessage(last.peer.identity).Role
+	mayWait := s.peer != nil && v.role == Primary && (previous == nil || previous.isWaiting)
+	v.isWaiting = mayWait && time.Since(s.started) < patience(v, last)
+	if previous != nil {
+		s.reportChange(previous, v)
+	} else if v.role != Primary {
+		s.o.Logger.Info("this server is a standby, so it does not scrape, evaluate rules or accept writes", "role", v.role)
+	}
+	s.view.Store(v)
+	if previous != nil && previous.isActive() != v.isActive() {
+		for _, changed := range s.mu.watchers {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		}
+	}
+	return v
+}
+
+// patience returns how long after its start a primary postpones its work.
+func patience(v *view, last *contact) time.Duration {
+	switch {
+	case last.at.IsZero():
+		return startPatience
+	case last.peer.outranks(v.identity):
+		return pairingPatience
+	}
+	return 0
+}
+
+func (s *Service) reportChange(previous, v *view) {
+	if v.Peer != previous.Peer {
+		s.o.Logger.Info("paired with the other side of the standby pair", "role", v.role, "peer", v.Peer)
+	}
+	if v.role != previous.role {
+		s.o.Logger.Warn("the standby role has changed", "from", previous.role, "to", v.role)
+	}
+	if v.role == Primary && previous.role != Primary && v.received.Until != 0 {
+		s.o.Promoted(time.UnixMilli(v.received.Until))
+	}
+}
+
+// save stores the next state together with other changes, unless the state has changed since a view.
+func (s *Service) save(ctx context.Context, v *view, next state, others model.RecordChange) error {
+	if v.err != nil {
+		return v.err
+	}
+	// Earlier releases ignore the role, and cannot use all documents and samples of the peer.
+	if err := s.o.DB.EnableStandby(ctx); err != nil {
+		return err
+	}
+	if next.ID == "" {
+		next.ID = rand.Text()
+	}
+	others.Guards = append(others.Guards, model.Guard{Key: stateKey, Rev: v.rev})
+	others.Changes = append(others.Changes, put(stateKey, next))
+	defer s.refresh()
+	return s.o.DB.ChangeRecords(ctx, &others)
+}
+
+// retry calls attempt with the latest view until it ends without a conflict.
+func (s *Service) retry(attempt func(*view) error) (err error) {
+	for range updateAttempts {
+		if err = attempt(s.refresh()); !errors.Is(err, model.ErrConflict) {
+			break
+		}
+	}
+	return err
+}
+
+// update applies a function to the state, and saves the result if it differs or is the first.
+func (s *Service) update(ctx context.Context, change func(state) state) error {
+	return s.retry(func(v *view) error {
+		next := change(v.state)
+		if next == v.state && v.rev != 0 {
+			return nil
+		}
+		return s.save(ctx, v, next, model.RecordChange{})
+	})
+}
+
+// put returns the change that stores a value as JSON. The value must have only numbers and strings.
+func put(key string, value any) model.Change {
+	encoded, _ := json.Marshal(value)
+	return model.Change{Key: key, Value: encoded}
+}

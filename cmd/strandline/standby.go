@@ -1,0 +1,84 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
+)
+
+func newStandby() *cobra.Command {
+	request := client.Request{Method: http.MethodGet, Path: standby.StatusPath, Wait: client.Quick, Repeatable: true}
+	return clusterCommand("standby", "Show whether a server is the primary or the standby, and the lag between them", request, writeStandbyStatus)
+}
+
+func newPromote() *cobra.Command {
+	var f queryFlags
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "promote",
+		Short: "Make a standby the primary",
+		Long: `Make a standby the primary. It starts to scrape, evaluate rules and accept writes.
+The former primary becomes the standby as soon as either side reaches the other.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			response, err := f.Change(cmd.Context(), standby.PromotePath, url.Values{"force": {strconv.FormatBool(force)}})
+			if err != nil {
+				return err
+			}
+			if f.format == "json" {
+				return writeJSON(cmd.OutOrStdout(), response)
+			}
+			return writePromotion(cmd.OutOrStdout(), response.Data)
+		},
+	}
+	f.clusterFlags(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "promote the standby even if it was more than a minute behind its primary")
+	return cmd
+}
+
+func writeStandbyStatus(w io.Writer, data json.RawMessage) error {
+	var s standby.Status
+	if err := json.Unmarshal(data, &s); err != nil {
+		return err
+	}
+	if s.PeerURL == "" && s.Role == standby.Primary {
+		_, err := fmt.Fprintln(w, "This server has no standby. To add one, see `strandline manual standby`.")
+		return err
+	}
+	lag := "unknown"
+	if s.LagSeconds != nil {
+		lag = (time.Duration(*s.LagSeconds) * time.Second).String()
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(table, "Role:\t%s\n", s.Role)
+	fmt.Fprintf(table, "Other side:\t%s (%s)\n", s.PeerURL, cmp.Or(s.PeerRole, "no response"))
+	fmt.Fprintf(table, "Lag:\t%s\n", lag)
+	for _, problem := range s.Problems {
+		fmt.Fprintf(table, "Problem:\t%s\n", problem)
+	}
+	return table.Flush()
+}
+
+func writePromotion(w io.Writer, data json.RawMessage) error {
+	var s standby.Status
+	if err := json.Unmarshal(data, &s); err != nil {
+		return err
+	}
+	text := "This server is the primary. Point your senders and Grafana to it.\n"
+	if s.PeerURL != "" && (s.PeerRole == "" || s.PeerRole == standby.Primary) {
+		text += fmt.Sprintf("%s has not confirmed that. If it is running, it also scrapes and sends alerts until either side reaches the other.\n", s.PeerURL)
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
