@@ -72,14 +72,7 @@ global: {scrape_interval: 5s, scrape_timeout: 5s, body_size_limit: %dMB}
 scrape_configs:
 - {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
 - %s
-remote_write:
-- name: standby
-  url: %q
-  protobuf_message: io.prometheus.write.v2.Request
-  write_relabel_configs:
-  - {source_labels: [job], regex: ballast, action: drop}
-  - {source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}
-`, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second), d.standby.writeURL))
+`, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second)))
 }
 
 func (d *deployment) scrapeConfigFile() string {
@@ -113,12 +106,20 @@ func (d *deployment) writeConfiguration() {
 		{"cluster-heal-after", "10s"},
 		{"self-scrape-interval", "5s"},
 		{"self-alerts", "true"},
-		{"scrape-memory-bytes", fmt.Sprint(d.scrapeMemoryBytes())},
-		{"remote-write", "true"},
+		{"standby-token-file", filepath.Join(d.dir, "standby.token")},
+		{"series-limits", fmt.Sprintf("[{selector: churn, series: %d}]", churnLimit)},
 		{"rule-files", filepath.Join(d.dir, "rules.yml")},
 		{"rule-interval", "2s"},
 		{"alertmanagers", d.alerts.url},
 		{"alert-resend-delay", "15s"},
+	} {
+		config += setting[0] + ": " + setting[1] + "\n"
+	}
+	write(d.t, filepath.Join(d.dir, "standby.token"), "the secret of the pair")
+	write(d.t, filepath.Join(d.dir, "standby.yml"), config+"standby-of: "+d.ingress.clusterURL+"\n")
+	for _, setting := range [][2]string{
+		{"standby-at", d.standby.peerURL},
+		{"scrape-memory-bytes", fmt.Sprint(d.scrapeMemoryBytes())},
 		{"object-store-url", s3test.URL(backupPrefix)},
 		{"object-store-endpoint", d.bucketEndpoint},
 		{"object-store-backup-keep", "1d"},

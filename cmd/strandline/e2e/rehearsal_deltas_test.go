@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -84,11 +85,11 @@ func (l *deltaLedger) export(context.Context) error {
 	return nil
 }
 
-// check checks that increase() returns the exact totals on every node. The nodes must have applied all writes.
+// check checks that increase() returns the exact totals on every node and on the standby. They must have applied all writes.
 func (l *deltaLedger) check() {
 	window := fmt.Sprintf("[%.0fs]", (time.Since(l.started) + 10*time.Minute).Seconds())
 	at := fmt.Sprint(time.Now().Add(5 * time.Minute).Unix())
-	for _, n := range l.nodes {
+	for _, n := range append(slices.Clone(l.nodes), &l.standby.rehearsalNode) {
 		for expr, want := range map[string]int{
 			`increase(orders_total{outcome="succeeded"}` + window + ")":       l.succeeded,
 			`increase(orders_total{outcome="failed"}` + window + ")":          l.failed,

@@ -79,7 +79,7 @@ func deploy(t *testing.T) *deployment {
 	d.bucketEndpoint = d.publish(forwardTo(t, d.bucket.Endpoint(), http.DefaultTransport)).URL
 	d.alerts = startAlertLedger(d)
 	d.targets = startTargetFleet(d)
-	d.standby = startStandby(d)
+	d.standby = newStandbyServer(d)
 	d.createCertificates()
 	d.ingress = startIngress(d)
 	d.writeConfiguration()
@@ -96,6 +96,8 @@ func deploy(t *testing.T) *deployment {
 	d.clusterCommand("pause-healing") // most faults must not cause it; see loseNode
 	d.awaitRecovery()
 	d.storeRules()
+	d.startStandby()
+	d.awaitStandby(d.standby.base)
 	d.fill()
 	d.logf("the cluster is running")
 	return d

@@ -29,6 +29,8 @@ const ingressPrefix = "/monitoring"
 // requests only to those that are ready.
 type ingress struct {
 	externalURL string
+	clusterURL  string      // reaches the cluster even after a failover
+	failedOver  atomic.Bool // externalURL reaches the standby
 	backends    []*ingressBackend
 	requests    atomic.Uint64
 }
@@ -64,7 +66,14 @@ func startIngress(d *deployment) *ingress {
 			return nil
 		}))
 	}
-	in.externalURL = serveBelowPrefix(d.t, in)
+	in.clusterURL = serveBelowPrefix(d.t, in)
+	in.externalURL = serveBelowPrefix(d.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if in.failedOver.Load() {
+			d.standby.proxy.ServeHTTP(w, r)
+		} else {
+			in.ServeHTTP(w, r)
+		}
+	}))
 	return in
 }
 

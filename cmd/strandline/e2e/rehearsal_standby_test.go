@@ -2,46 +2,172 @@ package e2e
 
 import (
 	"fmt"
+	"io"
 	"net/http"
-	"strconv"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 )
 
-// standbyServer is a standalone server to which the cluster forwards its samples.
+// churnLimit is the series limit of the metric churn on each side.
+const churnLimit = 40
+
+// standbyServer is a standalone server with the cluster's users, teams, jobs, rules and limits.
 type standbyServer struct {
-	*strandline
-	writeURL    string // as the nodes reach it
+	rehearsalNode
+	addr, dir   string
+	proxy       http.Handler
+	peerURL     string // as the nodes reach it
 	unreachable atomic.Bool
 }
 
-func startStandby(d *deployment) *standbyServer {
-	s := &standbyServer{strandline: serve(d.t, d.t.TempDir(), "--self-scrape-interval=0")}
-	proxy := forwardTo(d.t, s.base, http.DefaultTransport)
-	s.writeURL = d.publish(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+func newStandbyServer(d *deployment) *standbyServer {
+	s := &standbyServer{addr: freeAddr(d.t), dir: d.t.TempDir()}
+	s.name = "standby"
+	s.base = withUser("http://"+s.addr+ingressPrefix, operator)
+	s.proxy = forwardTo(d.t, "http://"+s.addr, http.DefaultTransport)
+	s.peerURL = d.publish(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.unreachable.Load() {
 			http.Error(w, "the standby is unreachable", http.StatusBadGateway)
 			return
 		}
-		proxy.ServeHTTP(w, r)
-	})).URL + "/api/v1/write"
+		s.proxy.ServeHTTP(w, r)
+	})).URL + ingressPrefix
 	return s
 }
 
-// checkStandby checks that the standby has the samples that were written before stopWriting.
-func (l *sampleLedger) checkStandby() {
-	// The margin exceeds the age of a metric, which a node updates every second unless a change of the records is slow.
-	const margin = 15 * time.Second
-	for _, n := range l.nodes {
-		l.await(fmt.Sprint("remote write, as seen by ", n), func() error {
-			elapsed := time.Since(l.stoppedAt) - margin
-			lag, err := strconv.ParseFloat(metric(l.t, &n.strandline, `strandline_remote_write_lag_seconds{destination="standby"}`), 64)
-			if err == nil && lag >= elapsed.Seconds() {
-				return fmt.Errorf("the lag is %.0f seconds", lag)
+// startStandby starts the standby with the current settings of the cluster. It has all series, and thus twice the memory of a node.
+func (d *deployment) startStandby() {
+	s := d.standby
+	cmd := exec.Command(program, "serve", "--config", filepath.Join(d.dir, "standby.yml"), "--config.file", d.scrapeConfigFile(),
+		"--data", s.dir, "--listen", s.addr, "--max-series", fmt.Sprint(d.maxSeries))
+	cmd.Env = append(os.Environ(), "GOGC=", fmt.Sprint("GOMEMLIMIT=", 2*containerBytes/10*9))
+	process := startCommand(d.t, cmd)
+	s.starts++
+	process.name = fmt.Sprint("standby-start", s.starts)
+	s.child = process
+	log := filepath.Join(d.t.ArtifactDir(), process.name+".log")
+	d.t.Cleanup(func() { assert.NoError(d.t, os.WriteFile(log, process.wrote(), 0o644)) })
+	d.awaitReady(&s.rehearsalNode)
+}
+
+// awaitStandby waits until a side is the standby, and has all samples that were written before the call.
+func (d *deployment) awaitStandby(base string) {
+	begin := time.Now()
+	for lowest, caughtUp := 0.0, false; !caughtUp; { // Each wait requires progress, because years of history can take longer than one.
+		d.await("the progress of the standby", func() error {
+			elapsed := time.Since(begin).Seconds()
+			var s standby.Status
+			if err := getJSON(d.t.Context(), base+standby.StatusPath, &s); err != nil {
+				return err
 			}
-			return err
+			if s.Role != standby.Standby || s.LagSeconds == nil || len(s.Problems) > 0 {
+				return fmt.Errorf("%+v", s)
+			}
+			caughtUp = *s.LagSeconds < min(elapsed-2, 20)
+			if !caughtUp && lowest != 0 && *s.LagSeconds >= lowest {
+				return fmt.Errorf("the lag is %.0f seconds", *s.LagSeconds)
+			}
+			lowest = *s.LagSeconds
+			return nil
 		})
 	}
+	d.logf("the standby has caught up after %.0f seconds", time.Since(begin).Seconds())
+}
+
+// failOverAndBack loses the whole cluster while it has a backlog, promotes the standby, and then returns to the cluster.
+// Each side accepts new pods up to its series limit, so that the pods of the other side exceed it.
+func (r *rehearsal) failOverAndBack() {
+	other := &r.standby.rehearsalNode
+	other.kill(r.t)
+	r.startStandby()
+	r.awaitStandby(other.base)
+
+	r.logf("losing the primary")
+	r.alerts.pages.beginFault()
+	r.standby.unreachable.Store(true)
+	pods := r.churnToLimit("cluster")
+	for _, n := range r.nodes {
+		r.alerts.pages.addVictim(n)
+		r.kill(n)
+	}
+	r.standby.unreachable.Store(false)
+	r.promote(other)
+	r.ingress.failedOver.Store(true)
+	r.awaitService([]*rehearsalNode{other}, 0)
+	pods += r.churnToLimit("standby")
+
+	r.logf("starting the former primary")
+	for _, n := range r.nodes {
+		r.launch(n)
+	}
+	r.awaitRecovery()
+	r.awaitStandby(r.nodes[0].base)
+	r.alerts.pages.endFault()
+
+	r.promote(r.nodes[0])
+	r.ingress.failedOver.Store(false)
+	r.awaitService(r.nodes, 0)
+	r.awaitStandby(other.base)
+	for _, n := range []*rehearsalNode{r.nodes[0], other} {
+		r.await(fmt.Sprint("the pods of both sides on ", n), func() error {
+			return expectSeries(r.t, n.base, `last_over_time(churn{team="shop"}[1h])`, pods)
+		})
+	}
+}
+
+// promote promotes the side of a node, and waits until it has scraped all services and evaluated all their rule groups.
+func (r *rehearsal) promote(n *rehearsalNode) {
+	r.await(fmt.Sprint("the promotion of ", n), func() error {
+		if out, err := run(r.t, "promote", "--server", n.base); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	promoted := time.Now()
+	for _, selector := range []string{`condition:count{episode="1"}`, "requests_total"} {
+		expr := fmt.Sprintf("timestamp(%s) > %d / 1000", selector, promoted.UnixMilli())
+		r.await(expr, func() error { return expectSeries(r.t, n.base, expr, conditionGroups) })
+		r.logf("%v has all of %s %.1f seconds after its promotion", n, selector, time.Since(promoted).Seconds())
+	}
+}
+
+// churnToLimit writes one sample for each of a team's new pods until the limit rejects one. It returns the number of accepted pods.
+func (r *rehearsal) churnToLimit(side string) (pods int) {
+	r.await("the series limit", func() error {
+		for ; ; pods++ {
+			line := fmt.Sprintf("churn{pod=\"%s-%d\"} 1\n", side, pods)
+			res, err := http.Post(r.ingress.url(shopTeam+senderSuffix)+"/api/v1/import/prometheus", "text/plain", strings.NewReader(line))
+			if err != nil {
+				return err
+			}
+			text, _ := io.ReadAll(res.Body)
+			require.NoError(r.t, res.Body.Close())
+			if strings.Contains(string(text), "limit of active series") {
+				return nil
+			}
+			if res.StatusCode != http.StatusNoContent {
+				return fmt.Errorf("%s: %s", res.Status, text)
+			}
+		}
+	})
+	require.Positive(r.t, pods)
+	r.logf("the %s has accepted %d new pods", side, pods)
+	return pods
+}
+
+// checkStandby checks that the standby has the history, and the samples that were written before stopWriting.
+func (l *sampleLedger) checkStandby() {
+	l.awaitStandby(l.standby.base)
 	l.written.check(l.t, l.standby.base, l.started.UnixMilli(), l.stoppedAt.UnixMilli())
 	l.checkCounters(l.standby.base)
+	l.checkHistory(l.standby.base)
 }

@@ -27,7 +27,7 @@ type rehearsal struct {
 // TestRehearsal is fault 24. It runs Strandline as a company would, on an aged store, and injects faults on a seeded schedule.
 // No acknowledged sample may be lost, no scraped counter may decrease, every alert must be in Alertmanager for
 // as long as its condition holds, and every lasting fault must raise a built-in alert that names the node.
-// No other alert may fire.
+// No other alert may fire. The same applies while the cluster is lost, its standby is promoted, and the cluster takes over again.
 // increase() must return the exact total of the deltas that an OpenTelemetry SDK sends.
 //
 //tier:rehearsal
@@ -52,9 +52,11 @@ func TestRehearsal(t *testing.T) {
 		}
 	}
 
-	r.logf("checking the ledgers")
 	r.standby.unreachable.Store(false)
 	r.awaitService(r.nodes, 0)
+	r.failOverAndBack()
+
+	r.logf("checking the ledgers")
 	r.alerts.endConditions()
 	r.deltas.stop()
 	r.samples.stopWriting()
@@ -63,9 +65,9 @@ func TestRehearsal(t *testing.T) {
 	})
 	r.logf("reading all samples")
 	r.samples.checkCluster()
-	r.deltas.check()
 	r.samples.checkBackup()
 	r.samples.checkStandby()
+	r.deltas.check()
 	r.await("the resolution of all alerts", r.alerts.allResolved)
 	for _, n := range r.nodes {
 		r.stop(n)
