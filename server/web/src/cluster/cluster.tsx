@@ -17,6 +17,7 @@ import { RemoteWrite } from './remotewrite'
 import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
+import { Standby } from './standby'
 import { Moves, Shards } from './shards'
 import { SplitAdvice, SplitProgress } from './split'
 import { Usage } from './usage'
@@ -52,6 +53,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
       {checked && found.length === 0 && (status.data ? `${plural(status.data.nodes.length, 'node')}, all healthy. ` : 'The server is healthy. ')}
       {me !== '' && `Connected to ${me}: `}Strandline {version} on {runtime.hostname}, {plural(runtime.GOMAXPROCS, 'core')}, uptime {ago(Date.parse(runtime.startTime) / 1000)} (started {time(Date.parse(runtime.startTime) / 1000)}).
     </p>}
+    <Standby />
     {backup !== '' && <p class="note">{backup}</p>}
     {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
