@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 	"github.com/strandline-db/strandline/shard/internal/serieshash"
 	"github.com/strandline-db/strandline/shard/internal/serieskeys"
@@ -63,6 +64,7 @@ type head struct {
 		watch     watching
 		written   writeHistory
 		tails     []*Tail
+		codec     *rollup.Codec // decodes imported intervals; nil until the first
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
 	seed      maphash.Seed              // of seededHash

@@ -12,29 +12,43 @@ import (
 // A write operation carries a model.Summary as an exemplar whose start time is Summary.Before plus one,
 // which is never 0. Its data is a chunk with one interval.
 
-// addSummary appends a summary for which checkSummaries has succeeded, and returns its number of samples.
-func (o *Op) addSummary(e *model.Exemplar) int {
-	s := e.Summary()
-	iv, _ := rollup.FromSummary(&s)
-	o.blob = new(rollup.Codec).EncodeIntervals(o.blob[:0], []rollup.Interval{iv})
-	o.w.blob(e.T, s.Before+1, o.blob)
-	return len(iv.T)
+// summaryEncoder converts the summaries of one series at a time, and reuses its memory.
+type summaryEncoder struct {
+	codec   *rollup.Codec // nil until the first summary, because it is large
+	data    []byte
+	encoded []encodedSummary // the summaries within the limits, in order
 }
 
-// checkSummaries returns an error if a summary is invalid. It also returns the reason if one is outside
-// the limits, because unlike an exemplar, it must not be dropped silently.
-func checkSummaries(es []model.Exemplar, l *Limits) (outside, err error) {
+// encodedSummary is a summary in the form in which a write operation carries it.
+type encodedSummary struct {
+	chunk   []byte
+	before  int64
+	samples int
+}
+
+// encode replaces c.encoded, and returns an error if a summary is invalid. It also returns the reason if one
+// is outside the limits, because unlike an exemplar, it must not be dropped silently.
+func (c *summaryEncoder) encode(es []model.Exemplar, l *Limits) (outside, err error) {
+	c.data = c.data[:0]
+	c.encoded = c.encoded[:0]
 	for _, e := range es {
 		if !e.IsSummary() {
 			continue
 		}
+		if c.codec == nil {
+			c.codec = new(rollup.Codec)
+		}
 		s := e.Summary()
-		if _, ok := rollup.FromSummary(&s); !ok || s.Before > l.MaxT && e.T <= l.MaxT {
+		_, data, ok := c.codec.EncodeSummary(c.data, &s)
+		if !ok || s.Before > l.MaxT && e.T <= l.MaxT {
 			return nil, fmt.Errorf("%w: the downsampled data at %s is invalid; export it again", model.ErrBadSample, model.Moment(e.T))
 		}
 		if e.T < l.MinT || e.T > l.MaxT {
 			outside = l.reason(e.T)
+			continue
 		}
+		c.encoded = append(c.encoded, encodedSummary{chunk: data[len(c.data):], before: s.Before, samples: len(s.T)})
+		c.data = data
 	}
 	return outside, nil
 }
@@ -42,7 +56,10 @@ func checkSummaries(es []model.Exemplar, l *Limits) (outside, err error) {
 // addIntervalLocked stores the interval of a write operation. It returns the number of samples that
 // were too old.
 func (h *head) addIntervalLocked(r *reader, s *series, b blob, tooOld bool) int {
-	ivs, err := new(rollup.Codec).DecodeIntervals(nil, b.data)
+	if h.mu.codec == nil {
+		h.mu.codec = new(rollup.Codec)
+	}
+	ivs, err := h.mu.codec.DecodeIntervals(make([]rollup.Interval, 0, 1), b.data)
 	if err != nil || len(ivs) != 1 {
 		r.Fail()
 		return 0

@@ -58,6 +58,8 @@ type Op struct {
 	Rejected []model.Rejection // samples outside the limits
 	moved    []Item
 	starts   deltaStarts
+
+	summaries summaryEncoder
 }
 
 // Tally counts what a write operation brings or loses of one series.
@@ -121,7 +123,7 @@ func (o *Op) add(b *model.Batch, it *Item, l *Limits) {
 		o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: err})
 		return
 	}
-	outside, err := checkSummaries(b.Exemplars[bs.EFrom:bs.ETo], l)
+	outside, err := o.summaries.encode(b.Exemplars[bs.EFrom:bs.ETo], l)
 	if why := cmp.Or(err, outside); why != nil {
 		o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: why})
 	}
@@ -221,11 +223,15 @@ func (o *Op) addHistograms(it *Item, hs []model.HistogramSample, n int, l *Limit
 
 func (o *Op) addExemplars(es []model.Exemplar, n int, l *Limits) {
 	o.w.body = binary.AppendUvarint(o.w.body, uint64(n))
+	summaries := o.summaries.encoded
 	for i := range es {
 		if e := &es[i]; e.T < l.MinT || e.T > l.MaxT {
 			continue
 		} else if tally := &o.counts[len(o.counts)-1]; e.IsSummary() {
-			tally.Samples, tally.Exemplars = tally.Samples+o.addSummary(e), tally.Exemplars-1
+			o.w.blob(e.T, summaries[0].before+1, summaries[0].chunk)
+			tally.Samples += summaries[0].samples
+			tally.Exemplars--
+			summaries = summaries[1:]
 		} else {
 			o.blob = appendExemplar(o.blob[:0], e)
 			o.w.blob(e.T, 0, o.blob)

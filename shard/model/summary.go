@@ -29,17 +29,29 @@ type Summary struct {
 // bytes, uvarint Dropped, Excess as 8 bytes.
 const summaryLabel = "__downsampled_v1__"
 
+// usualSummaryBytes is the size of the stack buffers for a summary. Larger summaries use the heap.
+const usualSummaryBytes = 768
+
 // Exemplar encodes a summary that has at least one sample, and slices of equal length.
 func (s Summary) Exemplar() Exemplar {
-	b, prev := binary.AppendVarint(binary.AppendVarint([]byte{0}, s.Before), s.ST), int64(0)
+	b := make([]byte, 1, usualSummaryBytes)
 	if s.Gauge {
 		b[0] = 1
 	}
+	b = binary.AppendVarint(b, s.Before)
+	b = binary.AppendVarint(b, s.ST)
+	var previous int64
 	for i, t := range s.T {
-		b = binary.LittleEndian.AppendUint64(binary.AppendVarint(b, t-prev), math.Float64bits(s.V[i]))
-		b, prev = binary.LittleEndian.AppendUint64(binary.AppendUvarint(b, uint64(s.Dropped[i])), math.Float64bits(s.Excess[i])), t
+		b = binary.AppendVarint(b, t-previous)
+		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(s.V[i]))
+		b = binary.AppendUvarint(b, uint64(s.Dropped[i]))
+		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(s.Excess[i]))
+		previous = t
 	}
-	return Exemplar{T: s.T[0], Labels: AppendKeyLabel(nil, summaryLabel, base64.StdEncoding.EncodeToString(b))}
+	const framingBytes = 12
+	text := base64.StdEncoding.AppendEncode(make([]byte, 0, usualSummaryBytes*4/3), b)
+	key := make([]byte, 0, framingBytes+len(summaryLabel)+len(text))
+	return Exemplar{T: s.T[0], Labels: AppendKeyLabel(key, summaryLabel, string(text))}
 }
 
 // IsSummary reports whether the exemplar is an encoded Summary.
@@ -50,9 +62,16 @@ func (e Exemplar) IsSummary() bool {
 
 // Summary decodes an exemplar. The result has no samples if the exemplar is not a well-formed summary.
 func (e Exemplar) Summary() Summary {
-	b, err := base64.StdEncoding.AppendDecode(nil, KeyValue(e.Labels, summaryLabel))
+	b, err := base64.StdEncoding.AppendDecode(make([]byte, 0, usualSummaryBytes), KeyValue(e.Labels, summaryLabel))
 	r := varint.Reader{B: b}
 	s := Summary{Gauge: r.Byte() != 0, Before: r.Varint(), ST: r.Varint()}
+	const minSampleBytes = 18
+	n := len(r.B) / minSampleBytes
+	floats := make([]float64, 2*n)
+	s.T = make([]int64, 0, n)
+	s.V = floats[:0:n]
+	s.Dropped = make([]int32, 0, n)
+	s.Excess = floats[n:n]
 	for t := int64(0); len(r.B) > 0 && !r.Bad; {
 		t += r.Varint()
 		s.T, s.V = append(s.T, t), append(s.V, r.Float())

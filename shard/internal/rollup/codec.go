@@ -69,6 +69,7 @@ type Codec struct {
 	deltas [classes][]int64
 	ints   []int64
 	floats []float64
+	series Series // the intervals that are being encoded
 }
 
 // Encode appends the encoding of s, which must have 1 to MaxSamples samples and must have been built

@@ -65,11 +65,29 @@ const maxImported, maxImportedPerKept = IntervalLength / 100, 100
 
 // FromSummary returns the interval of a summary, and false if the summary is invalid.
 func FromSummary(s *model.Summary) (Interval, bool) {
-	iv := Interval{T: s.T, V: s.V, Flags: Summed | Integers, ST: s.ST}
+	iv, _, ok := new(Codec).EncodeSummary(nil, s)
+	return iv, ok
+}
+
+// EncodeSummary is like FromSummary, and also appends a chunk with the interval to dst.
+func (c *Codec) EncodeSummary(dst []byte, s *model.Summary) (Interval, []byte, bool) {
+	iv, ok := intervalOf(s)
+	if !ok {
+		return iv, dst, false
+	}
+	out := c.EncodeIntervals(dst, []Interval{iv})
+	// An interval that cannot be decoded would stop every replica.
+	_, err := c.decodeIntervals(make([]Interval, 0, 1), out[len(dst):], &c.series)
+	return iv, out, err == nil
+}
+
+func intervalOf(s *model.Summary) (Interval, bool) {
+	iv := Interval{T: s.T, V: s.V, N: make([]int32, 0, len(s.T)), Flags: Summed | Integers, ST: s.ST}
 	count, largest := 0, 0.0
 	for i, v := range s.V {
 		n, excess := int(s.Dropped[i]), s.Excess[i]
-		if count += n + 1; n < 0 || count > maxImported+maxImportedPerKept*len(s.V) || i > 0 && s.T[i] <= s.T[i-1] || model.Unusual(v) || !(math.Abs(excess) < 1e300) {
+		count += n + 1
+		if n < 0 || count > maxImported+maxImportedPerKept*len(s.V) || i > 0 && s.T[i] <= s.T[i-1] || model.Unusual(v) || !(math.Abs(excess) < 1e300) {
 			return iv, false
 		}
 		if !value.IsStaleNaN(v) {
@@ -89,9 +107,7 @@ func FromSummary(s *model.Summary) (Interval, bool) {
 	if len(iv.T) == 0 || len(iv.T) > MaxSamples || !iv.valid() || s.Before <= iv.T[0] || s.Before%IntervalLength != 0 {
 		return iv, false
 	}
-	var c Codec // an interval that cannot be decoded would stop every replica
-	_, err := c.DecodeIntervals(nil, c.EncodeIntervals(nil, []Interval{iv}))
-	return iv, err == nil
+	return iv, true
 }
 
 // Clone returns a copy that shares no memory.
@@ -214,11 +230,14 @@ func (iv *Interval) AppendCanonical(dst []byte) []byte {
 // EncodeIntervals appends a chunk of intervals, which must be in time order and have 1 to MaxSamples
 // samples in total. See FORMAT.md.
 func (c *Codec) EncodeIntervals(dst []byte, intervals []Interval) []byte {
-	var s Series
-	var starts []byte
+	s := &c.series
+	s.Reset()
+	starts := make([]byte, 0, binary.MaxVarintLen64)
 	var prev int64
 	for _, iv := range intervals {
-		s.T, s.V, s.N = append(s.T, iv.T...), append(s.V, iv.V...), append(s.N, iv.N...)
+		s.T = append(s.T, iv.T...)
+		s.V = append(s.V, iv.V...)
+		s.N = append(s.N, iv.N...)
 		s.Buckets = append(s.Buckets, Bucket{End: int32(len(s.T)), Flags: iv.Flags, Excess: iv.Excess})
 		starts, prev = binary.AppendVarint(starts, iv.ST-prev), iv.ST
 	}
@@ -226,19 +245,23 @@ func (c *Codec) EncodeIntervals(dst []byte, intervals []Interval) []byte {
 		starts = starts[:len(starts)-1]
 	}
 	dst = append(binary.AppendUvarint(dst, uint64(len(starts))), starts...)
-	return c.Encode(dst, &s, IntervalLength)
+	return c.Encode(dst, s, IntervalLength)
 }
 
 // DecodeIntervals appends the intervals of a chunk to dst. They share no memory with b or c. The error
 // is chunk.ErrCorrupt or chunk.ErrUnknownEncoding.
 func (c *Codec) DecodeIntervals(dst []Interval, b []byte) ([]Interval, error) {
+	return c.decodeIntervals(dst, b, &Series{})
+}
+
+// decodeIntervals appends intervals that use the memory of s.
+func (c *Codec) decodeIntervals(dst []Interval, b []byte, s *Series) ([]Interval, error) {
 	r := varint.Reader{B: b}
 	starts := varint.Reader{B: r.Bytes()}
 	if r.Bad {
 		return dst, chunk.ErrCorrupt
 	}
-	var s Series
-	grid, err := c.Decode(&s, r.B, true)
+	grid, err := c.Decode(s, r.B, true)
 	if err != nil {
 		return dst, err
 	}
