@@ -110,7 +110,7 @@ func (it *iterator) load() bool {
 	it.cols.Reset()
 	it.cols.Fill, it.cols.Context = downsampled.Fill(it.src.use.function), it.src.prior.ctx
 	if it.err = it.src.Read(it.cols); it.err == nil {
-		it.src.use.recorder.Read(it.src.use.function, it.cols.Estimates)
+		it.src.use.recorder.Read(it.src.use.function, downsampled.Estimates(it.cols))
 		it.held = int64(len(it.cols.T) + len(it.cols.Hist))
 		if it.memory.Read == nil {
 			it.memory.Read = budget.Of(it.src.prior.ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/reduce"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // histogramReducer appends the histograms that a query needs to model.HistogramColumns, which
@@ -123,11 +124,13 @@ func (r *histogramReducer) addBlob(b blob) error {
 		h.CounterResetHint = counterHint(r.adjacent, reset)
 	}
 	r.dst.Append(b.t, h, reset)
-	if r.starts {
+	if r.returnsStart(b.st) {
 		r.dst.SetStart(b.st)
 	}
 	r.dst.N = append(r.dst.N, 1)
-	r.previous, r.hasPrevious, r.adjacent = *h, true, h.CounterResetHint != histogram.GaugeType
+	r.previous = *h
+	r.hasPrevious = true
+	r.adjacent = h.CounterResetHint != histogram.GaugeType
 	return nil
 }
 
@@ -246,8 +249,11 @@ func (r *histogramReducer) appendRow(i int, starts bool) (err error) {
 	} else if i >= r.layoutEnd {
 		r.layoutEnd, r.layout = math.MaxInt, c.AddLayout(&model.HistogramLayout{Schema: h.Schema})
 	}
-	c.T, c.Layout, c.Hint, c.Reset = append(c.T, h.T[i]), append(c.Layout, r.layout), append(c.Hint, hint), append(c.Reset, reset)
-	if r.starts && len(h.ST) > 0 {
+	c.T = append(c.T, h.T[i])
+	c.Layout = append(c.Layout, r.layout)
+	c.Hint = append(c.Hint, hint)
+	c.Reset = append(c.Reset, reset)
+	if len(h.ST) > 0 && r.returnsStart(h.ST[i]) {
 		c.SetStart(h.ST[i])
 	} else {
 		c.SetStart(0)
@@ -324,4 +330,9 @@ func (r *histogramReducer) load(dst *histogram.FloatHistogram, i int) error {
 	dst.PositiveBuckets = append(dst.PositiveBuckets[:0], r.buckets[:positive]...)
 	dst.NegativeBuckets = append(dst.NegativeBuckets[:0], r.buckets[positive:]...)
 	return nil
+}
+
+// returnsStart reports whether the result must have a start timestamp. Every query needs the mark of downsampled data.
+func (r *histogramReducer) returnsStart(st int64) bool {
+	return r.starts || temporality.Start(st) == temporality.DownsampledStart
 }

@@ -291,7 +291,9 @@ func (s *selector) report() {
 func (s *selector) read(r *reading, i int) error {
 	c, out := &r.cols, &s.out[i]
 	*out = series{src: s.sel.list[i]}
-	r.win.src, r.win.from, r.drainAt = out, 0, batchSamples
+	r.win.src = out
+	r.win.from = 0
+	r.drainAt = batchSamples
 	r.win.hists, r.win.computed = nil, false
 	if len(s.sel.filters) > 0 && s.sel.skips(out, &r.signature) {
 		if s.sel.assumesUntyped && !s.sel.stream.Untyped && out.typed() {
@@ -309,7 +311,7 @@ func (s *selector) read(r *reading, i int) error {
 	if !c.ConvertHistograms() || len(r.hists.T) > 0 && out.vals != nil {
 		return histogramFallback(s.sel.of, mixedSeries)
 	}
-	s.recorder.Read(s.function, c.Estimates)
+	s.recorder.Read(s.function, downsampled.Estimates(c))
 	r.sources.add(sources{summarized: c.Summarized, rolledUp: c.RolledUp, bytes: c.Bytes})
 	if len(r.hists.T) > 0 {
 		r.sources.histograms++

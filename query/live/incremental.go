@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/deltas"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -204,7 +205,9 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 	for _, w := range s.byKey {
 		w.load(&model.Columns{})
 	}
-	s.total, s.estimatedTo, s.cols.Context = 0, math.MinInt64, ctx
+	s.total = 0
+	s.estimatedTo = math.MinInt64
+	s.cols.Context = ctx
 	// Loading windows that settle would discard is wasted work.
 	maxBytes := max(s.e.spare()+s.e.account.source.Load(), smallSourceBytes)
 	for _, x := range sel.Series {
@@ -213,8 +216,8 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 			s.close()
 			return err
 		}
-		if n := len(s.cols.Estimates); n > 0 {
-			s.estimatedTo = max(s.estimatedTo, s.cols.Estimates[n-1].Before)
+		if estimates := downsampled.Estimates(&s.cols); len(estimates) > 0 {
+			s.estimatedTo = max(s.estimatedTo, estimates[len(estimates)-1].Before)
 		}
 		if !s.chain.usesStarts {
 			s.cols.ST = s.cols.ST[:0]
@@ -222,7 +225,8 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 		w := s.window(x.Labels())
 		w.load(&s.cols)
 		s.hasStarts = s.hasStarts || len(w.starts) > 0
-		if s.total += len(w.ts) + w.histSize; s.size() > s.e.hub.opts.MaxSamples || s.bytes() > maxBytes {
+		s.total += len(w.ts) + w.histSize
+		if s.size() > s.e.hub.opts.MaxSamples || s.bytes() > maxBytes {
 			return errTooMuch
 		}
 	}

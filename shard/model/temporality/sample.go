@@ -17,6 +17,10 @@ const (
 // startBits is the number of bits of a recorded start timestamp, which is enough until the year 3084.
 const startBits = 45
 
+// DownsampledStart is the start timestamp of a native histogram that an import has derived from downsampled data.
+// Queries annotate the results of such histograms. PromQL ignores it otherwise, because it is after the sample.
+const DownsampledStart = 1<<startBits - 1
+
 // RemoteWriteField is the number of the protobuf field in which Strandline adds a result of Record to a Sample or
 // Histogram message of remote write. Other receivers skip it.
 const RemoteWriteField = 1001
