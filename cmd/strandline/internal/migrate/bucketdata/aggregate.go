@@ -8,8 +8,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // aggregateEncoding identifies a downsampled chunk of Thanos. It contains one entry per aggregate:
@@ -67,15 +65,19 @@ func (c aggregateChunk) Bytes() []byte { return c.data }
 
 func (aggregateChunk) Encoding() chunkenc.Encoding { return aggregateEncoding }
 
-// aggregates is a decoded chunk. It has either windows or histograms.
+// aggregates is a decoded chunk.
 type aggregates struct {
 	windows     []window
-	first, last float64 // the first and the last raw value, or NaN if unknown
-	histograms  []model.HistogramSample
+	first, last float64           // the first and the last raw value, or NaN if unknown
+	histograms  []histogramWindow // one per window, or nil for floats
+	isGauge     bool              // the histograms are gauges
 }
 
-// window describes the float samples of 5 minutes or of an hour.
+// window describes the samples of 5 minutes or of an hour. For histograms, it has only the times and the count.
 type window struct {
+	chunk *aggregates
+	index int // in chunk.windows
+
 	minT, maxT    int64 // the times that its first and last sample get
 	count         int
 	sum, min, max float64
@@ -83,6 +85,11 @@ type window struct {
 	// It is NaN if unknown.
 	increase  float64
 	tolerance float64 // the rounding error of increase
+
+	// previous is the value before the window, or its own first value if startsChunk is set. last is NaN if the
+	// increase cannot be reproduced. aggregates.connect sets both.
+	previous, last float64
+	startsChunk    bool
 }
 
 // point is a sample of one aggregate.
@@ -121,7 +128,7 @@ func readPoints(chunk chunkenc.Chunk) ([]point, error) {
 	if chunk == nil {
 		return nil, nil
 	}
-	var points []point
+	points := make([]point, 0, chunk.NumSamples())
 	it := chunk.Iterator(nil)
 	for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
 		var p point
@@ -163,10 +170,14 @@ func decodeAggregates(data []byte, resolution int64) (*aggregates, error) {
 			return nil, fmt.Errorf("%w: its aggregates have different windows", errInvalidAggregates)
 		}
 	}
-	if isHistogram {
-		return &aggregates{histograms: histogramsOf(counts, sums, points[aggregateCounter])}, nil
+	if !isHistogram {
+		return floatAggregates(&points, resolution), nil
 	}
-	return floatAggregates(&points, resolution), nil
+	a, err := histogramAggregates(counts, sums, points[aggregateCounter], resolution)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errInvalidAggregates, err)
+	}
+	return a, nil
 }
 
 // sameWindows reports whether an aggregate has one sample of the expected type for each count.
@@ -182,18 +193,6 @@ func sameWindows(counts, points []point, isHistogram bool) bool {
 	return true
 }
 
-// histogramsOf returns one sample per window: the mean of a gauge, and otherwise the counter aggregate.
-func histogramsOf(counts, sums, counters []point) []model.HistogramSample {
-	samples := make([]model.HistogramSample, len(counts))
-	for i, p := range counters {
-		samples[i] = model.HistogramSample{T: p.t, FH: p.h}
-		if p.h.CounterResetHint == histogram.GaugeType {
-			samples[i].FH = sums[i].h.Copy().Div(counts[i].v)
-		}
-	}
-	return samples
-}
-
 func floatAggregates(points *[aggregateKinds][]point, resolution int64) *aggregates {
 	a := &aggregates{first: math.NaN(), last: math.NaN()}
 	counts, counters := points[aggregateCount], points[aggregateCounter]
@@ -201,6 +200,7 @@ func floatAggregates(points *[aggregateKinds][]point, resolution int64) *aggrega
 	if n == 0 {
 		return a
 	}
+	a.windows = make([]window, 0, n)
 	firstT := int64(math.MinInt64)
 	switch {
 	case len(counters) == n+2 && sameWindows(counts, counters[1:n+1], false):
@@ -216,7 +216,10 @@ func floatAggregates(points *[aggregateKinds][]point, resolution int64) *aggrega
 	}
 	previousT, previousCounter := int64(math.MinInt64), a.first
 	for i, count := range counts {
-		w := window{maxT: count.t, sum: points[aggregateSum][i].v, min: points[aggregateMin][i].v, max: points[aggregateMax][i].v, increase: math.NaN()}
+		w := window{
+			chunk: a, index: i, startsChunk: i == 0, maxT: count.t,
+			sum: points[aggregateSum][i].v, min: points[aggregateMin][i].v, max: points[aggregateMax][i].v, increase: math.NaN(),
+		}
 		w.place(count.v, max(floor(count.t, resolution), previousT+1), firstT)
 		magnitude := max(math.Abs(w.min), math.Abs(w.max))
 		if counters != nil {

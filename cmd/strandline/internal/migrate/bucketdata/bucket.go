@@ -111,11 +111,11 @@ func (b *Bucket) Notes() []string {
 	}
 	if n := b.counts.merged; n > 0 {
 		notes = append(notes, fmt.Sprintf("in %s, series differed only in a label that an external label overrides, "+
-			"and were deduplicated as Thanos does (see `strandline manual migration`)", english.Plural(n, "case", "")))
+			"and were deduplicated as Thanos does", english.Plural(n, "case", "")))
 	}
 	if b.counts.histograms > 0 {
-		notes = append(notes, "downsampled native histograms were imported as one sample per 5 minutes or per hour; "+
-			"query them with ranges of at least twice that length (see `strandline manual migration`)")
+		notes = append(notes, "downsampled native histograms have a resolution of 5 minutes or of an hour; "+
+			"query them with ranges of at least twice that length")
 	}
 	return notes
 }

@@ -197,12 +197,12 @@ func TestFinestResolutionOfEachHour(t *testing.T) {
 }
 
 func TestNativeHistograms(t *testing.T) {
-	histograms := func(times ...int64) chunkenc.Chunk {
+	histograms := func(factor float64, times ...int64) chunkenc.Chunk {
 		chunk := chunkenc.NewFloatHistogramChunk()
 		appender, err := chunk.Appender()
 		require.NoError(t, err)
 		for i, at := range times {
-			_, _, appender, err = appender.AppendFloatHistogram(nil, 0, at, tsdbutil.GenerateTestFloatHistogram(int64(i)), true)
+			_, _, appender, err = appender.AppendFloatHistogram(nil, 0, at, tsdbutil.GenerateTestFloatHistogram(int64(i)).Mul(factor), true)
 			require.NoError(t, err)
 		}
 		return chunk
@@ -211,9 +211,9 @@ func TestNativeHistograms(t *testing.T) {
 	counts := buckettest.XOR(t, []buckettest.Sample{{T: first, V: 240}, {T: second, V: 240}})
 	aggregated, raw := seriesOf(nil), seriesOf(nil)
 	aggregated.Chunks = []chunks.Meta{{
-		MinTime: first, MaxTime: second, Chunk: buckettest.Aggregates(counts, histograms(first, second), nil, nil, histograms(first, second)),
+		MinTime: first, MaxTime: second, Chunk: buckettest.Aggregates(counts, histograms(240, first, second), nil, nil, histograms(1, first, second)),
 	}}
-	raw.Chunks = []chunks.Meta{{MinTime: epoch + hour, MaxTime: epoch + hour + minute, Chunk: histograms(epoch+hour, epoch+hour+minute)}}
+	raw.Chunks = []chunks.Meta{{MinTime: epoch + hour, MaxTime: epoch + hour + minute, Chunk: histograms(1, epoch+hour, epoch+hour+minute)}}
 	dir := t.TempDir()
 	buckettest.Write(t, dir, withSeries(describedBlock("A", 0, 2, hour, nil), aggregated), withSeries(describedBlock("B", 0, 2, 0, nil), raw))
 	b := openDir(t, dir, Options{})
@@ -223,8 +223,8 @@ func TestNativeHistograms(t *testing.T) {
 	for _, h := range all[`{__name__="m"}`].histograms {
 		times = append(times, h.T)
 	}
-	require.Equal(t, []int64{first, epoch + hour, epoch + hour + minute}, times)
-	require.Equal(t, tsdbutil.GenerateTestFloatHistogram(0).Count, all[`{__name__="m"}`].histograms[0].FH.Count)
+	require.Equal(t, []int64{first - (hour-scrapeInterval)/2, first, epoch + hour, epoch + hour + minute}, times)
+	require.Equal(t, tsdbutil.GenerateTestFloatHistogram(0).Count, all[`{__name__="m"}`].histograms[1].FH.Count)
 	require.Len(t, b.Notes(), 1)
 	require.Contains(t, b.Notes()[0], "downsampled native histograms")
 }

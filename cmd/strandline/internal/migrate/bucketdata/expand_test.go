@@ -58,21 +58,44 @@ func increaseOf(samples []buckettest.Sample) (increase float64) {
 }
 
 // convert downsamples raw samples as Thanos does, and returns what an import emits for them.
-func convert(t *testing.T, metric string, samples []buckettest.Sample, resolution int64) (*model.Columns, []model.Exemplar) {
+func convert(t *testing.T, samples []buckettest.Sample, resolution int64) (*model.Columns, []model.Exemplar) {
 	t.Helper()
 	o := withRange(Options{})
 	r := seriesReader{step: &step{minT: epoch, maxT: epoch + 24*hour, before: epoch + 24*hour}, options: &o, counts: &counts{}}
 	d := downsampled{resolution: resolution}
 	for _, m := range buckettest.Chunks(t, samples, resolution) {
-		require.NoError(t, d.addChunk(m.Chunk.Bytes(), metric, r.step))
+		require.NoError(t, d.addChunk(m.Chunk.Bytes(), r.step))
 	}
 	raw := &model.Columns{}
 	return raw, r.addDownsampled(raw, []downsampled{d})
 }
 
+func samplesOf(windows []*window) (samples []sample) {
+	for _, w := range windows {
+		samples = w.appendSamples(samples, math.NaN())
+	}
+	return samples
+}
+
+func expand(a *aggregates) (samples []sample) {
+	a.connect()
+	for _, w := range a.windows {
+		samples = w.appendSamples(samples, math.NaN())
+	}
+	return samples
+}
+
+func keptSamples(summaries ...model.Summary) (kept []buckettest.Sample) {
+	for _, s := range summaries {
+		for i, t := range s.T {
+			kept = append(kept, buckettest.Sample{T: t, V: s.V[i]})
+		}
+	}
+	return kept
+}
+
 // testSeries is a series of four hours, and the relative error that its sums and its increase may have.
 type testSeries struct {
-	metric    string
 	samples   []buckettest.Sample
 	isCounter bool
 	tolerance float64
@@ -90,18 +113,16 @@ func allTestSeries() map[string]testSeries {
 	})
 	noise := func(int) float64 { return random.NormFloat64()*5 + 100 }
 	all := map[string]testSeries{
-		"counter":              {"m_total", growing, true, 1e-9},
-		"counter with gaps":    {"m_total", slices.Concat(growing[7:50], growing[333:334], growing[610:]), true, 1e-9},
-		"counter without name": {"m", growing, true, 1e-9},
-		"rare increments":      {"m_total", every(scrapeInterval, func(i int) float64 { return float64(i / 173) }), true, 1e-9},
-		"crash loop":           {"m_total", every(scrapeInterval, func(i int) float64 { return float64(1 + i%7*10) }), true, maxFitError},
-		"noise":                {"m", every(scrapeInterval, noise), false, 1e-9},
-		"noise named count":    {"m_count", every(scrapeInterval, noise), false, 1e-9},
-		"noise every 2 min":    {"m", every(2*minute, noise), false, 1e-9},
-		"noise every 10 min":   {"m", every(10*minute, noise), false, 1e-9},
-		"negative":             {"m", every(scrapeInterval, func(i int) float64 { return -noise(i) }), false, 1e-9},
-		"state":                {"up", every(scrapeInterval, func(i int) float64 { return min(1, float64(i%101)) }), false, 1e-9},
-		"constant":             {"up", buckettest.Samples(epoch, epoch+4*hour, scrapeInterval, func(int) float64 { return 1 }), true, 0},
+		"counter":            {growing, true, 1e-9},
+		"counter with gaps":  {slices.Concat(growing[7:50], growing[333:334], growing[610:]), true, 1e-9},
+		"rare increments":    {every(scrapeInterval, func(i int) float64 { return float64(i / 173) }), true, 1e-9},
+		"crash loop":         {every(scrapeInterval, func(i int) float64 { return float64(1 + i%7*10) }), true, 1e-9},
+		"noise":              {every(scrapeInterval, noise), false, 1e-9},
+		"noise every 2 min":  {every(2*minute, noise), false, 1e-9},
+		"noise every 10 min": {every(10*minute, noise), false, 1e-9},
+		"negative":           {every(scrapeInterval, func(i int) float64 { return -noise(i) }), false, 1e-9},
+		"state":              {every(scrapeInterval, func(i int) float64 { return min(1, float64(i%101)) }), false, 1e-9},
+		"constant":           {buckettest.Samples(epoch, epoch+4*hour, scrapeInterval, func(int) float64 { return 1 }), true, 0},
 	}
 	// These are the first, second and last samples of a window and of a chunk.
 	for _, at := range []int{1, 19, 20, 21, 130, 239, 240, 319, 320, 321, 959} {
@@ -111,7 +132,7 @@ func allTestSeries() map[string]testSeries {
 			}
 			return float64(3 + 10*(i-at))
 		})
-		all[fmt.Sprint("reset at sample ", at)] = testSeries{"m_total", samples, true, maxFitError}
+		all[fmt.Sprint("reset at sample ", at)] = testSeries{samples, true, 1e-9}
 	}
 	return all
 }
@@ -120,7 +141,7 @@ func TestSummariesHaveTheAggregates(t *testing.T) {
 	for name, s := range allTestSeries() {
 		for _, resolution := range []int64{fiveMinutes, hour} {
 			t.Run(fmt.Sprintf("%s/%dm", name, resolution/minute), func(t *testing.T) {
-				raw, exemplars := convert(t, s.metric, s.samples, resolution)
+				raw, exemplars := convert(t, s.samples, resolution)
 				require.Empty(t, raw.T, "raw samples")
 				width := max(resolution, model.DownsampleInterval)
 				got := map[int64]totals{}
@@ -154,10 +175,10 @@ func TestChunksThatDivideAnHour(t *testing.T) {
 	s := &step{minT: epoch, maxT: epoch + 24*hour}
 	d := downsampled{resolution: hour}
 	for part := range slices.Chunk(samples, 17*fiveMinutes/scrapeInterval) {
-		require.NoError(t, d.addChunk(buckettest.Chunks(t, part, hour)[0].Chunk.Bytes(), "m_total", s))
+		require.NoError(t, d.addChunk(buckettest.Chunks(t, part, hour)[0].Chunk.Bytes(), s))
 	}
 	var got []buckettest.Sample
-	for _, x := range d.samples {
+	for _, x := range samplesOf(d.windows) {
 		got = append(got, buckettest.Sample{T: x.t, V: x.v})
 	}
 	for i, window := range buckettest.Windows(got, hour) {
@@ -178,7 +199,7 @@ func TestCounterWithoutUsableCounterAggregate(t *testing.T) {
 		require.NoError(t, err)
 		gaugeWindows := map[int64]bool{}
 		var got []buckettest.Sample
-		for _, x := range a.expand("m_total") {
+		for _, x := range expand(a) {
 			got = append(got, buckettest.Sample{T: x.t, V: x.v})
 			if x.gauge {
 				gaugeWindows[floor(x.t, fiveMinutes)] = true
@@ -196,11 +217,11 @@ func TestStorageAcceptsSummaries(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 	all := allTestSeries()
-	all["100 samples per second"] = testSeries{metric: "m", samples: buckettest.Samples(epoch, epoch+hour/2, 10, func(i int) float64 { return float64(i % 3) })}
+	all["100 samples per second"] = testSeries{samples: buckettest.Samples(epoch, epoch+hour/2, 10, func(i int) float64 { return float64(i % 3) })}
 	for name, s := range all {
 		for _, resolution := range []int64{fiveMinutes, hour} {
-			_, exemplars := convert(t, s.metric, s.samples, resolution)
-			key := model.AppendKey(nil, labels.FromStrings("__name__", s.metric, "case", fmt.Sprint(name, resolution)))
+			_, exemplars := convert(t, s.samples, resolution)
+			key := model.AppendKey(nil, labels.FromStrings("__name__", "m", "case", fmt.Sprint(name, resolution)))
 			result, err := db.Append(t.Context(), &model.Batch{Series: []model.BatchSeries{{Key: key, ETo: len(exemplars)}}, Exemplars: exemplars})
 			require.NoError(t, err, name)
 			require.Empty(t, result.Rejected, "%s at a resolution of %d", name, resolution)
@@ -211,17 +232,17 @@ func TestStorageAcceptsSummaries(t *testing.T) {
 func TestSpikeIsNotTheValueAtTheEndOfItsWindow(t *testing.T) {
 	samples := buckettest.Samples(epoch+4000, epoch+hour, scrapeInterval, func(int) float64 { return 0 })
 	samples[105].V = 5
-	_, exemplars := convert(t, "m", samples, fiveMinutes)
+	_, exemplars := convert(t, samples, fiveMinutes)
 	s := exemplars[0].Summary()
 	require.Contains(t, s.V, 5.0)
 	require.Zero(t, s.V[len(s.V)-1], "value at the end of the half hour")
-	require.True(t, s.Gauge, "rates get a warning")
+	require.Equal(t, 5.0, increaseOf(keptSamples(s)), "increase")
 }
 
 func TestHalfHourWithInfinityStaysRaw(t *testing.T) {
 	samples := scrapes(4000, hour)
 	samples[30].V = math.Inf(1)
-	raw, exemplars := convert(t, "m", samples, fiveMinutes)
+	raw, exemplars := convert(t, samples, fiveMinutes)
 	require.Contains(t, raw.V, math.Inf(1))
 	require.Len(t, exemplars, 1)
 	require.Equal(t, 120, totalsOfSummary(exemplars[0].Summary()).count, "samples of the second half hour")
@@ -238,7 +259,7 @@ func TestDecodeAggregates(t *testing.T) {
 	a, err := decodeAggregates(data, fiveMinutes)
 	require.NoError(t, err)
 	var got []float64
-	for _, s := range a.expand("m") {
+	for _, s := range expand(a) {
 		got = append(got, s.v)
 	}
 	require.InDeltaSlice(t, []float64{1, 2, 3, 4, 5, 6}, got, 1e-9)
@@ -268,7 +289,7 @@ func FuzzAggregates(f *testing.F) {
 			require.ErrorIs(t, err, errInvalidAggregates)
 			return
 		}
-		samples := a.expand("m_total")
+		samples := expand(a)
 		for i := 1; i < len(samples); i++ {
 			if samples[i].t <= samples[i-1].t {
 				t.Fatalf("sample %d at %d is not after its predecessor at %d", i, samples[i].t, samples[i-1].t)

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/tombstones"
 
@@ -29,6 +28,8 @@ type seriesReader struct {
 	chooser  pair.Chooser
 	iterator chunkenc.Iterator
 	first    model.Columns // of the first replica; its memory is reused for the next series
+	samples  []sample      // of one downsampled hour; reused
+	summary  model.Summary // likewise, of half an hour
 }
 
 // read emits the series that starts at an entry of the table.
@@ -62,7 +63,7 @@ func (r *seriesReader) readSeries(members []member) error {
 		}
 		*raw = model.Columns{T: raw.T[:0], ST: raw.ST[:0], V: raw.V[:0]}
 		for _, m := range replica {
-			if d := r.readMember(m, raw); len(d.samples)+len(d.histograms) > 0 {
+			if d := r.readMember(m, raw); len(d.windows) > 0 {
 				sources = append(sources, d)
 			}
 		}
@@ -106,7 +107,7 @@ func (r *seriesReader) readMember(m member, raw *model.Columns) downsampled {
 		case d.resolution == 0:
 			err = errors.New("a chunk is downsampled, but meta.json specifies no resolution")
 		default:
-			err = d.addChunk(chunk.Bytes(), string(model.KeyValue(m.key, common.MetricNameLabel)), r.step)
+			err = d.addChunk(chunk.Bytes(), r.step)
 		}
 		if err != nil {
 			r.corruption.add(m.block.block, err)

@@ -1,11 +1,10 @@
 package bucketdata
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -17,136 +16,185 @@ const coarserFactor = 2
 // downsampled is the data of one series in one downsampled block, in time order.
 type downsampled struct {
 	resolution int64
-	samples    []sample
-	histograms []model.HistogramSample
+	windows    []*window
 }
 
-// addChunk appends the part of a downsampled chunk that is in the step.
-func (d *downsampled) addChunk(data []byte, metric string, s *step) error {
+// addChunk appends the windows of a downsampled chunk that are in the step.
+func (d *downsampled) addChunk(data []byte, s *step) error {
 	a, err := decodeAggregates(data, d.resolution)
-	if err != nil {
+	if err != nil || len(a.windows) == 0 {
 		return err
 	}
-	samples := slices.DeleteFunc(a.expand(metric), func(x sample) bool { return !s.contains(x.t) })
-	if len(samples) > 0 && len(d.samples) > 0 && samples[0].t <= d.samples[len(d.samples)-1].t {
-		// Early releases of Thanos did not store where in its first window a chunk starts.
-		end := d.samples[len(d.samples)-1].t
-		samples = slices.DeleteFunc(samples, func(x sample) bool { return x.t <= end })
-		if len(samples) == 0 {
-			return fmt.Errorf("%w: it is not later than the previous chunk", errInvalidAggregates)
-		}
-		samples[0].keep = true
+	end := int64(math.MinInt64)
+	if len(d.windows) > 0 {
+		end = d.windows[len(d.windows)-1].maxT
 	}
-	d.samples = append(d.samples, samples...)
-	for _, h := range a.histograms {
-		if s.contains(h.T) {
-			d.histograms = append(d.histograms, h)
+	if a.windows[len(a.windows)-1].maxT <= end {
+		return fmt.Errorf("%w: it is not later than the previous chunk", errInvalidAggregates)
+	}
+	for i := range a.windows {
+		w := &a.windows[i]
+		if w.maxT <= end || !s.contains(w.maxT) {
+			continue
 		}
+		if w.minT <= end { // Histograms and early releases of Thanos do not store where in its first window a chunk starts.
+			w.place(float64(w.count), end+1, end)
+		}
+		d.windows = append(d.windows, w)
+	}
+	if a.histograms == nil {
+		a.connect()
 	}
 	return nil
 }
 
+func (w *window) hour() int64 { return floor(w.maxT, hour) }
+
+func (w *window) hasHistograms() bool { return w.chunk.histograms != nil }
+
 // addDownsampled selects the finest data for each hour. It changes raw accordingly, and returns the summaries
 // of the half hours that overlap the selected time range.
 func (r *seriesReader) addDownsampled(raw *model.Columns, sources []downsampled) []model.Exemplar {
-	if addHistograms(raw, sources) {
+	windows := mergeSources(sources)
+	if addHistograms(raw, windows) {
 		r.counts.histograms++
 	}
-	var selected []sample
-	var replaced []model.Estimate
-	for samples := range runs(mergeSources(sources), func(s sample) int64 { return floor(s.t, hour) }) {
-		start := floor(samples[0].t, hour)
-		from, _ := slices.BinarySearch(raw.T, start)
-		to, _ := slices.BinarySearch(raw.T, start+hour)
-		if len(samples) > coarserFactor*(to-from) {
-			selected = append(selected, samples...)
-			replaced = append(replaced, model.Estimate{MinT: start, MaxT: start + hour - 1})
-		}
-	}
-	raw.DropRanges(0, replaced)
-
+	windows = replaceRaw(raw, slices.DeleteFunc(windows, (*window).hasHistograms))
+	correctRounding(windows)
 	var summaries []model.Exemplar
-	for samples := range runs(selected, func(s sample) int64 { return model.DownsampleStart(s.t) }) {
-		start := model.DownsampleStart(samples[0].t)
-		switch {
-		case start > r.options.MaxT || start+model.DownsampleInterval <= r.options.MinT:
-		case slices.ContainsFunc(samples, isSpecial):
-			for _, s := range samples {
-				appendFloat(raw, s.t, 0, s.v)
-			}
-		default:
-			summaries = append(summaries, summarize(samples, r.step.before).Exemplar())
+	last := math.NaN()
+	for ofHour := range runs(windows, (*window).hour) {
+		r.samples = r.samples[:0]
+		for _, w := range ofHour {
+			r.samples = w.appendSamples(r.samples, last)
+			last = r.samples[len(r.samples)-1].v
 		}
+		middle := ofHour[0].hour() + model.DownsampleInterval
+		half := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].t >= middle })
+		summaries = r.appendHalfHour(summaries, raw, r.samples[:half])
+		summaries = r.appendHalfHour(summaries, raw, r.samples[half:])
 	}
 	sortColumns(raw)
 	return summaries
 }
 
-// isSpecial reports whether a summary cannot contain a sample. It stores -0 as 0.
-func isSpecial(s sample) bool { return math.IsNaN(s.v) || s.v != 0 && model.Unusual(s.v) }
+// replaceRaw returns the windows of the hours in which raw has too few floats, and removes those floats.
+func replaceRaw(raw *model.Columns, windows []*window) []*window {
+	if len(raw.T) == 0 {
+		return windows
+	}
+	var selected []*window
+	var replaced []model.Estimate
+	for ofHour := range runs(windows, (*window).hour) {
+		start := ofHour[0].hour()
+		from, _ := slices.BinarySearch(raw.T, start)
+		to, _ := slices.BinarySearch(raw.T, start+hour)
+		if countSamples(ofHour) > coarserFactor*(to-from) {
+			selected = append(selected, ofHour...)
+			replaced = append(replaced, model.Estimate{MinT: start, MaxT: start + hour - 1})
+		}
+	}
+	raw.DropRanges(0, replaced)
+	return selected
+}
+
+// appendHalfHour appends the summary of samples to dst, or the samples to raw if no summary can contain them.
+func (r *seriesReader) appendHalfHour(dst []model.Exemplar, raw *model.Columns, samples []sample) []model.Exemplar {
+	if len(samples) == 0 {
+		return dst
+	}
+	start := model.DownsampleStart(samples[0].t)
+	if start > r.options.MaxT || start+model.DownsampleInterval <= r.options.MinT {
+		return dst
+	}
+	summarize(&r.summary, samples, r.step.before)
+	if !slices.ContainsFunc(r.summary.V, isSpecial) {
+		return append(dst, r.summary.Exemplar())
+	}
+	for _, s := range samples {
+		appendFloat(raw, s.t, 0, s.v)
+	}
+	return dst
+}
+
+// isSpecial reports whether a summary cannot contain a value.
+func isSpecial(v float64) bool { return math.IsNaN(v) || model.Unusual(v) }
 
 // addHistograms appends the histograms of the hours in which raw has none, and reports whether there were any.
-// The counter aggregates of two blocks have different offsets, so a source is used wherever it has data.
-func addHistograms(raw *model.Columns, sources []downsampled) bool {
+func addHistograms(raw *model.Columns, windows []*window) bool {
 	covered := map[int64]bool{}
 	for _, h := range raw.Hist {
 		covered[floor(h.T, hour)] = true
 	}
+	isSelected := func(w *window) bool { return w.hasHistograms() && !covered[w.hour()] }
 	before := len(raw.Hist)
-	finestFirst := slices.SortedStableFunc(slices.Values(sources), func(a, b downsampled) int { return cmp.Compare(a.resolution, b.resolution) })
-	for _, d := range finestFirst {
-		added := map[int64]bool{}
-		for _, h := range d.histograms {
-			if start := floor(h.T, hour); !covered[start] {
-				raw.Hist = append(raw.Hist, h)
-				added[start] = true
+	for len(windows) > 0 {
+		first, n := windows[0], 1
+		if isSelected(first) {
+			for n < len(windows) && windows[n].chunk == first.chunk && windows[n].index == first.index+n && isSelected(windows[n]) {
+				n++
 			}
+			raw.Hist = first.chunk.appendHistograms(raw.Hist, windows[:n])
 		}
-		maps.Copy(covered, added)
+		windows = windows[n:]
 	}
 	return len(raw.Hist) > before
 }
 
-// mergeSources deduplicates the floats of replicas and resolutions. It switches between sources only at the
-// ends of windows, where a counter has its real values.
-func mergeSources(sources []downsampled) []sample {
-	merged := map[int64][]sample{} // by resolution
+// mergeSources deduplicates the windows of replicas and resolutions. It stays with a replica until that has a gap,
+// because replicas can have different values, so that each switch can look like a counter reset.
+func mergeSources(sources []downsampled) []*window {
+	merged := map[int64][]*window{} // by resolution
 	for _, d := range sources {
-		merged[d.resolution] = prefer(merged[d.resolution], d.samples, d.resolution, 1)
+		usesSecond := false
+		merged[d.resolution] = mergeWindows(merged[d.resolution], d.windows, d.resolution, func(first, second int) bool {
+			usesSecond = hasGap(first, second) || usesSecond && !hasGap(second, first)
+			return usesSecond
+		})
 	}
-	return prefer(merged[fiveMinutes], merged[hour], hour, coarserFactor)
+	return mergeWindows(merged[fiveMinutes], merged[hour], hour, func(fine, coarse int) bool { return coarse > coarserFactor*fine })
 }
 
-// prefer returns, for each aligned range of a width, the samples of a, unless b has more than factor times as many.
-func prefer(a, b []sample, width int64, factor int) []sample {
-	if len(a) == 0 {
-		return b
-	}
-	var out []sample
-	for other := range runs(b, func(s sample) int64 { return floor(s.t, width) }) {
-		start := floor(other[0].t, width)
-		from, to := searchTime(a, start), searchTime(a, start+width)
-		if len(other) > factor*(to-from) {
-			out = append(out, a[:from]...)
-			out = append(out, other...)
-			a = a[to:]
+// hasGap reports whether a replica lacks more samples of another one than jitter and a few failed scrapes explain.
+func hasGap(samples, otherSamples int) bool {
+	return samples == 0 || otherSamples-samples > 1+otherSamples/20
+}
+
+// mergeWindows returns the windows of either a or b for each aligned range of a width. prefersB receives their numbers of samples.
+func mergeWindows(a, b []*window, width int64, prefersB func(a, b int) bool) []*window {
+	merged := make([]*window, 0, max(len(a), len(b)))
+	for len(a) > 0 && len(b) > 0 {
+		end := floor(min(a[0].maxT, b[0].maxT), width) + width
+		ofA, ofB := windowsBefore(a, end), windowsBefore(b, end)
+		if prefersB(countSamples(ofA), countSamples(ofB)) {
+			merged = append(merged, ofB...)
+		} else {
+			merged = append(merged, ofA...)
 		}
+		a = a[len(ofA):]
+		b = b[len(ofB):]
 	}
-	return append(out, a...)
+	merged = append(merged, a...)
+	return append(merged, b...)
 }
 
-// searchTime returns the index of the first sample that is not before t.
-func searchTime(samples []sample, t int64) int {
-	i, _ := slices.BinarySearchFunc(samples, t, func(s sample, t int64) int { return cmp.Compare(s.t, t) })
-	return i
+func windowsBefore(windows []*window, t int64) []*window {
+	return windows[:sort.Search(len(windows), func(i int) bool { return windows[i].maxT >= t })]
+}
+
+func countSamples(windows []*window) (n int) {
+	for _, w := range windows {
+		n += w.count
+	}
+	return n
 }
 
 // summarize reduces the samples of one half hour. In addition to the marked samples, it keeps those that
 // aligned queries require, as listed in shard/DOWNSAMPLING.md.
-func summarize(samples []sample, before int64) model.Summary {
+func summarize(summary *model.Summary, samples []sample, before int64) {
 	start := model.DownsampleStart(samples[0].t)
 	end := start + model.DownsampleInterval
-	summary := model.Summary{Before: before}
+	*summary = model.Summary{Before: before, T: summary.T[:0], V: summary.V[:0], Dropped: summary.Dropped[:0], Excess: summary.Excess[:0]}
 	for i, s := range samples {
 		isFirstAfter := func(t int64) bool { return s.t > t && samples[i-1].t <= t }
 		if s.keep || i == 0 || i >= len(samples)-2 || s.t > end-minute || isFirstAfter(start) || isFirstAfter(end-fiveMinutes) {
@@ -164,5 +212,4 @@ func summarize(samples []sample, before int64) model.Summary {
 		summary.Excess[kept] += s.v - summary.V[kept]
 		summary.Gauge = summary.Gauge || s.gauge
 	}
-	return summary
 }
