@@ -81,7 +81,7 @@ func (f *importFlags) addPipelineFlags(fl *pflag.FlagSet) {
 	fl.StringVar(&f.RelabelFile, "relabel", "", "YAML file with a list of Prometheus relabeling rules that are applied to the imported series")
 	fl.Var((*keyword)(&f.Overlap), "overlap", "what to do with samples from periods in which the destination has its own samples of the series: skip or keep (default: skip, but keep for files other than JSON lines)")
 	fl.Var((*keyword)(&f.LeFormat), "le-format", `format of the labels le and quantile: float converts "1" to "1.0" as scraping does, keep converts nothing, and auto follows the destination (default: auto, but keep for files other than JSON lines)`)
-	fl.Var((*keyword)(&f.ExternalLabels), "external-labels", "whether to store the external labels of the --from server in the series: keep, drop, or auto to follow the destination (default: auto)")
+	fl.Var((*keyword)(&f.ExternalLabels), "external-labels", "whether to store the external labels of the --from server or of Thanos blocks in the series: keep, drop, or auto to compare with the destination (default: auto)")
 }
 
 func (f *importFlags) addFileFlags(fl *pflag.FlagSet) {
@@ -154,7 +154,7 @@ func (f *importFlags) checkFlags(given *pflag.FlagSet, source migrate.SourceType
 
 // checkBucketFlags rejects the flags that would have no effect on a bucket.
 func checkBucketFlags(given *pflag.FlagSet, name string) error {
-	allowed := []string{"match", "start", "end", "label", "block-labels", "replica-label", "tenant", "tenant-label", "strict", "restart"}
+	allowed := []string{"match", "start", "end", "label", "block-labels", "external-labels", "replica-label", "tenant", "tenant-label", "strict", "restart"}
 	if s3.IsURL(name) {
 		return onlyFlags(given, "a bucket", append(allowed, "endpoint", "region", "addressing-style", "instance-credentials"))
 	}

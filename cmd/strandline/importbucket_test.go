@@ -173,3 +173,77 @@ func TestImportDownsampledThanosBlocks(t *testing.T) {
 		require.NotContains(t, body, "warnings")
 	}
 }
+
+func TestImportDownsampledThanosHistograms(t *testing.T) {
+	dir, data, from := t.TempDir(), t.TempDir(), bucketStart()
+	block := buckettest.Block{
+		Dir: "A", MinT: from.UnixMilli(), MaxT: from.Add(60 * time.Hour).UnixMilli(), Resolution: time.Hour.Milliseconds(),
+		Labels: map[string]string{"cluster": "a"},
+	}
+	const restart = 8000 // after 33 hours
+	samples := buckettest.Samples(block.MinT, block.MaxT, 15_000, func(i int) float64 { return float64(i % restart * 15) })
+	block.Series = []buckettest.Series{{Labels: labels.FromStrings("__name__", "latency"), Chunks: buckettest.HistogramChunks(t, samples, block.Resolution)}}
+	buckettest.Write(t, dir, block)
+	check := func(p *process) {
+		for hours := 6; hours <= 60; hours += 3 {
+			got, body := queryScalar(t, p, "histogram_count(rate(latency[6h]))", from.Add(time.Duration(hours)*time.Hour))
+			require.InDelta(t, 1, got, 0.05, "rate after %d hours", hours) // The time of the reset is an estimate.
+			require.Contains(t, body, "downsampled data")
+			require.NotContains(t, body, "warnings")
+		}
+		_, body := queryScalar(t, p, "histogram_quantile(0.5, latency)", from.Add(time.Hour))
+		require.Contains(t, body, "downsampled data")
+	}
+	p := start(t, data, "--self-scrape-interval=0")
+	tool(t, "import", dir, "--server", p.url)
+	check(p)
+	p.stop()
+	p = start(t, data, "--self-scrape-interval=0")
+	defer p.stop()
+	check(p)
+}
+
+func TestImportRejectsBlockLabelsThatDoubleSeries(t *testing.T) {
+	live, dir, from := t.TempDir(), t.TempDir(), bucketStart()
+	buckettest.Write(t, live, bucketBlock("A", from, time.Second, 0, 1))
+	buckettest.Write(t, dir, bucketBlock("A", from, time.Second, 0, 1, "tenant_id", "default-tenant", "receive_replica", "0"))
+	p := startForImport(t)
+	tool(t, "import", live, "--server", p.url)
+	requireSum := func(want float64) {
+		t.Helper()
+		got, _ := queryScalar(t, p, "sum(rate(requests_total[5m]))", from.Add(time.Hour))
+		require.InDelta(t, want, got, 1e-9, "sum of rates")
+	}
+	require.Regexp(t, `(?s)\{tenant_id="default-tenant"\}.*--external-labels=drop.*exit status 1`, combinedOutput("import", dir, "--server", p.url))
+	requireSum(1)
+
+	rules := filepath.Join(t.TempDir(), "rules.yaml")
+	require.NoError(t, os.WriteFile(rules, []byte("- {action: labeldrop, regex: tenant_id}\n"), 0o600))
+	for _, remedy := range []string{"--external-labels=drop", "--relabel=" + rules} {
+		tool(t, "import", dir, "--server", p.url, remedy)
+		requireSum(1)
+	}
+	require.Contains(t, combinedOutput("import", dir, "--server", p.url, "--external-labels=drop", "--block-labels"), "contradict")
+	tool(t, "import", dir, "--server", p.url, "--external-labels=keep")
+	requireSum(2)
+}
+
+func TestImportKeepsBlockLabelsThatTheDestinationHas(t *testing.T) {
+	from, p := bucketStart(), startForImport(t)
+	for _, tenant := range []string{"a", "a", "b"} {
+		dir := t.TempDir()
+		buckettest.Write(t, dir, bucketBlock("A", from, time.Second, 0, 1, "tenant_id", tenant))
+		tool(t, "import", "file://"+dir, "--server", p.url)
+	}
+	got, _ := queryScalar(t, p, `count(requests_total{tenant_id!=""})`, from.Add(time.Hour))
+	require.Equal(t, 2.0, got, "series")
+}
+
+func TestImportOfReceiveBlocksWithWriteOnlyToken(t *testing.T) {
+	dir := t.TempDir()
+	buckettest.Write(t, dir, bucketBlock("A", bucketStart(), 0, 0, 1, "tenant_id", "a"))
+	p, tokens := startWithTokens(t, "")
+	args := []string{"import", dir, "--server", p.url, "--token-file", tokens["writer"]}
+	require.Regexp(t, `(?s)after 0 samples: .*tenant_id.*--read-token-file.*exit status 1`, combinedOutput(args...))
+	require.Contains(t, tool(t, append(args, "--external-labels=drop")...), "960 samples stored")
+}

@@ -35,7 +35,7 @@ func (b *Bucket) Describe(add func(name, value string)) {
 		add("Source", fmt.Sprintf("%d more", len(families)-maxListed))
 	}
 	if b.options.OmitExternalLabels {
-		add("Block labels", "not added (--block-labels)")
+		add("Block labels", "not added")
 	} else if i := slices.IndexFunc(p.blocks, (*block).hasIgnoredLabels); i >= 0 {
 		add("Warning", fmt.Sprintf("block %s has the external labels %s, which the import adds, although Mimir's queries ignore them; "+
 			"to omit them, set --block-labels=false or use --relabel", p.blocks[i].dir, p.blocks[i].external))

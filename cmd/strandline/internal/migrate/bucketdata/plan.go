@@ -116,7 +116,8 @@ func (p *plan) checkMerges(o *Options) error {
 	}
 	for _, blocks := range groupBy(p.blocks, func(b *block) string { return b.tenant }) {
 		if sets := distinct(blocks, func(b *block) string { return b.external.String() }); len(sets) > 1 {
-			return fmt.Errorf("the series of several sets of external labels would be merged (%s); remove --block-labels=false", abbreviate(sets))
+			return fmt.Errorf("the series of several sets of external labels would be merged (%s); "+
+				"remove --block-labels=false or --external-labels=drop, and drop individual labels with --relabel", abbreviate(sets))
 		}
 	}
 	return nil

@@ -217,12 +217,16 @@ func (b *Bucket) load(ctx context.Context, s *step, done func(int64)) (err error
 		b.options.OnStep(fmt.Sprintf("step %d of %d: %s (%s, %s)", s.number, len(b.steps), s,
 			english.Plural(len(s.blocks), "block", ""), humanize.IBytes(uint64(totalSize(s.blocks)))))
 	}
+	b.table, err = b.loadTable(ctx, s, done)
+	return err
+}
+
+func (b *Bucket) loadTable(ctx context.Context, s *step, done func(int64)) (*table, error) {
 	blocks, err := b.cache.load(ctx, s.blocks, done)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	b.table, err = newTable(ctx, s, blocks, &b.options)
-	return err
+	return newTable(ctx, s, blocks, &b.options)
 }
 
 func (s *step) String() string {
