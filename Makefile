@@ -462,6 +462,10 @@ bench-otlp: build peers ## compare OTLP ingestion with VictoriaMetrics, and rate
 bench-files: build ## measure memory while importing line protocol and CSV files of 5 GB; SIZE_MB=N changes the size
 	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB)) $(call save,files)
 
+.PHONY: bench-thanos
+bench-thanos: build ## compare the CPU time of importing one-hour Thanos blocks and their raw data
+	STRANDLINE_BENCH_BINARY=$(CURDIR)/bin/strandline go test ./cmd/strandline -run '^$$' -bench ImportThanos -benchtime 2x
+
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover, re-replication and, as root, one sick node
 	go run ./bench cluster $(call save,cluster)
 

@@ -26,6 +26,10 @@ import (
 
 // TestMain builds the binary under test once.
 func TestMain(m *testing.M) {
+	binary = os.Getenv("STRANDLINE_BENCH_BINARY") // The checks of the tag invariants distort benchmarks.
+	if binary != "" {
+		os.Exit(m.Run())
+	}
 	dir, err := os.MkdirTemp("", "strandline")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -49,7 +53,7 @@ var binary string
 
 // process is a running server.
 type process struct {
-	t    *testing.T
+	t    testing.TB
 	cmd  *exec.Cmd
 	url  string
 	logs *bufio.Scanner
@@ -59,7 +63,7 @@ type process struct {
 var listening = regexp.MustCompile(`msg=listening addr=(\S+)`)
 
 // start runs serve on dir and waits until it is ready.
-func start(t *testing.T, dir string, args ...string) *process {
+func start(t testing.TB, dir string, args ...string) *process {
 	t.Helper()
 	p := &process{t: t, cmd: exec.Command(binary, append([]string{"serve", "--data", dir, "--listen", "127.0.0.1:0"}, args...)...)}
 	stderr, err := p.cmd.StderrPipe()
