@@ -113,12 +113,18 @@ type jsonValues []float64
 
 // MarshalJSON writes the values so that they read back bit for bit.
 func (vs jsonValues) MarshalJSON() ([]byte, error) {
-	b := append(make([]byte, 0, 2+8*len(vs)), '[')
+	return vs.appendTo(make([]byte, 0, 2+8*len(vs))), nil
+}
+
+func (vs jsonValues) appendTo(b []byte) []byte {
+	b = append(b, '[')
 	for i, v := range vs {
 		if i > 0 {
 			b = append(b, ',')
 		}
 		switch bits := math.Float64bits(v); {
+		case !math.Signbit(v) && v < 1e6 && v == math.Trunc(v): // the same text as below, but faster
+			b = strconv.AppendInt(b, int64(v), 10)
 		case math.IsInf(v, 1):
 			b = append(b, `"Infinity"`...)
 		case math.IsInf(v, -1):
@@ -131,7 +137,7 @@ func (vs jsonValues) MarshalJSON() ([]byte, error) {
 			b = strconv.AppendFloat(b, v, 'g', -1, 64)
 		}
 	}
-	return append(b, ']'), nil
+	return append(b, ']')
 }
 
 // UnmarshalJSON reads what MarshalJSON writes, and numbers in strings.
@@ -236,6 +242,9 @@ const lineForm = `expected one object per line, such as {"metric":{"__name__":"u
 func readLine(text []byte) (line jsonLine, err error) {
 	if !utf8.Valid(text) { // encoding/json would put other letters into the labels
 		return line, textfile.ErrEncoding
+	}
+	if plain, ok := readPlainLine(text); ok {
+		return plain, nil
 	}
 	err = json.Unmarshal(text, &line)
 	if _, is := errors.AsType[*json.SyntaxError](err); is {

@@ -151,6 +151,9 @@ func (s *lineSplitter) next(rows int) ([]byte, error) {
 		line.Exemplars = append(line.Exemplars, jsonExemplar{model.UnsortedKeyLabels(e.Labels).Map(), jsonValue(e.Value), &e.T})
 		size += costExemplar + len(e.Labels)
 	}
+	if line.isPlain() {
+		return line.encodePlain()
+	}
 	b, err := json.Marshal(&line)
 	return append(b, '\n'), err
 }
