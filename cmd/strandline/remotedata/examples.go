@@ -17,7 +17,7 @@ const inferenceExamples = 5
 // Their keys include the external labels.
 func (s *Server) ReadRecent(ctx context.Context, example labels.Labels, emit func(*model.Batch) error) error {
 	recent := s.recent()
-	return s.remoteReadOf(ctx, matchersOf(example), recent.from, recent.to, emit)
+	return s.remoteRead(ctx, matchersOf(example), recent.from, recent.to, emit)
 }
 
 // matchersOf returns a matcher for each label. Remote read replaces an equality with an external label by a

@@ -15,7 +15,7 @@ import (
 
 // findExemplars adds a reader for exemplars, if the server has that API.
 func (s *Server) findExemplars(ctx context.Context) {
-	if err := s.exemplars(ctx, 0, 1, discard); err == nil {
+	if err := s.exemplars(ctx, s.o.Match, 0, 1, discard); err == nil {
 		s.readers = append(s.readers, s.exemplars)
 	} else if client.IsTemporary(err) {
 		s.skipped = append(s.skipped, fmt.Errorf("exemplars were skipped: %w", err))
@@ -24,7 +24,7 @@ func (s *Server) findExemplars(ctx context.Context) {
 
 // exemplars reads those of a time. Their series get the external labels, which remote read has added
 // to the same series' samples.
-func (s *Server) exemplars(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+func (s *Server) exemplars(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	var a struct {
 		Data []struct {
 			SeriesLabels labels.Labels
@@ -35,7 +35,7 @@ func (s *Server) exemplars(ctx context.Context, minT, maxT int64, emit func(*mod
 			}
 		}
 	}
-	form := url.Values{"query": {s.selector()}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
+	form := url.Values{"query": {selectorOf(match)}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
 	if err := s.getJSON(ctx, "/api/v1/query_exemplars", form, &a); err != nil {
 		return err
 	}

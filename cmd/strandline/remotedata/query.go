@@ -18,10 +18,10 @@ import (
 
 // queryRaw reads samples with a range selector, which every Prometheus-compatible server supports. The result has no
 // stale markers, and its native histograms have only a count and a sum.
-func (s *Server) queryRaw(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+func (s *Server) queryRaw(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	at := maxT/1000 + 1 // in whole seconds, which every server parses exactly
 	form := url.Values{
-		"query":            {fmt.Sprintf("%s[%dms] offset %dms", s.selector(), maxT-minT+1, at*1000-maxT)},
+		"query":            {fmt.Sprintf("%s[%dms] offset %dms", selectorOf(match), maxT-minT+1, at*1000-maxT)},
 		"time":             {strconv.FormatInt(at, 10)},
 		"partial_response": {"false"}, // for Thanos
 	}

@@ -3,7 +3,11 @@ package remotedata
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
@@ -22,7 +26,21 @@ func (s *Server) Ranges() []model.TimeRange {
 // Read emits the samples of a range, in milliseconds and inclusive, and the exemplars unless Options.SkipExemplars is
 // set. After a temporary failure, it emits samples again. A downsampled half hour can extend beyond the range.
 func (s *Server) Read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-	return readAll(s.readers, func(read reader) error { return s.readRange(ctx, read, minT, maxT, emit) })
+	return s.ReadMatching(ctx, s.o.Match, minT, maxT, emit)
+}
+
+// ReadMatching is Read with other matchers than those of the Options.
+func (s *Server) ReadMatching(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
+	if s.exports { // VictoriaMetrics has no earlier samples.
+		minT = max(minT, 0)
+		maxT = max(maxT, 0)
+	}
+	return readAll(s.readers, func(read reader) error {
+		for _, name := range slices.Sorted(maps.Keys(s.external)) {
+			read = s.byOrigin(read, name)
+		}
+		return s.readRange(ctx, read, match, minT, maxT, emit)
+	})
 }
 
 // ReadMetadata emits the metric metadata, if the server has that API.

@@ -36,11 +36,7 @@ var (
 )
 
 // remoteRead asks for a stream of chunks, and takes samples too.
-func (s *Server) remoteRead(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-	return s.remoteReadOf(ctx, s.o.Match, minT, maxT, emit)
-}
-
-func (s *Server) remoteReadOf(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
+func (s *Server) remoteRead(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	q := &prompb.Query{StartTimestampMs: minT, EndTimestampMs: maxT}
 	for _, m := range match {
 		q.Matchers = append(q.Matchers, &prompb.LabelMatcher{Type: prompb.LabelMatcher_Type(m.Type), Name: m.Name, Value: m.Value})
@@ -167,9 +163,9 @@ func keyOf(dst []byte, ls []prompb.Label) []byte {
 
 // export reads the JSON lines of VictoriaMetrics. Its only NaN is the stale marker, written as null.
 // The request must not set reduce_mem_usage, which bypasses deduplication.
-func (s *Server) export(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+func (s *Server) export(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	emit = trimmed(minT, maxT, emit)
-	return s.get(ctx, "/api/v1/export", exportForm(s.selector(), minT, maxT), func(r io.Reader) error {
+	return s.get(ctx, "/api/v1/export", exportForm(selectorOf(match), minT, maxT), func(r io.Reader) error {
 		return ingest.ParseJSONLinesLimit(r, math.MaxInt32, func(b *model.Batch) error {
 			for k, v := range b.V {
 				if math.IsNaN(v) {
@@ -208,8 +204,8 @@ func trimmed(minT, maxT int64, emit func(*model.Batch) error) func(*model.Batch)
 // toWholeSecond extends the range of a reader to the end that an export uses. VictoriaMetrics deduplicates only
 // within the requested range, so a count and an export agree only if they end at the same time.
 func toWholeSecond(read reader) reader {
-	return func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-		return read(ctx, minT, exportEnd(maxT)*1000, trimmed(minT, maxT, emit))
+	return func(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
+		return read(ctx, match, minT, exportEnd(maxT)*1000, trimmed(minT, maxT, emit))
 	}
 }
 

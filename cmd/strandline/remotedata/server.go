@@ -51,23 +51,24 @@ type Server struct {
 	o            *Options
 	readers      []reader // of samples, then perhaps of exemplars
 	external     map[string]string
-	exports      bool    // samples are read through the VictoriaMetrics export API
-	queries      bool    // they are read with PromQL
-	closedRanges bool    // range selectors include their start
-	windows      []span  // that may contain samples, oldest first
-	opened       int64   // when Open was called, in milliseconds
-	skipped      []error // what Open found that cannot be read
-	configErr    error   // why the external labels could not be read
-	countErr     error   // why a window could not be verified with a query
-	estimated    bool    // the last query read downsampled data
-	lossy        bool    // such data was read as plain samples
+	dropped      []string // names of the external labels that are removed
+	exports      bool     // samples are read through the VictoriaMetrics export API
+	queries      bool     // they are read with PromQL
+	closedRanges bool     // range selectors include their start
+	windows      []span   // that may contain samples, oldest first
+	opened       int64    // when Open was called, in milliseconds
+	skipped      []error  // what Open found that cannot be read
+	configErr    error    // why the external labels could not be read
+	countErr     error    // why a window could not be verified with a query
+	estimated    bool     // the last query read downsampled data
+	lossy        bool     // such data was read as plain samples
 
 	strandline    bool // the server is a Strandline server
 	withoutStarts bool // it is an earlier release, which sent samples without start timestamps
 }
 
-// reader reads what there is between two times, both included.
-type reader func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error
+// reader reads the matching series between two times, both included.
+type reader func(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error
 
 func discard(*model.Batch) error { return nil }
 
@@ -119,7 +120,7 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 }
 
 func (s *Server) detectProtocol(ctx context.Context) error {
-	err := s.remoteRead(ctx, 0, 1, discard)
+	err := s.remoteRead(ctx, s.o.Match, 0, 1, discard)
 	if err == nil {
 		s.readers = []reader{s.verified(s.remoteRead)}
 		return nil
@@ -128,8 +129,8 @@ func (s *Server) detectProtocol(ctx context.Context) error {
 	if status == 0 || client.IsTemporary(err) || status == http.StatusUnauthorized || status == http.StatusForbidden {
 		return err
 	}
-	if exportErr := s.export(ctx, 0, 1, discard); exportErr != nil {
-		if s.o.AllowQueries && !client.IsTemporary(exportErr) && s.queryRaw(ctx, 0, 1, discard) == nil {
+	if exportErr := s.export(ctx, s.o.Match, 0, 1, discard); exportErr != nil {
+		if s.o.AllowQueries && !client.IsTemporary(exportErr) && s.queryRaw(ctx, s.o.Match, 0, 1, discard) == nil {
 			s.readers = []reader{s.queryRaw}
 			s.queries = true
 			return nil
@@ -183,7 +184,7 @@ func (s *Server) Parts() []transfer.Part {
 		parts = append(parts, transfer.Part{
 			Name: name, Size: w.to - w.from + 1,
 			Read: func(ctx context.Context, emit func(*model.Batch) error, _ func(int64)) error {
-				return readAll(s.readers, func(read reader) error { return s.readRange(ctx, read, w.from, w.to, emit) })
+				return s.Read(ctx, w.from, w.to, emit)
 			},
 		})
 	}
@@ -208,9 +209,9 @@ type emitError struct{ error }
 func (e emitError) Unwrap() error { return e.error }
 
 // readRange reads a range. It repeats the read after a failure, and halves a range that the server rejects.
-func (s *Server) readRange(ctx context.Context, read reader, from, to int64, emit func(*model.Batch) error) error {
+func (s *Server) readRange(ctx context.Context, read reader, match []*labels.Matcher, from, to int64, emit func(*model.Batch) error) error {
 	err := s.readPolicy().Run(ctx, func() error {
-		return read(ctx, from, to, func(b *model.Batch) error {
+		return read(ctx, match, from, to, func(b *model.Batch) error {
 			if err := emit(b); err != nil {
 				return emitError{err}
 			}
@@ -221,7 +222,7 @@ func (s *Server) readRange(ctx context.Context, read reader, from, to int64, emi
 		return err
 	}
 	middle := (from + to) / 2
-	return readAll([]span{{from, middle}, {middle + 1, to}}, func(half span) error { return s.readRange(ctx, read, half.from, half.to, emit) })
+	return readAll([]span{{from, middle}, {middle + 1, to}}, func(half span) error { return s.readRange(ctx, read, match, half.from, half.to, emit) })
 }
 
 func isEmitError(err error) bool {

@@ -69,51 +69,55 @@ func (s *Server) recent() span {
 // DropExternalLabels makes the parts omit some of the external labels. A series keeps a label that the server has
 // stored with it, even if the value is the same. It must be called before a part is read.
 func (s *Server) DropExternalLabels(names []string) {
-	if len(names) == 0 {
-		return
-	}
-	for i, read := range s.readers {
-		s.readers[i] = s.withoutExternal(read, names)
-	}
+	s.dropped = append(s.dropped, names...)
 }
 
-func (s *Server) withoutExternal(read reader, names []string) reader {
-	return func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
-		stored := map[string]map[uint64]bool{}
-		for _, name := range names {
-			var err error
-			if stored[name], err = s.seriesThatStore(ctx, name, span{minT, maxT}); err != nil {
-				return err
-			}
+// byOrigin reads the series that store an external label and its value separately from the others. In one response,
+// they could not be distinguished from series to which the server has added the label.
+func (s *Server) byOrigin(read reader, name string) reader {
+	value := s.external[name]
+	if value == "" {
+		return read
+	}
+	return func(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
+		emitOthers := emit
+		isDropped := slices.Contains(s.dropped, name)
+		if isDropped {
+			emitOthers = withoutLabel(name, value, emit)
 		}
-		var series []model.BatchSeries
-		return read(ctx, minT, maxT, func(b *model.Batch) error {
-			series = append(series[:0], b.Series...)
-			for i := range series {
-				x := &series[i]
-				hash := model.HashKey(x.Key)
-				for _, name := range names {
-					if string(model.KeyValue(x.Key, name)) == s.external[name] && !stored[name][hash] {
-						x.Key = model.AppendKeyWithout(nil, x.Key, name)
-					}
-				}
+		storing := slices.Concat(match, matchersOf(labels.FromStrings(name, value)))
+		found := false
+		err := s.eachSeries(ctx, storing, span{minT, maxT}, 1, func(ls labels.Labels) { found = found || ls.Has(name) })
+		if err != nil && (isDropped || !mayBeTooLarge(err)) { // A label that is kept is correct without the list.
+			return err
+		}
+		if !found {
+			return read(ctx, match, minT, maxT, emitOthers)
+		}
+		others := append(slices.Clone(match), labels.MustNewMatcher(labels.MatchNotEqual, name, value))
+		return readAll([]bool{false, true}, func(isStored bool) error {
+			if isStored {
+				return read(ctx, storing, minT, maxT, emit)
 			}
-			changed := *b
-			changed.Series = series
-			return emit(&changed)
+			return read(ctx, others, minT, maxT, emitOthers)
 		})
 	}
 }
 
-// seriesThatStore returns the series that have an external label and its value in storage. It identifies each by the
-// hash of the key that remote read returns.
-func (s *Server) seriesThatStore(ctx context.Context, name string, within span) (map[uint64]bool, error) {
-	hashes := map[uint64]bool{}
-	match := append(slices.Clone(s.o.Match), labels.MustNewMatcher(labels.MatchEqual, name, s.external[name]))
-	err := s.eachSeries(ctx, match, within, 0, func(ls labels.Labels) {
-		hashes[model.HashKey(model.AppendKey(nil, s.withExternal(ls)))] = true
-	})
-	return hashes, err
+// withoutLabel returns a function that removes a label with a value from the series, and passes them to emit.
+func withoutLabel(name, value string, emit func(*model.Batch) error) func(*model.Batch) error {
+	var series []model.BatchSeries
+	return func(b *model.Batch) error {
+		series = append(series[:0], b.Series...)
+		for i, x := range series {
+			if string(model.KeyValue(x.Key, name)) == value {
+				series[i].Key = model.AppendKeyWithout(make([]byte, 0, len(x.Key)), x.Key, name)
+			}
+		}
+		changed := *b
+		changed.Series = series
+		return emit(&changed)
+	}
 }
 
 // withExternal adds the external labels that a series lacks, as remote read does.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	common "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
@@ -29,11 +30,11 @@ func (t *tally) add(b *model.Batch) error {
 // More than the reference is not an error: queries omit stale markers and duplicates, and new samples
 // may arrive in between.
 func (s *Server) verified(read reader) reader {
-	return func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+	return func(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 		var want, got tally
-		switch n, countErr := s.count(ctx, minT, maxT); {
+		switch n, countErr := s.count(ctx, match, minT, maxT); {
 		case countErr != nil:
-			if err := read(ctx, minT, maxT, want.add); err != nil {
+			if err := read(ctx, match, minT, maxT, want.add); err != nil {
 				return err
 			}
 			want.series, s.countErr = 0, countErr
@@ -42,7 +43,7 @@ func (s *Server) verified(read reader) reader {
 		default:
 			want.series = n
 		}
-		err := read(ctx, minT, maxT, func(b *model.Batch) error {
+		err := read(ctx, match, minT, maxT, func(b *model.Batch) error {
 			_ = got.add(b) // never fails
 			return emit(b)
 		})
@@ -62,7 +63,7 @@ func (s *Server) verified(read reader) reader {
 // count returns the number of samples in a range for VictoriaMetrics, and the number of series for
 // other servers. Prometheus cannot count the samples of several metrics in one query, because
 // count_over_time drops the metric name and then rejects the duplicate label sets.
-func (s *Server) count(ctx context.Context, minT, maxT int64) (int64, error) {
+func (s *Server) count(ctx context.Context, match []*labels.Matcher, minT, maxT int64) (int64, error) {
 	query, length := "count(last_over_time(%s[%dms] offset %dms))", maxT-minT+1
 	if s.exports {
 		query = "sum(count_over_time(%s[%dms] offset %dms))"
@@ -71,7 +72,7 @@ func (s *Server) count(ctx context.Context, minT, maxT int64) (int64, error) {
 		length--
 	}
 	at := maxT/1000 + 1 // in whole seconds, which every server parses exactly
-	return s.queryNumber(ctx, fmt.Sprintf(query, s.selector(), length, at*1000-maxT), at)
+	return s.queryNumber(ctx, fmt.Sprintf(query, selectorOf(match), length, at*1000-maxT), at)
 }
 
 // detectClosedRanges finds out whether range selectors include their start, as before Prometheus 3.

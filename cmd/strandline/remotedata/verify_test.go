@@ -140,7 +140,7 @@ func TestShortReadIsRepeated(t *testing.T) {
 		defer server.Close()
 		s := &Server{o: &Options{Client: &client.Client{URL: server.URL}}, exports: true}
 		var got tally
-		require.NoError(t, s.readRange(t.Context(), s.verified(s.export), first, first+hour, got.add))
+		require.NoError(t, s.readRange(t.Context(), s.verified(s.export), s.o.Match, first, first+hour, got.add))
 		require.EqualValues(t, 1, got.samples)
 	}
 }

@@ -68,7 +68,7 @@ func (s *Server) hasSamples(ctx context.Context, minT, maxT int64) (found bool, 
 	if found || err != nil {
 		return found, err
 	}
-	n, err := s.count(ctx, minT, maxT)
+	n, err := s.count(ctx, s.o.Match, minT, maxT)
 	return err == nil && n > 0, nil
 }
 

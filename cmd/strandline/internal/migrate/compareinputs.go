@@ -112,6 +112,12 @@ func (c *comparer) checkExternalLabels(ctx context.Context, external map[string]
 	both := fmt.Sprintf("%s and ignoring (%s) last_over_time(up{%s}[1h])", withLabels, list, strings.Join(unlabeled, ","))
 	stored, storedErr := c.Tested.Instant(ctx, withLabels, time.Now())
 	split, splitErr := c.Tested.Instant(ctx, both, time.Now())
+	if len(split) > 0 {
+		// The servers agree about a target that the other one also stores in both forms. After an error, none is known.
+		original, _ := c.Reference.Instant(ctx, both, time.Now())
+		known := byName(original, nil)
+		split = slices.DeleteFunc(split, func(s client.Series) bool { return known[client.SeriesName(s.Metric)] != nil })
+	}
 	switch err := cmp.Or(storedErr, splitErr); {
 	case err != nil:
 		fmt.Fprintln(errOut, "note: cannot check whether the external labels split series:", err)
