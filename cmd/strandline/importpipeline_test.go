@@ -106,7 +106,11 @@ func TestImportWithWriteOnlyToken(t *testing.T) {
 	source.postLines(scrapeLine(`"__name__":"m"`, twoHoursAgo(), 3))
 	destination, tokens := startWithTokens(t, "")
 	writer, admin := tokens["writer"], tokens["admin"]
-	args := []string{"--from", source.url, "--server", destination.url, "--token-file"}
+	earlierRelease := proxyTo(t, destination.url, func(r *http.Request) int {
+		r.Header.Del("X-Strandline-Skip-Overlap")
+		return 0
+	})
+	args := []string{"--from", source.url, "--server", earlierRelease, "--token-file"}
 
 	require.Regexp(t, `(?s)Warning: +the destination cannot be read.*note: overlaps and label conflicts were not checked.*3 samples stored`,
 		mustImport(t, append(args, writer)...))
@@ -115,6 +119,45 @@ func TestImportWithWriteOnlyToken(t *testing.T) {
 	out, ok := importOutput(append(args, writer, "--overlap=skip")...)
 	require.False(t, ok, out)
 	require.Contains(t, out, "cannot check the destination for overlapping samples")
+}
+
+func TestServerSkipsOverlapForWriteToken(t *testing.T) {
+	p, tokens := startWithTokens(t, "")
+	first := twoHoursAgo()
+	const metric = `"__name__":"up","instance":"a"`
+	for team, selector := range map[string]string{"": `up{team=""}`, "team-": `up{team="a"}`} {
+		importLines := func(lines string, flags ...string) string {
+			return mustImport(t, append(flags, "--server", p.url, "--token-file", tokens[team+"writer"], tempFile(t, "samples.jsonl", lines))...)
+		}
+		requireStored := func(want string) {
+			out := tool(t, "query", "--server", p.url, "--token-file", tokens["admin"], "count_over_time("+selector+"[1d]) == "+want)
+			require.Contains(t, out, `instance="a"`, "expected %s samples of %s", want, selector)
+		}
+		importLines(scrapeLine(metric, first.Add(59*15*time.Second+7*time.Second), 50))
+		require.Regexp(t, `(?s)skipped 10 samples.*\n0 samples stored`, importLines(scrapeLine(metric, first.Add(20*time.Minute), 10)))
+		history := scrapeLine(metric, first, 100)
+		for range 2 {
+			require.Regexp(t, `(?s)skipped 40 samples.*\n60 samples stored`, importLines(history))
+			requireStored("110")
+		}
+		outOfOrder := scrapeLine(`"__name__":"other"`, first, 1) + scrapeLine(metric, first.Add(time.Second), 10)
+		require.Regexp(t, `(?s)skipped 80 samples`, importLines(history+outOfOrder+history))
+		requireStored("120")
+		importLines(history, "--overlap=keep")
+		requireStored("160")
+	}
+}
+
+func TestOwnLabelThatEqualsAnExternalLabel(t *testing.T) {
+	source := startForImport(t, "--external-labels=region=eu,site=here")
+	destination := startForImport(t, "--external-labels=region=eu,site=here")
+	first := time.Now().Add(-30 * time.Minute)
+	source.postLines(scrapeLine(`"__name__":"up","region":"eu"`, first, 10), scrapeLine(`"__name__":"up"`, first.Add(5*time.Minute), 20),
+		scrapeLine(`"__name__":"up","region":"us"`, first, 30))
+	mustImport(t, "--from", source.url, "--server", destination.url)
+	require.Equal(t, source.samplesBySeries(), destination.samplesBySeries())
+	require.Contains(t, tool(t, "compare", "--samples", "--server", destination.url, "--with", source.url), "60 samples match")
+	require.Contains(t, mustImport(t, "--from", source.url, "--server", startForImport(t).url, "--external-labels=keep"), "60 samples stored")
 }
 
 func TestImportChecksOverlapsWithReadToken(t *testing.T) {

@@ -86,6 +86,7 @@ type Handler struct {
 	teamLabelReserved atomic.Bool
 
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
+	overlaps    atomic.Pointer[overlapDetector] // nil until DetectOverlaps
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.
@@ -159,12 +160,14 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 	var res model.AppendResult
 	if err == nil {
 		err = h.serve(ctx, false, func(r *Request) (err error) {
+			r.overlap.requested = len(ctx.Request.Header.Peek(headerSkipOverlap)) > 0
 			res, err = h.write(r, p, ctx.PostBody())
 			r.stored = res.Samples + res.Histograms
 			// A 2.0 sender treats everything that is not reported as written as a failure.
 			res.Samples += r.dropped.Samples
 			res.Histograms += r.dropped.Histograms
 			res.Exemplars += r.dropped.Exemplars
+			r.overlap.report(&ctx.Response.Header, &res)
 			return err
 		})
 	}

@@ -39,6 +39,7 @@ type Request struct {
 	stringFields  int   // of line protocol
 
 	rejectedExemplars int
+	overlap           skippedOverlap
 
 	beforeRules, afterRules policyStage // see setPolicy
 	teamLabel               policyStage // see rejectTeamLabel

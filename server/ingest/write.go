@@ -64,7 +64,10 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 		return res, err
 	}
 
-	// 7. Samples that replace estimates (downsampled.go).
+	// 7. Samples that overlap with stored ones (overlap.go) or replace estimates (downsampled.go).
+	if err := r.skipOverlap(ctx, w); err != nil {
+		return res, err
+	}
 	r.replaced += h.replacedEstimates(ctx, w.Batch)
 
 	// 8. The client's series quota, and the storage (client.go).

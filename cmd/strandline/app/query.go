@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/config"
@@ -27,6 +28,9 @@ func queryOptions(c *config.Config, log *slog.Logger) *query.Options {
 func (s *services) startQueryEngine() (err error) {
 	s.reader = s.store.reader()
 	s.front.ingest.ReportEstimates(s.reader, s.store.db.DownsampledBefore, s.store.db.KeepLateSamples)
+	s.front.ingest.DetectOverlaps(s.reader, overlap.Margin, func(written, stored []int64) func(int64) bool {
+		return overlap.NewCoverage(written, stored, nil).Covers
+	})
 	if label := s.env.cfg.ReplicaLabel; label != "" {
 		pairs := query.NewPairReader(s.reader, label)
 		registerPairMetrics(s.env.reg, pairs)

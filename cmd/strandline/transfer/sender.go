@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -45,11 +47,18 @@ type Sender struct {
 	ended    sync.WaitGroup // goroutines of the lanes
 	closing  sync.Once
 	sent     sync.WaitGroup // requests in flight
-	mu       struct {
+
+	// sentPeriods is nil until SkipOverlap, which adds a second half to lanes for the samples that the server checks.
+	sentPeriods *overlap.SeriesCache[sentPeriod]
+	flushes     int
+
+	mu struct {
 		sync.Mutex
 		stored, refused int
 		dropped, merged int      // by relabeling
 		replaced        int      // estimates
+		skipped         int      // as overlapping
+		overlapStart    int64    // the oldest timestamp of those
 		rejections      int      // requests that were rejected in part
 		reasons         []string // the first few
 	}
@@ -70,12 +79,21 @@ func NewSender(ctx context.Context, o Options) *Sender {
 	}
 	s := &Sender{client: c, importer: remotewrite.NewImporter(c, cmp.Or(o.Patience, c.Patience()), o.History)}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	for range cmp.Or(o.Lanes, 4) {
-		l := &lane{filling: new(remotewrite.Buffer), sending: new(remotewrite.Buffer), out: make(chan *remotewrite.Buffer)}
+	s.mu.overlapStart = math.MaxInt64
+	s.addLanes(cmp.Or(o.Lanes, 4), false)
+	return s
+}
+
+func (s *Sender) addLanes(n int, skipOverlap bool) {
+	for range n {
+		l := &lane{
+			filling: &remotewrite.Buffer{SkipOverlap: skipOverlap},
+			sending: &remotewrite.Buffer{SkipOverlap: skipOverlap},
+			out:     make(chan *remotewrite.Buffer),
+		}
 		s.lanes = append(s.lanes, l)
 		s.ended.Go(func() { s.deliver(l.out) })
 	}
-	return s
 }
 
 // Close discards the samples that have not been flushed. It may be called more than once.
@@ -137,11 +155,14 @@ func (s *Sender) rejections() int {
 // Send copies a batch to the requests, and starts those that are full.
 func (s *Sender) Send(b *model.Batch) error {
 	for _, rest := range b.Series {
-		l := s.lanes[model.HashKey(rest.Key)%uint64(len(s.lanes))]
-		for l.filling.Add(b, &rest); l.filling.Full(); l.filling.Add(b, &rest) {
-			if err := s.start(l); err != nil {
-				return err
-			}
+		var err error
+		if s.sentPeriods == nil {
+			err = s.add(s.lanes, b, rest)
+		} else {
+			err = s.addChecked(b, rest)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	first := s.lanes[0]
@@ -155,6 +176,17 @@ func (s *Sender) Send(b *model.Batch) error {
 		}
 	}
 	return context.Cause(s.ctx)
+}
+
+// add copies a series to one of some lanes.
+func (s *Sender) add(lanes []*lane, b *model.Batch, rest model.BatchSeries) error {
+	l := lanes[model.HashKey(rest.Key)%uint64(len(lanes))]
+	for l.filling.Add(b, &rest); l.filling.Full(); l.filling.Add(b, &rest) {
+		if err := s.start(l); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // start passes the buffer of a lane to its goroutine.
@@ -182,6 +214,7 @@ func (s *Sender) Flush() error {
 		}
 	}
 	s.sent.Wait()
+	s.flushes++
 	return context.Cause(s.ctx)
 }
 
@@ -205,6 +238,10 @@ func (s *Sender) record(r *remotewrite.ImportResult) {
 	s.mu.dropped += r.Dropped
 	s.mu.merged += r.Merged
 	s.mu.replaced += r.Replaced
+	s.mu.skipped += r.Skipped
+	if r.Skipped > 0 {
+		s.mu.overlapStart = min(s.mu.overlapStart, r.OverlapStart)
+	}
 	s.mu.rejections += len(r.Reasons)
 	s.mu.reasons = append(s.mu.reasons, r.Reasons[:min(len(r.Reasons), maxReasons-len(s.mu.reasons))]...)
 }

@@ -95,6 +95,7 @@ func (o *ImportOptions) SourceType() SourceType {
 type importer struct {
 	*ImportOptions
 	console Console
+	sender  *transfer.Sender
 	reader  *client.Client // reads from the destination
 
 	rules     []*relabel.Config
@@ -118,6 +119,7 @@ func Import(ctx context.Context, console Console, o *ImportOptions) error {
 	}
 	s := transfer.NewSender(ctx, transfer.Options{Client: o.Destination, History: true})
 	defer s.Close()
+	m.sender = s
 	name := o.Source
 	var notes []string
 	var err error
@@ -150,6 +152,11 @@ func (m *importer) report(ctx context.Context, s *transfer.Sender, name string, 
 	}
 	if n := s.Dropped(); n > 0 {
 		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were")))
+	}
+	if n := s.Skipped(); n > 0 {
+		omitted += n
+		notes = append(notes, fmt.Sprintf("the server skipped %s from periods in which it has its own samples of the series; --overlap=keep stores them too",
+			english.Plural(n, "sample", "")))
 	}
 	var merged error
 	if n := s.Merged(); n > 0 {

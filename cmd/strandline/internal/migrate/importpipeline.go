@@ -91,7 +91,7 @@ func (m *importer) openPipeline(ctx context.Context, kind sourceKind) error {
 		CountOverlap: m.DryRun,
 	}
 	if m.DryRun || kind == sourceDatabase || o.SkipOverlap || o.Bounds == importplan.BoundsAuto {
-		if err := m.openDestination(ctx, kind); err != nil {
+		if err := m.openDestination(ctx, kind, o.SkipOverlap); err != nil {
 			return err
 		}
 	}
@@ -100,8 +100,8 @@ func (m *importer) openPipeline(ctx context.Context, kind sourceKind) error {
 	return nil
 }
 
-// openDestination sets m.existing if it can be read. Otherwise, it fails or records a warning.
-func (m *importer) openDestination(ctx context.Context, kind sourceKind) error {
+// openDestination sets m.existing if it can be read. Otherwise, it lets the server skip the overlap, fails, or records a warning.
+func (m *importer) openDestination(ctx context.Context, kind sourceKind, skipOverlap bool) error {
 	d, err := importplan.OpenDestination(ctx, m.reader)
 	var written, read *scope.Scope
 	if err == nil {
@@ -114,6 +114,13 @@ func (m *importer) openDestination(ctx context.Context, kind sourceKind) error {
 		d.Rules, _ = m.relabelRules(ctx) // Without them, the series that they change are not found.
 		m.existing = d
 		return m.applyScope(written, read)
+	}
+	if skipOverlap && !m.DryRun && m.ReadTokenFile == "" && client.StatusOf(err) == http.StatusForbidden {
+		supported, probeErr := m.sender.SkipOverlap()
+		if supported || probeErr != nil {
+			m.notes = append(m.notes, "label conflicts were not checked, because the credentials cannot read; to check them, set --read-token-file")
+			return probeErr
+		}
 	}
 	checksByDefault := kind == sourceDatabase && m.Overlap == "" && !m.DryRun
 	if m.ReadTokenFile != "" || m.Overlap == choiceSkip && !m.DryRun || checksByDefault && !errors.Is(err, importplan.ErrUnreadable) {

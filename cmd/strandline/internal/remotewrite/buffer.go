@@ -14,6 +14,9 @@ const importSamples = 20_000
 // Buffer collects copies of samples and metadata from many batches for one request of an Importer. The zero value is
 // empty. A Buffer must not be copied, and is not safe for concurrent use.
 type Buffer struct {
+	// SkipOverlap makes the server skip the periods in which it has its own samples of a series. Reset keeps it.
+	SkipOverlap bool
+
 	batch  model.Batch
 	labels []byte  // the memory of the keys and exemplar labels in batch
 	size   request // counts the contents; its series are scratch space

@@ -11,3 +11,6 @@ var ErrUnconfirmed = errors.New("did not confirm that it stored the samples, so 
 
 // ErrNoSummaries means that the receiver of an Importer does not support downsampled data.
 var ErrNoSummaries = errors.New("the server does not support importing downsampled data")
+
+// errOverlapStored means that a server has ignored Buffer.SkipOverlap.
+var errOverlapStored = errors.New("the server did not check for overlapping samples: upgrade all nodes, or set --read-token-file")

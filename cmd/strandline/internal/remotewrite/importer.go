@@ -15,10 +15,15 @@ import (
 
 // Headers with which Strandline reports what has happened to the written samples.
 const (
-	headerDropped  = "X-Strandline-Samples-Dropped"
-	headerMerged   = "X-Strandline-Samples-Merged"
-	headerReplaced = "X-Strandline-Estimates-Replaced"
+	headerDropped      = "X-Strandline-Samples-Dropped"
+	headerMerged       = "X-Strandline-Samples-Merged"
+	headerReplaced     = "X-Strandline-Estimates-Replaced"
+	headerSkipped      = "X-Strandline-Samples-Skipped"
+	headerOverlapStart = "X-Strandline-Overlap-Start"
 )
+
+// headerSkipOverlap is the request header for Buffer.SkipOverlap.
+const headerSkipOverlap = "X-Strandline-Skip-Overlap"
 
 // flushPatience is how long a request is retried while the server must flush imported series, which can wait for other flushes.
 const flushPatience = time.Hour
@@ -32,6 +37,8 @@ type ImportResult struct {
 	Stored, Rejected int
 	Dropped, Merged  int      // by relabeling
 	Replaced         int      // estimates in downsampled data
+	Skipped          int      // because of Buffer.SkipOverlap
+	OverlapStart     int64    // the oldest timestamp of those, if there are any
 	Reasons          []string // one per request that was rejected in part
 }
 
@@ -67,7 +74,7 @@ func (m *Importer) Send(ctx context.Context, f *Buffer) (ImportResult, error) {
 	whole.batch = &f.batch
 	whole.series = f.batch.Series
 	err = m.sender.sendOrHalve(&whole, func(r *request) (*response, error) {
-		res, err := m.post(ctx, r)
+		res, err := m.post(ctx, r, f.SkipOverlap)
 		if err != nil || mustHalve(r, res) {
 			return res, err
 		}
@@ -85,13 +92,22 @@ func (m *Importer) Confirm(ctx context.Context) error {
 	return nil
 }
 
+// CanSkipOverlap reports whether the server supports Buffer.SkipOverlap.
+func (m *Importer) CanSkipOverlap(ctx context.Context) (bool, error) {
+	res, err := m.post(ctx, &request{}, true)
+	if errors.Is(err, errOverlapStored) {
+		return false, nil
+	}
+	return err == nil && res.accepted(), err
+}
+
 // post uses 1.0, which is cheaper, unless the request has start timestamps or summaries. Only the response to a 2.0
 // request shows whether the server has understood the summaries.
-func (m *Importer) post(ctx context.Context, r *request) (*response, error) {
+func (m *Importer) post(ctx context.Context, r *request, skipOverlap bool) (*response, error) {
 	if r.summaries > 0 || r.startTimestamps() > 0 {
-		return m.postAs(ctx, r, format{protocol: V2, summaries: r.summaries > 0})
+		return m.postAs(ctx, r, format{protocol: V2, summaries: r.summaries > 0, skipOverlap: skipOverlap})
 	}
-	return m.postAs(ctx, r, format{protocol: V1})
+	return m.postAs(ctx, r, format{protocol: V1, skipOverlap: skipOverlap})
 }
 
 func (m *Importer) postAs(ctx context.Context, r *request, f format) (*response, error) {
@@ -99,6 +115,8 @@ func (m *Importer) postAs(ctx context.Context, r *request, f format) (*response,
 	switch {
 	case err != nil:
 		return nil, err
+	case f.skipOverlap && res.accepted() && res.header.Get(headerSkipped) == "":
+		return nil, errOverlapStored
 	case f.protocol == V2 && res.accepted() && !res.counted: // A receiver that supports only 1.0 may decode it as an empty request.
 		return nil, fmt.Errorf("%s %w", client.Redact(m.sender.o.URL), ErrUnconfirmed)
 	case f.summaries && res.code == http.StatusUnsupportedMediaType:
@@ -124,7 +142,12 @@ func (r *ImportResult) add(res *response, sent int) error {
 	default:
 		return res.statusError()
 	}
-	r.Stored += written - count(headerDropped)
+	start, err := strconv.ParseInt(res.header.Get(headerOverlapStart), 10, 64)
+	if err == nil && (r.Skipped == 0 || start < r.OverlapStart) {
+		r.OverlapStart = start
+	}
+	r.Skipped += count(headerSkipped)
+	r.Stored += written - count(headerDropped) - count(headerSkipped)
 	r.Rejected += sent - written
 	r.Dropped += count(headerDropped)
 	r.Merged += count(headerMerged)

@@ -43,7 +43,8 @@ func (r *response) statusError() error {
 type format struct {
 	protocol Protocol
 	// summaries marks downsampled data, so that a receiver that would store it as exemplars rejects the request.
-	summaries bool
+	summaries   bool
+	skipOverlap bool // see Buffer.SkipOverlap
 }
 
 // lacksV2 reports whether the response to a 2.0 request shows that the receiver has not understood it.
@@ -132,6 +133,9 @@ func setHeaders(h http.Header, f format, attempt int) {
 	}
 	if f.summaries {
 		h.Set("Content-Type", "application/x-protobuf;proto=strandline.downsampled.io.prometheus.write.v2.Request")
+	}
+	if f.skipOverlap {
+		h.Set(headerSkipOverlap, "1")
 	}
 	if attempt > 0 {
 		h.Set("Retry-Attempt", strconv.Itoa(attempt))

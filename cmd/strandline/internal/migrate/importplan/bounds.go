@@ -24,6 +24,9 @@ const (
 	BoundsFloat BoundFormat = "float" // convert all values
 )
 
+// BoundsFollow converts a value to any format in which the destination has the same number for the same metric.
+const BoundsFollow BoundFormat = "follow"
+
 // boundConverter applies a BoundFormat.
 type boundConverter struct {
 	format      BoundFormat
@@ -54,7 +57,7 @@ func boundOf(key []byte) (bound labels.Label, ok bool) {
 // convert returns the key of a series that has a bound.
 func (c *boundConverter) convert(ctx context.Context, key []byte, bound labels.Label) ([]byte, error) {
 	float, ok := floatFormat(bound.Value)
-	if !ok || float == bound.Value {
+	if !ok || float == bound.Value && c.format != BoundsFollow {
 		return key, nil
 	}
 	metric := string(model.KeyValue(key, metricName))
@@ -64,6 +67,8 @@ func (c *boundConverter) convert(ctx context.Context, key []byte, bound labels.L
 			return nil, fmt.Errorf("cannot read the values of %s from the destination: %w", bound.Name, err)
 		}
 		switch {
+		case c.format == BoundsFollow:
+			return followFormat(key, bound, float, stored), nil
 		case len(stored) == 0 && c.format == BoundsAuto:
 			c.undecided[metric] = true
 			return key, nil
@@ -78,6 +83,19 @@ func (c *boundConverter) convert(ctx context.Context, key []byte, bound labels.L
 	return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Set(bound.Name, float).Labels()), nil
 }
 
+// followFormat changes a bound if the stored values have its number, which is given in the float format, only in another format.
+func followFormat(key []byte, bound labels.Label, float string, stored []string) []byte {
+	if slices.Contains(stored, bound.Value) {
+		return key
+	}
+	for _, text := range stored {
+		if other, ok := floatFormat(text); ok && other == float {
+			return model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Set(bound.Name, text).Labels())
+		}
+	}
+	return key
+}
+
 // floatFormat returns a number as scraping stores it. ok is false if the text is not a number.
 func floatFormat(text string) (float string, ok bool) {
 	number, err := strconv.ParseFloat(text, 64)
@@ -90,7 +108,7 @@ func (c *boundConverter) storedValues(ctx context.Context, metric, name string) 
 	if known || c.destination == nil {
 		return values, nil
 	}
-	values, err := c.destination.labelValues(ctx, metric, name)
+	values, err := c.destination.LabelValues(ctx, selectorOf(labels.FromStrings(metricName, metric)), name)
 	if err == nil {
 		c.stored[metric] = values
 	}

@@ -9,6 +9,7 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -23,8 +24,8 @@ const (
 // It compares the metric up, because that has exactly one series per target.
 type conflictCheck struct {
 	destination *Destination
-	imported    seriesCache[struct{}] // all up series of the import
-	newest      []target              // the destination is most likely to have these
+	imported    overlap.SeriesCache[struct{}] // all up series of the import
+	newest      []target                      // the destination is most likely to have these
 }
 
 type target struct {
@@ -43,7 +44,7 @@ func (c *conflictCheck) add(b *model.Batch, x *model.BatchSeries) {
 		return
 	}
 	t := target{model.HashKey(key), model.KeyLabels(key), b.T[x.To-1]}
-	c.imported.put(t.hash, struct{}{})
+	c.imported.Put(t.hash, struct{}{})
 	c.newest = slices.DeleteFunc(c.newest, func(old target) bool { return old.hash == t.hash })
 	c.newest = append(c.newest, t)
 	slices.SortStableFunc(c.newest, func(a, b target) int { return cmp.Compare(b.newest, a.newest) })
@@ -58,7 +59,7 @@ func (c *conflictCheck) find(ctx context.Context) (conflicts []string, err error
 			return nil, err
 		}
 		for _, stored := range list {
-			if _, ours := c.imported.get(model.HashKey(model.AppendKey(nil, stored))); ours {
+			if _, ours := c.imported.Get(model.HashKey(model.AppendKey(nil, stored))); ours {
 				continue
 			}
 			if text := describeConflict(t.labels, stored); text != "" && !slices.Contains(conflicts, text) {

@@ -40,7 +40,10 @@ type Destination struct {
 	Rules []*relabel.Config
 	// ScopeLabels are added by the server to the written series that lack them.
 	ScopeLabels labels.Labels
+	// IgnoredLabels are not compared when the counterparts of a series are searched.
+	IgnoredLabels []string
 
+	searched     span // for series and label values
 	client       *client.Client
 	external     map[string]string
 	replicaLabel string
@@ -51,7 +54,7 @@ type Destination struct {
 // OpenDestination reads the settings of a server and finds its oldest sample. It must be called before the import sends anything.
 // The error wraps ErrUnreadable unless the server is unreachable or has failed temporarily.
 func OpenDestination(ctx context.Context, c *client.Client) (*Destination, error) {
-	d := &Destination{client: c}
+	d := &Destination{client: c, searched: allTime()}
 	err := d.findOldest(ctx)
 	if err == nil {
 		err = d.readSettings(ctx)
@@ -63,6 +66,20 @@ func OpenDestination(ctx context.Context, c *client.Client) (*Destination, error
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	return nil, err
+}
+
+// NewReceiver returns the Destination for any server with a Prometheus query API. It cannot be used to find overlaps.
+// Only the series of the last week are searched, because some servers limit the time range of a request.
+func NewReceiver(c *client.Client) *Destination {
+	now := time.Now()
+	return &Destination{client: c, searched: span{now.AddDate(0, 0, -7).UnixMilli(), now.UnixMilli()}}
+}
+
+// ReplicaLabel returns the replica-label of a server, or the default if its settings cannot be read.
+func ReplicaLabel(ctx context.Context, c *client.Client) (string, error) {
+	d := Destination{client: c}
+	err := d.readSettings(ctx)
+	return d.replicaLabel, err
 }
 
 // Oldest returns a time, in Unix milliseconds, before which the server had no samples when it was opened.
@@ -126,14 +143,17 @@ func (d *Destination) hasSamples(ctx context.Context, within span) (bool, error)
 
 // series returns some of the series that match a selector.
 func (d *Destination) series(ctx context.Context, selector string) (list []labels.Labels, err error) {
-	form := url.Values{"match[]": {selector}, "limit": {strconv.Itoa(maxListedSeries)}}
+	form := rangeForm(d.searched)
+	form.Set("match[]", selector)
+	form.Set("limit", strconv.Itoa(maxListedSeries))
 	err = d.getData(ctx, "/api/v1/series", form, &list)
 	return list, err
 }
 
-// labelValues returns the values of a label in the series of a metric. The label name must be safe in a URL path.
-func (d *Destination) labelValues(ctx context.Context, metric, name string) (values []string, err error) {
-	form := url.Values{"match[]": {selectorOf(labels.FromStrings(metricName, metric))}}
+// LabelValues returns the values of a label in the series that match a selector. The label name must be safe in a URL path.
+func (d *Destination) LabelValues(ctx context.Context, selector, name string) (values []string, err error) {
+	form := rangeForm(d.searched)
+	form.Set("match[]", selector)
 	err = d.getData(ctx, "/api/v1/label/"+name+"/values", form, &values)
 	return values, err
 }

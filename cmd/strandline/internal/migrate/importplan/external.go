@@ -71,6 +71,28 @@ func DecideExternalLabels(ctx context.Context, d *Destination, source *Source) (
 	return decisions, nil
 }
 
+// Usage counts the example series that the destination has with an external label and without it.
+type Usage struct {
+	labels.Label
+	Examples, With, Without int
+}
+
+// FindUsage returns the Usage of each external label, sorted by name.
+func FindUsage(ctx context.Context, d *Destination, source *Source) (all []Usage, err error) {
+	counterparts, err := findCounterparts(ctx, d, source)
+	if err != nil {
+		return nil, err
+	}
+	labels.FromMap(source.External).Range(func(l labels.Label) {
+		e := evidence{label: l}
+		for i, example := range source.Examples {
+			e.count(example, counterparts[i])
+		}
+		all = append(all, Usage{Label: l, Examples: e.examples, With: e.with, Without: e.without})
+	})
+	return all, nil
+}
+
 // findCounterparts returns for each example the destination's series that differ from it only by external labels.
 func findCounterparts(ctx context.Context, d *Destination, source *Source) ([][]labels.Labels, error) {
 	counterparts := make([][]labels.Labels, len(source.Examples))
@@ -87,7 +109,10 @@ func findCounterparts(ctx context.Context, d *Destination, source *Source) ([][]
 		if err != nil {
 			return nil, err
 		}
-		counterparts[i] = slices.DeleteFunc(list, func(ls labels.Labels) bool { return !difference(difference(ls, stored), external).IsEmpty() })
+		counterparts[i] = slices.DeleteFunc(list, func(ls labels.Labels) bool {
+			added := labels.NewBuilder(difference(ls, stored)).Del(d.IgnoredLabels...).Labels()
+			return !difference(added, external).IsEmpty()
+		})
 	}
 	return counterparts, nil
 }

@@ -55,7 +55,7 @@ func (f *overlapFilter) finding() Finding {
 	}
 	text := fmt.Sprintf("the destination has its own samples of %d series between %s, so the import ", f.series, model.Span(f.period.from, f.period.to))
 	samples := english.Plural(f.samples, "sample", "")
-	if f.progress.evicted {
+	if f.progress.Evicted {
 		samples += ", which can include out-of-order samples, because the import has too many series to track (select fewer with --match)"
 	}
 	if f.skip {

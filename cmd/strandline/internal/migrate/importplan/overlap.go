@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -24,7 +25,7 @@ type overlapFilter struct {
 	held        []*model.Batch // one series each, in the order of arrival
 	heldSamples int
 	times       []int64 // reused by add
-	progress    seriesCache[seriesProgress]
+	progress    overlap.SeriesCache[seriesProgress]
 
 	samples, series int  // that overlap
 	period          span // of these samples
@@ -41,7 +42,7 @@ type seriesProgress struct {
 type lookup struct {
 	key            []byte // in the destination
 	source, stored []int64
-	coverage       *coverage
+	coverage       *overlap.Coverage
 }
 
 // add emits a batch, or holds it back until flush if it may overlap.
@@ -92,7 +93,7 @@ func (f *overlapFilter) flush(ctx context.Context, emit func(*model.Batch) error
 	}
 	for i, b := range held {
 		var err error
-		if l := byPosition[i]; f.skip && l != nil && slices.ContainsFunc(l.source, l.coverage.covers) {
+		if l := byPosition[i]; f.skip && l != nil && slices.ContainsFunc(l.source, l.coverage.Covers) {
 			err = emitUncovered(b, l.coverage, emit)
 		} else {
 			err = emit(b)
@@ -134,8 +135,7 @@ func (f *overlapFilter) prepare(held []*model.Batch) (byHash map[uint64]*lookup,
 
 // searched returns the time range of the stored samples that can affect the coverage of the source's samples.
 func (l *lookup) searched() span {
-	const margin = 2 * maxInterval
-	return span{l.source[0] - margin, l.source[len(l.source)-1] + margin}
+	return span{l.source[0] - overlap.Margin, l.source[len(l.source)-1] + overlap.Margin}
 }
 
 // readStored sets the timestamps that the destination has.
@@ -173,14 +173,14 @@ const maxQueryTime = 1 << 43
 
 // compare computes the coverage of a series, and records its result.
 func (f *overlapFilter) compare(hash uint64, l *lookup) {
-	progress, known := f.progress.get(hash)
+	progress, known := f.progress.Get(hash)
 	if !known {
 		progress.imported = noTime()
 	}
 	slices.Sort(l.stored)
-	l.coverage = newCoverage(l.source, slices.Compact(l.stored), progress.imported.contains)
+	l.coverage = overlap.NewCoverage(l.source, slices.Compact(l.stored), progress.imported.contains)
 	for _, t := range l.source {
-		covered := l.coverage.covers(t)
+		covered := l.coverage.Covers(t)
 		if covered {
 			f.samples++
 			f.period = f.period.with(t)
@@ -194,13 +194,13 @@ func (f *overlapFilter) compare(hash uint64, l *lookup) {
 			progress.imported = progress.imported.with(t)
 		}
 	}
-	f.progress.put(hash, progress)
+	f.progress.Put(hash, progress)
 }
 
 // emitUncovered emits the samples of a batch with one series that do not overlap. A downsampled half hour cannot be
 // divided, so it is omitted only if all of it overlaps.
-func emitUncovered(b *model.Batch, c *coverage, emit func(*model.Batch) error) error {
-	uncovered := func(t int64) bool { return !c.covers(t) }
+func emitUncovered(b *model.Batch, c *overlap.Coverage, emit func(*model.Batch) error) error {
+	uncovered := func(t int64) bool { return !c.Covers(t) }
 	series := transfer.Series{Key: b.Series[0].Key}
 	for k, t := range b.T {
 		if uncovered(t) {

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,7 +25,7 @@ func relabelKey(key []byte, rules []*relabel.Config) []byte {
 // mergeCheck detects that two source series get the same labels and have samples in the same period.
 // Series that follow each other can be merged, which is the purpose of renaming.
 type mergeCheck struct {
-	origins seriesCache[origin] // by the hash of the new key
+	origins overlap.SeriesCache[origin] // by the hash of the new key
 }
 
 // origin is the source series that was most recently stored under a key.
@@ -40,7 +41,7 @@ func (c *mergeCheck) add(source, key []byte, period span) error {
 	}
 	hash := model.HashKey(key)
 	next := origin{model.HashKey(source), period}
-	switch last, known := c.origins.get(hash); {
+	switch last, known := c.origins.Get(hash); {
 	case known && last.hash == next.hash:
 		next.period = period.union(last.period)
 	case known && last.period.overlaps(period):
@@ -48,6 +49,6 @@ func (c *mergeCheck) add(source, key []byte, period span) error {
 			"keep a label that distinguishes them, drop one of them with --relabel, or allow the merge with --overlap=keep",
 			model.KeyLabels(key).String(), model.KeyLabels(source).String())
 	}
-	c.origins.put(hash, next)
+	c.origins.Put(hash, next)
 	return nil
 }

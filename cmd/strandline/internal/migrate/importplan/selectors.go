@@ -23,10 +23,13 @@ const (
 	maxListMatchers = 2
 )
 
-// selectorOf returns a selector for the series that have all the labels.
+// selectorOf returns a selector for the series that have all the labels. It quotes a name only if necessary, because
+// Prometheus 2 and older releases of VictoriaMetrics reject that.
 func selectorOf(ls labels.Labels) string {
 	var matchers []string
-	ls.Range(func(l labels.Label) { matchers = append(matchers, fmt.Sprintf("%q=%q", l.Name, l.Value)) })
+	ls.Range(func(l labels.Label) {
+		matchers = append(matchers, labels.MustNewMatcher(labels.MatchEqual, l.Name, l.Value).String())
+	})
 	return "{" + strings.Join(matchers, ",") + "}"
 }
 

@@ -1,4 +1,4 @@
-package importplan
+package overlap
 
 import (
 	"slices"
@@ -18,7 +18,7 @@ func every(step, first, last int64) (times []int64) {
 func TestCoverage(t *testing.T) {
 	for name, c := range map[string]struct {
 		source, stored, covered []int64
-		imported                span
+		imported                func(int64) bool
 	}{
 		"empty destination":      {source: every(15, 0, 300)},
 		"remote write":           {source: every(15, 0, 300), stored: every(15, 150, 600)},
@@ -32,29 +32,19 @@ func TestCoverage(t *testing.T) {
 			covered: slices.Concat(every(15, 15, 90), every(15, 210, 300))},
 		"continuation of an import": {source: every(15, 300, 600), stored: every(15, 0, 285)},
 		"gap between two imports":   {source: every(15, 300, 300), stored: slices.Concat(every(15, 0, 285), every(15, 315, 600))},
-		"out-of-order samples":      {source: every(60, 7, 300), stored: every(15, 0, 300), imported: span{0, 300_000}},
-		"unrelated late samples":    {source: every(15, 0, 9000), stored: every(3600, 7, 9000)},
+		"out-of-order samples":      {source: every(60, 7, 300), stored: every(15, 0, 300), imported: func(t int64) bool { return t <= 300_000 }},
+		"stray sample in a gap":     {source: every(15, 0, 600), stored: slices.Concat(every(15, 0, 90), every(1, 307, 307), every(15, 510, 600))},
+		"source has imported some scrapes": {source: slices.Concat(every(15, 0, 90), every(15, 97, 202), every(15, 210, 300)),
+			stored: every(15, 0, 300), covered: every(15, 97, 202)},
+		"unrelated late samples": {source: every(15, 0, 9000), stored: every(3600, 7, 9000)},
 	} {
-		if c.imported == (span{}) {
-			c.imported = noTime()
-		}
 		var covered []int64
-		coverage := newCoverage(c.source, c.stored, c.imported.contains)
+		coverage := NewCoverage(c.source, c.stored, c.imported)
 		for _, at := range c.source {
-			if coverage.covers(at) {
+			if coverage.Covers(at) {
 				covered = append(covered, at)
 			}
 		}
 		require.Equal(t, c.covered, covered, "overlapping timestamps: %s", name)
 	}
-}
-
-func TestOverlapWarnsAfterSeriesWereEvicted(t *testing.T) {
-	f := overlapFilter{skip: true, samples: 1, series: 1}
-	for hash := range uint64(2 * cacheGeneration) {
-		f.progress.put(hash, seriesProgress{})
-	}
-	require.NotContains(t, f.finding().Text, "out-of-order")
-	f.progress.put(2*cacheGeneration, seriesProgress{})
-	require.Contains(t, f.finding().Text, "can include out-of-order samples")
 }
