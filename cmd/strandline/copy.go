@@ -26,7 +26,7 @@ if no sample was verified.`,
 		Example: `  strandline copy --to http://victoria:8428/api/v1/write
   strandline copy --to http://mimir:8080/api/v1/push --to-query-url http://mimir:8080/prometheus --to-header 'X-Scope-OrgID: team-a'`,
 		Args:    cobra.NoArgs,
-		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "restart"),
+		PreRunE: exclusiveFlags("no-verify", "to-query-url", "verify-wait", "tolerance", "ignore-label", "accept-existing", "restart"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return migrate.Copy(cmd.Context(), consoleOf(cmd), &f)
 		},
@@ -38,12 +38,14 @@ if no sample was verified.`,
 	fl.StringVar(&f.To.TokenFile, "to-token-file", "", "file that contains a bearer token for --to and --to-query-url")
 	fl.Var((*headerFlag)(&f.To.Header), "to-header", `HTTP header to send to --to and --to-query-url, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	addSelectionFlags(fl, &f.Selection, "copy", "now")
-	fl.StringVar(&f.ExternalLabels, "external-labels", "", "keep to add the server's external labels to the series, or drop to copy them as they are stored; required if the server has any")
+	fl.StringVar(&f.ExternalLabels, "external-labels", "", "keep to add the server's external labels to the series, or drop to copy them as they are stored (default: as the destination has the same series)")
 	fl.StringSliceVar(&f.IgnoreLabels, "ignore-label", nil, "labels that the destination adds to every series, such as tenant_id in Thanos")
 	fl.Float64Var(&f.Tolerance, "tolerance", 0, "allowed relative difference of a value at the destination, such as 0.01 for 1%; the rounding of VictoriaMetrics is always allowed")
 	fl.DurationVar(&f.VerifyWait, "verify-wait", time.Minute, "maximum time that the destination needs to make a written sample readable")
 	fl.BoolVar(&f.NoVerify, "no-verify", false, "do not read the destination: send all samples, including those that it already has, and verify none")
-	fl.BoolVar(&f.Restart, "restart", false, "forget the differences of earlier runs, and treat the samples that the destination has as its own")
+	fl.BoolVar(&f.AcceptExisting, "accept-existing", false, "treat the samples that the destination already has as its own, even if their values or external labels differ from this server's")
+	fl.BoolVar(&f.AcceptExisting, "restart", false, "earlier name of --accept-existing")
+	_ = fl.MarkHidden("restart") // the flag exists
 	fl.BoolVar(&f.DryRun, "dry-run", false, "report how many samples would be sent, and which ones the destination cannot represent")
 	_ = cmd.MarkFlagRequired("to") // the flag exists
 	return cmd

@@ -57,7 +57,7 @@ func TestCopyAndCompareSamples(t *testing.T) {
 	require.Equal(t, "0 samples sent, 5 of 5 verified\n", tool(t, args...))
 	require.Regexp(t, `5 samples match, 0 are missing, 0 are extra.*\n<nil>`, compare(destination, source))
 
-	tool(t, append(args, "--external-labels=keep")...)
+	tool(t, append(args, "--external-labels=keep", "--accept-existing")...)
 	require.Regexp(t, `(?s)split +\{__name__="c_total"\}.*exit status 1`, compare(destination, source))
 }
 
@@ -70,6 +70,7 @@ func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
 		args := []string{"copy", "--server", source, "--to", serverWith(t, c.existing) + "/api/v1/write"}
 		require.Regexp(t, `(?s)would split series.*specify --external-labels `+c.right+`.*exit status 1`, combinedOutput(append(args, "--external-labels", c.wrong)...))
 		require.Contains(t, tool(t, append(args, "--external-labels", c.right)...), "5 samples sent")
+		require.Contains(t, tool(t, args...), "0 samples sent, 6 of 6 verified", "without the flag")
 		forced := combinedOutput(append(args, "--external-labels", c.wrong, "--restart")...)
 		require.Regexp(t, `(?s)warning: .*would split series.*6 samples sent`, forced)
 		require.NotContains(t, forced, "exit status")
@@ -132,7 +133,7 @@ func TestCopyFailsIfNothingIsVerified(t *testing.T) {
 	line := upLine("")
 	destination := serverWith(t, strings.Replace(line, `"values":[1]`, `"values":[2]`, 1))
 	require.Regexp(t, `(?s)0 of 1 verified.*no sample was copied or verified.*exit status 1`,
-		combinedOutput("copy", "--server", serverWith(t, line), "--to", destination+"/api/v1/write"))
+		combinedOutput("copy", "--server", serverWith(t, line), "--to", destination+"/api/v1/write", "--accept-existing"))
 }
 
 func TestRepeatedCopyReportsAlteredSamples(t *testing.T) {
@@ -210,4 +211,53 @@ func TestCopyFollowsTheFormatOfBoundsAtTheDestination(t *testing.T) {
 	require.Contains(t, tool(t, "copy", "--server", source, "--to", destination.url+"/api/v1/write"), "2 of 2 verified")
 	_, values := destination.get("/api/v1/label/le/values")
 	require.Contains(t, values, `["1","2.0"]`)
+}
+
+func TestCopyReportsValuesThatAnotherRunHasAltered(t *testing.T) {
+	t.Parallel()
+	lines := upLine("") + upLine(`,"unchanged":"1"`)
+	destination := serverWith(t, strings.Replace(lines, `"values":[1]`, `"values":[2]`, 1))
+	require.Regexp(t, `(?s)--tolerance.*--accept-existing.*1 of 2 verified.*exit status 1`,
+		combinedOutput("copy", "--server", serverWith(t, lines), "--to", destination+"/api/v1/write"))
+}
+
+func TestCopyContinuesForwardedHAPair(t *testing.T) {
+	t.Parallel()
+	first := twoHoursAgo()
+	scrapes := func(replica string, from, to int) string {
+		offset := map[string]time.Duration{"b": 4 * time.Second}[replica]
+		return scrapeLine(fmt.Sprintf(`"__name__":"m","__replica__":%q`, replica), first.Add(time.Duration(from)*15*time.Second+offset), to-from)
+	}
+	source := serverWith(t, scrapes("a", 0, 100)+scrapes("b", 0, 100))
+	const a, b = `m{__replica__="a"}`, `m{__replica__="b"}`
+	receiver := func(lines ...string) (*process, []string) {
+		p := start(t, t.TempDir(), "--self-scrape-interval=0", "--replica-label=other")
+		p.postLines(lines...)
+		return p, []string{"copy", "--server", source, "--to", p.url + "/api/v1/write"}
+	}
+
+	both, args := receiver(scrapes("a", 60, 100), scrapes("b", 60, 100))
+	require.Equal(t, "120 samples sent with remote write 2.0, 200 of 200 verified\n", tool(t, args...))
+	require.Equal(t, map[string]int{a: 100, b: 100}, both.samplesBySeries())
+
+	one, args := receiver(scrapes("a", 60, 100))
+	require.Regexp(t, `(?s)only some of the HA replicas.*__replica__=~"\|a".*exit status 1`, combinedOutput(args...))
+	tool(t, append(args, "--match", `{__replica__=~"|a"}`)...)
+	require.Equal(t, map[string]int{a: 100}, one.samplesBySeries())
+
+	_, args = receiver(scrapes("", 0, 60), scrapes("a", 60, 100), scrapes("b", 60, 100))
+	require.Equal(t, "0 samples sent, 80 of 200 verified\n", tool(t, args...), "after a deduplicated copy")
+}
+
+func TestCopyAndCompareDivideALargeMetric(t *testing.T) {
+	t.Parallel()
+	first := time.Now().Truncate(6 * time.Hour).Add(-5 * time.Hour)
+	lines := []string{scrapeLine(`"__name__":"m"`, first, 1000)}
+	for i := range 899 {
+		lines = append(lines, scrapeLine(fmt.Sprintf(`"__name__":"m","path":"(%d|\"."`, i), first, 1000))
+	}
+	source := serverWith(t, strings.Join(lines, ""))
+	destination := serverWith(t, "")
+	require.Contains(t, tool(t, "copy", "--server", source, "--to", destination+"/api/v1/write"), "900000 of 900000 verified")
+	require.Contains(t, tool(t, "compare", "--samples", "--server", destination, "--with", source), "900000 samples match")
 }

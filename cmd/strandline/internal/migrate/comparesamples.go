@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
-	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -47,7 +46,7 @@ func CompareSamples(ctx context.Context, console Console, o CompareOptions) erro
 	return errors.Join(writeErr, here.Skipped(), there.Skipped(), splitErr, samplesVerdict(result))
 }
 
-func (c *comparer) compareSamples(ctx context.Context, here, there *remotedata.Server) (*samplediff.Comparison, error) {
+func (c *comparer) compareSamples(ctx context.Context, here, there *sampleSource) (*samplediff.Comparison, error) {
 	dropExternalLabels(here)
 	dropExternalLabels(there)
 	ranges := there.Ranges()
@@ -56,10 +55,11 @@ func (c *comparer) compareSamples(ctx context.Context, here, there *remotedata.S
 		slices.SortFunc(ranges, func(a, b model.TimeRange) int { return cmp.Compare(a.MinT, b.MinT) })
 		ranges = slices.Compact(ranges)
 	}
+	varying := slices.Concat(c.IgnoreLabels, here.varyingLabels(), there.varyingLabels())
 	progress, end := c.console.progressOfRanges(ranges)
 	defer end()
 	return samplediff.Compare(ctx, samplediff.CompareOptions{
-		Options:           samplediff.Options{Ranges: ranges, Tolerance: c.Tolerance, Progress: progress},
+		Options:           samplediff.Options{Ranges: ranges, Tolerance: c.Tolerance, VaryingLabels: varying, Progress: progress},
 		Reference:         diffServer(there, c.IgnoreLabels, there.ExternalLabels()),
 		Tested:            diffServer(here, c.IgnoreLabels, there.ExternalLabels()),
 		IgnoreExtraSeries: c.IgnoreExtraSeries,

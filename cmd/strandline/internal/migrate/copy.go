@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,12 +27,12 @@ type CopyOptions struct {
 	Selection
 	To             *client.Client // its URL is the write endpoint
 	QueryURL       string         // of the destination; default: derived from To
-	ExternalLabels string         // keep or drop
+	ExternalLabels string         // keep, drop, or else as at the destination
 	IgnoreLabels   []string
 	Tolerance      float64 // relative
 	VerifyWait     time.Duration
 
-	NoVerify, DryRun, Restart bool
+	NoVerify, DryRun, AcceptExisting bool
 }
 
 // Copy sends the samples that a remote write receiver lacks, and verifies them.
@@ -54,26 +53,21 @@ func (c copier) run(ctx context.Context, console Console) error {
 	if err != nil {
 		return err
 	}
-	external := maps.Clone(source.ExternalLabels())
-	if c.ExternalLabels == "drop" {
-		dropExternalLabels(source)
+	o := samplediff.CopyOptions{
+		Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: c.Tolerance, VaryingLabels: slices.Concat(c.IgnoreLabels, source.varyingLabels())},
+		Source:  source, VerifyWait: c.VerifyWait, ReplicaLabel: source.replicaLabel,
 	}
-	o := samplediff.CopyOptions{Options: samplediff.Options{Ranges: source.Ranges(), Tolerance: c.Tolerance}, Source: source, VerifyWait: c.VerifyWait}
+	var destination *sampleSource
 	if !c.NoVerify {
-		destination, err := c.queryClient()
-		if err != nil {
+		if destination, err = c.openDestination(ctx, selection, errOut); err != nil {
 			return err
 		}
-		if o.Destination, err = c.openDestination(ctx, destination, selection, errOut); err != nil {
-			return err
-		}
-		if err := c.checkLabelChoice(ctx, external, destination, errOut); err != nil {
-			return err
-		}
-		o.Source = &boundsFollower{source: source, destination: destination, spellings: map[boundLabel][]string{}}
+		o.Destination = new(diffServer(destination, c.IgnoreLabels, nil))
+		o.IsOwn = c.ownSeries(ctx, destination)
+		o.VaryingLabels = append(o.VaryingLabels, destination.varyingLabels()...)
 	}
-	if o.Journal, err = c.openJournal(); err != nil {
-		return fmt.Errorf("cannot read the state of earlier runs: %w", err)
+	if err := c.continueSeries(ctx, source, destination, errOut); err != nil {
+		return err
 	}
 	progress, end := console.progressOfRanges(o.Ranges)
 	o.Progress = progress
@@ -104,37 +98,17 @@ func (c copier) run(ctx context.Context, console Console) error {
 	return errors.Join(report.write(out), report.verdict(), source.Skipped(), metadataErr)
 }
 
-// openJournal returns nil if the command verifies nothing. Runs with another time range or tolerance share the journal.
-func (c copier) openJournal() (*samplediff.Journal, error) {
-	if c.NoVerify || c.DryRun {
-		return nil, nil
+func (c copier) openSource(ctx context.Context, selection remotedata.Options) (*sampleSource, error) {
+	if err := checkChoice("external-labels", c.ExternalLabels, choiceAuto, choiceKeep, choiceDrop); err != nil {
+		return nil, err
 	}
-	journal, err := samplediff.OpenJournal(statePath("copy", c.Source.URL, c.To.URL, client.FormatHeader(c.To.Header), c.Match, c.ExternalLabels))
-	if err == nil && c.Restart {
-		err = journal.Clear()
-	}
-	return journal, err
-}
-
-// openSource requires a decision on external labels, because the wrong one splits every series at the destination.
-func (c copier) openSource(ctx context.Context, selection remotedata.Options) (*remotedata.Server, error) {
 	source, err := openSamples(ctx, c.Source, selection)
 	if err != nil {
 		return nil, err
 	}
-	if source.HidesConfig() && c.ExternalLabels != "keep" {
+	if source.HidesConfig() && c.ExternalLabels != choiceKeep {
 		return nil, errors.New("the credentials cannot read the server's external labels: use credentials without a scope, " +
 			"or specify --external-labels keep to copy the series of the scope with any such labels")
-	}
-	switch external := source.ExternalLabels(); c.ExternalLabels {
-	case "keep", "drop":
-	case "":
-		if len(external) > 0 {
-			return nil, fmt.Errorf("the server has the external labels %s: specify --external-labels keep if the destination receives "+
-				"new samples through remote_write, or --external-labels drop if it scrapes them", labels.FromMap(external))
-		}
-	default:
-		return nil, fmt.Errorf("--external-labels: expected keep or drop, got %q", c.ExternalLabels)
 	}
 	return source, nil
 }
@@ -154,7 +128,11 @@ func (c copier) queryClient() (*client.Client, error) {
 	return c.To.Derive(base, c.To.TokenFile), nil
 }
 
-func (c copier) openDestination(ctx context.Context, destination *client.Client, selection remotedata.Options, errOut io.Writer) (*samplediff.Server, error) {
+func (c copier) openDestination(ctx context.Context, selection remotedata.Options, errOut io.Writer) (*sampleSource, error) {
+	destination, err := c.queryClient()
+	if err != nil {
+		return nil, err
+	}
 	selection.Match = withCountSeries(selection.Match)
 	selection.AllowQueries = true
 	selection.SkipExemplars = true
@@ -166,7 +144,7 @@ func (c copier) openDestination(ctx context.Context, destination *client.Client,
 		fmt.Fprintln(errOut, "note: the destination is a Strandline server; import --from also preserves downsampled data")
 	}
 	dropExternalLabels(s)
-	return new(diffServer(s, c.IgnoreLabels, nil)), nil
+	return s, nil
 }
 
 // withCountSeries extends the matchers of metric names to NAME_count, by which a converted histogram is verified.
@@ -188,7 +166,7 @@ func withCountSeries(match []*labels.Matcher) []*labels.Matcher {
 }
 
 // copyMetadata sends the metric metadata. Only Strandline gets the entries that record delta temporality.
-func (c copier) copyMetadata(ctx context.Context, source *remotedata.Server, sender *remotewrite.Sender, report *copyReport) error {
+func (c copier) copyMetadata(ctx context.Context, source *sampleSource, sender *remotewrite.Sender, report *copyReport) error {
 	toStrandline := report.destination != nil && report.destination.HasTemporality
 	err := source.ReadMetadata(ctx, func(b *model.Batch) error {
 		var portable model.Batch

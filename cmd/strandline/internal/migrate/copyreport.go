@@ -22,7 +22,8 @@ type copyReport struct {
 // writeNotes prints everything that the destination does not have in the same form as the source.
 func (r *copyReport) writeNotes(w io.Writer) {
 	noteCount(w, r.Overlapping, "samples are skipped and not verified, because the destination has its own samples of their series at that time")
-	noteCount(w, r.AlteredEarlier, "samples have differed since an earlier run; allow rounded values with --tolerance, or accept all differences with --restart")
+	noteCount(w, r.Differences.Samples[samplediff.Value], "samples have another value at the destination; if it rounds values, set --tolerance; "+
+		"if it has scraped or recorded them itself, set --accept-existing")
 	noteCount(w, r.Estimates, "samples are estimates for downsampled data, which the destination cannot distinguish from real samples")
 	noteCount(w, r.NaN, "NaN values are skipped, because the destination does not store them")
 	noteCount(w, r.Converted, "native histograms are verified only by NAME_count, because VictoriaMetrics converts them to NAME_count, NAME_sum and NAME_bucket; "+

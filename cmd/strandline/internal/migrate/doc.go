@@ -8,9 +8,10 @@
 //	a bucket of Thanos or Mimir  bucketdata
 //	another server               remotedata
 //
-// Copy and CompareSamples read both servers with remotedata, and pair their samples with samplediff. Copy sends the
-// missing ones with remotewrite. All requests to servers use package client.
+// Copy and CompareSamples read both servers with remotedata, and pair their samples with samplediff. Copy passes the
+// source through importplan.Pipeline, and sends the missing samples with remotewrite.
+// All requests to servers use package client.
 //
-// An operation prints only to its Console, and records its progress in the user's cache directory. Its goroutines have
-// ended when it returns.
+// An operation prints only to its Console, and its goroutines have ended when it returns. An import records its
+// progress in the user's cache directory.
 package migrate

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// statePath returns the file with the progress of the import or copy that the words identify.
+// statePath returns the file with the progress of the import that the words identify.
 func statePath(words ...string) string {
 	dir, err := os.UserCacheDir()
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -14,8 +15,10 @@ import (
 type Options struct {
 	Ranges      []model.TimeRange // to read, oldest first, without overlaps
 	Tolerance   float64           // allowed difference of two values, relative to the larger one
-	WindowBytes int               // memory limit for the samples of each server; default: 256 MiB
-	// Progress, which may be nil, is called after each window with its length in milliseconds and its number of samples.
+	WindowBytes int               // memory limit for the samples of each server; default: 32 MiB
+	// VaryingLabels can differ between the servers for the same series, so they do not divide the work.
+	VaryingLabels []string
+	// Progress, which may be nil, receives the milliseconds of each completed range and the samples of each completed part.
 	Progress func(millis int64, samples int)
 }
 
@@ -51,10 +54,14 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	o.Reference.normalizeBounds = true
 	o.Tested.normalizeBounds = true
 	c := &Comparison{}
-	err := walk(o.Ranges, o.WindowBytes, func(r model.TimeRange, maxBytes int) (int, error) {
-		want, err := o.Reference.load(ctx, r, maxBytes, nil)
+	w := walker{Options: &o.Options, sources: []Source{o.Reference.Source}, minLength: time.Minute.Milliseconds()}
+	if !o.IgnoreExtraSeries {
+		w.sources = append(w.sources, o.Tested.Source)
+	}
+	w.visit = func(p Part, maxBytes int) (*window, error) {
+		want, err := o.Reference.load(ctx, p, maxBytes, nil)
 		if err != nil {
-			return 0, fmt.Errorf("reading the other server: %w", err)
+			return want, fmt.Errorf("reading the other server: %w", err)
 		}
 		identities := map[string]bool{}
 		for identity := range want.series {
@@ -64,9 +71,9 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 		if o.IgnoreExtraSeries {
 			wanted = identities
 		}
-		got, err := o.Tested.load(ctx, r, maxBytes, wanted)
+		got, err := o.Tested.load(ctx, p, maxBytes, wanted)
 		if err != nil {
-			return 0, fmt.Errorf("reading this server: %w", err)
+			return got, fmt.Errorf("reading this server: %w", err)
 		}
 		for identity := range got.series {
 			identities[identity] = true
@@ -75,10 +82,10 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 		for _, identity := range slices.Sorted(maps.Keys(identities)) {
 			c.addSeries(&o, identity, want.get(identity), got.get(identity))
 		}
-		o.Progress(r.MaxT-r.MinT+1, c.Equal-before)
-		return max(want.bytes, got.bytes), nil
-	})
-	return c, err
+		o.Progress(0, c.Equal-before)
+		return larger(want, got), nil
+	}
+	return c, w.walk(ctx)
 }
 
 func (c *Comparison) addSeries(o *CompareOptions, identity string, want, got *series) {

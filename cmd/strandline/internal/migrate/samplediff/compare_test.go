@@ -44,7 +44,7 @@ func TestCompareNamesDifferencesWithEveryWindowLength(t *testing.T) {
 			{Kind: Extra, Series: `{__name__="doubled"}`, Samples: 60, First: at(11*hour + second), Last: at(12*hour - 59*second), Got: "39601"},
 		}, c.Differences.List, "limit %d", windowBytes)
 		require.Equal(t, 4*len(all)-121, c.Equal)
-		require.Equal(t, windowBytes == 0, reference.longest == 6*hour, "only the default limit allows windows of 6 hours")
+		require.Equal(t, windowBytes != 1, reference.longest == 6*hour, "time is divided only if one series exceeds the limit")
 	}
 }
 

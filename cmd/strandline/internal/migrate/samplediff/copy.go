@@ -3,16 +3,21 @@ package samplediff
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// maxResends limits how often a window is sent again because the source has received late samples.
+// maxResends limits how often a part is sent again because the source has received late samples.
 const maxResends = 2
 
 // CopyOptions configure Copy.
@@ -23,17 +28,20 @@ type CopyOptions struct {
 	Destination *Server
 	Sender      Sender        // nil for a dry run
 	VerifyWait  time.Duration // how long the destination may need to make a sample readable
-	Verifying   func()        // may be nil; called when all windows have been sent
-	Journal     *Journal      // may be nil; requires Destination and Sender
+	Verifying   func()        // may be nil; called when all parts have been sent
+	// ReplicaLabel distinguishes the replicas of an HA pair, if the Source returns them separately.
+	ReplicaLabel string
+	// IsOwn, which may be nil, reports whether the destination produces a series itself. A value that it had before the copy
+	// is then an overlap instead of a difference.
+	IsOwn func(series labels.Labels) bool
 }
 
 // CopyResult is the result of Copy.
 type CopyResult struct {
 	Tally
-	Unsent         int                // samples that the destination lacked before the copy
-	Responses      remotewrite.Result // of the destination
-	Differences    Differences        // that remain after the copy
-	AlteredEarlier int                // samples in Differences that an earlier run has sent
+	Unsent      int                // samples that the destination lacked before the copy
+	Responses   remotewrite.Result // of the destination
+	Differences Differences        // that remain after the copy
 }
 
 // copier is the state of one Copy.
@@ -41,103 +49,95 @@ type copier struct {
 	CopyOptions
 	result   CopyResult
 	lastSend time.Time
-	failed   []sentWindow // that stay in the journal
+	batches  sync.Pool
 }
 
-// Copy sends the samples that the destination lacks, oldest first, and verifies them. After an error, the result
-// covers the completed work.
+// sentPart is a part that must be verified, with the results of the plan that was sent.
+type sentPart struct {
+	Part
+	Tally
+	skipped sampleSet
+}
+
+// Copy sends the samples that the destination lacks, and verifies them. After an error, the result covers the
+// completed work.
 func Copy(ctx context.Context, o CopyOptions) (*CopyResult, error) {
 	o.ensureDefaults()
 	c := &copier{CopyOptions: o}
-	if err := c.verifyEarlier(ctx); err != nil {
-		return &c.result, err
-	}
-	var unverified []sentWindow
-	err := walk(o.Ranges, o.WindowBytes, func(r model.TimeRange, maxBytes int) (int, error) {
-		p, err := c.plan(ctx, r, maxBytes)
+	c.batches.New = func() any { return new(model.Batch) }
+	var unverified []sentPart
+	w := walker{Options: &o.Options, sources: []Source{o.Source}, minLength: overlap.Margin}
+	w.visit = func(part Part, maxBytes int) (*window, error) {
+		p, read, err := c.plan(ctx, part, maxBytes)
 		if err != nil {
-			return 0, err
+			return read, err
 		}
-		if o.Sender != nil && o.Destination != nil && len(p.findings) > 0 {
-			w := sentWindow{r, p.Samples, p.Overlapping}
-			unverified = append(unverified, w)
-			if err := o.Journal.add(w); err != nil {
-				return 0, err
-			}
+		if o.Sender != nil && o.Destination != nil && len(p.missing) > 0 {
+			unverified = append(unverified, sentPart{part, p.Tally, p.skipped})
 		} else {
 			c.result.Tally.add(p.Tally)
+			c.result.Differences.add(p.conflicts)
 		}
-		if err := c.send(ctx, p); err != nil {
-			return 0, err
-		}
-		o.Progress(r.MaxT-r.MinT+1, p.Samples)
-		return p.bytes, nil
-	})
-	if err != nil {
+		o.Progress(0, p.Samples)
+		return read, c.send(ctx, p)
+	}
+	if err := w.walk(ctx); err != nil {
 		return &c.result, err
 	}
 	if o.Verifying != nil && len(unverified) > 0 {
 		o.Verifying()
 	}
-	for _, w := range unverified {
-		if err := c.verify(ctx, w); err != nil {
-			return &c.result, fmt.Errorf("verifying the samples between %s: %w", model.Span(w.MinT, w.MaxT), err)
+	for _, sent := range unverified {
+		if err := c.verify(ctx, sent); err != nil {
+			return &c.result, fmt.Errorf("verifying the samples between %s: %w", model.Span(sent.MinT, sent.MaxT), err)
 		}
 	}
-	c.result.Overlapping = max(0, c.result.Overlapping-c.result.AlteredEarlier)
-	return &c.result, o.Journal.replace(c.failed)
+	return &c.result, nil
 }
 
-// verifyEarlier reports the samples that the destination has altered in earlier runs. This run sends the missing ones again.
-func (c *copier) verifyEarlier(ctx context.Context) error {
-	if c.Journal == nil {
-		return nil
+// plan reads a part from both servers. It also returns a window, as walker.visit does.
+func (c *copier) plan(ctx context.Context, part Part, maxBytes int) (*plan, *window, error) {
+	p := &plan{o: &c.CopyOptions, period: part.TimeRange}
+	if c.Destination != nil {
+		p.fidelity = c.Destination.Fidelity
+		part.MinT -= overlap.Margin
+		part.MaxT += overlap.Margin
 	}
-	var reported []model.TimeRange
-	for _, w := range c.Journal.earlier {
-		overlaps := func(r model.TimeRange) bool { return r.MinT <= w.MaxT && w.MinT <= r.MaxT }
-		if !slices.ContainsFunc(c.Ranges, overlaps) {
-			c.failed = append(c.failed, w)
-			continue
-		}
-		p, err := c.plan(ctx, w.TimeRange, math.MaxInt)
-		if err != nil {
-			return fmt.Errorf("verifying the samples between %s: %w", model.Span(w.MinT, w.MaxT), err)
-		}
-		if !w.wasAltered(p.Tally) {
-			continue
-		}
-		c.failed = append(c.failed, w)
-		if !slices.ContainsFunc(reported, overlaps) { // several runs can have sent the same period
-			reported = append(reported, w.TimeRange)
-			c.result.Differences.add(p.overlaps)
-			c.result.AlteredEarlier += p.Overlapping
-		}
-	}
-	return nil
-}
-
-// plan reads a window from both servers.
-func (c *copier) plan(ctx context.Context, r model.TimeRange, maxBytes int) (*plan, error) {
-	source, err := (&Server{Source: c.Source}).load(ctx, r, maxBytes, nil)
+	source, err := (&Server{Source: c.Source}).load(ctx, part, maxBytes, nil)
 	if err != nil {
-		return nil, fmt.Errorf("reading this server: %w", err)
+		return nil, source, fmt.Errorf("reading this server: %w", err)
 	}
+	destination, err := c.loadCounterparts(ctx, part, maxBytes, source)
+	if err != nil {
+		return nil, destination, fmt.Errorf("reading the destination: %w", err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(source.series)) {
+		p.addSeries(key, source, destination)
+	}
+	return p, larger(source, destination), nil
+}
+
+// loadCounterparts reads the series of the destination that correspond to those of the source.
+func (c *copier) loadCounterparts(ctx context.Context, part Part, maxBytes int, source *window) (*window, error) {
 	if c.Destination == nil || len(source.series) == 0 {
-		return newPlan(source, &window{}, Exact, 0), nil
+		return &window{}, nil
 	}
-	wanted := map[string]bool{}
+	wanted := make(map[string]bool, len(source.series))
+	converts := false
 	for key, s := range source.series {
 		wanted[key] = true
-		if slices.ContainsFunc(s.samples, func(x sample) bool { return x.histogram != nil }) {
+		if merged := withoutLabel(key, c.ReplicaLabel); merged != key {
+			wanted[merged] = true
+		}
+		if c.Destination.Fidelity == VictoriaMetrics && slices.ContainsFunc(s.samples, func(x sample) bool { return x.histogram != nil }) {
 			wanted[countKey(key)] = true
+			converts = true
 		}
 	}
-	destination, err := c.Destination.load(ctx, r, maxBytes, wanted)
-	if err != nil {
-		return nil, fmt.Errorf("reading the destination: %w", err)
+	if converts {
+		part = part.withCountSeries()
 	}
-	return newPlan(source, destination, c.Destination.Fidelity, c.Tolerance), nil
+	return c.Destination.load(ctx, part, maxBytes, wanted)
 }
 
 func (c *copier) send(ctx context.Context, p *plan) error {
@@ -147,42 +147,35 @@ func (c *copier) send(ctx context.Context, p *plan) error {
 	if c.Sender == nil || len(p.unsent) == 0 {
 		return nil
 	}
-	err := send(ctx, c.Sender, p.unsent, &c.result.Responses)
+	err := send(ctx, c.Sender, &c.batches, p.unsent, &c.result.Responses)
 	c.lastSend = time.Now()
 	return err
 }
 
-// verify reads a window until the destination has its samples or VerifyWait has passed, and adds it to the result.
-func (c *copier) verify(ctx context.Context, w sentWindow) error {
+// verify reads a part until the destination has its samples or VerifyWait has passed, and adds it to the result.
+func (c *copier) verify(ctx context.Context, sent sentPart) error {
 	resends := 0
-	sourceSamples := w.samples // when the window was last sent
 	for attempt := 1; ; attempt++ {
 		wait := time.Until(c.lastSend.Add(c.VerifyWait))
-		p, err := c.plan(ctx, w.TimeRange, math.MaxInt)
+		p, _, err := c.plan(ctx, sent.Part, math.MaxInt)
 		if err != nil {
 			return err
 		}
-		if w.wasAltered(p.Tally) {
-			p.findings = append(p.findings, p.overlaps...)
-			p.Overlapping = 0
-		}
+		p.limitOverlap(sent)
 		switch {
-		case len(p.findings) > 0 && wait > 0:
+		case len(p.missing) > 0 && wait > 0:
 			if !clock.Sleep(ctx, clock.Real{}, min(wait, clock.Backoff(500*time.Millisecond, 10*time.Second, attempt))) {
 				return context.Cause(ctx)
 			}
-		case len(p.findings) > 0 && p.Samples != sourceSamples && resends < maxResends:
+		case len(p.missing) > 0 && p.Samples != sent.Samples && resends < maxResends:
 			resends++
-			sourceSamples = p.Samples
+			sent = sentPart{sent.Part, p.Tally, p.skipped}
 			if err := c.send(ctx, p); err != nil {
 				return err
 			}
 		default:
 			c.result.Tally.add(p.Tally)
-			c.result.Differences.add(p.findings)
-			if len(p.findings) > 0 {
-				c.failed = append(c.failed, w)
-			}
+			c.result.Differences.add(slices.Concat(p.missing, p.conflicts))
 			return nil
 		}
 	}

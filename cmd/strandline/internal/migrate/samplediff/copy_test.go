@@ -3,11 +3,13 @@ package samplediff
 import (
 	"math"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -53,7 +55,7 @@ func TestCopySendsEachSampleOnce(t *testing.T) {
 
 func TestCopySkipsPeriodsThatTheDestinationHasScraped(t *testing.T) {
 	own := slices.Concat(scrapes(30*second, 2*hour), scrapes(5*hour+30*second, 12*hour))
-	want := timestamps(slices.Concat(own, scrapes(2*hour, 5*hour+second)))
+	want := timestamps(slices.Concat(own, scrapes(0, minute), scrapes(2*hour, 5*hour+second)))
 	for _, windowBytes := range []int{0, 3000} {
 		to := newFake(map[string][]sample{keyOf("m"): slices.Clone(own)})
 		o := copyOptions(newFake(map[string][]sample{keyOf("m"): scrapes(0, 12*hour)}), to, Exact)
@@ -61,8 +63,7 @@ func TestCopySkipsPeriodsThatTheDestinationHasScraped(t *testing.T) {
 		result := mustCopy(t, o)
 		require.Zero(t, result.Differences.Total())
 		got := timestamps(to.series[keyOf("m")])
-		// The sample at 5h is the last before the destination's own. At the edge of a window, it may be skipped.
-		require.Contains(t, [][]int64{want, slices.DeleteFunc(slices.Clone(want), func(t int64) bool { return t == 5*hour })}, got, "limit %d", windowBytes)
+		require.Equal(t, want, got, "limit %d", windowBytes)
 		require.Equal(t, 720, result.Overlapping+to.received)
 	}
 }
@@ -163,4 +164,55 @@ func TestCopyWaitsForTheDestinationAndSendsLateSamples(t *testing.T) {
 		require.Equal(t, 61, result.Samples)
 		require.Equal(t, 61, to.received)
 	})
+}
+
+func TestRepeatedCopyReportsRoundedValues(t *testing.T) {
+	to := newFake(nil)
+	to.store = func(key string, s sample) (string, sample) {
+		s.v *= 1.001
+		return key, s
+	}
+	o := copyOptions(newFake(map[string][]sample{keyOf("m"): scrapes(0, hour)}), to, Exact)
+	for range 2 {
+		require.Equal(t, map[Kind]int{Value: 59}, mustCopy(t, o).Differences.Samples)
+	}
+	o.Tolerance = 0.01
+	require.Zero(t, mustCopy(t, o).Differences.Total())
+	require.Equal(t, 60, to.received)
+}
+
+func TestCopyAcceptsOnlyValuesThatExistedBefore(t *testing.T) {
+	to := newFake(nil)
+	to.store = func(key string, s sample) (string, sample) {
+		s.v++
+		return key, s
+	}
+	o := copyOptions(newFake(map[string][]sample{keyOf("m"): scrapes(0, hour)}), to, Exact)
+	o.IsOwn = func(labels.Labels) bool { return true }
+	require.Equal(t, 60, mustCopy(t, o).Differences.Total())
+	require.Zero(t, mustCopy(t, o).Differences.Total())
+}
+
+func TestCopyDividesBySeries(t *testing.T) {
+	series := map[string][]sample{keyOf("large"): scrapes(0, hour)}
+	for i := range 100 {
+		id := strconv.Itoa(i)
+		series[keyOf("small"+id)] = scrapes(0, hour)
+		series[keyOf("large", "job", strconv.Itoa(i%2), "pod", id)] = scrapes(0, hour)
+		series[keyOf("large", "pod", id)] = scrapes(0, hour)
+	}
+	for _, truncates := range []bool{false, true} {
+		from := newFake(series)
+		from.truncates = truncates
+		to := newFake(nil)
+		o := copyOptions(from, to, Exact)
+		o.WindowBytes = 50_000
+		result := mustCopy(t, o)
+		require.Zero(t, result.Differences.Total())
+		require.Equal(t, Tally{Samples: 60 * len(series)}, result.Tally)
+		require.Equal(t, series, to.series)
+		if !truncates {
+			require.Equal(t, 2*len(series), from.seriesRead, "each series is read once to send it, and once to verify it")
+		}
+	}
 }

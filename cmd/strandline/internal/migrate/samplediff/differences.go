@@ -32,7 +32,7 @@ type Difference struct {
 	Want string `json:"want,omitempty"`
 }
 
-// Differences collects differences in time order. The zero value is empty.
+// Differences collects differences. The zero value is empty.
 type Differences struct {
 	List      []Difference `json:"list"`
 	Truncated bool         `json:"truncated"` // more series differ
@@ -99,7 +99,8 @@ func (d *Differences) add(findings []finding) {
 			d.List = append(d.List, Difference{Kind: f.kind, Series: series, First: time.UnixMilli(f.first).UTC(), Got: f.got, Want: f.want})
 		}
 		d.List[i].Samples += f.samples
-		d.List[i].Last = time.UnixMilli(f.last).UTC()
+		d.List[i].First = time.UnixMilli(min(f.first, d.List[i].First.UnixMilli())).UTC()
+		d.List[i].Last = time.UnixMilli(max(f.last, d.List[i].Last.UnixMilli())).UTC()
 	}
 }
 

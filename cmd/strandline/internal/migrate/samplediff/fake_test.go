@@ -3,6 +3,7 @@ package samplediff
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -64,10 +65,12 @@ type fakeServer struct {
 	series    map[string][]sample
 	summaries map[string]model.Summary
 	// store returns the key and the form in which a sample is stored, or "" to drop it. nil stores it unchanged.
-	store    func(key string, s sample) (string, sample)
-	onRead   func()
-	received int
-	longest  int64 // range of a successful read
+	store      func(key string, s sample) (string, sample)
+	onRead     func()
+	received   int
+	truncates  bool  // its lists of label values
+	seriesRead int   // in successful reads
+	longest    int64 // range of a successful read
 }
 
 func newFake(series map[string][]sample) *fakeServer {
@@ -77,19 +80,48 @@ func newFake(series map[string][]sample) *fakeServer {
 	return &fakeServer{series: series}
 }
 
-func (f *fakeServer) Read(_ context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+func selects(p Part, key string) bool {
+	return !slices.ContainsFunc(p.conditions, func(c condition) bool {
+		return !slices.Contains(c.values, string(model.KeyValue([]byte(key), c.label)))
+	})
+}
+
+func (f *fakeServer) labelsIn(p Part) map[string][]string {
+	values := map[string][]string{}
+	for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(f.series)), maps.Keys(f.summaries)) {
+		if selects(p, key) {
+			model.LabelsOf(key).Range(func(l labels.Label) { values[l.Name] = append(values[l.Name], l.Value) })
+		}
+	}
+	return values
+}
+
+func (f *fakeServer) LabelNames(_ context.Context, p Part) ([]string, error) {
+	return slices.Collect(maps.Keys(f.labelsIn(p))), nil
+}
+
+func (f *fakeServer) LabelValues(_ context.Context, p Part, name string) ([]string, bool, error) {
+	values := f.labelsIn(p)[name]
+	if f.truncates {
+		return values[:len(values)/2], false, nil
+	}
+	return values, true, nil
+}
+
+func (f *fakeServer) Read(_ context.Context, p Part, emit func(*model.Batch) error) error {
+	minT, maxT := p.MinT, p.MaxT
 	if f.onRead != nil {
 		f.onRead()
 	}
 	var b model.Batch
 	for key, samples := range f.series {
 		u := unsent{key: key, samples: slices.DeleteFunc(slices.Clone(samples), func(s sample) bool { return s.t < minT || s.t > maxT })}
-		if len(u.samples) > 0 {
+		if len(u.samples) > 0 && selects(p, key) {
 			u.appendTo(&b)
 		}
 	}
 	for key, s := range f.summaries {
-		if start := model.DownsampleStart(s.T[0]); start <= maxT && minT < start+model.DownsampleInterval {
+		if start := model.DownsampleStart(s.T[0]); start <= maxT && minT < start+model.DownsampleInterval && selects(p, key) {
 			b.Series = append(b.Series, model.BatchSeries{Key: []byte(key), EFrom: len(b.Exemplars), ETo: len(b.Exemplars) + 1})
 			b.Exemplars = append(b.Exemplars, s.Exemplar())
 		}
@@ -97,6 +129,7 @@ func (f *fakeServer) Read(_ context.Context, minT, maxT int64, emit func(*model.
 	if err := emit(&b); err != nil {
 		return err
 	}
+	f.seriesRead += len(b.Series)
 	f.longest = max(f.longest, maxT-minT+1)
 	return nil
 }

@@ -111,8 +111,11 @@ type pairing struct {
 }
 
 // match pairs two sorted series. VictoriaMetrics can have several values at one timestamp, of which an import keeps
-// one, so a timestamp is equal if any of its values is.
+// one, so a timestamp is equal if any of its values is. The result can share the memory of want.
 func match(want, got []sample, t tolerance) (p pairing) {
+	if len(got) == 0 {
+		return pairing{missing: want}
+	}
 	for len(want) > 0 && len(got) > 0 {
 		at := min(want[0].t, got[0].t)
 		a := leading(want, at)

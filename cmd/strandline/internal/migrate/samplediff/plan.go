@@ -1,18 +1,19 @@
 package samplediff
 
 import (
-	"maps"
+	"math"
 	"slices"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// maxOwnGap is the maximum distance, in milliseconds, of two samples that cover the time between them. It is the
-// default lookback delta of PromQL.
-const maxOwnGap = 5 * 60 * 1000
+// replicaOffset is the maximum time, in milliseconds, from a scrape of one replica of an HA pair to the nearest scrape
+// of the other. It is half of the maximum scrape interval of a pair.
+const replicaOffset = 150_000
 
 // Tally classifies the samples of the source.
 type Tally struct {
@@ -42,48 +43,92 @@ type unsent struct {
 	exemplars []model.Exemplar
 }
 
-// plan is what remains to be copied in a window.
-type plan struct {
-	Tally
-	unsent   []unsent
-	findings []finding // the missing samples; empty if the window is verified
-	overlaps []finding // the samples in Tally.Overlapping
-	bytes    int       // of the larger window
+// sampleSet is a checksum of the series and timestamps of some samples, in any order.
+type sampleSet uint64
+
+func (s *sampleSet) add(key string, samples []sample) {
+	series := model.HashKey(model.KeyBytes(key))
+	for _, x := range samples {
+		const odd = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+		mixed := (series ^ uint64(x.t)) * odd
+		*s += sampleSet(mixed ^ mixed>>32)
+	}
 }
 
-// newPlan compares the windows of the source and of a destination that has the given fidelity.
-func newPlan(source, destination *window, fidelity Fidelity, relative float64) *plan {
-	p := &plan{bytes: max(source.bytes, destination.bytes)}
-	for _, key := range slices.Sorted(maps.Keys(source.series)) {
-		s := source.series[key]
-		p.Samples += len(s.samples)
-		t := toleranceFor(relative, Exact, fidelity, s.samples)
-		samples := s.samples
-		var converted []sample
-		if fidelity == VictoriaMetrics {
-			samples, converted = p.splitForVictoriaMetrics(samples)
-		}
-		missing := p.findMissing(key, samples, s.downsampled, destination.get(key).samples, source.TimeRange, t)
-		if len(converted) > 0 {
-			t.countsOnly = true
-			missing = append(missing, p.findMissing(key, converted, nil, destination.get(countKey(key)).samples, source.TimeRange, t)...)
-			missing = sortSamples(missing)
-		}
-		if len(missing) == 0 {
-			continue
-		}
-		p.unsent = append(p.unsent, unsent{key, missing, s.exemplars})
-		if fidelity == QueryAPI {
-			missing = slices.Clone(missing)
-			p.StaleMarkers += remove(&missing, sample.isStale)
-		}
-		p.findings = appendFinding(p.findings, Missing, key, missing)
+// plan is what remains to be copied in a part.
+type plan struct {
+	o        *CopyOptions
+	period   model.TimeRange // of the part; its windows also have the samples around it
+	fidelity Fidelity        // of the destination
+
+	Tally
+	unsent    []unsent
+	missing   []finding // the unsent samples that can be verified
+	conflicts []finding // samples with another value at the destination
+	overlaps  []finding // the samples in Tally.Overlapping
+	skipped   sampleSet // of overlaps
+	absent    sampleSet // of overlaps and missing
+}
+
+// limitOverlap makes the verification of a part excuse the samples that were skipped, and no others.
+func (p *plan) limitOverlap(sent sentPart) {
+	lateSamples := max(0, p.Samples-sent.Samples)
+	switch {
+	case p.absent == sent.skipped: // The filled gaps can make a skipped sample look like another gap.
+		p.missing = nil
+		p.Overlapping = sent.Overlapping
+	case p.Overlapping > sent.Overlapping+lateSamples: // Altered samples look like the destination's own.
+		p.missing = append(p.missing, p.overlaps...)
+		p.Overlapping = 0
 	}
-	return p
+}
+
+// addSeries compares one series of the source with the destination.
+func (p *plan) addSeries(key string, source, destination *window) {
+	s := source.series[key]
+	samples := within(s.samples, p.period)
+	p.Samples += len(samples)
+	t := toleranceFor(p.o.Tolerance, Exact, p.fidelity, s.samples)
+	var converted []sample
+	if p.fidelity == VictoriaMetrics {
+		samples, converted = p.splitForVictoriaMetrics(samples)
+	}
+	pair := seriesPair{key: key, source: s, stored: destination.get(key).samples}
+	if merged := withoutLabel(key, p.o.ReplicaLabel); source.series[merged] == nil {
+		pair.deduplicated = destination.get(merged).samples
+	}
+	missing := p.findMissing(pair, samples, t)
+	if len(converted) > 0 {
+		t.countsOnly = true
+		pair.stored = destination.get(countKey(key)).samples
+		missing = sortSamples(slices.Concat(missing, p.findMissing(pair, converted, t)))
+	}
+	if len(missing) == 0 {
+		return
+	}
+	exemplars := slices.DeleteFunc(s.exemplars, func(e model.Exemplar) bool { return e.T < p.period.MinT || e.T > p.period.MaxT })
+	p.unsent = append(p.unsent, unsent{key, missing, exemplars})
+	if p.fidelity == QueryAPI {
+		missing = slices.Clone(missing)
+		p.StaleMarkers += remove(&missing, sample.isStale)
+	}
+	p.absent.add(key, missing)
+	p.missing = appendFinding(p.missing, Missing, key, missing)
+}
+
+// withoutLabel removes a label, whose name may be empty, from a key.
+func withoutLabel(key, name string) string {
+	if name == "" || !model.KeyHas(model.KeyBytes(key), name) {
+		return key
+	}
+	return string(model.AppendKeyWithout(nil, model.KeyBytes(key), name))
 }
 
 // splitForVictoriaMetrics separates floats from histograms, and counts the samples that it cannot store.
 func (p *plan) splitForVictoriaMetrics(samples []sample) (floats, histograms []sample) {
+	if !slices.ContainsFunc(samples, func(s sample) bool { return s.histogram != nil || math.IsNaN(s.v) }) {
+		return samples, nil
+	}
 	for _, s := range samples {
 		switch h := s.histogram; {
 		case VictoriaMetrics.omits(s):
@@ -107,40 +152,79 @@ func countKey(key string) string {
 	return string(model.AppendKey(nil, b.Labels()))
 }
 
-// findMissing returns the samples that the destination lacks, except in the periods in which it has its own.
-func (p *plan) findMissing(key string, want []sample, downsampled []model.TimeRange, got []sample, r model.TimeRange, t tolerance) []sample {
-	pairs := match(want, got, t)
-	own := pairs.extra
-	estimates := countEstimates(want)
-	for _, c := range pairs.conflicts { // Two scrapers or rule evaluators can use the same timestamps.
-		own = append(own, c.got)
-		if c.want.estimate {
-			estimates--
-		}
-	}
-	own = sortSamples(own)
-	var covered []model.TimeRange
-	if len(own) > 0 {
-		covered = coveredRanges(own, got, r, scrapeInterval(want, maxOwnGap))
-	}
-	for _, interval := range downsampled {
-		if len(within(own, interval)) > 0 { // Estimates between real samples could look like counter resets.
-			covered = append(covered, interval)
-		}
-	}
-	var missing, overlapping []sample
-	for _, s := range pairs.missing {
-		if contains(covered, s.t) {
-			overlapping = append(overlapping, s)
+// seriesPair is a series of the source with the corresponding samples of the destination.
+type seriesPair struct {
+	key          string
+	source       *series
+	stored       []sample
+	deduplicated []sample // if the series is a replica, those of its HA pair without the replica label
+}
+
+// findMissing returns the wanted samples that the destination lacks, except in the periods in which it has its own.
+func (p *plan) findMissing(s seriesPair, want []sample, t tolerance) []sample {
+	pairs := match(want, within(s.stored, p.period), t)
+	missing, skipped := s.separateOverlap(pairs)
+	p.overlaps = appendFinding(p.overlaps, Missing, s.key, skipped)
+	isOwn := len(pairs.conflicts) > 0 && p.o.IsOwn != nil && p.o.IsOwn(model.LabelsOf(s.key))
+	var accepted, different []conflict
+	for _, c := range pairs.conflicts {
+		if isOwn || c.want.estimate {
+			accepted = append(accepted, c)
+			skipped = append(skipped, c.want)
 		} else {
-			missing = append(missing, s)
+			different = append(different, c)
 		}
 	}
-	p.Overlapping += len(overlapping) + len(pairs.conflicts)
-	p.Estimates += estimates - countEstimates(overlapping)
-	p.overlaps = appendConflicts(p.overlaps, key, pairs.conflicts)
-	p.overlaps = appendFinding(p.overlaps, Missing, key, overlapping)
+	p.overlaps = appendConflicts(p.overlaps, s.key, accepted)
+	p.conflicts = appendConflicts(p.conflicts, s.key, different)
+	p.Overlapping += len(skipped)
+	p.Estimates += countEstimates(want) - countEstimates(skipped)
+	p.skipped.add(s.key, skipped)
+	p.absent.add(s.key, skipped)
 	return missing
+}
+
+// separateOverlap divides the missing samples of a pairing into those to send and those to skip.
+func (s seriesPair) separateOverlap(pairs pairing) (missing, skipped []sample) {
+	if len(pairs.missing) == 0 || len(s.stored)+len(s.deduplicated) == 0 {
+		return pairs.missing, nil
+	}
+	coverage := overlap.NewCoverage(timesOf(s.source.samples), timesOf(s.stored), nil)
+	end := s.endOfScraping()
+	var raw []model.TimeRange // Estimates between real samples could look like counter resets.
+	for _, r := range s.source.downsampled {
+		isWithin := func(c conflict) bool { return r.MinT <= c.got.t && c.got.t <= r.MaxT }
+		if len(within(pairs.extra, r)) > 0 || slices.ContainsFunc(pairs.conflicts, isWithin) {
+			raw = append(raw, r)
+		}
+	}
+	for _, x := range pairs.missing {
+		near := model.TimeRange{MinT: x.t - replicaOffset, MaxT: x.t + replicaOffset}
+		if x.t <= end && coverage.Covers(x.t) || contains(raw, x.t) || len(within(s.deduplicated, near)) > 0 {
+			skipped = append(skipped, x)
+		} else {
+			missing = append(missing, x)
+		}
+	}
+	return missing, skipped
+}
+
+// endOfScraping returns the time of the destination's last sample if the source continues for so long that no further
+// scrape can be pending. Otherwise, it returns the maximum time.
+func (s seriesPair) endOfScraping() int64 {
+	if n := len(s.stored); n > 0 && s.source.samples[len(s.source.samples)-1].t-s.stored[n-1].t > overlap.Margin/2 {
+		return s.stored[n-1].t
+	}
+	return math.MaxInt64
+}
+
+// timesOf returns the distinct timestamps of sorted samples.
+func timesOf(samples []sample) []int64 {
+	times := make([]int64, len(samples))
+	for i := range samples {
+		times[i] = samples[i].t
+	}
+	return slices.Compact(times)
 }
 
 func countEstimates(samples []sample) (n int) {
@@ -150,52 +234,4 @@ func countEstimates(samples []sample) (n int) {
 		}
 	}
 	return n
-}
-
-// coveredRanges returns the periods of a window in which a series has samples without a gap or a stale marker. A period
-// that ends within one scrape interval of the window's edge is assumed to continue in the next window. A single sample
-// is assumed to have defaultInterval.
-//
-// all also has the samples that both servers share. A period extends to such a sample if it is the adjacent scrape,
-// because the source has imported the destination's scrapes before and after its own.
-func coveredRanges(samples, all []sample, window model.TimeRange, defaultInterval int64) (ranges []model.TimeRange) {
-	interval := scrapeInterval(samples, defaultInterval)
-	maxGap := min(3*interval, maxOwnGap)
-	margin := interval + interval/10 // for jitter
-	reach := interval + interval/2   // less than the distance of two scrapes with a failed one between them
-	for len(samples) > 0 {
-		n := 1
-		for n < len(samples) && !samples[n-1].isStale() && samples[n].t-samples[n-1].t <= maxGap {
-			n++
-		}
-		r := model.TimeRange{MinT: samples[0].t, MaxT: samples[n-1].t}
-		if before := within(all, model.TimeRange{MinT: r.MinT - reach, MaxT: r.MinT - 1}); len(before) > 0 && !before[len(before)-1].isStale() {
-			r.MinT = before[len(before)-1].t
-		}
-		if after := within(all, model.TimeRange{MinT: r.MaxT + 1, MaxT: r.MaxT + reach}); len(after) > 0 && !samples[n-1].isStale() {
-			r.MaxT = after[0].t
-		}
-		if len(ranges) == 0 && samples[0].t-window.MinT < margin {
-			r.MinT = window.MinT
-		}
-		if n == len(samples) && window.MaxT-samples[n-1].t < margin && !samples[n-1].isStale() {
-			r.MaxT = window.MaxT
-		}
-		ranges = append(ranges, r)
-		samples = samples[n:]
-	}
-	return ranges
-}
-
-// scrapeInterval returns the median distance of sorted samples, but at most maxOwnGap.
-func scrapeInterval(samples []sample, fallback int64) int64 {
-	if len(samples) < 2 {
-		return fallback
-	}
-	gaps := make([]int64, len(samples)-1)
-	for i := range gaps {
-		gaps[i] = samples[i+1].t - samples[i].t
-	}
-	slices.Sort(gaps)
-	return min(gaps[(len(gaps)-1)/2], maxOwnGap)
 }

@@ -20,19 +20,21 @@ type Sender interface {
 	Send(ctx context.Context, b *model.Batch) (remotewrite.Result, error)
 }
 
-// send sends series, and adds the responses to result.
-func send(ctx context.Context, sender Sender, list []unsent, result *remotewrite.Result) error {
+// send sends series, and adds the responses to result. batches supplies values of the type *model.Batch.
+func send(ctx context.Context, sender Sender, batches *sync.Pool, list []unsent, result *remotewrite.Result) error {
 	var mu sync.Mutex
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentBatches)
 	for len(list) > 0 && groupCtx.Err() == nil {
-		b := &model.Batch{}
+		b := batches.Get().(*model.Batch)
+		b.Reset()
 		for len(list) > 0 && len(b.T)+len(b.Hist) < batchSamples {
 			list[0].appendTo(b)
 			list = list[1:]
 		}
 		g.Go(func() error {
 			res, err := sender.Send(groupCtx, b)
+			batches.Put(b)
 			mu.Lock()
 			defer mu.Unlock()
 			result.Add(res)

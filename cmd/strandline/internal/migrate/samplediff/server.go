@@ -14,9 +14,13 @@ import (
 
 // Source reads the samples of a server.
 type Source interface {
-	// Read emits the samples from minT to maxT, in milliseconds and inclusive. Keys must be canonical. Samples may
-	// be in any order, and may be repeated. A batch is valid until emit returns.
-	Read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error
+	// Read emits the samples of a part. Keys must be canonical. Samples may be in any order, and may be repeated.
+	// A batch is valid until emit returns.
+	Read(ctx context.Context, p Part, emit func(*model.Batch) error) error
+	// LabelNames returns the label names in a part. It may omit any of them.
+	LabelNames(ctx context.Context, p Part) ([]string, error)
+	// LabelValues returns the values of a label in a part. complete is false if the server cannot list all of them.
+	LabelValues(ctx context.Context, p Part, name string) (values []string, complete bool, err error)
 }
 
 // Fidelity describes how the samples that a server returns differ from those that were written to it.
@@ -55,6 +59,9 @@ type Server struct {
 
 // appendIdentity appends the key by which a series is paired.
 func (s *Server) appendIdentity(dst, key []byte) []byte {
+	if len(s.IgnoreLabels) == 0 && !s.normalizeBounds {
+		return append(dst, key...)
+	}
 	for len(key) > 0 {
 		name, labelValue, rest, ok := model.NextKeyLabel(key)
 		if !ok {
@@ -64,7 +71,7 @@ func (s *Server) appendIdentity(dst, key []byte) []byte {
 		switch {
 		case found && (ignored == "" || ignored == string(labelValue)):
 		case s.normalizeBounds && (string(name) == commonmodel.BucketLabel || string(name) == commonmodel.QuantileLabel):
-			dst = model.AppendKeyLabel(dst, string(name), NormalizeBound(string(labelValue)))
+			dst = model.AppendKeyLabel(dst, string(name), normalizeBound(string(labelValue)))
 		default:
 			dst = append(dst, key[:len(key)-len(rest)]...)
 		}
@@ -73,8 +80,8 @@ func (s *Server) appendIdentity(dst, key []byte) []byte {
 	return dst
 }
 
-// NormalizeBound returns a value of the label le or quantile as scraping stores it.
-func NormalizeBound(text string) string {
+// normalizeBound returns a value of the label le or quantile as scraping stores it.
+func normalizeBound(text string) string {
 	number, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return text

@@ -19,7 +19,7 @@ const (
 )
 
 // errTooLarge means that a window exceeds the memory limit.
-var errTooLarge = errors.New("the time window has too many samples")
+var errTooLarge = errors.New("the part has too many samples")
 
 // series is the data of one series in a window.
 type series struct {
@@ -28,11 +28,11 @@ type series struct {
 	exemplars   []model.Exemplar
 	summaries   []model.Summary   // until they are expanded
 	downsampled []model.TimeRange // from the first to the last sample of each summary
+	bytes       int
 }
 
-// window is the data of one server in a time range.
+// window is the data of one server in a Part.
 type window struct {
-	model.TimeRange
 	series map[string]*series // by the key without the ignored labels
 	bytes  int
 }
@@ -45,12 +45,12 @@ func (w *window) get(identity string) *series {
 	return &series{}
 }
 
-// load reads a time range. It fails with errTooLarge above maxBytes. If wanted is not nil, it selects the series
-// by their identities.
-func (s *Server) load(ctx context.Context, r model.TimeRange, maxBytes int, wanted map[string]bool) (*window, error) {
-	w := &window{TimeRange: r, series: map[string]*series{}}
+// load reads a part. Above maxBytes, it returns the incomplete window and errTooLarge. If wanted is not nil, it selects
+// the series by their identities.
+func (s *Server) load(ctx context.Context, p Part, maxBytes int, wanted map[string]bool) (*window, error) {
+	w := &window{series: map[string]*series{}}
 	var identity []byte
-	err := s.Source.Read(ctx, r.MinT, r.MaxT, func(b *model.Batch) error {
+	err := s.Source.Read(ctx, p, func(b *model.Batch) error {
 		for i := range b.Series {
 			identity = s.appendIdentity(identity[:0], b.Series[i].Key)
 			if wanted == nil || wanted[string(identity)] {
@@ -63,10 +63,10 @@ func (s *Server) load(ctx context.Context, r model.TimeRange, maxBytes int, want
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return w, err
 	}
 	for identity, x := range w.series {
-		if err := x.finish(r); err != nil {
+		if err := x.finish(p.TimeRange); err != nil {
 			return nil, fmt.Errorf("%s: %w", model.LabelsOf(identity), err)
 		}
 	}
@@ -79,6 +79,7 @@ func (w *window) add(identity []byte, b *model.Batch, x *model.BatchSeries) {
 		s = &series{}
 		w.series[string(identity)] = s
 	}
+	before := w.bytes
 	if !slices.ContainsFunc(s.keys, func(key string) bool { return key == string(x.Key) }) {
 		s.keys = append(s.keys, string(x.Key))
 		w.bytes += seriesBytes + 2*len(x.Key)
@@ -106,6 +107,15 @@ func (w *window) add(identity []byte, b *model.Batch, x *model.BatchSeries) {
 			w.bytes += (1 + int(dropped)) * sampleBytes
 		}
 	}
+	s.bytes += w.bytes - before
+}
+
+// larger returns the window that uses more memory.
+func larger(a, b *window) *window {
+	if b.bytes > a.bytes {
+		return b
+	}
+	return a
 }
 
 // startAt returns an element of a column of start timestamps, which may be empty.
@@ -124,17 +134,21 @@ func (s *series) finish(r model.TimeRange) error {
 			return err
 		}
 	}
-	s.samples = slices.DeleteFunc(s.samples, func(x sample) bool { return x.t < r.MinT || x.t > r.MaxT })
+	s.samples = within(s.samples, r)
 	slices.SortStableFunc(s.exemplars, func(a, b model.Exemplar) int { return cmp.Compare(a.T, b.T) })
 	s.exemplars = slices.CompactFunc(s.exemplars, func(a, b model.Exemplar) bool { return a.T == b.T && bytes.Equal(a.Labels, b.Labels) })
 	return nil
 }
 
 func sortSamples(samples []sample) []sample {
-	byTime := func(a, b sample) int { return cmp.Compare(a.t, b.t) }
-	if !slices.IsSortedFunc(samples, byTime) {
-		slices.SortStableFunc(samples, byTime)
+	ascending := true
+	for i := 1; ascending && i < len(samples); i++ {
+		ascending = samples[i-1].t < samples[i].t
 	}
+	if ascending {
+		return samples
+	}
+	slices.SortStableFunc(samples, func(a, b sample) int { return cmp.Compare(a.t, b.t) })
 	return slices.CompactFunc(samples, func(a, b sample) bool { return a.t == b.t && tolerance{}.equal(a, b) })
 }
 

@@ -1,0 +1,128 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
+)
+
+// continueSeries makes the source return its series with the labels that they have at the destination, which is nil
+// if it is not read.
+func (c copier) continueSeries(ctx context.Context, source, destination *sampleSource, errOut io.Writer) error {
+	if destination == nil {
+		return c.applyExternalLabels(ctx, source, nil, errOut)
+	}
+	existing := importplan.NewReceiver(destination.client)
+	existing.IgnoredLabels = append(slices.Clone(c.IgnoreLabels), source.replicaLabel)
+	source.pipeline = importplan.New(importplan.Options{Destination: existing, Bounds: importplan.BoundsFollow})
+	if err := c.applyExternalLabels(ctx, source, existing, errOut); err != nil {
+		return err
+	}
+	if slices.Contains(c.IgnoreLabels, source.replicaLabel) {
+		return nil
+	}
+	separate, err := hasReplicas(ctx, source, existing)
+	if separate {
+		fmt.Fprintf(errOut, "note: the replicas of HA pairs are copied separately, because the destination has them with the label %s\n", source.replicaLabel)
+		anyReplica := labels.MustNewMatcher(labels.MatchRegexp, source.replicaLabel, ".*") // Any matcher for it disables deduplication.
+		source.match = append(source.match, anyReplica)
+		destination.match = append(destination.match, anyReplica)
+	}
+	return err
+}
+
+// applyExternalLabels keeps or drops each external label of the source. existing may be nil.
+func (c copier) applyExternalLabels(ctx context.Context, source *sampleSource, existing *importplan.Destination, errOut io.Writer) error {
+	if len(source.ExternalLabels()) == 0 {
+		return nil
+	}
+	examples, err := source.RecentSeries(ctx, importplan.ComparedSeries)
+	if err != nil {
+		return fmt.Errorf("cannot list series to compare the external labels: %w", err)
+	}
+	usage, err := importplan.FindUsage(ctx, existing, &importplan.Source{External: source.ExternalLabels(), Examples: examples})
+	if err != nil {
+		return fmt.Errorf("cannot compare the external labels with the destination: %w; %s", err, queryURLRemedy)
+	}
+	for _, u := range usage {
+		choice, err := c.chooseExternalLabel(u, errOut)
+		if err != nil {
+			return err
+		}
+		if choice == choiceDrop {
+			source.DropExternalLabels([]string{u.Name})
+		}
+	}
+	return nil
+}
+
+// chooseExternalLabel returns choiceKeep or choiceDrop. It never guesses, because the wrong choice splits every series.
+func (c copier) chooseExternalLabel(u importplan.Usage, errOut io.Writer) (string, error) {
+	var found, evidence string
+	switch {
+	case u.With > 0 && u.Without == 0:
+		found = choiceKeep
+		evidence = fmt.Sprintf("the same series with %s=%q", u.Name, u.Value)
+	case u.With == 0 && u.Without > 0:
+		found = choiceDrop
+		evidence = fmt.Sprintf("the same series without %s=%q", u.Name, u.Value)
+	}
+	choice := cmp.Or(c.ExternalLabels, choiceAuto)
+	switch {
+	case choice == choiceAuto && (found == "" || found == choiceDrop && 2*u.Without <= u.Examples):
+		return "", fmt.Errorf("the server has the external label %s=%q: specify --external-labels keep if the destination receives "+
+			"new samples through remote_write, or --external-labels drop if it scrapes them", u.Name, u.Value)
+	case choice == choiceAuto:
+		fmt.Fprintf(errOut, "note: the destination has %s, so they are copied in that form\n", evidence)
+		return found, nil
+	case found == "" || found == choice:
+		return choice, nil
+	}
+	split := fmt.Sprintf("--external-labels %s would split series: the destination has %s", choice, evidence)
+	if !c.AcceptExisting {
+		return "", fmt.Errorf("%s; specify --external-labels %s, or --accept-existing if they are different targets", split, found)
+	}
+	fmt.Fprintln(errOut, "warning:", split)
+	return choice, nil
+}
+
+// hasReplicas reports whether the destination has the source's HA pairs with their replica label, as forwarding sends
+// them. A deduplicated copy would then add a third series to each pair.
+func hasReplicas(ctx context.Context, source *sampleSource, existing *importplan.Destination) (bool, error) {
+	label := source.replicaLabel
+	if label == "" || hasMatcher(source.match, label) {
+		return false, nil
+	}
+	selector := selectorOf(append(slices.Clone(source.match), labels.MustNewMatcher(labels.MatchNotEqual, label, "")))
+	var replicas []string
+	if err := source.client.Get(ctx, "/api/v1/label/"+label+"/values", url.Values{"match[]": {selector}}, &replicas); err != nil {
+		return false, fmt.Errorf("cannot list the replicas of HA pairs: %w", err)
+	}
+	if len(replicas) == 0 {
+		return false, nil
+	}
+	stored, err := existing.LabelValues(ctx, selector, label)
+	if err != nil {
+		return false, fmt.Errorf("cannot list the replicas of HA pairs at the destination: %w; %s", err, queryURLRemedy)
+	}
+	var patterns []string
+	for _, replica := range replicas {
+		if slices.Contains(stored, replica) {
+			patterns = append(patterns, regexp.QuoteMeta(replica))
+		}
+	}
+	if len(patterns) > 0 && len(patterns) < len(replicas) {
+		return false, fmt.Errorf(`the destination has only some of the HA replicas %q, so the others would change its sums: `+
+			`copy the same ones with --match '{%s=~%q}', or all with --match '{%[2]s=~".*"}'`, replicas, label, "|"+strings.Join(patterns, "|"))
+	}
+	return len(patterns) > 0, nil
+}
