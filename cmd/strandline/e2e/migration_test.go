@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"path/filepath"
@@ -10,7 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const migrationScrapes = `
@@ -76,6 +81,7 @@ func TestMigrationFromVictoriaMetrics(t *testing.T) {
 	dir := t.TempDir()
 	addr := freeAddr(t)
 	old := &oldSystem{base: "http://" + addr, config: filepath.Join(dir, "prometheus.yml")}
+	old.copyFlags = []string{"--accept-existing"} // Two scrapes or rule evaluations can have the same timestamp by chance.
 	scrapes := filepath.Join(dir, "scrape.yml")
 	rules := filepath.Join(dir, "rules.yml")
 	write(t, scrapes, fmt.Sprintf(migrationScrapes, ledger.target))
@@ -99,6 +105,9 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	activeSince := alertStateIn(t, old.base)
 	history := ledger.awaitScrapes(t, old.base, false, 5, time.Time{})
 
+	ledger.awaitScrapes(t, old.base, false, 3, history)
+	requireUnchanged := watchResults(t, old.base, history)
+
 	// Run alongside, import and compare.
 	addr := freeAddr(t)
 	data := t.TempDir()
@@ -112,6 +121,7 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 		end := ledger.awaitScrapes(t, s.base, true, 3, time.Now())
 		ledger.awaitScrapes(t, old.base, false, 1, end)
 		mustSucceed(t, append([]string{"import", "--server", s.base, "--from", old.base, "--end", seconds(end)}, args...)...)
+		requireUnchanged()
 	}
 	mustSucceed(t, "import", "--server", s.base, "--from", old.base, "--dry-run")
 	importHistory()
@@ -142,6 +152,7 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	old.start(t)
 	end := ledger.awaitScrapes(t, old.base, false, 4, stopped)
 	ledger.awaitScrapes(t, old.base, false, 2, end)
+	own := ledger.snapshot(t, old.base)
 	migrated := ledger.snapshot(t, s.base)
 	mustSucceed(t, append([]string{"copy", "--server", s.base, "--to", old.base + "/api/v1/write", "--end", seconds(end)}, old.copyFlags...)...)
 	ledger.awaitNotification(t, false, notifications)
@@ -149,7 +160,70 @@ func migrateAndLeave(t *testing.T, old *oldSystem, ledger *migrationLedger) {
 	ledger.awaitScrapes(t, old.base, false, 1, time.Now())
 	checkMigrated(t, ledger.snapshot(t, old.base), migrated, false, stopped)
 	requireOneRecordedSeries(t, old.base)
+	requireUnchanged()
+	for i, samples := range ledger.snapshot(t, old.base) {
+		require.Subset(t, samples, own[i], "the old system's own samples of %s", ledgerSelectors[i])
+	}
+	tryWithForwarding(t, old)
 	ledger.checkAlert(t)
+}
+
+// watchResults returns a function that fails the test if a server's results for the ledger's metrics at a time have changed.
+func watchResults(t *testing.T, base string, at time.Time) (requireUnchanged func()) {
+	results := func() map[string]string {
+		all := map[string]string{}
+		for _, metric := range []string{"ledger_total", "ledger_seconds_bucket"} {
+			for _, format := range []string{"sum(count_over_time(%s[1h]))", "sum(sum_over_time(%s[1h]))", "sum(last_over_time(%s[1h]))", "sum(resets(%s[1h]))"} {
+				expr := fmt.Sprintf(format, metric)
+				var result []struct{ Value [2]any }
+				require.NoError(t, query(t.Context(), base, "query", url.Values{"query": {expr}, "time": {seconds(at)}}, &result))
+				for _, r := range result {
+					all[expr] = fmt.Sprint(r.Value[1])
+				}
+			}
+		}
+		return all
+	}
+	before := results()
+	require.NotEmpty(t, before)
+	return func() {
+		t.Helper()
+		require.Equal(t, before, results(), "the old system's results at %v", at)
+	}
+}
+
+// tryWithForwarding imports the old system's history into a server that forwards to it with another external label.
+func tryWithForwarding(t *testing.T, old *oldSystem) {
+	at := time.Now().Add(-2 * time.Hour).Truncate(time.Second)
+	send := func(base, metric string, at time.Time) {
+		var b model.Batch
+		b.Add(labels.FromStrings("__name__", metric, "job", "trial"), at, 1)
+		res, err := remotewrite.NewSender(remotewrite.Options{URL: base + "/api/v1/write", Protocol: remotewrite.V1}).Send(t.Context(), &b)
+		require.NoError(t, err)
+		require.Empty(t, res.Reason)
+	}
+	send(old.base, "ledger_total", at.Add(-time.Minute))
+	awaitValue(t, old.base, `count(count_over_time(ledger_total{job="trial"}[3h]))`, "1")
+	requireUnchanged := watchResults(t, old.base, at)
+
+	config := filepath.Join(t.TempDir(), "prometheus.yml")
+	write(t, config, fmt.Sprintf("global: {external_labels: {trial: a}}\nremote_write: [{url: %q, queue_config: {batch_send_deadline: 100ms}}]\n", old.base+"/api/v1/write"))
+	s := serveAt(t, freeAddr(t), t.TempDir(), "--config.file="+config, "--remote-write", "--shards=1")
+	awaitForwarded := func(metric string) {
+		await(t, "the forwarded metric "+metric, func() error {
+			send(s.base, metric, time.Now())
+			var result []json.RawMessage
+			err := query(t.Context(), old.base, "query", url.Values{"query": {metric + "[1h]"}}, &result)
+			if err == nil && len(result) == 0 {
+				return errors.New("it has not arrived")
+			}
+			return err
+		})
+	}
+	awaitForwarded("before_import")
+	require.Contains(t, mustSucceed(t, "import", "--server", s.base, "--from", old.base, "--end", seconds(at)), "1 sample stored")
+	awaitForwarded("after_import") // A shard forwards its writes in order.
+	requireUnchanged()
 }
 
 func mustSucceed(t *testing.T, args ...string) string {
