@@ -47,7 +47,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests compile-race compile-ahead
 .PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
-.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-otlp peers figures microbench
+.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-17s %s\n", $$1, $$2}'
@@ -455,6 +455,9 @@ bench-write-path: build ## compare the CPU time of relabeling and of Kafka with 
 
 bench-forward: build ## measure the CPU time, the delay and the catch-up rate of remote write
 	go run ./bench forward $(call save,forward)
+
+bench-copy: build peers ## measure the CPU time and the memory of copy with verification
+	go run ./bench copy $(call save,copy)
 
 bench-otlp: build peers ## compare OTLP ingestion with VictoriaMetrics, and rates over deltas with cumulative series
 	go run ./bench otlp $(call save,otlp)

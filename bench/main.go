@@ -28,7 +28,7 @@ func run(ctx context.Context, args []string) error {
 		"histograms": histogramsBench, "objects": runObjectsBench, "scaling": runScalingBench, "write-path": writePathBench,
 		"scrape": scrapeBench, "files": filesBench, "split": runSplitBench, "kubernetes": kubernetesBench, "capacity": capacityBench,
 		"otlp": otlpBench, "day": dayBench, "import-history": importHistoryBench, "forward": forwardBench,
-		"aging": agingBench, "aged-store": writeAgedStore, "scale-out": scaleOutBench,
+		"aging": agingBench, "aged-store": writeAgedStore, "scale-out": scaleOutBench, "copy": copyBench,
 	}
 	if len(args) > 0 && args[0] == "hops" { // a child process of the cluster benchmark
 		return runHops(args[1:])
