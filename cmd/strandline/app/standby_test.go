@@ -171,7 +171,11 @@ func TestStandbyTakesOverAlerts(t *testing.T) {
 	requests := map[*standbySide]*atomic.Int64{}
 	for _, s := range []*standbySide{p.first, p.second} {
 		count := new(atomic.Int64)
-		outside := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { count.Add(1) }))
+		outside := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if isProbe := r.ContentLength == int64(len("[]")); !isProbe {
+				count.Add(1)
+			}
+		}))
 		t.Cleanup(outside.Close)
 		file := filepath.Join(t.TempDir(), "prometheus.yml")
 		const text = "scrape_configs: [{job_name: a, scrape_interval: 1s, static_configs: [{targets: [%q]}]}]\nremote_write: [{url: %q}]\n"
