@@ -55,7 +55,7 @@ const silentGroup = `{name: silent, rules: [
 // createCertificates creates separate CAs for the cluster port and the HTTP port.
 func (d *deployment) createCertificates() {
 	for _, port := range []string{"cluster", "http"} {
-		args := []string{"cluster", "certs", "--dir", filepath.Join(d.dir, port)}
+		args := []string{"cluster", "certs", "--dir", filepath.Join(d.dir, port), standbyName}
 		for _, n := range d.nodes {
 			args = append(args, n.name)
 		}

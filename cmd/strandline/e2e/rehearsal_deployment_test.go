@@ -67,7 +67,7 @@ func deploy(t *testing.T) *deployment {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the wall clock of a node can be changed only on amd64")
 	}
-	d := &deployment{t: t, started: time.Now(), dir: t.TempDir(), network: newNetns(t, len(rehearsalZones))}
+	d := &deployment{t: t, started: time.Now(), dir: t.TempDir(), network: newNetns(t, standbyHost)}
 	d.maxSeries = 2*seriesLimitStep + ballastTargets()*(ballastSeries+5) // each target also has up and the scrape_* series
 	for i, zone := range rehearsalZones {
 		n := &rehearsalNode{name: fmt.Sprint("n", i+1), zone: string(zone), host: i + 1}
@@ -79,8 +79,8 @@ func deploy(t *testing.T) *deployment {
 	d.bucketEndpoint = d.publish(forwardTo(t, d.bucket.Endpoint(), http.DefaultTransport)).URL
 	d.alerts = startAlertLedger(d)
 	d.targets = startTargetFleet(d)
-	d.standby = newStandbyServer(d)
 	d.createCertificates()
+	d.standby = newStandbyServer(d)
 	d.ingress = startIngress(d)
 	d.writeConfiguration()
 	d.writeHistory()
@@ -136,11 +136,13 @@ func (d *deployment) await(what string, cond func() error) {
 }
 
 // launch starts a node without waiting for it. With -artifacts, its complete server log is kept.
-func (d *deployment) launch(n *rehearsalNode) {
-	args := slices.Concat(d.network.Command(n.host), []string{program, "serve"}, d.nodeFlags(n))
+func (d *deployment) launch(n *rehearsalNode) { d.launchWith(n, d.nodeFlags(n), containerBytes) }
+
+func (d *deployment) launchWith(n *rehearsalNode, flags []string, memoryBytes int64) {
+	args := slices.Concat(d.network.Command(n.host), []string{program, "serve"}, flags)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = slices.Concat(os.Environ(), d.bucket.Env(),
-		[]string{"GOGC=", fmt.Sprint("GOMEMLIMIT=", containerBytes/10*9), "STRANDLINE_CLOCK_OFFSET_FILE=" + d.clockFile(n)})
+		[]string{"GOGC=", fmt.Sprint("GOMEMLIMIT=", memoryBytes/10*9), "STRANDLINE_CLOCK_OFFSET_FILE=" + d.clockFile(n)})
 	process := startCommand(d.t, cmd)
 	n.starts++
 	process.name = fmt.Sprintf("%s-start%d", n.name, n.starts)

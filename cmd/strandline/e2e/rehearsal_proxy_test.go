@@ -29,7 +29,7 @@ const ingressPrefix = "/monitoring"
 // requests only to those that are ready.
 type ingress struct {
 	externalURL string
-	clusterURL  string      // reaches the cluster even after a failover
+	clusterURL  string      // as the standby reaches the cluster, even after a failover
 	failedOver  atomic.Bool // externalURL reaches the standby
 	backends    []*ingressBackend
 	requests    atomic.Uint64
@@ -42,22 +42,9 @@ type ingressBackend struct {
 
 // startIngress also sets the base URL of each node to a proxy that reaches only that node.
 func startIngress(d *deployment) *ingress {
-	ca, err := os.ReadFile(filepath.Join(d.dir, "http", "ca.crt"))
-	require.NoError(d.t, err)
-	roots := x509.NewCertPool()
-	require.True(d.t, roots.AppendCertsFromPEM(ca))
-
 	in := &ingress{}
 	for _, n := range d.nodes {
-		transport := &http.Transport{
-			DialContext:           peers.Dial,
-			TLSClientConfig:       &tls.Config{RootCAs: roots, ServerName: n.name},
-			TLSHandshakeTimeout:   10 * time.Second,
-			ResponseHeaderTimeout: 30 * time.Second,
-			MaxIdleConnsPerHost:   8,
-		}
-		d.t.Cleanup(transport.CloseIdleConnections)
-		backend := &ingressBackend{Handler: forwardTo(d.t, fmt.Sprintf("https://%s:%d", d.network.Addr(n.host), rehearsalHTTPPort), transport)}
+		backend := &ingressBackend{Handler: d.proxyTo(n)}
 		in.backends = append(in.backends, backend)
 		base := withUser(serveBelowPrefix(d.t, backend), operator)
 		n.base = base
@@ -66,7 +53,7 @@ func startIngress(d *deployment) *ingress {
 			return nil
 		}))
 	}
-	in.clusterURL = serveBelowPrefix(d.t, in)
+	in.clusterURL = d.publish(in).URL + ingressPrefix
 	in.externalURL = serveBelowPrefix(d.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if in.failedOver.Load() {
 			d.standby.proxy.ServeHTTP(w, r)
@@ -75,6 +62,24 @@ func startIngress(d *deployment) *ingress {
 		}
 	}))
 	return in
+}
+
+// proxyTo returns a reverse proxy that reaches a node with TLS.
+func (d *deployment) proxyTo(n *rehearsalNode) http.Handler {
+	ca, err := os.ReadFile(filepath.Join(d.dir, "http", "ca.crt"))
+	require.NoError(d.t, err)
+	roots := x509.NewCertPool()
+	require.True(d.t, roots.AppendCertsFromPEM(ca))
+
+	transport := &http.Transport{
+		DialContext:           peers.Dial,
+		TLSClientConfig:       &tls.Config{RootCAs: roots, ServerName: n.name},
+		TLSHandshakeTimeout:   10 * time.Second,
+		ResponseHeaderTimeout: 30 * time.Second,
+		MaxIdleConnsPerHost:   8,
+	}
+	d.t.Cleanup(transport.CloseIdleConnections)
+	return forwardTo(d.t, fmt.Sprintf("https://%s:%d", d.network.Addr(n.host), rehearsalHTTPPort), transport)
 }
 
 // url returns the base URL with the credentials of a user.

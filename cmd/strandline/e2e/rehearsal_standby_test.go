@@ -4,36 +4,37 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 )
 
-// churnLimit is the series limit of the metric churn on each side.
-const churnLimit = 40
+const (
+	standbyName = "standby"
+	standbyHost = len(rehearsalZones) + 1
+	// churnLimit is the series limit of the metric churn on each side.
+	churnLimit = 40
+)
 
 // standbyServer is a standalone server with the cluster's users, teams, jobs, rules and limits.
 type standbyServer struct {
 	rehearsalNode
-	addr, dir   string
+	dir         string
 	proxy       http.Handler
 	peerURL     string // as the nodes reach it
 	unreachable atomic.Bool
 }
 
 func newStandbyServer(d *deployment) *standbyServer {
-	s := &standbyServer{addr: freeAddr(d.t), dir: d.t.TempDir()}
-	s.name = "standby"
-	s.base = withUser("http://"+s.addr+ingressPrefix, operator)
-	s.proxy = forwardTo(d.t, "http://"+s.addr, http.DefaultTransport)
+	s := &standbyServer{rehearsalNode: rehearsalNode{name: standbyName, host: standbyHost}, dir: d.t.TempDir()}
+	d.setClock(&s.rehearsalNode, 0)
+	s.proxy = d.proxyTo(&s.rehearsalNode)
+	s.base = withUser(serveBelowPrefix(d.t, s.proxy), operator)
 	s.peerURL = d.publish(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.unreachable.Load() {
 			http.Error(w, "the standby is unreachable", http.StatusBadGateway)
@@ -47,15 +48,15 @@ func newStandbyServer(d *deployment) *standbyServer {
 // startStandby starts the standby with the current settings of the cluster. It has all series, and thus twice the memory of a node.
 func (d *deployment) startStandby() {
 	s := d.standby
-	cmd := exec.Command(program, "serve", "--config", filepath.Join(d.dir, "standby.yml"), "--config.file", d.scrapeConfigFile(),
-		"--data", s.dir, "--listen", s.addr, "--max-series", fmt.Sprint(d.maxSeries))
-	cmd.Env = append(os.Environ(), "GOGC=", fmt.Sprint("GOMEMLIMIT=", 2*containerBytes/10*9))
-	process := startCommand(d.t, cmd)
-	s.starts++
-	process.name = fmt.Sprint("standby-start", s.starts)
-	s.child = process
-	log := filepath.Join(d.t.ArtifactDir(), process.name+".log")
-	d.t.Cleanup(func() { assert.NoError(d.t, os.WriteFile(log, process.wrote(), 0o644)) })
+	d.launchWith(&s.rehearsalNode, []string{
+		"--config", filepath.Join(d.dir, "standby.yml"),
+		"--config.file", d.scrapeConfigFile(),
+		"--data", s.dir,
+		"--max-series", fmt.Sprint(d.maxSeries),
+		"--listen", fmt.Sprint("0.0.0.0:", rehearsalHTTPPort),
+		"--tls-cert", filepath.Join(d.dir, "http", s.name+".crt"),
+		"--tls-key", filepath.Join(d.dir, "http", s.name+".key"),
+	}, 2*containerBytes)
 	d.awaitReady(&s.rehearsalNode)
 }
 
