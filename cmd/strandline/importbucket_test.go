@@ -201,6 +201,10 @@ func TestImportDownsampledThanosHistograms(t *testing.T) {
 	p = start(t, data, "--self-scrape-interval=0")
 	defer p.stop()
 	check(p)
+
+	copied := startForImport(t)
+	require.Contains(t, combinedOutput("copy", "--server", p.url, "--to", copied.url+"/api/v1/write", "--match", "latency"), "samples are estimates")
+	check(copied)
 }
 
 func TestImportRejectsBlockLabelsThatDoubleSeries(t *testing.T) {

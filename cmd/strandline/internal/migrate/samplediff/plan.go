@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // replicaOffset is the maximum time, in milliseconds, from a scrape of one replica of an HA pair to the nearest scrape
@@ -229,7 +230,7 @@ func timesOf(samples []sample) []int64 {
 
 func countEstimates(samples []sample) (n int) {
 	for _, s := range samples {
-		if s.estimate {
+		if s.estimate || temporality.Start(s.st) == temporality.DownsampledStart {
 			n++
 		}
 	}
