@@ -115,7 +115,7 @@ func (b *Bucket) Notes() []string {
 	}
 	if b.counts.histograms > 0 {
 		notes = append(notes, "downsampled native histograms have a resolution of 5 minutes or of an hour; "+
-			"query them with ranges of at least twice that length")
+			"query them with ranges of at least twice that length; after a counter reset, their increase is an estimate, which can be too high in 1h blocks")
 	}
 	return notes
 }
