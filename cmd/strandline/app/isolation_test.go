@@ -39,6 +39,12 @@ func allIsolationChecks() isolationChecks {
 	maps.Copy(all, teamIsolationChecks())
 	maps.Copy(all, readIsolationChecks())
 	maps.Copy(all, liveIsolationChecks())
+	all["/api/v1/import/limit"] = func(w *isolation) {
+		for _, c := range w.clients {
+			_, text := w.send(w.url, c.token, "GET", "/api/v1/import/limit", "")
+			require.Regexp(w.t, `"data":\{"applies":false,"end":\d+,"now":\d+\}`, text)
+		}
+	}
 	return all
 }
 

@@ -46,7 +46,7 @@ func worstParameters() []worstInput {
 	add(http.MethodPut, http.StatusBadRequest, "slo/unknown")
 	add(http.MethodGet, http.StatusBadRequest, "slo_preview", "definition")
 	add(http.MethodGet, http.StatusBadRequest, "query_coverage alert_preview alert_delivery", "query", "templates", "alert")
-	add(http.MethodGet, http.StatusOK, "status/drops")
+	add(http.MethodGet, http.StatusOK, "status/drops import/limit")
 	add(http.MethodGet, http.StatusOK, "status/metric_costs", "filter")
 	add(http.MethodGet, http.StatusBadRequest, "admin/drops/dry_run", "metric", "label")
 	add(http.MethodPost, http.StatusBadRequest, "admin/drops", "metric", "label")

@@ -11,9 +11,41 @@ const (
 	// headerSendImports is an entry of a destination's headers with which any receiver gets imported history.
 	headerSendImports = "X-Strandline-Send-Imports"
 	// liveAge is the age, in milliseconds, up to which a sample is always sent if it has that age when it is written.
-	// An import can reach the current time, and its period then also has new samples.
+	// An imported period can also have new samples. See ImportLimit.
 	liveAge = 60 * 1000
 )
+
+// ImportLimit describes which samples can be imported without being forwarded to another kind of system. Stored samples
+// have no origin, so a period must be forwarded before it is imported. Times are in Unix milliseconds.
+type ImportLimit struct {
+	Applies bool  `json:"applies"` // a receiver must not get imports
+	End     int64 `json:"end"`     // the newest timestamp that is withheld from all of those
+	Now     int64 `json:"now"`
+}
+
+// ImportLimit returns the limit of the saved cursors, which also holds after a crash or a failover.
+func (f *Forwarder) ImportLimit() ImportLimit {
+	limit := ImportLimit{Now: f.o.Now().UnixMilli()}
+	since := limit.Now
+	for _, d := range *f.destinations.Load() {
+		if d.getsImports() {
+			continue
+		}
+		limit.Applies = true
+		for _, r := range loadRecords(f.o.Store, d.prefix) {
+			if r.err == nil {
+				since = min(since, r.Since)
+			}
+		}
+	}
+	limit.End = since - liveAge - 1
+	return limit
+}
+
+// getsImports reports whether the receiver is known to get imported samples, even if this node has not sent to it.
+func (d *destination) getsImports() bool {
+	return d.sendsImports || d.isStrandline.Load() || !d.hasResponded.Load() && readValue(d.o.Store, d.prefix+downstreamSuffix) != ""
+}
 
 // withheldRanges returns the times of the imported samples that the receiver must not get. Another kind of system is
 // often the source of the import, and would store these samples a second time with the external labels.

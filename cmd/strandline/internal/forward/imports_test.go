@@ -44,3 +44,20 @@ func TestImportsReachOtherSystemsOnlyOnRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestImportUpToLimitIsNotForwarded(t *testing.T) {
+	f := newFixture(t)
+	forwarder := f.start(Options{}, f.receiver.url)
+	limit := forwarder.ImportLimit()
+	require.True(t, limit.Applies)
+	f.writeWith(model.WithHistory(t.Context()), time.UnixMilli(limit.End))
+	f.written = nil
+	f.write(time.Now())
+	f.awaitDelivery()
+	require.Subset(t, f.written, f.receiver.received())
+	f.await("a later limit", func() bool { return forwarder.ImportLimit().End > limit.End })
+
+	f.receiver.id.Store(new("standby"))
+	f.write(time.Now().Add(time.Second))
+	f.await("no limit for a Strandline receiver", func() bool { return !forwarder.ImportLimit().Applies })
+}

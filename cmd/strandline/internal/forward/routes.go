@@ -11,10 +11,13 @@ import (
 // ResendPath is the route of Forwarder.Resend.
 const ResendPath = "/api/v1/admin/remote_write/resend"
 
+// ImportLimitPath is the route of Forwarder.ImportLimit.
+const ImportLimitPath = "/api/v1/import/limit"
+
 //go:embed openapi.yaml
 var definitions string
 
-// Routes returns the route that resends samples. See [server.Feature].
+// Routes returns the routes that resend samples and report the ImportLimit. See [server.Feature].
 func (f *Forwarder) Routes() []api.Route {
 	return api.Declare(api.SectionAdministration, definitions, []api.Route{
 		{
@@ -24,6 +27,13 @@ func (f *Forwarder) Routes() []api.Route {
 			Params: "destination dry_run", Strict: true,
 			Response: api.Schema{Name: "RemoteWriteGaps", Value: []Gap{}},
 			Data:     f.serveResend,
+		},
+		{
+			Methods: []string{"GET"}, Path: ImportLimitPath,
+			Summary: "Get the newest timestamp, in Unix milliseconds, that can be imported without being forwarded to another kind of system",
+			Role:    auth.Write, Scoped: true, Group: "status",
+			Response: api.Schema{Name: "ImportLimit", Value: ImportLimit{}},
+			Data:     func(context.Context, api.Params) (any, error) { return f.ImportLimit(), nil },
 		},
 	})
 }

@@ -7,12 +7,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
@@ -106,6 +108,10 @@ type importer struct {
 	notes     []string
 	// knowsRelabeling is set if the check for overwritten samples applies the server's relabeling rules.
 	knowsRelabeling bool
+
+	limit    *forward.ImportLimit // nil until awaitForwarding
+	began    int64                // the destination's time in the first limit
+	waitNote sync.Once
 }
 
 // Import imports a source into a server, or describes it in a dry run.
@@ -225,6 +231,9 @@ func (m *importer) importServer(ctx context.Context, s *transfer.Sender, name st
 	if err != nil {
 		return err
 	}
+	if maxT, err = m.awaitForwarding(ctx, maxT); err != nil {
+		return err
+	}
 	from, err := remotedata.Open(ctx, &remotedata.Options{Client: m.From, Match: match, MinT: minT, MaxT: maxT})
 	if err != nil {
 		return err
@@ -259,6 +268,13 @@ func (m *importer) transfer(ctx context.Context, s *transfer.Sender, source stri
 	}
 	if m.DryRun {
 		return m.previewParts(ctx, parts, total)
+	}
+	_, _, maxT, err := m.Selection.Parse()
+	if err != nil {
+		return err
+	}
+	if _, err := m.awaitForwarding(ctx, maxT); err != nil {
+		return err
 	}
 	state, err := m.state(ctx, source)
 	if err != nil {

@@ -90,6 +90,11 @@ func (m *importer) importText(ctx context.Context, s *transfer.Sender, in *textI
 	} else {
 		m.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
 		err = parseText(in, func(b *model.Batch) error {
+			if kind == sourceExport {
+				if _, err := m.awaitForwarding(ctx, newestTime(b)); err != nil {
+					return err
+				}
+			}
 			observe(b)
 			return m.filter.Add(ctx, b, emit)
 		})
