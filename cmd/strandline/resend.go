@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -41,14 +42,26 @@ func runResend(cmd *cobra.Command, f *resendFlags, args []string) error {
 	if err != nil {
 		return err
 	}
-	if f.format == "json" {
-		return writeJSON(cmd.OutOrStdout(), response)
-	}
 	var gaps []forward.Gap
 	if err := json.Unmarshal(response.Data, &gaps); err != nil {
 		return err
 	}
-	return writeGaps(cmd.OutOrStdout(), gaps, f.dryRun)
+	if f.format == "json" {
+		return errors.Join(writeJSON(cmd.OutOrStdout(), response), checkWithheld(gaps))
+	}
+	return errors.Join(writeGaps(cmd.OutOrStdout(), gaps, f.dryRun), checkWithheld(gaps))
+}
+
+// checkWithheld returns an error for each gap that cannot be sent completely.
+func checkWithheld(gaps []forward.Gap) error {
+	var errs []error
+	for _, g := range gaps {
+		if g.Withheld {
+			errs = append(errs, fmt.Errorf("%s gets no samples of imported periods; send those that it lacks with strandline copy --to URL --start %s --end %s",
+				g.Destination, g.Start.Format(time.RFC3339Nano), g.End.Format(time.RFC3339Nano)))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func writeGaps(w io.Writer, gaps []forward.Gap, dryRun bool) error {

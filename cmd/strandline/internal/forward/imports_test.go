@@ -61,3 +61,20 @@ func TestImportUpToLimitIsNotForwarded(t *testing.T) {
 	f.write(time.Now().Add(time.Second))
 	f.await("no limit for a Strandline receiver", func() bool { return !forwarder.ImportLimit().Applies })
 }
+
+func TestResendReportsImportedPeriods(t *testing.T) {
+	f := newFixture(t)
+	f.receiver.invalid.Store(new("invalid sample"))
+	forwarder := f.start(Options{}, f.receiver.url)
+	f.write(ago(time.Hour))
+	f.awaitRecords("a gap", func(r record) bool { return len(r.Gaps) > 0 })
+	isWithheld := func() bool {
+		gaps, err := forwarder.Resend(t.Context(), "", true)
+		require.NoError(t, err)
+		require.Len(t, gaps, 1)
+		return gaps[0].Withheld
+	}
+	require.False(t, isWithheld())
+	f.writeWith(model.WithHistory(t.Context()), ago(2*time.Hour), ago(30*time.Minute))
+	require.True(t, isWithheld())
+}

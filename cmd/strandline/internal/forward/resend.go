@@ -20,6 +20,8 @@ type Gap struct {
 	Destination string    `json:"destination"`
 	Start       time.Time `json:"start"`
 	End         time.Time `json:"end"`
+	// Withheld is set if the period overlaps an imported one, of which the destination gets no samples.
+	Withheld bool `json:"withheld,omitempty"`
 }
 
 // gapsOf returns the gaps of all shards, without the times that retention has removed.
@@ -45,8 +47,11 @@ func (f *Forwarder) Resend(ctx context.Context, name string, dryRun bool) ([]Gap
 		if err != nil {
 			return nil, &query.Error{Kind: query.Unavailable, Err: err}
 		}
+		imported := f.o.Shards.Imported()
 		for _, r := range gaps {
-			list = append(list, Gap{Destination: d.Name, Start: dateOf(r.MinT), End: dateOf(r.MaxT)})
+			overlaps := func(x model.TimeRange) bool { return x.MinT <= r.MaxT && r.MinT <= x.MaxT }
+			withheld := !d.getsImports() && slices.ContainsFunc(imported, overlaps)
+			list = append(list, Gap{Destination: d.Name, Start: dateOf(r.MinT), End: dateOf(r.MaxT), Withheld: withheld})
 		}
 	}
 	return list, nil
