@@ -115,7 +115,8 @@ func checkMetricsComplete(t *testing.T, page string) {
 			}
 			source, err := os.ReadFile(file)
 			for _, m := range metricLiteral.FindAllStringSubmatch(string(source), -1) {
-				if m[1] != auth.TeamLabel && !strings.Contains(page, "| `"+m[1]) {
+				isLabelOrAnnotation := m[1] == auth.TeamLabel || m[1] == "strandline_no_data"
+				if !isLabelOrAnnotation && !strings.Contains(page, "| `"+m[1]) {
 					t.Errorf("%s has the metric %s, which the fixture does not register", file, m[1])
 				}
 			}
