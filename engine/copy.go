@@ -4,16 +4,19 @@ import (
 	"context"
 	"slices"
 
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // AppendCopy is like Append, for samples that another server has already acknowledged. No series limit rejects them.
 // A new series is stored like one of an import (see model.WithHistory) if it exceeds a limit, or if all of its samples
-// are older than activeFrom, in Unix milliseconds.
+// are older than activeFrom, in Unix milliseconds. The metadata must be entries as that server stores them.
 //
 // Server only.
 func (db *DB) AppendCopy(ctx context.Context, b *model.Batch, activeFrom int64) (model.AppendResult, error) {
-	return db.appendIf(ctx, b, db.appendable, func(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	copied := *b
+	copied.Metadata = metastore.Copied(b.Metadata)
+	return db.appendIf(ctx, &copied, db.appendable, func(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 		return db.storeCopy(ctx, b, activeFrom)
 	})
 }

@@ -120,6 +120,7 @@ func TestStandbyReceivesEverything(t *testing.T) {
 	}
 	a.write(`history{region="eu"} 1 1500000000000`)
 	downsampled("downsampled_history")
+	a.write(`{"metric":{"__name__":"deltas"},"values":[3],"timestamps":[1500000000000],"temporality":"delta"}`)
 	a.must(http.StatusAccepted, "POST", "/config/v1/rules/test", "{name: removed, rules: [{alert: A, expr: none}]}")
 	require.NoError(t, a.stop())
 	a.start()
@@ -128,6 +129,7 @@ func TestStandbyReceivesEverything(t *testing.T) {
 	b.start()
 	a.awaitCopy(b)
 	b.await("/api/v1/rules", "removed")
+	b.await("/api/v1/metadata", "deltas")
 
 	for _, request := range [][3]string{
 		{"POST", "/api/v1/import", "m 1\n"},

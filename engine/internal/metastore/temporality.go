@@ -8,15 +8,32 @@ import (
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
+// copiedType replaces the type unknown between Copied and toEntries. It is never stored.
+const copiedType = "copied unknown"
+
+// Copied returns the metadata to append so that the entries of another store are stored exactly. Otherwise, an entry
+// from a release that did not record temporality would count as that of an untyped sender.
+func Copied(entries []model.Metadata) []model.Metadata {
+	mds := slices.Clone(entries)
+	for i, md := range mds {
+		if isUntyped(md) {
+			mds[i].Type = copiedType
+		}
+	}
+	return mds
+}
+
 // toEntries converts appended metadata to the entries that package temporality describes. Each element
 // of mds keeps its index.
 func toEntries(mds []model.Metadata) []model.Metadata {
-	if !slices.ContainsFunc(mds, func(md model.Metadata) bool { return isDelta(md) || isUntyped(md) }) {
+	if !slices.ContainsFunc(mds, func(md model.Metadata) bool { return isDelta(md) || isUntyped(md) || md.Type == copiedType }) {
 		return mds
 	}
 	entries := slices.Clone(mds)
 	for i, md := range mds {
 		switch {
+		case md.Type == copiedType:
+			entries[i].Type = temporality.UnknownType
 		case isDelta(md):
 			entries[i].Metric = temporality.DeltaKey(md.Metric)
 			entries[i].Type = temporality.UnknownType

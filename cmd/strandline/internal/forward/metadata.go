@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -44,7 +45,7 @@ func (d *destination) sendMetadata(ctx context.Context) {
 			continue
 		}
 		var result remotewrite.Result
-		list, err := d.o.Store.Metadata(ctx, "")
+		list, err := d.listMetadata(ctx)
 		if err == nil {
 			result, err = sender.Send(ctx, &model.Batch{Metadata: list})
 		}
@@ -54,4 +55,20 @@ func (d *destination) sendMetadata(ctx context.Context) {
 		}
 		last = time.Now()
 	}
+}
+
+// listMetadata returns the metadata to send. A peer gets the stored entries, from which queries infer temporality.
+func (d *destination) listMetadata(ctx context.Context) (entries []model.Metadata, _ error) {
+	list, err := d.o.Store.Metadata(ctx, "")
+	if err != nil || !d.isPeer() {
+		return list, err
+	}
+	for _, md := range list {
+		stored, err := d.o.Store.Metadata(ctx, temporality.DeltaKey(md.Metric))
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, stored...)
+	}
+	return entries, nil
 }
