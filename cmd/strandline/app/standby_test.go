@@ -268,3 +268,23 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	require.Equal(t, a.export("result"), b.export("result"))
 	b.await("/api/v1/dashboards/both", "Promoted")
 }
+
+//tier:long
+func TestStandbyWithSwappedSettings(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	production := p.second
+	peerURL := production.flags["standby-of"]
+	delete(production.flags, "standby-of")
+	production.start()
+	production.write("history 1 1700000000000")
+	require.NoError(t, production.stop())
+
+	production.flags["standby-of"] = peerURL
+	production.start()
+	empty := p.first.start()
+	production.await(standby.StatusPath, "already has samples")
+	production.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	production.awaitCopy(empty)
+	require.Len(t, empty.export("history"), 1)
+}

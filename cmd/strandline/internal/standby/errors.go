@@ -30,6 +30,8 @@ var (
 	errNotConfigured = errors.New("this server has neither standby-at nor standby-of")
 	// errWrongToken rejects a request that lacks the shared secret.
 	errWrongToken = errors.New("the request does not have the secret in standby-token-file")
+	// errNotEmpty prevents the pairing of a standby that has samples of its own.
+	errNotEmpty = errors.New("this new standby already has samples; give it an empty data directory, or run `strandline promote --force` if it should be the primary")
 	// errBadState means that the role record cannot be decoded. The server then acts as a standby.
 	errBadState = errors.New("the record of the standby role is corrupt or requires a newer version of strandline")
 )

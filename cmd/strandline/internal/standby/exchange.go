@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // pollTimeout limits an exchange that has no data, and the change of the state that follows it.
@@ -71,6 +73,9 @@ func (s *Service) poll(ctx context.Context) {
 	peer, err := s.peer.send(limited, &message{From: s.report()})
 	if err == nil {
 		next = contact{peer: peer, at: time.Now()}
+		err = s.checkEmpty(limited)
+	}
+	if err == nil {
 		err = s.update(limited, func(own state) state { return own.afterResponse(peer.identity) })
 	}
 	if err != nil && previous.err == nil && ctx.Err() == nil {
@@ -79,6 +84,18 @@ func (s *Service) poll(ctx context.Context) {
 	next.err = err
 	s.contact.Store(&next)
 	s.refresh()
+}
+
+// checkEmpty keeps a new standby from pairing if it has samples. Its cursors would skip them, so the peer would lack
+// them even after a promotion.
+func (s *Service) checkEmpty(ctx context.Context) error {
+	if v := s.refresh(); v.Role != Standby || v.Dialed != "" {
+		return nil
+	}
+	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the samples of a new standby"})
+	defer read.Close()
+	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Limit: 1}
+	return model.Scan(ctx, s.o.Reader, all, func(model.Series) error { return errNotEmpty })
 }
 
 // receive applies a message of another side.
