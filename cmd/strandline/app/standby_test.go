@@ -237,6 +237,8 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	a.write("secret 1 %d", now)
 	a.write("result 0 %d\nresult 7 %d", now, now+1)
 	b.write("result 12 %d", now)
+	a.write("corrected 0 1700000000000")
+	b.write("corrected 12 1700000000000")
 	b.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=secret", "")
 	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=kept", "")
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/only", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
@@ -247,6 +249,7 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 
 	for _, s := range []*standbySide{a, b} {
 		require.Contains(t, s.export("result")[0], `"values":[12,7]`)
+		require.Contains(t, s.export("corrected")[0], `"values":[12]`)
 		require.Empty(t, s.export("secret"))
 		s.await("/api/v1/dashboards/only", "Former")
 		s.await("/api/v1/dashboards/both", "Promoted")

@@ -11,21 +11,19 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// withoutSuperseded returns the samples of a former primary that this side has neither deleted nor written since its
-// promotion. The series keep their positions.
+// withoutSuperseded returns the samples of a former primary that this side has neither stored nor deleted.
+// The series keep their positions.
 func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch) (*model.Batch, error) {
 	deletions, err := finishedDeletions(v)
 	if err != nil {
 		return nil, err
 	}
 	out := &model.Batch{Metadata: b.Metadata}
-	for i, entry := range b.Series {
+	for _, entry := range b.Series {
 		ls := model.KeyLabels(entry.Key)
-		var stored []int64
-		if !b.EndsBefore(i, v.Promoted) {
-			if stored, err = s.storedTimes(ctx, ls, timesOf(b, entry)); err != nil {
-				return nil, err
-			}
+		stored, err := s.storedTimes(ctx, ls, timesOf(b, entry))
+		if err != nil {
+			return nil, err
 		}
 		deleted := deletedRanges(deletions, ls)
 		copySeries(out, b, entry, func(t int64) bool {

@@ -34,7 +34,7 @@ func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 		if err := checkPromotion(v.role, latestReceived(v, last)); err != nil && !force {
 			return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("%w; wait until `strandline standby` shows a small lag, or use --force", err)}
 		}
-		return s.save(ctx, v, v.afterMessage(last.peer.identity).promoted(s.o.Now().UnixMilli()), model.RecordChange{})
+		return s.save(ctx, v, v.afterMessage(last.peer.identity).promoted(), model.RecordChange{})
 	})
 	if err != nil {
 		return nil, err

@@ -28,7 +28,6 @@ type identity struct {
 // state is the replicated state of one side. Times are in Unix milliseconds.
 type state struct {
 	identity
-	Promoted int64 `json:"promoted,omitempty"`
 	// Sealed means that all nodes of a demoted side have stopped writing. Demotions counts how often it has been set.
 	Sealed    bool   `json:"sealed,omitempty"`
 	Demotions uint64 `json:"demotions,omitempty"`
@@ -83,11 +82,10 @@ func (s state) afterMessage(other identity) state {
 	return s
 }
 
-// promoted returns the state after a promotion at a time.
-func (s state) promoted(now int64) state {
+// promoted returns the state after a promotion.
+func (s state) promoted() state {
 	s.Role = Primary
 	s.Term++
-	s.Promoted = now
 	s.Sealed = false
 	return s
 }

@@ -34,7 +34,7 @@ func TestRolesConverge(t *testing.T) {
 			i := rapid.IntRange(0, 1).Draw(t, "side")
 			s := sides[i]
 			if s.Role != Primary && rapid.Bool().Draw(t, "promote") {
-				*s = s.promoted(1)
+				*s = s.promoted()
 			} else {
 				*s = s.afterResponse(rapid.SampledFrom(sent[1-i]).Draw(t, "message"))
 			}
