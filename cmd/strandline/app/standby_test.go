@@ -291,3 +291,16 @@ func TestStandbyWithSwappedSettings(t *testing.T) {
 	production.awaitCopy(empty)
 	require.Len(t, empty.export("history"), 1)
 }
+
+//tier:long
+func TestStandbyReportsRejectedSamples(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t, "max-future", "1h")
+	p.first.flags["max-future"] = "24h"
+	a := p.first.start()
+	b := p.second.start()
+	a.awaitCopy(b)
+	a.write("forecast 1\nforecast 2 %d", time.Now().Add(12*time.Hour).UnixMilli())
+	a.await(standby.StatusPath, "the other side has rejected samples")
+	b.await(standby.StatusPath, "this side has rejected samples")
+}

@@ -60,7 +60,8 @@ type contact struct {
 
 func (s *Service) report() report {
 	v := s.view.Load()
-	sent := received{At: s.o.Now().UnixMilli(), Until: s.progress(v).Until}
+	progress := s.progress(v)
+	sent := received{At: s.o.Now().UnixMilli(), Until: progress.Until, HasGaps: progress.HasGaps}
 	return report{identity: v.identity, Revision: v.rev, Sent: sent, Settings: s.o.Compared()}
 }
 

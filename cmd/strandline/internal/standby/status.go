@@ -61,6 +61,12 @@ func (s *Service) problems(v *view, last *contact) []string {
 	if !v.isPairedWith(last.peer.identity) {
 		return problems
 	}
+	if last.peer.Sent.HasGaps {
+		problems = append(problems, "this side has rejected samples; correct the cause in the other side's server log, and run `strandline resend standby-peer` there")
+	}
+	if s.progress(v).HasGaps {
+		problems = append(problems, "the other side has rejected samples; correct the cause in the server log, and run `strandline resend standby-peer`")
+	}
 	own := s.o.Compared()
 	for _, name := range slices.Sorted(maps.Keys(own)) {
 		if theirs, known := last.peer.Settings[name]; known && theirs != own[name] {

@@ -43,8 +43,9 @@ type view struct {
 
 // received is the progress that the primary has last reported, in its Unix milliseconds.
 type received struct {
-	At    int64 `json:"at"`
-	Until int64 `json:"until"` // see forward.PeerProgress
+	At      int64 `json:"at"`
+	Until   int64 `json:"until"` // see forward.PeerProgress
+	HasGaps bool  `json:"hasGaps,omitempty"`
 }
 
 func (v *view) isActive() bool { return v.role == Primary && !v.isWaiting }
