@@ -304,3 +304,28 @@ func TestStandbyReportsRejectedSamples(t *testing.T) {
 	a.await(standby.StatusPath, "the other side has rejected samples")
 	b.await(standby.StatusPath, "this side has rejected samples")
 }
+
+//tier:long
+func TestStandbyTakesOverForwarding(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t, "remote-write", "true")
+	addr := testport.Addr(t)
+	file := filepath.Join(t.TempDir(), "prometheus.yml")
+	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "remote_write: [{url: 'http://%s/api/v1/write'}]", addr), 0o600))
+	p.first.flags["config.file"] = file
+	p.second.flags["config.file"] = file
+	a := p.first.start()
+	b := p.second.start()
+	a.awaitCopy(b)
+	a.write("unsent 1")
+	a.awaitCopy(b)
+	b.await(standby.StatusPath, "lagSeconds")
+	require.NoError(t, a.stop())
+
+	runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) {
+		return config.Load(nil, testFlags(filepath.Join(filepath.Dir(file), "data"), "listen", addr))
+	}})
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	receiver := &fixture{t: t, url: "http://" + addr}
+	receiver.await("/api/v1/export?start=0&match[]=unsent", "unsent")
+}

@@ -29,6 +29,9 @@ type cursor struct {
 	// delivered the pending samples up to this timestamp.
 	RepeatsUntil int64 `json:"repeatsUntil,omitempty"`
 
+	// Skipped means that the cursor has left samples to the peer. See takeOver.
+	Skipped bool `json:"skipped,omitempty"`
+
 	// These are the fields of the Role that the cursor accounts for.
 	Demotions uint64 `json:"demotions,omitempty"`
 	Peer      string `json:"peer,omitempty"`

@@ -61,6 +61,8 @@ type Options struct {
 	Sync, SyncShards func(context.Context) error
 	// Role is called concurrently, and must not block. Default: the zero Role.
 	Role func() Role
+	// PeerDelivered returns the last result of ReadDelivered on the former primary. It is required with Role.
+	PeerDelivered func() Delivered
 
 	tick    time.Duration // the unit of the intervals below; default: 1s
 	created time.Time     // approximately when this process loaded its replicas

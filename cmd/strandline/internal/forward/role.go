@@ -3,7 +3,10 @@ package forward
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // errRoleUnconfirmed means that a step must be repeated, because the Role has changed or may be outdated.
@@ -49,6 +52,7 @@ func (w *worker) passiveStep(ctx context.Context, role Role) (pause time.Duratio
 	w.indexTime = now
 	c = c.extend(index, written).updateSince(now)
 	c.Demotions = role.Demotions
+	c.Skipped = !w.d.isPeer()
 	if len(c.Pending) > 0 {
 		w.advance(c, false)
 		return 0, w.sendPending(ctx, c)
@@ -57,4 +61,41 @@ func (w *worker) passiveStep(ctx context.Context, role Role) (pause time.Duratio
 	c.RepeatsUntil = now + w.d.o.ticks(takeoverTicks).Milliseconds() // as after the crash of another owner
 	w.advance(c, true)
 	return w.d.sendInterval, nil
+}
+
+// Delivered has the time up to which each destination has the samples of one side, in Unix milliseconds. Its keys are
+// the same on both sides.
+type Delivered map[string]int64
+
+// ReadDelivered returns the times according to the saved cursors.
+func ReadDelivered(store model.RecordStore) Delivered {
+	delivered := Delivered{}
+	for _, stored := range store.Records(destinationPrefix) {
+		prefix, _, isCursor := strings.Cut(stored.Key, cursorInfix)
+		if !isCursor {
+			continue
+		}
+		r := decodeRecord(stored)
+		if since, found := delivered[prefix]; r.err == nil && (!found || r.Since < since) {
+			delivered[prefix] = r.Since
+		}
+	}
+	return delivered
+}
+
+// takeOver returns the cursor after a promotion, with the samples that the former primary had not forwarded yet. That
+// side may never return, and many receivers reject its samples once they have newer ones.
+func (w *worker) takeOver(c cursor) cursor {
+	c.Skipped = false
+	now := w.d.o.Now().UnixMilli()
+	since, found := w.d.o.PeerDelivered()[w.d.prefix]
+	if !found || since > now {
+		return c
+	}
+	c = c.extend(c.Index, []model.TimeRange{{MinT: since, MaxT: now}})
+	c.After = 0
+	c.Since = min(c.Since, since)
+	c.RepeatsUntil = max(c.RepeatsUntil, now)
+	w.isOutdated = true
+	return c
 }

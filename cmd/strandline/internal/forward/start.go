@@ -69,7 +69,7 @@ func (c *coordinator) startingCursor(i int, r record, tail *shard.Tail, layout m
 	}
 	role := c.o.Role()
 	if !r.exists() && role.Passive && !c.isPeer() {
-		return cursor{Split: tail.LastSplit(), Index: index, After: index, Since: r.Start, Demotions: role.Demotions}, true
+		return cursor{Split: tail.LastSplit(), Index: index, After: index, Since: r.Start, Demotions: role.Demotions, Skipped: true}, true
 	}
 	if !r.exists() {
 		first := cursor{Split: tail.LastSplit(), Since: r.Start, Cutoffs: tail.Cutoffs()}

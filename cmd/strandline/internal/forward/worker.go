@@ -155,6 +155,9 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 		return w.passiveStep(ctx, role)
 	}
 	c, _ := w.progress()
+	if c.Skipped {
+		c = w.takeOver(c)
+	}
 	c.Cutoffs = earlierCutoffs(c.Cutoffs, w.tail.Cutoffs())
 	w.advance(c, false)
 	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {

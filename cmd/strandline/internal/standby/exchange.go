@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -61,7 +62,7 @@ type contact struct {
 func (s *Service) report() report {
 	v := s.view.Load()
 	progress := s.progress(v)
-	sent := received{At: s.o.Now().UnixMilli(), Until: progress.Until, HasGaps: progress.HasGaps}
+	sent := received{At: s.o.Now().UnixMilli(), Until: progress.Until, HasGaps: progress.HasGaps, Delivered: forward.ReadDelivered(s.o.DB)}
 	return report{identity: v.identity, Revision: v.rev, Sent: sent, Settings: s.o.Compared()}
 }
 

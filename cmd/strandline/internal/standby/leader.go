@@ -88,7 +88,8 @@ func (l *leader) seal(ctx context.Context, v *view) error {
 	next := v.state
 	next.Sealed = true
 	next.Demotions++
-	return l.save(ctx, v, next, model.RecordChange{})
+	outdated := model.Change{Key: receivedKey, Delete: true} // from before this side was promoted
+	return l.save(ctx, v, next, model.RecordChange{Changes: []model.Change{outdated}})
 }
 
 // finishDemotion makes this side the standby once the primary has its backlog.

@@ -159,6 +159,11 @@ func (s *Service) Forwarding() forward.Role {
 	return v.forwarding(len(v.deletions) > 0)
 }
 
+// PeerDelivered is forward.Options.PeerDelivered.
+func (s *Service) PeerDelivered() forward.Delivered {
+	return latestReceived(s.view.Load(), s.contact.Load()).Delivered
+}
+
 // Sync is forward.Options.Sync.
 func (s *Service) Sync(ctx context.Context) error {
 	if err := s.o.Sync(ctx); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -46,6 +47,8 @@ type received struct {
 	At      int64 `json:"at"`
 	Until   int64 `json:"until"` // see forward.PeerProgress
 	HasGaps bool  `json:"hasGaps,omitempty"`
+
+	Delivered forward.Delivered `json:"delivered,omitempty"`
 }
 
 func (v *view) isActive() bool { return v.role == Primary && !v.isWaiting }
