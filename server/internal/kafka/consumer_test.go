@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+"sync/atomic"
 	"testing"
 	"time"
 
@@ -364,4 +365,24 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	require.GreaterOrEqual(t, n.mu.writes, 5, "each turn is one write")
+}
+
+func TestStandbyTakesOverPartitions(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(2, "t"))
+	var promoted atomic.Bool
+	standby := b.newNode("kafka-topics", "t=prometheus")
+	standby.o.Paused = func() bool { return !promoted.Load() }
+	standby.start()
+	primary := b.newNode("kafka-topics", "t=prometheus")
+	primary.o.Paused = promoted.Load
+	primary.start()
+	b.produce(record("t", 0, "a 1"), record("t", 1, "b 1"))
+	primary.awaitSamples("a 1 5000", "b 1 5000")
+	eventually(t, "the commits", func() bool { return b.committed("t", 0) == 1 && b.committed("t", 1) == 1 })
+
+	promoted.Store(true)
+	standby.awaitMetric(standby.metrics.assigned, 2)
+	b.produce(record("t", 0, "c 1"), record("t", 1, "d 1"))
+	standby.awaitSamples("c 1 5000", "d 1 5000")
 }
