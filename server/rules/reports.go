@@ -98,7 +98,7 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 			list[i] = a.m.recalled(r.group.spec).report(path, f)
 		}
 	}
-	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running && r.problem == nil }); i >= 0 {
+	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running && r.problem == nil }); i >= 0 && a.m.evaluates() {
 		warnings = append(warnings, fmt.Sprintf("no reachable node evaluates some rule groups, such as %q, so their state is missing; retry in a few seconds", list[i].Group.Name))
 	}
 	return list, warnings

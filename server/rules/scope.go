@@ -66,7 +66,7 @@ func (a *API) restrict(request context.Context, reports []groupReport, warnings 
 			kept = append(kept, r)
 		}
 	}
-	if len(warnings) > 0 { // they can name a group
+	if slices.ContainsFunc(warnings, func(text string) bool { return text != a.NotEvaluated }) { // they can name a group
 		warnings = []string{"the state of some rule groups is missing; retry in a few seconds"}
 	}
 	return kept, warnings

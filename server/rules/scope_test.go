@@ -74,3 +74,18 @@ func TestScopeSeesOnlyItsRulesAndAlerts(t *testing.T) {
 		require.Equal(p.t, append(own, "the state of some rule groups is missing; retry in a few seconds"), get(1, mine, "/api/v1/rules?rule_group[]=c-own"))
 	})
 }
+
+func TestScopedClientGetsStandbyWarning(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.leads.Store(false)
+		a := NewAPI(p.m, p.engine.Parser(), nil)
+		a.NotEvaluated = "this server is a standby"
+		s, err := scope.Parse([]string{`{team="shop"}`})
+		require.NoError(p.t, err)
+		var rc fasthttp.RequestCtx
+		rc.SetUserValue(scope.Key{}, s)
+		rc.Request.SetRequestURI("/api/v1/alerts")
+		require.True(p.t, a.Handle(&rc))
+		require.Contains(p.t, string(rc.Response.Body()), a.NotEvaluated)
+	})
+}
