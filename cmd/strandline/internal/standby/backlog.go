@@ -11,6 +11,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
+// seriesPerRead is the number of series that share the round trips of one read in a cluster.
+const seriesPerRead = 64
+
 // withoutSuperseded returns the samples of a former primary that this side has neither stored nor deleted.
 // The series keep their positions.
 func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch) (*model.Batch, error) {
@@ -19,17 +22,18 @@ func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch
 		return nil, err
 	}
 	out := &model.Batch{Metadata: b.Metadata}
-	for _, entry := range b.Series {
-		ls := model.KeyLabels(entry.Key)
-		stored, err := s.storedTimes(ctx, ls, timesOf(b, entry))
+	for entries := range slices.Chunk(b.Series, seriesPerRead) {
+		stored, err := s.storedTimes(ctx, b, entries)
 		if err != nil {
 			return nil, err
 		}
-		deleted := deletedRanges(deletions, ls)
-		copySeries(out, b, entry, func(t int64) bool {
-			_, isStored := slices.BinarySearch(stored, t)
-			return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
-		})
+		for i, entry := range entries {
+			deleted := deletedRanges(deletions, model.KeyLabels(entry.Key))
+			copySeries(out, b, entry, func(t int64) bool {
+				_, isStored := slices.BinarySearch(stored[i], t)
+				return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
+			})
+		}
 	}
 	return out, nil
 }
@@ -74,28 +78,51 @@ func appendTimes(dst, floats []int64, histograms []model.HistogramSample) []int6
 	return dst
 }
 
-// storedTimes returns the sorted timestamps that a series has in the range of the given ones.
-func (s *Service) storedTimes(ctx context.Context, ls labels.Labels, times []int64) (stored []int64, _ error) {
-	if len(times) == 0 {
-		return nil, nil
-	}
+// storedTimes returns, for each entry, the sorted timestamps that its series has in the range of its samples.
+func (s *Service) storedTimes(ctx context.Context, b *model.Batch, entries []model.BatchSeries) ([][]int64, error) {
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the backlog of the former primary"})
 	defer read.Close()
-	req := &model.SelectRequest{MinT: slices.Min(times), MaxT: slices.Max(times)}
-	ls.Range(func(l labels.Label) {
+	requests := make([]*model.SelectRequest, len(entries))
+	for i, entry := range entries {
+		requests[i] = requestFor(b, entry)
+	}
+	streams, err := model.SelectStreams(ctx, s.o.Reader, requests, "")
+	if err != nil {
+		return nil, err
+	}
+	defer model.CloseStreams(streams)
+	stored := make([][]int64, len(entries))
+	for i, entry := range entries {
+		ls := model.KeyLabels(entry.Key)
+		err := streams[i].EachPiece(ctx, requests[i], func(list []model.Series) error {
+			at := slices.IndexFunc(list, func(series model.Series) bool { return labels.Equal(series.Labels(), ls) })
+			if at < 0 {
+				return nil
+			}
+			cols := model.Columns{Context: ctx}
+			err := list[at].Read(&cols)
+			stored[i] = appendTimes(stored[i], cols.T, cols.Hist)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		slices.Sort(stored[i])
+	}
+	return stored, nil
+}
+
+// requestFor selects the series of an entry in the range of its samples. It also matches series with more labels.
+func requestFor(b *model.Batch, entry model.BatchSeries) *model.SelectRequest {
+	req := &model.SelectRequest{}
+	if times := timesOf(b, entry); len(times) > 0 {
+		req.MinT = slices.Min(times)
+		req.MaxT = slices.Max(times)
+	}
+	model.KeyLabels(entry.Key).Range(func(l labels.Label) {
 		req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 	})
-	err := model.Scan(ctx, s.o.Reader, req, func(series model.Series) error {
-		if !labels.Equal(series.Labels(), ls) {
-			return nil
-		}
-		cols := model.Columns{Context: ctx}
-		err := series.Read(&cols)
-		stored = appendTimes(stored, cols.T, cols.Hist)
-		return err
-	})
-	slices.Sort(stored)
-	return stored, err
+	return req
 }
 
 // copySeries adds an entry to dst, with the samples and exemplars whose timestamps keep selects.
