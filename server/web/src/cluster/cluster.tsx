@@ -17,7 +17,7 @@ import { RemoteWrite } from './remotewrite'
 import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
-import { Standby } from './standby'
+import { isStandby, Standby } from './standby'
 import { Moves, Shards } from './shards'
 import { SplitAdvice, SplitProgress } from './split'
 import { Usage } from './usage'
@@ -41,7 +41,7 @@ export function Cluster(): JSX.Element {
 
 /** Problems, nodes, shards, queries and limits. */
 function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
-  const { settings, runtime, status, health, found, checked } = useOverview(useSilences())
+  const { settings, runtime, status, pair, storesMetrics, health, found, checked } = useOverview(useSilences())
   const version = useVersion()
   const me = settings.data?.['cluster-node'] ?? ''
   const backup = backupSummary(health.objectStore)
@@ -53,14 +53,14 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
       {checked && found.length === 0 && (status.data ? `${plural(status.data.nodes.length, 'node')}, all healthy. ` : 'The server is healthy. ')}
       {me !== '' && `Connected to ${me}: `}Strandline {version} on {runtime.hostname}, {plural(runtime.GOMAXPROCS, 'core')}, uptime {ago(Date.parse(runtime.startTime) / 1000)} (started {time(Date.parse(runtime.startTime) / 1000)}).
     </p>}
-    <Standby />
+    {pair && <Standby status={pair} />}
     {backup !== '' && <p class="note">{backup}</p>}
-    {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={settings.data['self-scrape-interval'] !== '0s'} />}
+    {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} standby={isStandby(pair)} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
     {status.data?.split && status.data.recommendedShards !== undefined && <SplitAdvice shards={status.data.split.shards} recommended={status.data.recommendedShards} />}
-    {settings.data && <RemoteWrite node={me} stores={settings.data['self-scrape-interval'] !== '0s'} />}
+    {settings.data && <RemoteWrite node={me} stores={storesMetrics} />}
     <ActiveQueries />
     <Budget />
     <Jobs />

@@ -9,6 +9,7 @@ import { failureCounters, increases, losses, type Sample } from './losses'
 import { problems, type Health } from './problems'
 import { useQuotas } from './quotas'
 import type { Runtime, Settings } from './settings'
+import { isStandby, type StandbyStatus } from './standby'
 import { byNode, type Family, type Problem, type Status, type Vector } from './status'
 
 const minute = 60_000
@@ -36,6 +37,8 @@ interface Overview {
   settings: Polled<Settings>
   runtime: Runtime | null
   status: Polled<Status>
+  pair: StandbyStatus | null
+  storesMetrics: boolean // the nodes store their own metrics
   health: Health
   found: Problem[]
   checked: boolean // all checks have returned a result
@@ -50,10 +53,12 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const runtime = usePolled<Runtime>('status/runtimeinfo', {}, minute / 4)
   const me = settings.data?.['cluster-node'] ?? ''
   const status = usePolled<Status>(me === '' ? '' : 'cluster/status')
+  const pair = usePolled<StandbyStatus>('status/standby')
+  const storedQuery = isStandby(pair.data) ? '' : 'query' // The metrics that a standby stores are those of its primary.
   const names = [...Object.values(gauges), ...failureCounters]
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
-  const now = usePolled<Vector>('query', { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
-  const before = usePolled<Vector>('query', { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
+  const now = usePolled<Vector>(storedQuery, { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
+  const before = usePolled<Vector>(storedQuery, { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
   const notifications = usePolled<{ text: string }[]>('notifications', {}, minute / 4)
   const targets = usePolled<TargetList>('targets', { state: 'active' }, minute / 4)
 
@@ -65,8 +70,9 @@ export function useOverview(silences: Polled<Silences>): Overview {
     for (const { labels: { __name__, node = '' }, value } of latest) if (__name__ === name) sums.set(node, value + (sums.get(node) ?? 0))
     return sums
   }
+  const storesMetrics = settings.data?.['self-scrape-interval'] !== '0s' && !isStandby(pair.data)
   // Without stored values from the start of the period, only the totals since startup are known.
-  const useTotals = settings.data?.['self-scrape-interval'] === '0s' || serverNow() * 1000 - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
+  const useTotals = !storesMetrics || serverNow() * 1000 - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
   const recent = before.data ? increases(storedSamples(now), storedSamples(before)) : []
   const texts = notifications.data?.map(n => n.text) ?? []
   const health: Health = {
@@ -83,15 +89,15 @@ export function useOverview(silences: Polled<Silences>): Overview {
     notifications: texts,
     targets: targets.data?.activeTargets ?? [],
     quotas: useQuotas(),
-    free: byNode(usePolled<Vector>('query', { query: `min by (node) (${free})` }, minute)),
-    full: byNode(usePolled<Vector>('query', { query: full }, minute)),
+    free: byNode(usePolled<Vector>(storedQuery, { query: `min by (node) (${free})` }, minute)),
+    full: byNode(usePolled<Vector>(storedQuery, { query: full }, minute)),
     reloaded: runtime.data?.reloadConfigSuccess ?? true,
   }
-  const checks = [settings, runtime, own, now, before, silences, targets]
+  const checks = [settings, runtime, own, pair, silences, targets, ...isStandby(pair.data) ? [] : [now, before]]
   const found = problems(health, status.data)
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
-  return { settings, runtime: runtime.data, status, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
+  return { settings, runtime: runtime.data, status, pair: pair.data, storesMetrics, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
 }
 
 export function Problems({ found }: { found: Problem[] }): JSX.Element | null {

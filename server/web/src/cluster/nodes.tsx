@@ -47,7 +47,7 @@ function stateOf(node: Node): string {
 }
 
 /** The status and resource usage of each node. A standalone server has one row. */
-export function Nodes({ status, name, health, stores }: { status: Status | null, name: string, health: Health, stores: boolean }): JSX.Element {
+export function Nodes({ status, name, health, stores, standby }: { status: Status | null, name: string, health: Health, stores: boolean, standby: boolean }): JSX.Element {
   const figure = useFigures()
   const nodes: { key: string, name: string, node?: Node }[] = status ? inZoneOrder(status.nodes).map(node => ({ key: node.name, name: node.name, node })) : [{ key: '', name }]
   return <div class="wide-table" tabIndex={0} role="region" aria-label="Servers"><table>
@@ -60,12 +60,12 @@ export function Nodes({ status, name, health, stores }: { status: Status | null,
     </tr></thead>
     <tbody>{nodes.map(({ key, name, node }) => <tr key={key} class={node && !node.answers ? 'away' : ''}>
       <th scope="row"><b>{name}</b> {node && <State is={node.answers && causesOf(node).length === 0 ? 'ok' : 'error'} word={stateOf(node)} />}{node?.zone && <i> · zone {node.zone}</i>}</th>
-      {figures.map((f, i) => <td key={f.name}><Figure row={figure(key, i)} unit={f.unit} query={f.query} /></td>)}
+      {figures.map((f, i) => <td key={f.name}><Figure row={standby ? undefined : figure(key, i)} unit={f.unit} query={f.query} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}
       {node && <td>{plural(node.replicas, 'shard')}{node.bytes > 0 && <i>, {short(node.bytes, 'bytes')}</i>}</td>}
     </tr>)}</tbody>
-  </table>{!stores && <p class="note">This server does not store its own metrics because <code>self-scrape-interval</code> is 0.</p>}</div>
+  </table>{!stores && <p class="note">This server does not store its own metrics because {standby ? 'it is a standby' : <><code>self-scrape-interval</code> is 0</>}.</p>}</div>
 }
 
 /** A value with its sparkline, which starts at the first sample. */

@@ -14,7 +14,7 @@ const columns = ['Lag', 'Sent samples', 'Rejected samples', 'Expired backlog']
 export function RemoteWrite({ node, stores }: { node: string, stores: boolean }): JSX.Element | null {
   const names = Object.values(destinationMetrics)
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
-  const stored = usePolled<Vector>(node === '' ? '' : 'query', { query: selector(names) }, 15_000)
+  const stored = usePolled<Vector>(node === '' || !stores ? '' : 'query', { query: selector(names) }, 15_000)
   const rows = destinations(ownSamples(own.data ?? [], node), storedSamples(stored), node)
   if (rows.length === 0) return null
   const series = (metric: string, name: string): string => `${metric}{${matcher('destination', '=', name)}}`

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact'
 import { short } from '../format'
-import { PollStatus, usePolled } from '../polled'
 
-interface StandbyStatus { role: 'primary' | 'demoted' | 'standby', peerURL?: string, lagSeconds?: number }
+export interface StandbyStatus { role: 'primary' | 'demoted' | 'standby', peerURL?: string, lagSeconds?: number }
+
+export const isStandby = (status: StandbyStatus | null): boolean => status !== null && status.role !== 'primary'
 
 const relations = {
   primary: 'Its standby is',
@@ -11,13 +12,9 @@ const relations = {
 }
 
 /** Shows the role and the lag if the server is a side of a standby pair. Its problems arrive as notifications. */
-export function Standby(): JSX.Element {
-  const status = usePolled<StandbyStatus>('status/standby', {})
-  const { role, peerURL, lagSeconds } = status.data ?? {}
-  return <>
-    <PollStatus on={status} />
-    {role !== undefined && peerURL !== undefined && <p class="note">
-      Role: <b>{role}</b>. {relations[role]} {peerURL}. Lag: {lagSeconds === undefined ? 'unknown' : short(Math.round(lagSeconds), 'seconds')}.
-    </p>}
-  </>
+export function Standby({ status: { role, peerURL, lagSeconds } }: { status: StandbyStatus }): JSX.Element | null {
+  if (peerURL === undefined) return null
+  return <p class="note">
+    Role: <b>{role}</b>. {relations[role]} {peerURL}. Lag: {lagSeconds === undefined ? 'unknown' : short(Math.round(lagSeconds), 'seconds')}.
+  </p>
 }
