@@ -1,7 +1,7 @@
 package config
 
 // IsolatedWarning describes the effects of Config.Isolated.
-const IsolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups, forwarding and the object store are disabled; " +
+const IsolatedWarning = "isolated is set, so scraping, Kafka, rule evaluation, alerts, webhooks, scheduled backups and the object store are disabled; " +
 	"for production, restart the server without that setting"
 
 // isolate disables the settings with which a restored copy would act on the systems of the original. Stored rules
