@@ -26,6 +26,7 @@ func PeerEndpoint(writeURL *url.URL, client remotewrite.Client) Endpoint {
 	c.SendExemplars = true
 	c.QueueConfig.MaxSamplesPerSend = 10_000
 	c.QueueConfig.BatchSendDeadline = commonmodel.Duration(2 * time.Second)
+	c.MetadataConfig.SendInterval = commonmodel.Duration(10 * time.Second)
 	return Endpoint{Name: PeerName, Config: &c, peer: client}
 }
 
