@@ -329,3 +329,24 @@ func TestStandbyTakesOverForwarding(t *testing.T) {
 	receiver := &fixture{t: t, url: "http://" + addr}
 	receiver.await("/api/v1/export?start=0&match[]=unsent", "unsent")
 }
+
+//tier:long
+func TestStandbyGetsDeletionMadeWithoutTheSetting(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	a := p.first.start()
+	b := p.second.start()
+	a.write("secret 1")
+	a.awaitCopy(b)
+	restart := func(standbyURL string) {
+		require.NoError(t, a.stop())
+		a.flags["standby-at"] = standbyURL
+		a.start()
+	}
+	standbyURL := a.flags["standby-at"]
+	restart("")
+	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=secret", "")
+	restart(standbyURL)
+	a.awaitCopy(b)
+	require.Empty(t, b.export("secret"))
+}

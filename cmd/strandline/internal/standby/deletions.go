@@ -75,7 +75,7 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 		return err
 	}
 	isInvalid := engine.CheckDelete(request.Selectors, request.MinT, request.MaxT) != nil
-	if s.peer == nil || s.view.Load().Peer == "" || isInvalid {
+	if !s.hasStandby() || isInvalid {
 		return apply(ctx, request)
 	}
 	// The samples for the standby wait until the outcome is recorded, so the client must not be able to interrupt this.
@@ -98,6 +98,13 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 		return unavailableError(fmt.Sprintf("the samples were deleted, but possibly not on the standby; repeat the deletion later: %v", err))
 	}
 	return nil
+}
+
+// hasStandby reports whether a standby has samples of this side. The setting can be missing on one node or for a while,
+// so the cursors also count.
+func (s *Service) hasStandby() bool {
+	v := s.view.Load()
+	return v.Peer != "" && (s.peer != nil || s.progress(v).Until != 0)
 }
 
 // beginDeletion numbers a deletion, adds it to the queue, and returns the guard for its record.
