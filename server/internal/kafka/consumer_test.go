@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-"sync/atomic"
+	"sync/atomic"
 	"testing"
 	"time"
 

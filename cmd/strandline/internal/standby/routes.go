@@ -50,14 +50,14 @@ func (s *Service) Routes() []api.Route {
 		{
 			Methods: []string{"POST"}, Path: exchangePath,
 			Summary: "Exchange the roles, documents and deletions with the other side of a standby pair. Not for other clients",
-			Role: auth.Write, Group: "standby", Body: "application/json",
-			Status: fasthttp.StatusOK,
+			Role:    auth.Write, Group: "standby", Body: "application/json",
+			Status:  fasthttp.StatusOK,
 			Handler: s.serveExchange,
 		},
 		{
 			Methods: []string{"POST"}, Path: writePath,
 			Summary: "Ingest the samples of the other side of a standby pair. Not for other clients",
-			Role: auth.Write, Group: "standby", Body: "application/x-protobuf",
+			Role:    auth.Write, Group: "standby", Body: "application/x-protobuf",
 			Handler: s.serveWrite, PoolBody: true,
 		},
 	})
