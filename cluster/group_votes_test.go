@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +22,24 @@ import (
 func (c *fleet) beginMove(shard int, from, to string) {
 	c.t.Helper()
 	c.await("the start of the move", func() error { return c.first().MoveShard(c.t.Context(), shard, from, to) })
+}
+
+// beginMoveAndStop starts a move, and stops its destination before that has learned of it.
+func (c *fleet) beginMoveAndStop(shard int, from, to string) {
+	c.t.Helper()
+	c.stop(to) // Another node then coordinates the move, which waits for the destination to report its capacity.
+	c.beginMove(shard, from, to)
+	reported := make(chan struct{})
+	isolate := sync.OnceFunc(func() {
+		c.net.isolate(to+":1", true)
+		close(reported)
+	})
+	c.setOnPhase(func(*Node, *placement.Move) { isolate() })
+	c.restart(to)
+	<-reported
+	c.stop(to)
+	c.net.isolate(to+":1", false)
+	c.awaitMap("the learner", func(m *placement.Map) bool { return m.Shards[shard].Learner == to })
 }
 
 // moveShard moves a shard, and waits until the plan has ended.
@@ -59,13 +78,14 @@ func TestRecreatedReplicaAbstains(t *testing.T) {
 					c.checkReplicated()
 				}
 				replicas := c.first().clusterMap.Current().Shards[shard].Replicas
-				x, b, k, d := replicas[0], replicas[1], replicas[2], c.spareNodes(shard)[0]
+				x := replicas[0]
+				b := replicas[1]
+				k := replicas[2]
+				d := c.spareNodes(shard)[0]
 				c.stop(x)
 				c.moveShard(shard, b, d)
 				c.writeMore()
-				c.stop(b)
-				c.beginMove(shard, k, b)
-				c.awaitMap("the learner", func(m *placement.Map) bool { return m.Shards[shard].Learner == b })
+				c.beginMoveAndStop(shard, k, b)
 				c.stop(k)
 				c.stop(d)
 				c.restart(x, b)
