@@ -26,7 +26,7 @@ func TestReadmeMatchesResults(t *testing.T) {
 	if !ok1 || !ok2 {
 		t.Fatalf("the README must contain the lines %q and %q", begin, end)
 	}
-	want := "\n" + day(t) + "\n" + ingestion(t) + "\n" + otherFigures(t) + "\n"
+	want := "\n| Measurement | Result | Report |\n|---|---|---|\n" + day(t) + ingestion(t) + queries(t) + clusters(t) + "\n"
 	if *rewrite {
 		if err := os.WriteFile(readme, []byte(before+begin+want+end+after), 0o644); err != nil {
 			t.Fatal(err)
@@ -52,63 +52,67 @@ func TestReportsAreReproducible(t *testing.T) {
 	}
 }
 
+// ratios is the first column of the tables that compare Strandline with its peers.
+const ratios = "Strandline relative to"
+
+// figure returns a row of the README's table.
+func (r report) figure(result, format string, args ...any) string {
+	return fmt.Sprintf("| %s | %s | [%s](bench/results/%[3]s.md), %s |\n", fmt.Sprintf(format, args...), result, r.name, r.cores())
+}
+
 func day(t *testing.T) string {
 	r := load(t, "day")
-	text := fmt.Sprintf("In the [day benchmark](bench/results/day.md), rules and dashboards query %s Kubernetes series on a machine with %s:\n\n",
-		r.count("active series"), r.cores())
-	text += "| Strandline relative to | CPU time | Peak memory | Rule latency | Dashboard latency |\n|---|---|---|---|---|\n"
-	for _, mode := range []struct{ heading, note string }{
-		{"Rules as queries, and dashboards", ""},
-		{"The same on three nodes", ", with three Strandline nodes together"},
-		{"Rules inside the server", ", with the rules inside the server and no dashboards"},
-	} {
-		section := r.section(mode.heading)
-		ratios := []string{"", "", "", ""}
-		for i, row := range section.table("Measurement") {
-			ratios[i] = row["Ratio"]
-		}
-		peer := r.find(section.text, `\| Strandline \| (.+) \| Ratio`)
-		text += fmt.Sprintf("| %s%s | %s |\n", peer, mode.note, strings.Join(ratios, " | "))
+	cost := func(section report) string {
+		return section.row("Measurement", "CPU time")["Ratio"] + " and " + section.row("Measurement", "Peak")["Ratio"]
 	}
-	return text
+	one := r.section("Rules as queries, and dashboards")
+	text := r.figure(cost(one), "CPU time and memory for %s minutes of a day's rules and dashboards on %s series, relative to %s",
+		r.find(r.text, `measured for (\d+)m0s`), r.count("active series"), r.find(one.text, `\| Strandline \| (.+) \| Ratio`))
+	return text + r.figure(cost(r.section("The same on three nodes")), "The same for three Strandline nodes together")
 }
 
-func ingestion(t *testing.T) string {
+func ingestion(t *testing.T) (text string) {
 	r := load(t, "fleet")
-	text := fmt.Sprintf("The [ingestion benchmark](bench/results/fleet.md) sends the same remote write requests, with %s series, to each\n"+
-		"server on a machine with %s:\n\n", r.count("series"), r.cores())
-	text += "| Server | Samples per second | CPU seconds per million samples | Bytes per sample on disk, after shutdown |\n|---|---|---|---|\n"
-	for _, row := range r.table("Server") {
-		text += fmt.Sprintf("| %s | %s,000 | %.2f | %.2f |\n", row["Server"],
-			thousands(r.number(row["Samples per second"])/1000), r.number(row["CPU, settled"]), r.number(row["Disk, shutdown"]))
+	for _, row := range r.table(ratios) {
+		text += r.figure(row["CPU, settled"]+" and "+row["Disk, shutdown"], "CPU time and disk space for remote write, relative to %s", row[ratios])
 	}
-	return text
+	r = load(t, "scrape")
+	summary := r.section("Summary")
+	cpu := summary.row("Strandline", "CPU time per sample, ")
+	memory := summary.row("Strandline", "Resident memory")
+	return text + r.figure(cpu["Result"]+" and "+memory["Result"], "CPU time and peak memory for scraping, %s", r.find(cpu["Strandline"], `(relative to .+)`))
 }
 
-func otherFigures(t *testing.T) string {
-	const ratios = "Strandline relative to"
-	text := "| Measurement | Result | Report |\n|---|---|---|\n"
-	add := func(r report, result, format string, args ...any) {
-		text += fmt.Sprintf("| %s | %s | [%s](bench/results/%[3]s.md), %s |\n", fmt.Sprintf(format, args...), result, r.name, r.cores())
-	}
+func queries(t *testing.T) (text string) {
 	r := load(t, "kubernetes")
 	section := r.section("Two days")
 	for _, row := range section.table(ratios) {
-		add(r, row["Latency"]+" and "+row["Worst latency"], "Mean and worst latency of %s uncached Kubernetes queries over two days, relative to %s",
+		text += r.figure(row["Latency"]+" and "+row["Worst latency"], "Mean and worst latency of %s uncached Kubernetes queries over two days, relative to %s",
 			section.count("queries"), row[ratios])
 	}
 	r = load(t, "months")
-	section, latency := r.section("2 years"), map[string]string{}
+	section = r.section("2 years")
+	latency := map[string]string{}
 	rows := section.table(ratios)
 	for _, row := range rows {
 		latency[row["Steps"]] = row["Latency"]
 	}
-	add(r, latency["Aligned in UTC"]+" and "+latency["Unaligned"], "Latency of %s queries over 2 years, with aligned and unaligned steps, relative to %s",
+	return text + r.figure(latency["Aligned in UTC"]+" and "+latency["Unaligned"], "Latency of %s queries over 2 years, with aligned and unaligned steps, relative to %s",
 		section.count("queries"), rows[0][ratios])
+}
+
+func clusters(t *testing.T) string {
+	r := load(t, "scale-out")
+	var busiest []string
+	for _, row := range r.section("184000 series").table("Nodes × shards") {
+		if row["Nodes × shards"] == "The same, of the busiest node" {
+			busiest = append(busiest, fmt.Sprintf("%.1f", r.number(row["6 × 32"])/r.number(row["3 × 8"])))
+		}
+	}
+	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest of six nodes for rules and for writes of 184,000 series, relative to three nodes")
 	r = load(t, "cluster")
 	row := r.row("Measurement", "Write pause after SIGKILL")
-	add(r, r.find(row["Result"], `worst (.+)`), "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
-	return text
+	return text + r.figure(r.find(row["Result"], `worst (.+)`), "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
 }
 
 // report is the text of a saved report, or of one of its sections. Its methods fail the test if
@@ -163,7 +167,13 @@ func (r report) section(heading string) report {
 // table returns the rows of the first table whose first column is named column. Each row maps
 // column names to cells.
 func (r report) table(column string) (rows []map[string]string) {
-	cells := func(line string) []string { return strings.Split(strings.Trim(line, "| "), " | ") }
+	cells := func(line string) []string {
+		list := strings.Split(strings.Trim(line, "|"), "|")
+		for i := range list {
+			list[i] = strings.TrimSpace(list[i])
+		}
+		return list
+	}
 	lines := strings.Split(r.find(r.text, `(?m)^(\| `+column+` \|.*(?:\n\|.*){2,})`), "\n")
 	columns := cells(lines[0])
 	for _, line := range lines[2:] {
