@@ -410,19 +410,19 @@ $(PEERS)/%:
 
 peers: $(PEERS)/victoria-metrics ## build the VictoriaMetrics version that the benchmarks compare with
 
-# With SAVE=1, a benchmark replaces its report in bench/results. Run `make figures` afterwards.
+# With SAVE=1, a benchmark that the documentation cites replaces its report in bench/results. Run `make figures` afterwards.
 save = $(if $(SAVE),--save $(1))
 
 bench: build setup peers ## compare ingestion with VictoriaMetrics and Prometheus, then measure WAL replay
 	go run ./bench ingest $(call save,fleet)
-	go run ./bench replay --serve-args "--head-bytes=4GiB --flush-interval=24h" $(call save,replay)
+	go run ./bench replay --serve-args "--head-bytes=4GiB --flush-interval=24h"
 
 bench-series: build peers ## compare high cardinality, series churn and series per memory limit with VictoriaMetrics
 	for c in $$(tr , ' ' <<<'$(CASES)'); do go run ./bench series --cases $$c --series $(SERIES) --scrapes $(SCRAPES) $(call save,series-$$c); done
 	go run ./bench capacity $(call save,capacity)
 
 bench-query: build setup peers ## compare queries with VictoriaMetrics and Prometheus
-	go run ./bench query $(call save,query)
+	go run ./bench query
 
 bench-day: build setup peers ## compare a steady state of rules and dashboards with VictoriaMetrics and Prometheus
 	go run ./bench day $(call save,day)
@@ -447,23 +447,23 @@ bench-objects: build setup ## measure continuous backup and the object-store tie
 	go run ./bench objects $(if $(DATA),--data $(DATA)) $(call save,objects)
 
 bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus with VictoriaMetrics and vmctl, and import ten times max-series
-	go run ./bench import $(call save,import)
-	go run ./bench import-history $(call save,import-history)
+	go run ./bench import
+	go run ./bench import-history
 
 bench-write-path: build ## compare the CPU time of relabeling and of Kafka with plain remote write
-	go run ./bench write-path $(call save,write-path)
+	go run ./bench write-path
 
 bench-forward: build ## measure the CPU time, the delay and the catch-up rate of remote write
-	go run ./bench forward $(call save,forward)
+	go run ./bench forward
 
 bench-copy: build peers ## measure the CPU time and the memory of copy with verification
-	go run ./bench copy $(call save,copy)
+	go run ./bench copy
 
 bench-otlp: build peers ## compare OTLP ingestion with VictoriaMetrics, and rates over deltas with cumulative series
-	go run ./bench otlp $(call save,otlp)
+	go run ./bench otlp
 
 bench-files: build ## measure memory while importing line protocol and CSV files of 5 GB; SIZE_MB=N changes the size
-	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB)) $(call save,files)
+	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB))
 
 .PHONY: bench-thanos
 bench-thanos: build ## compare the CPU time of importing one-hour Thanos blocks and their raw data
@@ -480,7 +480,7 @@ bench-split: build ## measure the write pause while shards are split, standalone
 	go run ./bench split $(call save,split)
 
 bench-live: build ## measure live queries and dashboards during ingestion: latency, memory and CPU time
-	go run ./bench live $(call save,live)
+	go run ./bench live
 
 figures: ## regenerate the README's figures from bench/results
 	go test ./bench/internal/figures -rewrite

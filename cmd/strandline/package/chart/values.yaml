@@ -18,7 +18,7 @@ image:
   pullSecrets: []
 
 # Series, scraping and queries share the memory limit. The minimum is 512Mi.
-# Three pods with 2Gi hold about 1.1 million series, enough to monitor 2,000 pods.
+# Three pods with 2Gi can monitor about 2,000 pods; see `strandline manual sizing`.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
