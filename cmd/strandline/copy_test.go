@@ -74,6 +74,7 @@ func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
 		forced := combinedOutput(append(args, "--external-labels", c.wrong, "--restart")...)
 		require.Regexp(t, `(?s)warning: .*would split series.*6 samples sent`, forced)
 		require.NotContains(t, forced, "exit status")
+		require.Regexp(t, `(?s)specify --external-labels keep.*exit status 1`, combinedOutput(args...), "the destination has both forms")
 	}
 }
 

@@ -1,8 +1,8 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -40,59 +40,37 @@ func (c copier) continueSeries(ctx context.Context, source, destination *sampleS
 	return err
 }
 
-// applyExternalLabels keeps or drops each external label of the source. existing may be nil.
+// applyExternalLabels applies the decisions of importplan to the source. It rejects a doubtful one, because split series
+// cannot be repaired in every destination. existing may be nil.
 func (c copier) applyExternalLabels(ctx context.Context, source *sampleSource, existing *importplan.Destination, errOut io.Writer) error {
-	if len(source.ExternalLabels()) == 0 {
-		return nil
+	decisions, err := importplan.DecideExternalLabels(ctx, existing, source.Server, c.ExternalLabels)
+	if errors.Is(err, importplan.ErrNotCompared) {
+		return fmt.Errorf("%w; %s", err, queryURLRemedy)
 	}
-	examples, err := source.RecentSeries(ctx, importplan.ComparedSeries)
 	if err != nil {
-		return fmt.Errorf("cannot list series to compare the external labels: %w", err)
+		return err
 	}
-	usage, err := importplan.FindUsage(ctx, existing, &importplan.Source{External: source.ExternalLabels(), Examples: examples})
-	if err != nil {
-		return fmt.Errorf("cannot compare the external labels with the destination: %w; %s", err, queryURLRemedy)
-	}
-	for _, u := range usage {
-		choice, err := c.chooseExternalLabel(u, errOut)
-		if err != nil {
-			return err
+	for _, d := range decisions {
+		opposite := choiceDrop
+		if d.Drop {
+			opposite = choiceKeep
+			source.DropExternalLabels([]string{d.Name})
 		}
-		if choice == choiceDrop {
-			source.DropExternalLabels([]string{u.Name})
+		switch {
+		case d.Continues && !d.Splits:
+			fmt.Fprintln(errOut, "note: the external label", d)
+		case !isExplicit(c.ExternalLabels):
+			return fmt.Errorf("the server has the external label %s=%q: specify --external-labels keep if the destination receives "+
+				"new samples through remote_write, or --external-labels drop if it scrapes them", d.Name, d.Value)
+		case d.Splits && !d.Continues:
+			split := fmt.Sprintf("--external-labels %s would split series: they would differ from the destination's only by %s=%q", c.ExternalLabels, d.Name, d.Value)
+			if !c.AcceptExisting {
+				return fmt.Errorf("%s; specify --external-labels %s, or --accept-existing if they are different targets", split, opposite)
+			}
+			fmt.Fprintln(errOut, "warning:", split)
 		}
 	}
 	return nil
-}
-
-// chooseExternalLabel returns choiceKeep or choiceDrop. It never guesses, because the wrong choice splits every series.
-func (c copier) chooseExternalLabel(u importplan.Usage, errOut io.Writer) (string, error) {
-	var found, evidence string
-	switch {
-	case u.With > 0 && u.Without == 0:
-		found = choiceKeep
-		evidence = fmt.Sprintf("the same series with %s=%q", u.Name, u.Value)
-	case u.With == 0 && u.Without > 0:
-		found = choiceDrop
-		evidence = fmt.Sprintf("the same series without %s=%q", u.Name, u.Value)
-	}
-	choice := cmp.Or(c.ExternalLabels, choiceAuto)
-	switch {
-	case choice == choiceAuto && (found == "" || found == choiceDrop && 2*u.Without <= u.Examples):
-		return "", fmt.Errorf("the server has the external label %s=%q: specify --external-labels keep if the destination receives "+
-			"new samples through remote_write, or --external-labels drop if it scrapes them", u.Name, u.Value)
-	case choice == choiceAuto:
-		fmt.Fprintf(errOut, "note: the destination has %s, so they are copied in that form\n", evidence)
-		return found, nil
-	case found == "" || found == choice:
-		return choice, nil
-	}
-	split := fmt.Sprintf("--external-labels %s would split series: the destination has %s", choice, evidence)
-	if !c.AcceptExisting {
-		return "", fmt.Errorf("%s; specify --external-labels %s, or --accept-existing if they are different targets", split, found)
-	}
-	fmt.Fprintln(errOut, "warning:", split)
-	return choice, nil
 }
 
 // hasReplicas reports whether the destination has the source's HA pairs with their replica label, as forwarding sends

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -30,6 +29,9 @@ const (
 	choiceSkip = "skip"
 	choiceDrop = "drop"
 )
+
+// isExplicit reports whether a value of --external-labels overrides the automatic decision.
+func isExplicit(choice string) bool { return choice == choiceKeep || choice == choiceDrop }
 
 // sourceKind selects the defaults of the pipeline.
 type sourceKind int
@@ -190,49 +192,32 @@ func (m *importer) printPlan() error {
 
 // externalLabelsToDrop applies --external-labels to a server, and adds the result to the plan.
 func (m *importer) externalLabelsToDrop(ctx context.Context, from *remotedata.Server) (names []string, err error) {
-	decisions, err := m.decideExternalLabels(ctx, from)
+	existing := m.existing
+	if isExplicit(m.ExternalLabels) {
+		existing = nil
+	}
+	decisions, err := importplan.DecideExternalLabels(ctx, existing, from, m.ExternalLabels)
+	if errors.Is(err, importplan.ErrNotCompared) {
+		return nil, fmt.Errorf("%w; set --external-labels to keep or drop", err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	var splitting []string
 	for _, d := range decisions {
-		action := "kept"
 		if d.Drop {
-			action = "dropped"
 			names = append(names, d.Name)
 		}
 		if d.SplitsScrapes {
 			splitting = append(splitting, d.Name)
 		}
-		m.describe("External label", fmt.Sprintf("%s=%q is %s, because %s", d.Name, d.Value, action, d.Reason))
+		m.describe("External label", d.String())
 	}
 	if len(splitting) > 0 {
 		m.describe("Warning", fmt.Sprintf("scraping does not add external labels (%s), so the series will be split if the destination scrapes these targets; "+
 			"in that case, set --external-labels=drop (see `strandline manual migration`)", strings.Join(splitting, ", ")))
 	}
 	return names, nil
-}
-
-func (m *importer) decideExternalLabels(ctx context.Context, from *remotedata.Server) (decisions []importplan.Decision, err error) {
-	source := importplan.Source{External: from.ExternalLabels(), IsStrandline: from.IsStrandline(), ReadExample: from.ReadRecent}
-	if m.ExternalLabels == choiceKeep || m.ExternalLabels == choiceDrop {
-		for _, name := range slices.Sorted(maps.Keys(source.External)) {
-			d := importplan.Decision{Drop: m.ExternalLabels == choiceDrop, Reason: "--external-labels is set"}
-			d.Name = name
-			d.Value = source.External[name]
-			decisions = append(decisions, d)
-		}
-		return decisions, nil
-	}
-	if len(source.External) == 0 {
-		return nil, nil
-	}
-	if m.existing != nil {
-		if source.Examples, err = from.RecentSeries(ctx, importplan.ComparedSeries); err != nil {
-			return nil, fmt.Errorf("cannot list series to compare the external labels: %w; set --external-labels to keep or drop", err)
-		}
-	}
-	return importplan.DecideExternalLabels(ctx, m.existing, &source)
 }
 
 // previewParts is the dry run of a source with parts.

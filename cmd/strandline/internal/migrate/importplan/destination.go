@@ -43,6 +43,7 @@ type Destination struct {
 	// IgnoredLabels are not compared when the counterparts of a series are searched.
 	IgnoredLabels []string
 
+	isReceiver   bool // see NewReceiver
 	searched     span // for series and label values
 	client       *client.Client
 	external     map[string]string
@@ -72,7 +73,7 @@ func OpenDestination(ctx context.Context, c *client.Client) (*Destination, error
 // Only the series of the last week are searched, because some servers limit the time range of a request.
 func NewReceiver(c *client.Client) *Destination {
 	now := time.Now()
-	return &Destination{client: c, searched: span{now.AddDate(0, 0, -7).UnixMilli(), now.UnixMilli()}}
+	return &Destination{client: c, isReceiver: true, searched: span{now.AddDate(0, 0, -7).UnixMilli(), now.UnixMilli()}}
 }
 
 // ReplicaLabel returns the replica-label of a server, or the default if its settings cannot be read.

@@ -2,23 +2,19 @@ package importplan
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Source describes a server that adds external labels to the series that it returns.
-type Source struct {
-	External     map[string]string
-	Examples     []labels.Labels // recent series as the server stores them
-	IsStrandline bool
-	// ReadExample emits the recent samples of the series that have all the labels of an example.
-	ReadExample func(ctx context.Context, example labels.Labels, emit func(*model.Batch) error) error
-}
+// ErrNotCompared means that DecideExternalLabels has failed to read a server. The remedy depends on the command.
+var ErrNotCompared = errors.New("cannot compare the external labels with the destination")
 
 // Decision is the treatment of one external label.
 type Decision struct {
@@ -27,11 +23,23 @@ type Decision struct {
 	Reason string
 	// SplitsScrapes is set if the label is kept, although the destination will not add it if it scrapes the same targets.
 	SplitsScrapes bool
+	// Continues is set if the destination has example series in the resulting form, and Splits if it has some in the other form.
+	Continues, Splits bool
+}
+
+// String describes the decision and its reason.
+func (d Decision) String() string {
+	action := "kept"
+	if d.Drop {
+		action = "dropped"
+	}
+	return fmt.Sprintf("%s=%q is %s, because %s", d.Name, d.Value, action, d.Reason)
 }
 
 // evidence is what the destination shows about one external label.
 type evidence struct {
 	label          labels.Label
+	choice         string // the value of --external-labels
 	examples       int    // that do not have a stored label with this name
 	with, without  int    // of the examples, by how the destination has them
 	configured     string // the value among the destination's own external labels
@@ -41,26 +49,28 @@ type evidence struct {
 	unreadable     bool   // the destination could not be searched
 }
 
-// DecideExternalLabels decides for each external label whether the import drops it, so that the imported series continue
-// those of the destination. Remote write adds external labels to the series, but scraping does not. d can be nil.
-// It fails if the destination's series allow both conclusions.
-func DecideExternalLabels(ctx context.Context, d *Destination, source *Source) (decisions []Decision, err error) {
-	counterparts, err := findCounterparts(ctx, d, source)
-	if err != nil {
-		return nil, fmt.Errorf("cannot compare the external labels with the destination: %w; set --external-labels to keep or drop", err)
+// DecideExternalLabels decides for each external label whether an import or a copy drops it, so that the transferred series
+// continue those of the destination. Remote write adds external labels to the series, but scraping does not. d can be nil.
+// Unless choice is "keep" or "drop", it fails if the destination's series allow both conclusions.
+func DecideExternalLabels(ctx context.Context, d *Destination, source *remotedata.Server, choice string) (decisions []Decision, err error) {
+	examples, err := findExamples(ctx, d, source)
+	betweenStrandlines := source.IsStrandline() && (d == nil || !d.isReceiver)
+	var foreign string
+	if err == nil && betweenStrandlines {
+		foreign, err = findForeign(ctx, d, source, examples)
 	}
-	foreign, err := findForeign(ctx, d, source, counterparts)
 	if err != nil {
-		return nil, fmt.Errorf("cannot compare example series with the destination: %w; set --external-labels to keep or drop", err)
+		return nil, fmt.Errorf("%w: %w", ErrNotCompared, err)
 	}
-	for _, name := range slices.Sorted(maps.Keys(source.External)) {
-		e := evidence{label: labels.Label{Name: name, Value: source.External[name]}, fromStrandline: source.IsStrandline, unreadable: d == nil, foreign: foreign}
+	external := source.ExternalLabels()
+	for _, name := range slices.Sorted(maps.Keys(external)) {
+		e := evidence{label: labels.Label{Name: name, Value: external[name]}, choice: choice, fromStrandline: betweenStrandlines, unreadable: d == nil, foreign: foreign}
 		if d != nil {
 			e.configured = d.external[name]
 			e.isReplicaLabel = name == d.replicaLabel
 		}
-		for i, example := range source.Examples {
-			e.count(example, counterparts[i])
+		for _, x := range examples {
+			e.count(x.series, x.counterparts)
 		}
 		decision, err := e.decide()
 		if err != nil {
@@ -71,37 +81,27 @@ func DecideExternalLabels(ctx context.Context, d *Destination, source *Source) (
 	return decisions, nil
 }
 
-// Usage counts the example series that the destination has with an external label and without it.
-type Usage struct {
-	labels.Label
-	Examples, With, Without int
+// exampleSeries is a recent series of the source.
+type exampleSeries struct {
+	series       labels.Labels   // as the source stores it
+	stored       labels.Labels   // as the destination would store it without the external labels
+	counterparts []labels.Labels // the destination's series that differ from stored only by external labels
 }
 
-// FindUsage returns the Usage of each external label, sorted by name.
-func FindUsage(ctx context.Context, d *Destination, source *Source) (all []Usage, err error) {
-	counterparts, err := findCounterparts(ctx, d, source)
+// findExamples looks up some series of the source in the destination.
+func findExamples(ctx context.Context, d *Destination, source *remotedata.Server) ([]exampleSeries, error) {
+	external := labels.FromMap(source.ExternalLabels())
+	if d == nil || external.IsEmpty() {
+		return nil, nil
+	}
+	recent, err := source.RecentSeries(ctx, ComparedSeries)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("listing the series of the source: %w", err)
 	}
-	labels.FromMap(source.External).Range(func(l labels.Label) {
-		e := evidence{label: l}
-		for i, example := range source.Examples {
-			e.count(example, counterparts[i])
-		}
-		all = append(all, Usage{Label: l, Examples: e.examples, With: e.with, Without: e.without})
-	})
-	return all, nil
-}
-
-// findCounterparts returns for each example the destination's series that differ from it only by external labels.
-func findCounterparts(ctx context.Context, d *Destination, source *Source) ([][]labels.Labels, error) {
-	counterparts := make([][]labels.Labels, len(source.Examples))
-	if d == nil {
-		return counterparts, nil
-	}
-	external := labels.FromMap(source.External)
-	for i, example := range source.Examples {
-		stored := model.KeyLabels(d.storedKey(model.AppendKey(nil, example)))
+	examples := make([]exampleSeries, len(recent))
+	for i, series := range recent {
+		stored := model.KeyLabels(d.storedKey(model.AppendKey(nil, series)))
+		examples[i] = exampleSeries{series: series, stored: stored}
 		if stored.IsEmpty() {
 			continue
 		}
@@ -109,12 +109,12 @@ func findCounterparts(ctx context.Context, d *Destination, source *Source) ([][]
 		if err != nil {
 			return nil, err
 		}
-		counterparts[i] = slices.DeleteFunc(list, func(ls labels.Labels) bool {
+		examples[i].counterparts = slices.DeleteFunc(list, func(ls labels.Labels) bool {
 			added := labels.NewBuilder(difference(ls, stored)).Del(d.IgnoredLabels...).Labels()
 			return !difference(added, external).IsEmpty()
 		})
 	}
-	return counterparts, nil
+	return examples, nil
 }
 
 func (e *evidence) count(example labels.Labels, counterparts []labels.Labels) {
@@ -133,6 +133,9 @@ func (e *evidence) count(example labels.Labels, counterparts []labels.Labels) {
 func (e *evidence) decide() (Decision, error) {
 	d := Decision{Label: e.label}
 	switch {
+	case e.choice == "keep" || e.choice == "drop":
+		d.Reason = "--external-labels is set"
+		d.Drop = e.choice == "drop"
 	case e.isReplicaLabel:
 		d.Reason = "it is the destination's replica-label"
 	case e.with > e.without:
@@ -154,7 +157,7 @@ func (e *evidence) decide() (Decision, error) {
 		d.Reason = "the destination has the same series without it"
 		d.Drop = true
 	case e.without > 0:
-		return d, fmt.Errorf("cannot decide whether to import the external label %s=%q, because the destination has only %d of %d example series "+
+		return d, fmt.Errorf("cannot decide whether to keep the external label %s=%q, because the destination has only %d of %d example series "+
 			"without it; set --external-labels=drop if it scrapes the same targets as the source, or else --external-labels=keep",
 			e.label.Name, e.label.Value, e.without, e.examples)
 	case e.unreadable:
@@ -163,6 +166,11 @@ func (e *evidence) decide() (Decision, error) {
 	default:
 		d.Reason = "no series of the source was found in the destination"
 		d.SplitsScrapes = true
+	}
+	d.Continues = e.with > 0
+	d.Splits = e.without > 0
+	if d.Drop {
+		d.Continues, d.Splits = d.Splits, d.Continues
 	}
 	return d, nil
 }

@@ -9,6 +9,7 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -17,29 +18,25 @@ const selfScrapeJob = "strandline"
 
 // findForeign returns an example of a Strandline source for which the destination has samples that the source lacks,
 // or "". Dropping the external labels could then merge the series of two servers.
-func findForeign(ctx context.Context, d *Destination, source *Source, counterparts [][]labels.Labels) (string, error) {
-	if !source.IsStrandline {
-		return "", nil
-	}
-	for i, example := range source.Examples {
-		stored := model.KeyLabels(d.storedKey(model.AppendKey(nil, example)))
-		exists := slices.ContainsFunc(counterparts[i], func(ls labels.Labels) bool { return labels.Equal(ls, stored) })
-		if !exists || example.Get(common.JobLabel) == selfScrapeJob {
+func findForeign(ctx context.Context, d *Destination, source *remotedata.Server, examples []exampleSeries) (string, error) {
+	for _, x := range examples {
+		exists := slices.ContainsFunc(x.counterparts, func(ls labels.Labels) bool { return labels.Equal(ls, x.stored) })
+		if !exists || x.series.Get(common.JobLabel) == selfScrapeJob {
 			continue
 		}
-		if foreign, err := hasForeignSamples(ctx, d, source, example, stored); err != nil || foreign {
-			return example.String(), err
+		if foreign, err := hasForeignSamples(ctx, d, source, x.series, x.stored); err != nil || foreign {
+			return x.series.String(), err
 		}
 	}
 	return "", nil
 }
 
 // hasForeignSamples compares the floats of one series in the period in which the source has recent ones.
-func hasForeignSamples(ctx context.Context, d *Destination, source *Source, example, stored labels.Labels) (foreign bool, err error) {
-	sent := withDefaults(example, labels.FromMap(source.External))
+func hasForeignSamples(ctx context.Context, d *Destination, source *remotedata.Server, example, stored labels.Labels) (foreign bool, err error) {
+	sent := withDefaults(example, labels.FromMap(source.ExternalLabels()))
 	values := map[int64]uint64{}
 	period := noTime()
-	err = source.ReadExample(ctx, example, func(b *model.Batch) error {
+	err = source.ReadRecent(ctx, example, func(b *model.Batch) error {
 		eachFloat(b, sent, func(t int64, bits uint64) {
 			values[t] = bits
 			period = period.with(t)
