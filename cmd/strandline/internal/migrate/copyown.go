@@ -12,7 +12,8 @@ import (
 )
 
 // ownSeries returns samplediff.CopyOptions.IsOwn. Two servers with the same rule file evaluate it at the same
-// timestamps, and two scrapes can coincide.
+// timestamps, and two scrapes can coincide. The samples cannot show whether such a value is the destination's own,
+// or one from an earlier copy that it has altered.
 func (c copier) ownSeries(ctx context.Context, destination *sampleSource) func(labels.Labels) bool {
 	switch {
 	case c.AcceptExisting:

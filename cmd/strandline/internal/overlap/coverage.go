@@ -51,9 +51,12 @@ func (c *Coverage) Covers(t int64) bool {
 	if next < len(c.stored) {
 		return c.areConsecutiveScrapes(next)
 	}
+	newest := c.stored[next-1]
+	if c.last-newest > maxInterval { // The destination has stopped scraping.
+		return false
+	}
 	// The destination's next scrape is still to come. A sample that is older than all samples of the source is no
 	// evidence for that, because it can be the end of an earlier import.
-	newest := c.stored[next-1]
 	return newest > c.first && isRegular(t-newest, c.distance(next-1)) && c.own[next-1] && c.own[next-2]
 }
 

@@ -26,6 +26,7 @@ func TestCoverage(t *testing.T) {
 		"scraping alongside":     {source: every(15, 0, 300), stored: every(15, 157, 600), covered: every(15, 165, 300)},
 		"longer interval":        {source: every(15, 0, 300), stored: every(60, 157, 600), covered: every(15, 165, 300)},
 		"next scrape is pending": {source: every(15, 0, 300), stored: every(15, 157, 292), covered: every(15, 165, 300)},
+		"scraping has stopped":   {source: every(15, 0, 900), stored: every(15, 157, 292), covered: every(15, 165, 285)},
 		"repeated import": {source: every(15, 0, 300), stored: slices.Concat(every(15, 0, 150), every(60, 157, 600)),
 			covered: every(15, 165, 300)},
 		"outage of the destination": {source: every(15, 15, 300), stored: slices.Concat(every(15, 7, 97), every(15, 202, 600)),

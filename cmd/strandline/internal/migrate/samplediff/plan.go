@@ -185,13 +185,13 @@ func (p *plan) findMissing(s seriesPair, want []sample, t tolerance) []sample {
 	return missing
 }
 
-// separateOverlap divides the missing samples of a pairing into those to send and those to skip.
+// separateOverlap divides the missing samples of a pairing into those to send and those to skip. In addition to the
+// overlap, it skips what only Strandline can merge: estimates among raw samples, and replicas of a deduplicated series.
 func (s seriesPair) separateOverlap(pairs pairing) (missing, skipped []sample) {
 	if len(pairs.missing) == 0 || len(s.stored)+len(s.deduplicated) == 0 {
 		return pairs.missing, nil
 	}
 	coverage := overlap.NewCoverage(timesOf(s.source.samples), timesOf(s.stored), nil)
-	end := s.endOfScraping()
 	var raw []model.TimeRange // Estimates between real samples could look like counter resets.
 	for _, r := range s.source.downsampled {
 		isWithin := func(c conflict) bool { return r.MinT <= c.got.t && c.got.t <= r.MaxT }
@@ -201,22 +201,13 @@ func (s seriesPair) separateOverlap(pairs pairing) (missing, skipped []sample) {
 	}
 	for _, x := range pairs.missing {
 		near := model.TimeRange{MinT: x.t - replicaOffset, MaxT: x.t + replicaOffset}
-		if x.t <= end && coverage.Covers(x.t) || contains(raw, x.t) || len(within(s.deduplicated, near)) > 0 {
+		if coverage.Covers(x.t) || contains(raw, x.t) || len(within(s.deduplicated, near)) > 0 {
 			skipped = append(skipped, x)
 		} else {
 			missing = append(missing, x)
 		}
 	}
 	return missing, skipped
-}
-
-// endOfScraping returns the time of the destination's last sample if the source continues for so long that no further
-// scrape can be pending. Otherwise, it returns the maximum time.
-func (s seriesPair) endOfScraping() int64 {
-	if n := len(s.stored); n > 0 && s.source.samples[len(s.source.samples)-1].t-s.stored[n-1].t > overlap.Margin/2 {
-		return s.stored[n-1].t
-	}
-	return math.MaxInt64
 }
 
 // timesOf returns the distinct timestamps of sorted samples.
