@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -13,7 +14,6 @@ func (s *Sender) SkipOverlap() (supported bool, err error) {
 	supported, err = s.importer.CanSkipOverlap(s.ctx)
 	if supported {
 		s.sentPeriods = new(overlap.SeriesCache[sentPeriod])
-		s.addLanes(len(s.lanes), true)
 	}
 	return supported, s.explain(err)
 }
@@ -67,7 +67,7 @@ func (s *Sender) addChecked(b *model.Batch, x model.BatchSeries) error {
 	if isLate {
 		return s.addLate(b, x, filled)
 	}
-	return s.add(s.lanes[len(s.lanes)/2:], b, x)
+	return s.checked.Add(b, x)
 }
 
 // addLate adds the samples of a series individually. Those in a filled period before any overlap are not checked.
@@ -75,21 +75,20 @@ func (s *Sender) addLate(b *model.Batch, x model.BatchSeries, filled period) (er
 	s.mu.Lock()
 	filled.maxT = min(filled.maxT, s.mu.overlapStart-1)
 	s.mu.Unlock()
-	checked := s.lanes[len(s.lanes)/2:]
-	lanesFor := func(t int64) []*lane {
+	lanesFor := func(t int64) *remotewrite.Lanes {
 		if filled.contains(t) {
-			return s.lanes[:len(s.lanes)/2]
+			return s.lanes
 		}
-		return checked
+		return s.checked
 	}
 	for i := x.From; i < x.To && err == nil; i++ {
-		err = s.add(lanesFor(b.T[i]), b, model.BatchSeries{Key: x.Key, From: i, To: i + 1})
+		err = lanesFor(b.T[i]).Add(b, model.BatchSeries{Key: x.Key, From: i, To: i + 1})
 	}
 	for i := x.HFrom; i < x.HTo && err == nil; i++ {
-		err = s.add(lanesFor(b.Hist[i].T), b, model.BatchSeries{Key: x.Key, HFrom: i, HTo: i + 1})
+		err = lanesFor(b.Hist[i].T).Add(b, model.BatchSeries{Key: x.Key, HFrom: i, HTo: i + 1})
 	}
 	if err != nil {
 		return err
 	}
-	return s.add(checked, b, model.BatchSeries{Key: x.Key, EFrom: x.EFrom, ETo: x.ETo})
+	return s.checked.Add(b, model.BatchSeries{Key: x.Key, EFrom: x.EFrom, ETo: x.ETo})
 }

@@ -43,12 +43,10 @@ type Sender struct {
 	importer *remotewrite.Importer
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	lanes    []*lane
-	ended    sync.WaitGroup // goroutines of the lanes
-	closing  sync.Once
-	sent     sync.WaitGroup // requests in flight
+	lanes    *remotewrite.Lanes
+	checked  *remotewrite.Lanes // for the samples that the server checks for overlaps
 
-	// sentPeriods is nil until SkipOverlap, which adds a second half to lanes for the samples that the server checks.
+	// sentPeriods is nil until SkipOverlap.
 	sentPeriods *overlap.SeriesCache[sentPeriod]
 	flushes     int
 
@@ -64,13 +62,6 @@ type Sender struct {
 	}
 }
 
-// lane sends some of the series, one request at a time.
-type lane struct {
-	filling, sending *remotewrite.Buffer
-	// out is unbuffered, so the previous request has ended when the lane's goroutine accepts the next.
-	out chan *remotewrite.Buffer
-}
-
 // NewSender returns a Sender, which must be closed. It ends with ctx.
 func NewSender(ctx context.Context, o Options) *Sender {
 	c := o.Client
@@ -80,31 +71,18 @@ func NewSender(ctx context.Context, o Options) *Sender {
 	s := &Sender{client: c, importer: remotewrite.NewImporter(c, cmp.Or(o.Patience, c.Patience()), o.History)}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.mu.overlapStart = math.MaxInt64
-	s.addLanes(cmp.Or(o.Lanes, 4), false)
+	s.lanes = remotewrite.NewLanes(s.ctx, o.Lanes, s.deliver)
+	s.checked = remotewrite.NewLanes(s.ctx, o.Lanes, func(buffer *remotewrite.Buffer) {
+		buffer.SkipOverlap = true
+		s.deliver(buffer)
+	})
 	return s
-}
-
-func (s *Sender) addLanes(n int, skipOverlap bool) {
-	for range n {
-		l := &lane{
-			filling: &remotewrite.Buffer{SkipOverlap: skipOverlap},
-			sending: &remotewrite.Buffer{SkipOverlap: skipOverlap},
-			out:     make(chan *remotewrite.Buffer),
-		}
-		s.lanes = append(s.lanes, l)
-		s.ended.Go(func() { s.deliver(l.out) })
-	}
 }
 
 // Close discards the samples that have not been flushed. It may be called more than once.
 func (s *Sender) Close() {
 	s.cancel(context.Canceled)
-	s.closing.Do(func() {
-		for _, l := range s.lanes {
-			close(l.out)
-		}
-	})
-	s.ended.Wait()
+	_ = s.flushLanes() // After the cancellation, it only waits for the requests in flight.
 	s.client.CloseIdleConnections()
 }
 
@@ -157,7 +135,7 @@ func (s *Sender) Send(b *model.Batch) error {
 	for _, rest := range b.Series {
 		var err error
 		if s.sentPeriods == nil {
-			err = s.add(s.lanes, b, rest)
+			err = s.lanes.Add(b, rest)
 		} else {
 			err = s.addChecked(b, rest)
 		}
@@ -165,68 +143,23 @@ func (s *Sender) Send(b *model.Batch) error {
 			return err
 		}
 	}
-	first := s.lanes[0]
-	for _, m := range b.Metadata {
-		first.filling.AddMetadata(m)
-		if !first.filling.Full() {
-			continue
-		}
-		if err := s.start(first); err != nil {
-			return err
-		}
-	}
-	return context.Cause(s.ctx)
-}
-
-// add copies a series to one of some lanes.
-func (s *Sender) add(lanes []*lane, b *model.Batch, rest model.BatchSeries) error {
-	l := lanes[model.HashKey(rest.Key)%uint64(len(lanes))]
-	for l.filling.Add(b, &rest); l.filling.Full(); l.filling.Add(b, &rest) {
-		if err := s.start(l); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// start passes the buffer of a lane to its goroutine.
-func (s *Sender) start(l *lane) error {
-	if l.filling.Empty() {
-		return nil
-	}
-	s.sent.Add(1)
-	select {
-	case l.out <- l.filling:
-		l.filling, l.sending = l.sending, l.filling
-		l.filling.Reset()
-		return nil
-	case <-s.ctx.Done():
-		s.sent.Done()
-		return context.Cause(s.ctx)
-	}
+	return s.lanes.AddMetadata(b.Metadata)
 }
 
 // Flush sends the remaining samples and waits for all responses.
 func (s *Sender) Flush() error {
-	for _, l := range s.lanes {
-		if err := s.start(l); err != nil {
-			return err
-		}
-	}
-	s.sent.Wait()
 	s.flushes++
-	return context.Cause(s.ctx)
+	return s.flushLanes()
 }
 
-// deliver sends the requests of a lane. The first that fails ends the Sender.
-func (s *Sender) deliver(out <-chan *remotewrite.Buffer) {
-	for buffer := range out {
-		result, err := s.importer.Send(s.ctx, buffer)
-		s.record(&result)
-		if err != nil {
-			s.cancel(s.explain(err))
-		}
-		s.sent.Done()
+func (s *Sender) flushLanes() error { return cmp.Or(s.checked.Flush(), s.lanes.Flush()) }
+
+// deliver sends a buffer. A failure ends the Sender.
+func (s *Sender) deliver(buffer *remotewrite.Buffer) {
+	result, err := s.importer.Send(s.ctx, buffer)
+	s.record(&result)
+	if err != nil {
+		s.cancel(s.explain(err))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // importSamples is the number of samples at which a Buffer is full.
 const importSamples = 20_000
 
-// Buffer collects copies of samples and metadata from many batches for one request of an Importer. The zero value is
+// Buffer collects copies of samples and metadata from many batches for one call of Send. The zero value is
 // empty. A Buffer must not be copied, and is not safe for concurrent use.
 type Buffer struct {
 	// SkipOverlap makes the server skip the periods in which it has its own samples of a series. Reset keeps it.
@@ -28,6 +28,9 @@ func (f *Buffer) Reset() {
 	f.labels = f.labels[:0]
 	f.size = request{series: f.size.series[:0]}
 }
+
+// Batch returns the contents, which are valid until the buffer is modified.
+func (f *Buffer) Batch() *model.Batch { return &f.batch }
 
 // Empty reports whether there is nothing to send.
 func (f *Buffer) Empty() bool { return len(f.batch.Series)+len(f.batch.Metadata) == 0 }

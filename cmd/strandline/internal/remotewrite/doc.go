@@ -3,7 +3,7 @@
 // A Sender divides a batch into requests (request.go), encodes them (encode.go), retries them (post.go), and
 // reports what the receiver stored, what it rejected, and what the protocol cannot represent (sender.go).
 // An Importer (importer.go) uses a Sender to write to Strandline, which also accepts downsampled data. Its input is a
-// Buffer, which combines small batches.
+// Buffer, which combines small batches. The commands import and copy fill and send their buffers with Lanes.
 //
 // A request has about 1 MiB before compression. If it is rejected with 413, its halves are sent instead.
 //

@@ -49,7 +49,7 @@ type copier struct {
 	CopyOptions
 	result   CopyResult
 	lastSend time.Time
-	batches  sync.Pool
+	lanes    *remotewrite.Lanes
 }
 
 // sentPart is a part that must be verified, with the results of the plan that was sent.
@@ -64,7 +64,18 @@ type sentPart struct {
 func Copy(ctx context.Context, o CopyOptions) (*CopyResult, error) {
 	o.ensureDefaults()
 	c := &copier{CopyOptions: o}
-	c.batches.New = func() any { return new(model.Batch) }
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var mu sync.Mutex
+	c.lanes = remotewrite.NewLanes(ctx, 0, func(buffer *remotewrite.Buffer) {
+		res, err := o.Sender.Send(ctx, buffer.Batch())
+		if err != nil {
+			cancel(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		c.result.Responses.Add(res)
+	})
 	var unverified []sentPart
 	w := walker{Options: &o.Options, sources: []Source{o.Source}, minLength: overlap.Margin}
 	w.visit = func(part Part, maxBytes int) (*window, error) {
@@ -79,7 +90,7 @@ func Copy(ctx context.Context, o CopyOptions) (*CopyResult, error) {
 			c.result.Differences.add(p.conflicts)
 		}
 		o.Progress(0, p.Samples)
-		return read, c.send(ctx, p)
+		return read, c.send(p)
 	}
 	if err := w.walk(ctx); err != nil {
 		return &c.result, err
@@ -140,18 +151,6 @@ func (c *copier) loadCounterparts(ctx context.Context, part Part, maxBytes int, 
 	return c.Destination.load(ctx, part, maxBytes, wanted)
 }
 
-func (c *copier) send(ctx context.Context, p *plan) error {
-	for _, u := range p.unsent {
-		c.result.Unsent += len(u.samples)
-	}
-	if c.Sender == nil || len(p.unsent) == 0 {
-		return nil
-	}
-	err := send(ctx, c.Sender, &c.batches, p.unsent, &c.result.Responses)
-	c.lastSend = time.Now()
-	return err
-}
-
 // verify reads a part until the destination has its samples or VerifyWait has passed, and adds it to the result.
 func (c *copier) verify(ctx context.Context, sent sentPart) error {
 	resends := 0
@@ -170,7 +169,7 @@ func (c *copier) verify(ctx context.Context, sent sentPart) error {
 		case len(p.missing) > 0 && p.Samples != sent.Samples && resends < maxResends:
 			resends++
 			sent = sentPart{sent.Part, p.Tally, p.skipped}
-			if err := c.send(ctx, p); err != nil {
+			if err := c.send(p); err != nil {
 				return err
 			}
 		default:

@@ -1,6 +1,8 @@
 package samplediff
 
 import (
+	"context"
+	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -214,5 +217,22 @@ func TestCopyDividesBySeries(t *testing.T) {
 		if !truncates {
 			require.Equal(t, 2*len(series), from.seriesRead, "each series is read once to send it, and once to verify it")
 		}
+	}
+}
+
+type failingSender struct{}
+
+func (failingSender) Send(context.Context, *model.Batch) (remotewrite.Result, error) {
+	return remotewrite.Result{}, io.ErrClosedPipe
+}
+
+func TestCopyReturnsTheErrorOfARequest(t *testing.T) {
+	for _, count := range []int64{1, 100_000} { // less than one buffer, and several
+		var samples []sample
+		for at := range count {
+			samples = append(samples, sample{t: at})
+		}
+		_, err := Copy(t.Context(), CopyOptions{Options: halfDay(), Source: newFake(map[string][]sample{keyOf("m"): samples}), Sender: failingSender{}})
+		require.ErrorIs(t, err, io.ErrClosedPipe)
 	}
 }

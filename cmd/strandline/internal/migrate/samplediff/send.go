@@ -2,17 +2,10 @@ package samplediff
 
 import (
 	"context"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
+	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/shard/model"
-)
-
-const (
-	concurrentBatches = 4
-	batchSamples      = 20_000 // at which a batch ends after its current series
 )
 
 // Sender writes batches to the destination. Send is called concurrently, for different series.
@@ -20,31 +13,25 @@ type Sender interface {
 	Send(ctx context.Context, b *model.Batch) (remotewrite.Result, error)
 }
 
-// send sends series, and adds the responses to result. batches supplies values of the type *model.Batch.
-func send(ctx context.Context, sender Sender, batches *sync.Pool, list []unsent, result *remotewrite.Result) error {
-	var mu sync.Mutex
-	g, groupCtx := errgroup.WithContext(ctx)
-	g.SetLimit(concurrentBatches)
-	for len(list) > 0 && groupCtx.Err() == nil {
-		b := batches.Get().(*model.Batch)
+// send sends the samples that a plan has found missing, and waits for the responses.
+func (c *copier) send(p *plan) error {
+	for _, u := range p.unsent {
+		c.result.Unsent += len(u.samples)
+	}
+	if c.Sender == nil || len(p.unsent) == 0 {
+		return nil
+	}
+	var b model.Batch
+	for _, u := range p.unsent {
 		b.Reset()
-		for len(list) > 0 && len(b.T)+len(b.Hist) < batchSamples {
-			list[0].appendTo(b)
-			list = list[1:]
+		u.appendTo(&b)
+		if c.lanes.Add(&b, b.Series...) != nil {
+			break // Flush returns the same error.
 		}
-		g.Go(func() error {
-			res, err := sender.Send(groupCtx, b)
-			batches.Put(b)
-			mu.Lock()
-			defer mu.Unlock()
-			result.Add(res)
-			return err
-		})
 	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+	err := c.lanes.Flush()
+	c.lastSend = time.Now()
+	return err
 }
 
 // appendTo adds an entry for each run of floats or of histograms. That preserves their order, and VictoriaMetrics
