@@ -33,6 +33,7 @@ type textInput struct {
 	text   io.Reader // decompressed and in UTF-8
 	format ingest.Format
 	id     string // identifies the contents of a regular file; empty for other input
+	now    int64  // the timestamp of samples that have none, in milliseconds
 }
 
 // importFile sends the samples of a file, or describes them in a dry run.
@@ -85,20 +86,17 @@ func (m *importer) importText(ctx context.Context, s *transfer.Sender, in *textI
 			m.preview.count(b)
 		}
 	}
+	in.now = time.Now().UnixMilli()
+	filter := waitingFilter{Filter: m.filter, await: m.awaitForwarding, now: in.now}
 	if in.format == filedata.CSV || in.format == ingest.LineProtocol {
-		notes, err = m.importParts(ctx, s, in, observe)
+		notes, err = m.importParts(ctx, transfer.Run{Sender: s, Filter: filter}, in, observe)
 	} else {
 		m.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
 		err = parseText(in, func(b *model.Batch) error {
-			if kind == sourceExport {
-				if _, err := m.awaitForwarding(ctx, newestTime(b)); err != nil {
-					return err
-				}
-			}
 			observe(b)
-			return m.filter.Add(ctx, b, emit)
+			return filter.Add(ctx, b, emit)
 		})
-		for _, flushErr := range []error{m.filter.Flush(ctx, emit), s.Flush()} {
+		for _, flushErr := range []error{filter.Flush(ctx, emit), s.Flush()} {
 			if !errors.Is(err, flushErr) { // Every step returns the error of a failed request.
 				err = errors.Join(err, flushErr)
 			}
@@ -169,11 +167,11 @@ func parseText(in *textInput, emit func(*model.Batch) error) error {
 	if in.format == ingest.JSONLines { // VictoriaMetrics exports a whole series as one line by default.
 		return ingest.ParseJSONLinesLimit(in.text, math.MaxInt32, emit)
 	}
-	return ingest.Parse(in.format, in.text, time.Now().UnixMilli(), emit)
+	return ingest.Parse(in.format, in.text, in.now, emit)
 }
 
 // importParts imports CSV or line protocol, and resumes an interrupted import of the same file.
-func (m *importer) importParts(ctx context.Context, s *transfer.Sender, in *textInput, observe func(*model.Batch)) (notes []string, err error) {
+func (m *importer) importParts(ctx context.Context, run transfer.Run, in *textInput, observe func(*model.Batch)) (notes []string, err error) {
 	o := m.File
 	_, o.OmitDB = m.Labels["db"]
 	if in.format == ingest.LineProtocol {
@@ -186,7 +184,7 @@ func (m *importer) importParts(ctx context.Context, s *transfer.Sender, in *text
 	settings := fmt.Sprintf("%s %s %#v", in.format, m.Encoding, o)
 	o.Labels = labels.FromMap(m.Labels)
 	o.Strict = m.Strict
-	o.Now = time.Now().UnixMilli()
+	o.Now = in.now
 	o.Observe = observe
 	r, err := filedata.Open(in.text, in.format, &o)
 	if err != nil {
@@ -195,7 +193,7 @@ func (m *importer) importParts(ctx context.Context, s *transfer.Sender, in *text
 	if m.DryRun {
 		err = m.previewStream(ctx, r)
 	} else {
-		err = m.sendParts(ctx, s, r, in.id, settings)
+		err = m.sendParts(ctx, run, r, in.id, settings)
 	}
 	m.preview.properties = r.Describe()
 	if skipped := r.Err(); err != nil && skipped != nil && !m.Strict {
@@ -212,8 +210,7 @@ func (m *importer) previewStream(ctx context.Context, r *filedata.Reader) (err e
 	return cmp.Or(err, m.filter.Flush(ctx, m.preview.add))
 }
 
-func (m *importer) sendParts(ctx context.Context, s *transfer.Sender, r *filedata.Reader, id, settings string) (err error) {
-	run := transfer.Run{Sender: s, Filter: m.filter}
+func (m *importer) sendParts(ctx context.Context, run transfer.Run, r *filedata.Reader, id, settings string) (err error) {
 	// After skipping parts, the check for overlaps would mistake their samples for the destination's own.
 	if id != "" && m.Overlap != choiceSkip {
 		if run.State, err = m.state(ctx, id+"\n"+settings); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -52,20 +53,42 @@ func (m *importer) awaitForwarding(ctx context.Context, maxT int64) (end int64, 
 }
 
 func (m *importer) readLimit(ctx context.Context) error {
-	if err := m.Destination.Get(ctx, forward.ImportLimitPath, nil, m.limit); err != nil {
+	err := m.Destination.Policy().Run(ctx, func() error { return m.Destination.Get(ctx, forward.ImportLimitPath, nil, m.limit) })
+	if err != nil {
 		return fmt.Errorf("cannot check whether the server would forward the imported samples: %w", err)
 	}
 	return nil
 }
 
-// newestTime returns the latest timestamp of a batch's floats and histograms.
-func newestTime(b *model.Batch) int64 {
+// waitingFilter calls awaitForwarding for each batch of a file, whose period is not known in advance.
+type waitingFilter struct {
+	transfer.Filter
+	await func(ctx context.Context, maxT int64) (int64, error)
+	now   int64 // the timestamp of samples that have none in the file; they are not history
+}
+
+// Add implements transfer.Filter.
+func (f waitingFilter) Add(ctx context.Context, b *model.Batch, emit func(*model.Batch) error) error {
+	if newest := newestTime(b, f.now); newest != math.MinInt64 {
+		if _, err := f.await(ctx, newest); err != nil {
+			return err
+		}
+	}
+	return f.Filter.Add(ctx, b, emit)
+}
+
+// newestTime returns the latest timestamp of a batch's floats and histograms other than except, or else math.MinInt64.
+func newestTime(b *model.Batch, except int64) int64 {
 	newest := int64(math.MinInt64)
 	for _, t := range b.T {
-		newest = max(newest, t)
+		if t != except {
+			newest = max(newest, t)
+		}
 	}
 	for _, h := range b.Hist {
-		newest = max(newest, h.T)
+		if h.T != except {
+			newest = max(newest, h.T)
+		}
 	}
 	return newest
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/server/ingest"
 )
 
 // serveLimits returns the client of a server whose limits must all be read. It lacks all other routes.
@@ -58,4 +61,51 @@ func TestImportWaitsForForwarding(t *testing.T) {
 func TestImportFailsWhileForwardingIsBehind(t *testing.T) {
 	o := &ImportOptions{From: serveLimits(t), Destination: serveLimits(t, forward.ImportLimit{Applies: true, End: 1000, Now: 1e9})}
 	require.ErrorContains(t, Import(t.Context(), Console{Out: io.Discard, Err: io.Discard}, o), "retry when it has caught up")
+}
+
+// Forwarding is behind, so an import that must wait fails instead.
+func TestFileWaitsOnlyForItsOwnRecentTimestamps(t *testing.T) {
+	limit := forward.ImportLimit{Applies: true, End: 1_650_000_000_000, Now: 1_750_000_000_000}
+	for _, c := range []struct {
+		format, text string
+		waits        bool
+	}{
+		{"csv", "time,m\n2024-01-01T00:00:00Z,1.5\n", true},
+		{"csv", "time,m\n2020-01-01T00:00:00Z,1.5\n", false},
+		{"influx", "m value=1 1700000000000000000\n", true},
+		{"influx", "m value=1 1600000000\nn value=1\n", false},
+		{"openmetrics", "m 1 1700000000\n# EOF\n", true},
+		{"prometheus", "m 1 1700000000000\nn 1\n", true},
+		{"prometheus", "m 1 1600000000000\nn 1\n", false},
+		{"prometheus", "m 1\n", false},
+	} {
+		var written, ready atomic.Bool
+		mux := http.NewServeMux()
+		mux.HandleFunc(forward.ImportLimitPath, func(w http.ResponseWriter, _ *http.Request) {
+			if !ready.Swap(true) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			assert.NoError(t, json.NewEncoder(w).Encode(map[string]any{"status": "success", "data": limit}))
+		})
+		mux.HandleFunc("/write", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+		mux.HandleFunc("/api/v1/write", func(w http.ResponseWriter, _ *http.Request) {
+			written.Store(true)
+			w.Header().Set("X-Prometheus-Remote-Write-Samples-Written", "0")
+			w.WriteHeader(http.StatusNoContent)
+		})
+		server := httptest.NewServer(mux)
+		t.Cleanup(server.Close)
+		err := Import(t.Context(), Console{In: strings.NewReader(c.text), Out: io.Discard, Err: io.Discard}, &ImportOptions{
+			Source: "-", Format: c.format, From: &client.Client{}, Destination: &client.Client{URL: server.URL},
+			CheckFormat: func(ingest.Format) error { return nil },
+		})
+		if c.waits {
+			assert.ErrorContains(t, err, "retry when it has caught up", c.text)
+		} else {
+			assert.NoError(t, err, c.text)
+		}
+		assert.Equal(t, !c.waits, written.Load(), "samples were written: %s", c.text)
+	}
 }
