@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/golang/snappy"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -210,11 +211,14 @@ func (l *ledger) check(t *testing.T, base string, from, to int64) {
 			t.Fatal(err)
 		}
 	}
-	lost, wrong, phantom := 0, 0, 0
+	var lost, wrong, phantom int
 	for k, samples := range l.mu.series {
 		for ms, e := range samples {
 			if bits, ok := stored[k][ms]; e.acked && ms >= from && ms <= to && !ok {
 				lost++
+				if lost <= 20 {
+					t.Logf("lost the sample of %s at %s", k, time.UnixMilli(ms).Format("15:04:05.000"))
+				}
 			} else if ok && bits != e.bits {
 				wrong++
 			}

@@ -36,11 +36,12 @@ type worker struct {
 	err      error // valid after done is closed
 
 	// Only the worker's goroutine uses these.
-	indexTime  int64  // when the tail was last restarted
-	skipWidth  uint64 // of the next slice, while slices are empty
-	peerWidth  uint64 // see nextPeerWidth
-	isOutdated bool   // the buffer of the tail must not be sent; see role.go
-	isPaced    bool   // the pending ranges are a replay; see replay.go
+	indexTime     int64  // when the tail was last restarted
+	skipWidth     uint64 // of the next slice, while slices are empty
+	peerWidth     uint64 // see nextPeerWidth
+	isOutdated    bool   // the buffer of the tail must not be sent; see role.go
+	isInterrupted bool   // sendTail has taken the buffer, but has not delivered it
+	isPaced       bool   // the pending ranges are a replay; see replay.go
 
 	window atomic.Pointer[int64] // the start of the window of a replay that sendTail is sending, or nil
 
@@ -163,7 +164,8 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {
 		return 0, errRoleUnconfirmed
 	}
-	if w.isOutdated || w.tail.Overflowed() {
+	if w.isOutdated || w.isInterrupted || w.tail.Overflowed() {
+		w.isInterrupted = false
 		w.isOutdated = false
 		w.indexTime = w.d.o.Now().UnixMilli()
 		index, written, err := w.tail.Restart(c.Index)
@@ -200,6 +202,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 		add = w.pacedAdd(t, c.Since)
 		defer w.window.Store(nil)
 	}
+	w.isInterrupted = true
 	index, err := w.tail.NextSorted(func(b *model.Batch) error { return add(ctx, b) })
 	if err != nil {
 		return err
@@ -207,6 +210,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	if err := t.flush(ctx); err != nil {
 		return err
 	}
+	w.isInterrupted = false
 	c.Index = index
 	c.After = index
 	c.RepeatsUntil = 0
