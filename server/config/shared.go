@@ -125,8 +125,8 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"cluster-heartbeat":  sharedDuration(c.ClusterHeartbeat),
 		"cluster-heal-after": sharedDuration(c.ClusterHealAfter),
 		"cluster-auto-add":   sharedScalar(c.ClusterAutoAdd),
-		"standby-at":         sharedScalar(c.Standby.At),
-		"standby-of":         sharedScalar(c.Standby.Of),
+		"standby-at":         leaderTask(sharedScalar(c.Standby.At), c.Standby.At != ""),
+		"standby-of":         leaderTask(sharedScalar(c.Standby.Of), c.Standby.Of != ""),
 		"isolated":           sharedScalar(c.Isolated),
 	}
 }
