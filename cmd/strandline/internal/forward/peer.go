@@ -93,3 +93,8 @@ func ReadPeerProgress(store model.RecordStore, shards int, role Role) PeerProgre
 	}
 	return p
 }
+
+// HasPeerCursors reports whether any node has sent samples to a peer within the time for which cursors are kept.
+func HasPeerCursors(store model.RecordStore) bool {
+	return len(store.Records(prefixOf(PeerName)+cursorInfix)) > 0
+}

@@ -72,3 +72,42 @@ func TestPeerGetsSamplesOfInterruptedSteps(t *testing.T) {
 		f.awaitDelivery()
 	}
 }
+
+// TestPeerGetsNothingFromALaggingReplica covers the cursors whose entries a later step would not send or correct.
+func TestPeerGetsNothingFromALaggingReplica(t *testing.T) {
+	for name, role := range map[string]Role{
+		"after a demotion": {Peer: "peer", Passive: true, Demotions: 1},
+		"after a deletion": {Peer: "peer", Deletions: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			endpoint := f.peerEndpoint()
+			now := time.Now()
+			f.write(now)
+			pending := []model.TimeRange{{MinT: now.UnixMilli(), MaxT: now.UnixMilli()}}
+			saved := cursor{Pending: pending, Peer: role.Peer, Demotions: role.Demotions, Deletions: role.Deletions}
+			var change model.RecordChange
+			for i := range f.options.Shards {
+				putRecord(&change, prefixOf(PeerName), i, record{cursor: saved, Saved: now.UnixMilli()})
+			}
+			require.NoError(t, f.db.ChangeRecords(t.Context(), &change))
+
+			var attempts atomic.Int32
+			var isCurrent atomic.Bool
+			f.newForwarder(Options{
+				Role: func() Role { return role },
+				SyncShards: func(context.Context) error {
+					attempts.Add(1)
+					if !isCurrent.Load() {
+						return model.ErrUnavailable
+					}
+					return nil
+				},
+			}).Apply([]Endpoint{endpoint}, labels.EmptyLabels())
+			f.await("several steps", func() bool { return attempts.Load() > 10 })
+			require.Empty(t, f.receiver.received())
+			isCurrent.Store(true)
+			f.awaitDelivery()
+		})
+	}
+}

@@ -34,7 +34,8 @@ func (r Role) skips(c cursor) bool { return r.Passive && r.Demotions == c.Demoti
 func (w *worker) passiveStep(ctx context.Context, role Role) (pause time.Duration, _ error) {
 	w.isOutdated = true
 	c, _ := w.progress()
-	if !role.skips(c) && w.d.o.SyncShards(ctx) != nil {
+	hasBacklog := !role.skips(c) || len(c.Pending) > 0
+	if hasBacklog && w.d.o.SyncShards(ctx) != nil { // The entries that this replica lacks would be skipped later.
 		return 0, errRoleUnconfirmed
 	}
 	now := w.d.o.Now().UnixMilli()
@@ -92,7 +93,7 @@ func (w *worker) takeOver(c cursor) cursor {
 	if !found || since > now {
 		return c
 	}
-	c = c.extend(c.Index, []model.TimeRange{{MinT: since, MaxT: now}})
+	c = c.extend(c.Index, []model.TimeRange{{MinT: since - liveAge, MaxT: now}}) // since is a time of writes, not of samples.
 	c.After = 0
 	c.Since = min(c.Since, since)
 	c.RepeatsUntil = max(c.RepeatsUntil, now)

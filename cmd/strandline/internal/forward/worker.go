@@ -58,6 +58,7 @@ func startWorker(d *destination, tail *shard.Tail, c cursor) *worker {
 	w.mu.cursor = c
 	if d.isPeer() {
 		tail.IncludeDownsampled()
+		w.isOutdated = c.Deletions > 0 // This replica may not have applied the last one.
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
@@ -104,7 +105,7 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 // so the cursors also count.
 func (s *Service) hasStandby() bool {
 	v := s.view.Load()
-	return v.Peer != "" && (s.peer != nil || s.progress(v).Until != 0)
+	return v.Peer != "" && (s.peer != nil || forward.HasPeerCursors(s.o.DB))
 }
 
 // beginDeletion numbers a deletion, adds it to the queue, and returns the guard for its record.
