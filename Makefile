@@ -225,7 +225,7 @@ test-others: $(TESTTIER)
 # would starve each other's servers. The GitHub workflow runs each target on its own machine.
 lane/waiting: TARGETS := test-faults test-browser test-peers test-released
 lane/computing: TARGETS := test-long test-race
-# This lane needs a third of a core, so it runs in addition to the JOBS others.
+# This lane needs about half a core, so it runs in addition to the JOBS others.
 lane/rehearsal: TARGETS := test-rehearsal
 
 lane/%:

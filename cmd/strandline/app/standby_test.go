@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,7 +28,17 @@ import (
 // standbyPair is two servers with authentication. first starts as the primary.
 type standbyPair struct {
 	first, second *standbySide
-	partitioned   atomic.Bool
+	link          struct {
+		sync.RWMutex
+		partitioned bool
+	}
+}
+
+// partition interrupts or restores the link. It waits for the requests in flight.
+func (p *standbyPair) partition(partitioned bool) {
+	p.link.Lock()
+	defer p.link.Unlock()
+	p.link.partitioned = partitioned
 }
 
 type standbySide struct {
@@ -49,7 +60,9 @@ func newStandbyPair(t *testing.T, extra ...string) *standbyPair {
 		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
 		proxy.ErrorLog = log.New(io.Discard, "", 0)
 		link := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if p.partitioned.Load() {
+			p.link.RLock()
+			defer p.link.RUnlock()
+			if p.link.partitioned {
 				http.Error(w, "partitioned", http.StatusBadGateway)
 				return
 			}
@@ -149,13 +162,13 @@ func TestStandbyReceivesEverything(t *testing.T) {
 		a.write(`pods{pod="%d"} 1`, i)
 	}
 	a.awaitCopy(b)
-	p.partitioned.Store(true)
+	p.partition(true)
 	a.write("corrected 2 1700000001000")
 	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=corrected", "")
 	a.write("corrected 3 1700000002000")
 	a.must(http.StatusAccepted, "DELETE", "/config/v1/rules/test", "")
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/test", `{"title": "Mirrored", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
-	p.partitioned.Store(false)
+	p.partition(false)
 	a.awaitCopy(b)
 
 	require.Equal(t, a.export(`{__name__=~".+"}`), b.export(`{__name__=~".+"}`))
@@ -207,12 +220,12 @@ func TestStandbyTakesOverAlerts(t *testing.T) {
 	pending := `/api/v1/query?query=count_over_time(ALERTS{alertstate="pending"}[1h])&time=` + fmt.Sprint(promoted+600)
 	afterPromotion := b.must(http.StatusOK, "GET", pending, "")
 
-	p.partitioned.Store(true)
+	p.partition(true)
 	a.flags["isolated"] = "true"
 	a.start()
 	require.Equal(t, a.must(http.StatusOK, "GET", pending, ""), afterPromotion, "the alert was not pending again")
 	require.NoError(t, a.stop())
-	p.partitioned.Store(false)
+	p.partition(false)
 
 	a.flags["isolated"] = "false"
 	a.flags["remote-write"] = "false"
@@ -230,7 +243,7 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	b := p.second.start()
 	a.write("kept 1 1700000000000")
 	a.awaitCopy(b)
-	p.partitioned.Store(true)
+	p.partition(true)
 	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
 
 	now := time.Now().UnixMilli()
@@ -244,7 +257,7 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/only", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
 	b.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Promoted", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
-	p.partitioned.Store(false)
+	p.partition(false)
 	b.awaitCopy(a)
 
 	for _, s := range []*standbySide{a, b} {
@@ -314,10 +327,11 @@ func TestStandbyTakesOverForwarding(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "remote_write: [{url: 'http://%s/api/v1/write'}]", addr), 0o600))
 	p.first.flags["config.file"] = file
 	p.second.flags["config.file"] = file
+	started := time.Now()
 	a := p.first.start()
 	b := p.second.start()
 	a.awaitCopy(b)
-	a.write("unsent 1")
+	a.write("unsent 1 %d", started.Add(-10*time.Second).UnixMilli())
 	a.awaitCopy(b)
 	b.await(standby.StatusPath, "lagSeconds")
 	require.NoError(t, a.stop())

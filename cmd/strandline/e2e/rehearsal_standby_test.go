@@ -101,7 +101,7 @@ func (r *rehearsal) failOverAndBack() {
 		r.kill(n)
 	}
 	r.standby.unreachable.Store(false)
-	r.promote(other)
+	r.promote(other, "--force") // Its lag depends on the duration of the previous steps.
 	r.ingress.failedOver.Store(true)
 	r.awaitService([]*rehearsalNode{other}, 0)
 	pods += r.churnToLimit("standby")
@@ -126,9 +126,9 @@ func (r *rehearsal) failOverAndBack() {
 }
 
 // promote promotes the side of a node, and waits until it has scraped all services and evaluated all their rule groups.
-func (r *rehearsal) promote(n *rehearsalNode) {
+func (r *rehearsal) promote(n *rehearsalNode, flags ...string) {
 	r.await(fmt.Sprint("the promotion of ", n), func() error {
-		if out, err := run(r.t, "promote", "--server", n.base); err != nil {
+		if out, err := run(r.t, append([]string{"promote", "--server", n.base}, flags...)...); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
 		return nil
