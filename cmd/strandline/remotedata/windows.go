@@ -2,11 +2,14 @@ package remotedata
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -28,28 +31,44 @@ type span struct{ from, to int64 }
 
 func windowOf(t int64) int64 { return (t - (t%window+window)%window) / window }
 
-// findWindows appends the windows from minT to maxT that may contain samples to s.windows. It bisects
-// the range, so gaps cost few requests. A range is skipped only if the server confirms that it is empty.
-// A failed probe usually means too many series, so its range is bisected too.
-func (s *Server) findWindows(ctx context.Context, minT, maxT int64) error {
-	first, last := windowOf(minT), windowOf(maxT)
-	found, err := s.hasSamples(ctx, minT, maxT)
+// findWindows sets s.windows to the windows from minT to maxT that may contain samples.
+func (s *Server) findWindows(ctx context.Context, minT, maxT int64) (err error) {
+	s.windows, err = s.bisect(ctx, span{minT, maxT}, false)
+	slices.SortFunc(s.windows, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	return err
+}
+
+// bisect returns the windows of a range that may contain samples, in any order. found means that the range is known to
+// have some. A range is skipped only if the server confirms that it is empty. A failed probe usually means too many series,
+// so its range is bisected too.
+func (s *Server) bisect(ctx context.Context, r span, found bool) (windows []span, err error) {
+	first, last := windowOf(r.from), windowOf(r.to)
+	if !found {
+		found, err = s.hasSamples(ctx, r.from, r.to)
+	}
 	switch {
 	case err != nil && (first == last || ctx.Err() != nil):
-		return fmt.Errorf("cannot determine whether the source has samples between %s: %w", model.Span(minT, maxT), err)
+		return nil, fmt.Errorf("cannot determine whether the source has samples between %s: %w", model.Span(r.from, r.to), err)
 	case err == nil && !found:
-		return nil
+		return nil, nil
 	case err == nil && last-first < probeWindows:
 		for w := first; w <= last; w++ {
-			s.windows = append(s.windows, span{max(w*window, minT), min((w+1)*window-1, maxT)})
+			windows = append(windows, span{max(w*window, r.from), min((w+1)*window-1, r.to)})
 		}
-		return nil
+		return windows, nil
 	}
+	// A probe that finds samples can select all series. It is not needed if the half that is further from now is empty.
 	middle := (first + (last-first+1)/2) * window
-	if err := s.findWindows(ctx, minT, middle-1); err != nil {
-		return err
+	far := span{r.from, middle - 1}
+	near := span{middle, r.to}
+	if middle > time.Now().UnixMilli() {
+		far, near = near, far
 	}
-	return s.findWindows(ctx, middle, maxT)
+	if windows, err = s.bisect(ctx, far, false); err != nil {
+		return nil, err
+	}
+	more, err := s.bisect(ctx, near, found && len(windows) == 0)
+	return append(windows, more...), err
 }
 
 // hasSamples reports whether a range may contain samples. An empty result is checked with a query.
