@@ -15,7 +15,7 @@ import (
 type Options struct {
 	Ranges      []model.TimeRange // to read, oldest first, without overlaps
 	Tolerance   float64           // allowed difference of two values, relative to the larger one
-	WindowBytes int               // memory limit for the samples of each server; default: 32 MiB
+	WindowBytes int               // memory limit for the samples of each server; default: 20 MiB
 	// VaryingLabels can differ between the servers for the same series, so they do not divide the work.
 	VaryingLabels []string
 	// Progress, which may be nil, receives the milliseconds of each completed range and the samples of each completed part.

@@ -15,7 +15,7 @@ import (
 
 const (
 	// defaultWindowBytes is the default memory limit for the window of one server.
-	defaultWindowBytes = 32 << 20
+	defaultWindowBytes = 20 << 20
 	// maxConditionBytes limits the values of a condition, so that its selector fits in a URL.
 	maxConditionBytes = 2000
 	// firstValues is the number of label values in a part while nothing is known about their sizes.
@@ -172,7 +172,8 @@ type sizes struct {
 }
 
 func newSizes(label string, maxBytes int) *sizes {
-	return &sizes{label: label, target: maxBytes / 2, known: map[string]int{}, typical: maxBytes / 2 / firstValues}
+	target := maxBytes / 4 * 3
+	return &sizes{label: label, target: target, known: map[string]int{}, typical: target / firstValues}
 }
 
 func (s *sizes) expected(value string) int {
