@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/alerts"
+	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -24,6 +27,23 @@ type standbyFeature struct {
 
 func (f *standbyFeature) startTasks(*services) (stop func()) { return background(f.Run) }
 
+// callActive returns the result of standby.Service.Active on a node.
+var callActive = httpjson.Call[httpjson.NoQuery, bool]{Path: "/standby/active", Timeout: time.Second}
+
+// Calls implements feature.
+func (f *standbyFeature) Calls() []httpjson.CallHandler {
+	return []httpjson.CallHandler{callActive.Handle(func(context.Context, httpjson.NoQuery) (bool, error) { return f.Active(), nil })}
+}
+
+// othersActive is standby.Options.OthersActive.
+func (s *storage) othersActive(ctx context.Context) bool {
+	if s.cluster == nil {
+		return false
+	}
+	active, _ := callActive.OnOthers(ctx, s.cluster, httpjson.NoQuery{}) // A node that fails counts as inactive.
+	return slices.Contains(slices.Collect(maps.Values(active)), true)
+}
+
 func (s *services) startStandby() (err error) {
 	env := s.env
 	o := standby.Options{
@@ -31,16 +51,17 @@ func (s *services) startStandby() (err error) {
 		Compared: func() map[string]string {
 			return map[string]string{"retention": retention(s.store.db.Retention()), "replica-label": env.cfg.ReplicaLabel, "tenant-label": env.cfg.TenantLabel}
 		},
-		DB:         s.store.db,
-		Reader:     s.store.reader(),
-		Budget:     env.budget,
-		Ingest:     s.front.ingest,
-		Leads:      func() bool { return true },
-		Sync:       func(context.Context) error { return nil },
-		Promoted:   func(missingSince time.Time) { s.outages.Record(missingSince, env.clock().Now()) },
-		Now:        env.clock().Now,
-		Logger:     env.log,
-		Registerer: env.reg,
+		DB:           s.store.db,
+		Reader:       s.store.reader(),
+		Budget:       env.budget,
+		Ingest:       s.front.ingest,
+		Leads:        func() bool { return true },
+		OthersActive: s.store.othersActive,
+		Sync:         func(context.Context) error { return nil },
+		Promoted:     func(missingSince time.Time) { s.outages.Record(missingSince, env.clock().Now()) },
+		Now:          env.clock().Now,
+		Logger:       env.log,
+		Registerer:   env.reg,
 	}
 	if node := s.store.cluster; node != nil {
 		o.Leads = node.LeadsMetadata

@@ -57,6 +57,8 @@ type contact struct {
 	peer report    // from the last response
 	at   time.Time // of that response; zero if there was none
 	err  error     // of the last request, or of recording its result
+
+	othersActive bool // another node of this side has already waited for the peer
 }
 
 func (s *Service) report() report {
@@ -82,6 +84,9 @@ func (s *Service) poll(ctx context.Context) {
 	}
 	if err != nil && previous.err == nil && ctx.Err() == nil {
 		s.o.Logger.Warn("failed to exchange the state with the other side of the standby pair; retrying", "url", s.peer.url.String(), "err", err)
+	}
+	if next.at.IsZero() && s.Waiting() {
+		next.othersActive = s.o.OthersActive(ctx)
 	}
 	next.err = err
 	s.contact.Store(&next)

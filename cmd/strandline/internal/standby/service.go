@@ -33,6 +33,8 @@ type Options struct {
 	Ingest   *ingest.Handler
 	// Leads reports whether this node is the metadata leader or a standalone server.
 	Leads func() bool
+	// OthersActive reports whether another node of this side is active.
+	OthersActive func(context.Context) bool
 	// Sync waits until DB has all earlier changes of records.
 	Sync func(context.Context) error
 	// Promoted is called before this node starts to work after a promotion. Samples may be missing since the given time.

@@ -75,3 +75,9 @@ func TestPromotionOfALaggingStandbyNeedsForce(t *testing.T) {
 	require.Error(t, checkPromotion(Standby, received{}))
 	require.Error(t, checkPromotion(Demoted, received{At: 100_000, Until: 95_000}))
 }
+
+func TestOnlyTheFirstNodeWaitsForAnUnreachablePeer(t *testing.T) {
+	v := loadView(nil, Primary)
+	require.Equal(t, startPatience, patience(v, &contact{}))
+	require.Zero(t, patience(v, &contact{othersActive: true}))
+}

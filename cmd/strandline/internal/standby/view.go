@@ -107,6 +107,8 @@ func (s *Service) refresh() *view {
 // patience returns how long after its start a primary postpones its work.
 func patience(v *view, last *contact) time.Duration {
 	switch {
+	case last.othersActive: // In a rolling restart, waiting would delay the work that they hand over.
+		return 0
 	case last.at.IsZero():
 		return startPatience
 	case last.peer.outranks(v.identity):
