@@ -164,6 +164,7 @@ func (l *alertLedger) checkCauseLocked(a managedAlert) error {
 	}
 	id, ok := a.episode()
 	if !ok {
+		l.t.Logf("%s firing: %v", time.Now().Format(time.TimeOnly), a.Labels)
 		return l.pages.check(a, time.Now())
 	}
 	if began, ok := l.mu.began[id.episode]; !ok || time.Since(began) < conditionFor {

@@ -22,6 +22,7 @@ type pageLedger struct {
 	mu    struct {
 		sync.Mutex
 		faults []faultPeriod
+		filled time.Time // zero until the nodes get their series
 	}
 }
 
@@ -47,6 +48,13 @@ func newPageLedger(t *testing.T) *pageLedger {
 		}
 	}
 	return l
+}
+
+// beginFilling records that the nodes are about to hold more than 80% of max-series, regardless of any fault.
+func (l *pageLedger) beginFilling() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.filled = time.Now()
 }
 
 func (l *pageLedger) beginFault() {
@@ -88,6 +96,12 @@ func (l *pageLedger) check(a managedAlert, now time.Time) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if a.Labels["alertname"] == "StrandlineSeriesLimitNear" {
+		if l.mu.filled.IsZero() || now.Sub(l.mu.filled) < wait {
+			return fmt.Errorf("the alert %v fires before the nodes have been full for %v", a.Labels, wait)
+		}
+		return nil
+	}
 	for _, f := range l.mu.faults {
 		recent := f.to.IsZero() || now.Sub(f.to) < wait+pageGrace
 		if recent && now.Sub(f.from) >= wait && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
@@ -118,4 +132,17 @@ func TestPagesNeedAFault(t *testing.T) {
 	require.Error(t, check("StrandlineNodeUnhealthy", "n1", 30*time.Second), "too early")
 	require.Error(t, check("StrandlineNodeUnhealthy", "n1", time.Hour), "too late")
 	require.Error(t, check("TargetDown", "", time.Minute))
+}
+
+func TestSeriesLimitAlertNeedsFullNodes(t *testing.T) {
+	t.Parallel()
+	const name = "StrandlineSeriesLimitNear"
+	alert := managedAlert{Labels: map[string]string{"alertname": name}}
+	l := &pageLedger{waits: map[string]time.Duration{name: 10 * time.Minute}}
+	l.beginFault()
+	require.Error(t, l.check(alert, time.Now().Add(time.Hour)), "a fault does not explain it")
+	l.endFault()
+	l.beginFilling()
+	require.Error(t, l.check(alert, l.mu.filled.Add(time.Minute)), "too early")
+	require.NoError(t, l.check(alert, l.mu.filled.Add(time.Hour)))
 }
