@@ -72,7 +72,14 @@ global: {scrape_interval: 5s, scrape_timeout: 5s, body_size_limit: %dMB}
 scrape_configs:
 - {job_name: services, http_sd_configs: [{url: %q, refresh_interval: 10m}]}
 - %s
-`, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second)))
+remote_write:
+- name: downstream
+  url: %q
+  protobuf_message: io.prometheus.write.v2.Request
+  write_relabel_configs:
+  - {source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}
+  - {source_labels: [job], regex: ballast, action: drop}
+`, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second), d.downstream.writeURL))
 }
 
 func (d *deployment) scrapeConfigFile() string {
@@ -106,6 +113,7 @@ func (d *deployment) writeConfiguration() {
 		{"cluster-heal-after", "10s"},
 		{"self-scrape-interval", "5s"},
 		{"self-alerts", "true"},
+		{"remote-write", "true"},
 		{"standby-token-file", filepath.Join(d.dir, "standby.token")},
 		{"series-limits", fmt.Sprintf("[{selector: churn, series: %d}]", churnLimit)},
 		{"rule-files", filepath.Join(d.dir, "rules.yml")},

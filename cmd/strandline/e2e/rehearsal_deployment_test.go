@@ -43,6 +43,7 @@ type deployment struct {
 	targets        *targetFleet
 	alerts         *alertLedger
 	standby        *standbyServer
+	downstream     *downstreamServer
 	bucket         *s3test.Server
 	bucketEndpoint string // as the nodes reach it
 
@@ -81,6 +82,7 @@ func deploy(t *testing.T) *deployment {
 	d.targets = startTargetFleet(d)
 	d.createCertificates()
 	d.standby = newStandbyServer(d)
+	d.downstream = startDownstream(d)
 	d.ingress = startIngress(d)
 	d.writeConfiguration()
 	d.writeHistory()

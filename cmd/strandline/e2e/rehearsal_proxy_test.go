@@ -141,6 +141,17 @@ func forwardTo(t *testing.T, target string, transport http.RoundTripper) http.Ha
 	}
 }
 
+// failWhile returns a handler that responds like a proxy without a backend while unreachable is set.
+func failWhile(unreachable *atomic.Bool, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if unreachable.Load() {
+			http.Error(w, "the server is unreachable", http.StatusBadGateway)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
 // publish serves a handler at an address that the nodes can reach.
 func (d *deployment) publish(handler http.Handler) *httptest.Server {
 	listener, err := d.network.Listen()

@@ -35,13 +35,7 @@ func newStandbyServer(d *deployment) *standbyServer {
 	d.setClock(&s.rehearsalNode, 0)
 	s.proxy = d.proxyTo(&s.rehearsalNode)
 	s.base = withUser(serveBelowPrefix(d.t, s.proxy), operator)
-	s.peerURL = d.publish(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if s.unreachable.Load() {
-			http.Error(w, "the standby is unreachable", http.StatusBadGateway)
-			return
-		}
-		s.proxy.ServeHTTP(w, r)
-	})).URL + ingressPrefix
+	s.peerURL = d.publish(failWhile(&s.unreachable, s.proxy)).URL + ingressPrefix
 	return s
 }
 

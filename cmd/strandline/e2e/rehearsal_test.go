@@ -45,6 +45,7 @@ func TestRehearsal(t *testing.T) {
 	for {
 		for i, overlapping := range scheduleFaults(order, faults) {
 			r.standby.unreachable.Store(i%3 == 1)
+			r.downstream.unreachable.Store(i%3 == 2)
 			r.play(aim, overlapping)
 		}
 		if !*soak || time.Since(r.started) > time.Hour {
@@ -53,6 +54,7 @@ func TestRehearsal(t *testing.T) {
 	}
 
 	r.standby.unreachable.Store(false)
+	r.downstream.unreachable.Store(false)
 	r.awaitService(r.nodes, 0)
 	r.failOverAndBack()
 
@@ -67,6 +69,7 @@ func TestRehearsal(t *testing.T) {
 	r.samples.checkCluster()
 	r.samples.checkBackup()
 	r.samples.checkStandby()
+	r.samples.checkDownstream()
 	r.deltas.check()
 	r.await("the resolution of all alerts", r.alerts.allResolved)
 	for _, n := range r.nodes {
