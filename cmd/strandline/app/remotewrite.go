@@ -23,6 +23,7 @@ func (f *remoteWriteFeature) start(s *services) error {
 		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().remoteWrite, Budget: env.budget, Logger: env.log, Registerer: env.reg}
 	o.Role = s.standby.Forwarding
 	o.PeerDelivered = s.standby.PeerDelivered
+	o.QueuedDeletions = s.standby.QueuedDeletions
 	o.Sync = s.standby.Sync
 	if store.cluster != nil {
 		o.Now = store.cluster.Now

@@ -2,6 +2,7 @@ package app
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -121,6 +122,23 @@ func (s *standbySide) awaitCopy(to *standbySide) {
 	}
 }
 
+// awaitDeletions is like awaitCopy, but includes the deletions and the samples that wait for them.
+func (s *standbySide) awaitDeletions(to *standbySide) {
+	s.t.Helper()
+	began := time.Now()
+	s.awaitCopy(to)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		elapsed := time.Since(began).Seconds()
+		text := s.must(http.StatusOK, "GET", standby.StatusPath, "")
+		var response struct{ Data standby.Status }
+		require.NoError(s.t, json.Unmarshal([]byte(text), &response))
+		if lag := response.Data.LagSeconds; lag != nil && *lag < elapsed-1 {
+			return
+		}
+		require.True(s.t, time.Now().Before(deadline), "the standby is still behind: %s", text)
+	}
+}
+
 //tier:long
 func TestStandbyReceivesEverything(t *testing.T) {
 	t.Parallel()
@@ -169,7 +187,7 @@ func TestStandbyReceivesEverything(t *testing.T) {
 	a.must(http.StatusAccepted, "DELETE", "/config/v1/rules/test", "")
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/test", `{"title": "Mirrored", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
 	p.partition(false)
-	a.awaitCopy(b)
+	a.awaitDeletions(b)
 
 	require.Equal(t, a.export(`{__name__=~".+"}`), b.export(`{__name__=~".+"}`))
 	require.Len(t, b.export("pods"), 50)
@@ -258,7 +276,7 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	a.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Former", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
 	b.must(http.StatusOK, "PUT", "/api/v1/dashboards/both", `{"title": "Promoted", "rows": [{"panels": [{"type": "graph", "queries": [{"expr": "m"}]}]}]}`)
 	p.partition(false)
-	b.awaitCopy(a)
+	b.awaitDeletions(a)
 
 	for _, s := range []*standbySide{a, b} {
 		require.Contains(t, s.export("result")[0], `"values":[12,7]`)
@@ -361,6 +379,6 @@ func TestStandbyGetsDeletionMadeWithoutTheSetting(t *testing.T) {
 	restart("")
 	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=secret", "")
 	restart(standbyURL)
-	a.awaitCopy(b)
+	a.awaitDeletions(b)
 	require.Empty(t, b.export("secret"))
 }

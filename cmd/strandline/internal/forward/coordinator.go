@@ -206,7 +206,7 @@ func (c *coordinator) publish(records map[int]record) {
 			positions = append(positions, p)
 		}
 		if c.isPeer() { // Its history was written before it was added.
-			r.Since = max(r.Since, r.Start)
+			r.Since = max(r.completeUntil(), r.Start)
 		}
 		lag.add(r)
 	}

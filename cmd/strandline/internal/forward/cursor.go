@@ -29,6 +29,10 @@ type cursor struct {
 	// delivered the pending samples up to this timestamp.
 	RepeatsUntil int64 `json:"repeatsUntil,omitempty"`
 
+	// Deferred covers the samples that wait for the peer to apply a deletion. DeferredSince is Since for them.
+	Deferred      []model.TimeRange `json:"deferred,omitempty"`
+	DeferredSince int64             `json:"deferredSince,omitempty"`
+
 	// Skipped means that the cursor has left samples to the peer. See takeOver.
 	Skipped bool `json:"skipped,omitempty"`
 
@@ -58,10 +62,16 @@ func (c cursor) withGaps(gaps []model.TimeRange) cursor {
 	return c
 }
 
-// withGapsPending returns a cursor that sends the gaps again, whichever entries have written them.
-func (c cursor) withGapsPending() cursor {
-	c.Pending = joinRanges(slices.Concat(c.Pending, c.Gaps))
+// withPending returns a cursor that also sends the samples in some ranges, whichever entries have written them.
+func (c cursor) withPending(ranges []model.TimeRange) cursor {
+	c.Pending = joinRanges(slices.Concat(c.Pending, ranges))
 	c.After = 0
+	return c
+}
+
+// withGapsPending returns a cursor that sends the gaps again.
+func (c cursor) withGapsPending() cursor {
+	c = c.withPending(c.Gaps)
 	c.Gaps = nil
 	c.RepeatsUntil = 0
 	return c

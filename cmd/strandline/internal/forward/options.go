@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -63,6 +64,8 @@ type Options struct {
 	Role func() Role
 	// PeerDelivered returns the last result of ReadDelivered on the former primary. It is required with Role.
 	PeerDelivered func() Delivered
+	// QueuedDeletions returns each deletion from before it begins until the peer has applied it. Default: none.
+	QueuedDeletions func() ([]api.Deletion, error)
 
 	tick    time.Duration // the unit of the intervals below; default: 1s
 	created time.Time     // approximately when this process loaded its replicas
@@ -99,6 +102,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Role == nil {
 		o.Role = func() Role { return Role{} }
+	}
+	if o.QueuedDeletions == nil {
+		o.QueuedDeletions = func() ([]api.Deletion, error) { return nil, nil }
 	}
 	o.created = o.Now()
 	if o.Logger == nil {

@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"context"
 	"math"
 	"net/url"
 	"time"
@@ -43,6 +42,11 @@ func (w *worker) followPeer(role Role) bool {
 		c.Deletions = role.Deletions
 		w.isOutdated = true
 	}
+	if w.sentDeletions != role.SentDeletions && len(c.Deferred) > 0 {
+		c = c.withDeferredPending()
+		w.isOutdated = true
+	}
+	w.sentDeletions = role.SentDeletions
 	w.advance(c, false)
 	return !role.HoldsPeer
 }
@@ -55,15 +59,6 @@ func nextPeerWidth(width uint64, took time.Duration) uint64 {
 		return width / 2
 	}
 	return min(2*width, maxWidth)
-}
-
-// checkDeletions returns an error if a deletion may have begun during the step. The peer would otherwise apply it to
-// samples that were written after it.
-func (t *transmission) checkDeletions(ctx context.Context) error {
-	if t.d.isPeer() && (t.d.o.Sync(ctx) != nil || t.d.o.Role().Deletions != t.deletions) {
-		return errRoleUnconfirmed
-	}
-	return nil
 }
 
 // PeerProgress describes what the peer has received from all shards.
@@ -87,9 +82,9 @@ func ReadPeerProgress(store model.RecordStore, shards int, role Role) PeerProgre
 		if c.Peer == "" || c.Peer != role.Peer {
 			return PeerProgress{}
 		}
-		p.Until = min(p.Until, c.Since)
+		p.Until = min(p.Until, c.completeUntil())
 		p.Deletions = min(p.Deletions, c.Deletions)
-		p.Drained = p.Drained && role.skips(c) && len(c.Pending) == 0
+		p.Drained = p.Drained && role.skips(c) && len(c.Pending) == 0 && len(c.Deferred) == 0
 	}
 	return p
 }

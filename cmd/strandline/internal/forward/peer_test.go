@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -110,4 +112,32 @@ func TestPeerGetsNothingFromALaggingReplica(t *testing.T) {
 			f.awaitDelivery()
 		})
 	}
+}
+
+func TestQueuedDeletionDefersOnlyItsSamples(t *testing.T) {
+	f := newFixture(t)
+	f.name = PeerName
+	endpoints := []Endpoint{f.peerEndpoint()}
+	firstSeries := [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "i", "0")}}
+	queue := []api.Deletion{{Selectors: firstSeries, MaxT: math.MaxInt64}}
+	var sent atomic.Uint64
+	o := Options{
+		Role:            func() Role { return Role{Peer: "peer", Deletions: 1, SentDeletions: sent.Load()} },
+		QueuedDeletions: func() ([]api.Deletion, error) { return queue[sent.Load():], nil },
+	}
+	f.write(ago(time.Minute))
+	covered := f.written[0]
+	f.written = f.written[1:]
+	forwarder := f.newForwarder(o)
+	forwarder.Apply(endpoints, labels.EmptyLabels())
+	f.awaitDelivery()
+	f.awaitRecords("an advanced cursor", func(r record) bool { return r.Peer != "" && r.Since > covered.t && len(r.Pending) == 0 })
+	forwarder.Close()
+	require.NotContains(t, f.receiver.received(), covered)
+	require.LessOrEqual(t, ReadPeerProgress(f.db, f.options.Shards, o.Role()).Until, covered.t)
+
+	sent.Store(1)
+	f.written = []sample{covered}
+	f.newForwarder(o).Apply(endpoints, labels.EmptyLabels())
+	f.awaitDelivery()
 }

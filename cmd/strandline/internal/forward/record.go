@@ -62,11 +62,15 @@ func (r record) isBehind() bool {
 
 func decodeRecord(stored model.Record) record {
 	var r record
-	if json.Unmarshal(stored.Value, &r) != nil || r.Version != recordVersion || !areDisjoint(r.Pending) || !areDisjoint(r.Gaps) {
+	if json.Unmarshal(stored.Value, &r) != nil || r.Version != recordVersion || !r.hasValidRanges() {
 		return record{rev: stored.Rev, err: errBadRecord}
 	}
 	r.rev = stored.Rev
 	return r
+}
+
+func (c cursor) hasValidRanges() bool {
+	return areDisjoint(c.Pending) && areDisjoint(c.Gaps) && areDisjoint(c.Deferred)
 }
 
 // areDisjoint reports whether ranges are valid, sorted and disjoint.

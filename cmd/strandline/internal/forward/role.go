@@ -23,8 +23,9 @@ type Role struct {
 	Peer string
 	// HoldsPeer suspends the sending to the peer.
 	HoldsPeer bool
-	// Deletions must increase before each deletion, and HoldsPeer must then be true until the peer has applied it.
-	Deletions uint64
+	// Deletions is the number up to which all deletions have ended on this side, and SentDeletions the number up to
+	// which they have left Options.QueuedDeletions.
+	Deletions, SentDeletions uint64
 }
 
 // skips reports whether the entries above the index of a cursor need not be sent.

@@ -29,6 +29,8 @@ type transmission struct {
 	isBacklog bool   // the samples are read from storage
 	deletions uint64 // cursor.Deletions
 
+	deferred []model.TimeRange // see cursor.Deferred
+
 	withheld      []model.TimeRange // see withheldRanges
 	knowsWithheld bool
 
@@ -96,7 +98,7 @@ func (t *transmission) flush(ctx context.Context) error {
 		return nil
 	}
 	defer b.reset()
-	if err := t.checkDeletions(ctx); err != nil {
+	if err := t.deferDeleted(ctx); err != nil {
 		return err
 	}
 	queue := &t.d.Config.QueueConfig
@@ -153,11 +155,11 @@ func hasNewerSamples(reason string) bool {
 	return strings.Contains(reason, "out of order") || strings.Contains(reason, "duplicate sample") || strings.Contains(reason, "duplicate timestamp")
 }
 
-// gaps returns time ranges that cover the rejected samples.
-func (t *transmission) gaps() []model.TimeRange {
+// withUndelivered adds the times of the samples that the receiver has not stored to a cursor.
+func (t *transmission) withUndelivered(c cursor) cursor {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mu.rejected
+	return c.withGaps(t.mu.rejected).withDeferred(t.deferred, t.since)
 }
 
 // timeRangeOf returns the range of the floats, histograms and summaries of a batch's series.

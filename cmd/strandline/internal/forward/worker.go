@@ -39,6 +39,7 @@ type worker struct {
 	indexTime     int64  // when the tail was last restarted
 	skipWidth     uint64 // of the next slice, while slices are empty
 	peerWidth     uint64 // see nextPeerWidth
+	sentDeletions uint64 // Role.SentDeletions at the last step
 	isOutdated    bool   // the buffer of the tail must not be sent; see role.go
 	isInterrupted bool   // sendTail has taken the buffer, but has not delivered it
 	isPaced       bool   // the pending ranges are a replay; see replay.go
@@ -215,7 +216,7 @@ func (w *worker) sendTail(ctx context.Context, c cursor) error {
 	c.Index = index
 	c.After = index
 	c.RepeatsUntil = 0
-	w.advance(c.withGaps(t.gaps()), true)
+	w.advance(t.withUndelivered(c), true)
 	return nil
 }
 
@@ -285,7 +286,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	} else {
 		w.peerWidth = nextPeerWidth(normal, time.Since(began))
 	}
-	w.advance(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime).withGaps(t.gaps()), !isEmpty)
+	w.advance(t.withUndelivered(c.withoutUpTo(slice.MaxT).updateSince(w.indexTime)), !isEmpty)
 	return nil
 }
 

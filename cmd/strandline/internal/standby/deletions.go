@@ -18,6 +18,9 @@ import (
 // deletionTimeout limits a deletion on a primary. After twice that time, its node is assumed to have crashed.
 const deletionTimeout = 30 * time.Second
 
+// maxMatchedDeletions is the length of the queue above which all samples wait, instead of being matched against it.
+const maxMatchedDeletions = 128
+
 // deletion is an entry of the queue for the standby. Times are in Unix milliseconds.
 type deletion struct {
 	Number    uint64      `json:"number"`
@@ -69,6 +72,48 @@ func (d *deletion) matchers() ([][]*labels.Matcher, error) {
 	return selectors, nil
 }
 
+// queuePosition summarizes the queue of deletions.
+type queuePosition struct {
+	ended, sent uint64 // see forward.Role.Deletions
+	since       int64  // deletion.Finished of the first entry
+}
+
+// positionOf returns the position of a queue, given the last number that was assigned. It examines only the start of a long queue.
+func positionOf(queue []model.Record, last uint64) queuePosition {
+	p := queuePosition{ended: last, sent: last}
+	for i, r := range queue {
+		d, err := decodeDeletion(r)
+		if err != nil {
+			return queuePosition{} // QueuedDeletions reports the error.
+		}
+		if i == 0 {
+			p.sent = d.Number - 1
+			p.since = d.Finished
+		}
+		if d.Finished == 0 || i == maxMatchedDeletions {
+			p.ended = d.Number - 1
+			break
+		}
+	}
+	return p
+}
+
+// QueuedDeletions is forward.Options.QueuedDeletions.
+func (s *Service) QueuedDeletions() (list []api.Deletion, _ error) {
+	for _, r := range s.view.Load().deletions {
+		d, err := decodeDeletion(r)
+		if err != nil {
+			return nil, err
+		}
+		selectors, err := d.matchers()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: d.MaxT})
+	}
+	return list, nil
+}
+
 // Delete calls apply, which deletes samples on this side, and queues the same deletion for the standby. It does not wait
 // for the standby.
 func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(context.Context, *api.Deletion) error) error {
@@ -79,7 +124,7 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 	if !s.hasStandby() || isInvalid {
 		return apply(ctx, request)
 	}
-	// The samples for the standby wait until the outcome is recorded, so the client must not be able to interrupt this.
+	// Matching samples wait until the outcome is recorded, so the client must not be able to interrupt this.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deletionTimeout)
 	defer cancel()
 	d := newDeletion(request)

@@ -157,8 +157,7 @@ func (s *Service) Endpoints() []forward.Endpoint {
 
 // Forwarding is forward.Options.Role.
 func (s *Service) Forwarding() forward.Role {
-	v := s.view.Load()
-	return v.forwarding(len(v.deletions) > 0)
+	return s.view.Load().forwarding()
 }
 
 // PeerDelivered is forward.Options.PeerDelivered.
@@ -177,5 +176,9 @@ func (s *Service) Sync(ctx context.Context) error {
 
 // progress returns what the peer has received in the state of a view.
 func (s *Service) progress(v *view) forward.PeerProgress {
-	return forward.ReadPeerProgress(s.o.DB, s.o.DB.Tails().Layout().Shards, v.forwarding(len(v.deletions) > 0))
+	p := forward.ReadPeerProgress(s.o.DB, s.o.DB.Tails().Layout().Shards, v.forwarding())
+	if v.queue.since != 0 {
+		p.Until = min(p.Until, v.queue.since)
+	}
+	return p
 }

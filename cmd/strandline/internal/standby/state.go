@@ -1,7 +1,5 @@
 package standby
 
-import "github.com/strandline-db/strandline/cmd/strandline/internal/forward"
-
 // formatVersion is the version of the records and messages.
 const formatVersion = 1
 
@@ -88,15 +86,4 @@ func (s state) promoted() state {
 	s.Term++
 	s.Sealed = false
 	return s
-}
-
-// forwarding returns what the cursors must do in this state.
-func (s state) forwarding(hasDeletions bool) forward.Role {
-	return forward.Role{
-		Passive:   s.Role == Standby || s.Sealed,
-		Demotions: s.Demotions,
-		Peer:      s.Peer,
-		HoldsPeer: s.Peer == "" || hasDeletions,
-		Deletions: s.Deletions,
-	}
 }

@@ -36,6 +36,7 @@ type view struct {
 	rev       uint64         // of the state record; 0 if there is none
 	err       error          // why that record cannot be decoded
 	deletions []model.Record // that the peer has not applied, oldest first
+	queue     queuePosition
 	received  received
 
 	role      Role // also reflects a demotion that could not be recorded yet
@@ -52,6 +53,18 @@ type received struct {
 }
 
 func (v *view) isActive() bool { return v.role == Primary && !v.isWaiting }
+
+// forwarding returns what the cursors must do.
+func (v *view) forwarding() forward.Role {
+	return forward.Role{
+		Passive:       v.Role == Standby || v.Sealed,
+		Demotions:     v.Demotions,
+		Peer:          v.Peer,
+		HoldsPeer:     v.Peer == "" || len(v.deletions) > maxMatchedDeletions,
+		Deletions:     v.queue.ended,
+		SentDeletions: v.queue.sent,
+	}
+}
 
 // loadView decodes the records with viewPrefix. initial is the role of a store that has not recorded one.
 func loadView(records []model.Record, initial Role) *view {
@@ -70,6 +83,7 @@ func loadView(records []model.Record, initial Role) *view {
 			v.deletions = append(v.deletions, r)
 		}
 	}
+	v.queue = positionOf(v.deletions, v.Deletions)
 	return v
 }
 

@@ -1,0 +1,20 @@
+package standby
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestCursorsConfirmOnlyFinishedDeletions(t *testing.T) {
+	own := state{identity: identity{Version: formatVersion, Role: Primary, Peer: "b"}, Deletions: 5}
+	records := []model.Record{{Key: stateKey, Value: put(stateKey, own).Value}}
+	require.Equal(t, forward.Role{Peer: "b", Deletions: 5, SentDeletions: 5}, loadView(records, Primary).forwarding())
+	for _, d := range []deletion{{Number: 3, Finished: 1}, {Number: 4}, {Number: 5, Finished: 1}} {
+		records = append(records, model.Record{Key: d.key(), Value: put(d.key(), d).Value})
+	}
+	require.Equal(t, forward.Role{Peer: "b", Deletions: 3, SentDeletions: 2}, loadView(records, Primary).forwarding())
+}
