@@ -260,8 +260,11 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 	a := p.first.start()
 	b := p.second.start()
 	a.write("kept 1 1700000000000")
+	a.write("overwritten 1 1600000000000")
 	a.awaitCopy(b)
+	a.awaitCopy(b) // Meanwhile, the cursors of the standby skip these samples.
 	p.partition(true)
+	a.write("overwritten 2 1600000000000")
 	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
 
 	now := time.Now().UnixMilli()
@@ -282,6 +285,7 @@ func TestStandbyMergesAfterPartition(t *testing.T) {
 		require.Contains(t, s.export("result")[0], `"values":[12,7]`)
 		require.Contains(t, s.export("corrected")[0], `"values":[12]`)
 		require.Empty(t, s.export("secret"))
+		s.await("/api/v1/export?start=0&match[]=overwritten", `"values":[1]`)
 		s.await("/api/v1/dashboards/only", "Former")
 		s.await("/api/v1/dashboards/both", "Promoted")
 		s.await("/api/v1/notifications", "a failover has discarded")

@@ -63,25 +63,46 @@ func dateOf(t int64) time.Time {
 	return time.UnixMilli(min(t, latest.UnixMilli())).UTC()
 }
 
-// resend makes the gaps pending in the records. It also releases their shards, so that the owners restart from them.
-func (d *destination) resend(ctx context.Context, dryRun bool) (_ []model.TimeRange, err error) {
+// resend makes the gaps pending in the records, and returns them.
+func (d *destination) resend(ctx context.Context, dryRun bool) ([]model.TimeRange, error) {
+	records, err := changeCursors(ctx, d.o, d.prefix, func(c cursor) (cursor, bool) {
+		return c.withGapsPending(), len(c.Gaps) > 0 && !dryRun
+	})
+	return gapsOf(records), err
+}
+
+// ResendToPeer makes the samples in some ranges pending for the peer. It requires Shards, Store and Sync in o.
+func ResendToPeer(ctx context.Context, o *Options, ranges []model.TimeRange) error {
+	ranges = joinRanges(slices.Clone(ranges))
+	_, err := changeCursors(ctx, o, prefixOf(PeerName), func(c cursor) (cursor, bool) {
+		next := c.withPending(ranges)
+		return next, next.After != c.After || !slices.Equal(next.Pending, c.Pending)
+	})
+	return err
+}
+
+// changeCursors edits the saved cursors of a destination, and returns the previous records. It also releases the shards
+// whose cursors have changed, so that the owners restart from them.
+func changeCursors(ctx context.Context, o *Options, prefix string, edit func(cursor) (_ cursor, changed bool)) (_ map[int]record, err error) {
 	for range resendAttempts {
-		if err := d.o.Sync(ctx); err != nil {
+		if err := o.Sync(ctx); err != nil {
 			return nil, err
 		}
-		records := loadRecords(d.o.Store, d.prefix)
+		records := loadRecords(o.Store, prefix)
 		var change model.RecordChange
 		for i, r := range records {
-			if len(r.Gaps) == 0 || dryRun {
+			next, changed := edit(r.cursor)
+			if !changed || r.err != nil {
 				continue
 			}
 			// The new revision would hide a recovery from the next owner.
-			r.cursor = r.withGapsPending().rewind(d.o.Shards.RecoveredIndex(i, r.rev))
+			r.cursor = next.rewind(o.Shards.RecoveredIndex(i, r.rev))
 			r.Owner = ""
-			putRecord(&change, d.prefix, i, r)
+			putRecord(&change, prefix, i, r)
 		}
-		if err = changeRecords(ctx, d.o.Store, &change); !errors.Is(err, model.ErrConflict) {
-			return gapsOf(records), err
+		err = changeRecords(ctx, o.Store, &change)
+		if !errors.Is(err, model.ErrConflict) {
+			return records, err
 		}
 	}
 	return nil, err

@@ -1,11 +1,17 @@
 package standby
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"math"
 	"slices"
+	"time"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -15,27 +21,53 @@ import (
 const seriesPerRead = 64
 
 // withoutSuperseded returns the samples of a former primary that this side has neither stored nor deleted.
-// The series keep their positions.
+// The series keep their positions. Where the values differ, the former primary later gets those of this side.
 func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch) (*model.Batch, error) {
 	deletions, err := finishedDeletions(v)
 	if err != nil {
 		return nil, err
 	}
 	out := &model.Batch{Metadata: b.Metadata}
+	var conflicts []model.TimeRange
 	for entries := range slices.Chunk(b.Series, seriesPerRead) {
-		stored, err := s.storedTimes(ctx, b, entries)
+		stored, err := s.storedSamples(ctx, b, entries)
 		if err != nil {
 			return nil, err
 		}
 		for i, entry := range entries {
+			conflicts = appendConflicts(conflicts, stored[i], samplesOf(b, entry))
 			deleted := deletedRanges(deletions, model.KeyLabels(entry.Key))
 			copySeries(out, b, entry, func(t int64) bool {
-				_, isStored := slices.BinarySearch(stored[i], t)
+				_, isStored := searchSamples(stored[i], t)
 				return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
 			})
 		}
 	}
-	return out, nil
+	return out, s.resendConflicts(ctx, conflicts)
+}
+
+// appendConflicts appends the times at which a received sample differs from the stored one. They are widened, so that
+// few requests of a backlog change the cursors.
+func appendConflicts(dst []model.TimeRange, stored, received []sample) []model.TimeRange {
+	for _, x := range received {
+		if i, found := searchSamples(stored, x.t); found && !x.hasValueOf(stored[i]) {
+			start := time.UnixMilli(x.t).Truncate(time.Minute)
+			dst = append(dst, model.TimeRange{MinT: start.UnixMilli(), MaxT: start.Add(time.Minute).UnixMilli() - 1})
+		}
+	}
+	return dst
+}
+
+// resendConflicts is needed for the values from before the promotion, which the cursors of this side have skipped.
+func (s *Service) resendConflicts(ctx context.Context, conflicts []model.TimeRange) error {
+	if len(conflicts) == 0 {
+		return nil
+	}
+	o := &forward.Options{Shards: s.o.DB.Tails(), Store: s.o.DB, Sync: s.o.Sync}
+	if err := forward.ResendToPeer(ctx, o, conflicts); err != nil {
+		return unavailableError(fmt.Sprintf("failed to record the samples that differ between the two sides; retry later: %v", err))
+	}
+	return nil
 }
 
 // finishedDeletions returns the queued deletions, each without the times after it.
@@ -66,20 +98,42 @@ func deletedRanges(deletions []api.Deletion, ls labels.Labels) (ranges []model.T
 	return ranges
 }
 
-func timesOf(b *model.Batch, entry model.BatchSeries) []int64 {
-	return appendTimes(nil, b.T[entry.From:entry.To], b.Hist[entry.HFrom:entry.HTo])
+// sample is a float, or a histogram if h is set.
+type sample struct {
+	t int64
+	v float64
+	h *histogram.FloatHistogram
 }
 
-func appendTimes(dst, floats []int64, histograms []model.HistogramSample) []int64 {
-	dst = append(dst, floats...)
+func (x sample) hasValueOf(y sample) bool {
+	if x.h != nil && y.h != nil {
+		return x.h.Equals(y.h)
+	}
+	return x.h == y.h && math.Float64bits(x.v) == math.Float64bits(y.v)
+}
+
+func compareTimes(x, y sample) int { return cmp.Compare(x.t, y.t) }
+
+func searchSamples(sorted []sample, t int64) (i int, found bool) {
+	return slices.BinarySearchFunc(sorted, sample{t: t}, compareTimes)
+}
+
+func samplesOf(b *model.Batch, entry model.BatchSeries) []sample {
+	return appendSamples(nil, b.T[entry.From:entry.To], b.V[entry.From:entry.To], b.Hist[entry.HFrom:entry.HTo])
+}
+
+func appendSamples(dst []sample, times []int64, values []float64, histograms []model.HistogramSample) []sample {
+	for i, t := range times {
+		dst = append(dst, sample{t: t, v: values[i]})
+	}
 	for _, h := range histograms {
-		dst = append(dst, h.T)
+		dst = append(dst, sample{t: h.T, h: h.Float()})
 	}
 	return dst
 }
 
-// storedTimes returns, for each entry, the sorted timestamps that its series has in the range of its samples.
-func (s *Service) storedTimes(ctx context.Context, b *model.Batch, entries []model.BatchSeries) ([][]int64, error) {
+// storedSamples returns, for each entry, the sorted samples that its series has in the range of its samples.
+func (s *Service) storedSamples(ctx context.Context, b *model.Batch, entries []model.BatchSeries) ([][]sample, error) {
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the backlog of the former primary"})
 	defer read.Close()
 	requests := make([]*model.SelectRequest, len(entries))
@@ -91,7 +145,7 @@ func (s *Service) storedTimes(ctx context.Context, b *model.Batch, entries []mod
 		return nil, err
 	}
 	defer model.CloseStreams(streams)
-	stored := make([][]int64, len(entries))
+	stored := make([][]sample, len(entries))
 	for i, entry := range entries {
 		ls := model.KeyLabels(entry.Key)
 		err := streams[i].EachPiece(ctx, requests[i], func(list []model.Series) error {
@@ -101,13 +155,13 @@ func (s *Service) storedTimes(ctx context.Context, b *model.Batch, entries []mod
 			}
 			cols := model.Columns{Context: ctx}
 			err := list[at].Read(&cols)
-			stored[i] = appendTimes(stored[i], cols.T, cols.Hist)
+			stored[i] = appendSamples(stored[i], cols.T, cols.V, cols.Hist)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		slices.Sort(stored[i])
+		slices.SortFunc(stored[i], compareTimes)
 	}
 	return stored, nil
 }
@@ -115,9 +169,9 @@ func (s *Service) storedTimes(ctx context.Context, b *model.Batch, entries []mod
 // requestFor selects the series of an entry in the range of its samples. It also matches series with more labels.
 func requestFor(b *model.Batch, entry model.BatchSeries) *model.SelectRequest {
 	req := &model.SelectRequest{}
-	if times := timesOf(b, entry); len(times) > 0 {
-		req.MinT = slices.Min(times)
-		req.MaxT = slices.Max(times)
+	if samples := samplesOf(b, entry); len(samples) > 0 {
+		req.MinT = slices.MinFunc(samples, compareTimes).t
+		req.MaxT = slices.MaxFunc(samples, compareTimes).t
 	}
 	model.KeyLabels(entry.Key).Range(func(l labels.Label) {
 		req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
