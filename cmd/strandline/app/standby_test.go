@@ -386,3 +386,24 @@ func TestStandbyGetsDeletionMadeWithoutTheSetting(t *testing.T) {
 	a.awaitDeletions(b)
 	require.Empty(t, b.export("secret"))
 }
+
+//tier:long
+func TestStandbyRejectsRestoredPrimary(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	a := p.first.start()
+	b := p.second.start()
+	a.awaitCopy(b)
+	require.NoError(t, a.stop())
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+
+	// Like a restored store, this one has samples, but no peer.
+	p.partition(true)
+	a.flags["data"] = filepath.Join(a.flags["data"], "restored")
+	a.start()
+	a.write("deleted 1")
+	p.partition(false)
+	a.await(standby.StatusPath, `"role":"standby"`)
+	require.Empty(t, b.export("deleted"))
+	a.await("/api/v1/notifications", "could bring back deleted data")
+}

@@ -3,8 +3,10 @@ package standby
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
@@ -77,7 +79,7 @@ func (s *Service) poll(ctx context.Context) {
 	peer, err := s.peer.send(limited, &message{From: s.report()})
 	if err == nil {
 		next = contact{peer: peer, at: time.Now()}
-		err = s.checkEmpty(limited)
+		err = s.checkPairing(limited, peer.identity)
 	}
 	if err == nil {
 		err = s.update(limited, func(own state) state { return own.afterResponse(peer.identity) })
@@ -93,12 +95,29 @@ func (s *Service) poll(ctx context.Context) {
 	s.refresh()
 }
 
-// checkEmpty keeps a new standby from pairing if it has samples. Its cursors would skip them, so the peer would lack
-// them even after a promotion.
-func (s *Service) checkEmpty(ctx context.Context) error {
-	if v := s.refresh(); v.Role != Standby || v.Dialed != "" {
-		return nil
+// checkPairing returns an error if the data of this store prevents its first pairing.
+func (s *Service) checkPairing(ctx context.Context, other identity) error {
+	v := s.refresh()
+	switch {
+	case v.wouldReplacePeerOf(other):
+		return s.checkReplacement(ctx, other)
+	case v.Role == Standby && v.Dialed == "": // Its cursors would skip its samples, so the peer would lack them even after a promotion.
+		return s.checkEmpty(ctx)
 	}
+	return nil
+}
+
+// checkReplacement rejects a store with data in place of the peer of another side, which may have deleted that data.
+func (s *Service) checkReplacement(ctx context.Context, other identity) error {
+	hasDocuments := slices.ContainsFunc(s.o.DB.Records(""), func(r model.Record) bool { return kindOf(r.Key) == userDocument })
+	if err := s.checkEmpty(ctx); !hasDocuments && !errors.Is(err, errNotEmpty) {
+		return err
+	}
+	return errors.Join(errReplacesPeer, s.update(ctx, func(own state) state { return own.afterRejectedPairing(other) }))
+}
+
+// checkEmpty returns errNotEmpty if this side has samples.
+func (s *Service) checkEmpty(ctx context.Context) error {
 	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the samples of a new standby"})
 	defer read.Close()
 	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Limit: 1}

@@ -43,6 +43,11 @@ func (i identity) outranks(other identity) bool { return i.Role == Primary && i.
 // isPairedWith reports whether another side is the peer.
 func (i identity) isPairedWith(other identity) bool { return other.ID != "" && i.Peer == other.ID }
 
+// wouldReplacePeerOf reports whether a side is about to pair for the first time, with one that has had another peer.
+func (i identity) wouldReplacePeerOf(other identity) bool {
+	return i.Peer == "" && i.Dialed != other.ID && other.Peer != "" && other.Peer != i.ID
+}
+
 // accepts returns an error unless a side stores the samples and documents of a sender.
 func (i identity) accepts(sender identity) error {
 	switch {
@@ -77,6 +82,15 @@ func (s state) afterMessage(other identity) state {
 		s.Role = Demoted
 	}
 	s.Term = max(s.Term, other.Term)
+	return s
+}
+
+// afterRejectedPairing returns the state of a store that must not replace the peer of another side. It stops working if
+// that side was promoted and has found it at its URL, because both would otherwise remain primaries.
+func (s state) afterRejectedPairing(other identity) state {
+	if s.wouldReplacePeerOf(other) && other.outranks(s.identity) && other.Dialed == s.ID {
+		s.Role = Standby
+	}
 	return s
 }
 
