@@ -121,7 +121,14 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 		return err
 	}
 	isInvalid := engine.CheckDelete(request.Selectors, request.MinT, request.MaxT) != nil
-	if !s.hasStandby() || isInvalid {
+	if s.view.Load().Peer == "" || isInvalid {
+		return apply(ctx, request)
+	}
+	// The setting can be missing on one node or for a while. The standby counts as removed when its cursors have expired.
+	if s.peer == nil && !forward.HasPeerCursors(s.o.DB) {
+		if err := s.noteUnqueuedDeletion(ctx); err != nil && !errors.Is(err, model.ErrReadOnly) {
+			return err
+		}
 		return apply(ctx, request)
 	}
 	// Matching samples wait until the outcome is recorded, so the client must not be able to interrupt this.
@@ -146,11 +153,12 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 	return nil
 }
 
-// hasStandby reports whether a standby has samples of this side. The setting can be missing on one node or for a while,
-// so the cursors also count.
-func (s *Service) hasStandby() bool {
-	v := s.view.Load()
-	return v.Peer != "" && (s.peer != nil || forward.HasPeerCursors(s.o.DB))
+// noteUnqueuedDeletion makes both sides report a problem if a removed standby returns. A queue for it would grow forever.
+func (s *Service) noteUnqueuedDeletion(ctx context.Context) error {
+	return s.update(ctx, func(own state) state {
+		own.PeerLacksDeletions = true
+		return own
+	})
 }
 
 // beginDeletion numbers a deletion, adds it to the queue, and returns the guard for its record.

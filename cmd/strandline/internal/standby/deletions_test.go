@@ -1,11 +1,14 @@
 package standby
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -17,4 +20,17 @@ func TestCursorsConfirmOnlyFinishedDeletions(t *testing.T) {
 		records = append(records, model.Record{Key: d.key(), Value: put(d.key(), d).Value})
 	}
 	require.Equal(t, forward.Role{Peer: "b", Deletions: 3, SentDeletions: 2}, loadView(records, Primary).forwarding())
+}
+
+func TestDeletionsThatARemovedStandbyMissedAreReported(t *testing.T) {
+	s := newPairedService(t, config.Standby{})
+	require.NoError(t, s.Delete(t.Context(), &api.Deletion{}, func(context.Context, *api.Deletion) error { return nil }))
+	require.Empty(t, s.Status().Problems, "while it is removed")
+
+	s.contact.Store(&contact{peer: report{identity: identity{ID: "peer"}}})
+	require.Len(t, s.Status().Problems, 1)
+	require.Contains(t, s.Status().Problems[0], "has missed deletions")
+
+	v := s.view.Load()
+	require.False(t, v.afterResponse(identity{ID: "empty", Dialed: v.ID}).PeerLacksDeletions)
 }

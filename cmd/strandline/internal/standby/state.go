@@ -21,6 +21,9 @@ type identity struct {
 	Term    uint64 `json:"term"`             // increases with each promotion on either side
 	Dialed  string `json:"dialed,omitempty"` // the ID that has responded at the configured URL
 	Peer    string `json:"peer,omitempty"`   // the last Dialed that has also dialed this side
+
+	// PeerLacksDeletions means that this side has deleted samples without queuing that for Peer.
+	PeerLacksDeletions bool `json:"peerLacksDeletions,omitempty"`
 }
 
 // state is the replicated state of one side. Times are in Unix milliseconds.
@@ -74,6 +77,7 @@ func (s state) afterMessage(other identity) state {
 	if isMutual && s.Peer != other.ID && (s.Peer == "" || s.Role == Primary) {
 		s.Peer = other.ID
 		s.PeerDeletions = 0
+		s.PeerLacksDeletions = false
 	}
 	if !s.isPairedWith(other) {
 		return s

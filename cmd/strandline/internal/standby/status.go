@@ -61,6 +61,13 @@ func (s *Service) problems(v *view, last *contact) []string {
 	if !v.isPairedWith(last.peer.identity) {
 		return problems
 	}
+	const lacksDeletions = " has missed deletions while the pair was not configured; make it the standby, and give it an empty data directory"
+	if last.peer.PeerLacksDeletions {
+		problems = append(problems, "this side"+lacksDeletions)
+	}
+	if v.PeerLacksDeletions {
+		problems = append(problems, "the other side"+lacksDeletions)
+	}
 	if last.peer.Sent.HasGaps {
 		problems = append(problems, "this side has rejected samples; correct the cause in the other side's server log, and run `strandline resend standby-peer` there")
 	}
