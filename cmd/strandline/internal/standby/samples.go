@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // activeAge is the age of its last sample from which a series in a backlog does not count as active. One that has not
@@ -22,9 +23,13 @@ type sampleReceiver struct {
 
 // Append implements ingest.Appender.
 func (r sampleReceiver) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	wanted := b
+	wanted := new(*b)
+	wanted.Metadata, err = r.withoutPlaceholders(ctx, b.Metadata)
+	if err != nil {
+		return res, err
+	}
 	if v := r.view.Load(); v.Role == Primary {
-		if wanted, err = r.withoutSuperseded(ctx, v, b); err != nil {
+		if wanted, err = r.withoutSuperseded(ctx, v, wanted); err != nil {
 			return res, err
 		}
 	}
@@ -41,6 +46,25 @@ func (r sampleReceiver) Append(ctx context.Context, b *model.Batch) (res model.A
 		countAll(b, &res)
 	}
 	return res, nil
+}
+
+// withoutPlaceholders replaces each entry that only declares deltas with the stored one, if there is any. A side creates
+// such an entry, which has no help text, when samples arrive before their metadata.
+func (r sampleReceiver) withoutPlaceholders(ctx context.Context, entries []model.Metadata) ([]model.Metadata, error) {
+	entries = slices.Clone(entries)
+	for i, md := range entries {
+		if !temporality.IsDeltaKey(md.Metric) || md.Help != "" || md.Unit != "" {
+			continue
+		}
+		stored, err := r.o.DB.Metadata(ctx, md.Metric)
+		if err != nil {
+			return nil, err
+		}
+		if at := slices.IndexFunc(stored, func(x model.Metadata) bool { return x.Metric == md.Metric }); at >= 0 {
+			entries[i] = stored[at]
+		}
+	}
+	return entries, nil
 }
 
 // countAll sets the counts of a result to those of a whole batch.

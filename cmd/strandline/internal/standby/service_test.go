@@ -10,6 +10,8 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // newPairedService returns a Service that is not running, and whose peer has the ID "peer".
@@ -31,4 +33,17 @@ func newPairedService(t *testing.T, settings config.Standby) *Service {
 		return own
 	}))
 	return s
+}
+
+func TestPeerDoesNotBlankHelp(t *testing.T) {
+	r := sampleReceiver{Service: newPairedService(t, config.Standby{})}
+	for _, step := range []struct{ sent, want string }{{"", ""}, {"Old.", "Old."}, {"", "Old."}, {"New.", "New."}} {
+		entry := model.Metadata{Metric: temporality.DeltaKey("m"), Type: temporality.UnknownType, Help: step.sent}
+		_, err := r.Append(t.Context(), &model.Batch{Metadata: []model.Metadata{entry}})
+		require.NoError(t, err)
+		stored, err := r.o.DB.Metadata(t.Context(), "m")
+		require.NoError(t, err)
+		require.Len(t, stored, 1)
+		require.Equal(t, step.want, stored[0].Help)
+	}
 }
