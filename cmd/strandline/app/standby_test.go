@@ -227,7 +227,11 @@ func TestStandbyTakesOverAlerts(t *testing.T) {
 	b.await("/api/v1/dashboards/test", "Later")
 	a.awaitCopy(b)
 	require.Zero(t, requests[b].Load(), "a standby neither scrapes, notifies nor forwards")
+	b.await("/metrics", "strandline_standby_peer_unreachable 0")
 	require.NoError(t, a.stop())
+	b.await("/metrics", "strandline_standby_peer_unreachable 1")
+	b.await(standby.StatusPath, "the primary is unreachable")
+	b.await("/api/v1/notifications", "the primary is unreachable")
 
 	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
 	promoted := time.Now().Unix() + 1

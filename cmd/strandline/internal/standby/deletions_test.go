@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -23,7 +22,7 @@ func TestCursorsConfirmOnlyFinishedDeletions(t *testing.T) {
 }
 
 func TestDeletionsThatARemovedStandbyMissedAreReported(t *testing.T) {
-	s := newPairedService(t, config.Standby{})
+	s := newPairedService(t)
 	require.NoError(t, s.Delete(t.Context(), &api.Deletion{}, func(context.Context, *api.Deletion) error { return nil }))
 	require.Empty(t, s.Status().Problems, "while it is removed")
 

@@ -60,6 +60,7 @@ type contact struct {
 	at   time.Time // of that response; zero if there was none
 	err  error     // of the last request, or of recording its result
 
+	unreachable  bool // the last request has failed
 	othersActive bool // another node of this side has already waited for the peer
 }
 
@@ -77,6 +78,7 @@ func (s *Service) poll(ctx context.Context) {
 	previous := *s.contact.Load()
 	next := previous
 	peer, err := s.peer.send(limited, &message{From: s.report()})
+	next.unreachable = err != nil
 	if err == nil {
 		next = contact{peer: peer, at: time.Now()}
 		err = s.checkPairing(limited, peer.identity)

@@ -9,18 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
 
 // newPairedService returns a Service that is not running, and whose peer has the ID "peer".
-func newPairedService(t *testing.T, settings config.Standby) *Service {
+func newPairedService(t *testing.T) *Service {
 	db, err := engine.Open(t.TempDir(), &engine.Options{Shards: 1, MinFreeBytes: -1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
 	s, err := New(t.Context(), Options{
-		Settings:   settings,
 		Compared:   func() map[string]string { return nil },
 		DB:         db,
 		Now:        time.Now,
@@ -36,7 +34,7 @@ func newPairedService(t *testing.T, settings config.Standby) *Service {
 }
 
 func TestPeerDoesNotBlankHelp(t *testing.T) {
-	r := sampleReceiver{Service: newPairedService(t, config.Standby{})}
+	r := sampleReceiver{Service: newPairedService(t)}
 	for _, step := range []struct{ sent, want string }{{"", ""}, {"Old.", "Old."}, {"", "Old."}, {"New.", "New."}} {
 		entry := model.Metadata{Metric: temporality.DeltaKey("m"), Type: temporality.UnknownType, Help: step.sent}
 		_, err := r.Append(t.Context(), &model.Batch{Metadata: []model.Metadata{entry}})

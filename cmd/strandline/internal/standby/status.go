@@ -93,6 +93,9 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return "this store is a standby, but neither standby-at nor standby-of is set; restore the setting, or run `strandline promote`"
 	case s.peer == nil:
 		return ""
+	case last.unreachable && v.role == Standby && v.Peer != "":
+		return fmt.Sprintf("the primary is unreachable: %.500s; if it is down, nothing is scraped and no alert fires until you run `strandline promote` on this side",
+			api.Redact(last.err.Error()))
 	case last.err != nil:
 		return fmt.Sprintf("the exchange with the other side fails: %.500s", api.Redact(last.err.Error()))
 	case other.ID == "":
@@ -121,6 +124,13 @@ func (s *Service) registerMetrics() {
 	isStandby := prometheus.GaugeOpts{Name: "strandline_standby", Help: "Whether this server is a standby, or a former primary that is becoming one."}
 	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(isStandby, func() float64 {
 		if s.CheckWrite() != nil {
+			return 1
+		}
+		return 0
+	}))
+	unreachable := prometheus.GaugeOpts{Name: "strandline_standby_peer_unreachable", Help: "Whether the last request to the other side of the standby pair has failed."}
+	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(unreachable, func() float64 {
+		if s.contact.Load().unreachable {
 			return 1
 		}
 		return 0
