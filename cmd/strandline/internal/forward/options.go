@@ -79,6 +79,7 @@ const (
 	fallbackTicks = 600 // after which an owner that is not the leader offers the shard to the leader
 	patienceTicks = 60  // for which a request is retried before its shard is released
 	pauseTicks    = 30  // for which a node that has failed leaves a shard to other replicas
+	handoverTicks = 30  // for which a promoted side waits for the former primary at most
 	graceTicks    = 3   // for a worker to finish before it is canceled
 )
 

@@ -141,3 +141,37 @@ func TestQueuedDeletionDefersOnlyItsSamples(t *testing.T) {
 	f.newForwarder(o).Apply(endpoints, labels.EmptyLabels())
 	f.awaitDelivery()
 }
+
+func TestPromotedSideForwardsAfterTheFormerPrimary(t *testing.T) {
+	for _, ending := range []string{"backlog", "timeout"} {
+		t.Run(ending, func(t *testing.T) {
+			f := newFixture(t)
+			began := time.Now()
+			var elapsed, calls atomic.Int64
+			var role atomic.Pointer[Role]
+			role.Store(&Role{Passive: true})
+			f.start(Options{
+				Now: func() time.Time { return began.Add(time.Duration(elapsed.Load())) },
+				Role: func() Role {
+					calls.Add(1)
+					return *role.Load()
+				},
+				PeerDelivered: func() Delivered { return Delivered{prefixOf(f.name): began.UnixMilli()} },
+			}, f.receiver.url)
+			role.Store(&Role{AwaitsBacklog: true})
+			f.write(began.Add(time.Second))
+			f.awaitRecords("a takeover", func(r record) bool { return !r.Skipped })
+			calls.Store(0)
+			f.await("several steps", func() bool { return calls.Load() > 100 })
+			require.Empty(t, f.receiver.received())
+
+			f.write(began.Add(-time.Second))
+			if ending == "backlog" {
+				role.Store(&Role{})
+			} else {
+				elapsed.Store(int64(time.Minute))
+			}
+			f.awaitDelivery()
+		})
+	}
+}

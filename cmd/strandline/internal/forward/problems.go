@@ -3,6 +3,7 @@ package forward
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -52,6 +53,12 @@ func (l *lagStatus) add(r record) {
 	}
 }
 
+// isTooLate reports whether Prometheus, Mimir or Thanos has rejected samples because it already has newer ones.
+func isTooLate(reason string) bool {
+	reason = strings.ReplaceAll(reason, "-", " ")
+	return strings.Contains(reason, "out of order") || strings.Contains(reason, "out of bounds") || strings.Contains(reason, "too old")
+}
+
 // Problems returns the problems of all destinations, including those that other nodes have recorded.
 func (f *Forwarder) Problems() (problems []Problem) {
 	now := f.o.Now()
@@ -76,6 +83,9 @@ func (f *Forwarder) Problems() (problems []Problem) {
 		if at := time.UnixMilli(max(l.Rejected, l.start)); len(l.gaps) > 0 && now.Sub(at) < reportedGap {
 			text := fmt.Sprintf("Remote write to %s may lack samples between %s, which were rejected, or abandoned by a restore or a renamed destination. "+
 				"To send them, run `strandline resend %[1]s`.", d.Name, model.Span(l.gaps[0].MinT, l.gaps[len(l.gaps)-1].MaxT))
+			if isTooLate(l.Rejection) {
+				text += " Before that, give the receiver an out-of-order time window that covers them, such as out_of_order_time_window in Prometheus."
+			}
 			problems = append(problems, Problem{text, at})
 		}
 		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedGap {

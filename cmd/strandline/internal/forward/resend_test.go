@@ -106,3 +106,11 @@ func TestRepeatsAfterCrashAreNotRejections(t *testing.T) {
 		require.Equal(t, isRepeat, testutil.ToFloat64(metrics.rejected) == 0, reason)
 	}
 }
+
+func TestGapOfLateSamplesHasItsRemedy(t *testing.T) {
+	f := newFixture(t)
+	f.receiver.invalid.Store(new("out of order sample"))
+	forwarder := f.start(Options{}, f.receiver.url)
+	f.write(time.Now())
+	f.awaitProblem(forwarder, "out_of_order_time_window")
+}

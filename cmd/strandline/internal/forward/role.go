@@ -18,6 +18,8 @@ type Role struct {
 	Passive bool
 	// Demotions is the number of times that Passive has become true.
 	Demotions uint64
+	// AwaitsBacklog means that the former primary is reachable, and has not delivered all of its samples yet.
+	AwaitsBacklog bool
 
 	// Peer identifies the store of the other side. When it changes, the peer gets all stored samples.
 	Peer string
@@ -99,5 +101,12 @@ func (w *worker) takeOver(c cursor) cursor {
 	c.Since = min(c.Since, since)
 	c.RepeatsUntil = max(c.RepeatsUntil, now)
 	w.isOutdated = true
+	w.tookOver = now
 	return c
+}
+
+// awaitsHandover reports whether the former primary may still be forwarding its last samples. Many receivers would
+// reject those after newer ones from this side.
+func (w *worker) awaitsHandover(role Role) bool {
+	return role.AwaitsBacklog && w.d.o.Now().Sub(time.UnixMilli(w.tookOver)) < w.d.o.ticks(handoverTicks)
 }

@@ -37,6 +37,7 @@ type worker struct {
 
 	// Only the worker's goroutine uses these.
 	indexTime     int64  // when the tail was last restarted
+	tookOver      int64  // the time of takeOver, or 0
 	skipWidth     uint64 // of the next slice, while slices are empty
 	peerWidth     uint64 // see nextPeerWidth
 	sentDeletions uint64 // Role.SentDeletions at the last step
@@ -163,6 +164,9 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	}
 	c.Cutoffs = earlierCutoffs(c.Cutoffs, w.tail.Cutoffs())
 	w.advance(c, false)
+	if w.awaitsHandover(role) {
+		return w.d.o.tick, nil
+	}
 	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {
 		return 0, errRoleUnconfirmed
 	}
@@ -246,6 +250,9 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	width := max(normal, w.skipWidth)
 	if distance(slice.MinT, slice.MaxT) >= width {
 		slice.MaxT = slice.MinT + int64(width-1)
+	}
+	if w.tookOver != 0 && slice.MinT <= w.tookOver { // A receiver may discard the new samples in a request that has repeats.
+		slice.MaxT = min(slice.MaxT, w.tookOver)
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
 	if w.isPaced && !isWide {

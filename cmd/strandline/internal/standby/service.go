@@ -157,7 +157,11 @@ func (s *Service) Endpoints() []forward.Endpoint {
 
 // Forwarding is forward.Options.Role.
 func (s *Service) Forwarding() forward.Role {
-	return s.view.Load().forwarding()
+	v := s.view.Load()
+	last := s.contact.Load()
+	role := v.forwarding()
+	role.AwaitsBacklog = v.role == Primary && !last.unreachable && v.isPairedWith(last.peer.identity) && last.peer.Role != Standby
+	return role
 }
 
 // PeerDelivered is forward.Options.PeerDelivered.
