@@ -94,10 +94,13 @@ func (g *writeGate) CheckWrite() error {
 // documentStore is the storage for the features whose records a standby receives, and must not change.
 type documentStore struct {
 	*engine.DB
-	role *standby.Service
+	role        *standby.Service
+	remoteWrite *remoteWriteFeature
 }
 
-func (s *services) documents() documentStore { return documentStore{s.store.db, s.standby.Service} }
+func (s *services) documents() documentStore {
+	return documentStore{s.store.db, s.standby.Service, &s.remoteWrite}
+}
 
 // ChangeRecords implements model.RecordStore.
 func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
@@ -107,10 +110,16 @@ func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange)
 	return d.DB.ChangeRecords(ctx, c)
 }
 
-// Append implements rules.Appender, for the work that is in progress during a demotion.
+// Append implements rules.Appender. It rejects the work that is in progress during a demotion, and the results of a
+// backfill that would be forwarded to another kind of system.
 func (d documentStore) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	if err := d.role.CheckWrite(); err != nil {
 		return model.AppendResult{}, err
+	}
+	if model.IsHistory(ctx) {
+		if err := d.remoteWrite.forwarder.ImportLimit().CheckBackfill(b); err != nil {
+			return model.AppendResult{}, err
+		}
 	}
 	return d.DB.Append(ctx, b)
 }

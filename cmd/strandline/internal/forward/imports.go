@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -13,6 +14,8 @@ const (
 	// liveAge is the age, in milliseconds, up to which a sample is always sent if it has that age when it is written.
 	// An imported period can also have new samples. See ImportLimit.
 	liveAge = 60 * 1000
+	// maxLimitAge is the age of ImportLimit.End, in milliseconds, from which a backfill fails instead of waiting.
+	maxLimitAge = 3 * liveAge
 )
 
 // ImportLimit describes which samples can be imported without being forwarded to another kind of system. Stored samples
@@ -40,6 +43,19 @@ func (f *Forwarder) ImportLimit() ImportLimit {
 	}
 	limit.End = since - liveAge - 1
 	return limit
+}
+
+// CheckBackfill returns an error unless the results of a rule backfill are within the limit. If they soon will be, the
+// error is model.ErrHistoryFull, after which a backfill releases its memory, waits, and repeats the batch.
+func (l ImportLimit) CheckBackfill(b *model.Batch) error {
+	switch {
+	case !l.Applies || timeRangeOf(b).MaxT <= l.End:
+		return nil
+	case l.Now-l.End <= maxLimitAge:
+		return model.ErrHistoryFull
+	}
+	return fmt.Errorf("a remote_write receiver is behind, and would get the results with its backlog; "+
+		"repeat the backfill when it has caught up, or end it before %s", model.Moment(l.End))
 }
 
 // getsImports reports whether the receiver is known to get imported samples, even if this node has not sent to it.

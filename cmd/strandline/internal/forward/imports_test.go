@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -77,4 +78,13 @@ func TestResendReportsImportedPeriods(t *testing.T) {
 	require.False(t, isWithheld())
 	f.writeWith(model.WithHistory(t.Context()), ago(2*time.Hour), ago(30*time.Minute))
 	require.True(t, isWithheld())
+}
+
+func TestBackfillWaitsForTheImportLimit(t *testing.T) {
+	var b model.Batch
+	b.Add(labels.FromStrings("__name__", "m"), time.UnixMilli(1000), 1)
+	require.NoError(t, ImportLimit{}.CheckBackfill(&b))
+	require.NoError(t, ImportLimit{Applies: true, End: 1000, Now: 1e9}.CheckBackfill(&b))
+	require.ErrorIs(t, ImportLimit{Applies: true, End: 999, Now: 70_000}.CheckBackfill(&b), model.ErrHistoryFull)
+	require.ErrorContains(t, ImportLimit{Applies: true, End: 999, Now: 1e9}.CheckBackfill(&b), "is behind")
 }
