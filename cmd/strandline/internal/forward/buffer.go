@@ -61,7 +61,7 @@ func (t *transmission) addSeries(src *model.Batch, s *model.BatchSeries, now tim
 			d.metrics.tooOld.Inc()
 			continue
 		}
-		if d.withholds(t.withheld, src.T[i]) {
+		if t.withholds(src.T[i]) {
 			continue
 		}
 		dst.T = append(dst.T, src.T[i])
@@ -75,13 +75,13 @@ func (t *transmission) addSeries(src *model.Batch, s *model.BatchSeries, now tim
 			d.dropHistogram()
 		case h.T < t.minT:
 			d.metrics.tooOld.Inc()
-		case !d.withholds(t.withheld, h.T):
+		case !t.withholds(h.T):
 			dst.Hist = append(dst.Hist, h)
 			b.bytes += h.Size()
 		}
 	}
 	for _, e := range src.Exemplars[s.EFrom:s.ETo] {
-		if d.Config.SendExemplars && e.T >= t.minT && !d.withholds(t.withheld, e.T) {
+		if d.Config.SendExemplars && e.T >= t.minT && !t.withholds(e.T) {
 			dst.Exemplars = append(dst.Exemplars, e)
 			b.bytes += floatBytes + len(e.Labels)
 		}

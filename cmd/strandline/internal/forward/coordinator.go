@@ -208,6 +208,7 @@ func (c *coordinator) publish(records map[int]record) {
 		if c.isPeer() { // Its history was written before it was added.
 			r.Since = max(r.completeUntil(), r.Start)
 		}
+		r.Withheld = r.recentlyWithheld(time.UnixMilli(now))
 		lag.add(r)
 	}
 	c.slowest.Store(slowest)

@@ -25,6 +25,9 @@ type cursor struct {
 	Cutoffs shard.TailCutoffs `json:"cutoffs"`
 	// Gaps cover the samples that were rejected or abandoned. Only Forwarder.Resend sends them. They are sorted and disjoint.
 	Gaps []model.TimeRange `json:"gaps,omitempty"`
+	// Withheld covers the samples that were not sent because their period was imported. WithheldAt is when it last grew.
+	Withheld   []model.TimeRange `json:"withheld,omitempty"`
+	WithheldAt int64             `json:"withheldAt,omitempty"`
 	// RepeatsUntil is set from the crash of an owner that was up to date until Pending is empty. That owner has probably
 	// delivered the pending samples up to this timestamp.
 	RepeatsUntil int64 `json:"repeatsUntil,omitempty"`

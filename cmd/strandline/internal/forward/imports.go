@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -105,13 +106,43 @@ func rangeWith(ranges []model.TimeRange, t int64) (_ model.TimeRange, found bool
 	return model.TimeRange{}, false
 }
 
-// withholds reports whether a timestamp is in one of the withheld ranges, and logs the first one that is.
-func (d *destination) withholds(withheld []model.TimeRange, t int64) bool {
-	_, found := rangeWith(withheld, t)
-	if found {
-		d.importWarning.Do(func() {
-			d.log.Warn("imported history is not forwarded to another kind of system; send it with strandline copy, or add the header " + headerSendImports)
-		})
+// withholds reports whether a timestamp is in one of the withheld ranges, and records it if so.
+func (t *transmission) withholds(at int64) bool {
+	if _, found := rangeWith(t.withheld, at); !found {
+		return false
 	}
-	return found
+	if t.omitted == nil {
+		t.omitted = &model.TimeRange{MinT: at, MaxT: at}
+	}
+	t.omitted.MinT = min(t.omitted.MinT, at)
+	t.omitted.MaxT = max(t.omitted.MaxT, at)
+	return true
+}
+
+// noteWithheld adds the times of withheld samples to a cursor, because late samples of live senders can be among them.
+func (d *destination) noteWithheld(c cursor, times model.TimeRange) cursor {
+	d.importWarning.Do(func() {
+		d.log.Warn("imported history is not forwarded to another kind of system; send it with strandline copy, or add the header " + headerSendImports)
+	})
+	now := d.o.Now()
+	c.Withheld = joinRanges(slices.Concat(c.recentlyWithheld(now), []model.TimeRange{times}))
+	c.WithheldAt = now.UnixMilli()
+	return c
+}
+
+// recentlyWithheld returns Withheld while it is reported. It expires, so that a later resend does not include an old import.
+func (c cursor) recentlyWithheld(now time.Time) []model.TimeRange {
+	if now.Sub(time.UnixMilli(c.WithheldAt)) >= reportedGap {
+		return nil
+	}
+	return c.Withheld
+}
+
+// withRequestedImports turns the withheld ranges of a cursor into gaps if the destination now requests imports.
+func (d *destination) withRequestedImports(c cursor) cursor {
+	if d.sendsImports {
+		c = c.withGaps(c.recentlyWithheld(d.o.Now()))
+		c.Withheld = nil
+	}
+	return c
 }

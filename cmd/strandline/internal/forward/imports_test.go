@@ -88,3 +88,39 @@ func TestBackfillWaitsForTheImportLimit(t *testing.T) {
 	require.ErrorIs(t, ImportLimit{Applies: true, End: 999, Now: 70_000}.CheckBackfill(&b), model.ErrHistoryFull)
 	require.ErrorContains(t, ImportLimit{Applies: true, End: 999, Now: 1e9}.CheckBackfill(&b), "is behind")
 }
+
+func TestWithheldSamplesAreReportedAndResentOnRequest(t *testing.T) {
+	for _, fromStorage := range []bool{false, true} {
+		t.Run(fmt.Sprint("from storage: ", fromStorage), func(t *testing.T) {
+			f := newFixture(t)
+			f.start(Options{}, f.receiver.url).Close()
+			f.writeWith(model.WithHistory(t.Context()), ago(70*time.Minute), ago(50*time.Minute))
+			late := ago(time.Hour)
+			if fromStorage {
+				f.write(late)
+			}
+			forwarder := f.start(Options{}, f.receiver.url)
+			f.awaitProblem(forwarder, "has withheld samples")
+			if !fromStorage {
+				f.write(late)
+			}
+			f.awaitRecords("the late samples", func(r record) bool {
+				_, found := rangeWith(r.Withheld, late.UnixMilli())
+				return found && len(r.Pending) == 0
+			})
+			gaps, err := forwarder.Resend(t.Context(), "", false)
+			require.NoError(t, err)
+			require.Empty(t, gaps, "without the header")
+			forwarder.Close()
+			require.Empty(t, f.receiver.received())
+
+			f.headers = map[string]string{headerSendImports: "true"}
+			forwarder = f.start(Options{}, f.receiver.url)
+			gaps, err = forwarder.Resend(t.Context(), "", false)
+			require.NoError(t, err)
+			require.NotEmpty(t, gaps)
+			f.awaitDelivery()
+			f.awaitRecords("no withheld samples", func(r record) bool { return len(r.Withheld) == 0 })
+		})
+	}
+}

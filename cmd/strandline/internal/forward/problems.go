@@ -34,6 +34,9 @@ type lagStatus struct {
 	start int64 // the maximum of record.Start
 	gaps  []model.TimeRange
 	status
+
+	withheld   []model.TimeRange
+	withheldAt int64
 }
 
 func (l *lagStatus) add(r record) {
@@ -43,6 +46,8 @@ func (l *lagStatus) add(r record) {
 	}
 	l.Error = cmp.Or(l.Error, r.Error)
 	l.start = max(l.start, r.Start)
+	l.withheld = joinRanges(append(l.withheld, r.Withheld...))
+	l.withheldAt = max(l.withheldAt, r.WithheldAt)
 	if r.Rejected > l.Rejected {
 		l.Rejected = r.Rejected
 		l.Rejection = r.Rejection
@@ -87,6 +92,13 @@ func (f *Forwarder) Problems() (problems []Problem) {
 				text += " Before that, give the receiver an out-of-order time window that covers them, such as out_of_order_time_window in Prometheus."
 			}
 			problems = append(problems, Problem{text, at})
+		}
+		if len(l.withheld) > 0 {
+			text := fmt.Sprintf("Remote write to %s has withheld samples between %s, because that period has an import, a rule backfill or a backlog from the other side of a standby pair. "+
+				"Late samples of other senders in that period are withheld too. To send all of them, including the imported ones, "+
+				"add the header `%s: \"true\"` to the destination, reload, and run `strandline resend %[1]s`.",
+				d.Name, model.Span(l.withheld[0].MinT, l.withheld[len(l.withheld)-1].MaxT), headerSendImports)
+			problems = append(problems, Problem{text, time.UnixMilli(l.withheldAt)})
 		}
 		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedGap {
 			text := fmt.Sprintf("Remote write to %s has a gap, because retention or downsampling removed samples before they were sent, most recently between %s.", d.Name, l.Expiry)

@@ -70,7 +70,7 @@ func decodeRecord(stored model.Record) record {
 }
 
 func (c cursor) hasValidRanges() bool {
-	return areDisjoint(c.Pending) && areDisjoint(c.Gaps) && areDisjoint(c.Deferred)
+	return areDisjoint(c.Pending) && areDisjoint(c.Gaps) && areDisjoint(c.Deferred) && areDisjoint(c.Withheld)
 }
 
 // areDisjoint reports whether ranges are valid, sorted and disjoint.

@@ -66,8 +66,13 @@ func dateOf(t int64) time.Time {
 // resend makes the gaps pending in the records, and returns them.
 func (d *destination) resend(ctx context.Context, dryRun bool) ([]model.TimeRange, error) {
 	records, err := changeCursors(ctx, d.o, d.prefix, func(c cursor) (cursor, bool) {
+		c = d.withRequestedImports(c)
 		return c.withGapsPending(), len(c.Gaps) > 0 && !dryRun
 	})
+	for i, r := range records {
+		r.cursor = d.withRequestedImports(r.cursor)
+		records[i] = r
+	}
 	return gapsOf(records), err
 }
 

@@ -33,6 +33,7 @@ type transmission struct {
 
 	withheld      []model.TimeRange // see withheldRanges
 	knowsWithheld bool
+	omitted       *model.TimeRange // covers the samples that were in those ranges
 
 	mu struct {
 		sync.Mutex
@@ -157,6 +158,9 @@ func hasNewerSamples(reason string) bool {
 
 // withUndelivered adds the times of the samples that the receiver has not stored to a cursor.
 func (t *transmission) withUndelivered(c cursor) cursor {
+	if t.omitted != nil {
+		c = t.d.noteWithheld(c, *t.omitted)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return c.withGaps(t.mu.rejected).withDeferred(t.deferred, t.since)

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -234,10 +235,13 @@ func (w *worker) sendPending(ctx context.Context, c cursor) error {
 	if err != nil {
 		return err
 	}
-	if !w.d.withholds(withheld, first) {
+	imported, found := rangeWith(withheld, first)
+	if !found {
 		return w.sendSlice(ctx, c)
 	}
-	imported, _ := rangeWith(withheld, first)
+	for _, skipped := range rangesUpTo(slices.Clone(c.Pending), imported.MaxT) {
+		c = w.d.noteWithheld(c, skipped)
+	}
 	w.advance(c.withoutUpTo(imported.MaxT).updateSince(w.indexTime), false)
 	return nil
 }
