@@ -100,18 +100,22 @@ func saveSelection(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
 	if err != nil {
 		return err
 	}
+	acceptChange(rc, data, warnings)
+	return nil
+}
+
+func acceptChange(rc *fasthttp.RequestCtx, data changedGroup, warnings []string) {
 	response := map[string]any{"status": "success", "data": data}
 	if len(warnings) > 0 {
 		response["warnings"] = warnings
 	}
 	httpjson.Write(rc, fasthttp.StatusAccepted, response)
-	return nil
 }
 
 func deleteSelection(rc *fasthttp.RequestCtx, c *Collection, s selection) error {
-	err := deleteGroups(c, s.namespace, s.name, versionOf(rc))
+	warnings, err := deleteGroups(c, s.namespace, s.name, versionOf(rc))
 	if err == nil {
-		succeed(rc, fasthttp.StatusAccepted, changedGroup{})
+		acceptChange(rc, changedGroup{}, warnings)
 	}
 	return err
 }
@@ -228,6 +232,7 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (_ changed
 	if err := c.resolveWebhooks(id, g, previous); err != nil {
 		return changedGroup{}, nil, err
 	}
+	warnings = append(warnings, c.c.warnUnresolved(previous, g)...)
 	text, err := json.Marshal(g)
 	if err != nil {
 		return changedGroup{}, nil, err
@@ -240,24 +245,29 @@ func saveGroup(c *Collection, namespace, version string, body []byte) (_ changed
 	return changedGroup{id, d.Version}, append(warnings, c.c.warnUnnotified(g)...), nil
 }
 
-func deleteGroups(c *Collection, namespace, name, version string) error {
+func deleteGroups(c *Collection, namespace, name, version string) (warnings []string, _ error) {
 	if name != "" {
 		if err := c.checkNotReadOnly(selection{namespace, name}); err != nil {
-			return err
+			return nil, err
 		}
-		return c.Delete(groupID(namespace, name), version)
+		id := groupID(namespace, name)
+		if d, err := c.Get(id); err == nil {
+			warnings = c.c.warnDeleted(d)
+		}
+		return warnings, c.Delete(id, version)
 	} else if version != "" {
-		return api.BadParam("version", errors.New("a namespace has no version"))
+		return nil, api.BadParam("version", errors.New("a namespace has no version"))
 	} else if !c.canOwn {
-		return auth.ErrNoTeam
+		return nil, auth.ErrNoTeam
 	}
 	list, err := selectGroups(c, namespace, "")
 	for i, d := range list {
+		warnings = append(warnings, c.c.warnDeleted(d)...)
 		if err := c.Delete(d.ID, ""); err != nil && !errors.Is(err, errNoDocument) {
-			return fmt.Errorf("deleted only %d of %d groups: %w", i, len(list), err)
+			return nil, fmt.Errorf("deleted only %d of %d groups: %w", i, len(list), err)
 		}
 	}
-	return err
+	return warnings, err
 }
 
 // listsAllTeams reports whether a request for a list covers all teams.

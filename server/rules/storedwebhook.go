@@ -8,7 +8,11 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
@@ -67,12 +71,15 @@ func (g *GroupSpec) setWebhooks(stored *storedGroup) {
 }
 
 // predecessors returns the previous version of each rule, or nil. That is the first one with the same name and labels, or else
-// the first remaining alert with the same name.
+// the first remaining alert with the same name, or else the first remaining one with the same expression and labels.
 func (g *storedGroup) predecessors(previous *storedGroup) []*storedRule {
 	found := make([]*storedRule, len(g.Rules))
 	alertName := func(r *storedRule) string { return string(r.Alert) }
+	condition := func(r *storedRule) string {
+		return strings.TrimSpace(string(r.Expr)) + labels.FromMap(r.Labels.plain()).String()
+	}
 	taken := map[*storedRule]bool{}
-	for _, keyOf := range []func(*storedRule) string{(*storedRule).identity, alertName} {
+	for _, keyOf := range []func(*storedRule) string{(*storedRule).identity, alertName, condition} {
 		candidates := map[string][]*storedRule{}
 		for i := range previous.Rules {
 			if r := &previous.Rules[i]; r.Alert != "" && !taken[r] {
@@ -112,10 +119,50 @@ func (g *storedGroup) keepWebhooks(previous *storedGroup) (warnings []string) {
 	}
 	for _, r := range previous.Rules {
 		if r.Webhook != nil && !mentioned[r.Webhook.ID] {
-			warnings = append(warnings, fmt.Sprintf("the webhook of the alert %.100q was removed, because the group no longer has that alert", r.Alert))
+			warnings = append(warnings, removalWarning(&r))
 		}
 	}
 	return warnings
+}
+
+func removalWarning(r *storedRule) string {
+	return fmt.Sprintf("the webhook of the alert %.100q was removed with its rule; if you have renamed or moved the rule, specify the webhook again", r.Alert)
+}
+
+// warnUnresolved returns a warning for each webhook that a change pauses or removes while its receiver may have firing alerts.
+// They are not sent as resolved, because their condition may still hold.
+func (c *Catalog) warnUnresolved(previous, next *storedGroup) (warnings []string) {
+	for _, r := range previous.Rules {
+		if r.Webhook == nil {
+			continue
+		}
+		id := r.Webhook.ID
+		i := slices.IndexFunc(next.Rules, func(r storedRule) bool { return r.Webhook != nil && r.Webhook.ID == id })
+		switch {
+		case i < 0 && (c.mayBeFiring(id) || len(webhook.Queued(c.o.Store, id)) > 0):
+			warnings = append(warnings, fmt.Sprintf("the removed webhook of the alert %.100q will receive no resolutions or queued messages; close its alerts in the receiver", r.Alert))
+		case i >= 0 && r.Paused == nil && next.Rules[i].Paused != nil && c.mayBeFiring(id):
+			warnings = append(warnings, fmt.Sprintf("the alert %.100q is firing, and its webhook will receive no resolution until you resume the rule", r.Alert))
+		}
+	}
+	return warnings
+}
+
+// mayBeFiring reports whether the state of a webhook has firing alerts, or is unreadable.
+func (c *Catalog) mayBeFiring(id string) bool {
+	state, err := outbox.Read(c.o.Store, id)
+	return err != nil || len(state.Alerts()) > 0
+}
+
+// warnDeleted returns the warnings about the webhooks of a group that is about to be deleted.
+func (c *Catalog) warnDeleted(d *Document) (warnings []string) {
+	g := decodeStored(d)
+	for _, r := range g.Rules {
+		if r.Webhook != nil {
+			warnings = append(warnings, removalWarning(&r))
+		}
+	}
+	return append(warnings, c.warnUnresolved(g, &storedGroup{})...)
 }
 
 // resolveWebhooks validates the webhooks of a request for the group with an ID, and converts them to their stored form.

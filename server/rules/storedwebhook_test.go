@@ -171,6 +171,50 @@ func TestWebhookSurvivesOtherClients(t *testing.T) {
 	})
 }
 
+func TestRenamedRuleKeepsWebhook(t *testing.T) {
+	withRuler(t, func(f *rulerFixture) {
+		const other = `{alert: Other, expr: up == 0}`
+		f.save(202, `{alert: Down, expr: up == 0, `+hookField+`}, `+other)
+		ids := f.ids()
+		f.until(time.Minute, "a=0")
+		require.NotContains(t, f.save(202, other+`, {alert: Renamed, expr: up == 0}`), "removed")
+		require.Equal(t, ids, f.ids())
+		require.Equal(t, ids[0], f.catalog.Groups()[0].Rules[1].webhook.ID)
+		f.until(2*time.Minute, "a=0")
+		require.ElementsMatch(t, []string{"firing a", "resolved a", "firing a"}, f.queued(ids[0]), "the new name replaces the old one")
+
+		require.Contains(t, f.save(202, other+`, {alert: Unrelated, expr: up == 1}`), "specify the webhook again")
+		require.Empty(t, f.ids())
+	})
+}
+
+func TestWarningAboutUnresolvedWebhookAlerts(t *testing.T) {
+	const removed = "close its alerts in the receiver"
+	for name, c := range map[string]struct{ method, path, rule, want string }{
+		"pause":            {"POST", "ns", downAlert + ", paused: true", "until you resume the rule"},
+		"remove webhook":   {"POST", "ns", downAlert + ", webhook: {}", removed},
+		"replace webhook":  {"POST", "ns", downAlert + `, webhook: {url: "https://other.example"}`, removed},
+		"delete rule":      {"POST", "ns", "record: r, expr: up", removed},
+		"delete group":     {"DELETE", "ns/g", "", removed},
+		"delete namespace": {"DELETE", "ns", "", removed},
+	} {
+		for _, sample := range []string{"a=0", "a=1"} {
+			t.Run(name+" with "+sample, func(t *testing.T) {
+				withRuler(t, func(f *rulerFixture) {
+					f.save(202, `{`+downAlert+`, `+hookField+`}`)
+					f.until(2*time.Minute, sample)
+					require.NotContains(t, f.save(202, `{`+downAlert+`}`), "warnings")
+					response := f.call(202, c.method, "/config/v1/rules/"+c.path, "{name: g, rules: [{"+c.rule+"}]}")
+					require.Equal(t, sample == "a=0", strings.Contains(response, c.want), response)
+					if c.method == "DELETE" {
+						require.Contains(t, response, "specify the webhook again")
+					}
+				})
+			})
+		}
+	}
+}
+
 func TestWebhookIdentity(t *testing.T) {
 	withRuler(t, func(f *rulerFixture) {
 		f.save(202, `{`+downAlert+`, `+hookField+`}`)
