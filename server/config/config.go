@@ -248,6 +248,11 @@ func (c *Config) Redacted() *Config { return c.MapURLs(redact.Value) }
 func (c *Config) Warnings() []string {
 	warnings := append(c.retentionWarnings(), c.ignored...)
 	warnings = append(warnings, c.teamWarnings()...)
+	for _, o := range c.Objectives {
+		for _, w := range o.Warnings() {
+			warnings = append(warnings, fmt.Sprintf("slo %q: %s", o.Name, w))
+		}
+	}
 	if c.Isolated {
 		warnings = append(warnings, IsolatedWarning)
 	}

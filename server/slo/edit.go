@@ -22,6 +22,7 @@ type storedSLO struct {
 	Tenant     string     `json:"tenant,omitempty"`
 	Version    string     `json:"version"`
 	Definition definition `json:"definition"`
+	Warnings   []string   `json:"warnings,omitempty"`
 }
 
 func invalid(err error) error {
@@ -42,11 +43,13 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx) (*storedSLO, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, version := url.PathEscape(name), string(rc.QueryArgs().Peek("version"))
+	id := url.PathEscape(name)
+	version := string(rc.QueryArgs().Peek("version"))
 	d, err := collection.Get(id)
+	var warnings []string
 	switch {
 	case rc.IsPut():
-		if err = a.checkSave(rc, collection, name, d); err == nil {
+		if warnings, err = a.checkSave(rc, collection, name, d); err == nil {
 			d, err = collection.Save(id, version, rc.PostBody())
 		}
 	case err != nil:
@@ -58,31 +61,31 @@ func (a *API) serveStored(rc *fasthttp.RequestCtx) (*storedSLO, error) {
 		return nil, err
 	}
 	def, _ := decodeDefinition(d.Text) // the status reports an invalid document
-	return &storedSLO{Name: name, Tenant: d.Listed().Tenant, Version: d.Version, Definition: def}, nil
+	return &storedSLO{Name: name, Tenant: d.Listed().Tenant, Version: d.Version, Definition: def, Warnings: warnings}, nil
 }
 
 // checkSave validates the body of a request that replaces the current document, which is nil for a new SLO.
-func (a *API) checkSave(rc *fasthttp.RequestCtx, collection *rules.Collection, name string, current *rules.Document) error {
+func (a *API) checkSave(rc *fasthttp.RequestCtx, collection *rules.Collection, name string, current *rules.Document) (warnings []string, _ error) {
 	origin, err := collection.NextOrigin(url.PathEscape(name))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	access, err := a.o.Catalog.AccessOf(origin)
 	if err != nil {
-		return invalid(err)
+		return nil, invalid(err)
 	}
 	o, err := a.parseRequest(api.Context(context.Background(), rc), origin.Team, name, rc.PostBody())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := o.checkScope(access); err != nil {
-		return invalid(err)
+		return nil, invalid(err)
 	}
 	isNew := string(rc.QueryArgs().Peek("version")) == "0"
 	if isNew && current != nil || a.nameIsTaken(o.within(access), current) {
-		return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("an SLO named %q already exists; choose another name", name)}
+		return nil, &query.Error{Kind: query.Conflict, Err: fmt.Errorf("an SLO named %q already exists; choose another name", name)}
 	}
-	return nil
+	return o.Warnings(), nil
 }
 
 // parseRequest validates a definition, and charges the read of ctx for its expressions.
@@ -119,6 +122,7 @@ func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	}
 	now := a.o.Clock.Now()
 	status := a.status(ctx, o, nil, now)
+	status.Warnings = append(status.Warnings, o.Warnings()...)
 	a.setCoverage(ctx, &status, o, now)
 	return &status, nil
 }

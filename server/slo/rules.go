@@ -68,6 +68,25 @@ func (c *condition) factor(window time.Duration) float64 {
 	return math.Round(c.spent*float64(window)/float64(c.long)*1e9) / 1e9
 }
 
+// Warnings reports a valid objective for which a condition of the page alert can never hold. The error ratio is at most 1, so
+// the burn rate is at most the inverse of the budget.
+func (o *Objective) Warnings() []string {
+	const remedy = "; raise the target, shorten the window, or add your own alert on " + recordErrors + "5m"
+	prefix := fmt.Sprintf("with a target of %s%% over %s, ", number(o.Target), windowName(o.Window))
+	for i, c := range conditions() {
+		errorRatio := c.factor(o.Window) * o.budget()
+		if c.severity != Page || errorRatio >= 1 {
+			continue
+		}
+		if i == 0 {
+			return nil
+		}
+		delay := time.Duration(errorRatio * float64(c.long)).Round(time.Minute)
+		return []string{prefix + "even a total outage pages only after " + prommodel.Duration(delay).String() + remedy}
+	}
+	return []string{prefix + "even a total outage never pages" + remedy}
+}
+
 // windows are those of the conditions and the objective's own, ascending.
 func (o *Objective) windows() []time.Duration {
 	return []time.Duration{5 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour, 6 * time.Hour, 24 * time.Hour, 72 * time.Hour, o.Window}

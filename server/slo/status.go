@@ -33,7 +33,7 @@ type Status struct {
 	ErrorBudget Budget              `json:"error_budget"`
 	BurnRates   map[string]*float64 `json:"burn_rates"` // by window
 	Alerts      []AlertStatus       `json:"alerts"`
-	Warnings    []string            `json:"warnings,omitempty"` // about downsampled data or deltas in the window, or implausible events
+	Warnings    []string            `json:"warnings,omitempty"` // about downsampled data or deltas in the window, implausible events, or a low target
 	Infos       []string            `json:"infos,omitempty"`
 	// Unmatched lists the selectors that have matched no series for three days.
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
@@ -124,6 +124,9 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	}
 	if e.restricted {
 		s.hideDetails(errors.Is(e.err, errSuspended) || errors.Is(e.err, auth.ErrSuspended))
+	}
+	if e.err == nil {
+		s.Warnings = append(s.Warnings, e.Warnings()...)
 	}
 	return s
 }

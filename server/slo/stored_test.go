@@ -1,6 +1,8 @@
 package slo_test
 
 import (
+	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,16 +17,54 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-func TestConfiguredSLOSuspendsStoredOne(t *testing.T) {
-	f := newFixture(t)
+// openCatalog replaces the fixture's API with one that stores SLOs.
+func (f *fixture) openCatalog(t *testing.T) *rules.Catalog {
+	t.Helper()
 	m, err := rules.New(&rules.Options{Query: rules.EngineQuery(f.q, "rules"), Queryable: f.q.Queryable(), Appender: f.store, Clock: f.clk})
 	require.NoError(t, err)
-	defer m.Close()
+	t.Cleanup(func() { m.Close() })
 	catalog := rules.NewCatalog(m, rules.CatalogOptions{Store: hooktest.NewStore(), Kinds: []rules.Kind{slo.Kind()}})
 	catalog.SetDefaults(f.q.Parser(), rules.Defaults{Interval: time.Minute})
 	require.NoError(t, f.api.Close())
 	f.api, err = slo.NewAPI(f.q, &slo.Options{Clock: f.clk, Catalog: catalog})
 	require.NoError(t, err)
+	return catalog
+}
+
+func TestWarningAboutLowTarget(t *testing.T) {
+	for settings, want := range map[string]string{
+		`"target":94`:                 "",
+		`"target":90,"window":"7d"`:   "",
+		`"target":90`:                 "pages only after 3h36m",
+		`"target":99,"window":"366d"`: "pages only after 4h24m",
+		`"target":0.999`:              "never pages",
+	} {
+		t.Run(settings, func(t *testing.T) {
+			f := newFixture(t)
+			f.openCatalog(t).SetConfigured(nil)
+			definition := `{"good":"a","total":"b",` + settings + `}`
+			for _, r := range []struct{ method, uri string }{
+				{"GET", "/api/v1/slo_preview?definition=" + url.QueryEscape(definition)},
+				{"PUT", "/api/v1/slo/a"},
+				{"GET", "/api/v1/slo"},
+			} {
+				var rc fasthttp.RequestCtx
+				rc.Request.Header.SetMethod(r.method)
+				rc.Request.SetRequestURI(r.uri)
+				rc.Request.SetBodyString(definition)
+				require.True(t, f.api.Handle(&rc))
+				response := string(rc.Response.Body())
+				require.Equal(t, 200, rc.Response.StatusCode(), response)
+				require.Equal(t, want != "", strings.Contains(response, "warnings"), response)
+				require.Contains(t, response, want)
+			}
+		})
+	}
+}
+
+func TestConfiguredSLOSuspendsStoredOne(t *testing.T) {
+	f := newFixture(t)
+	catalog := f.openCatalog(t)
 	collection, err := catalog.For(&fasthttp.RequestCtx{}, slo.Kind().Name)
 	require.NoError(t, err)
 	_, err = collection.Save("a", "", []byte(`{"target":99,"good":"a","total":"b","labels":{"env":"prod"}}`))
