@@ -74,6 +74,12 @@ func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestam
 		return errSetBack
 	}
 	o := &t.scraper.o
+	if setback > maxSetback {
+		t.scraper.clockWarnings.Do(func() {
+			o.Logger.Warn("the clock was set back, so new scrapes overlap with earlier ones and rates will be wrong in this period; "+
+				"synchronize the clock, and ignore or delete the period", "start", time.UnixMilli(timestamp), "duration", setback)
+		})
+	}
 	if o.Cluster == nil {
 		return nil
 	}

@@ -2,6 +2,8 @@ package scraper
 
 import (
 	"context"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,15 +37,20 @@ func TestWrongTimestampsAreCorrected(t *testing.T) {
 }
 
 func TestScrapesAfterClockIsSetBack(t *testing.T) {
-	f, target := newTermFixture(t, nil), newTarget("a")
+	f := newTermFixture(t, nil)
+	target := newTarget("a")
+	var log strings.Builder
+	f.scraper.o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	f.scrape(target, "a")
 	f.now = f.now.Add(-17 * time.Second)
 	require.Empty(t, f.scrape(target, "a"))
 	require.ErrorIs(t, f.scraper.skips.last(target).err, errSetBack)
 	require.Equal(t, []string{"a"}, f.scrape(target, "a"))
+	require.NotContains(t, log.String(), "rates will be wrong")
 
 	f.now = f.now.Add(-10 * time.Minute)
 	require.Equal(t, []int64{f.now.UnixMilli()}, f.scrapeAt(target, func() {}, f.now, "a 1\n"))
+	require.Contains(t, log.String(), "rates will be wrong")
 }
 
 func TestNewOwnerWritesAfterPreviousOne(t *testing.T) {

@@ -107,6 +107,7 @@ type Scraper struct {
 	skipWarnings    rate.Sometimes
 	inheritWarnings rate.Sometimes
 	saveWarnings    rate.Sometimes
+	clockWarnings   rate.Sometimes
 	listings        singleflight.Group // see onLeader
 	providers       *providers.Factory
 	reachability    *reachability
@@ -161,6 +162,7 @@ func New(o Options) *Scraper {
 	s.writeWarnings.Interval = time.Minute
 	s.inheritWarnings.Interval = time.Minute
 	s.saveWarnings.Interval = time.Minute
+	s.clockWarnings.Interval = time.Minute
 	s.config.Store(&promconfig.Config{Digests: map[string]uint64{}})
 	s.endpoints.Store(&endpointIndex{})
 	s.memory = newMemoryBudget(o.MemoryBytes)
