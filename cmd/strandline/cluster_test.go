@@ -205,3 +205,11 @@ func TestStatusReportsDueSplit(t *testing.T) {
 		require.Equal(t, due, strings.Contains(out.String(), "a split is due: 8 shards are too few to balance the nodes, for which 32 are recommended"))
 	}
 }
+
+func TestRecoveryWarnsOfRunningNodes(t *testing.T) {
+	var live, offline strings.Builder
+	require.NoError(t, writeRecovery(&live, &cluster.QuorumRecovery{Lost: []string{"n2", "n3"}}, time.Time{}))
+	require.Contains(t, live.String(), "can acknowledge writes that will be lost")
+	writeSurvivor(&offline, &cluster.Survivor{})
+	require.Contains(t, offline.String(), "can acknowledge writes that will be lost")
+}

@@ -89,6 +89,7 @@ func recoverQuorum(cmd *cobra.Command, f *client.Client, yes bool) error {
 func writeRecovery(w io.Writer, p *cluster.QuorumRecovery, now time.Time) error {
 	if len(p.Lost) > 0 {
 		fmt.Fprintf(w, "These nodes are lost and will be removed permanently: %s\n", strings.Join(p.Lost, ", "))
+		fmt.Fprintln(w, "If one of them is only partitioned, stop it first. Otherwise, it can acknowledge writes that will be lost.")
 	}
 	if len(p.Groups) == 0 {
 		_, err := fmt.Fprintln(w, "An earlier recovery was interrupted and will be completed.")
@@ -154,5 +155,6 @@ func writeSurvivor(w io.Writer, s *cluster.Survivor) {
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\n", g.Group, g.Flushed, g.Last, g.Term, here, strings.Join(g.Members, " "))
 	}
 	_ = t.Flush() // as little as the lines above
+	fmt.Fprintln(w, "Stop all other nodes first. Otherwise, they can acknowledge writes that will be lost.")
 	fmt.Fprintln(w, "This bootstraps a new cluster from this directory only.", liveRecoveryHint)
 }
