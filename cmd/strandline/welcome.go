@@ -31,6 +31,8 @@ func welcomeText(c *config.Config, addr string) string {
 	next := "To monitor this host, run node_exporter and restart with --scrape localhost:9100."
 	if len(c.ScrapeTargets) > 0 || c.ScrapeConfig != "" || c.ConfigFile != "" {
 		next = "Open the web UI to check your scrape targets and graph their metrics."
+	} else if c.ClusterNode != "" { // The target localhost would be a different host after each takeover.
+		next = "Open the Cluster page of the web UI to check that all nodes have joined."
 	}
 	return fmt.Sprintf(`
 Strandline %s is ready. Press Ctrl-C to stop it.

@@ -17,6 +17,7 @@ func TestWelcome(t *testing.T) {
 		"https://metrics.example\n": {ExternalURL: "https://metrics.example"},
 		"/cmd/strandline/data\n":    {Data: "data"},
 		"restart with --scrape":     {},
+		"all nodes have joined":     {ClusterNode: "n1"},
 		"check your scrape targets": {ConfigFile: "prometheus.yml"},
 	} {
 		var out strings.Builder
