@@ -96,6 +96,9 @@ export function useStoredRules(changed: () => void): StoredRules {
       if (!s || !rule || nameOf(rule) !== shown.name || Object.entries(rule.labels ?? {}).some(([name, value]) => (shown.labels?.[name] ?? '') !== value)) return null
       return <>
         <p>{buttons(s, rule)}{s.group.rules.length > 1 && deleteGroup(s)}</p>
+        {mayStore && !s.readOnly && rule.webhook && shown.state === 'firing' && <p class="note">
+          If you pause or delete this rule while it is firing, its webhook receives no resolution. Close the alerts in the receiver.
+        </p>}
         <p class="note">
           {s.team !== '' && `Owned by team ${session.teamName(s.team)}. `}{s.author && `Last saved by ${s.author}. `}{s.scope && <>Reads only <code>{s.scope}</code>. </>}
           {s.readOnly && 'You cannot change it, because it reads series outside your scope.'}
