@@ -71,6 +71,7 @@ type aggregates struct {
 	first, last float64           // the first and the last raw value, or NaN if unknown
 	histograms  []histogramWindow // one per window, or nil for floats
 	isGauge     bool              // the histograms are gauges
+	thorough    bool              // connect allows more resets, and searches further
 }
 
 // window describes the samples of 5 minutes or of an hour. For histograms, it has only the times and the count.

@@ -4,6 +4,11 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"strings"
+
+	common "github.com/prometheus/common/model"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // This file reproduces the counter aggregate, which Thanos stores for every series. The resets of a window divide its
@@ -17,13 +22,27 @@ const (
 	// resetSpacing, in milliseconds, allows more in a window whose minimum is at most half of its maximum.
 	resetSpacing = 90_000
 	maxRamps     = hour/resetSpacing + 1
+	// thoroughResetSpacing replaces resetSpacing for aggregates.thorough.
+	thoroughResetSpacing = 30_000
+	// restartRatio is the maximum ratio of a window's minimum to its maximum that can cause a thorough search.
+	restartRatio = 0.75
 )
 
 // These constants limit the search for the last value of a window, which is ambiguous if the next one has resets too.
 const (
 	searchWindows = 4
 	searchTries   = 100
+	// The same limits for aggregates.thorough.
+	thoroughWindows = 16
+	thoroughTries   = 500
 )
+
+// hasCounterName reports whether a series is named like a counter. The aggregates cannot distinguish a crash loop from
+// a noisy gauge, so the name decides whether an exact increase is worth more CPU time and disk space.
+func hasCounterName(key []byte) bool {
+	name := string(model.KeyValue(key, common.MetricNameLabel))
+	return slices.ContainsFunc([]string{"_total", "_count", "_sum", "_bucket"}, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
+}
 
 // ramp is a sequence of samples that never decreases. A ramp of one sample has the value to.
 type ramp struct {
@@ -41,13 +60,18 @@ func (a *aggregates) connect() {
 			w.increase = w.max - w.min
 		}
 		w.previous = previous
-		s := search{chunk: a, end: min(i+searchWindows, len(a.windows)), tries: searchTries}
+		s := a.newSearch(i)
 		w.last, _ = s.selectLast(i, previous)
 		previous = w.last
 		if math.IsNaN(previous) && i+1 < len(a.windows) {
 			previous = w.clamp(a.windows[i+1].lowestPrevious())
 		}
 	}
+}
+
+// missesRestart reports whether connect has failed for a window whose values vary enough for a restart.
+func (a *aggregates) missesRestart() bool {
+	return slices.ContainsFunc(a.windows, func(w window) bool { return math.IsNaN(w.last) && w.min <= restartRatio*w.max })
 }
 
 // correctRounding prevents the rounding error of a computed last value from causing a reset at a switch of replicas.
@@ -79,16 +103,35 @@ type search struct {
 	tries int // remaining
 }
 
+// newSearch returns the search for window i. A thorough one also covers the following windows with few resets,
+// because each of them passes a wrong last value on to the next.
+func (a *aggregates) newSearch(i int) search {
+	s := search{chunk: a, end: min(i+searchWindows, len(a.windows)), tries: searchTries}
+	for a.thorough && s.end < min(i+thoroughWindows, len(a.windows)) {
+		if w := &a.windows[s.end-1]; w.increase > fewResets*w.max {
+			break
+		}
+		s.end++
+		s.tries = thoroughTries
+	}
+	return s
+}
+
 // selectLast returns the last value of window i with which the most windows can be reproduced, and the index of the
 // first one that cannot. The value is NaN if that is i.
 func (s *search) selectLast(i int, previous float64) (best float64, reached int) {
 	w := &s.chunk.windows[i]
-	if previous <= w.min && w.near(previous+w.increase, w.max) && (w.min != 0 || w.max == 0) {
+	endsLower := i+1 == len(s.chunk.windows) && s.chunk.last < w.max
+	if !endsLower && previous <= w.min && w.near(previous+w.increase, w.max) && (w.min != 0 || w.max == 0) {
 		return w.max, s.reach(i+1, w.max) // Only a reset to zero can leave no trace in the increase.
 	}
 	best = math.NaN()
 	reached = i
-	lasts := s.chunk.possibleLasts(i, previous)
+	likely := s.chunk.possibleLasts(i, previous)
+	lasts := likely[:]
+	if s.chunk.thorough {
+		lasts = s.appendChainedLasts(lasts, i)
+	}
 	for k, last := range lasts {
 		if reached == s.end || s.tries <= 0 {
 			break
@@ -106,6 +149,20 @@ func (s *search) selectLast(i int, previous float64) (best float64, reached int)
 		}
 	}
 	return best, reached
+}
+
+// appendChainedLasts appends the last values of window i that follow if each of the next windows has one reset,
+// up to a window that has none or to the end of the chunk.
+func (s *search) appendChainedLasts(lasts []float64, i int) []float64 {
+	sum := 0.0
+	for k := i + 1; k < s.end; k++ {
+		sum += s.chunk.windows[k].lowestPrevious()
+		lasts = append(lasts, sum)
+	}
+	if s.end == len(s.chunk.windows) {
+		lasts = append(lasts, sum+s.chunk.last)
+	}
+	return lasts
 }
 
 // reach returns the index of the first window from i on that cannot be reproduced.
@@ -207,6 +264,9 @@ func (w *window) divide(buffer []ramp, first, total, last float64) []ramp {
 }
 
 func (w *window) maxResets() float64 {
+	if w.chunk.thorough {
+		return float64(max(fewResets, (w.maxT-w.minT)/thoroughResetSpacing))
+	}
 	if w.min > w.max/2 {
 		return fewResets
 	}

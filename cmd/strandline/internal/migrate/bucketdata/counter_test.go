@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/bucketdata/buckettest"
@@ -119,6 +120,47 @@ func TestReplicasWithOutages(t *testing.T) {
 				}
 				require.InDelta(t, increaseOf(complete), increaseOf(keptSamples(summaries...)), tolerance, "increase")
 			})
+		}
+	}
+}
+
+// crashLoop returns a day of a counter that restarts at a value after about uptime scrapes, and then misses downtime scrapes.
+func crashLoop(seed uint64, start float64, uptime, downtime int) (samples []buckettest.Sample) {
+	random := rand.New(rand.NewPCG(seed, 1))
+	for at := epoch + 1000; at < epoch+24*hour; at += int64(downtime) * scrapeInterval {
+		v := start
+		for range uptime/2 + 1 + random.IntN(uptime) {
+			v += float64(random.IntN(30))
+			samples = append(samples, buckettest.Sample{T: at, V: v})
+			at += scrapeInterval
+		}
+	}
+	return slices.DeleteFunc(samples, func(s buckettest.Sample) bool { return s.T >= epoch+24*hour })
+}
+
+func TestCrashLoopsKeepTheirIncrease(t *testing.T) {
+	for name, samples := range map[string][]buckettest.Sample{
+		"every 45 seconds": crashLoop(0, 0, 3, 0),
+		"with a backoff":   crashLoop(0, 100, 3, 20),
+		"every 5 minutes":  crashLoop(1, 100, 20, 0),
+	} {
+		for _, resolution := range []int64{fiveMinutes, hour} {
+			t.Run(fmt.Sprintf("%s/%dm", name, resolution/minute), func(t *testing.T) {
+				series := buckettest.Series{Labels: labels.FromStrings("__name__", "m_total"), Samples: samples}
+				all := readBlocks(t, Options{}, withSeries(describedBlock("A", 0, 24, resolution, nil), series))
+				kept := keptSamples(all[series.Labels.String()].summaries...)
+				require.InEpsilon(t, increaseOf(samples), increaseOf(kept), 1e-9)
+			})
+		}
+	}
+}
+
+func TestIncreaseIsExactUnlessMarkedAsGauge(t *testing.T) {
+	for seed := range uint64(10) {
+		samples := crashLoop(seed, 0, 30, 0)
+		summaries := summariesOf(t, fiveMinutes, samples)
+		if !slices.ContainsFunc(summaries, func(s model.Summary) bool { return s.Gauge }) {
+			require.InEpsilon(t, increaseOf(samples), increaseOf(keptSamples(summaries...)), 1e-9, "seed %d", seed)
 		}
 	}
 }

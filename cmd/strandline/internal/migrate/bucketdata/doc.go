@@ -22,9 +22,9 @@
 // Thanos stores five aggregates per window, and selects one by the query's function (aggregate.go).
 // Strandline stores one series for all functions. Each window is therefore expanded to samples that have
 // its count, sum, extremes and counter increase (expand.go, counter.go), which are then reduced to one
-// model.Summary per half hour (summary.go). Metric names have no effect. If the increase cannot be reproduced,
-// the summary is marked as a gauge, and rates over it have a warning. Native histograms become up to two samples
-// per window, with a mark that queries report (histogram.go).
+// model.Summary per half hour (summary.go). A series that is named like a counter may keep more resets.
+// If the increase cannot be reproduced, the summary is marked as a gauge, and rates over it have a warning.
+// Native histograms become up to two samples per window, with a mark that queries report (histogram.go).
 //
 // # Single blocks
 //

@@ -84,7 +84,7 @@ func (r *seriesReader) readSeries(members []member) error {
 
 // readMember appends the raw samples of a member in the step to raw, and returns the downsampled ones.
 func (r *seriesReader) readMember(m member, raw *model.Columns) downsampled {
-	d := downsampled{resolution: m.block.resolution}
+	d := downsampled{resolution: m.block.resolution, isCounter: hasCounterName(m.key)}
 	deleted, err := m.block.tombstones.Get(m.ref)
 	if err != nil {
 		r.corruption.add(m.block.block, err)

@@ -16,6 +16,7 @@ const coarserFactor = 2
 // downsampled is the data of one series in one downsampled block, in time order.
 type downsampled struct {
 	resolution int64
+	isCounter  bool // see hasCounterName
 	windows    []*window
 }
 
@@ -42,7 +43,12 @@ func (d *downsampled) addChunk(data []byte, s *step) error {
 		}
 		d.windows = append(d.windows, w)
 	}
-	if a.histograms == nil {
+	if a.histograms != nil {
+		return nil
+	}
+	a.connect()
+	if d.isCounter && a.missesRestart() {
+		a.thorough = true
 		a.connect()
 	}
 	return nil
