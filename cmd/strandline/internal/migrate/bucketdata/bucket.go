@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -50,6 +51,20 @@ type Bucket struct {
 type counts struct {
 	merged     int // external labels have made different series equal
 	histograms int // series with downsampled native histograms
+	inexact    int // half hours of counters whose increase was not reproduced
+	infinite   int // half hours whose estimates are stored as raw samples
+
+	inexactExample, infiniteExample string // the first series of each case
+}
+
+// recordExample makes a series the example of the cases that have first occurred in it.
+func (c *counts) recordExample(key []byte) {
+	if c.inexact > 0 && c.inexactExample == "" {
+		c.inexactExample = model.KeyLabels(key).String()
+	}
+	if c.infinite > 0 && c.infiniteExample == "" {
+		c.infiniteExample = model.KeyLabels(key).String()
+	}
 }
 
 // Open plans the import of the blocks in a store. They are downloaded to os.TempDir as parts are read.
@@ -115,7 +130,16 @@ func (b *Bucket) Notes() []string {
 	}
 	if b.counts.histograms > 0 {
 		notes = append(notes, "downsampled native histograms have a resolution of 5 minutes or of an hour; "+
-			"query them with ranges of at least twice that length; after a counter reset, their increase is an estimate, which can be too high in 1h blocks")
+			"query them with ranges of at least twice that length; after a counter reset, their increase is an estimate, "+
+			"which can be far too high in 1h blocks, because Thanos has not stored the exact one")
+	}
+	if n := b.counts.inexact; n > 0 {
+		notes = append(notes, fmt.Sprintf("in %s of series that are named like counters, such as %.300s, the resets could not be reproduced, "+
+			"so rate and increase can be far from the results of Thanos", english.Plural(n, "downsampled half hour", ""), b.counts.inexactExample))
+	}
+	if n := b.counts.infinite; n > 0 {
+		notes = append(notes, fmt.Sprintf("in %s with infinite or extremely large values, such as in %.300s, "+
+			"estimates are stored as raw samples, so queries do not annotate them", english.Plural(n, "downsampled half hour", ""), b.counts.infiniteExample))
 	}
 	return notes
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -332,4 +333,21 @@ func TestHasBlocks(t *testing.T) {
 	for _, sub := range []string{"thanos", "thanos/upload", "thanos/upload/A"} {
 		require.True(t, HasBlocks(filepath.Join(dir, sub)), sub)
 	}
+}
+
+func TestNotesOfDownsampledFloats(t *testing.T) {
+	notesOf := func(name string, value func(int) float64) string {
+		series := buckettest.Series{Labels: labels.FromStrings("__name__", name), Samples: buckettest.Samples(epoch, epoch+hour, scrapeInterval, value)}
+		dir := t.TempDir()
+		buckettest.Write(t, dir, withSeries(describedBlock("A", 0, 1, fiveMinutes, nil), series))
+		b := openDir(t, dir, Options{})
+		_, err := readParts(t, b.Parts())
+		require.NoError(t, err)
+		return strings.Join(b.Notes(), "\n")
+	}
+	alternating := func(i int) float64 { return float64(100 + i%2) }
+	require.Empty(t, notesOf("m", alternating))
+	require.Empty(t, notesOf("m_total", func(i int) float64 { return float64(i % 50) }))
+	require.Regexp(t, `in 2 downsampled half hours .*"m_total".* resets could not be reproduced`, notesOf("m_total", alternating))
+	require.Regexp(t, `in 1 downsampled half hour with infinite .*"m".* do not annotate`, notesOf("m", func(i int) float64 { return 1 / float64(i) }))
 }

@@ -78,6 +78,7 @@ func (r *seriesReader) readSeries(members []member) error {
 	var summaries []model.Exemplar
 	if len(sources) > 0 {
 		summaries = r.addDownsampled(merged, sources)
+		r.counts.recordExample(members[0].key)
 	}
 	return r.emitSeries(members[0].key, merged, summaries)
 }

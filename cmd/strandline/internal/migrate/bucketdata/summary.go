@@ -77,8 +77,8 @@ func (r *seriesReader) addDownsampled(raw *model.Columns, sources []downsampled)
 		}
 		middle := ofHour[0].hour() + model.DownsampleInterval
 		half := sort.Search(len(r.samples), func(i int) bool { return r.samples[i].t >= middle })
-		summaries = r.appendHalfHour(summaries, raw, r.samples[:half])
-		summaries = r.appendHalfHour(summaries, raw, r.samples[half:])
+		summaries = r.appendHalfHour(summaries, raw, r.samples[:half], sources[0].isCounter)
+		summaries = r.appendHalfHour(summaries, raw, r.samples[half:], sources[0].isCounter)
 	}
 	sortColumns(raw)
 	return summaries
@@ -105,7 +105,7 @@ func replaceRaw(raw *model.Columns, windows []*window) []*window {
 }
 
 // appendHalfHour appends the summary of samples to dst, or the samples to raw if no summary can contain them.
-func (r *seriesReader) appendHalfHour(dst []model.Exemplar, raw *model.Columns, samples []sample) []model.Exemplar {
+func (r *seriesReader) appendHalfHour(dst []model.Exemplar, raw *model.Columns, samples []sample, isCounter bool) []model.Exemplar {
 	if len(samples) == 0 {
 		return dst
 	}
@@ -113,10 +113,14 @@ func (r *seriesReader) appendHalfHour(dst []model.Exemplar, raw *model.Columns, 
 	if start > r.options.MaxT || start+model.DownsampleInterval <= r.options.MinT {
 		return dst
 	}
+	if isCounter && slices.ContainsFunc(samples, func(s sample) bool { return s.gauge }) {
+		r.counts.inexact++
+	}
 	summarize(&r.summary, samples, r.step.before)
 	if !slices.ContainsFunc(r.summary.V, isSpecial) {
 		return append(dst, r.summary.Exemplar())
 	}
+	r.counts.infinite++
 	for _, s := range samples {
 		appendFloat(raw, s.t, 0, s.v)
 	}
