@@ -191,7 +191,7 @@ func TestReadingDownsampledData(t *testing.T) {
 		t.Errorf("raw data has the annotations %q", infos)
 	}
 	h.downsample(24 * time.Hour)
-	const info = "PromQL info: downsampled data: samples before 2025-08-19T00:00:00Z have a resolution of 30m, and values in between are estimated"
+	const info = "PromQL info: downsampled data: samples before 2025-08-19T00:00:00Z have a resolution of 30m (1h if imported from 1h Thanos blocks), and values in between are estimated"
 	for name, e := range engines {
 		for _, c := range []struct{ expr, warning string }{
 			{"up", ""}, {"up", ""}, {"last_over_time(load[5m])", ""}, {"rate(requests_total[5m])", ""}, {"rate(load[1h])", "the result of rate"},

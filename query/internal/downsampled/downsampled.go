@@ -99,7 +99,8 @@ func (s *Summary) Annotate(notes annotations.Annotations) annotations.Annotation
 	if s == nil {
 		return notes
 	}
-	notes.Add(fmt.Errorf("%w: %w: samples before %s have a resolution of %s, and values in between are estimated", annotations.PromQLInfo, ErrNote,
+	notes.Add(fmt.Errorf("%w: %w: samples before %s have a resolution of %s (1h if imported from 1h Thanos blocks), "+
+		"and values in between are estimated", annotations.PromQLInfo, ErrNote,
 		time.UnixMilli(s.Before).UTC().Format(time.RFC3339), commonmodel.Duration(model.DownsampleInterval*time.Millisecond)))
 	for _, text := range s.warnings {
 		notes.Add(fmt.Errorf("%w: %w: %s", annotations.PromQLWarning, ErrNote, text))
