@@ -22,6 +22,8 @@ type copyReport struct {
 // writeNotes prints everything that the destination does not have in the same form as the source.
 func (r *copyReport) writeNotes(w io.Writer) {
 	noteCount(w, r.Overlapping, "samples are skipped and not verified, because the destination has its own samples of their series at that time")
+	noteCount(w, r.Interleaved, "samples are added between the destination's own, because those are too sparse to prove an overlap; "+
+		"sum_over_time counts both, unless --end or --match excludes them")
 	noteCount(w, r.Differences.Samples[samplediff.Value], "samples have another value at the destination; if it rounds values, set --tolerance; "+
 		"if it has scraped or recorded them itself, set --accept-existing")
 	noteCount(w, r.Estimates, "samples are estimates for downsampled data, which the destination cannot distinguish from real samples")

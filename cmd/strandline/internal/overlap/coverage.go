@@ -17,6 +17,7 @@ const Margin = 2 * maxInterval
 // A sample is the destination's own if the source has none with its timestamp. Samples that arrived through remote
 // write or an earlier import have the timestamps of the source, so sending them again stores nothing twice.
 type Coverage struct {
+	source      []int64 // sorted timestamps in the source
 	stored      []int64 // sorted timestamps in the destination
 	own         []bool  // for each of stored
 	first, last int64   // oldest and newest timestamp of the source
@@ -25,7 +26,7 @@ type Coverage struct {
 // NewCoverage compares the sorted timestamps of a series in the source, of which there must be at least one, with those
 // in the destination. imported reports whether a timestamp is in a period that this import has already filled, and may be nil.
 func NewCoverage(source, stored []int64, imported func(int64) bool) *Coverage {
-	c := &Coverage{stored: stored, own: make([]bool, len(stored)), first: source[0], last: source[len(source)-1]}
+	c := &Coverage{source: source, stored: stored, own: make([]bool, len(stored)), first: source[0], last: source[len(source)-1]}
 	for i, t := range stored {
 		_, inSource := slices.BinarySearch(source, t)
 		c.own[i] = !inSource && (imported == nil || !imported(t))
@@ -58,6 +59,32 @@ func (c *Coverage) Covers(t int64) bool {
 	// The destination's next scrape is still to come. A sample that is older than all samples of the source is no
 	// evidence for that, because it can be the end of an earlier import.
 	return newest > c.first && isRegular(t-newest, c.distance(next-1)) && c.own[next-1] && c.own[next-2]
+}
+
+// Interleaved returns the timestamps of the source that are new and not covered, although the destination has its own
+// sample in the preceding scrape interval. Such samples are too few or too far apart to prove an overlap.
+func (c *Coverage) Interleaved() (times []int64) {
+	for k, own := range c.stored {
+		if !c.own[k] || own < c.first || own > c.last {
+			continue
+		}
+		i, _ := slices.BinarySearch(c.source, own)
+		_, exists := slices.BinarySearch(c.stored, c.source[i])
+		if !exists && !c.Covers(c.source[i-1]) && !c.Covers(c.source[i]) && !c.followsGap(i) {
+			times = append(times, c.source[i])
+		}
+	}
+	return slices.Compact(times)
+}
+
+// followsGap reports whether the source has missed a scrape before source[i], which must not be its first sample.
+func (c *Coverage) followsGap(i int) bool {
+	for _, k := range []int{i - 1, i + 1} {
+		if 0 < k && k < len(c.source) && !isRegular(c.source[i]-c.source[i-1], c.source[k]-c.source[k-1]) {
+			return true
+		}
+	}
+	return false
 }
 
 // areConsecutiveScrapes reports whether the destination has scraped stored[i-1] and stored[i], and missed nothing between them.

@@ -49,3 +49,16 @@ func TestCoverage(t *testing.T) {
 		require.Equal(t, c.covered, covered, "overlapping timestamps: %s", name)
 	}
 }
+
+func TestInterleaved(t *testing.T) {
+	for name, c := range map[string]struct{ source, stored, want []int64 }{
+		"long interval":        {every(900, 0, 9000), every(900, 100, 9000), every(900, 900, 9000)},
+		"two scrapes":          {every(15, 0, 900), every(15, 37, 52), every(15, 45, 60)},
+		"remote write":         {every(900, 0, 9000), every(900, 1800, 9000), nil},
+		"detected overlap":     {every(15, 0, 900), every(15, 157, 292), nil},
+		"outage of the source": {slices.Concat(every(15, 0, 90), every(15, 300, 400)), every(15, 97, 292), nil},
+		"continuation":         {every(900, 0, 9000), every(900, 9100, 18000), nil},
+	} {
+		require.Equal(t, c.want, NewCoverage(c.source, c.stored, nil).Interleaved(), name)
+	}
+}

@@ -25,7 +25,7 @@ func (p *Pipeline) Findings(ctx context.Context) (findings []Finding) {
 	}
 	findings = append(findings, p.bounds.findings()...)
 	if p.overlap != nil {
-		findings = append(findings, p.overlap.finding())
+		findings = append(findings, p.overlap.findings()...)
 	}
 	if p.conflicts != nil {
 		findings = append(findings, p.conflicts.findings(ctx)...)
@@ -45,6 +45,18 @@ func (c *boundConverter) findings() (findings []Finding) {
 	add(c.split, `in %s le or quantile has values like "1", but the destination has "1.0", so the series are split; set --le-format=auto`)
 	add(c.undecided, `in %s le or quantile has values like "1", which scraping stores as "1.0"; `+
 		`if the destination will scrape these metrics, import them with --le-format=float`)
+	return findings
+}
+
+func (f *overlapFilter) findings() (findings []Finding) {
+	if f.samples > 0 || f.interleaved == 0 {
+		findings = append(findings, f.finding())
+	}
+	if f.interleaved > 0 {
+		text := fmt.Sprintf("the import adds %s between the destination's own, such as in %.300s, because those are too sparse to prove an overlap; "+
+			"sum_over_time counts both, unless --end or --match excludes them", english.Plural(f.interleaved, "sample", ""), f.example)
+		findings = append(findings, Finding{Topic: "Possible overlap", Text: text})
+	}
 	return findings
 }
 

@@ -29,6 +29,9 @@ type overlapFilter struct {
 
 	samples, series int  // that overlap
 	period          span // of these samples
+
+	interleaved int    // samples; see overlap.Coverage.Interleaved
+	example     string // a series with such samples
 }
 
 // seriesProgress is the result of the earlier lookups of a series. Without it, out-of-order samples would appear to
@@ -179,6 +182,10 @@ func (f *overlapFilter) compare(hash uint64, l *lookup) {
 	}
 	slices.Sort(l.stored)
 	l.coverage = overlap.NewCoverage(l.source, slices.Compact(l.stored), progress.imported.contains)
+	if n := len(l.coverage.Interleaved()); n > 0 {
+		f.interleaved += n
+		f.example = model.KeyLabels(l.key).String()
+	}
 	for _, t := range l.source {
 		covered := l.coverage.Covers(t)
 		if covered {

@@ -40,6 +40,7 @@ type CopyOptions struct {
 type CopyResult struct {
 	Tally
 	Unsent      int                // samples that the destination lacked before the copy
+	Interleaved int                // those of them that may overlap; see overlap.Coverage.Interleaved
 	Responses   remotewrite.Result // of the destination
 	Differences Differences        // that remain after the copy
 }

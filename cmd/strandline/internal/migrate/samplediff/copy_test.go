@@ -236,3 +236,9 @@ func TestCopyReturnsTheErrorOfARequest(t *testing.T) {
 		require.ErrorIs(t, err, io.ErrClosedPipe)
 	}
 }
+
+func TestCopyCountsSamplesBetweenSparseScrapes(t *testing.T) {
+	from := newFake(map[string][]sample{keyOf("m"): {{t: 0}, {t: hour}, {t: 2 * hour}}})
+	to := newFake(map[string][]sample{keyOf("m"): {{t: minute}, {t: hour + minute}}})
+	require.Equal(t, 2, mustCopy(t, copyOptions(from, to, Exact)).Interleaved)
+}

@@ -69,6 +69,8 @@ type plan struct {
 	overlaps  []finding // the samples in Tally.Overlapping
 	skipped   sampleSet // of overlaps
 	absent    sampleSet // of overlaps and missing
+
+	interleaved int // as in CopyResult
 }
 
 // limitOverlap makes the verification of a part excuse the samples that were skipped, and no others.
@@ -164,7 +166,7 @@ type seriesPair struct {
 // findMissing returns the wanted samples that the destination lacks, except in the periods in which it has its own.
 func (p *plan) findMissing(s seriesPair, want []sample, t tolerance) []sample {
 	pairs := match(want, within(s.stored, p.period), t)
-	missing, skipped := s.separateOverlap(pairs)
+	missing, skipped := p.separateOverlap(s, pairs)
 	p.overlaps = appendFinding(p.overlaps, Missing, s.key, skipped)
 	isOwn := len(pairs.conflicts) > 0 && p.o.IsOwn != nil && p.o.IsOwn(model.LabelsOf(s.key))
 	var accepted, different []conflict
@@ -187,7 +189,7 @@ func (p *plan) findMissing(s seriesPair, want []sample, t tolerance) []sample {
 
 // separateOverlap divides the missing samples of a pairing into those to send and those to skip. In addition to the
 // overlap, it skips what only Strandline can merge: estimates among raw samples, and replicas of a deduplicated series.
-func (s seriesPair) separateOverlap(pairs pairing) (missing, skipped []sample) {
+func (p *plan) separateOverlap(s seriesPair, pairs pairing) (missing, skipped []sample) {
 	if len(pairs.missing) == 0 || len(s.stored)+len(s.deduplicated) == 0 {
 		return pairs.missing, nil
 	}
@@ -206,6 +208,9 @@ func (s seriesPair) separateOverlap(pairs pairing) (missing, skipped []sample) {
 		} else {
 			missing = append(missing, x)
 		}
+	}
+	for _, t := range coverage.Interleaved() {
+		p.interleaved += len(within(missing, model.TimeRange{MinT: t, MaxT: t}))
 	}
 	return missing, skipped
 }

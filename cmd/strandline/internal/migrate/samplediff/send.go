@@ -18,6 +18,7 @@ func (c *copier) send(p *plan) error {
 	for _, u := range p.unsent {
 		c.result.Unsent += len(u.samples)
 	}
+	c.result.Interleaved += p.interleaved
 	if c.Sender == nil || len(p.unsent) == 0 {
 		return nil
 	}
