@@ -160,6 +160,16 @@ func TestOwnLabelThatEqualsAnExternalLabel(t *testing.T) {
 	require.Contains(t, mustImport(t, "--from", source.url, "--server", startForImport(t).url, "--external-labels=keep"), "60 samples stored")
 }
 
+func TestImportReportsSeriesThatAnExternalLabelMerges(t *testing.T) {
+	source, first := startForImport(t, "--external-labels=region=eu"), twoHoursAgo()
+	args := []string{"--from", source.url, "--server", startForImport(t).url, "--dry-run", "--external-labels"}
+	source.postLines(scrapeLine(`"__name__":"m","region":"eu"`, first, 3), scrapeLine(`"__name__":"other"`, first, 3))
+	require.NotContains(t, mustImport(t, append(args, "keep")...), "are merged")
+	source.postLines(scrapeLine(`"__name__":"m"`, first, 3))
+	require.Contains(t, mustImport(t, append(args, "keep")...), `are merged, such as {__name__="m", region="eu"}`)
+	require.NotContains(t, mustImport(t, append(args, "drop")...), "are merged")
+}
+
 func TestImportChecksOverlapsWithReadToken(t *testing.T) {
 	p, tokens := startWithTokens(t, "")
 	first := twoHoursAgo()

@@ -62,6 +62,7 @@ type Server struct {
 	countErr     error    // why a window could not be verified with a query
 	estimated    bool     // the last query read downsampled data
 	lossy        bool     // such data was read as plain samples
+	merged       string   // a series that the server has both with and without an external label that is kept
 
 	strandline    bool // the server is a Strandline server
 	withoutStarts bool // it is an earlier release, which sent samples without start timestamps

@@ -95,6 +95,9 @@ func (s *Server) byOrigin(read reader, name string) reader {
 			return read(ctx, match, minT, maxT, emitOthers)
 		}
 		others := append(slices.Clone(match), labels.MustNewMatcher(labels.MatchNotEqual, name, value))
+		if !isDropped {
+			emitOthers, emit = s.detectMerge(emit)
+		}
 		return readAll([]bool{false, true}, func(isStored bool) error {
 			if isStored {
 				return read(ctx, storing, minT, maxT, emit)
@@ -102,6 +105,26 @@ func (s *Server) byOrigin(read reader, name string) reader {
 			return read(ctx, others, minT, maxT, emitOthers)
 		})
 	}
+}
+
+// detectMerge wraps emit for two consecutive reads, and sets s.merged if both return the same series.
+func (s *Server) detectMerge(emit func(*model.Batch) error) (first, second func(*model.Batch) error) {
+	seen := map[uint64]bool{}
+	first = func(b *model.Batch) error {
+		for _, x := range b.Series {
+			seen[model.HashKey(x.Key)] = true
+		}
+		return emit(b)
+	}
+	second = func(b *model.Batch) error {
+		for _, x := range b.Series {
+			if s.merged == "" && seen[model.HashKey(x.Key)] && model.CheckKey(x.Key) == nil {
+				s.merged = model.KeyLabels(x.Key).String()
+			}
+		}
+		return emit(b)
+	}
+	return first, second
 }
 
 // withoutLabel returns a function that removes a label with a value from the series, and passes them to emit.

@@ -111,6 +111,10 @@ func (s *Server) Notes() (notes []string) {
 	if s.countErr != nil {
 		notes = append(notes, fmt.Sprintf("the source could not count some time ranges, so they were verified only by reading them twice: %v", s.countErr))
 	}
+	if s.merged != "" {
+		notes = append(notes, fmt.Sprintf("series that differ only in an external label are merged, such as %.300s, "+
+			"so their samples with equal timestamps overwrite each other; --external-labels=drop keeps them separate", s.merged))
+	}
 	if s.withoutStarts {
 		notes = append(notes, "the source is an earlier release, which sent no start timestamps; to copy them, upgrade it and import again")
 	}

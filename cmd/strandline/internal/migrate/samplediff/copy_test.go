@@ -242,3 +242,10 @@ func TestCopyCountsSamplesBetweenSparseScrapes(t *testing.T) {
 	to := newFake(map[string][]sample{keyOf("m"): {{t: minute}, {t: hour + minute}}})
 	require.Equal(t, 2, mustCopy(t, copyOptions(from, to, Exact)).Interleaved)
 }
+
+func TestCopyVerifiesBothValuesOfMergedSeries(t *testing.T) {
+	from := newFake(map[string][]sample{keyOf("m"): {{t: 1, v: 1}, {t: 1, v: 5}}})
+	to := newFake(nil)
+	to.store = func(key string, s sample) (string, sample) { return key, sample{t: s.t, v: 1} }
+	require.Equal(t, map[Kind]int{Value: 1}, mustCopy(t, copyOptions(from, to, Exact)).Differences.Samples)
+}

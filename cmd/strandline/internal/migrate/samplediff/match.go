@@ -24,6 +24,7 @@ type tolerance struct {
 	totalsOnly         bool // histograms are compared by their count and sum
 	countsOnly         bool // a histogram equals a float that is its count
 	deltasDiffer       bool // a delta equals only a delta
+	everyValue         bool // each of several wanted values at one timestamp needs a counterpart
 }
 
 // toleranceFor returns the tolerance for comparing a series between two servers.
@@ -111,7 +112,7 @@ type pairing struct {
 }
 
 // match pairs two sorted series. VictoriaMetrics can have several values at one timestamp, of which an import keeps
-// one, so a timestamp is equal if any of its values is. The result can share the memory of want.
+// one, so by default a timestamp is equal if any of its values is. The result can share the memory of want.
 func match(want, got []sample, t tolerance) (p pairing) {
 	if len(got) == 0 {
 		return pairing{missing: want}
@@ -127,6 +128,8 @@ func match(want, got []sample, t tolerance) (p pairing) {
 			p.missing = append(p.missing, a...)
 		case len(a) == 0:
 			p.extra = append(p.extra, b...)
+		case t.everyValue && len(a) > 1:
+			p.matchEach(a, b, t)
 		case t.anyEqual(a, b):
 			p.equal++
 		default:
@@ -136,6 +139,17 @@ func match(want, got []sample, t tolerance) (p pairing) {
 	p.missing = append(p.missing, want...)
 	p.extra = append(p.extra, got...)
 	return p
+}
+
+// matchEach pairs each wanted value of one timestamp separately.
+func (p *pairing) matchEach(want, got []sample, t tolerance) {
+	for i := range want {
+		if t.anyEqual(want[i:i+1], got) {
+			p.equal++
+		} else {
+			p.conflicts = append(p.conflicts, conflict{want[i], got[0]})
+		}
+	}
 }
 
 // leading returns the first samples, as long as they have the timestamp t.

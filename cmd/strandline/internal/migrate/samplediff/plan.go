@@ -92,6 +92,7 @@ func (p *plan) addSeries(key string, source, destination *window) {
 	samples := within(s.samples, p.period)
 	p.Samples += len(samples)
 	t := toleranceFor(p.o.Tolerance, Exact, p.fidelity, s.samples)
+	t.everyValue = true // External labels and the format of le can merge two series of the source.
 	var converted []sample
 	if p.fidelity == VictoriaMetrics {
 		samples, converted = p.splitForVictoriaMetrics(samples)
