@@ -262,3 +262,17 @@ func TestCopyAndCompareDivideALargeMetric(t *testing.T) {
 	require.Contains(t, tool(t, "copy", "--server", source, "--to", destination+"/api/v1/write"), "900000 of 900000 verified")
 	require.Contains(t, tool(t, "compare", "--samples", "--server", destination, "--with", source), "900000 samples match")
 }
+
+func TestCopyAndImportFollowTheBucketFormatOfEachJob(t *testing.T) {
+	destination, first := startForImport(t), twoHoursAgo()
+	buckets := func(pushed, scraped string, n int) string {
+		const metric = `"__name__":"h_bucket","job":%q,"le":%q`
+		return scrapeLine(fmt.Sprintf(metric, "pushed", pushed), first, n) + scrapeLine(fmt.Sprintf(metric, "scraped", scraped), first, n)
+	}
+	const pushed, scraped = `h_bucket{job="pushed", le="1"}`, `h_bucket{job="scraped", le="1.0"}`
+	destination.postLines(buckets("1", "1.0", 1))
+	mustImport(t, tempFile(t, "export.jsonl", buckets("1", "1", 2)), "--server", destination.url)
+	require.Equal(t, map[string]int{pushed: 2, scraped: 2}, destination.samplesBySeries())
+	tool(t, "copy", "--server", serverWith(t, buckets("1.0", "1.0", 3)), "--to", destination.url+"/api/v1/write")
+	require.Equal(t, map[string]int{pushed: 3, scraped: 3}, destination.samplesBySeries())
+}

@@ -31,7 +31,7 @@ const BoundsFollow BoundFormat = "follow"
 type boundConverter struct {
 	format      BoundFormat
 	destination *Destination // nil if it cannot be read
-	stored      map[string][]string
+	stored      map[boundScope][]string
 
 	// Sets of metric names.
 	converted map[string]bool
@@ -39,8 +39,14 @@ type boundConverter struct {
 	undecided map[string]bool // not converted, because the destination does not have the metric
 }
 
+// boundScope selects the series of a metric, or only those of one job.
+type boundScope struct {
+	metric, job string
+	byJob       bool
+}
+
 func newBoundConverter(format BoundFormat, destination *Destination) *boundConverter {
-	return &boundConverter{format: format, destination: destination, stored: map[string][]string{},
+	return &boundConverter{format: format, destination: destination, stored: map[boundScope][]string{},
 		converted: map[string]bool{}, split: map[string]bool{}, undecided: map[string]bool{}}
 }
 
@@ -62,7 +68,7 @@ func (c *boundConverter) convert(ctx context.Context, key []byte, bound labels.L
 	}
 	metric := string(model.KeyValue(key, metricName))
 	if c.format != BoundsFloat {
-		stored, err := c.storedValues(ctx, metric, bound.Name)
+		stored, err := c.relevantValues(ctx, key, bound.Name, float)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the values of %s from the destination: %w", bound.Name, err)
 		}
@@ -102,15 +108,46 @@ func floatFormat(text string) (float string, ok bool) {
 	return labels.FormatOpenMetricsFloat(number), err == nil
 }
 
-// storedValues requests the values only once per metric, so that the import's own series do not change the decision.
-func (c *boundConverter) storedValues(ctx context.Context, metric, name string) ([]string, error) {
-	values, known := c.stored[metric]
+// relevantValues returns the destination's values of a label in the metric of a series. If they have its number in
+// several formats, as when one job is scraped and another is pushed, it prefers the values of the same job.
+func (c *boundConverter) relevantValues(ctx context.Context, key []byte, name, float string) ([]string, error) {
+	metric := string(model.KeyValue(key, metricName))
+	ofMetric, err := c.storedValues(ctx, boundScope{metric: metric}, name)
+	if err != nil || countFormats(ofMetric, float) < 2 {
+		return ofMetric, err
+	}
+	job := string(model.KeyValue(key, common.JobLabel))
+	ofJob, err := c.storedValues(ctx, boundScope{metric: metric, job: job, byJob: true}, name)
+	if countFormats(ofJob, float) == 0 {
+		return ofMetric, err
+	}
+	return ofJob, err
+}
+
+// countFormats returns how many of the values are the same number as a result of floatFormat.
+func countFormats(values []string, float string) (n int) {
+	number, _ := strconv.ParseFloat(float, 64)
+	for _, text := range values {
+		if other, err := strconv.ParseFloat(text, 64); err == nil && other == number {
+			n++
+		}
+	}
+	return n
+}
+
+// storedValues requests the values only once per scope, so that the import's own series do not change the decision.
+func (c *boundConverter) storedValues(ctx context.Context, scope boundScope, name string) ([]string, error) {
+	values, known := c.stored[scope]
 	if known || c.destination == nil {
 		return values, nil
 	}
-	values, err := c.destination.LabelValues(ctx, selectorOf(labels.FromStrings(metricName, metric)), name)
+	pairs := []string{metricName, scope.metric}
+	if scope.byJob {
+		pairs = append(pairs, common.JobLabel, scope.job)
+	}
+	values, err := c.destination.LabelValues(ctx, selectorOf(labels.FromStrings(pairs...)), name)
 	if err == nil {
-		c.stored[metric] = values
+		c.stored[scope] = values
 	}
 	return values, err
 }
