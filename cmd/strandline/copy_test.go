@@ -276,3 +276,10 @@ func TestCopyAndImportFollowTheBucketFormatOfEachJob(t *testing.T) {
 	tool(t, "copy", "--server", serverWith(t, buckets("1.0", "1.0", 3)), "--to", destination.url+"/api/v1/write")
 	require.Equal(t, map[string]int{pushed: 3, scraped: 3}, destination.samplesBySeries())
 }
+
+func TestCopyAndImportLabelWithReplacementCharacter(t *testing.T) {
+	source, destination := startForImport(t, "--external-labels=site=here"), startForImport(t)
+	source.postLines(scrapeLine(`"__name__":"m","path":"/\ufffd"`, twoHoursAgo(), 3))
+	require.Contains(t, tool(t, "copy", "--server", source.url, "--to", destination.url+"/api/v1/write", "--external-labels=drop"), "3 of 3 verified")
+	require.Contains(t, mustImport(t, "--from", source.url, "--server", destination.url), "3 samples stored")
+}

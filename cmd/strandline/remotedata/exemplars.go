@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -35,7 +36,7 @@ func (s *Server) exemplars(ctx context.Context, match []*labels.Matcher, minT, m
 			}
 		}
 	}
-	form := url.Values{"query": {selectorOf(match)}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
+	form := url.Values{"query": {selector.Format(match)}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
 	if err := s.getJSON(ctx, "/api/v1/query_exemplars", form, &a); err != nil {
 		return err
 	}

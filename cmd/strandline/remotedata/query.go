@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -21,7 +22,7 @@ import (
 func (s *Server) queryRaw(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	at := maxT/1000 + 1 // in whole seconds, which every server parses exactly
 	form := url.Values{
-		"query":            {fmt.Sprintf("%s[%dms] offset %dms", selectorOf(match), maxT-minT+1, at*1000-maxT)},
+		"query":            {fmt.Sprintf("%s[%dms] offset %dms", selector.Format(match), maxT-minT+1, at*1000-maxT)},
 		"time":             {strconv.FormatInt(at, 10)},
 		"partial_response": {"false"}, // for Thanos
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -165,7 +166,7 @@ func keyOf(dst []byte, ls []prompb.Label) []byte {
 // The request must not set reduce_mem_usage, which bypasses deduplication.
 func (s *Server) export(ctx context.Context, match []*labels.Matcher, minT, maxT int64, emit func(*model.Batch) error) error {
 	emit = trimmed(minT, maxT, emit)
-	return s.get(ctx, "/api/v1/export", exportForm(selectorOf(match), minT, maxT), func(r io.Reader) error {
+	return s.get(ctx, "/api/v1/export", exportForm(selector.Format(match), minT, maxT), func(r io.Reader) error {
 		return ingest.ParseJSONLinesLimit(r, math.MaxInt32, func(b *model.Batch) error {
 			for k, v := range b.V {
 				if math.IsNaN(v) {

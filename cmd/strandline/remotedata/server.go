@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
@@ -144,15 +145,7 @@ func (s *Server) detectProtocol(ctx context.Context) error {
 }
 
 // selector returns the PromQL selector of the series to read.
-func (s *Server) selector() string { return selectorOf(s.o.Match) }
-
-func selectorOf(matchers []*labels.Matcher) string {
-	var match []string
-	for _, m := range matchers {
-		match = append(match, m.String())
-	}
-	return "{" + strings.Join(match, ",") + "}"
-}
+func (s *Server) selector() string { return selector.Format(s.o.Match) }
 
 // form returns the parameters that select series and a time.
 func (s *Server) form(minT, maxT int64, more ...string) url.Values {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -152,7 +153,7 @@ func (s *Server) withExternal(ls labels.Labels) labels.Labels {
 
 // eachSeries lists series through the series API, which adds no external labels. A limit of 0 means none.
 func (s *Server) eachSeries(ctx context.Context, match []*labels.Matcher, within span, limit int, visit func(labels.Labels)) error {
-	form := url.Values{"match[]": {selectorOf(match)}, "start": {seconds(within.from)}, "end": {seconds(within.to)}}
+	form := url.Values{"match[]": {selector.Format(match)}, "start": {seconds(within.from)}, "end": {seconds(within.to)}}
 	if limit > 0 {
 		form.Set("limit", strconv.Itoa(limit))
 	}

@@ -11,6 +11,7 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -72,7 +73,7 @@ func (s *Server) count(ctx context.Context, match []*labels.Matcher, minT, maxT 
 		length--
 	}
 	at := maxT/1000 + 1 // in whole seconds, which every server parses exactly
-	return s.queryNumber(ctx, fmt.Sprintf(query, selectorOf(match), length, at*1000-maxT), at)
+	return s.queryNumber(ctx, fmt.Sprintf(query, selector.Format(match), length, at*1000-maxT), at)
 }
 
 // detectClosedRanges finds out whether range selectors include their start, as before Prometheus 3.

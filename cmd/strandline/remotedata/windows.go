@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -105,8 +106,8 @@ func (s *Server) exportHead(ctx context.Context, selector string, minT, maxT int
 // findUnnamed records whether series without a metric name match. VictoriaMetrics stores such series,
 // but Strandline does not accept them.
 func (s *Server) findUnnamed(ctx context.Context, match []*labels.Matcher) {
-	selector := selectorOf(append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, nameLabel, "")}, match...))
-	head, _ := s.exportHead(ctx, selector, s.o.MinT, s.o.MaxT) // servers without such series may reject the selector
+	selected := selector.Format(append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, nameLabel, "")}, match...))
+	head, _ := s.exportHead(ctx, selected, s.o.MinT, s.o.MaxT) // servers without such series may reject the selector
 	if len(head) > 0 && !bytes.Contains(head, []byte(`"`+nameLabel+`"`)) {
 		s.skipped = append(s.skipped, errors.New(`series without a metric name cannot be imported; exclude them with --match '{__name__!=""}'`))
 	}

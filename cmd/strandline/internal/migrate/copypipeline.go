@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 )
 
 // continueSeries makes the source return its series with the labels that they have at the destination, which is nil
@@ -80,15 +81,15 @@ func hasReplicas(ctx context.Context, source *sampleSource, existing *importplan
 	if label == "" || hasMatcher(source.match, label) {
 		return false, nil
 	}
-	selector := selectorOf(append(slices.Clone(source.match), labels.MustNewMatcher(labels.MatchNotEqual, label, "")))
+	selected := selector.Format(append(slices.Clone(source.match), labels.MustNewMatcher(labels.MatchNotEqual, label, "")))
 	var replicas []string
-	if err := source.client.Get(ctx, "/api/v1/label/"+label+"/values", url.Values{"match[]": {selector}}, &replicas); err != nil {
+	if err := source.client.Get(ctx, "/api/v1/label/"+label+"/values", url.Values{"match[]": {selected}}, &replicas); err != nil {
 		return false, fmt.Errorf("cannot list the replicas of HA pairs: %w", err)
 	}
 	if len(replicas) == 0 {
 		return false, nil
 	}
-	stored, err := existing.LabelValues(ctx, selector, label)
+	stored, err := existing.LabelValues(ctx, selected, label)
 	if err != nil {
 		return false, fmt.Errorf("cannot list the replicas of HA pairs at the destination: %w; %s", err, queryURLRemedy)
 	}

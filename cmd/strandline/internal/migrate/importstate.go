@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -34,7 +35,7 @@ func (m *importer) has(ctx context.Context, w transfer.Witness) bool {
 	}
 	var match []string
 	model.KeyLabels(w.Key).Range(func(l labels.Label) { match = append(match, fmt.Sprintf("%q=%q", l.Name, l.Value)) })
-	a, err := m.reader.Query(ctx, "/api/v1/query", url.Values{"query": {"{" + strings.Join(match, ",") + "}"}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
+	a, err := m.reader.Query(ctx, "/api/v1/query", url.Values{"query": {selector.Join(match)}, "time": {fmt.Sprintf("%d.%03d", w.T/1000, w.T%1000)}})
 	if err != nil {
 		return false
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize/english"
 	commonmodel "github.com/prometheus/common/model"
@@ -18,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/importplan"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/samplediff"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -71,14 +71,6 @@ func hasMatcher(match []*labels.Matcher, label string) bool {
 	return slices.ContainsFunc(match, func(m *labels.Matcher) bool { return m.Name == label })
 }
 
-func selectorOf(match []*labels.Matcher) string {
-	texts := make([]string, len(match))
-	for i, m := range match {
-		texts[i] = m.String()
-	}
-	return "{" + strings.Join(texts, ",") + "}"
-}
-
 // Read implements samplediff.Source.
 func (s *sampleSource) Read(ctx context.Context, p samplediff.Part, emit func(*model.Batch) error) error {
 	match, err := s.matchers(p)
@@ -109,7 +101,7 @@ func (s *sampleSource) list(ctx context.Context, path string, p samplediff.Part)
 		return nil, false, err
 	}
 	// Every server parses whole seconds exactly.
-	form := url.Values{"match[]": {selectorOf(match)}, "start": {fmt.Sprint(p.MinT/1000 - 1)}, "end": {fmt.Sprint(p.MaxT/1000 + 1)}}
+	form := url.Values{"match[]": {selector.Format(match)}, "start": {fmt.Sprint(p.MinT/1000 - 1)}, "end": {fmt.Sprint(p.MaxT/1000 + 1)}}
 	var response struct {
 		Data, Warnings []string
 		IsPartial      bool

@@ -10,6 +10,7 @@ import (
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/selector"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,7 +31,7 @@ func selectorOf(ls labels.Labels) string {
 	ls.Range(func(l labels.Label) {
 		matchers = append(matchers, labels.MustNewMatcher(labels.MatchEqual, l.Name, l.Value).String())
 	})
-	return "{" + strings.Join(matchers, ",") + "}"
+	return selector.Join(matchers)
 }
 
 // selectorsFor returns one selector per metric. Together, they match the series with the keys, and few others.
@@ -63,7 +64,7 @@ func metricSelector(metric string, keys [][]byte) string {
 			matchers = append(matchers, fmt.Sprintf("%q=~%q", name, strings.Join(list, "|")))
 		}
 	}
-	return "{" + strings.Join(matchers, ",") + "}"
+	return selector.Join(matchers)
 }
 
 // commonLabels returns the sorted, distinct values of each label that has a short value in all keys.
