@@ -231,10 +231,15 @@ func (m *importer) importServer(ctx context.Context, s *transfer.Sender, name st
 	if err != nil {
 		return err
 	}
-	if maxT, err = m.awaitForwarding(ctx, maxT); err != nil {
+	end, err := m.awaitForwarding(ctx, maxT)
+	if err != nil {
 		return err
 	}
-	from, err := remotedata.Open(ctx, &remotedata.Options{Client: m.From, Match: match, MinT: minT, MaxT: maxT})
+	if end < maxT {
+		m.notes = append(m.notes, fmt.Sprintf("samples after %s are not imported, because the server would forward them with remote write; "+
+			"if the source has any, import again later", previewTime(end)))
+	}
+	from, err := remotedata.Open(ctx, &remotedata.Options{Client: m.From, Match: match, MinT: minT, MaxT: end})
 	if err != nil {
 		return err
 	}

@@ -109,3 +109,10 @@ func TestFileWaitsOnlyForItsOwnRecentTimestamps(t *testing.T) {
 		assert.Equal(t, !c.waits, written.Load(), "samples were written: %s", c.text)
 	}
 }
+
+func TestImportReportsThatForwardingLimitsItsEnd(t *testing.T) {
+	var notes strings.Builder
+	o := &ImportOptions{From: serveLimits(t), Destination: serveLimits(t, forward.ImportLimit{Applies: true, End: 1000, Now: 1000})}
+	require.Error(t, Import(t.Context(), Console{Out: io.Discard, Err: &notes}, o), "the source has no routes")
+	require.Contains(t, notes.String(), "samples after "+previewTime(1000)+" are not imported")
+}
