@@ -17,6 +17,10 @@ import (
 // pollTimeout limits an exchange that has no data, and the change of the state that follows it.
 const pollTimeout = 3 * time.Second
 
+// unreachableAfter is the number of consecutive failed polls from which the peer counts as unreachable. Fewer are
+// normal on a long link, or while a node behind a load balancer restarts.
+const unreachableAfter = 5
+
 // report is the state of one side, as the other receives it.
 type report struct {
 	identity
@@ -60,9 +64,11 @@ type contact struct {
 	at   time.Time // of that response; zero if there was none
 	err  error     // of the last request, or of recording its result
 
-	unreachable  bool // the last request has failed
+	failures     int  // consecutive requests that have failed
 	othersActive bool // another node of this side has already waited for the peer
 }
+
+func (c *contact) isUnreachable() bool { return c.failures >= unreachableAfter }
 
 func (s *Service) report() report {
 	v := s.view.Load()
@@ -78,8 +84,9 @@ func (s *Service) poll(ctx context.Context) {
 	previous := *s.contact.Load()
 	next := previous
 	peer, err := s.peer.send(limited, &message{From: s.report()})
-	next.unreachable = err != nil
-	if err == nil {
+	if err != nil {
+		next.failures++
+	} else {
 		next = contact{peer: peer, at: time.Now()}
 		err = s.checkPairing(limited, peer.identity)
 	}

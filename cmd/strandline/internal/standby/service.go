@@ -160,7 +160,7 @@ func (s *Service) Forwarding() forward.Role {
 	v := s.view.Load()
 	last := s.contact.Load()
 	role := v.forwarding()
-	role.AwaitsBacklog = v.role == Primary && !last.unreachable && v.isPairedWith(last.peer.identity) && last.peer.Role != Standby
+	role.AwaitsBacklog = v.role == Primary && !last.isUnreachable() && v.isPairedWith(last.peer.identity) && last.peer.Role != Standby
 	return role
 }
 

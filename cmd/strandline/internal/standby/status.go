@@ -93,7 +93,7 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return "this store is a standby, but neither standby-at nor standby-of is set; restore the setting, or run `strandline promote`"
 	case s.peer == nil:
 		return ""
-	case last.unreachable && v.role == Standby && v.Peer != "":
+	case last.isUnreachable() && v.role == Standby && v.Peer != "":
 		return fmt.Sprintf("the primary is unreachable: %.500s; if it is down, nothing is scraped and no alert fires until you run `strandline promote` on this side",
 			api.Redact(last.err.Error()))
 	case last.err != nil:
@@ -112,9 +112,13 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 	return ""
 }
 
-// Notifications returns the problems of the pair.
+// Notifications returns the problems of the pair. Unlike Status, it omits a brief interruption of the link.
 func (s *Service) Notifications() (list []api.Notification) {
-	for _, text := range s.problems(s.view.Load(), s.contact.Load()) {
+	last := *s.contact.Load()
+	if last.failures > 0 && !last.isUnreachable() && !last.at.IsZero() {
+		last.err = nil
+	}
+	for _, text := range s.problems(s.view.Load(), &last) {
 		list = append(list, api.Notification{Text: "Standby: " + text + ".", Date: s.started.UTC(), Active: true})
 	}
 	return list
@@ -128,9 +132,9 @@ func (s *Service) registerMetrics() {
 		}
 		return 0
 	}))
-	unreachable := prometheus.GaugeOpts{Name: "strandline_standby_peer_unreachable", Help: "Whether the last request to the other side of the standby pair has failed."}
+	unreachable := prometheus.GaugeOpts{Name: "strandline_standby_peer_unreachable", Help: "Whether the last five requests to the other side of the standby pair have failed."}
 	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(unreachable, func() float64 {
-		if s.contact.Load().unreachable {
+		if s.contact.Load().isUnreachable() {
 			return 1
 		}
 		return 0

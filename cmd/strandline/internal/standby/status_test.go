@@ -1,0 +1,34 @@
+package standby
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/config"
+)
+
+func TestOnlyRepeatedFailuresMakeThePrimaryUnreachable(t *testing.T) {
+	s := newPairedService(t)
+	require.NoError(t, s.update(t.Context(), func(own state) state {
+		own.Role = Standby
+		return own
+	}))
+	own := s.view.Load().identity
+	peer, err := newPeerClient("http://primary.invalid", config.Standby{}, func() identity { return own })
+	require.NoError(t, err)
+	s.peer = peer
+	s.contact.Store(&contact{at: time.Now(), peer: report{identity: identity{ID: "peer", Role: Primary, Peer: own.ID}}})
+
+	expired, cancel := context.WithTimeout(t.Context(), 0) // Each request fails before it connects.
+	defer cancel()
+	for range unreachableAfter {
+		require.Empty(t, s.Notifications())
+		s.poll(expired)
+		require.Len(t, s.Status().Problems, 1)
+	}
+	require.Len(t, s.Notifications(), 1)
+	require.Contains(t, s.Notifications()[0].Text, "the primary is unreachable")
+}
