@@ -141,7 +141,7 @@ func (s *Service) Delete(ctx context.Context, request *api.Deletion, apply func(
 	}
 	if err := apply(ctx, request); err != nil {
 		_ = s.removeDeletion(ctx, guard) // Otherwise, the leader removes it.
-		return err
+		return fmt.Errorf("%w; the standby keeps the samples, so repeat the deletion even if queries no longer return them", err)
 	}
 	if err == nil {
 		d.Finished = s.o.Now().UnixMilli()

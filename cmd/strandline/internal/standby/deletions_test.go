@@ -33,3 +33,12 @@ func TestDeletionsThatARemovedStandbyMissedAreReported(t *testing.T) {
 	v := s.view.Load()
 	require.False(t, v.afterResponse(identity{ID: "empty", Dialed: v.ID}).PeerLacksDeletions)
 }
+
+func TestFailedDeletionWarnsAboutTheStandby(t *testing.T) {
+	s := newPairedService(t)
+	s.peer = &peerClient{}
+	err := s.Delete(t.Context(), &api.Deletion{}, func(context.Context, *api.Deletion) error { return model.ErrUnavailable })
+	require.ErrorIs(t, err, model.ErrUnavailable)
+	require.ErrorContains(t, err, "the standby keeps the samples")
+	require.Empty(t, s.refresh().deletions)
+}
