@@ -34,7 +34,7 @@ func (s *Service) Status() *Status {
 		return status
 	}
 	status.PeerURL = s.peer.url.String()
-	if last.err == nil {
+	if last.failures == 0 {
 		status.PeerRole = last.peer.Role
 	}
 	until := latestReceived(v, last).Until
@@ -105,7 +105,7 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 	case v.Role != Primary && v.Peer != "" && v.Peer != other.ID, other.Role != Primary && other.Peer != "" && other.Peer != v.ID:
 		return "the standby has the data of another primary; correct the URL, promote the standby, or give it an empty data directory"
 	case !v.isPairedWith(other) || !other.isPairedWith(v.identity):
-		return "the two sides are not paired yet; each must reach the other at its standby-at or standby-of"
+		return "the two sides are not paired yet; each must reach the other at its standby-at or standby-of; if this persists, run `strandline standby` on the other side"
 	case v.Role == other.Role && v.Term == other.Term:
 		return fmt.Sprintf("both sides have the role %s; run `strandline promote` on the one that should be the primary", v.Role)
 	}

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"net/url"
 	"testing"
 	"time"
 
@@ -31,4 +32,11 @@ func TestOnlyRepeatedFailuresMakeThePrimaryUnreachable(t *testing.T) {
 	}
 	require.Len(t, s.Notifications(), 1)
 	require.Contains(t, s.Notifications()[0].Text, "the primary is unreachable")
+}
+
+func TestStatusShowsTheRoleOfAPeerThatCannotPair(t *testing.T) {
+	s := newPairedService(t)
+	s.peer = &peerClient{url: &url.URL{}}
+	s.contact.Store(&contact{peer: report{identity: identity{Role: Primary}}, err: errReplacesPeer})
+	require.Equal(t, Primary, s.Status().PeerRole)
 }
