@@ -35,7 +35,11 @@ func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch
 			return nil, err
 		}
 		for i, entry := range entries {
-			conflicts = appendConflicts(conflicts, stored[i], samplesOf(b, entry))
+			differing := conflictingRanges(stored[i], samplesOf(b, entry))
+			if len(differing) > 0 {
+				s.logConflict(entry, differing[0])
+				conflicts = append(conflicts, differing...)
+			}
 			deleted := deletedRanges(deletions, model.KeyLabels(entry.Key))
 			copySeries(out, b, entry, func(t int64) bool {
 				_, isStored := searchSamples(stored[i], t)
@@ -46,16 +50,24 @@ func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch
 	return out, s.resendConflicts(ctx, conflicts)
 }
 
-// appendConflicts appends the times at which a received sample differs from the stored one. They are widened, so that
+// logConflict raises no notification, because both sides can evaluate a rule at the same time in an ordinary failover.
+func (s *Service) logConflict(entry model.BatchSeries, times model.TimeRange) {
+	s.conflictWarnings.Do(func() {
+		s.o.Logger.Warn("the former primary has different values for some samples; keeping those of this side",
+			"example", model.KeyLabels(entry.Key).String(), "between", model.Span(times.MinT, times.MaxT))
+	})
+}
+
+// conflictingRanges returns the times at which a received sample differs from the stored one. They are widened, so that
 // few requests of a backlog change the cursors.
-func appendConflicts(dst []model.TimeRange, stored, received []sample) []model.TimeRange {
+func conflictingRanges(stored, received []sample) (ranges []model.TimeRange) {
 	for _, x := range received {
 		if i, found := searchSamples(stored, x.t); found && !x.hasValueOf(stored[i]) {
 			start := time.UnixMilli(x.t).Truncate(time.Minute)
-			dst = append(dst, model.TimeRange{MinT: start.UnixMilli(), MaxT: start.Add(time.Minute).UnixMilli() - 1})
+			ranges = append(ranges, model.TimeRange{MinT: start.UnixMilli(), MaxT: start.Add(time.Minute).UnixMilli() - 1})
 		}
 	}
-	return dst
+	return ranges
 }
 
 // resendConflicts is needed for the values from before the promotion, which the cursors of this side have skipped.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/engine"
@@ -53,6 +54,8 @@ type Service struct {
 	contact atomic.Pointer[contact]
 	failure atomic.Pointer[error] // of the leader's last round, or nil
 
+	conflictWarnings rate.Sometimes
+
 	mu struct {
 		sync.Mutex // serializes the changes of view
 		watchers   []chan struct{}
@@ -61,7 +64,7 @@ type Service struct {
 
 // New loads the role. If there is a peer, it waits a few seconds at most for its state.
 func New(ctx context.Context, o Options) (_ *Service, err error) {
-	s := &Service{o: o, started: time.Now()}
+	s := &Service{o: o, started: time.Now(), conflictWarnings: rate.Sometimes{First: 10, Interval: time.Second}}
 	if url := cmp.Or(o.Settings.At, o.Settings.Of); url != "" {
 		if s.peer, err = newPeerClient(url, o.Settings, func() identity { return s.view.Load().identity }); err != nil {
 			return nil, err
