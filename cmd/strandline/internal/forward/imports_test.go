@@ -101,6 +101,7 @@ func TestWithheldSamplesAreReportedAndResentOnRequest(t *testing.T) {
 			}
 			forwarder := f.start(Options{}, f.receiver.url)
 			f.awaitProblem(forwarder, "has withheld samples")
+			f.awaitProblem(forwarder, "Do not send the period to the source of the import")
 			if !fromStorage {
 				f.write(late)
 			}

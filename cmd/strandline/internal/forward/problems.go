@@ -95,7 +95,8 @@ func (f *Forwarder) Problems() (problems []Problem) {
 		}
 		if len(l.withheld) > 0 {
 			text := fmt.Sprintf("Remote write to %s has withheld samples between %s, because that period has an import, a rule backfill or a backlog from the other side of a standby pair. "+
-				"Late samples of other senders in that period are withheld too. To send all of them, including the imported ones, "+
+				"This normally needs no action, but late samples of other senders in that period are withheld too. "+
+				"Do not send the period to the source of the import, which could count it twice. To send all of it to another receiver, "+
 				"add the header `%s: \"true\"` to the destination, reload, and run `strandline resend %[1]s`.",
 				d.Name, model.Span(l.withheld[0].MinT, l.withheld[len(l.withheld)-1].MaxT), headerSendImports)
 			problems = append(problems, Problem{text, time.UnixMilli(l.withheldAt)})
