@@ -31,7 +31,7 @@ const BoundsFollow BoundFormat = "follow"
 type boundConverter struct {
 	format      BoundFormat
 	destination *Destination // nil if it cannot be read
-	stored      map[boundScope][]string
+	stored      map[boundScope]storedBounds
 
 	// Sets of metric names.
 	converted map[string]bool
@@ -45,8 +45,24 @@ type boundScope struct {
 	byJob       bool
 }
 
+// storedBounds are the destination's values of le or quantile in a boundScope.
+type storedBounds struct {
+	values  []string
+	formats map[string]int // the number of values per result of floatFormat
+}
+
+func newStoredBounds(values []string) storedBounds {
+	formats := map[string]int{}
+	for _, text := range values {
+		if float, ok := floatFormat(text); ok {
+			formats[float]++
+		}
+	}
+	return storedBounds{values: values, formats: formats}
+}
+
 func newBoundConverter(format BoundFormat, destination *Destination) *boundConverter {
-	return &boundConverter{format: format, destination: destination, stored: map[boundScope][]string{},
+	return &boundConverter{format: format, destination: destination, stored: map[boundScope]storedBounds{},
 		converted: map[string]bool{}, split: map[string]bool{}, undecided: map[string]bool{}}
 }
 
@@ -113,33 +129,22 @@ func floatFormat(text string) (float string, ok bool) {
 func (c *boundConverter) relevantValues(ctx context.Context, key []byte, name, float string) ([]string, error) {
 	metric := string(model.KeyValue(key, metricName))
 	ofMetric, err := c.storedValues(ctx, boundScope{metric: metric}, name)
-	if err != nil || countFormats(ofMetric, float) < 2 {
-		return ofMetric, err
+	if err != nil || ofMetric.formats[float] < 2 {
+		return ofMetric.values, err
 	}
 	job := string(model.KeyValue(key, common.JobLabel))
 	ofJob, err := c.storedValues(ctx, boundScope{metric: metric, job: job, byJob: true}, name)
-	if countFormats(ofJob, float) == 0 {
-		return ofMetric, err
+	if ofJob.formats[float] == 0 {
+		return ofMetric.values, err
 	}
-	return ofJob, err
-}
-
-// countFormats returns how many of the values are the same number as a result of floatFormat.
-func countFormats(values []string, float string) (n int) {
-	number, _ := strconv.ParseFloat(float, 64)
-	for _, text := range values {
-		if other, err := strconv.ParseFloat(text, 64); err == nil && other == number {
-			n++
-		}
-	}
-	return n
+	return ofJob.values, err
 }
 
 // storedValues requests the values only once per scope, so that the import's own series do not change the decision.
-func (c *boundConverter) storedValues(ctx context.Context, scope boundScope, name string) ([]string, error) {
-	values, known := c.stored[scope]
+func (c *boundConverter) storedValues(ctx context.Context, scope boundScope, name string) (storedBounds, error) {
+	stored, known := c.stored[scope]
 	if known || c.destination == nil {
-		return values, nil
+		return stored, nil
 	}
 	pairs := []string{metricName, scope.metric}
 	if scope.byJob {
@@ -147,7 +152,7 @@ func (c *boundConverter) storedValues(ctx context.Context, scope boundScope, nam
 	}
 	values, err := c.destination.LabelValues(ctx, selectorOf(labels.FromStrings(pairs...)), name)
 	if err == nil {
-		c.stored[scope] = values
+		c.stored[scope] = newStoredBounds(values)
 	}
-	return values, err
+	return c.stored[scope], err
 }
