@@ -149,7 +149,7 @@ func (c *copier) loadCounterparts(ctx context.Context, part Part, maxBytes int, 
 	if converts {
 		part = part.withCountSeries()
 	}
-	return c.Destination.load(ctx, part, maxBytes, wanted)
+	return c.Destination.receiving(source).load(ctx, part, maxBytes, wanted)
 }
 
 // verify reads a part until the destination has its samples or VerifyWait has passed, and adds it to the result.

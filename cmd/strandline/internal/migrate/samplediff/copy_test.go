@@ -249,3 +249,25 @@ func TestCopyVerifiesBothValuesOfMergedSeries(t *testing.T) {
 	to.store = func(key string, s sample) (string, sample) { return key, sample{t: s.t, v: 1} }
 	require.Equal(t, map[Kind]int{Value: 1}, mustCopy(t, copyOptions(from, to, Exact)).Differences.Samples)
 }
+
+func TestCopyVerifiesIgnoredLabelsThatTheSourceStores(t *testing.T) {
+	from := newFake(map[string][]sample{
+		keyOf("m"):                      {{t: 1, v: 1}},
+		keyOf("m", "tenant", "a"):       {{t: 1, v: 2}},
+		keyOf("m", "tenant", "b"):       {{t: 1, v: 2}},
+		keyOf("m", "zone", "a"):         {{t: 1, v: 3}},
+		keyOf("n", "tenant", "default"): {{t: 1, v: 4}},
+	})
+	to := newFake(nil)
+	to.store = func(key string, s sample) (string, sample) {
+		all := labels.NewBuilder(labels.FromStrings("receiver", "1", "tenant", "default", "zone", "default"))
+		model.LabelsOf(key).Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
+		return string(model.AppendKey(nil, all.Labels())), s
+	}
+	o := copyOptions(from, to, Exact)
+	o.Destination.IgnoreLabels = map[string]string{"receiver": "", "tenant": "", "zone": ""}
+	require.Empty(t, mustCopy(t, o).Differences.List)
+	require.Zero(t, mustCopy(t, o).Unsent)
+	delete(to.series, keyOf("m", "receiver", "1", "tenant", "b", "zone", "default"))
+	require.Equal(t, 1, mustCopy(t, o).Unsent, "the sample of another tenant is no counterpart")
+}

@@ -2,7 +2,9 @@ package samplediff
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -55,6 +57,35 @@ type Server struct {
 	IgnoreLabels map[string]string
 	// normalizeBounds pairs series whose labels le or quantile differ only in format, such as "1" and "1.0".
 	normalizeBounds bool
+	// optionalLabels are removed from a series only if it has no counterpart with them.
+	optionalLabels []string
+}
+
+// receiving returns a copy of a destination in which the ignored labels that occur in the source are optional.
+func (s *Server) receiving(source *window) *Server {
+	receiver := *s
+	receiver.IgnoreLabels = maps.Clone(s.IgnoreLabels)
+	for name := range s.IgnoreLabels {
+		if source.hasLabel(name) {
+			delete(receiver.IgnoreLabels, name)
+			receiver.optionalLabels = append(receiver.optionalLabels, name)
+		}
+	}
+	slices.Sort(receiver.optionalLabels)
+	return &receiver
+}
+
+// closestWanted returns the longest wanted key that results from removing any of the optional labels, or "".
+func closestWanted(key string, optional []string, wanted map[string]bool) (closest string) {
+	if wanted[key] {
+		return key
+	}
+	for i, name := range optional {
+		if other := closestWanted(withoutLabel(key, name), optional[i+1:], wanted); len(other) > len(closest) {
+			closest = other
+		}
+	}
+	return closest
 }
 
 // appendIdentity appends the key by which a series is paired.

@@ -45,6 +45,15 @@ func (w *window) get(identity string) *series {
 	return &series{}
 }
 
+func (w *window) hasLabel(name string) bool {
+	for key := range w.series {
+		if model.KeyHas(model.KeyBytes(key), name) {
+			return true
+		}
+	}
+	return false
+}
+
 // load reads a part. Above maxBytes, it returns the incomplete window and errTooLarge. If wanted is not nil, it selects
 // the series by their identities.
 func (s *Server) load(ctx context.Context, p Part, maxBytes int, wanted map[string]bool) (*window, error) {
@@ -53,6 +62,9 @@ func (s *Server) load(ctx context.Context, p Part, maxBytes int, wanted map[stri
 	err := s.Source.Read(ctx, p, func(b *model.Batch) error {
 		for i := range b.Series {
 			identity = s.appendIdentity(identity[:0], b.Series[i].Key)
+			if len(s.optionalLabels) > 0 {
+				identity = append(identity[:0], closestWanted(string(identity), s.optionalLabels, wanted)...)
+			}
 			if wanted == nil || wanted[string(identity)] {
 				w.add(identity, b, &b.Series[i])
 			}
