@@ -89,7 +89,7 @@ func (c copier) run(ctx context.Context, console Console) error {
 	if result.Samples == 0 {
 		return errors.New("found no samples to copy: check --match, --start, --end and the credentials")
 	}
-	report := copyReport{CopyResult: result, destination: o.Destination, protocol: sender.Protocol(), dryRun: c.DryRun}
+	report := copyReport{CopyResult: result, destination: o.Destination, protocol: sender.Protocol(), replicaLabel: source.replicaLabel, dryRun: c.DryRun}
 	metadataErr := c.copyMetadata(ctx, source, sender, &report)
 	for _, note := range source.Notes() {
 		fmt.Fprintln(errOut, "note:", note)

@@ -16,6 +16,7 @@ type copyReport struct {
 	destination  *samplediff.Server // nil if it was not read
 	protocol     remotewrite.Protocol
 	deltaMetrics []string
+	replicaLabel string
 	dryRun       bool
 }
 
@@ -24,6 +25,8 @@ func (r *copyReport) writeNotes(w io.Writer) {
 	noteCount(w, r.Overlapping, "samples are skipped and not verified, because the destination has its own samples of their series at that time")
 	noteCount(w, r.Interleaved, "samples are added between the destination's own, because those are too sparse to prove an overlap; "+
 		"sum_over_time counts both, unless --end or --match excludes them")
+	noteCount(w, r.Redundant, "samples of HA replicas overlap with the same series without the label %[1]s, which is copied too; "+
+		`sums at the destination can count it as another replica, unless --match '{%[1]s!=""}' excludes it`, r.replicaLabel)
 	noteCount(w, r.Differences.Samples[samplediff.Value], "samples have another value at the destination; if it rounds values, set --tolerance; "+
 		"if it has scraped or recorded them itself, set --accept-existing")
 	noteCount(w, r.Estimates, "samples are estimates for downsampled data, which the destination cannot distinguish from real samples")

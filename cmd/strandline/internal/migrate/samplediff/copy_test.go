@@ -271,3 +271,12 @@ func TestCopyVerifiesIgnoredLabelsThatTheSourceStores(t *testing.T) {
 	delete(to.series, keyOf("m", "receiver", "1", "tenant", "b", "zone", "default"))
 	require.Equal(t, 1, mustCopy(t, o).Unsent, "the sample of another tenant is no counterpart")
 }
+
+func TestCopyCountsReplicasThatOverlapWithAnUnlabeledSeries(t *testing.T) {
+	for start, want := range map[int64]int{50 * minute: 9, hour: 0} {
+		from := newFake(map[string][]sample{keyOf("m", "replica", "a"): scrapes(0, hour), keyOf("m"): scrapes(start+second, 2*hour)})
+		o := copyOptions(from, newFake(nil), Exact)
+		o.ReplicaLabel = "replica"
+		require.Equal(t, want, mustCopy(t, o).Redundant, "unlabeled from %d", start)
+	}
+}

@@ -25,6 +25,7 @@ type Tally struct {
 	Converted     int // native histograms that the destination stores as several float series
 	Estimates     int // copied in place of the samples that downsampling has dropped
 	StaleMarkers  int // sent, but not verified, because the destination does not return them
+	Redundant     int // of replicas, in periods in which the source also has their series without the replica label
 }
 
 func (t *Tally) add(x Tally) {
@@ -35,6 +36,7 @@ func (t *Tally) add(x Tally) {
 	t.Converted += x.Converted
 	t.Estimates += x.Estimates
 	t.StaleMarkers += x.StaleMarkers
+	t.Redundant += x.Redundant
 }
 
 // unsent is the data of a series that the destination lacks.
@@ -100,6 +102,8 @@ func (p *plan) addSeries(key string, source, destination *window) {
 	pair := seriesPair{key: key, source: s, stored: destination.get(key).samples}
 	if merged := withoutLabel(key, p.o.ReplicaLabel); source.series[merged] == nil {
 		pair.deduplicated = destination.get(merged).samples
+	} else if merged != key {
+		p.Redundant += countConcurrent(within(s.samples, p.period), source.series[merged].samples)
 	}
 	missing := p.findMissing(pair, samples, t)
 	if len(converted) > 0 {
@@ -118,6 +122,17 @@ func (p *plan) addSeries(key string, source, destination *window) {
 	}
 	p.absent.add(key, missing)
 	p.missing = appendFinding(p.missing, Missing, key, missing)
+}
+
+// countConcurrent returns the number of samples that have a nearby sample of another replica on both sides.
+func countConcurrent(samples, other []sample) (n int) {
+	for _, x := range samples {
+		near := within(other, model.TimeRange{MinT: x.t - 2*replicaOffset, MaxT: x.t + 2*replicaOffset})
+		if len(near) > 0 && near[0].t <= x.t && x.t <= near[len(near)-1].t {
+			n++
+		}
+	}
+	return n
 }
 
 // withoutLabel removes a label, whose name may be empty, from a key.
