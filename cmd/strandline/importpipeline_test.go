@@ -170,6 +170,19 @@ func TestImportReportsSeriesThatAnExternalLabelMerges(t *testing.T) {
 	require.NotContains(t, mustImport(t, append(args, "drop")...), "are merged")
 }
 
+func TestImportFailsIfAnExternalLabelOverwritesSamples(t *testing.T) {
+	source, first := startForImport(t, "--external-labels=region=eu,site=here"), twoHoursAgo()
+	different := strings.Replace(scrapeLine(`"__name__":"m"`, first, 3), "[1,1,1]", "[1,5,1]", 1)
+	source.postLines(scrapeLine(`"__name__":"m","region":"eu"`, first, 3), different)
+	args := []string{"--from", source.url, "--server", startForImport(t).url}
+	for _, mode := range []string{"--dry-run", "--dry-run=false"} {
+		out, ok := importOutput(append(args, "--external-labels=keep", mode)...)
+		require.False(t, ok, out)
+		require.Contains(t, out, `overwrite 1 sample, such as {__name__="m", region="eu", site="here"}`)
+	}
+	require.Contains(t, mustImport(t, append(args, "--external-labels=drop")...), "6 samples stored")
+}
+
 func TestImportChecksOverlapsWithReadToken(t *testing.T) {
 	p, tokens := startWithTokens(t, "")
 	first := twoHoursAgo()

@@ -35,6 +35,7 @@ func (s *Server) ReadMatching(ctx context.Context, match []*labels.Matcher, minT
 		minT = max(minT, 0)
 		maxT = max(maxT, 0)
 	}
+	s.mergedInRange = map[uint64]bool{}
 	return readAll(s.readers, func(read reader) error {
 		for _, name := range slices.Sorted(maps.Keys(s.external)) {
 			read = s.byOrigin(read, name)

@@ -63,7 +63,9 @@ type Server struct {
 	countErr     error    // why a window could not be verified with a query
 	estimated    bool     // the last query read downsampled data
 	lossy        bool     // such data was read as plain samples
-	merged       string   // a series that the server has both with and without an external label that is kept
+
+	merged        string          // a series that the server has both with and without an external label that is kept
+	mergedInRange map[uint64]bool // all such series in the range that was read last, by hashWithoutDropped
 
 	strandline    bool // the server is a Strandline server
 	withoutStarts bool // it is an earlier release, which sent samples without start timestamps
@@ -178,7 +180,7 @@ func (s *Server) Parts() []transfer.Part {
 		parts = append(parts, transfer.Part{
 			Name: name, Size: w.to - w.from + 1,
 			Read: func(ctx context.Context, emit func(*model.Batch) error, _ func(int64)) error {
-				return s.Read(ctx, w.from, w.to, emit)
+				return s.readWindow(ctx, w, emit)
 			},
 		})
 	}

@@ -108,26 +108,6 @@ func (s *Server) byOrigin(read reader, name string) reader {
 	}
 }
 
-// detectMerge wraps emit for two consecutive reads, and sets s.merged if both return the same series.
-func (s *Server) detectMerge(emit func(*model.Batch) error) (first, second func(*model.Batch) error) {
-	seen := map[uint64]bool{}
-	first = func(b *model.Batch) error {
-		for _, x := range b.Series {
-			seen[model.HashKey(x.Key)] = true
-		}
-		return emit(b)
-	}
-	second = func(b *model.Batch) error {
-		for _, x := range b.Series {
-			if s.merged == "" && seen[model.HashKey(x.Key)] && model.CheckKey(x.Key) == nil {
-				s.merged = model.KeyLabels(x.Key).String()
-			}
-		}
-		return emit(b)
-	}
-	return first, second
-}
-
 // withoutLabel returns a function that removes a label with a value from the series, and passes them to emit.
 func withoutLabel(name, value string, emit func(*model.Batch) error) func(*model.Batch) error {
 	var series []model.BatchSeries

@@ -127,7 +127,7 @@ func (t *table) probe(head []byte, partial bool) error {
 	if err := t.checkLabels(rows); err != nil {
 		return err
 	}
-	overwritten, _, _ := overwrites.merge() // The import itself reports a failure of the temporary file.
+	overwritten, _, _ := overwrites.Count() // The import itself reports a failure of the temporary file.
 	repeated, byClockChange := t.findRepeatedHour(rows)
 	if overwritten > 0 && byClockChange && t.times.repeatedHour == "" {
 		return needsFlag(choice{"repeated-hour", "later"}, "line %d: time %.60q occurs twice, as if clocks were set back: "+

@@ -142,7 +142,7 @@ func (o *Overwrites) Close() {
 // Check returns an error if a sample was overwritten, or if that cannot be determined. transfer.IsPartial
 // is true for both. It must be called only once, after the last call of Add.
 func (o *Overwrites) Check() error {
-	count, example, err := o.merge()
+	count, example, err := o.Count()
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot check for overwritten samples: %w; set TMPDIR to a directory with free disk space, and import the file again", transfer.ErrIncomplete, err)
@@ -156,7 +156,8 @@ func (o *Overwrites) Check() error {
 		transfer.ErrIncomplete, english.Plural(count, "sample was", "samples were"), example)
 }
 
-func (o *Overwrites) merge() (count int, example string, err error) {
+// Count returns the number of overwritten samples, and describes the first. It can be called once, instead of Check.
+func (o *Overwrites) Count() (count int, example string, err error) {
 	err = o.err
 	var queue []*cursor // in descending order of series, time and position in the input
 	advance := func(c *cursor) {
@@ -174,7 +175,8 @@ func (o *Overwrites) merge() (count int, example string, err error) {
 	for previous := (cursor{}); len(queue) > 0 && err == nil; {
 		c := queue[len(queue)-1]
 		if c.t == previous.t && c.hash != previous.hash && bytes.Equal(c.key, previous.key) {
-			if count++; count == 1 {
+			count++
+			if count == 1 {
 				example = fmt.Sprintf("%.300s at %s", model.KeyLabels(c.key), time.UnixMilli(c.t).UTC().Format(time.RFC3339Nano))
 			}
 		}

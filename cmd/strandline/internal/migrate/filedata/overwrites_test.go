@@ -42,7 +42,7 @@ func TestOverwritesCount(t *testing.T) {
 				require.NoError(t, o.spill())
 			}
 		}
-		got, _, err := o.merge()
+		got, _, err := o.Count()
 		o.Close()
 		require.NoError(t, err)
 		require.Equal(t, want, got, "seed %d", seed)
