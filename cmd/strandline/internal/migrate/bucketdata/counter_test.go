@@ -2,6 +2,7 @@ package bucketdata
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -163,4 +164,14 @@ func TestIncreaseIsExactUnlessMarkedAsGauge(t *testing.T) {
 			require.InEpsilon(t, increaseOf(samples), increaseOf(keptSamples(summaries...)), 1e-9, "seed %d", seed)
 		}
 	}
+}
+
+func TestNameHasNoEffectWithoutCounterAggregate(t *testing.T) {
+	samples := buckettest.Samples(epoch, epoch+3*hour, scrapeInterval, func(i int) float64 { return float64(i % 310) })
+	samples[5].V = math.Inf(1) // The later increases of the chunk are unknown.
+	summaries := func(name string) []model.Summary {
+		series := buckettest.Series{Labels: labels.FromStrings("__name__", name), Samples: samples}
+		return readBlocks(t, Options{}, withSeries(describedBlock("A", 0, 3, fiveMinutes, nil), series))[series.Labels.String()].summaries
+	}
+	require.Equal(t, summaries("m"), summaries("m_total"))
 }

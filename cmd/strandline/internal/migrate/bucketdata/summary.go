@@ -46,8 +46,10 @@ func (d *downsampled) addChunk(data []byte, s *step) error {
 	if a.histograms != nil {
 		return nil
 	}
+	// connect fills in unknown increases, which a second search would mistake for stored ones.
+	mayRepeat := d.isCounter && !slices.ContainsFunc(a.windows, func(w window) bool { return math.IsNaN(w.increase) })
 	a.connect()
-	if d.isCounter && a.missesRestart() {
+	if mayRepeat && a.missesRestart() {
 		a.thorough = true
 		a.connect()
 	}
