@@ -38,6 +38,8 @@ type cursor struct {
 
 	// Skipped means that the cursor has left samples to the peer. See takeOver.
 	Skipped bool `json:"skipped,omitempty"`
+	// TookOver is the time of the last takeOver, or 0.
+	TookOver int64 `json:"tookOver,omitempty"`
 
 	// These are the fields of the Role that the cursor accounts for.
 	Demotions uint64 `json:"demotions,omitempty"`

@@ -160,7 +160,7 @@ func TestPromotedSideForwardsAfterTheFormerPrimary(t *testing.T) {
 			}, f.receiver.url)
 			role.Store(&Role{AwaitsBacklog: true})
 			f.write(began.Add(time.Second))
-			f.awaitRecords("a takeover", func(r record) bool { return !r.Skipped })
+			f.awaitRecords("a takeover", func(r record) bool { return !r.Skipped && r.TookOver == began.UnixMilli() })
 			calls.Store(0)
 			f.await("several steps", func() bool { return calls.Load() > 100 })
 			require.Empty(t, f.receiver.received())

@@ -100,13 +100,13 @@ func (w *worker) takeOver(c cursor) cursor {
 	c.After = 0
 	c.Since = min(c.Since, since)
 	c.RepeatsUntil = max(c.RepeatsUntil, now)
+	c.TookOver = now
 	w.isOutdated = true
-	w.tookOver = now
 	return c
 }
 
 // awaitsHandover reports whether the former primary may still be forwarding its last samples. Many receivers would
 // reject those after newer ones from this side.
-func (w *worker) awaitsHandover(role Role) bool {
-	return role.AwaitsBacklog && w.d.o.Now().Sub(time.UnixMilli(w.tookOver)) < w.d.o.ticks(handoverTicks)
+func (w *worker) awaitsHandover(role Role, c cursor) bool {
+	return role.AwaitsBacklog && w.d.o.Now().Sub(time.UnixMilli(c.TookOver)) < w.d.o.ticks(handoverTicks)
 }

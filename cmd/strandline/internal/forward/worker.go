@@ -38,7 +38,6 @@ type worker struct {
 
 	// Only the worker's goroutine uses these.
 	indexTime     int64  // when the tail was last restarted
-	tookOver      int64  // the time of takeOver, or 0
 	skipWidth     uint64 // of the next slice, while slices are empty
 	peerWidth     uint64 // see nextPeerWidth
 	sentDeletions uint64 // Role.SentDeletions at the last step
@@ -165,7 +164,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 	}
 	c.Cutoffs = earlierCutoffs(c.Cutoffs, w.tail.Cutoffs())
 	w.advance(c, false)
-	if w.awaitsHandover(role) {
+	if w.awaitsHandover(role, c) {
 		return w.d.o.tick, nil
 	}
 	if w.isOutdated && w.d.o.SyncShards(ctx) != nil {
@@ -255,8 +254,8 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	if distance(slice.MinT, slice.MaxT) >= width {
 		slice.MaxT = slice.MinT + int64(width-1)
 	}
-	if w.tookOver != 0 && slice.MinT <= w.tookOver { // A receiver may discard the new samples in a request that has repeats.
-		slice.MaxT = min(slice.MaxT, w.tookOver)
+	if c.TookOver != 0 && slice.MinT <= c.TookOver { // A receiver may discard the new samples in a request that has repeats.
+		slice.MaxT = min(slice.MaxT, c.TookOver)
 	}
 	isWide := distance(slice.MinT, slice.MaxT) >= normal
 	if w.isPaced && !isWide {
