@@ -34,7 +34,8 @@ var (
 	errNotEmpty = errors.New("this new standby already has samples; give it an empty data directory, or run `strandline promote --force` if it should be the primary")
 	// errReplacesPeer prevents the pairing of a store with data, such as a restored one, in place of the other side's peer.
 	errReplacesPeer = errors.New("this store already has data, but the other side was paired with a different store, so merging them could bring back deleted data; " +
-		"run `strandline promote` on the side that you want to keep, and give the other an empty data directory")
+		"run `strandline promote` on the side that you want to keep, transfer the samples that only the other has accepted with `strandline import --from URL --start TIME`, " +
+		"and then give the other an empty data directory")
 	// errBadState means that the role record cannot be decoded. The server then acts as a standby.
 	errBadState = errors.New("the record of the standby role is corrupt or requires a newer version of strandline")
 )
