@@ -4,12 +4,9 @@ import (
 	"context"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -73,7 +70,7 @@ func countReplaced(ctx context.Context, r model.Reader, b *model.Batch, before i
 	if n == 0 {
 		return 0, nil
 	}
-	if req.Matchers, err = matchersFor(slices.Collect(maps.Keys(old))); err != nil {
+	if req.Matchers, err = MatchersFor(slices.Collect(maps.Keys(old))); err != nil {
 		return n, err
 	}
 	sel, err := model.Select(ctx, r, &req)
@@ -95,23 +92,4 @@ func countReplaced(ctx context.Context, r model.Reader, b *model.Batch, before i
 		replaced += len(times) - len(rest.T)
 	}
 	return replaced, nil
-}
-
-// matchersFor returns matchers that select the series with the keys, and few others.
-func matchersFor(keys []string) (ms []*labels.Matcher, err error) {
-	for name := range model.LabelsOf(keys[0]).Map() {
-		values := map[string]bool{}
-		for _, key := range keys {
-			values[regexp.QuoteMeta(string(model.KeyValue(model.KeyBytes(key), name)))] = true
-		}
-		if len(values) > 256 && name != metricName { // a long expression costs more than it saves
-			continue
-		}
-		m, err := labels.NewMatcher(labels.MatchRegexp, name, strings.Join(slices.Sorted(maps.Keys(values)), "|"))
-		if err != nil {
-			return nil, err
-		}
-		ms = append(ms, m)
-	}
-	return ms, nil
 }

@@ -143,7 +143,7 @@ func appendHistogramTimes(times []int64, histograms []model.HistogramSample) []i
 
 // eachStored visits the written series that the storage has at about the same time.
 func (d *overlapDetector) eachStored(ctx context.Context, written map[string]*writtenSeries, visit func(model.Series, *writtenSeries) error) error {
-	matchers, err := matchersFor(slices.Collect(maps.Keys(written)))
+	matchers, err := MatchersFor(slices.Collect(maps.Keys(written)))
 	if err != nil {
 		return err
 	}

@@ -14,11 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/budget"
 )
-
-// seriesPerRead is the number of series that share the round trips of one read in a cluster.
-const seriesPerRead = 64
 
 // withoutSuperseded returns the samples of a former primary that this side has neither stored nor deleted.
 // The series keep their positions. Where the values differ, the former primary later gets those of this side.
@@ -27,25 +23,23 @@ func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch
 	if err != nil {
 		return nil, err
 	}
+	stored, err := s.storedSamples(ctx, b)
+	if err != nil {
+		return nil, err
+	}
 	out := &model.Batch{Metadata: b.Metadata}
 	var conflicts []model.TimeRange
-	for entries := range slices.Chunk(b.Series, seriesPerRead) {
-		stored, err := s.storedSamples(ctx, b, entries)
-		if err != nil {
-			return nil, err
+	for i, entry := range b.Series {
+		differing := conflictingRanges(stored[i], samplesOf(b, entry))
+		if len(differing) > 0 {
+			s.logConflict(entry, differing[0])
+			conflicts = append(conflicts, differing...)
 		}
-		for i, entry := range entries {
-			differing := conflictingRanges(stored[i], samplesOf(b, entry))
-			if len(differing) > 0 {
-				s.logConflict(entry, differing[0])
-				conflicts = append(conflicts, differing...)
-			}
-			deleted := deletedRanges(deletions, model.KeyLabels(entry.Key))
-			copySeries(out, b, entry, func(t int64) bool {
-				_, isStored := searchSamples(stored[i], t)
-				return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
-			})
-		}
+		deleted := deletedRanges(deletions, model.KeyLabels(entry.Key))
+		copySeries(out, b, entry, func(t int64) bool {
+			_, isStored := searchSamples(stored[i], t)
+			return !isStored && !slices.ContainsFunc(deleted, func(r model.TimeRange) bool { return r.MinT <= t && t <= r.MaxT })
+		})
 	}
 	return out, s.resendConflicts(ctx, conflicts)
 }
@@ -142,53 +136,6 @@ func appendSamples(dst []sample, times []int64, values []float64, histograms []m
 		dst = append(dst, sample{t: h.T, h: h.Float()})
 	}
 	return dst
-}
-
-// storedSamples returns, for each entry, the sorted samples that its series has in the range of its samples.
-func (s *Service) storedSamples(ctx context.Context, b *model.Batch, entries []model.BatchSeries) ([][]sample, error) {
-	ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the backlog of the former primary"})
-	defer read.Close()
-	requests := make([]*model.SelectRequest, len(entries))
-	for i, entry := range entries {
-		requests[i] = requestFor(b, entry)
-	}
-	streams, err := model.SelectStreams(ctx, s.o.Reader, requests, "")
-	if err != nil {
-		return nil, err
-	}
-	defer model.CloseStreams(streams)
-	stored := make([][]sample, len(entries))
-	for i, entry := range entries {
-		ls := model.KeyLabels(entry.Key)
-		err := streams[i].EachPiece(ctx, requests[i], func(list []model.Series) error {
-			at := slices.IndexFunc(list, func(series model.Series) bool { return labels.Equal(series.Labels(), ls) })
-			if at < 0 {
-				return nil
-			}
-			cols := model.Columns{Context: ctx}
-			err := list[at].Read(&cols)
-			stored[i] = appendSamples(stored[i], cols.T, cols.V, cols.Hist)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		slices.SortFunc(stored[i], compareTimes)
-	}
-	return stored, nil
-}
-
-// requestFor selects the series of an entry in the range of its samples. It also matches series with more labels.
-func requestFor(b *model.Batch, entry model.BatchSeries) *model.SelectRequest {
-	req := &model.SelectRequest{}
-	if samples := samplesOf(b, entry); len(samples) > 0 {
-		req.MinT = slices.MinFunc(samples, compareTimes).t
-		req.MaxT = slices.MaxFunc(samples, compareTimes).t
-	}
-	model.KeyLabels(entry.Key).Range(func(l labels.Label) {
-		req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
-	})
-	return req
 }
 
 // copySeries adds an entry to dst, with the samples and exemplars whose timestamps keep selects.

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -28,4 +29,48 @@ func TestDifferingValuesOfABacklogAreLogged(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.Contains(t, log.String(), "corrected")
+}
+
+// countingReader counts the selections of a reader.
+type countingReader struct {
+	model.Reader
+	selections int
+}
+
+func (r *countingReader) SelectAll(ctx context.Context, requests []*model.SelectRequest) ([]*model.Selection, error) {
+	r.selections += len(requests)
+	return r.Reader.SelectAll(ctx, requests)
+}
+
+func TestSeriesOfABacklogShareSelections(t *testing.T) {
+	const series = 3000
+	s := newPairedService(t)
+	reader := &countingReader{Reader: s.o.DB}
+	s.o.Reader = reader
+	now := time.Now()
+	var stored, backlog model.Batch
+	var want []float64
+	for i := range series {
+		// Every second series has the labels of the previous one, and another.
+		ls := labels.NewBuilder(labels.FromStrings("__name__", fmt.Sprint("m", i/2%7), "pod", fmt.Sprint("a|b.", i/2)))
+		ls.Set("extra", strings.Repeat("x", i%2))
+		for offset := range 2 {
+			at := now.Add(time.Duration(offset) * time.Second)
+			value := float64(2*i + offset)
+			backlog.Add(ls.Labels(), at, value)
+			if i%3 == offset {
+				stored.Add(ls.Labels(), at, value)
+			} else {
+				want = append(want, value)
+			}
+		}
+	}
+	_, err := s.o.DB.Append(t.Context(), &stored)
+	require.NoError(t, err)
+
+	got, err := s.withoutSuperseded(t.Context(), s.view.Load(), &backlog)
+	require.NoError(t, err)
+	require.Equal(t, want, got.V)
+	require.Positive(t, reader.selections)
+	require.Less(t, reader.selections, series/100)
 }

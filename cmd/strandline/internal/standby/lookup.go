@@ -1,0 +1,119 @@
+package standby
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// A selection searches the indexes of all shards, so series share one. With more series than this, its matchers would be
+// too wide or too long.
+const (
+	seriesPerRead   = 256
+	keyBytesPerRead = 128 << 10
+)
+
+// lookup finds the stored samples that have the same series and timestamp as one in a batch.
+type lookup struct {
+	batch   *model.Batch
+	entries map[string][]int // the positions in batch.Series, by canonical key
+	stored  [][]sample       // by position
+}
+
+// storedSamples returns, for each entry of a batch, the sorted samples that its series has at the same timestamps.
+func (s *Service) storedSamples(ctx context.Context, b *model.Batch) ([][]sample, error) {
+	l := lookup{batch: b, entries: map[string][]int{}, stored: make([][]sample, len(b.Series))}
+	for i, entry := range b.Series {
+		key, err := model.CanonicalKey(nil, entry.Key)
+		hasSamples := entry.To > entry.From || entry.HTo > entry.HFrom
+		if err == nil && hasSamples { // The storage rejects an invalid key.
+			l.entries[string(key)] = append(l.entries[string(key)], i)
+		}
+	}
+	// Adjacent keys have most labels in common.
+	for keys := slices.Sorted(maps.Keys(l.entries)); len(keys) > 0; {
+		n := nextReadSize(keys)
+		ctx, read := s.o.Budget.Hold(ctx, budget.Request{Client: "standby", What: "the backlog of the former primary"})
+		err := l.read(ctx, s.o.Reader, keys[:n])
+		read.Close()
+		if err != nil {
+			return nil, err
+		}
+		keys = keys[n:]
+	}
+	return l.stored, nil
+}
+
+// nextReadSize returns how many of the keys share the next selection.
+func nextReadSize(keys []string) int {
+	bytes := 0
+	for i, key := range keys {
+		bytes += len(key)
+		if i == seriesPerRead || i > 0 && bytes > keyBytesPerRead {
+			return i
+		}
+	}
+	return len(keys)
+}
+
+// read looks up the series with some sorted keys.
+func (l *lookup) read(ctx context.Context, r model.Reader, keys []string) error {
+	req, err := l.requestFor(keys)
+	if err != nil {
+		return err
+	}
+	streams, err := model.SelectStored(ctx, r, []*model.SelectRequest{req})
+	if err != nil {
+		return err
+	}
+	defer model.CloseStreams(streams)
+	var key []byte
+	return streams[0].EachPiece(ctx, req, func(list []model.Series) error {
+		for _, series := range list {
+			key = model.AppendKey(key[:0], series.Labels())
+			at, found := slices.BinarySearch(keys, string(key))
+			if !found {
+				continue
+			}
+			cols := model.Columns{Context: ctx}
+			if err := series.Read(&cols); err != nil {
+				return err
+			}
+			l.add(keys[at], appendSamples(nil, cols.T, cols.V, cols.Hist))
+		}
+		return nil
+	})
+}
+
+// requestFor selects some series in the range of their samples. It can also match other series.
+func (l *lookup) requestFor(keys []string) (_ *model.SelectRequest, err error) {
+	req := &model.SelectRequest{MinT: math.MaxInt64, MaxT: math.MinInt64}
+	for _, key := range keys {
+		for _, i := range l.entries[key] {
+			for _, x := range samplesOf(l.batch, l.batch.Series[i]) {
+				req.MinT = min(req.MinT, x.t)
+				req.MaxT = max(req.MaxT, x.t)
+			}
+		}
+	}
+	req.Matchers, err = ingest.MatchersFor(keys)
+	return req, err
+}
+
+// add keeps those of the stored samples of a series whose timestamps are in the batch.
+func (l *lookup) add(key string, stored []sample) {
+	slices.SortFunc(stored, compareTimes)
+	for _, i := range l.entries[key] {
+		for _, x := range samplesOf(l.batch, l.batch.Series[i]) {
+			if at, found := searchSamples(stored, x.t); found {
+				l.stored[i] = append(l.stored[i], stored[at])
+			}
+		}
+		slices.SortFunc(l.stored[i], compareTimes)
+	}
+}
