@@ -64,7 +64,7 @@ func (s *Server) checkOverwrites(ctx context.Context, w span, merged map[uint64]
 		return fmt.Errorf("cannot check for overwritten samples: %w; set TMPDIR to a directory with free disk space", err)
 	case count > 0:
 		return fmt.Errorf("%w: series that differ only in an external label overwrite %s, such as %s; "+
-			"delete any imported samples of these series, and import them with --external-labels=drop",
+			"delete any imported samples of these series, and import them with --external-labels=drop or exclude them with --match",
 			transfer.ErrIncomplete, english.Plural(count, "sample", ""), example)
 	}
 	return nil

@@ -61,6 +61,7 @@ type Server struct {
 	skipped      []error  // what Open found that cannot be read
 	configErr    error    // why the external labels could not be read
 	countErr     error    // why a window could not be verified with a query
+	mergeErr     error    // why a window could not be checked for merged series
 	estimated    bool     // the last query read downsampled data
 	lossy        bool     // such data was read as plain samples
 

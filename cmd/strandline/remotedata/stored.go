@@ -89,8 +89,11 @@ func (s *Server) byOrigin(read reader, name string) reader {
 		storing := slices.Concat(match, matchersOf(labels.FromStrings(name, value)))
 		found := false
 		err := s.eachSeries(ctx, storing, span{minT, maxT}, 1, func(ls labels.Labels) { found = found || ls.Has(name) })
-		if err != nil && (isDropped || !mayBeTooLarge(err)) { // A label that is kept is correct without the list.
+		if err != nil && (isDropped || !mayBeTooLarge(err)) {
 			return err
+		}
+		if err != nil { // For a label that is kept, the list is needed only to detect merged series.
+			s.mergeErr = err
 		}
 		if !found {
 			return read(ctx, match, minT, maxT, emitOthers)

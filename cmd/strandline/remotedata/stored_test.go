@@ -2,6 +2,7 @@ package remotedata
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // TestExportIsDeduplicated imitates VictoriaMetrics with -dedup.minScrapeInterval=30s, which keeps the last sample of
@@ -58,6 +60,18 @@ func TestTruncatedSeriesListIsAnError(t *testing.T) {
 	for n := range strings.LastIndex(seriesResponse, "]") {
 		require.Error(t, decodeSeries(strings.NewReader(seriesResponse[:n]), func(labels.Labels) {}), "the first %d bytes", n)
 	}
+}
+
+func TestRejectedCheckForMergedSeriesIsReported(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "too many series", http.StatusUnprocessableEntity)
+	}))
+	defer server.Close()
+	s := &Server{o: &Options{Client: &client.Client{URL: server.URL}}, external: map[string]string{"site": "here"}}
+	readNothing := func(context.Context, []*labels.Matcher, int64, int64, func(*model.Batch) error) error { return nil }
+	require.NoError(t, s.byOrigin(readNothing, "site")(t.Context(), nil, 0, 1, nil))
+	require.Len(t, s.Notes(), 1)
+	require.Contains(t, s.Notes()[0], "may have overwritten each other")
 }
 
 func FuzzDecodeSeries(f *testing.F) {

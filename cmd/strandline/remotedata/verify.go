@@ -116,6 +116,10 @@ func (s *Server) Notes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("series that differ only in an external label are merged, such as %.300s, "+
 			"so their samples with equal timestamps overwrite each other; --external-labels=drop keeps them separate", s.merged))
 	}
+	if s.mergeErr != nil {
+		notes = append(notes, fmt.Sprintf("series that differ only in an external label may have overwritten each other, "+
+			"because the source rejected the check: %v", s.mergeErr))
+	}
 	if s.withoutStarts {
 		notes = append(notes, "the source is an earlier release, which sent no start timestamps; to copy them, upgrade it and import again")
 	}
