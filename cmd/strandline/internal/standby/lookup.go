@@ -15,7 +15,7 @@ import (
 // too wide or too long.
 const (
 	seriesPerRead   = 256
-	keyBytesPerRead = 128 << 10
+	keyBytesPerRead = 32 << 10
 )
 
 // lookup finds the stored samples that have the same series and timestamp as one in a batch.
