@@ -296,6 +296,7 @@ func (c *fleet) simulateRecovery(rng *rand.Rand) {
 			}
 		}
 	}
+	c.awaitCatchUp()
 	c.writeMore()
 	c.checkAll()
 	c.requestSplit(target) // the request may have been lost with the metadata quorum

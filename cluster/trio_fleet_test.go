@@ -121,9 +121,22 @@ func (c *fleet) checkReplicated() {
 	c.t.Helper()
 	c.awaitStatus("three replicas", func(s *Status) bool { return !s.Plan.Open() && len(s.UnderReplicated) == 0 })
 	c.await("the members", func() error { return c.members(c.names()[0]) })
+	c.awaitCatchUp()
 	c.writeMore()
 	c.sameHashes()
 	c.checkAll()
+}
+
+// awaitCatchUp waits until every node can serve a linearizable read. A Raft leader resumes replication up to ten
+// seconds after a node has returned, which is longer than a read waits.
+func (c *fleet) awaitCatchUp() {
+	c.t.Helper()
+	for _, name := range c.names() {
+		c.await(name+" to catch up", func() error {
+			_, _, err := c.nodes[name].node.Sync(c.t.Context(), Wanted{Level: Linearizable, Held: true})
+			return err
+		})
+	}
 }
 
 // gauge returns the sum of a gauge or counter over the running nodes.
