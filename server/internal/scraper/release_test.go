@@ -226,8 +226,11 @@ func TestSkippedTargetKeepsNoMemory(t *testing.T) {
 	f.awaitHeap(t, 0)
 
 	f.scraper.LimitTargetBytes(0)
-	writes := f.writes.Load()
-	require.Error(t, f.scrape())
+	var writes int64
+	eventually(t, func(c *assert.CollectT) { // A scrape that times out on a loaded machine does report the target as down.
+		writes = f.writes.Load()
+		require.ErrorContains(c, f.scrape(), "scrape memory limit exceeded")
+	})
 	require.Equal(t, writes, f.writes.Load(), "the target is not reported as down")
 }
 
