@@ -78,7 +78,6 @@ remote_write:
   protobuf_message: io.prometheus.write.v2.Request
   write_relabel_configs:
   - {source_labels: [job], regex: strandline, target_label: job, replacement: strandline-primary}
-  - {source_labels: [job], regex: ballast, action: drop}
 `, d.scrapeVersion, d.targets.discoveryURL, ballastJob(d.targets.address, ballastTargets(), 10*time.Second), d.downstream.writeURL))
 }
 
