@@ -23,7 +23,17 @@ const (
 	errNotPaired = unavailableError("the sender is not paired with this server; run `strandline standby` on both sides")
 	// errWrongRole rejects data from the peer while the roles do not allow it.
 	errWrongRole = unavailableError("this server accepts no data from its peer in their current roles; run `strandline standby` on both sides")
+	// errRolledBack rejects data while either side is RolledBack.
+	errRolledBack = unavailableError("one side of the standby pair has returned to an earlier state; run `strandline standby` on either side")
 )
+
+// keepOneSide is the remedy for two stores that must not be merged.
+const keepOneSide = "run `strandline promote` on the side that you want to keep, " +
+	"transfer the samples that only the other has accepted with `strandline import --from URL --start TIME`, " +
+	"and then give the other an empty data directory"
+
+// rollbackProblem follows the name of a side that is RolledBack.
+const rollbackProblem = " has returned to an earlier state, as from a disk snapshot, so it lacks samples and can have deleted data"
 
 var (
 	// errNotConfigured rejects the requests for a pair on a server that has none.
@@ -34,8 +44,7 @@ var (
 	errNotEmpty = errors.New("this new standby already has samples; give it an empty data directory, or run `strandline promote --force` if it should be the primary")
 	// errReplacesPeer prevents the pairing of a store with data, such as a restored one, in place of the other side's peer.
 	errReplacesPeer = errors.New("this store already has data, but the other side was paired with a different store, so merging them could bring back deleted data; " +
-		"run `strandline promote` on the side that you want to keep, transfer the samples that only the other has accepted with `strandline import --from URL --start TIME`, " +
-		"and then give the other an empty data directory")
+		keepOneSide)
 	// errBadState means that the role record cannot be decoded. The server then acts as a standby.
 	errBadState = errors.New("the record of the standby role is corrupt or requires a newer version of strandline")
 )

@@ -24,9 +24,10 @@ const unreachableAfter = 5
 // report is the state of one side, as the other receives it.
 type report struct {
 	identity
-	Revision uint64            `json:"revision"` // of the state record
-	Sent     received          `json:"sent"`
-	Settings map[string]string `json:"settings"` // see Options.Compared
+	Revision   uint64            `json:"revision"` // of the state record
+	Checkpoint uint64            `json:"checkpoint,omitempty"`
+	Sent       received          `json:"sent"`
+	Settings   map[string]string `json:"settings"` // see Options.Compared
 }
 
 func (r *report) check() error {
@@ -74,7 +75,7 @@ func (s *Service) report() report {
 	v := s.view.Load()
 	progress := s.progress(v)
 	sent := received{At: s.o.Now().UnixMilli(), Until: progress.Until, HasGaps: progress.HasGaps, Delivered: forward.ReadDelivered(s.o.DB)}
-	return report{identity: v.identity, Revision: v.rev, Sent: sent, Settings: s.o.Compared()}
+	return report{identity: v.identity, Revision: v.rev, Checkpoint: v.checkpoint.Number, Sent: sent, Settings: s.o.Compared()}
 }
 
 // poll exchanges the state with the peer.
@@ -91,6 +92,9 @@ func (s *Service) poll(ctx context.Context) {
 		err = s.checkPairing(limited, peer.identity)
 	}
 	if err == nil {
+		err = s.detectRollback(limited, &peer)
+	}
+	if err == nil {
 		err = s.update(limited, func(own state) state { return own.afterResponse(peer.identity) })
 	}
 	if err != nil && previous.err == nil && ctx.Err() == nil {
@@ -102,6 +106,9 @@ func (s *Service) poll(ctx context.Context) {
 	next.err = err
 	s.contact.Store(&next)
 	s.refresh()
+	if err == nil {
+		s.advanceCheckpoint(limited, &peer)
+	}
 }
 
 // checkPairing returns an error if the data of this store prevents its first pairing.
@@ -138,7 +145,10 @@ func (s *Service) receive(ctx context.Context, m *message) error {
 	limited, cancel := context.WithTimeout(ctx, pollTimeout/2)
 	defer cancel()
 	// The sender must learn the role of this side even if that cannot change its records. The next message repeats this.
-	_ = s.update(limited, func(own state) state { return own.afterMessage(m.From.identity) })
+	if s.detectRollback(limited, &m.From) == nil {
+		_ = s.update(limited, func(own state) state { return own.afterMessage(m.From.identity) })
+		s.advanceCheckpoint(limited, &m.From)
+	}
 	if m.Deletion == nil && len(m.Documents) == 0 {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 const maxPromotedLag = time.Minute
 
 // Promote makes this side the primary. It does not need the other side. Unless force is set, it fails if this side was
-// far behind when the primary last responded.
+// far behind when the primary last responded, or has been rolled back.
 func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 	if err := s.Sync(ctx); err != nil {
 		return nil, err
@@ -30,6 +30,8 @@ func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 			return &query.Error{Kind: query.BadData, Err: errNotConfigured}
 		case v.role == Primary && !hasRival:
 			return nil
+		case v.RolledBack && !force:
+			return &query.Error{Kind: query.Conflict, Err: errors.New("this side" + rollbackProblem + "; use --force to promote it anyway")}
 		}
 		if err := checkPromotion(v.role, latestReceived(v, last)); err != nil && !force {
 			return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("%w; wait until `strandline standby` shows a small lag, or use --force", err)}

@@ -24,6 +24,8 @@ type identity struct {
 
 	// PeerLacksDeletions means that this side has deleted samples without queuing that for Peer.
 	PeerLacksDeletions bool `json:"peerLacksDeletions,omitempty"`
+	// RolledBack means that this store has lost changes that Peer has seen, as after the restore of a disk snapshot.
+	RolledBack bool `json:"rolledBack,omitempty"`
 }
 
 // state is the replicated state of one side. Times are in Unix milliseconds.
@@ -56,6 +58,8 @@ func (i identity) accepts(sender identity) error {
 	switch {
 	case !i.isPairedWith(sender):
 		return errNotPaired
+	case i.RolledBack || sender.RolledBack:
+		return errRolledBack
 	case i.Role == Standby && sender.Role == Primary, i.Role == Primary && sender.Role != Primary:
 		return nil
 	}
@@ -78,6 +82,7 @@ func (s state) afterMessage(other identity) state {
 		s.Peer = other.ID
 		s.PeerDeletions = 0
 		s.PeerLacksDeletions = false
+		s.RolledBack = false
 	}
 	if !s.isPairedWith(other) {
 		return s

@@ -93,6 +93,8 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return "this store is a standby, but neither standby-at nor standby-of is set; restore the setting, or run `strandline promote`"
 	case s.peer == nil:
 		return ""
+	case v.RolledBack:
+		return "this side" + rollbackProblem + "; synchronization has stopped; " + keepOneSide
 	case last.isUnreachable() && v.role == Standby && v.Peer != "":
 		return fmt.Sprintf("the primary is unreachable: %.500s; if it is down, nothing is scraped and no alert fires until you run `strandline promote` on this side",
 			api.Redact(last.err.Error()))
@@ -106,6 +108,8 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return "the standby has the data of another primary; correct the URL, promote the standby, or give it an empty data directory"
 	case !v.isPairedWith(other) || !other.isPairedWith(v.identity):
 		return "the two sides are not paired yet; each must reach the other at its standby-at or standby-of; if this persists, run `strandline standby` on the other side"
+	case other.RolledBack:
+		return "the other side" + rollbackProblem + "; synchronization has stopped; " + keepOneSide
 	case v.Role == other.Role && v.Term == other.Term:
 		return fmt.Sprintf("both sides have the role %s; run `strandline promote` on the one that should be the primary", v.Role)
 	}

@@ -15,10 +15,11 @@ import (
 
 // DESIGN.md describes the records. Backups omit them, so a restored store has no role and no peer.
 const (
-	viewPrefix     = engine.TailRecordPrefix + "standby/"
-	stateKey       = viewPrefix + "state"
-	receivedKey    = viewPrefix + "received"
-	deletionPrefix = viewPrefix + "deletions/"
+	viewPrefix       = engine.TailRecordPrefix + "standby/"
+	stateKey         = viewPrefix + "state"
+	receivedKey      = viewPrefix + "received"
+	deletionPrefix   = viewPrefix + "deletions/"
+	checkpointPrefix = viewPrefix + "checkpoints/"
 )
 
 const (
@@ -33,11 +34,12 @@ const (
 // view is what this node knows about its side. It is immutable.
 type view struct {
 	state
-	rev       uint64         // of the state record; 0 if there is none
-	err       error          // why that record cannot be decoded
-	deletions []model.Record // that the peer has not applied, oldest first
-	queue     queuePosition
-	received  received
+	rev        uint64         // of the state record; 0 if there is none
+	err        error          // why that record cannot be decoded
+	deletions  []model.Record // that the peer has not applied, oldest first
+	queue      queuePosition
+	received   received
+	checkpoint checkpoint // for the current peer
 
 	role      Role // also reflects a demotion that could not be recorded yet
 	isWaiting bool // for the first response of the peer
@@ -60,7 +62,7 @@ func (v *view) forwarding() forward.Role {
 		Passive:       v.Role == Standby || v.Sealed,
 		Demotions:     v.Demotions,
 		Peer:          v.Peer,
-		HoldsPeer:     v.Peer == "" || len(v.deletions) > maxMatchedDeletions,
+		HoldsPeer:     v.Peer == "" || v.RolledBack || len(v.deletions) > maxMatchedDeletions,
 		Deletions:     v.queue.ended,
 		SentDeletions: v.queue.sent,
 	}
@@ -81,6 +83,12 @@ func loadView(records []model.Record, initial Role) *view {
 			_ = json.Unmarshal(r.Value, &v.received) // The zero value means that it is unknown.
 		case strings.HasPrefix(r.Key, deletionPrefix):
 			v.deletions = append(v.deletions, r)
+		}
+	}
+	for _, r := range records {
+		if r.Key == checkpointPrefix+v.Peer {
+			_ = json.Unmarshal(r.Value, &v.checkpoint) // A corrupt record counts as a rollback.
+			v.checkpoint.rev = r.Rev
 		}
 	}
 	v.queue = positionOf(v.deletions, v.Deletions)
@@ -134,6 +142,9 @@ func patience(v *view, last *contact) time.Duration {
 func (s *Service) reportChange(previous, v *view) {
 	if v.Peer != previous.Peer {
 		s.o.Logger.Info("paired with the other side of the standby pair", "role", v.role, "peer", v.Peer)
+	}
+	if v.RolledBack && !previous.RolledBack {
+		s.o.Logger.Error("this side of the standby pair" + rollbackProblem + "; run `strandline standby`")
 	}
 	if v.role != previous.role {
 		s.o.Logger.Warn("the standby role has changed", "from", previous.role, "to", v.role)

@@ -1,0 +1,118 @@
+package standby
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// manualPair is a primary and a standby whose messages and clock the test controls.
+type manualPair struct {
+	t                *testing.T
+	primary, standby *Service
+	now              time.Time
+}
+
+func newManualPair(t *testing.T) *manualPair {
+	p := &manualPair{t: t, now: time.Now()}
+	newSide := func(initial *state) *Service {
+		s := newPairedService(t)
+		s.o.Now = func() time.Time { return p.now }
+		s.o.Sync = func(context.Context) error { return nil }
+		s.o.Promoted = func(time.Time) {}
+		initial.Version = formatVersion
+		require.NoError(t, s.update(t.Context(), func(state) state { return *initial }))
+		return s
+	}
+	a, b := pairedStates()
+	p.primary = newSide(a)
+	p.standby = newSide(b)
+	p.exchange(1)
+	return p
+}
+
+func (p *manualPair) deliver(from report, to *Service) {
+	require.NoError(p.t, to.detectRollback(p.t.Context(), &from))
+	to.advanceCheckpoint(p.t.Context(), &from)
+}
+
+func (p *manualPair) exchange(rounds int) {
+	for range rounds {
+		p.now = p.now.Add(checkpointInterval)
+		p.deliver(p.primary.report(), p.standby)
+		p.deliver(p.standby.report(), p.primary)
+	}
+}
+
+// snapshot returns a function that returns the records of a side to their current values.
+func (p *manualPair) snapshot(s *Service) (restore func()) {
+	var change model.RecordChange
+	for _, r := range s.o.DB.Records(viewPrefix) {
+		change.Changes = append(change.Changes, model.Change{Key: r.Key, Value: r.Value})
+	}
+	return func() {
+		require.NoError(p.t, s.o.DB.ChangeRecords(p.t.Context(), &change))
+		s.refresh()
+	}
+}
+
+func TestRolledBackSideExchangesNoData(t *testing.T) {
+	for _, role := range []Role{Primary, Standby} {
+		t.Run(string(role), func(t *testing.T) {
+			p := newManualPair(t)
+			side := map[Role]*Service{Primary: p.primary, Standby: p.standby}[role]
+			restore := p.snapshot(side)
+			p.exchange(3)
+			require.NoError(t, p.standby.report().accepts(p.primary.report().identity))
+
+			restore()
+			p.exchange(5)
+			require.Equal(t, role == Primary, p.primary.report().RolledBack)
+			require.Equal(t, role == Standby, p.standby.report().RolledBack)
+			require.ErrorIs(t, p.standby.report().accepts(p.primary.report().identity), errRolledBack)
+			require.True(t, side.Forwarding().HoldsPeer)
+			require.True(t, p.primary.Active())
+		})
+	}
+}
+
+func TestRolledBackStandbyNeedsForceAndANewPeer(t *testing.T) {
+	p := newManualPair(t)
+	restore := p.snapshot(p.standby)
+	p.exchange(3)
+	restore()
+	p.exchange(1)
+	_, err := p.standby.Promote(t.Context(), false)
+	require.ErrorContains(t, err, "earlier state")
+	_, err = p.standby.Promote(t.Context(), true)
+	require.NoError(t, err)
+
+	require.NoError(t, p.standby.update(t.Context(), func(own state) state {
+		return own.afterResponse(identity{ID: "empty", Role: Standby, Dialed: own.ID})
+	}))
+	require.False(t, p.standby.report().RolledBack)
+	require.Zero(t, p.standby.report().Checkpoint)
+}
+
+func TestDelaysAreNoRollback(t *testing.T) {
+	p := newManualPair(t)
+	oldReport := p.primary.report()
+	oldView := p.standby.view.Load()
+	p.exchange(5)
+	p.deliver(oldReport, p.standby)
+
+	p.standby.view.Store(oldView) // as on a node whose replica is behind
+	p.exchange(1)
+
+	for range 5 { // The standby cannot record its checkpoint.
+		p.now = p.now.Add(checkpointInterval)
+		p.deliver(p.standby.report(), p.primary)
+	}
+	p.exchange(1)
+	require.False(t, p.primary.report().RolledBack)
+	require.False(t, p.standby.report().RolledBack)
+}
