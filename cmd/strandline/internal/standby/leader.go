@@ -17,6 +17,8 @@ const (
 	sealDelay = 2 * (interval + pollTimeout)
 	// receivedInterval is how often a standby records the progress of its primary.
 	receivedInterval = 5 * time.Second
+	// reportedFailures is the number of consecutive rounds that must fail. Fewer are normal when a role or a leader changes.
+	reportedFailures = 3
 )
 
 // leader does the work that one node does for its side. One goroutine uses it.
@@ -25,6 +27,7 @@ type leader struct {
 	digests      digestCache
 	demotion     stopwatch // of the term
 	lastDeletion stopwatch // of the number of an unfinished deletion
+	failures     int       // of consecutive rounds
 	warnings     rate.Sometimes
 }
 
@@ -48,12 +51,21 @@ func (w *stopwatch) elapsed(value uint64) time.Duration {
 func (l *leader) round(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	err := l.step(limited)
-	if err == nil || errors.Is(err, model.ErrConflict) || ctx.Err() != nil {
+	if err := l.step(limited); ctx.Err() == nil {
+		l.recordOutcome(err)
+	}
+}
+
+// recordOutcome reports the error of a round if it persists.
+func (l *leader) recordOutcome(err error) {
+	if err == nil || errors.Is(err, model.ErrConflict) {
+		l.failures = 0
 		l.failure.Store(nil)
 		return
 	}
-	if l.failure.Swap(&err) != nil { // A single failure is normal when a role changes.
+	l.failures++
+	if l.failures >= reportedFailures {
+		l.failure.Store(&err)
 		l.warnings.Do(func() { l.o.Logger.Warn("failed to synchronize the standby pair; retrying", "err", err) })
 	}
 }

@@ -52,7 +52,7 @@ type Service struct {
 	started time.Time
 	view    atomic.Pointer[view]
 	contact atomic.Pointer[contact]
-	failure atomic.Pointer[error] // of the leader's last round, or nil
+	failure atomic.Pointer[error] // of the leader's recent rounds, or nil
 
 	conflictWarnings rate.Sometimes
 

@@ -40,3 +40,15 @@ func TestStatusShowsTheRoleOfAPeerThatCannotPair(t *testing.T) {
 	s.contact.Store(&contact{peer: report{identity: identity{Role: Primary}}, err: errReplacesPeer})
 	require.Equal(t, Primary, s.Status().PeerRole)
 }
+
+func TestOnlyRepeatedFailuresOfSynchronizationAreReported(t *testing.T) {
+	l := newLeader(newPairedService(t))
+	for range 2 {
+		for range reportedFailures {
+			require.Empty(t, l.Notifications())
+			l.recordOutcome(errWrongRole)
+		}
+		require.Len(t, l.Notifications(), 1)
+		l.recordOutcome(nil)
+	}
+}
