@@ -74,3 +74,22 @@ func TestSeriesOfABacklogShareSelections(t *testing.T) {
 	require.Positive(t, reader.selections)
 	require.Less(t, reader.selections, series/100)
 }
+
+func TestOnlyABacklogIsAdmittedOneRequestAtATime(t *testing.T) {
+	p := newManualPair(t)
+	for range 2 {
+		_, err := p.standby.admitSamples(p.primary.report().identity, 0)
+		require.NoError(t, err)
+	}
+
+	demoted := identity{ID: p.standby.report().ID, Role: Demoted}
+	for range 2 {
+		_, err := p.primary.admitSamples(identity{ID: "other"}, time.Minute)
+		require.ErrorIs(t, err, errNotPaired)
+		release, err := p.primary.admitSamples(demoted, time.Minute)
+		require.NoError(t, err)
+		_, err = p.primary.admitSamples(demoted, 0)
+		require.ErrorIs(t, err, errBacklogBusy)
+		release()
+	}
+}

@@ -23,6 +23,8 @@ const (
 	errNotPaired = unavailableError("the sender is not paired with this server; run `strandline standby` on both sides")
 	// errWrongRole rejects data from the peer while the roles do not allow it.
 	errWrongRole = unavailableError("this server accepts no data from its peer in their current roles; run `strandline standby` on both sides")
+	// errBacklogBusy rejects a request of a former primary that has waited for backlogWait.
+	errBacklogBusy = unavailableError("the primary is still storing other parts of the backlog; retry later")
 	// errRolledBack rejects data while either side is RolledBack.
 	errRolledBack = unavailableError("one side of the standby pair has returned to an earlier state; run `strandline standby` on either side")
 )

@@ -108,9 +108,11 @@ func (s *Service) serveWrite(rc *fasthttp.RequestCtx) {
 		return
 	}
 	id, role, _ := strings.Cut(string(rc.Request.Header.Peek(headerSender)), " ")
-	if err := s.view.Load().accepts(identity{ID: id, Role: Role(role)}); err != nil {
+	release, err := s.admitSamples(identity{ID: id, Role: Role(role)}, backlogWait)
+	if err != nil {
 		rc.Error(err.Error(), fasthttp.StatusServiceUnavailable)
 		return
 	}
+	defer release()
 	s.o.Ingest.HandleCopy(rc, sampleReceiver{Service: s, isBacklog: len(rc.Request.Header.Peek(model.HeaderHistory)) > 0})
 }

@@ -15,6 +15,30 @@ import (
 // ended becomes active with its next sample.
 const activeAge = time.Minute
 
+// backlogWait is how long a request of a former primary waits for its turn. It leaves most of the sender's timeout for the work.
+const backlogWait = 10 * time.Second
+
+// admitSamples returns an error unless this side can store a request of a sender now. Otherwise, the caller must call release.
+//
+// A primary admits one request at a time, because it reads each series of a backlog before it writes it. The nodes of a
+// former primary would otherwise take all write slots, and the CPU time and memory of scrapes and rules.
+func (s *Service) admitSamples(sender identity, maxWait time.Duration) (release func(), _ error) {
+	release = func() {}
+	if s.view.Load().Role == Primary {
+		select {
+		case s.backlogSlot <- struct{}{}:
+			release = func() { <-s.backlogSlot }
+		case <-time.After(maxWait):
+			return nil, errBacklogBusy
+		}
+	}
+	if err := s.view.Load().accepts(sender); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
 // sampleReceiver stores the samples of one request of the peer.
 type sampleReceiver struct {
 	*Service

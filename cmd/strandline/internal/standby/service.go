@@ -54,6 +54,7 @@ type Service struct {
 	contact atomic.Pointer[contact]
 	failure atomic.Pointer[error] // of the leader's recent rounds, or nil
 
+	backlogSlot      chan struct{} // see admitSamples
 	conflictWarnings rate.Sometimes
 
 	mu struct {
@@ -64,7 +65,12 @@ type Service struct {
 
 // New loads the role. If there is a peer, it waits a few seconds at most for its state.
 func New(ctx context.Context, o Options) (_ *Service, err error) {
-	s := &Service{o: o, started: time.Now(), conflictWarnings: rate.Sometimes{First: 10, Interval: time.Second}}
+	s := &Service{
+		o:                o,
+		started:          time.Now(),
+		backlogSlot:      make(chan struct{}, 1),
+		conflictWarnings: rate.Sometimes{First: 10, Interval: time.Second},
+	}
 	if url := cmp.Or(o.Settings.At, o.Settings.Of); url != "" {
 		if s.peer, err = newPeerClient(url, o.Settings, func() identity { return s.view.Load().identity }); err != nil {
 			return nil, err
