@@ -19,7 +19,7 @@ import (
 // withoutSuperseded returns the samples of a former primary that this side has neither stored nor deleted.
 // The series keep their positions. Where the values differ, the former primary later gets those of this side.
 func (s *Service) withoutSuperseded(ctx context.Context, v *view, b *model.Batch) (*model.Batch, error) {
-	deletions, err := finishedDeletions(v)
+	_, deletions, err := decodeQueue(v.deletions)
 	if err != nil {
 		return nil, err
 	}
@@ -74,24 +74,6 @@ func (s *Service) resendConflicts(ctx context.Context, conflicts []model.TimeRan
 		return unavailableError(fmt.Sprintf("failed to record the samples that differ between the two sides; retry later: %v", err))
 	}
 	return nil
-}
-
-// finishedDeletions returns the queued deletions, each without the times after it.
-func finishedDeletions(v *view) (list []api.Deletion, _ error) {
-	for _, r := range v.deletions {
-		d, err := decodeDeletion(r)
-		if err != nil {
-			return nil, err
-		}
-		selectors, err := d.matchers()
-		if err != nil {
-			return nil, err
-		}
-		if d.Finished != 0 {
-			list = append(list, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: min(d.MaxT, d.Finished)})
-		}
-	}
-	return list, nil
 }
 
 func deletedRanges(deletions []api.Deletion, ls labels.Labels) (ranges []model.TimeRange) {

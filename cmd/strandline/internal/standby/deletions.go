@@ -99,19 +99,28 @@ func positionOf(queue []model.Record, last uint64) queuePosition {
 }
 
 // QueuedDeletions is forward.Options.QueuedDeletions.
-func (s *Service) QueuedDeletions() (list []api.Deletion, _ error) {
-	for _, r := range s.view.Load().deletions {
+func (s *Service) QueuedDeletions() ([]api.Deletion, error) {
+	all, _, err := decodeQueue(s.view.Load().deletions)
+	return all, err
+}
+
+// decodeQueue returns all queued deletions, and the finished ones without the times after each of them.
+func decodeQueue(queue []model.Record) (all, finished []api.Deletion, _ error) {
+	for _, r := range queue {
 		d, err := decodeDeletion(r)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		selectors, err := d.matchers()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		list = append(list, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: d.MaxT})
+		all = append(all, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: d.MaxT})
+		if d.Finished != 0 {
+			finished = append(finished, api.Deletion{Selectors: selectors, MinT: d.MinT, MaxT: min(d.MaxT, d.Finished)})
+		}
 	}
-	return list, nil
+	return all, finished, nil
 }
 
 // Delete calls apply, which deletes samples on this side, and queues the same deletion for the standby. It does not wait

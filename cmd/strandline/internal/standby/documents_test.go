@@ -93,7 +93,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		v := loadView(records, Primary)
 		require.True(t, v.err == nil || v.Role == Standby)
-		_, _ = finishedDeletions(v)
+		_, _, _ = decodeQueue(v.deletions)
 		m, err := decodeMessage(data)
 		if err != nil {
 			return
