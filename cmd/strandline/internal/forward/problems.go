@@ -64,6 +64,14 @@ func isTooLate(reason string) bool {
 	return strings.Contains(reason, "out of order") || strings.Contains(reason, "out of bounds") || strings.Contains(reason, "too old")
 }
 
+// withheldSources lists the possible origins of withheld samples.
+func withheldSources(role Role) string {
+	if role.Peer == "" {
+		return "an import or a rule backfill"
+	}
+	return "an import, a rule backfill or the backlog of the former primary, which forwards that backlog itself"
+}
+
 // Problems returns the problems of all destinations, including those that other nodes have recorded.
 func (f *Forwarder) Problems() (problems []Problem) {
 	now := f.o.Now()
@@ -94,11 +102,11 @@ func (f *Forwarder) Problems() (problems []Problem) {
 			problems = append(problems, Problem{text, at})
 		}
 		if len(l.withheld) > 0 {
-			text := fmt.Sprintf("Remote write to %s has withheld samples between %s, because that period has an import, a rule backfill or a backlog from the other side of a standby pair. "+
+			text := fmt.Sprintf("Remote write to %s has withheld samples between %s, because that period has %s. "+
 				"This normally needs no action, but late samples of other senders in that period are withheld too. "+
 				"Do not send the period to the source of the import, which could count it twice. To send all of it to another receiver, "+
 				"add the header `%s: \"true\"` to the destination, reload, and run `strandline resend %[1]s`.",
-				d.Name, model.Span(l.withheld[0].MinT, l.withheld[len(l.withheld)-1].MaxT), headerSendImports)
+				d.Name, model.Span(l.withheld[0].MinT, l.withheld[len(l.withheld)-1].MaxT), withheldSources(f.o.Role()), headerSendImports)
 			problems = append(problems, Problem{text, time.UnixMilli(l.withheldAt)})
 		}
 		if at := time.UnixMilli(l.Expired); now.Sub(at) < reportedGap {
