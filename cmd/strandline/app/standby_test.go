@@ -411,3 +411,55 @@ func TestStandbyRejectsRestoredPrimary(t *testing.T) {
 	require.Empty(t, b.export("deleted"))
 	a.await("/api/v1/notifications", "could bring back deleted data")
 }
+
+// checkpoint returns the counter that a side reports to its peer.
+func (s *standbySide) checkpoint() int {
+	s.t.Helper()
+	req, err := http.NewRequestWithContext(s.t.Context(), "POST", s.url+"/api/v1/standby/exchange", strings.NewReader(`{"from":{"version":1}}`))
+	require.NoError(s.t, err)
+	req.Header.Set("Authorization", "Bearer shared")
+	req.Close = true
+	res, err := http.DefaultClient.Do(req)
+	require.NoError(s.t, err)
+	defer res.Body.Close()
+	require.Equal(s.t, http.StatusOK, res.StatusCode)
+	var response struct{ Data struct{ Checkpoint int } }
+	require.NoError(s.t, json.NewDecoder(res.Body).Decode(&response))
+	return response.Data.Checkpoint
+}
+
+//tier:long
+func TestStandbyRejectsSnapshotOfFormerPrimary(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	a := p.first.start()
+	b := p.second.start()
+	a.awaitCopy(b)
+	p.partition(true)
+	a.write("deleted 1") // stays in the backlog of the snapshot
+	require.NoError(t, a.stop())
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	require.NoError(t, os.CopyFS(snapshot, os.DirFS(a.flags["data"])))
+
+	p.partition(false)
+	detectable := a.start().checkpoint() + 2
+	a.must(http.StatusNoContent, "POST", "/api/v1/admin/tsdb/delete_series?match[]=deleted", "")
+	a.awaitDeletions(b)
+	for deadline := time.Now().Add(time.Minute); b.checkpoint() < detectable; time.Sleep(100 * time.Millisecond) {
+		require.True(t, time.Now().Before(deadline), "the checkpoint does not advance")
+	}
+	require.NoError(t, a.stop())
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+
+	a.flags["data"] = snapshot
+	a.start()
+	a.await("/api/v1/notifications", "this side has returned to an earlier state")
+	b.await("/api/v1/notifications", "the other side has returned to an earlier state")
+	a.await(standby.StatusPath, `"role":"demoted"`)
+	require.NotEmpty(t, a.export("deleted"))
+	require.Empty(t, b.export("deleted"))
+	require.NoError(t, a.stop())
+
+	a.flags["data"] = filepath.Join(snapshot, "empty")
+	b.awaitCopy(a.start())
+}
