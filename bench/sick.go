@@ -205,10 +205,15 @@ func (c *workingTrio) measurePauses(ctx context.Context, sick int, role string) 
 		}
 		return err
 	}
-	if err := observe(); err != nil {
-		return err
+	// A new cluster can still be balancing its leaders, and a transfer that precedes the first pause must not count.
+	initial := -1
+	for initial != len(held) {
+		initial = len(held)
+		time.Sleep(3 * time.Second)
+		if err := observe(); err != nil {
+			return err
+		}
 	}
-	initial := len(held)
 	pid := c.nodes[sick].PID()
 	for range pauses {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
