@@ -26,7 +26,7 @@ func (s *services) startCollector() (err error) {
 		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,
 		KafkaMemoryBytes:  env.memory().kafka,
-		KafkaIdentity:     s.store.kafkaIdentity,
+		KafkaIdentity:     s.kafkaIdentity,
 		Budget:            env.budget,
 		UserAgent:         "Strandline/" + env.version,
 		OwnsProcess:       env.ownsProcess,
