@@ -57,7 +57,7 @@ func (f *collectFeature) startTasks(*services) (stop func()) { return f.Close }
 
 func (f *collectFeature) reload(_ *services, c *settings) {
 	parser, defaults := ruleDefaults(c.Config)
-	f.Reload(c.collection, collect.Rules{Groups: c.groups, Parser: parser, Defaults: defaults})
+	f.Reload(c.collection, collect.Rules{Groups: withoutUnchangedCopies(c.groups), Parser: parser, Defaults: defaults})
 }
 
 // scrapeCluster implements collect.Cluster.

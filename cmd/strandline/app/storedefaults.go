@@ -73,6 +73,11 @@ func (in *instance) withStoreDefaults(s *settings) *settings {
 	}
 	decided.Config = s.WithValues(map[string]string{"self-alerts": "true"})
 	decided.SelfAlerts = true
-	decided.groups = slices.Concat(s.groups, s.undecidedSelfAlerts)
+	builtIn, edited := withoutEditedAlerts(s.undecidedSelfAlerts, s.groups)
+	if len(edited) > 0 {
+		in.env.log.Warn("rule-files replaces built-in alerts with edited copies, which cannot start to fire without a quorum or storage; "+
+			"set self-alerts to true to evaluate both, or to false to evaluate only rule-files", "alerts", edited)
+	}
+	decided.groups = slices.Concat(s.groups, builtIn)
 	return &decided
 }
