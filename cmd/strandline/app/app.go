@@ -169,7 +169,11 @@ func (in *instance) serve(ctx context.Context) error {
 			store := in.services.store
 			defer background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
 		case err := <-defaultsKnown:
-			if err == nil && in.settings.undecidedSelfAlerts != nil {
+			if err != nil {
+				continue
+			}
+			warnAboutOldDefaults(in.env.log, in.services.store.db, in.settings.Config)
+			if in.settings.undecidedSelfAlerts != nil {
 				in.updateSettings(in.settings)
 			}
 		case <-retired:

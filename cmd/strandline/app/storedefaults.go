@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -45,6 +46,23 @@ func (s *storage) awaitDefaults(ctx context.Context) error {
 		return nil
 	}
 	return awaitClusterMap(ctx, s.db)
+}
+
+// warnAboutOldDefaults logs the old defaults that apply to a store that was created at a limited feature level.
+// They cannot follow the level, because a rollback or a later upgrade would then change labels and lose Kafka offsets.
+// withStoreDefaults reports self-alerts.
+func warnAboutOldDefaults(log *slog.Logger, store model.RecordStore, c *config.Config) {
+	createdByOlderVersion := len(store.Records(engine.CreationRecord(0).Key)) == 0
+	if createdByOlderVersion || hasNewDefaults(store) {
+		return
+	}
+	const problem = "this store permanently keeps the defaults of version 0.5.0, because max-feature-level or an older node limited its feature level when it was created; "
+	if _, isSet := c.OTLPIdentity(); !isSet {
+		log.Warn(problem + "set otlp-identify-resources to true to keep the series of different OpenTelemetry resources separate, or to false to keep their current labels")
+	}
+	if len(c.Kafka.Brokers) > 0 && !c.IsSet("kafka-group") {
+		log.Warn(problem+"set kafka-group to a group that no other installation uses", "current_group", c.Kafka.Group)
+	}
 }
 
 // storeDecidesSelfAlerts reports whether these settings enable self-alerts on a new store, but not on an older one.
