@@ -51,5 +51,9 @@ jobs:
         run: |
           sha256sum --check SHA256SUMS
           page="$GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/cmd/strandline/manual/upgrading.md"
+          prerelease=false
+          if [[ "$GITHUB_REF_NAME" == *-* ]]; then
+            prerelease=true
+          fi
           gh release create "$GITHUB_REF_NAME" ./* --draft --verify-tag --title "Strandline ${GITHUB_REF_NAME#v}" \
-            --notes "Before you upgrade, read the [required actions]($page)."
+            --prerelease="$prerelease" --notes "Before you upgrade, read the [required actions]($page)."
