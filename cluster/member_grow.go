@@ -133,7 +133,8 @@ func (st *storage) holdsStandaloneData() bool {
 	if st.identity.get().Restored != nil {
 		return false
 	}
-	data := false
+	// Records count even without samples, because no Raft entry would ever replicate or replace them.
+	data := st.replicas.Revision() > 0 && len(st.replicas.Records(placement.Prefix)) == 0
 	for i := range st.replicas.Len() {
 		if _, ours := st.replicas.Log().Value(wal.StreamID(i), raftlog.KeyCurrentTerm); ours {
 			return false

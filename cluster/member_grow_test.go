@@ -44,6 +44,24 @@ func TestGrow(t *testing.T) {
 	}
 }
 
+func TestGrowFromRecordsWithoutSamples(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		db, err := engine.Open(filepath.Join(c.dir, "n1"), &engine.Options{Shards: 4, Retention: -1, FS: vfs.NewFault(vfs.OS{}, nil), SegmentBytes: 1 << 20})
+		require.NoError(t, err)
+		require.NoError(t, db.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: "user/rule", Value: []byte("a")}}}))
+		require.NoError(t, db.Close())
+
+		c.startAll()
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.joined(name)
+			require.Len(t, c.nodes[name].db.Records("user/rule"), 1, name)
+		}
+		c.mustWrite("n2", 5000, 10)
+		c.checkAll()
+	})
+}
+
 // TestGrowWithoutTheFirst: while the node is away whose folder the cluster began with, one that
 // has not come yet is let in by those that have.
 func TestGrowWithoutTheFirst(t *testing.T) {
