@@ -80,6 +80,9 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 	} else {
 		err = writeDeleted(out, &d)
 	}
+	for _, warning := range a.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+	}
 	if err != nil || f.dry || d.Samples == 0 {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -65,14 +66,12 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 		return nil, err
 	}
 	if !dry {
-		if err := a.admitDelete(f.rc); err != nil {
-			return nil, err
-		}
-		return nil, a.opts.Delete(ctx, d)
+		return nil, a.deleteAndWarn(ctx, f, d)
 	}
 	if ctx, err = a.sync(ctx, f, &Route{NoWarnings: true}); err != nil {
 		return nil, err
 	}
+	warnings := a.estimateWarnings(ctx, d)
 	ctx, read, err := a.opts.Budget.Admit(ctx, budget.Request{})
 	if err != nil {
 		return nil, err
@@ -82,7 +81,25 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return reflected(v), nil
+	ans := reflected(v)
+	ans.warnings = warnings
+	return ans, nil
+}
+
+// deleteAndWarn applies a deletion. Its response has no body, so warnings go to a header and the server log.
+func (a *API) deleteAndWarn(ctx context.Context, f *form, d *Deletion) error {
+	warnings := a.estimateWarnings(ctx, d)
+	if err := a.admitDelete(f.rc); err != nil {
+		return err
+	}
+	if err := a.opts.Delete(ctx, d); err != nil {
+		return err
+	}
+	for _, warning := range warnings {
+		f.rc.Response.Header.Add(HeaderWarning, strconv.QuoteToASCII(warning))
+		a.opts.Logger.Warn("deleted a part of a downsampled half hour", "warning", warning)
+	}
+	return nil
 }
 
 // checkOwned returns an error if a deletion selects series that the client can read but does not own. They would
