@@ -186,3 +186,22 @@ func TestImportReportsDownsampledDataThatRelabelingLoses(t *testing.T) {
 	require.Regexp(t, `(?s)3 samples were merged.*overwritten.*exit status 1`, combinedOutput("import", both, "--server", p.url))
 	require.Regexp(t, `(?s)m\{instance="b"\} +\S+:00:02Z +3\n.*6 samples in 2 series`, combinedOutput("import", both, "--dry-run", "--server", p.url))
 }
+
+func TestImportWarnsOfDownsamplingWithoutGracePeriod(t *testing.T) {
+	config := tempFile(t, "config.yml", `retention-rules: [{match: exempt, keep: 0}, {match: '{job="node"}', downsample-after: 10d}]`)
+	p := start(t, t.TempDir(), "--self-scrape-interval=0", "--config", config)
+	defer p.stop()
+	sample := func(series string, days int) string {
+		return fmt.Sprintf("%s 1 %d\n", series, time.Now().AddDate(0, 0, -days).UnixMilli())
+	}
+	unaffected := tempFile(t, "unaffected.prom", sample(`recent{job="node"}`, 5)+sample(`exempt{job="node"}`, 30)+sample("unmatched", 30))
+	affected := tempFile(t, "affected.prom", sample(`a{job="node"}`, 30)+sample(`b{job="node"}`, 30))
+	for _, mode := range []string{"--dry-run=true", "--dry-run=false"} {
+		out := combinedOutput("import", unaffected, mode, "--server", p.url)
+		require.Contains(t, out, "3 samples")
+		require.NotContains(t, out, "warning")
+		out = combinedOutput("import", affected, mode, "--server", p.url)
+		require.Equal(t, 1, strings.Count(out, `rule {job="node"} permanently downsamples imported samples older than 10d`), out)
+		require.NotContains(t, out, "exit status")
+	}
+}

@@ -99,6 +99,8 @@ type importer struct {
 	console Console
 	sender  *transfer.Sender
 	reader  *client.Client // reads from the destination
+	// serverConfig returns the destination's settings as YAML. It requests them only once.
+	serverConfig func() ([]byte, error)
 
 	rules     []*relabel.Config
 	rulesText []byte
@@ -120,6 +122,11 @@ func Import(ctx context.Context, console Console, o *ImportOptions) error {
 	if o.ReadTokenFile != "" {
 		m.reader = o.Destination.Derive(o.Destination.URL, o.ReadTokenFile)
 	}
+	m.serverConfig = sync.OnceValues(func() ([]byte, error) {
+		var status struct{ YAML string }
+		err := m.reader.Get(ctx, "/api/v1/status/config", nil, &status)
+		return []byte(status.YAML), err
+	})
 	if err := m.load(); err != nil {
 		return err
 	}

@@ -111,11 +111,11 @@ func (m *importer) importText(ctx context.Context, s *transfer.Sender, in *textI
 // relabelRules returns the server's write-relabel-configs. ok is false if they cannot be read, for
 // example with credentials that only allow writing, or if the server also drops labels.
 func (m *importer) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bool) {
-	var status struct{ YAML string }
 	var settings struct {
 		Rules []*relabel.Config `yaml:"write-relabel-configs"`
 	}
-	if m.reader.Get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
+	text, err := m.serverConfig()
+	if err != nil || yaml.Unmarshal(text, &settings) != nil ||
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}

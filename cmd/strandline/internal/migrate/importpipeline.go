@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/migrate/filedata"
@@ -98,6 +99,10 @@ func (m *importer) openPipeline(ctx context.Context, kind sourceKind) error {
 		}
 	}
 	o.Destination = m.existing
+	if m.existing != nil || !m.DryRun {
+		check := &downsamplingCheck{rules: m.retentionRules(), now: time.Now(), out: m.console.Err}
+		o.Observe = check.observe
+	}
 	m.filter = importplan.New(o)
 	return nil
 }

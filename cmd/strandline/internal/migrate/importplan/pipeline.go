@@ -19,6 +19,8 @@ type Options struct {
 	SkipOverlap bool
 	// CountOverlap counts overlapping samples even if they are not omitted.
 	CountOverlap bool
+	// Observe, if set, receives each relabeled series before it is emitted. It must not retain its arguments.
+	Observe func(key []byte, floatTimes []int64)
 }
 
 // Pipeline implements transfer.Filter.
@@ -63,6 +65,9 @@ func (p *Pipeline) Add(ctx context.Context, b *model.Batch, emit func(*model.Bat
 		}
 		x.Key = key
 		p.series = append(p.series, x)
+		if p.o.Observe != nil {
+			p.o.Observe(key, b.T[x.From:x.To])
+		}
 		if p.conflicts != nil {
 			p.conflicts.add(b, &x)
 		}
