@@ -47,6 +47,8 @@ var (
 	// errReplacesPeer prevents the pairing of a store with data, such as a restored one, in place of the other side's peer.
 	errReplacesPeer = errors.New("this store already has data, but the other side was paired with a different store, so merging them could bring back deleted data; " +
 		keepOneSide)
+	// errPeerUnconfirmed holds back samples while the last response at the peer's URL came from another store.
+	errPeerUnconfirmed = errors.New("the two sides of the standby pair are not paired yet; if this persists, run `strandline standby` on both sides")
 	// errBadState means that the role record cannot be decoded. The server then acts as a standby.
 	errBadState = errors.New("the record of the standby role is corrupt or requires a newer version of strandline")
 )

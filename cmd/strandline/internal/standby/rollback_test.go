@@ -2,11 +2,14 @@ package standby
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -115,4 +118,34 @@ func TestDelaysAreNoRollback(t *testing.T) {
 	p.exchange(1)
 	require.False(t, p.primary.report().RolledBack)
 	require.False(t, p.standby.report().RolledBack)
+}
+
+func TestSamplesAreSentOnlyAfterComparingCheckpoints(t *testing.T) {
+	p := newManualPair(t)
+	s := p.primary
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	defer receiver.Close()
+	peer, err := newPeerClient(receiver.URL, config.Standby{}, func() identity { return s.view.Load().identity })
+	require.NoError(t, err)
+	s.peer = peer
+	send := func() error {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, receiver.URL, nil)
+		require.NoError(t, err)
+		res, err := sampleClient{s}.Do(req)
+		if err != nil {
+			return err
+		}
+		return res.Body.Close()
+	}
+	require.ErrorIs(t, send(), errPeerUnconfirmed)
+
+	restore := p.snapshot(s)
+	p.exchange(3)
+	s.contact.Store(&contact{peer: p.standby.report()})
+	require.NoError(t, send())
+
+	restore()
+	require.ErrorIs(t, send(), errRolledBack, "before the rollback is recorded")
+	p.exchange(1)
+	require.ErrorIs(t, send(), errRolledBack)
 }

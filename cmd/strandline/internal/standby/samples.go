@@ -1,9 +1,11 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"net/http"
 	"slices"
 	"time"
 
@@ -37,6 +39,23 @@ func (s *Service) admitSamples(sender identity, maxWait time.Duration) (release 
 		return nil, err
 	}
 	return release, nil
+}
+
+// sampleClient sends samples only after a response of the peer has shown that this side is not rolled back. It checks
+// each attempt, because a retry can be the first request that reaches the peer.
+type sampleClient struct{ *Service }
+
+// Do implements remotewrite.Client.
+func (c sampleClient) Do(r *http.Request) (*http.Response, error) {
+	last := c.contact.Load()
+	v := c.view.Load()
+	switch {
+	case !v.isPairedWith(last.peer.identity):
+		return nil, cmp.Or(last.err, errPeerUnconfirmed)
+	case v.RolledBack || v.isBehind(&last.peer):
+		return nil, cmp.Or[error](last.err, errRolledBack)
+	}
+	return c.peer.Do(r)
 }
 
 // sampleReceiver stores the samples of one request of the peer.

@@ -161,7 +161,7 @@ func (s *Service) Endpoints() []forward.Endpoint {
 	if s.peer == nil {
 		return nil
 	}
-	return []forward.Endpoint{forward.PeerEndpoint(s.peer.url.JoinPath(writePath), s.peer)}
+	return []forward.Endpoint{forward.PeerEndpoint(s.peer.url.JoinPath(writePath), sampleClient{s})}
 }
 
 // Forwarding is forward.Options.Role.
