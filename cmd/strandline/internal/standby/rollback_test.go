@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"testing"
 	"time"
 
@@ -148,4 +149,26 @@ func TestSamplesAreSentOnlyAfterComparingCheckpoints(t *testing.T) {
 	require.ErrorIs(t, send(), errRolledBack, "before the rollback is recorded")
 	p.exchange(1)
 	require.ErrorIs(t, send(), errRolledBack)
+}
+
+func TestLagIsUnknownAfterARollback(t *testing.T) {
+	for _, role := range []Role{Primary, Standby} {
+		t.Run(string(role), func(t *testing.T) {
+			p := newManualPair(t)
+			p.standby.peer = &peerClient{url: &url.URL{}}
+			lag := func() *float64 {
+				last := contact{peer: p.primary.report()}
+				last.peer.Sent.Until = p.now.UnixMilli()
+				p.standby.contact.Store(&last)
+				return p.standby.Status().LagSeconds
+			}
+			restore := p.snapshot(map[Role]*Service{Primary: p.primary, Standby: p.standby}[role])
+			p.exchange(3)
+			require.NotNil(t, lag())
+
+			restore()
+			p.exchange(1)
+			require.Nil(t, lag())
+		})
+	}
 }

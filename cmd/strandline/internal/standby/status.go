@@ -41,7 +41,7 @@ func (s *Service) Status() *Status {
 	if v.role == Primary {
 		until = s.progress(v).Until
 	}
-	if until != 0 {
+	if until != 0 && !v.RolledBack && !last.peer.RolledBack { // The cursors do not reflect a rollback.
 		status.LagSeconds = new(max(0, float64(s.o.Now().UnixMilli()-until)/1000))
 	}
 	return status
