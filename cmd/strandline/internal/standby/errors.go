@@ -30,7 +30,7 @@ const (
 )
 
 // keepOneSide is the remedy for two stores that must not be merged.
-const keepOneSide = "run `strandline promote` on the side that you want to keep, " +
+const keepOneSide = "run `strandline promote --force` on the side that you want to keep, " +
 	"transfer the samples that only the other has accepted with `strandline import --from URL --start TIME`, " +
 	"and then give the other an empty data directory"
 
