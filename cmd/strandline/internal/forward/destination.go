@@ -61,6 +61,7 @@ type destination struct {
 	hasResponded atomic.Bool // it has accepted or rejected a request
 	hasWritten   atomic.Bool // since the last checkReceiver
 	isStrandline atomic.Bool
+	sentLanes    atomic.Uint64
 
 	histogramWarning, downsampledWarning, ownMetricsWarning, importWarning sync.Once
 

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/remotewrite"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -174,4 +175,27 @@ func TestPromotedSideForwardsAfterTheFormerPrimary(t *testing.T) {
 			f.awaitDelivery()
 		})
 	}
+}
+
+func TestBacklogIsRetriedWhileThePeerStoresOtherLanes(t *testing.T) {
+	d := &destination{Endpoint: newFixture(t).peerEndpoint(), o: &Options{Role: func() Role { return Role{Passive: true} }}}
+	var lane model.Batch
+	lane.Add(labels.FromStrings("__name__", "m"), time.Now(), 1)
+	options := remotewrite.Options{URL: d.Config.URL.String(), Client: d.peer, Exact: true}
+	other := remotewrite.NewSender(options)
+
+	const missedTurns = 3
+	attempts := 0
+	options.Patience = -1 // Each Send makes one attempt.
+	options.Prepare = func(*http.Request) error {
+		attempts++
+		if attempts <= missedTurns {
+			_, err := d.send(t.Context(), other, &lane)
+			require.NoError(t, err)
+		}
+		return model.ErrUnavailable
+	}
+	_, err := d.send(t.Context(), remotewrite.NewSender(options), &lane)
+	require.ErrorIs(t, err, model.ErrUnavailable)
+	require.Equal(t, missedTurns+1, attempts)
 }

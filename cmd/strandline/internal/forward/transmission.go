@@ -126,7 +126,7 @@ func (t *transmission) flush(ctx context.Context) error {
 
 // sendLane sends a part of the buffer. It is safe for concurrent use.
 func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender, part *model.Batch) error {
-	result, err := sender.Send(ctx, part)
+	result, err := t.d.send(ctx, sender, part)
 	written := result.Written.Samples + result.Written.Histograms
 	rejected := result.Rejected.Samples + result.Rejected.Histograms // Many receivers store no exemplars.
 	t.d.countWritten(written)
@@ -147,6 +147,23 @@ func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender,
 	defer t.mu.Unlock()
 	t.mu.rejected = joinRanges(append(t.mu.rejected, timeRangeOf(part)))
 	return nil
+}
+
+// send sends a lane. A promoted peer stores one request at a time, so a lane can miss its turn for longer than a Sender
+// retries. It is repeated as long as other lanes succeed, because a failure would restart its whole slice.
+func (d *destination) send(ctx context.Context, sender *remotewrite.Sender, lane *model.Batch) (remotewrite.Result, error) {
+	for {
+		sentBefore := d.sentLanes.Load()
+		result, err := sender.Send(ctx, lane)
+		if err == nil {
+			d.sentLanes.Add(1)
+			return result, nil
+		}
+		missedTurn := d.isPeer() && d.o.Role().Passive && d.sentLanes.Load() > sentBefore
+		if !missedTurn || ctx.Err() != nil {
+			return result, err
+		}
+	}
 }
 
 // hasNewerSamples reports whether a rejection by Prometheus, Mimir or Thanos means that the receiver already has the
