@@ -2,9 +2,11 @@ package providers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +29,9 @@ const maxFailures = 100
 
 // consulRetryInterval is the pause that Prometheus' Consul discovery adds after a failure.
 const consulRetryInterval = 15 * time.Second
+
+// consulRequestTimeout is how long Prometheus' Consul discovery waits for a response, regardless of the refresh interval.
+const consulRequestTimeout = 135 * time.Second
 
 // discoveryFailures holds the current errors of service discovery, which Prometheus only logs. An error
 // ends when its source delivers targets, or when the next refreshes do not repeat it.
@@ -55,7 +60,7 @@ type failure struct {
 	since, expires time.Time
 }
 
-func (f *discoveryFailures) add(source failureSource, text string, now time.Time) {
+func (f *discoveryFailures) add(source failureSource, text string, now time.Time, lifetime time.Duration) {
 	f.remove(func(_ failureSource, x failure) bool { return now.After(x.expires) })
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,8 +71,8 @@ func (f *discoveryFailures) add(source failureSource, text string, now time.Time
 	if !ok {
 		x.since = now
 	}
-	if ok || len(f.current) < maxFailures { // A refresh can take one interval to time out.
-		f.current[source] = failure{text, x.since, now.Add(2*refreshInterval(source.provider.Config) + time.Second)}
+	if ok || len(f.current) < maxFailures {
+		f.current[source] = failure{text, x.since, now.Add(lifetime)}
 	}
 }
 
@@ -121,6 +126,16 @@ func refreshInterval(c discovery.Config) time.Duration {
 	return 0
 }
 
+// failureLifetime returns how long an error is reported. That must be until the next attempt has failed too, because
+// a gap restarts the timer of the alert.
+func failureLifetime(c discovery.Config, err error) time.Duration {
+	lifetime := 2*refreshInterval(c) + time.Second // A refresh can take one interval to time out.
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() && c.Name() == "consul" {
+		return max(lifetime, consulRequestTimeout+2*consulRetryInterval)
+	}
+	return lifetime
+}
+
 // resolves reports whether an update ends an error about path. DNS and Consul send updates even if a name fails,
 // so their errors only expire.
 func (p *provider) resolves(groups []*targetgroup.Group, path string) bool {
@@ -139,13 +154,18 @@ type failureHandler struct {
 func (h failureHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level >= slog.LevelError {
 		attrs := map[string]string{}
+		var err error
 		r.Attrs(func(a slog.Attr) bool {
+			if a.Key == "err" {
+				err, _ = a.Value.Any().(error)
+			}
 			attrs[a.Key] = a.Value.String()
 			return true
 		})
 		cause := strings.TrimPrefix(attrs["path"]+": "+attrs["err"], ": ")
 		failures := &h.provider.set.failures
-		failures.add(failureSource{h.provider, attrs["path"]}, failures.describe(h.provider.Name(), h.job, cause), time.Now())
+		text := failures.describe(h.provider.Name(), h.job, cause)
+		failures.add(failureSource{h.provider, attrs["path"]}, text, time.Now(), failureLifetime(h.provider.Config, err))
 	}
 	return h.Handler.Handle(ctx, r)
 }
