@@ -72,6 +72,7 @@ func (c *Collector) newScraper(o *Options) *scraper.Scraper {
 		Registerer:        o.Registerer,
 		DiscoveryFailures: func() []string { return c.workload.failureTexts() },
 		OtherPending:      func() []providers.Pending { return c.alertmanagers.Pending() },
+		OtherFailing:      func() bool { return c.alertmanagers.Failing() },
 	}
 	if o.Appender != nil {
 		options.Storage = o.Storage

@@ -163,5 +163,8 @@ func (d *Discovery) Notifications() []api.Notification {
 // Pending returns the providers that have not synchronized.
 func (d *Discovery) Pending() []providers.Pending { return d.providers.Pending() }
 
+// Failing reports whether a provider has a current error. It ignores Kubernetes discovery.
+func (d *Discovery) Failing() bool { return len(d.providers.FailingJobs()) > 0 }
+
 // Close stops discovery. It does not call set, so the last Alertmanagers receive the remaining alerts.
 func (d *Discovery) Close() { d.stop() }

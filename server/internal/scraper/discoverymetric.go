@@ -4,8 +4,6 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/strandline-db/strandline/server/internal/providers"
 )
 
 // discoveryMetric exports the jobs whose service discovery fails or hangs. It implements prometheus.Collector.
@@ -16,7 +14,7 @@ type discoveryMetric struct {
 
 func newDiscoveryMetric(s *Scraper) discoveryMetric {
 	desc := prometheus.NewDesc("strandline_discovery_failing",
-		"1 for each job whose service discovery is failing on this node. The job is empty if the first discovery of Alertmanagers fails.",
+		"1 for each job whose service discovery is failing on this node. The job is empty if the discovery of Alertmanagers fails.",
 		[]string{"scrape_job"}, nil)
 	return discoveryMetric{desc, s}
 }
@@ -25,7 +23,7 @@ func (m discoveryMetric) Describe(ch chan<- *prometheus.Desc) { ch <- m.desc }
 
 func (m discoveryMetric) Collect(ch chan<- prometheus.Metric) {
 	jobs := m.scraper.targets.FailingJobs()
-	if slices.ContainsFunc(m.scraper.o.OtherPending(), func(p providers.Pending) bool { return p.Failed }) {
+	if m.scraper.o.OtherFailing() {
 		jobs = append(jobs, "")
 	}
 	for _, p := range m.scraper.hanging(false) {

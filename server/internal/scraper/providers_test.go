@@ -277,3 +277,31 @@ func TestAlertmanagersRemainUntilSynchronized(t *testing.T) {
 	apply("other/broken", "basic_auth: {username: u, password: p}")
 	require.Equal(t, "[]", current.Load(), "the credentials are for other addresses")
 }
+
+func TestAlertmanagerDiscoveryFailsAfterSynchronizing(t *testing.T) {
+	var revoked atomic.Bool
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) {
+		if revoked.Load() {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `[{"targets": ["127.0.0.1:1"]}]`)
+	})
+	var a *alertmanagersd.Discovery
+	s, _, log := startScraper(t, Options{OtherFailing: func() bool { return a.Failing() }}, "")
+	var current atomic.Value
+	set := func(groups []alertmanager.Group) { current.Store(groups[1].URLs) }
+	a = alertmanagersd.New(s.Providers(), slog.New(slog.NewTextHandler(log, nil)), set)
+	t.Cleanup(a.Close)
+	c, err := load(t, promconfig.Sources{Whole: true}, fmt.Sprintf(`alerting: {alertmanagers: [{http_sd_configs: [{url: "http://%s", refresh_interval: 1s}]}]}`, addr))
+	require.NoError(t, err)
+	require.NoError(t, a.Apply(c.Alerting, alertmanager.Group{}))
+	eventually(t, func(c *assert.CollectT) { require.Empty(c, a.Pending()) })
+
+	revoked.Store(true)
+	eventually(t, func(c *assert.CollectT) { require.Equal(c, 1, testutil.CollectAndCount(newDiscoveryMetric(s))) })
+	require.Len(t, current.Load(), 1, "the Alertmanager must be kept")
+	revoked.Store(false)
+	eventually(t, func(c *assert.CollectT) { require.Zero(c, testutil.CollectAndCount(newDiscoveryMetric(s))) })
+}

@@ -86,6 +86,8 @@ type Options struct {
 	// OtherPending returns the providers outside of the scraper that have not synchronized, such as those of
 	// Alertmanagers. They count like the providers of jobs. It is called concurrently.
 	OtherPending func() []providers.Pending
+	// OtherFailing reports whether a provider outside of the scraper has a current error. It is called concurrently.
+	OtherFailing func() bool
 }
 
 // Scraper scrapes the targets of the last Config applied.
@@ -156,6 +158,9 @@ func New(o Options) *Scraper {
 	}
 	if o.OtherPending == nil {
 		o.OtherPending = func() []providers.Pending { return nil }
+	}
+	if o.OtherFailing == nil {
+		o.OtherFailing = func() bool { return false }
 	}
 	s := &Scraper{o: o, skips: newSkipLedger(o.Registerer)}
 	s.skipWarnings.Interval = time.Minute
