@@ -140,3 +140,42 @@ func TestLabelAddedToRuleThatReadsItselfIsReported(t *testing.T) {
 		require.Contains(h.t, status.Warnings[0], "lacks a label of the current rule")
 	})
 }
+
+func TestRecomputeReportsSeriesWithEarlierLabels(t *testing.T) {
+	const (
+		plain   = "{record: r:x, expr: vector(1)}"
+		dev     = "{record: r:x, expr: vector(1), labels: {env: dev}}"
+		prod    = "{record: r:x, expr: vector(1), labels: {env: prod}}"
+		summed  = "{record: r:x, expr: sum(load)}"
+		grouped = "{record: r:x, expr: sum by (job) (load)}"
+	)
+	for name, c := range map[string]struct {
+		before, after string
+		warns         bool
+	}{
+		"added label":   {plain, prod, true},
+		"removed label": {prod, plain, true},
+		"changed value": {dev, prod, true},
+		"grouping":      {summed, grouped, true},
+		"added rule":    {dev, dev + "," + prod, false},
+		"removed rule":  {dev + "," + prod, prod, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHistory(t, nil, func(h *history, req BackfillRequest) {
+				req.Rule = "r:x"
+				h.storeRules("[" + c.before + "]")
+				h.backfill(req)
+				h.storeRules("[" + c.after + "]")
+				req.Recompute = true
+				for _, req.DryRun = range []bool{true, false} {
+					warnings := strings.Join(h.backfill(req).Warnings, "\n")
+					if c.warns {
+						require.Contains(h.t, warnings, "sums count both")
+					} else {
+						require.Empty(h.t, warnings)
+					}
+				}
+			})
+		})
+	}
+}

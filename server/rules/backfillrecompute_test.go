@@ -312,3 +312,24 @@ func TestRecomputeKeepsResultsOfPartlyDeletedInput(t *testing.T) {
 		require.Equal(h.t, status.SamplesNotRecomputed, h.backfill(req).SamplesReplaced)
 	})
 }
+
+func TestRecomputeKeepsResultsAfterManyLaterDeletions(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		h.setRule("sum(load)")
+		h.backfill(req)
+		h.setRule("1 + sum(load)")
+		recordDeletion := func(name string, end time.Time) {
+			selectors := [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "__name__", name)}}
+			require.NoError(h.t, h.RecordDeletion(h.t.Context(), selectors, 0, end.UnixMilli()))
+		}
+		recordDeletion("load", req.End)
+		for range 20 {
+			recordDeletion(strings.Repeat("x", 3000), time.UnixMilli(1))
+		}
+		req.Recompute = true
+		status := h.backfill(req)
+		require.Zero(h.t, status.SamplesReplaced)
+		require.Contains(h.t, strings.Join(status.Warnings, "\n"), "were deleted")
+	})
+}

@@ -18,7 +18,7 @@ import (
 const (
 	// deletionsKey is the record with a JSON array of deletions, oldest first.
 	deletionsKey = "backfill-deletions/1"
-	// The list forgets its oldest deletions above this size.
+	// The list merges its oldest deletions above this size.
 	maxDeletionsBytes = 32 << 10
 	// Larger selectors are recorded as matching all series.
 	maxDeletedSelectorBytes = 4 << 10
@@ -73,13 +73,15 @@ func (s *Service) RecordDeletion(ctx context.Context, selectors [][]*labels.Matc
 	}
 }
 
-// encodeDeletions returns the record value for as many of the newest deletions as fit.
+// encodeDeletions returns the record value for a list, which it modifies. Deletions that do not fit are merged into one
+// of all series, because keeping too many results can be corrected, and replacing too many cannot.
 func encodeDeletions(list []deletion) ([]byte, error) {
 	for {
 		value, err := json.Marshal(list)
 		if err != nil || len(value) <= maxDeletionsBytes {
 			return value, err
 		}
+		list[1] = deletion{MinT: min(list[0].MinT, list[1].MinT), MaxT: max(list[0].MaxT, list[1].MaxT)}
 		list = list[1:]
 	}
 }

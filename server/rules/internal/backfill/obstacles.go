@@ -48,7 +48,7 @@ func (o obstacle) String() string {
 	case orderDependent:
 		return "the rule reads its own output or that of a later rule"
 	case notReturned:
-		return "the current rule does not return them"
+		return "the current rule does not return them; if its labels or grouping have changed, sums count both the old and the new series until you delete the old ones"
 	case otherTimestamps:
 		return "the series has results at other timestamps, as after an import or after a change of the group's name or interval"
 	case resultDownsampled:

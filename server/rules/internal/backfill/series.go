@@ -55,6 +55,30 @@ func hasAll(series, required labels.Labels) bool {
 	return all
 }
 
+// hasOtherValue reports whether a series has one of the required labels with a different value.
+func hasOtherValue(series, required labels.Labels) bool {
+	other := false
+	required.Range(func(l labels.Label) { other = other || series.Has(l.Name) && series.Get(l.Name) != l.Value })
+	return other
+}
+
+// isEditable reports whether an output label of r identifies neither its metric, its owner nor its SLO.
+func (r *plannedRule) isEditable(name string) bool {
+	return name != commonmodel.MetricNameLabel && !r.group.spec.SLO && !r.group.spec.Access.Scope.Fixed().Has(name)
+}
+
+// reads reports whether a selector of r matches a series.
+func (r *plannedRule) reads(series labels.Labels) bool {
+	return slices.ContainsFunc(r.selectors, func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(series) })
+}
+
+// withOutputLabels returns the labels with which r would record a series.
+func (r *plannedRule) withOutputLabels(series labels.Labels) labels.Labels {
+	b := labels.NewBuilder(series)
+	r.outputLabels().Range(func(l labels.Label) { b.Set(l.Name, l.Value) })
+	return b.Labels()
+}
+
 // outputMatchers returns matchers for the labels that all series of a rule have, except for the name.
 func (r *plannedRule) outputMatchers() (ms []*labels.Matcher) {
 	own := r.outputLabels()

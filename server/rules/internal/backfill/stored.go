@@ -45,6 +45,9 @@ func (b *batch) findStored(ctx context.Context) error {
 			kept[i] = model.KeyLabels(stored)
 		}
 		err := own.Validate(func(l labels.Label) error {
+			if kept[i].Has(l.Name) && r.isEditable(l.Name) { // Earlier results can have any value.
+				return nil
+			}
 			kind := labels.MatchEqual
 			if !kept[i].Has(l.Name) || l.Name != commonmodel.MetricNameLabel && !b.group.spec.SLO { // A drop can have removed it.
 				kind = labels.MatchRegexp
@@ -65,17 +68,33 @@ func (b *batch) findStored(ctx context.Context) error {
 	}
 	defer model.CloseAll(selections)
 	for i, selection := range selections {
+		r := b.group.rules[i]
+		var earlier []earlierResult
 		for _, stored := range selection.Series {
+			ls := stored.Labels()
+			hasLabels := hasAll(ls, kept[i])
+			if !hasLabels && slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
+				continue
+			}
 			c := model.Columns{Context: ctx, Fill: model.FillSpread} // estimates stand for downsampled results
 			if err := stored.Read(&c); err != nil {
 				return err
 			}
-			if r, samples := b.group.rules[i], pointsOf(&c, before); !hasAll(stored.Labels(), kept[i]) {
-				err = b.checkUnlabeled(r, stored.Labels(), samples)
-			} else {
-				err = b.addStored(r, stored.Labels(), samples, &c)
+			samples := pointsOf(&c, before)
+			if hasLabels {
+				if err := b.addStored(r, ls, samples, &c); err != nil {
+					return err
+				}
+			} else if step, ok := b.findConsecutiveResults(r, samples); ok {
+				earlier = append(earlier, earlierResult{ls, step})
 			}
-			if err != nil {
+		}
+		for _, x := range earlier {
+			check := b.checkUnlabeled
+			if hasOtherValue(x.labels, kept[i]) {
+				check = b.checkChangedLabel
+			}
+			if err := check(r, x.labels, x.step); err != nil {
 				return err
 			}
 		}
@@ -126,29 +145,46 @@ func (b *batch) addStored(r *plannedRule, ls labels.Labels, samples []promql.FPo
 // nearestStep returns the step for a time that is relative to step -1.
 func nearestStep(t, interval int64) int { return int((t+interval/2)/interval) - 1 }
 
-// checkUnlabeled warns if a series that lacks a label of r looks like its earlier result. A series that r reads may be raw
-// data with the same name. It counts only if r also reads and returns that series with the label.
-func (b *batch) checkUnlabeled(r *plannedRule, ls labels.Labels, samples []promql.FPoint) error {
-	at, ok := b.findConsecutiveResults(r, samples)
-	if !ok || slices.ContainsFunc(r.namesakes, func(n namesake) bool { return hasAll(ls, n.labels) }) {
+// earlierResult is a sample that has the name and the timestamp of a rule's result, but not all of its labels.
+type earlierResult struct {
+	labels labels.Labels
+	step   int
+}
+
+// checkChangedLabel warns if r adds a result to one that has another value for a label of r. If both are already stored,
+// the other one may be the result of a rule that was removed. It requires all stored results of r.
+func (b *batch) checkChangedLabel(r *plannedRule, ls labels.Labels, step int) error {
+	if r.reads(ls) {
 		return nil
 	}
-	text := fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
-		"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(at))
-	warn := func() { b.warn("unlabeled "+r.spec.Name, text) }
-	reads := func(ls labels.Labels) bool {
-		return slices.ContainsFunc(r.selectors, func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(ls) })
+	s, _, err := b.seriesOf(model.AppendKey(nil, r.withOutputLabels(ls)))
+	if err != nil {
+		return err
 	}
-	if !reads(ls) {
+	if s.states[step] == stepStored || s.previous != nil && s.previous[step].hasResult {
+		return nil
+	}
+	text := fmt.Sprintf("%.300s at %s has another label value than the current rule; "+
+		"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(b.timeOf(step).UnixMilli()))
+	s.warn = func() { b.warn("changed label "+r.spec.Name, text) }
+	return b.memory.Add(len(text))
+}
+
+// checkUnlabeled warns if a series that lacks a label of r looks like its earlier result. A series that r reads may be raw
+// data with the same name. It counts only if r also reads and returns that series with the label.
+func (b *batch) checkUnlabeled(r *plannedRule, ls labels.Labels, step int) error {
+	text := fmt.Sprintf("%.300s at %s lacks a label of the current rule, which was dropped then or added later; "+
+		"sums count both this result and the backfilled one until you delete one of them", ls, model.Moment(b.timeOf(step).UnixMilli()))
+	warn := func() { b.warn("unlabeled "+r.spec.Name, text) }
+	if !r.reads(ls) {
 		warn()
 		return nil
 	}
-	labeled := labels.NewBuilder(ls)
-	r.outputLabels().Range(func(l labels.Label) { labeled.Set(l.Name, l.Value) })
-	if !reads(labeled.Labels()) {
+	labeled := r.withOutputLabels(ls)
+	if !r.reads(labeled) {
 		return nil
 	}
-	s, _, err := b.seriesOf(model.AppendKey(nil, labeled.Labels()))
+	s, _, err := b.seriesOf(model.AppendKey(nil, labeled))
 	if err != nil {
 		return err
 	}
@@ -156,14 +192,14 @@ func (b *batch) checkUnlabeled(r *plannedRule, ls labels.Labels, samples []promq
 	return b.memory.Add(len(text))
 }
 
-// findConsecutiveResults returns an evaluation time of r at which, and one interval before which, there is a sample. A single
+// findConsecutiveResults returns a step of r at which, and one interval before which, there is a sample. A single
 // sample can have such a time by chance.
-func (b *batch) findConsecutiveResults(r *plannedRule, samples []promql.FPoint) (at int64, ok bool) {
+func (b *batch) findConsecutiveResults(r *plannedRule, samples []promql.FPoint) (int, bool) {
 	interval := b.group.spec.Interval.Milliseconds()
 	for i, p := range samples {
 		regular := i > 0 && p.T%interval == 0 && p.T-samples[i-1].T == interval
 		if step := nearestStep(p.T, interval); regular && step >= 0 && step < b.steps && !b.timeOf(step).Before(r.from) && !value.IsStaleNaN(p.F) {
-			return b.timeOf(step).UnixMilli(), true
+			return step, true
 		}
 	}
 	return 0, false
