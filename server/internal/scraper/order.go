@@ -75,10 +75,7 @@ func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestam
 	}
 	o := &t.scraper.o
 	if setback > maxSetback {
-		t.scraper.clockWarnings.Do(func() {
-			o.Logger.Warn("the clock was set back, so new scrapes overlap with earlier ones and rates will be wrong in this period; "+
-				"synchronize the clock, and ignore or delete the period", "start", time.UnixMilli(timestamp), "duration", setback)
-		})
+		t.scraper.warnOfSetback(time.UnixMilli(timestamp), setback)
 	}
 	if o.Cluster == nil {
 		return nil
@@ -88,6 +85,25 @@ func (t *term) checkOrder(target *scrapeloop.Target, start scrapeStart, timestam
 	}
 	untilNext := start.time.Add(target.Interval()).Sub(o.Now())
 	return t.confirmGrant(start.unit, start.grant, max(untilNext, electionTime))
+}
+
+func (s *Scraper) warnOfSetback(start time.Time, setback time.Duration) {
+	s.clockWarnings.Do(func() {
+		s.o.Logger.Warn("the clock was set back, so new scrapes overlap with earlier ones and rates will be wrong in this period; "+
+			"synchronize the clock, and ignore or delete the period", "start", start, "duration", setback)
+	})
+}
+
+// checkClockAtStart warns if the clock precedes a saved scrape. A node of a cluster uses the time of the others instead.
+func (s *Scraper) checkClockAtStart() {
+	now := s.o.Now()
+	var setback time.Duration
+	for _, saved := range s.saved {
+		setback = max(setback, time.UnixMilli(saved.LastScrape).Sub(now))
+	}
+	if setback > timeTolerance && s.o.Cluster == nil {
+		s.warnOfSetback(now, setback)
+	}
 }
 
 // confirmGrant returns nil if this node had a unit at some time after the call, within a timeout of at least renewalTime. The

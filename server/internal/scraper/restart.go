@@ -39,6 +39,7 @@ func (s *Scraper) loadTargets() {
 	if err != nil {
 		s.o.Logger.Warn("failed to read the saved scrape targets; those that no longer exist get no stale markers", "file", s.o.StateFile, "err", err)
 	}
+	s.checkClockAtStart()
 	s.expireSavedTargets(s.o.Now())
 	footprints, counts := map[uint64]footprint{}, map[uint64]int{}
 	for _, saved := range s.saved {

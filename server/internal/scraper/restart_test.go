@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -318,4 +319,17 @@ func FuzzSavedTargets(f *testing.F) {
 			require.True(t, fixture.term.markSavedTarget(&saved, fixture.now.Add(time.Minute)))
 		}
 	})
+}
+
+func TestClockThatIsSetBackDuringRestart(t *testing.T) {
+	f := savedFixture(t).restart(t, nil)
+	var log bytes.Buffer
+	f.scraper.o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	f.scraper.loadTargets()
+	require.Empty(t, log.String())
+
+	f.now = f.now.Add(-time.Hour)
+	f.scraper.loadTargets()
+	require.Contains(t, log.String(), "the clock was set back")
+	require.Contains(t, log.String(), "duration=1h0m0s")
 }
