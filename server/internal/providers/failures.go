@@ -169,3 +169,9 @@ func (h failureHandler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	return h.Handler.Handle(ctx, r)
 }
+
+// WithAttrs keeps recording errors. Consul discovery derives a new logger when it has found its datacenter.
+func (h failureHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.Handler = h.Handler.WithAttrs(attrs)
+	return h
+}

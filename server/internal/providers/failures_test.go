@@ -29,3 +29,12 @@ func TestConsulTimeoutIsReportedUntilNextAttemptEnds(t *testing.T) {
 		require.Empty(t, s.Failures(time.Now().Add(3*time.Minute)), "a single timeout must not fire the alert")
 	})
 }
+
+func TestErrorOfDerivedLoggerIsReported(t *testing.T) {
+	s := &Set{}
+	p := &provider{Config: new(consul.DefaultSDConfig), set: s}
+	log := slog.New(failureHandler{slog.NewTextHandler(io.Discard, nil), p, "web"})
+	now := time.Now()
+	log.With("datacenter", "dc1").Error("Error refreshing service", "err", io.EOF)
+	require.Len(t, s.Failures(now), 1)
+}
