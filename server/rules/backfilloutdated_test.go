@@ -1,7 +1,10 @@
 package rules
 
 import (
+	"context"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,4 +181,39 @@ func TestRecomputeReportsSeriesWithEarlierLabels(t *testing.T) {
 			})
 		})
 	}
+}
+
+// widestSelection records the maximum number of series in a selection. A backfill selects sequentially.
+type widestSelection struct {
+	model.Reader
+	series atomic.Int64
+}
+
+func (w *widestSelection) SelectAll(ctx context.Context, requests []*model.SelectRequest) ([]*model.Selection, error) {
+	selections, err := w.Reader.SelectAll(ctx, requests)
+	for _, s := range selections {
+		w.series.Store(max(w.series.Load(), int64(len(s.Series))))
+	}
+	return selections, err
+}
+
+func TestBackfillDoesNotSelectResultsOfManyNamesakes(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		reader := &widestSelection{Reader: h.Reader}
+		h.Reader = reader
+		h.catalog.SetConfigured(nil)
+		req.Rule = ""
+		req.Group = "g"
+		backfillWith := func(env string) string {
+			var rules []string
+			for i := range 12 {
+				rules = append(rules, fmt.Sprintf("{record: r:x, expr: vector(1), labels: {id: s%d, env: %s}}", i, env))
+			}
+			h.storeRules("[" + strings.Join(rules, ",") + "]")
+			return strings.Join(h.backfill(req).Warnings, "\n")
+		}
+		require.Empty(h.t, backfillWith("dev"))
+		require.Contains(h.t, backfillWith("prod"), "has another label value")
+		require.EqualValues(h.t, 2, reader.series.Load(), "the old and the new series of one rule")
+	})
 }

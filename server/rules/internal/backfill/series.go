@@ -67,6 +67,21 @@ func (r *plannedRule) isEditable(name string) bool {
 	return name != commonmodel.MetricNameLabel && !r.group.spec.SLO && !r.group.spec.Access.Scope.Fixed().Has(name)
 }
 
+// maxSelectedNamesakes limits the namesakes whose results are selected in the search for an earlier label value.
+// Generated rules can have hundreds, and the cost of a backfill would be quadratic in their number.
+const maxSelectedNamesakes = 8
+
+// separatesManyNamesakes reports whether more than maxSelectedNamesakes have another value for an output label of r.
+func (r *plannedRule) separatesManyNamesakes(l labels.Label) bool {
+	count := 0
+	for _, n := range r.namesakes {
+		if n.labels.Has(l.Name) && n.labels.Get(l.Name) != l.Value {
+			count++
+		}
+	}
+	return count > maxSelectedNamesakes
+}
+
 // reads reports whether a selector of r matches a series.
 func (r *plannedRule) reads(series labels.Labels) bool {
 	return slices.ContainsFunc(r.selectors, func(selector []*labels.Matcher) bool { return labels.Selector(selector).Matches(series) })

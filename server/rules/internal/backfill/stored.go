@@ -45,7 +45,7 @@ func (b *batch) findStored(ctx context.Context) error {
 			kept[i] = model.KeyLabels(stored)
 		}
 		err := own.Validate(func(l labels.Label) error {
-			if kept[i].Has(l.Name) && r.isEditable(l.Name) { // Earlier results can have any value.
+			if kept[i].Has(l.Name) && r.isEditable(l.Name) && !r.separatesManyNamesakes(l) { // Earlier results can have any value.
 				return nil
 			}
 			kind := labels.MatchEqual
