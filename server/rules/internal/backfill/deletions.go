@@ -81,8 +81,11 @@ func encodeDeletions(list []deletion) ([]byte, error) {
 		if err != nil || len(value) <= maxDeletionsBytes {
 			return value, err
 		}
-		list[1] = deletion{MinT: min(list[0].MinT, list[1].MinT), MaxT: max(list[0].MaxT, list[1].MaxT)}
-		list = list[1:]
+		oldest := list[0]
+		if len(list) > 1 {
+			list = list[1:]
+		}
+		list[0] = deletion{MinT: min(oldest.MinT, list[0].MinT), MaxT: max(oldest.MaxT, list[0].MaxT)}
 	}
 }
 

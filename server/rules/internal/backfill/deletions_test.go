@@ -8,19 +8,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDeletionsForgetTheOldest(t *testing.T) {
+func TestDeletionsMergeTheOldest(t *testing.T) {
 	list := slices.Repeat([]deletion{{Series: strings.Repeat("x", 1000)}}, 100)
+	list[0].MinT = -3
+	list[1].MaxT = 5
 	list[99].MaxT = 7
 	value, err := encodeDeletions(list)
 	require.NoError(t, err)
 	kept := decodeDeletions(value)
-	require.Len(t, kept, 31)
-	require.Equal(t, list[99], kept[30])
+	require.Len(t, kept, 32)
+	require.Equal(t, deletion{MinT: -3, MaxT: 5}, kept[0])
+	require.Equal(t, list[99], kept[31])
 }
 
 func FuzzDeletions(f *testing.F) {
 	f.Add([]byte(`[{"series":"{job=\"a\"}","minT":0,"maxT":1}]`))
 	f.Add([]byte(`[null,{"series":1}]`))
+	f.Add([]byte(`[{"series":"` + strings.Repeat("x", maxDeletionsBytes) + `"}]`))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		value, err := encodeDeletions(decodeDeletions(input))
 		require.NoError(t, err)
