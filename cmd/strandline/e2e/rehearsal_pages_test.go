@@ -15,10 +15,6 @@ import (
 // pageGrace is how long after the end of a fault the condition of a built-in alert can still hold.
 const pageGrace = 90 * time.Second
 
-// missedRange is the range in StrandlineRuleEvaluationsMissed. One missed evaluation keeps the alert pending for that long,
-// and a routine restart can cause one at the short rule interval of the rehearsal. A fault must explain the rest of its `for`.
-const missedRange = 5 * time.Minute
-
 // pageLedger decides whether an alert may start to fire. A built-in alert needs a fault that has begun at least its
 // `for` ago, and it must blame only the victims. Routine operations are no faults. It is safe for concurrent use.
 type pageLedger struct {
@@ -106,13 +102,9 @@ func (l *pageLedger) check(a managedAlert, now time.Time) error {
 		}
 		return nil
 	}
-	minAge := wait
-	if a.Labels["alertname"] == "StrandlineRuleEvaluationsMissed" {
-		minAge -= missedRange
-	}
 	for _, f := range l.mu.faults {
 		recent := f.to.IsZero() || now.Sub(f.to) < wait+pageGrace
-		if recent && now.Sub(f.from) >= minAge && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
+		if recent && now.Sub(f.from) >= wait && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
 			return nil
 		}
 	}
@@ -153,16 +145,4 @@ func TestSeriesLimitAlertNeedsFullNodes(t *testing.T) {
 	l.beginFilling()
 	require.Error(t, l.check(alert, l.mu.filled.Add(time.Minute)), "too early")
 	require.NoError(t, l.check(alert, l.mu.filled.Add(time.Hour)))
-}
-
-func TestMissedEvaluationsNeedAFault(t *testing.T) {
-	t.Parallel()
-	const name = "StrandlineRuleEvaluationsMissed"
-	alert := managedAlert{Labels: map[string]string{"alertname": name}}
-	l := &pageLedger{waits: map[string]time.Duration{name: 10 * time.Minute}}
-	start := time.Now()
-	require.Error(t, l.check(alert, start), "only routine operations")
-	l.mu.faults = []faultPeriod{{from: start}}
-	require.Error(t, l.check(alert, start.Add(4*time.Minute)), "too early")
-	require.NoError(t, l.check(alert, start.Add(6*time.Minute)))
 }
