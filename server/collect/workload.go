@@ -50,7 +50,8 @@ func newWorkload(o *Options, s *scraper.Scraper) (_ *workload, err error) {
 		"1 for each Kubernetes object whose current version is not used because of an error.", []string{"kind", "namespace", "name", "reason"}, nil)
 	w.objects.Store(new([]*loadedObject))
 	if settings.Objects {
-		if w.watcher, err = kube.NewWatcher(settings, o.UserAgent, filepath.Join(o.Settings.Data, "kubernetes-objects.json"), o.Logger); err != nil {
+		stateFile := filepath.Join(o.Settings.Data, "kubernetes-objects.json")
+		if w.watcher, err = kube.NewWatcher(settings, o.UserAgent, stateFile, s.Providers().Watches(), o.Logger); err != nil {
 			return nil, err
 		}
 		w.mu.pending = []providers.Pending{{Source: "the list of Kubernetes objects", Since: time.Now(), Kubernetes: true}}

@@ -59,6 +59,11 @@ func (w *workload) failures() []kube.Problem {
 	if len(problems) > 0 { // They explain why a source has not synchronized.
 		return problems
 	}
+	if stall, ok := w.scraper.Providers().Watches().OldestStall(); ok {
+		text := fmt.Sprintf("Kubernetes: the API server at %s has stopped responding to requests for %s, so targets and rules may be outdated. "+
+			"Check the API server and any proxy in front of it.", stall.Host, stall.Path)
+		return []kube.Problem{{Text: text, Since: stall.Since}}
+	}
 	for _, n := range w.scraper.KubernetesHangs() {
 		problems = append(problems, kube.Problem{Text: n.Text, Since: n.Date})
 	}

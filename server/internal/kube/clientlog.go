@@ -18,24 +18,11 @@ import (
 // failureLifetime is how long a failed watch is reported. The client retries at least once per minute.
 const failureLifetime = 90 * time.Second
 
-// maxSilence is how long watches can go without a new response. The API server ends each watch after at most 10
-// minutes, even if nothing changes, and the client then requests another. The client does not enforce that timeout,
-// and its HTTP/2 pings detect neither a hung request handler nor a failure behind a proxy.
-const maxSilence = 12 * time.Minute
-
 // ClientLog records the failures that the client library only logs or counts, such as those of Prometheus'
 // Kubernetes discovery. The zero value is ready to use. Problems is safe for concurrent use.
 type ClientLog struct {
 	mu       sync.Mutex
 	failures map[string]watchFailure // by resource type or by address of the API server
-	// responses is keyed by the Done channel of the request's context. The watches of a discovery provider share that
-	// channel, and it is closed when the provider is removed.
-	responses map[<-chan struct{}]lastResponse
-}
-
-type lastResponse struct {
-	host string
-	at   time.Time
 }
 
 type watchFailure struct {
@@ -51,7 +38,7 @@ func (c *ClientLog) Install(log *slog.Logger) {
 	metrics.Register(metrics.RegisterOpts{RequestResult: requestResults{c, log}})
 }
 
-// Problems returns the recent failures or, if there are none, a watch that has gone silent.
+// Problems returns the recent failures.
 func (c *ClientLog) Problems(now time.Time) (problems []Problem) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,52 +47,14 @@ func (c *ClientLog) Problems(now time.Time) (problems []Problem) {
 			problems = append(problems, f.Problem)
 		}
 	}
-	if len(problems) > 0 {
-		return problems
-	}
-	return c.silenceLocked(now)
+	return problems
 }
 
-// silenceLocked returns at most one problem, because many watches use the same server.
-func (c *ClientLog) silenceLocked(now time.Time) []Problem {
-	c.forgetStoppedLocked()
-	oldest := lastResponse{at: now}
-	for _, r := range c.responses {
-		if r.at.Before(oldest.at) {
-			oldest = r
-		}
-	}
-	if now.Sub(oldest.at) < maxSilence {
-		return nil
-	}
-	text := fmt.Sprintf("Kubernetes: the API server at %s has stopped responding to a watch, so targets and rules may be outdated. "+
-		"Check the API server and any proxy in front of it. If they work, restart Strandline.", oldest.host)
-	return []Problem{{Text: text, Since: oldest.at.Add(maxSilence)}}
-}
-
-func (c *ClientLog) forgetStoppedLocked() {
-	for done := range c.responses {
-		select {
-		case <-done:
-			delete(c.responses, done)
-		default:
-		}
-	}
-}
-
-// recordResponse records that an API server has responded to a request with the context ctx.
-func (c *ClientLog) recordResponse(ctx context.Context, host string, now time.Time) {
+// recordResponse records that an API server has responded to a request.
+func (c *ClientLog) recordResponse(host string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.failures, host)
-	if _, hasDeadline := ctx.Deadline(); hasDeadline || ctx.Done() == nil { // a single request, such as for a Secret
-		return
-	}
-	if c.responses == nil {
-		c.responses = map[<-chan struct{}]lastResponse{}
-	}
-	c.forgetStoppedLocked()
-	c.responses[ctx.Done()] = lastResponse{host, now}
 }
 
 // record reports whether the failure is new.
@@ -140,7 +89,7 @@ func (r requestResults) Increment(ctx context.Context, code, _, host string) {
 	case status == http.StatusTooManyRequests:
 		cause = "is overloaded"
 	case err == nil:
-		r.c.recordResponse(ctx, host, time.Now())
+		r.c.recordResponse(host)
 		return
 	}
 	if cause = fmt.Sprintf("the API server at %s %s", host, cause); r.c.record(host, cause, time.Now()) {

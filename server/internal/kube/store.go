@@ -37,8 +37,6 @@ type store struct {
 
 // run keeps the store up to date until ctx is canceled. During a failure, the store keeps its objects.
 func (s *store) run(ctx context.Context, client dynamic.ResourceInterface, selector string) {
-	ctx, cancel := context.WithCancel(ctx) // ClientLog distinguishes watches by their contexts.
-	defer cancel()
 	source := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			o.LabelSelector = selector

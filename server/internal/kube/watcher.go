@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/internal/watchguard"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -65,11 +67,11 @@ func Check(c *config.Kubernetes) error {
 
 // NewWatcher returns a Watcher, which keeps the last valid version of each object in stateFile. It does not connect to
 // the API server.
-func NewWatcher(c *config.Kubernetes, userAgent, stateFile string, log *slog.Logger) (*Watcher, error) {
+func NewWatcher(c *config.Kubernetes, userAgent, stateFile string, guard *watchguard.Guard, log *slog.Logger) (*Watcher, error) {
 	if err := Check(c); err != nil {
 		return nil, err
 	}
-	client, err := newClient(c.Kubeconfig, userAgent)
+	client, err := newClient(c.Kubeconfig, userAgent, guard, log)
 	if err != nil {
 		return nil, fmt.Errorf("kubernetes-objects requires a pod with a service account, or a valid kubernetes-kubeconfig: %w", err)
 	}
@@ -91,7 +93,7 @@ func NewWatcher(c *config.Kubernetes, userAgent, stateFile string, log *slog.Log
 	return w, nil
 }
 
-func newClient(kubeconfig, userAgent string) (_ dynamic.Interface, err error) {
+func newClient(kubeconfig, userAgent string, guard *watchguard.Guard, log *slog.Logger) (_ dynamic.Interface, err error) {
 	var c *rest.Config
 	if kubeconfig == "" {
 		c, err = rest.InClusterConfig()
@@ -101,7 +103,10 @@ func newClient(kubeconfig, userAgent string) (_ dynamic.Interface, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.UserAgent, c.QPS, c.Burst = userAgent, requestRate, 2*requestRate
+	c.UserAgent = userAgent
+	c.QPS = requestRate
+	c.Burst = 2 * requestRate
+	c.Wrap(func(next http.RoundTripper) http.RoundTripper { return guard.Wrap(next, log) })
 	return dynamic.NewForConfig(c)
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/prometheus/discovery"
+
+	"github.com/strandline-db/strandline/server/internal/watchguard"
 )
 
 // Purpose is what the targets of a Set are used for. It selects the wording of the Set's messages.
@@ -27,6 +29,7 @@ type Factory struct {
 	registerer    prometheus.Registerer
 	userAgent     string
 	responseLimit *responseLimit
+	watches       watchguard.Guard
 	metrics       func() (*discovery.SDMetrics, error) // registers them on the first call
 }
 
@@ -40,9 +43,12 @@ func NewFactory(registerer prometheus.Registerer, userAgent string, maxResponseB
 	}
 }
 
+// Watches returns the guard of all Kubernetes discoverers.
+func (f *Factory) Watches() *watchguard.Guard { return &f.watches }
+
 // NewSet returns a Set without jobs.
 func (f *Factory) NewSet(purpose Purpose) *Set {
-	s := &Set{responseLimit: f.responseLimit, changed: make(chan struct{}, 1)}
+	s := &Set{responseLimit: f.responseLimit, watches: &f.watches, changed: make(chan struct{}, 1)}
 	s.failures.alerting = purpose == Alerting
 	return s
 }

@@ -12,9 +12,11 @@ import (
 
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/http"
+	"github.com/prometheus/prometheus/discovery/kubernetes"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/watchguard"
 )
 
 // Set holds the discovery providers of all jobs, and their targets. Prometheus' discovery manager runs
@@ -23,6 +25,7 @@ import (
 type Set struct {
 	failures      discoveryFailures
 	responseLimit *responseLimit
+	watches       *watchguard.Guard
 	changed       chan struct{} // receives a value after a reload, and when a provider has synchronized
 
 	mu struct {
@@ -265,6 +268,9 @@ func (p *provider) NewDiscoverer(o discovery.DiscovererOptions) (discovery.Disco
 		o.HTTPClientOptions = slices.Concat(o.HTTPClientOptions, p.set.responseLimit.clientOptions())
 	}
 	inner, err := p.Config.NewDiscoverer(o)
+	if d, ok := inner.(*kubernetes.Discovery); ok && err == nil {
+		p.set.watches.WrapDiscovery(d, o.Logger)
+	}
 	p.set.mu.Lock()
 	defer p.set.mu.Unlock()
 	p.invalid = err != nil
