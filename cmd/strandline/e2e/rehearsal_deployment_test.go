@@ -94,6 +94,7 @@ func deploy(t *testing.T) *deployment {
 	for _, n := range d.nodes {
 		d.launch(n)
 	}
+	d.watchMissedEvaluations()
 	d.rebalance()
 	d.clusterCommand("pause-healing") // most faults must not cause it; see loseNode
 	d.awaitRecovery()

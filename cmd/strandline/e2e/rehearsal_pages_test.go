@@ -18,8 +18,9 @@ const pageGrace = 90 * time.Second
 // pageLedger decides whether an alert may start to fire. A built-in alert needs a fault that has begun at least its
 // `for` ago, and it must blame only the victims. Routine operations are no faults. It is safe for concurrent use.
 type pageLedger struct {
-	waits map[string]time.Duration // the `for` of each built-in alert
-	mu    struct {
+	waits  map[string]time.Duration // the `for` of each built-in alert
+	misses missLedger
+	mu     struct {
 		sync.Mutex
 		faults []faultPeriod
 		filled time.Time // zero until the nodes get their series
@@ -102,9 +103,16 @@ func (l *pageLedger) check(a managedAlert, now time.Time) error {
 		}
 		return nil
 	}
+	faultAge := wait
+	if a.Labels["alertname"] == missedAlert {
+		if err := l.misses.check(a.Labels["node"], wait, now); err != nil {
+			return err
+		}
+		faultAge = 0 // The counters show since when the condition holds. Routine operations alone must still not suffice.
+	}
 	for _, f := range l.mu.faults {
 		recent := f.to.IsZero() || now.Sub(f.to) < wait+pageGrace
-		if recent && now.Sub(f.from) >= wait && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
+		if recent && now.Sub(f.from) >= faultAge && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
 			return nil
 		}
 	}
