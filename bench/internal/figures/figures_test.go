@@ -112,7 +112,8 @@ func clusters(t *testing.T) string {
 	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest of six nodes for rules and for writes of 184,000 series, relative to three nodes")
 	r = load(t, "cluster")
 	row := r.row("Measurement", "Write pause after SIGKILL")
-	return text + r.figure(r.find(row["Result"], `worst (.+)`), "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
+	pause := fmt.Sprintf("%.0f ms", r.number(r.find(row["Result"], `worst (.+)ms`)))
+	return text + r.figure(pause, "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
 }
 
 // report is the text of a saved report, or of one of its sections. Its methods fail the test if
