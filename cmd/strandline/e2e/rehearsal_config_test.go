@@ -35,6 +35,8 @@ const (
 	// seriesLimitStep is the amount by which the operator raises max-series.
 	seriesLimitStep = 5000
 
+	rehearsalMinFreeBytes = 64 << 20
+
 	backupPrefix = "rehearsal"
 )
 
@@ -107,7 +109,7 @@ func (d *deployment) writeConfiguration() {
 	config += teams
 	for _, setting := range [][2]string{
 		{"external-url", d.ingress.externalURL},
-		{"min-free-bytes", "64MiB"},
+		{"min-free-bytes", fmt.Sprint(rehearsalMinFreeBytes)},
 		{"retention", "3y"},
 		{"cluster-heal-after", "10s"},
 		{"self-scrape-interval", "5s"},

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -321,13 +322,42 @@ func (s *scene) fillNodeDiskAbruptly() (heal func()) { return s.fillDiskOf(s.pic
 
 func (s *scene) fillDiskOf(n *rehearsalNode, left int64) (heal func()) {
 	s.expected = append(s.expected, builtInAlert{name: "StrandlineReadOnly", members: []string{n.name}})
-	var disk unix.Statfs_t
-	require.NoError(s.t, unix.Statfs(n.disk.dir, &disk))
-	filler := filepath.Join(n.disk.dir, "filler")
-	// Writing this much data would stall the disks of the other nodes too.
-	require.NoError(s.t, command("fallocate", "--length", fmt.Sprint(int64(disk.Bavail)*disk.Bsize-left-1<<20), filler))
+	filler, err := os.Create(filepath.Join(n.disk.dir, "filler"))
+	require.NoError(s.t, err)
+	grow := func(context.Context) error { return growFiller(filler, left+1<<20) }
+	require.NoError(s.t, grow(s.t.Context()))
 	fillDisk(s.t, n.disk.dir, uint64(left))
-	return func() { require.NoError(s.t, os.Remove(filler)) }
+	// A node with many series would otherwise end the fault by truncating its WAL.
+	stopGrowing := inBackground(s.t, 100*time.Millisecond, grow)
+	heal = sync.OnceFunc(func() {
+		stopGrowing()
+		require.NoError(s.t, filler.Close())
+		require.NoError(s.t, os.Remove(filler.Name()))
+	})
+	s.t.Cleanup(heal)
+	return heal
+}
+
+// growFiller takes all but left bytes of a disk that has at least min-free-bytes. It only allocates them, because
+// writing this much data would stall the disks of the other nodes too.
+func growFiller(filler *os.File, left int64) error {
+	var disk unix.Statfs_t
+	if err := unix.Fstatfs(int(filler.Fd()), &disk); err != nil {
+		return err
+	}
+	free := int64(disk.Bavail) * disk.Bsize
+	if free < rehearsalMinFreeBytes {
+		return nil
+	}
+	info, err := filler.Stat()
+	if err != nil {
+		return err
+	}
+	err = unix.Fallocate(int(filler.Fd()), 0, info.Size(), free-left)
+	if errors.Is(err, unix.ENOSPC) { // The node has taken some of the space.
+		return nil
+	}
+	return err
 }
 
 // reachSeriesLimit writes new series until every shard rejects them. The remedy is to roll out a higher limit.
