@@ -182,7 +182,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 		a.rewind(ts, r.spec.For)
 		returned := now[key] != nil && a.State != Inactive
 		if a.State == Pending {
-			a.notePendingResult(ts, returned, missing.partial)
+			a.notePendingResult(ts, returned, missing)
 		}
 		held := !returned && a.State != Inactive && missing.holds(a)
 		if !held && !r.step(key, a, ts, returned, missing) {

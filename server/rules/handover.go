@@ -150,6 +150,9 @@ type ruleState struct {
 type alertState struct {
 	Alert
 	Value uint64 // the bits, because JSON has no NaN
+	// These are the unexported fields of Alert. Earlier releases omit and ignore them.
+	ReturnedAt  time.Time `json:",omitzero"`
+	Interrupted bool      `json:",omitempty"`
 }
 
 // state returns the state of a group that has stopped.
@@ -163,7 +166,7 @@ func (g *group) state() *groupState {
 		if r.alerts != nil {
 			r.alerts.mu.Lock()
 			for _, a := range r.alerts.mu.active {
-				rs.Active = append(rs.Active, alertState{*a, math.Float64bits(a.Value)})
+				rs.Active = append(rs.Active, alertState{*a, math.Float64bits(a.Value), a.returnedAt, a.interrupted})
 			}
 			for _, a := range r.alerts.mu.prior {
 				rs.Prior = append(rs.Prior, alertState{Alert: a})
@@ -235,6 +238,8 @@ func (g *group) resume(s *groupState) {
 		r.wrote.add(rs.Series)
 		for _, a := range rs.Active {
 			a.Alert.Value = math.Float64frombits(a.Value)
+			a.returnedAt = a.ReturnedAt
+			a.interrupted = a.Interrupted
 			if r.alerts != nil {
 				r.alerts.Put([]Alert{a.Alert})
 			}

@@ -40,6 +40,8 @@ type missingData struct {
 	gaps    []gap
 	// lag is the time after which an evaluation has seen the last samples before a gap.
 	lag time.Duration
+	// interval is that of the evaluations, or 0 if it is unknown.
+	interval time.Duration
 	// firesOnGap means that the gaps can make the expression true.
 	firesOnGap bool
 }
@@ -64,10 +66,12 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 		return g.local.missingData(r, ts)
 	}
 	if partial || r.spec.constant {
-		return missingData{partial: partial}
+		return missingData{partial: partial, interval: g.spec.Interval}
 	}
 	gaps := append(g.o.Outages.gapsAt(ts), g.skippedInputs(ctx, r.spec, ts)...)
-	return newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
+	m := newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
+	m.interval = g.spec.Interval
+	return m
 }
 
 func (m missingData) incomplete() bool { return m.partial || len(m.gaps) > 0 }
@@ -87,24 +91,32 @@ func (m missingData) postpones(a *Alert) bool {
 	if a.Annotations.Get(noDataAnnotation) == "true" {
 		return true
 	}
-	return m.firesOnGap && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
+	return m.firesOnGap && m.affects(a)
 }
 
-// notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. The time for which it
-// was only held does not count toward its "for" duration. If it disappears and returns during partial evaluations,
-// its shard is available and its condition was false in between, so it starts again.
-func (a *Alert) notePendingResult(ts time.Time, returned, partial bool) {
-	if a.returnedAt.IsZero() { // it is new, or comes from another node
+// affects reports whether an alert can depend on the missing data.
+func (m missingData) affects(a *Alert) bool {
+	return m.partial || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
+}
+
+// notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. While data is
+// missing, only the time for which the condition was observed counts toward the "for" duration.
+func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingData) {
+	if a.returnedAt.IsZero() { // it is new or restored
 		a.returnedAt = ts
 	}
 	if !returned {
 		a.interrupted = true
 		return
 	}
-	if a.interrupted && partial {
+	elapsed := ts.Sub(a.returnedAt)
+	switch {
+	case a.interrupted && missing.partial: // Its shard is available, so its condition was false in between.
 		a.ActiveAt = ts
-	} else if a.interrupted {
-		a.ActiveAt = a.ActiveAt.Add(ts.Sub(a.returnedAt))
+	case a.interrupted: // It was only held.
+		a.ActiveAt = a.ActiveAt.Add(elapsed)
+	case missing.interval > 0 && elapsed > missing.interval && missing.affects(a): // Evaluations failed or were missed.
+		a.ActiveAt = a.ActiveAt.Add(elapsed - missing.interval)
 	}
 	a.interrupted = false
 	a.returnedAt = ts

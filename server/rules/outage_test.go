@@ -172,6 +172,27 @@ func TestSpikesAroundAnOutageDoNotFire(t *testing.T) {
 	})
 }
 
+// No evaluation succeeds between the two spikes.
+func TestOutageDoesNotCountTowardFor(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s}]}]`
+	for owner := range 2 {
+		inCluster(t, file, func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(50*time.Second, "spike=1", "lasting=1")
+			p.until(time.Minute, "spike=0", "lasting=0")
+			p.unsynced.Store(true)
+			p.until(100*time.Second, "spike=1", "lasting=0")
+			c.assign("g", owner)
+			p.until(120*time.Second, "spike=0", "lasting=0")
+			p.unsynced.Store(false)
+			p.until(130*time.Second, "spike=0", "lasting=0")
+			require.Empty(p.t, p.firing(), "owner %d", owner)
+			p.until(160*time.Second, "spike=1", "lasting=0")
+			require.Equal(p.t, []string{"Down lasting"}, p.firing(), "the time before the outage counts")
+		})
+	}
+}
+
 // The group moves to a node that was not running during the outage. The scrapes of "a" resume late, and those of "gone" never.
 func TestGapOfAnOutageCausesNoAlert(t *testing.T) {
 	const file = `groups: [{name: g, rules: [

@@ -36,7 +36,7 @@ func (g *group) advanceRestore(ctx context.Context, r *rule) {
 		}
 	}
 	if r.restoreStep != 1 {
-		r.alerts.inherit(nil)
+		r.alerts.inherit(nil, 0)
 	}
 	if r.restoreStep > 2 && !r.incomplete {
 		r.alerts.settle(g.next)
@@ -117,7 +117,7 @@ func (g *group) continueAlerts(ctx context.Context, r *rule) {
 			own = append(own, l)
 		}
 	}
-	r.alerts.inherit(last)
+	r.alerts.inherit(last, g.spec.Offset)
 	r.adopted = g.seriesOf(r, own)
 }
 
@@ -146,15 +146,20 @@ func (g *GroupSpec) mayHaveWritten(l lastSample) bool {
 	return slices.ContainsFunc(g.Rules, func(s Spec) bool { return s.produces(l.alert) })
 }
 
-// inherit replaces the start times that alerts get when they become active.
-func (r *Alerts) inherit(last map[string]lastSample) {
+// inherit replaces the start times that alerts get when they become active. offset is the query offset of the group.
+func (r *Alerts) inherit(last map[string]lastSample, offset time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.inherited = map[string]time.Time{}
 	for key, l := range last {
 		r.mu.inherited[key] = l.activeAt()
-		if a := r.mu.active[key]; a != nil {
-			a.ActiveAt = l.activeAt()
+		a := r.mu.active[key]
+		if a == nil {
+			continue
+		}
+		a.ActiveAt = l.activeAt()
+		if evaluated := time.UnixMilli(l.t).Add(offset); evaluated.After(a.returnedAt) && !a.interrupted {
+			a.returnedAt = evaluated
 		}
 	}
 }
