@@ -60,6 +60,21 @@ rows: [{panels: [{type: graph, title: Total, queries: [{expr: 'sum(fs_avail_byte
 	require.Contains(t, f.mustSucceed("GET", "/api/v1/status/metric_costs?filter=fs_avail", ""), `"queries":0,`, "the preview is not a use")
 }
 
+func TestDropWarnsOfRules(t *testing.T) {
+	f := startWithoutMetrics(t)
+	f.mustSucceed("POST", "/api/v1/import", "fs_size_bytes 100\n")
+	f.mustSucceed("POST", "/config/v1/rules/disks",
+		`{name: g, rules: [{alert: Full, expr: 'fs_avail_bytes{volume="a"} / fs_size_bytes < 0.1', paused: true}]}`)
+	f.await("/api/v1/admin/drops/dry_run?metric=fs_size_bytes", `"name":"Full"`)
+	drop := func(params string) string { return f.mustSucceed("POST", "/api/v1/admin/drops?"+params, "") }
+	for _, params := range []string{"metric=fs_size_bytes", "metric=fs_avail_bytes&label=fstype", "label=volume"} {
+		require.Contains(t, drop(params), `such as \"Full\" (1 in total)`, params)
+	}
+	for _, params := range []string{"metric=junk", "metric=other&label=volume", "label=junk"} {
+		require.NotContains(t, drop(params), "warnings", params)
+	}
+}
+
 // TestDropPreviewUsesScopesOfTeams previews drops whose effect on a team differs from that on all series.
 func TestDropPreviewUsesScopesOfTeams(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package wasteapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/routing"
@@ -95,7 +97,32 @@ func (h *Handlers) addDrop(ctx context.Context, params routing.Params) (any, err
 	} else if _, err := h.o.Source.CheckDrop(d); err != nil {
 		return nil, routing.BadData(err)
 	}
-	return d.DropTarget, h.o.Source.AddDrop(ctx, d)
+	if err := h.o.Source.AddDrop(ctx, d); err != nil {
+		return nil, err
+	}
+	references, _ := h.o.Source.References(ctx) // Its warnings concern only dashboards.
+	return routing.Result{Data: d.DropTarget, Warnings: dropWarnings(d, references)}, nil
+}
+
+// dropWarnings reports the rules and subscriptions that name the metric of d, or its label if d applies to all metrics.
+// Unlike the preview, it reads no series, because a drop must work while the server is overloaded.
+func dropWarnings(d Drop, references []Reference) []string {
+	var names []string
+	for _, r := range references {
+		affected := slices.Contains(r.Reads, query.UsageKey{Metric: d.Metric})
+		if d.Metric == "" {
+			affected = r.mentions(d.Label)
+		}
+		if affected && r.Kind != "dashboard" {
+			names = append(names, r.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the drop can change the results of rules or alert subscriptions that use %q, such as %.100q (%d in total); "+
+		"check that they still work, or undo the drop by repeating this request with the method DELETE",
+		cmp.Or(d.Metric, d.Label), slices.Min(names), len(names))}
 }
 
 func (h *Handlers) removeDrop(ctx context.Context, params routing.Params) (any, error) {
