@@ -293,5 +293,9 @@ func (p *influxParser) notes() []string {
 		notes = append(notes, fmt.Sprintf("the retention policies of database %q share the same series; to separate them, "+
 			"export each with influx_inspect export -retention NAME and import it with --label rp=NAME", p.context.merged))
 	}
+	if p.o.Naming.BucketLabel && p.context.db == "" && !p.o.Labels.Has("bucket") && !p.o.Labels.Has("db") {
+		notes = append(notes, "the server adds the label bucket to InfluxDB 2 writes (influx-bucket-label), but the import does not, "+
+			"so those writes start other series; unless the points have a bucket tag, import them with --label bucket=NAME")
+	}
 	return notes
 }

@@ -40,6 +40,20 @@ func TestInfluxOptions(t *testing.T) {
 	require.ErrorContains(t, err, "line 2: cannot detect the unit of timestamp 28333333: specify --precision")
 }
 
+func TestInfluxReportsMissingBucketLabel(t *testing.T) {
+	notesOf := func(header string, o Options) string {
+		_, notes, err := readAll(strings.NewReader(header+"m value=1 1700000000\n"), ingest.LineProtocol, o)
+		require.NoError(t, err)
+		return strings.Join(notes, "\n")
+	}
+	naming := ingest.InfluxNaming{BucketLabel: true}
+	require.Contains(t, notesOf("", Options{Naming: naming}), "--label bucket=NAME")
+	require.Empty(t, notesOf("", Options{}))
+	require.Empty(t, notesOf("", Options{Naming: naming, Labels: labels.FromStrings("bucket", "a")}))
+	require.Empty(t, notesOf("", Options{Naming: naming, Labels: labels.FromStrings("db", "a")}), "InfluxDB 1 has no buckets")
+	require.Empty(t, notesOf("# CONTEXT-DATABASE:a\n", Options{Naming: naming}), "InfluxDB 1 has no buckets")
+}
+
 func TestInfluxDetectsPrecision(t *testing.T) {
 	for _, zeros := range []string{"", "000", "000000", "000000000"} {
 		got, _, err := readAll(strings.NewReader("n value=2\r\nm value=1 1700000000"+zeros+" \r\n"), ingest.LineProtocol, Options{Now: 1000})

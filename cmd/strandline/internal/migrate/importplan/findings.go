@@ -30,7 +30,15 @@ func (p *Pipeline) Findings(ctx context.Context) (findings []Finding) {
 	if p.conflicts != nil {
 		findings = append(findings, p.conflicts.findings(ctx)...)
 	}
+	if p.hasVMAlertState {
+		findings = append(findings, Finding{Topic: "Alerts", Text: "the imported alerts have the label alertgroup, which vmalert adds but Strandline does not; " +
+			"check that each alerting rule sets alertgroup and any -external.label of vmalert in its labels, or firing alerts start again as new ones"})
+	}
 	return findings
+}
+
+func isVMAlertState(key []byte) bool {
+	return string(model.KeyValue(key, metricName)) == "ALERTS_FOR_STATE" && model.KeyHas(key, "alertgroup")
 }
 
 func (c *boundConverter) findings() (findings []Finding) {

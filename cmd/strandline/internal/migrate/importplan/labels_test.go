@@ -70,3 +70,18 @@ func TestRenamedMetricKeepsItsMetadata(t *testing.T) {
 		r.complete([]model.Metadata{after}))
 	require.Empty(t, r.complete(nil), "each copy is returned once")
 }
+
+func TestAlertsOfVMAlertAreReported(t *testing.T) {
+	p := New(Options{Bounds: BoundsKeep})
+	add := func(metric, label string) []Finding {
+		b := &model.Batch{Series: []model.BatchSeries{{Key: keyWith("__name__", metric, label, "a")}}}
+		require.NoError(t, p.Add(t.Context(), b, func(*model.Batch) error { return nil }))
+		return p.Findings(t.Context())
+	}
+	require.Empty(t, add("ALERTS_FOR_STATE", "alertname"))
+	require.Empty(t, add("notifications_total", "alertgroup"))
+	findings := add("ALERTS_FOR_STATE", "alertgroup")
+	require.Len(t, findings, 1)
+	require.Contains(t, findings[0].Text, "each alerting rule sets alertgroup")
+	require.Equal(t, findings, add("up", "job"), "a later series keeps the finding")
+}

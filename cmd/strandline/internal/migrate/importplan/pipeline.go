@@ -33,6 +33,8 @@ type Pipeline struct {
 	overlap   *overlapFilter // nil if overlaps are neither omitted nor counted
 	dropped   int            // samples that the rules dropped
 
+	hasVMAlertState bool // an imported series is the state of an alert of vmalert
+
 	series []model.BatchSeries // reused by Add
 	times  []int64             // likewise
 }
@@ -65,6 +67,7 @@ func (p *Pipeline) Add(ctx context.Context, b *model.Batch, emit func(*model.Bat
 		}
 		x.Key = key
 		p.series = append(p.series, x)
+		p.hasVMAlertState = p.hasVMAlertState || isVMAlertState(key)
 		if p.o.Observe != nil {
 			p.o.Observe(key, b.T[x.From:x.To])
 		}
