@@ -25,3 +25,13 @@ func TestRestoreErrorSuggestsUsableFlags(t *testing.T) {
 		require.Equal(t, c.allowMissing, strings.Contains(text, "use --allow-missing"), text)
 	}
 }
+
+func TestTierRestoreWarnsOfCombinedStores(t *testing.T) {
+	report := func(storeIDs ...string) string {
+		var out strings.Builder
+		require.NoError(t, writeRestoredTier(&out, "data", storeIDs, &engine.RestoredTier{Windows: make([]engine.RestoredWindow, 1)}))
+		return out.String()
+	}
+	require.Contains(t, report("new", "old"), "a series that new lacks counts as deleted")
+	require.NotContains(t, report("new"), "warning")
+}

@@ -56,7 +56,7 @@ and prints the objects that it used. It does not change the bucket. If it is int
 			case err != nil:
 				return bucketError(from, err)
 			}
-			if err := writeRestoredTier(cmd.OutOrStdout(), dir, r); err != nil || len(r.Skipped) == 0 {
+			if err := writeRestoredTier(cmd.OutOrStdout(), dir, o.StoreIDs, r); err != nil || len(r.Skipped) == 0 {
 				return err
 			}
 			return errors.New("the restored directory is usable but incomplete: it lacks the data that is listed as skipped")
@@ -78,7 +78,7 @@ and prints the objects that it used. It does not change the bucket. If it is int
 	return cmd
 }
 
-func writeRestoredTier(w io.Writer, dir string, r *engine.RestoredTier) error {
+func writeRestoredTier(w io.Writer, dir string, storeIDs []string, r *engine.RestoredTier) error {
 	var b strings.Builder
 	var samples int64
 	for _, x := range r.Windows {
@@ -90,6 +90,10 @@ func writeRestoredTier(w io.Writer, dir string, r *engine.RestoredTier) error {
 	}
 	for _, err := range r.Skipped {
 		fmt.Fprintf(&b, "skipped, so its samples are missing or outdated: %v\n", err)
+	}
+	if len(storeIDs) > 1 {
+		fmt.Fprintf(&b, "warning: where the stores have the same window, a series that %s lacks counts as deleted and was not restored; "+
+			"if the store IDs belong to different servers, restore each into its own directory\n", storeIDs[0])
 	}
 	span := model.Span(r.Windows[0].MinT, r.Windows[len(r.Windows)-1].MaxT)
 	_, err := fmt.Fprintf(w, "%srestored %d samples in %d windows between %s into %s\n\n%s\n", &b, samples, len(r.Windows), span, dir, tierRestoreLimits)
