@@ -170,9 +170,14 @@ relabel_configs:
 {{- end }}
 {{- end }}
 
+{{/* The part of kubernetes.selector that excludes kube-prometheus-stack, or nothing. */}}
+{{- define "strandline.excludedStack" -}}
+{{- regexFind "part-of notin \\([^)]*kube-prometheus-stack[^)]*" (toString .Values.kubernetes.selector) }}
+{{- end }}
+
 {{/* With a nameOverride in the stack, the selector of values-replace-stack.yaml would keep its rules and monitors. */}}
 {{- define "strandline.validateTakeover" -}}
-{{- $excluded := regexFind "part-of notin \\([^)]*kube-prometheus-stack[^)]*" (toString .Values.kubernetes.selector) }}
+{{- $excluded := include "strandline.excludedStack" . }}
 {{- range $kind := list "PrometheusRule" "ServiceMonitor" }}
 {{- if and $excluded $.Values.rbac.create ($.Capabilities.APIVersions.Has (print "monitoring.coreos.com/v1/" $kind)) }}
 {{- range (lookup "monitoring.coreos.com/v1" $kind "" "").items }}
