@@ -1,18 +1,12 @@
 package watchguard
 
 import (
-	"context"
-	"errors"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
 	"sync"
 	"time"
 )
-
-// requestTimeout exceeds the duration of every healthy watch.
-const requestTimeout = 11 * time.Minute
 
 // Guard limits the duration of requests, and records which have reached the limit. The zero value is ready to use.
 // It is safe for concurrent use.
@@ -31,6 +25,7 @@ type source struct {
 type Stall struct {
 	Host, Path string
 	Since      time.Time
+	watch      bool        // the request was a watch
 	abandoned  func() bool // reports whether the client has stopped watching
 }
 
@@ -59,63 +54,24 @@ func (g *Guard) beginStall(key source, s Stall) {
 	if g.stalls == nil {
 		g.stalls = map[source]Stall{}
 	}
-	if _, ok := g.stalls[key]; !ok {
-		g.stalls[key] = s
+	if previous, ok := g.stalls[key]; ok {
+		s.Since = previous.Since
 	}
+	g.stalls[key] = s
 }
 
-func (g *Guard) endStall(key source) {
+// endStall records that a request has returned data. A list does not show that watches work again.
+func (g *Guard) endStall(key source, watch bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	delete(g.stalls, key)
-}
-
-type transport struct {
-	guard *Guard
-	next  http.RoundTripper
-	log   *slog.Logger
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	key := source{t, req.URL.Path}
-	ctx, cancel := context.WithCancelCause(req.Context())
-	timer := time.AfterFunc(requestTimeout, func() {
-		t.log.Warn("Kubernetes: the API server has stopped responding to a request; retrying", "host", req.URL.Host, "path", key.path)
-		abandoned := func() bool { return req.Context().Err() != nil }
-		t.guard.beginStall(key, Stall{Host: req.URL.Host, Path: key.path, Since: time.Now(), abandoned: abandoned})
-		cancel(context.DeadlineExceeded)
-	})
-	release := func() {
-		timer.Stop()
-		cancel(nil)
+	if watch || !g.stalls[key].watch {
+		delete(g.stalls, key)
 	}
-	res, err := t.next.RoundTrip(req.WithContext(ctx))
-	if err != nil {
-		release()
-		return nil, err
-	}
-	// Headers do not end a stall, because a proxy can send them and then nothing.
-	res.Body = &body{ReadCloser: res.Body, onData: func() { t.guard.endStall(key) }, onClose: release}
-	return res, nil
 }
 
-type body struct {
-	io.ReadCloser
-	onData, onClose func()
-}
-
-// Read implements io.Reader.
-func (b *body) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if n > 0 || errors.Is(err, io.EOF) {
-		b.onData()
-	}
-	return n, err
-}
-
-// Close implements io.Closer.
-func (b *body) Close() error {
-	defer b.onClose()
-	return b.ReadCloser.Close()
+func (g *Guard) isStalled(key source) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, ok := g.stalls[key]
+	return ok
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,35 +21,53 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 )
 
-// apiServer serves empty watches that last for as long as possible. That of the EndpointSlices can hang.
+// apiServer has no objects, and sends no periodic bookmarks. Its watch of the EndpointSlices can hang.
+// Like the HTTP/2 transport, it returns the error of a canceled context instead of its cause.
 type apiServer struct {
 	hanging      atomic.Bool
 	sendsHeaders bool // while it hangs
+	streamsLists bool // it supports sendInitialEvents
 }
 
 func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
+	params := req.URL.Query()
 	resource := path.Base(req.URL.Path)
+	kind := map[string]string{"endpointslices": "EndpointSlice", "services": "Service", "pods": "Pod"}[resource]
+	version := "v1"
+	if resource == "endpointslices" {
+		version = "discovery.k8s.io/v1"
+	}
+	res := &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}}
+	if !params.Has("watch") {
+		list := fmt.Sprintf(`{"apiVersion": %q, "kind": "%sList", "metadata": {"resourceVersion": "1"}}`, version, kind)
+		res.Body = io.NopCloser(strings.NewReader(list))
+		return res, nil
+	}
+	if params.Has("sendInitialEvents") && !s.streamsLists {
+		res.StatusCode = http.StatusUnprocessableEntity
+		res.Body = io.NopCloser(strings.NewReader("{}"))
+		return res, nil
+	}
+
 	hangs := resource == "endpointslices" && s.hanging.Load()
 	if hangs && !s.sendsHeaders {
 		<-ctx.Done()
-		return nil, context.Cause(ctx)
+		return nil, ctx.Err()
 	}
-	kind := map[string]string{
-		"endpointslices": `"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"`,
-		"services":       `"apiVersion": "v1", "kind": "Service"`,
-		"pods":           `"apiVersion": "v1", "kind": "Pod"`,
-	}[resource]
 	r, w := io.Pipe()
-	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
-	if !hangs {
-		time.AfterFunc(10*time.Minute, func() { w.CloseWithError(io.EOF) })
-		go func() {
-			fmt.Fprintf(w, `{"type": "BOOKMARK", "object": {%s,
-				"metadata": {"resourceVersion": "1", "annotations": {"k8s.io/initial-events-end": "true"}}}}`, kind)
-		}()
+	res.Body = r
+	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	if hangs {
+		return res, nil
 	}
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: r}, nil
+	if params.Has("sendInitialEvents") {
+		go fmt.Fprintf(w, `{"type": "BOOKMARK", "object": {"apiVersion": %q, "kind": %q,
+			"metadata": {"resourceVersion": "1", "annotations": {"k8s.io/initial-events-end": "true"}}}}`, version, kind)
+	}
+	duration, err := time.ParseDuration(params.Get("timeoutSeconds") + "s")
+	time.AfterFunc(duration, func() { w.CloseWithError(io.EOF) })
+	return res, err
 }
 
 func startDiscovery(ctx context.Context, t *testing.T, g *Guard, server *apiServer) {
@@ -64,7 +83,7 @@ func startDiscovery(ctx context.Context, t *testing.T, g *Guard, server *apiServ
 
 func TestOneHungWatch(t *testing.T) {
 	utilruntime.ErrorHandlers = nil // They would sleep until the fake clock reaches the real time.
-	for _, sendsHeaders := range []bool{false, true} {
+	for _, server := range []*apiServer{{}, {sendsHeaders: true}, {streamsLists: true}, {sendsHeaders: true, streamsLists: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			var g Guard
 			stall := func() Stall {
@@ -72,7 +91,6 @@ func TestOneHungWatch(t *testing.T) {
 				s, _ := g.OldestStall()
 				return s
 			}
-			server := &apiServer{sendsHeaders: sendsHeaders}
 			ctx, removeJob := context.WithCancel(t.Context())
 			defer removeJob()
 			startDiscovery(ctx, t, &g, server)
@@ -90,7 +108,7 @@ func TestOneHungWatch(t *testing.T) {
 			require.Equal(t, first.Since, stall().Since, "neither retries nor other watches must interrupt the stall")
 
 			server.hanging.Store(false)
-			time.Sleep(2 * requestTimeout)
+			time.Sleep(4 * probeDuration)
 			require.Zero(t, stall(), "the client must have repeated the request")
 
 			server.hanging.Store(true)
