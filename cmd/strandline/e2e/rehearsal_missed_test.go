@@ -2,10 +2,9 @@ package e2e
 
 import (
 	"context"
-	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,17 +15,14 @@ const (
 	missedAlert = "StrandlineRuleEvaluationsMissed"
 	// missedRange is how long one missed evaluation satisfies the alert's condition: its range, and the delay of a scrape.
 	missedRange = 5*time.Minute + 30*time.Second
-	// missedWarmUp is how long a restarted node keeps the state of the alert without a result.
-	missedWarmUp = 90 * time.Second
+	// missedWarmUp is how long a restarted node can keep the state of the alert without a result, including its startup.
+	missedWarmUp = 2 * time.Minute
+	// missedClockError exceeds the clock steps that shorten a wait. Larger ones empty the range of the query.
+	missedClockError = 20 * time.Second
 )
 
-// missLedger records when the condition of missedAlert can have held, from the counters of the nodes. The schedule does
-// not determine that, because a busy machine can delay an evaluation at any time. It is safe for concurrent use.
-type missLedger struct {
-	mu    sync.Mutex
-	nodes map[string]*missHistory // by the alert's node label
-}
-
+// missHistory records when the condition of missedAlert can have held on a node, from its counters. The schedule does
+// not determine that, because a busy machine can delay an evaluation at any time.
 type missHistory struct {
 	last    missReading
 	periods []missPeriod // disjoint and ascending
@@ -38,7 +34,11 @@ type missReading struct {
 	missed  float64
 }
 
-type missPeriod struct{ from, to time.Time }
+type missPeriod struct {
+	from, to time.Time
+	held     time.Duration // after restarts, which does not count
+	faulty   bool          // an evaluation was missed during a fault
+}
 
 // watchMissedEvaluations polls the counters of all servers until the test ends.
 func (d *deployment) watchMissedEvaluations() {
@@ -53,7 +53,7 @@ func (d *deployment) watchMissedEvaluations() {
 				return nil
 			}
 			next = time.Now().Add(10 * time.Second)
-			if reading, ok := readMissed(ctx, base); ok && d.alerts.pages.misses.record(node, reading) {
+			if reading, ok := readMissed(ctx, base); ok && d.alerts.pages.recordMisses(node, reading) {
 				d.logf("%q has missed %v evaluations since its start", node, reading.missed)
 			}
 			return nil
@@ -80,57 +80,56 @@ func readMissed(ctx context.Context, base string) (r missReading, ok bool) {
 	return r, err == nil && r.process != ""
 }
 
-// record reports whether the node has missed an evaluation since the previous reading.
-func (l *missLedger) record(node string, r missReading) bool {
+// recordMisses reports whether the node has missed an evaluation since the previous reading.
+func (l *pageLedger) recordMisses(node string, r missReading) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.nodes == nil {
-		l.nodes = map[string]*missHistory{}
+	faulty := slices.ContainsFunc(l.mu.faults, func(f faultPeriod) bool { return f.to.IsZero() || r.at.Sub(f.to) < pageGrace })
+	if l.mu.misses == nil {
+		l.mu.misses = map[string]*missHistory{}
 	}
-	h := l.nodes[node]
-	if h == nil {
-		h = &missHistory{last: missReading{at: r.at.Add(-missedWarmUp)}}
-		l.nodes[node] = h
+	if l.mu.misses[node] == nil {
+		l.mu.misses[node] = &missHistory{last: missReading{at: r.at.Add(-missedWarmUp)}}
 	}
+	return l.mu.misses[node].record(r, faulty)
+}
+
+func (h *missHistory) record(r missReading, faulty bool) bool {
 	previous := h.last
 	h.last = r
-	if r.process != previous.process {
+	restarted := r.process != previous.process
+	if restarted {
 		previous.missed = 0
-		h.add(missPeriod{previous.at, r.at.Add(missedWarmUp)})
 	}
-	if r.missed <= previous.missed {
-		return false
+	missed := r.missed > previous.missed
+	if len(h.periods) == 0 || previous.at.After(h.periods[len(h.periods)-1].to) {
+		if !missed {
+			return false
+		}
+		h.periods = append(h.periods, missPeriod{from: previous.at})
 	}
-	h.add(missPeriod{previous.at, r.at.Add(missedRange)})
-	return true
+	p := &h.periods[len(h.periods)-1]
+	switch {
+	case missed:
+		p.to = r.at.Add(missedRange)
+		p.faulty = p.faulty || faulty
+	case restarted:
+		p.to = r.at.Add(missedWarmUp)
+	case r.missed == 0:
+		p.held += r.at.Sub(previous.at)
+	}
+	return missed
 }
 
-func (h *missHistory) add(p missPeriod) {
-	last := len(h.periods) - 1
-	if last < 0 || p.from.After(h.periods[last].to) {
-		h.periods = append(h.periods, p)
-	} else if p.to.After(h.periods[last].to) {
-		h.periods[last].to = p.to
-	}
-}
-
-// check returns an error unless the condition has recently held on a node for the duration wait.
-func (l *missLedger) check(node string, wait time.Duration, now time.Time) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h := l.nodes[node]
-	if h == nil {
-		return fmt.Errorf("%s fires for the unknown node %q", missedAlert, node)
-	}
-	for _, p := range h.periods {
+// explains reports whether the condition has recently held for the duration wait, and a fault has contributed to it.
+func (h *missHistory) explains(wait time.Duration, now time.Time) bool {
+	return h != nil && slices.ContainsFunc(h.periods, func(p missPeriod) bool {
+		recent := now.Sub(p.to) < pageGrace
 		if p.to.After(h.last.at) { // The node can have missed more since the last reading.
 			p.to = now
 		}
-		if p.to.Sub(p.from) >= wait && now.Sub(p.to) < pageGrace {
-			return nil
-		}
-	}
-	return fmt.Errorf("%s fires for %q, which has not missed evaluations for %v", missedAlert, node, wait)
+		return p.faulty && recent && p.to.Sub(p.from)-p.held >= wait-missedClockError
+	})
 }
 
 func TestMissedEvaluationsNeedTheirConditionAndAFault(t *testing.T) {
@@ -140,11 +139,14 @@ func TestMissedEvaluationsNeedTheirConditionAndAFault(t *testing.T) {
 	// Each character is a minute: m is a missed evaluation, r is a restart, and f is a fault.
 	for timeline, allowed := range map[string]bool{
 		".....m...m.f.m..":      true,
-		".....m....rm.f..":      true,
+		".....m...frm....":      true,
 		".....m...m...m..":      false,
+		".....m...m...m.f":      false,
 		".....f..........":      false,
-		".....f..m...m...":      false,
+		".......fm...m...":      false,
 		".....fm.......m.":      false,
+		"....r..fm...m...":      false,
+		".....fm..r..m...":      false,
 		"....m...m.f.m........": false,
 	} {
 		l := &pageLedger{waits: map[string]time.Duration{missedAlert: 10 * time.Minute}}
@@ -159,7 +161,7 @@ func TestMissedEvaluationsNeedTheirConditionAndAFault(t *testing.T) {
 				l.mu.faults = append(l.mu.faults, faultPeriod{from: minute(i), to: minute(i + 1)})
 			}
 			reading.at = minute(i)
-			l.misses.record("n1", reading)
+			l.recordMisses("n1", reading)
 		}
 		err := l.check(managedAlert{Labels: map[string]string{"alertname": missedAlert, "node": "n1"}}, reading.at)
 		require.Equal(t, allowed, err == nil, "%s: %v", timeline, err)

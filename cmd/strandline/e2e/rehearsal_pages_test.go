@@ -18,12 +18,12 @@ const pageGrace = 90 * time.Second
 // pageLedger decides whether an alert may start to fire. A built-in alert needs a fault that has begun at least its
 // `for` ago, and it must blame only the victims. Routine operations are no faults. It is safe for concurrent use.
 type pageLedger struct {
-	waits  map[string]time.Duration // the `for` of each built-in alert
-	misses missLedger
-	mu     struct {
+	waits map[string]time.Duration // the `for` of each built-in alert
+	mu    struct {
 		sync.Mutex
 		faults []faultPeriod
-		filled time.Time // zero until the nodes get their series
+		misses map[string]*missHistory // by the alert's node label
+		filled time.Time               // zero until the nodes get their series
 	}
 }
 
@@ -103,16 +103,15 @@ func (l *pageLedger) check(a managedAlert, now time.Time) error {
 		}
 		return nil
 	}
-	faultAge := wait
 	if a.Labels["alertname"] == missedAlert {
-		if err := l.misses.check(a.Labels["node"], wait, now); err != nil {
-			return err
+		if history := l.mu.misses[a.Labels["node"]]; !history.explains(wait, now) {
+			return fmt.Errorf("the alert %v fires without a fault or without %v of missed evaluations: %+v", a.Labels, wait, history)
 		}
-		faultAge = 0 // The counters show since when the condition holds. Routine operations alone must still not suffice.
+		return nil
 	}
 	for _, f := range l.mu.faults {
 		recent := f.to.IsZero() || now.Sub(f.to) < wait+pageGrace
-		if recent && now.Sub(f.from) >= faultAge && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
+		if recent && now.Sub(f.from) >= wait && (a.blamed() == "" || slices.Contains(f.victims, a.blamed())) {
 			return nil
 		}
 	}
