@@ -64,6 +64,7 @@ type Alert struct {
 	// These describe a pending alert; see notePendingResult.
 	returnedAt  time.Time
 	interrupted bool
+	unobserved  time.Duration // by which an outage has advanced ActiveAt
 }
 
 // due reports whether the alert must be sent at ts.
@@ -80,7 +81,7 @@ func (a *Alert) rewind(now time.Time, wait time.Duration) {
 	if a.FiredAt.After(now) {
 		a.ActiveAt = now.Add(-wait)
 	}
-	for _, t := range []*time.Time{&a.ActiveAt, &a.FiredAt, &a.ResolvedAt, &a.KeepFiringSince} {
+	for _, t := range []*time.Time{&a.ActiveAt, &a.FiredAt, &a.ResolvedAt, &a.KeepFiringSince, &a.returnedAt} {
 		if t.After(now) {
 			*t = now
 		}
@@ -104,7 +105,7 @@ type Alerts struct {
 		// prior are alerts that an earlier run sent and that are not active again yet.
 		prior map[string]Alert
 		// inherited has the start times of the alerts that were active on a failed node; see continueAlerts.
-		inherited map[string]time.Time
+		inherited map[string]inheritedTimes
 	}
 }
 
@@ -170,8 +171,9 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 			old.Value = a.Value
 			old.Annotations = a.Annotations
 		} else {
-			if since, ok := r.mu.inherited[key]; ok {
-				a.ActiveAt = since
+			if times, ok := r.mu.inherited[key]; ok {
+				a.ActiveAt = times.activeAt
+				a.returnedAt = times.pendingAt
 			}
 			r.mu.active[key] = a
 		}

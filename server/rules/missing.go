@@ -16,6 +16,10 @@ import (
 // source sets it, because an expression alone cannot keep a timer running without also letting the alert fire.
 const noDataAnnotation = "strandline_no_data"
 
+// maxUnobserved is the longest interruption of the evaluations that counts toward "for" even during an outage. A node
+// also assumes an outage while it starts or takes over from a failed one.
+const maxUnobserved = 3 * probeInterval
+
 // gap is a period in which Strandline itself may have failed to store samples.
 type gap struct {
 	since time.Time
@@ -40,8 +44,8 @@ type missingData struct {
 	gaps    []gap
 	// lag is the time after which an evaluation has seen the last samples before a gap.
 	lag time.Duration
-	// interval is that of the evaluations, or 0 if it is unknown.
-	interval time.Duration
+	// pace is the usual time between evaluations. It is 0 unless an outage has left a gap.
+	pace time.Duration
 	// firesOnGap means that the gaps can make the expression true.
 	firesOnGap bool
 }
@@ -65,12 +69,18 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 	if g.local != nil {
 		return g.local.missingData(r, ts)
 	}
-	if partial || r.spec.constant {
-		return missingData{partial: partial, interval: g.spec.Interval}
+	m := missingData{partial: partial}
+	if r.spec.constant {
+		return m
 	}
-	gaps := append(g.o.Outages.gapsAt(ts), g.skippedInputs(ctx, r.spec, ts)...)
-	m := newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
-	m.interval = g.spec.Interval
+	outages := g.o.Outages.gapsAt(ts)
+	if !partial {
+		gaps := slices.Concat(outages, g.skippedInputs(ctx, r.spec, ts))
+		m = newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
+	}
+	if len(outages) > 0 {
+		m.pace = max(g.pace, g.spec.Interval)
+	}
 	return m
 }
 
@@ -79,7 +89,7 @@ func (m missingData) incomplete() bool { return m.partial || len(m.gaps) > 0 }
 // holds reports whether an active alert keeps its state although the query has not returned it. An alert that has started
 // after a gap began does not, because its samples are evidently stored.
 func (m missingData) holds(a *Alert) bool {
-	started := a.ActiveAt
+	started := a.ActiveAt.Add(-a.unobserved)
 	if a.State == Firing && a.FiredAt.Before(started) { // it continues an alert of an earlier run
 		started = a.FiredAt
 	}
@@ -91,12 +101,7 @@ func (m missingData) postpones(a *Alert) bool {
 	if a.Annotations.Get(noDataAnnotation) == "true" {
 		return true
 	}
-	return m.firesOnGap && m.affects(a)
-}
-
-// affects reports whether an alert can depend on the missing data.
-func (m missingData) affects(a *Alert) bool {
-	return m.partial || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
+	return m.firesOnGap && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
 }
 
 // notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. While data is
@@ -113,10 +118,13 @@ func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingDa
 	switch {
 	case a.interrupted && missing.partial: // Its shard is available, so its condition was false in between.
 		a.ActiveAt = ts
+		a.unobserved = 0
 	case a.interrupted: // It was only held.
 		a.ActiveAt = a.ActiveAt.Add(elapsed)
-	case missing.interval > 0 && elapsed > missing.interval && missing.affects(a): // Evaluations failed or were missed.
-		a.ActiveAt = a.ActiveAt.Add(elapsed - missing.interval)
+		a.unobserved = 0
+	case missing.pace > 0 && elapsed-missing.pace > maxUnobserved: // Evaluations failed or were missed.
+		a.ActiveAt = a.ActiveAt.Add(elapsed - missing.pace)
+		a.unobserved += elapsed - missing.pace
 	}
 	a.interrupted = false
 	a.returnedAt = ts

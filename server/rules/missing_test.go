@@ -24,3 +24,16 @@ func TestAlertWithoutDataKeepsItsState(t *testing.T) {
 		require.Equal(t, want, alerts.state(), "minute %d", minute)
 	}
 }
+
+func TestOnlyOutagesDelayPendingAlerts(t *testing.T) {
+	start := time.Unix(1000, 0)
+	delay := func(missing missingData) time.Duration {
+		a := Alert{State: Pending, ActiveAt: start}
+		a.notePendingResult(start, true, missing)
+		a.notePendingResult(start.Add(time.Minute), true, missing)
+		return a.ActiveAt.Sub(start)
+	}
+	require.Zero(t, delay(missingData{gaps: []gap{{since: start, target: labels.FromStrings("job", "a")}}}), "a skipped target")
+	require.Zero(t, delay(missingData{partial: true, pace: time.Minute}), "a group that is always slow")
+	require.Equal(t, 50*time.Second, delay(missingData{pace: 10 * time.Second}))
+}

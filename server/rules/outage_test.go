@@ -193,6 +193,37 @@ func TestOutageDoesNotCountTowardFor(t *testing.T) {
 	}
 }
 
+func TestOutageDoesNotCountAfterATakeover(t *testing.T) {
+	inCluster(t, `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s}]}]`, func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(50*time.Second, "spike=1", "lasting=1")
+		p.until(time.Minute, "spike=0", "lasting=0")
+		p.unsynced.Store(true)
+		c.nodes[0].fail()
+		c.assign("g", 1)
+		p.until(90*time.Second, "spike=0", "lasting=0")
+		p.unsynced.Store(false)
+		p.until(110*time.Second, "spike=0", "lasting=0")
+		require.Empty(p.t, p.firing())
+		p.until(130*time.Second, "spike=1", "lasting=0")
+		require.Equal(p.t, []string{"Down lasting"}, p.firing())
+	})
+}
+
+// The alert fires on a sample from before the outage, which leaves the lookback window before the sender catches up.
+func TestAlertThatWasPendingBeforeAnOutageIsHeld(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 30s}]}]`)
+		p.until(40*time.Second, "a=1")
+		p.until(time.Minute, "a=0")
+		p.unsynced.Store(true)
+		p.until(5 * time.Minute)
+		p.unsynced.Store(false)
+		p.until(7 * time.Minute)
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+	})
+}
+
 // The group moves to a node that was not running during the outage. The scrapes of "a" resume late, and those of "gone" never.
 func TestGapOfAnOutageCausesNoAlert(t *testing.T) {
 	const file = `groups: [{name: g, rules: [

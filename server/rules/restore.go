@@ -27,7 +27,8 @@ import (
 // because only active alerts can be restored, and the failure of a node often makes queries fail too.
 func (g *group) advanceRestore(ctx context.Context, r *rule) {
 	evaluated := r.evaluated
-	if r.evaluated = false; !evaluated || ctx.Err() != nil {
+	r.evaluated = false
+	if !evaluated || ctx.Err() != nil {
 		return
 	}
 	if r.restoreStep == 2 {
@@ -146,21 +147,32 @@ func (g *GroupSpec) mayHaveWritten(l lastSample) bool {
 	return slices.ContainsFunc(g.Rules, func(s Spec) bool { return s.produces(l.alert) })
 }
 
+// inheritedTimes is the stored state of an alert.
+type inheritedTimes struct {
+	activeAt  time.Time
+	pendingAt time.Time // the last evaluation; zero if the alert was firing
+}
+
 // inherit replaces the start times that alerts get when they become active. offset is the query offset of the group.
 func (r *Alerts) inherit(last map[string]lastSample, offset time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.inherited = map[string]time.Time{}
+	r.mu.inherited = map[string]inheritedTimes{}
 	for key, l := range last {
-		r.mu.inherited[key] = l.activeAt()
+		times := inheritedTimes{activeAt: l.activeAt()}
+		if evaluated := time.UnixMilli(l.t).Add(offset); evaluated.Sub(times.activeAt) < r.spec.For {
+			times.pendingAt = evaluated
+		}
+		r.mu.inherited[key] = times
 		a := r.mu.active[key]
 		if a == nil {
 			continue
 		}
-		a.ActiveAt = l.activeAt()
-		if evaluated := time.UnixMilli(l.t).Add(offset); evaluated.After(a.returnedAt) && !a.interrupted {
-			a.returnedAt = evaluated
+		if !a.interrupted || times.activeAt.After(a.ActiveAt) { // otherwise, it is still held
+			a.interrupted = false
+			a.returnedAt = times.pendingAt
 		}
+		a.ActiveAt = times.activeAt
 	}
 }
 
