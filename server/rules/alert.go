@@ -62,7 +62,7 @@ type Alert struct {
 	ValidUntil      time.Time // when a receiver that hears nothing may take it as resolved
 
 	// These describe a pending alert; see notePendingResult.
-	returnedAt  time.Time
+	evaluatedAt time.Time
 	interrupted bool
 	unobserved  time.Duration // by which an outage has advanced ActiveAt
 }
@@ -81,7 +81,7 @@ func (a *Alert) rewind(now time.Time, wait time.Duration) {
 	if a.FiredAt.After(now) {
 		a.ActiveAt = now.Add(-wait)
 	}
-	for _, t := range []*time.Time{&a.ActiveAt, &a.FiredAt, &a.ResolvedAt, &a.KeepFiringSince, &a.returnedAt} {
+	for _, t := range []*time.Time{&a.ActiveAt, &a.FiredAt, &a.ResolvedAt, &a.KeepFiringSince, &a.evaluatedAt} {
 		if t.After(now) {
 			*t = now
 		}
@@ -173,7 +173,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 		} else {
 			if times, ok := r.mu.inherited[key]; ok {
 				a.ActiveAt = times.activeAt
-				a.returnedAt = times.pendingAt
+				a.evaluatedAt = times.pendingAt
 			}
 			r.mu.active[key] = a
 		}

@@ -43,7 +43,6 @@ type group struct {
 	omitsAlerts bool          // that record is full
 	grant       uint64        // under which the group runs; 0 if it does not
 	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
-	pace        time.Duration // between the last two iterations without an outage; it exceeds the interval if the group is slow
 	busy        time.Duration // estimated CPU time of the current iteration
 	mu          struct {
 		sync.Mutex
@@ -195,6 +194,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 			r.evaluated = true
 		}
 		r.adopted = nil
+		r.pace.observe(ts)
 		r.incomplete = missing.incomplete()
 		if g.spec.subscription == nil {
 			g.notify(r, ts)
@@ -343,7 +343,6 @@ func (g *group) run(ctx context.Context, restore bool) {
 		}
 		g.remember(ctx)
 		g.saveLocalAlerts()
-		evaluated := g.next
 		g.next = g.next.Add(g.spec.Interval)
 		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
 			missed := late / g.spec.Interval
@@ -351,9 +350,6 @@ func (g *group) run(ctx context.Context, restore bool) {
 			g.next = g.next.Add(missed * g.spec.Interval)
 		} else if late < -2*g.spec.Interval { // the clock was set back
 			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
-		}
-		if len(g.o.Outages.gapsAt(g.next)) == 0 {
-			g.pace = g.next.Sub(evaluated)
 		}
 	}
 }

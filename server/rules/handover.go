@@ -151,7 +151,7 @@ type alertState struct {
 	Alert
 	Value uint64 // the bits, because JSON has no NaN
 	// These are the unexported fields of Alert. Earlier releases omit and ignore them.
-	ReturnedAt  time.Time     `json:",omitzero"`
+	EvaluatedAt time.Time     `json:",omitzero"`
 	Unobserved  time.Duration `json:",omitempty"`
 	Interrupted bool          `json:",omitempty"`
 }
@@ -167,7 +167,7 @@ func (g *group) state() *groupState {
 		if r.alerts != nil {
 			r.alerts.mu.Lock()
 			for _, a := range r.alerts.mu.active {
-				rs.Active = append(rs.Active, alertState{*a, math.Float64bits(a.Value), a.returnedAt, a.unobserved, a.interrupted})
+				rs.Active = append(rs.Active, alertState{*a, math.Float64bits(a.Value), a.evaluatedAt, a.unobserved, a.interrupted})
 			}
 			for _, a := range r.alerts.mu.prior {
 				rs.Prior = append(rs.Prior, alertState{Alert: a})
@@ -239,7 +239,7 @@ func (g *group) resume(s *groupState) {
 		r.wrote.add(rs.Series)
 		for _, a := range rs.Active {
 			a.Alert.Value = math.Float64frombits(a.Value)
-			a.returnedAt = a.ReturnedAt
+			a.evaluatedAt = a.EvaluatedAt
 			a.unobserved = a.Unobserved
 			a.interrupted = a.Interrupted
 			if r.alerts != nil {

@@ -112,7 +112,7 @@ func (g *group) loadLocalAlerts() {
 		a := Alert{State: Firing, Labels: s.Labels, Annotations: s.Annotations, ActiveAt: s.ActiveAt, FiredAt: s.FiredAt}
 		if s.FiredAt.IsZero() {
 			a.State = Pending
-			a.returnedAt = s.SeenAt
+			a.evaluatedAt = s.SeenAt
 			a.interrupted = true
 		}
 		g.rules[i].alerts.Put([]Alert{a})
@@ -132,7 +132,7 @@ func (g *group) saveLocalAlerts() {
 		for _, a := range r.alerts.Active() {
 			s := savedAlert{Rule: r.spec.Name, Labels: a.Labels, Annotations: a.Annotations, ActiveAt: a.ActiveAt, FiredAt: a.FiredAt, SeenAt: a.LastSentAt}
 			if a.State == Pending {
-				s.SeenAt = a.returnedAt
+				s.SeenAt = a.evaluatedAt
 			}
 			list = append(list, s)
 		}

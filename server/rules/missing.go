@@ -79,7 +79,7 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 		m = newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
 	}
 	if len(outages) > 0 {
-		m.pace = max(g.pace, g.spec.Interval)
+		m.pace = max(r.pace.usual(), g.spec.Interval)
 	}
 	return m
 }
@@ -107,15 +107,13 @@ func (m missingData) postpones(a *Alert) bool {
 // notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. While data is
 // missing, only the time for which the condition was observed counts toward the "for" duration.
 func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingData) {
-	if a.returnedAt.IsZero() { // it is new or restored
-		a.returnedAt = ts
+	if a.evaluatedAt.IsZero() { // it is new or restored
+		a.evaluatedAt = ts
 	}
-	if !returned {
-		a.interrupted = true
-		return
-	}
-	elapsed := ts.Sub(a.returnedAt)
+	elapsed := ts.Sub(a.evaluatedAt)
 	switch {
+	case !returned:
+		a.delay(elapsed)
 	case a.interrupted && missing.partial: // Its shard is available, so its condition was false in between.
 		a.ActiveAt = ts
 		a.unobserved = 0
@@ -123,9 +121,31 @@ func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingDa
 		a.ActiveAt = a.ActiveAt.Add(elapsed)
 		a.unobserved = 0
 	case missing.pace > 0 && elapsed-missing.pace > maxUnobserved: // Evaluations failed or were missed.
-		a.ActiveAt = a.ActiveAt.Add(elapsed - missing.pace)
-		a.unobserved += elapsed - missing.pace
+		a.delay(elapsed - missing.pace)
 	}
-	a.interrupted = false
-	a.returnedAt = ts
+	a.interrupted = !returned
+	a.evaluatedAt = ts
 }
+
+// delay excludes a duration from the wait of a pending alert. ALERTS_FOR_STATE passes the result on to the next owner.
+func (a *Alert) delay(d time.Duration) {
+	a.ActiveAt = a.ActiveAt.Add(d)
+	a.unobserved += d
+}
+
+// pace measures the time between the successful evaluations of a rule. It exceeds the interval if the group is slow.
+type pace struct {
+	last             time.Time
+	latest, previous time.Duration
+}
+
+func (p *pace) observe(ts time.Time) {
+	if !p.last.IsZero() {
+		p.previous = p.latest
+		p.latest = ts.Sub(p.last)
+	}
+	p.last = ts
+}
+
+// usual returns the shorter of the last two measurements, so that a single interruption has no effect.
+func (p *pace) usual() time.Duration { return min(p.latest, p.previous) }

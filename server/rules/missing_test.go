@@ -37,3 +37,17 @@ func TestOnlyOutagesDelayPendingAlerts(t *testing.T) {
 	require.Zero(t, delay(missingData{partial: true, pace: time.Minute}), "a group that is always slow")
 	require.Equal(t, 50*time.Second, delay(missingData{pace: 10 * time.Second}))
 }
+
+func TestRestoreKeepsTheDelayOfAnOutage(t *testing.T) {
+	for name, c := range map[string]struct{ stored, active int64 }{
+		"the delay was not stored":    {1000, 1060},
+		"the delay was stored":        {1060, 1060},
+		"the start was not inherited": {1000, 1150},
+	} {
+		alerts := NewAlerts(&Spec{Name: "A", Alerting: true, For: 4 * time.Minute}, nil)
+		alerts.Put([]Alert{{State: Pending, ActiveAt: time.Unix(c.active, 0), unobserved: time.Minute}})
+		last := map[string]lastSample{labelKey(labels.EmptyLabels()): {t: 1000 * c.stored, v: float64(c.stored)}}
+		alerts.restore(last, &Options{}, time.Unix(1180, 0), 210*time.Second)
+		require.EqualValues(t, 1060, alerts.All()[0].ActiveAt.Unix(), name)
+	}
+}

@@ -210,6 +210,38 @@ func TestOutageDoesNotCountAfterATakeover(t *testing.T) {
 	})
 }
 
+func TestHeldTimeDoesNotCountAfterATakeover(t *testing.T) {
+	inCluster(t, `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 1m}]}]`, func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(50*time.Second, "a=1")
+		p.until(time.Minute, "a=0")
+		p.unsynced.Store(true)
+		p.until(4*time.Minute, "a=1")
+		p.unsynced.Store(false)
+		p.until(5*time.Minute, "a=1")
+		c.nodes[0].fail()
+		c.assign("g", 1)
+		p.until(330*time.Second, "a=0")
+		require.Empty(p.t, p.firing())
+		p.until(370*time.Second, "a=0")
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+	})
+}
+
+// The group has never run without the outage, and each iteration takes six intervals.
+func TestSlowGroupFiresDuringAnOutage(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.readOnly.Store(true)
+		p.slow.Store(int64(time.Minute))
+		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 5m}]}]`)
+		p.until(4*time.Minute, "a=1")
+		p.until(9*time.Minute, "a=0")
+		require.Empty(p.t, p.firing())
+		p.until(12*time.Minute, "a=0")
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+	})
+}
+
 // The alert fires on a sample from before the outage, which leaves the lookback window before the sender catches up.
 func TestAlertThatWasPendingBeforeAnOutageIsHeld(t *testing.T) {
 	inBubble(t, func(p *process) {

@@ -168,10 +168,10 @@ func (r *Alerts) inherit(last map[string]lastSample, offset time.Duration) {
 		if a == nil {
 			continue
 		}
-		if !a.interrupted || times.activeAt.After(a.ActiveAt) { // otherwise, it is still held
-			a.interrupted = false
-			a.returnedAt = times.pendingAt
+		if a.unobserved > 0 { // Its original start decides whether it is held.
+			a.unobserved = max(0, a.unobserved+times.activeAt.Sub(a.ActiveAt))
 		}
+		a.evaluatedAt = times.pendingAt
 		a.ActiveAt = times.activeAt
 	}
 }
@@ -194,7 +194,10 @@ func (r *Alerts) restore(last map[string]lastSample, o *Options, now time.Time, 
 	defer r.mu.Unlock()
 	for key, a := range r.mu.active {
 		if l, ok := last[key]; ok && now.Sub(time.UnixMilli(l.t)) < takeover {
-			a.ActiveAt = l.activeAt()
+			// The sample lacks this node's delays if its writes have failed.
+			if since := l.activeAt().Add(a.unobserved); since.Before(a.ActiveAt) {
+				a.ActiveAt = since
+			}
 		} else if ok {
 			since := r.resumed(a, l, now, o.ForGracePeriod)
 			if a.State != Firing || since.Before(a.ActiveAt) { // it can have started to fire in a partial evaluation

@@ -37,6 +37,7 @@ type rule struct {
 	adopted     []labels.Labels // series of a failed node, until the first successful evaluation
 	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
 	incomplete  bool            // that query may have lacked samples because of an outage
+	pace        pace            // of the queries of the alerts
 	wasQuick    bool            // the last evaluation; see ruleSlots
 	continued   bool            // a subscription has restored its alerts from outbox
 	outbox      *outbox.Outbox  // nil: the rule has no webhook
