@@ -21,7 +21,7 @@ type source struct {
 	path   string
 }
 
-// Stall describes a resource that has returned no data since a request for it timed out.
+// Stall describes a resource that has returned no data since a request for it timed out, or a list of it ended without data.
 type Stall struct {
 	Host, Path string
 	Since      time.Time

@@ -25,8 +25,11 @@ import (
 // Like the HTTP/2 transport, it returns the error of a canceled context instead of its cause.
 type apiServer struct {
 	hanging      atomic.Bool
-	sendsHeaders bool // while it hangs
-	streamsLists bool // it supports sendInitialEvents
+	sendsHeaders bool         // while it hangs
+	streamsLists bool         // it supports sendInitialEvents
+	closesIdle   bool         // a proxy ends each watch after 30 seconds
+	status       atomic.Int32 // of all responses, unless it is 0
+	lists        atomic.Int32 // of EndpointSlices, streamed or not
 }
 
 func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -39,6 +42,14 @@ func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
 		version = "discovery.k8s.io/v1"
 	}
 	res := &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}}
+	if status := s.status.Load(); status != 0 {
+		res.StatusCode = int(status)
+		res.Body = http.NoBody
+		return res, nil
+	}
+	if resource == "endpointslices" && (!params.Has("watch") || s.streamsLists && params.Has("sendInitialEvents")) {
+		s.lists.Add(1)
+	}
 	if !params.Has("watch") {
 		list := fmt.Sprintf(`{"apiVersion": %q, "kind": "%sList", "metadata": {"resourceVersion": "1"}}`, version, kind)
 		res.Body = io.NopCloser(strings.NewReader(list))
@@ -58,6 +69,9 @@ func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	r, w := io.Pipe()
 	res.Body = r
 	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	if s.closesIdle {
+		time.AfterFunc(30*time.Second, func() { w.CloseWithError(io.EOF) })
+	}
 	if hangs {
 		return res, nil
 	}
@@ -81,8 +95,12 @@ func startDiscovery(ctx context.Context, t *testing.T, g *Guard, server *apiServ
 	go d.Run(ctx, make(chan []*targetgroup.Group))
 }
 
-func TestOneHungWatch(t *testing.T) {
+func TestMain(m *testing.M) {
 	utilruntime.ErrorHandlers = nil // They would sleep until the fake clock reaches the real time.
+	m.Run()
+}
+
+func TestOneHungWatch(t *testing.T) {
 	for _, server := range []*apiServer{{}, {sendsHeaders: true}, {streamsLists: true}, {sendsHeaders: true, streamsLists: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			var g Guard
@@ -99,6 +117,7 @@ func TestOneHungWatch(t *testing.T) {
 				time.Sleep(time.Minute)
 				require.Zero(t, stall(), "a quiet watch is healthy")
 			}
+			require.EqualValues(t, 1, server.lists.Load())
 
 			server.hanging.Store(true)
 			time.Sleep(2 * requestTimeout)
@@ -116,6 +135,52 @@ func TestOneHungWatch(t *testing.T) {
 			require.NotZero(t, stall())
 			removeJob()
 			require.Zero(t, stall())
+		})
+	}
+}
+
+func hasStall(g *Guard) bool {
+	synctest.Wait()
+	_, ok := g.OldestStall()
+	return ok
+}
+
+func TestUnavailableResourceEndsItsStall(t *testing.T) {
+	for status, stalled := range map[int32]bool{http.StatusForbidden: false, http.StatusNotFound: false, http.StatusBadGateway: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var g Guard
+			var server apiServer
+			server.hanging.Store(true)
+			startDiscovery(t.Context(), t, &g, &server)
+			time.Sleep(2 * requestTimeout)
+			require.True(t, hasStall(&g))
+			server.status.Store(status)
+			time.Sleep(4 * probeDuration)
+			require.Equal(t, stalled, hasStall(&g), "status %d", status)
+		})
+	}
+}
+
+func TestProxyClosesSilentWatches(t *testing.T) {
+	for _, streamsLists := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var g Guard
+			server := apiServer{sendsHeaders: true, closesIdle: true, streamsLists: streamsLists}
+			startDiscovery(t.Context(), t, &g, &server)
+			for range 15 {
+				time.Sleep(time.Minute)
+				require.False(t, hasStall(&g), "a quiet watch is healthy")
+			}
+			require.EqualValues(t, 2, server.lists.Load())
+
+			server.hanging.Store(true)
+			time.Sleep(requestTimeout)
+			require.Greater(t, server.lists.Load(), int32(2))
+			require.Equal(t, streamsLists, hasStall(&g), "only a streamed list hangs too")
+
+			server.hanging.Store(false)
+			time.Sleep(2 * time.Minute)
+			require.False(t, hasStall(&g))
 		})
 	}
 }

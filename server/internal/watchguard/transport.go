@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"time"
 )
 
@@ -19,9 +20,10 @@ const (
 )
 
 type transport struct {
-	guard *Guard
-	next  http.RoundTripper
-	log   *slog.Logger
+	guard    *Guard
+	next     http.RoundTripper
+	log      *slog.Logger
+	silences silences
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -29,12 +31,18 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	url := *req.URL
 	params := url.Query()
 	x := &exchange{source: source{t, url.Path}, request: req, watch: params.Has("watch")}
+	x.resumes = x.watch && !params.Has("sendInitialEvents")
+	if x.resumes && t.silences.expire(x.path) {
+		return expiredResponse(req), nil
+	}
 	timeout := requestTimeout
-	if x.watch && !params.Has("sendInitialEvents") && t.guard.isStalled(x.source) {
+	if x.resumes && t.guard.isStalled(x.source) {
 		params.Set("timeoutSeconds", fmt.Sprint(probeDuration.Seconds()))
 		url.RawQuery = params.Encode()
 		timeout = 2 * probeDuration
 	}
+	seconds, _ := strconv.Atoi(params.Get("timeoutSeconds")) // without it, no end is early
+	x.regularEnd = time.Now().Add(time.Duration(seconds) * time.Second)
 	ctx, cancel := context.WithTimeout(req.Context(), timeout)
 	x.cancel = cancel
 	x.expired = func() bool { return errors.Is(ctx.Err(), context.DeadlineExceeded) && !x.abandoned() }
@@ -42,12 +50,15 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	limited.URL = &url
 	res, err := t.next.RoundTrip(limited)
 	if err != nil {
-		x.recordTimeout()
+		x.recordEnd()
 		cancel()
 		return nil, err
 	}
 	x.body = res.Body
 	x.succeeded = res.StatusCode == http.StatusOK
+	if res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound { // No watch will follow.
+		t.guard.endStall(x.source, true)
+	}
 	res.Body = x
 	return res, nil
 }
@@ -55,34 +66,55 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 // exchange is a request, and the body of its response.
 type exchange struct {
 	source
-	request   *http.Request
-	watch     bool
-	expired   func() bool
-	cancel    context.CancelFunc
-	body      io.ReadCloser
-	succeeded bool
+	request    *http.Request
+	watch      bool
+	resumes    bool      // it is a watch that does not begin with the existing objects
+	regularEnd time.Time // when the API server ends the watch
+	expired    func() bool
+	cancel     context.CancelFunc
+	body       io.ReadCloser
+	succeeded  bool
+	received   bool // the body has returned data
 }
 
 func (x *exchange) abandoned() bool { return x.request.Context().Err() != nil }
 
-// recordTimeout begins a stall if the request has reached its timeout.
-func (x *exchange) recordTimeout() {
-	if !x.expired() {
-		return
+// recordEnd records the outcome of a request whose response has ended or failed.
+func (x *exchange) recordEnd() {
+	switch {
+	case x.expired():
+		x.beginStall()
+	case !x.succeeded || x.received || x.abandoned():
+	case !x.resumes: // Even an empty list has data.
+		x.beginStall()
+	case time.Now().Before(x.regularEnd): // A proxy with a short idle timeout also ends healthy watches in this way.
+		x.client.guard.endStall(x.source, x.watch)
+		x.client.silences.begin(x.path)
+	default:
+		x.recordProgress()
 	}
+}
+
+func (x *exchange) recordProgress() {
+	x.client.guard.endStall(x.source, x.watch)
+	x.client.silences.end(x.path)
+}
+
+func (x *exchange) beginStall() {
 	host := x.request.URL.Host
 	x.client.log.Warn("Kubernetes: the API server has stopped responding to a request; retrying", "host", host, "path", x.path)
 	x.client.guard.beginStall(x.source, Stall{Host: host, Path: x.path, Since: time.Now(), watch: x.watch, abandoned: x.abandoned})
 }
 
-// Read implements io.Reader. Headers do not end a stall, because a proxy can send them and then nothing. An empty
-// response does, because a proxy with a short idle timeout ends healthy watches in that way.
+// Read implements io.Reader. Headers do not end a stall, because a proxy can send them and then nothing.
 func (x *exchange) Read(p []byte) (int, error) {
 	n, err := x.body.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		x.recordTimeout()
-	} else if x.succeeded {
-		x.client.guard.endStall(x.source, x.watch)
+	if n > 0 && x.succeeded {
+		x.received = true
+		x.recordProgress()
+	}
+	if err != nil {
+		x.recordEnd()
 	}
 	return n, err
 }

@@ -1,0 +1,58 @@
+package watchguard
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+// silences records since when the watches of each path have ended early and without data. Behind a proxy that closes idle
+// connections, a hung watch and a quiet one look the same, so only a new list shows whether the objects have changed.
+// The zero value is ready to use. It is safe for concurrent use.
+type silences struct {
+	mu    sync.Mutex
+	since map[string]time.Time
+}
+
+func (s *silences) begin(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.since == nil {
+		s.since = map[string]time.Time{}
+	}
+	if _, ok := s.since[path]; !ok {
+		s.since[path] = time.Now()
+	}
+}
+
+func (s *silences) end(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.since, path)
+}
+
+// expire ends a silence that has lasted for requestTimeout, and reports whether it has done so.
+func (s *silences) expire(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	since, ok := s.since[path]
+	if !ok || time.Since(since) < requestTimeout {
+		return false
+	}
+	delete(s.since, path)
+	return true
+}
+
+// expiredResponse returns the response with which an API server makes the client of a watch list the objects again.
+func expiredResponse(req *http.Request) *http.Response {
+	const event = `{"type": "ERROR", "object": {"apiVersion": "v1", "kind": "Status", "status": "Failure",
+		"code": 410, "reason": "Expired", "message": "the watch has returned no data for too long"}}`
+	return &http.Response{
+		Request:    req,
+		StatusCode: http.StatusOK,
+		Header:     http.Header{"Content-Type": {"application/json"}},
+		Body:       io.NopCloser(strings.NewReader(event)),
+	}
+}
