@@ -132,6 +132,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if err == nil {
 			o.warnings = append(o.warnings, r.sharedResults(access)...)
 		}
+		r.pace.endIteration(ts)
 		o.took = g.o.Clock.Now().Sub(at)
 		samples += n
 		g.m.rule(g.spec.Key(), o.took, err)

@@ -44,7 +44,7 @@ type savedAlert struct {
 	Annotations labels.Labels `json:"annotations"`
 	ActiveAt    time.Time     `json:"active"`
 	FiredAt     time.Time     `json:"fired,omitzero"`
-	SeenAt      time.Time     `json:"seen"` // when it was last sent or, if it is pending, last returned by its query
+	SeenAt      time.Time     `json:"seen"` // when it was last sent or, if it is pending, last evaluated
 }
 
 func newLocalAlerts(shared *Options) *localAlerts {

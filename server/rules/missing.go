@@ -133,7 +133,7 @@ func (a *Alert) delay(d time.Duration) {
 	a.unobserved += d
 }
 
-// pace measures the time between the successful evaluations of a rule. It exceeds the interval if the group is slow.
+// pace measures the time between consecutive successful evaluations of a rule. It exceeds the interval if the group is slow.
 type pace struct {
 	last             time.Time
 	latest, previous time.Duration
@@ -145,6 +145,13 @@ func (p *pace) observe(ts time.Time) {
 		p.latest = ts.Sub(p.last)
 	}
 	p.last = ts
+}
+
+// endIteration discards the measurement in progress if the evaluation at ts has failed or was skipped.
+func (p *pace) endIteration(ts time.Time) {
+	if !p.last.Equal(ts) {
+		p.last = time.Time{}
+	}
 }
 
 // usual returns the shorter of the last two measurements, so that a single interruption has no effect.

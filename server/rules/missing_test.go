@@ -51,3 +51,16 @@ func TestRestoreKeepsTheDelayOfAnOutage(t *testing.T) {
 		require.EqualValues(t, 1060, alerts.All()[0].ActiveAt.Unix(), name)
 	}
 }
+
+// Another node has held the alert for one more minute.
+func TestInheritedAlertStaysHeld(t *testing.T) {
+	alerts := NewAlerts(&Spec{Name: "A", Alerting: true, For: 4 * time.Minute}, nil)
+	alerts.Put([]Alert{{State: Pending, ActiveAt: time.Unix(1060, 0), unobserved: time.Minute, interrupted: true}})
+	alerts.inherit(map[string]lastSample{labelKey(labels.EmptyLabels()): {t: 1_150_000, v: 1120}}, 0)
+	a := alerts.All()[0]
+	missing := missingData{gaps: []gap{{since: time.Unix(1030, 0)}}}
+	require.True(t, missing.holds(&a))
+	returned := time.Unix(1200, 0)
+	a.notePendingResult(returned, true, missing)
+	require.Equal(t, 30*time.Second, returned.Sub(a.ActiveAt))
+}

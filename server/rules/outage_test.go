@@ -228,6 +228,25 @@ func TestHeldTimeDoesNotCountAfterATakeover(t *testing.T) {
 	})
 }
 
+// One evaluation succeeds after each outage.
+func TestRepeatedOutagesDoNotCountTowardFor(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s}]}]`)
+		elapsed := time.Minute
+		p.until(elapsed, "a=1")
+		for _, sample := range []string{"a=1", "a=1", "a=0", "a=0"} {
+			elapsed += 100 * time.Second
+			p.unsynced.Store(true)
+			p.until(elapsed-10*time.Second, sample)
+			p.unsynced.Store(false)
+			p.until(elapsed, sample)
+		}
+		require.Empty(p.t, p.firing())
+		p.until(elapsed+30*time.Second, "a=0")
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+	})
+}
+
 // The group has never run without the outage, and each iteration takes six intervals.
 func TestSlowGroupFiresDuringAnOutage(t *testing.T) {
 	inBubble(t, func(p *process) {
