@@ -25,11 +25,11 @@ import (
 // Like the HTTP/2 transport, it returns the error of a canceled context instead of its cause.
 type apiServer struct {
 	hanging      atomic.Bool
-	sendsHeaders bool         // while it hangs
-	streamsLists bool         // it supports sendInitialEvents
-	closesIdle   bool         // a proxy ends each watch after 30 seconds
-	status       atomic.Int32 // of all responses, unless it is 0
-	lists        atomic.Int32 // of EndpointSlices, streamed or not
+	sendsHeaders bool          // while it hangs
+	streamsLists bool          // it supports sendInitialEvents
+	proxyTimeout time.Duration // after which a proxy ends each watch, unless it is 0
+	status       atomic.Int32  // of all responses, unless it is 0
+	lists        atomic.Int32  // of EndpointSlices, streamed or not
 }
 
 func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -69,8 +69,8 @@ func (s *apiServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	r, w := io.Pipe()
 	res.Body = r
 	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
-	if s.closesIdle {
-		time.AfterFunc(30*time.Second, func() { w.CloseWithError(io.EOF) })
+	if s.proxyTimeout > 0 {
+		time.AfterFunc(s.proxyTimeout, func() { w.CloseWithError(io.EOF) })
 	}
 	if hangs {
 		return res, nil
@@ -165,7 +165,7 @@ func TestProxyClosesSilentWatches(t *testing.T) {
 	for _, streamsLists := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var g Guard
-			server := apiServer{sendsHeaders: true, closesIdle: true, streamsLists: streamsLists}
+			server := apiServer{sendsHeaders: true, proxyTimeout: 30 * time.Second, streamsLists: streamsLists}
 			startDiscovery(t.Context(), t, &g, &server)
 			for range 15 {
 				time.Sleep(time.Minute)
@@ -183,4 +183,34 @@ func TestProxyClosesSilentWatches(t *testing.T) {
 			require.False(t, hasStall(&g))
 		})
 	}
+}
+
+func TestOnlyUninterruptedSilenceExpiresAWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g Guard
+		server := apiServer{sendsHeaders: true, proxyTimeout: 10 * time.Minute}
+		server.hanging.Store(true)
+		client := g.Wrap(&server, slog.New(slog.DiscardHandler))
+		watch := func() string {
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://api.invalid/endpointslices?watch=true&timeoutSeconds=400", nil)
+			require.NoError(t, err)
+			res, err := client.RoundTrip(req)
+			require.NoError(t, err)
+			defer res.Body.Close()
+			body, err := io.ReadAll(res.Body)
+			require.NoError(t, err)
+			return string(body)
+		}
+		for range 3 {
+			require.Empty(t, watch())
+		}
+		require.Contains(t, watch(), "Expired")
+
+		require.Empty(t, watch())
+		server.status.Store(http.StatusTooManyRequests)
+		for range 20 {
+			require.Empty(t, watch(), "a failure must not look like a recovery")
+			time.Sleep(time.Minute)
+		}
+	})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// silences records since when the watches of each path have ended early and without data. Behind a proxy that closes idle
+// silences records since when the watches of each path have been cut off without data. Behind a proxy that closes idle
 // connections, a hung watch and a quiet one look the same, so only a new list shows whether the objects have changed.
 // The zero value is ready to use. It is safe for concurrent use.
 type silences struct {

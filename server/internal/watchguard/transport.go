@@ -17,6 +17,8 @@ const (
 	// probeDuration is how long watches last during a stall. Even a watch without events then ends the stall
 	// before StrandlineKubernetesAPIFails fires.
 	probeDuration = time.Minute
+	// endTolerance is the maximum delay between the timeout of a watch and its end by the API server.
+	endTolerance = 5 * time.Second
 )
 
 type transport struct {
@@ -41,7 +43,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		url.RawQuery = params.Encode()
 		timeout = 2 * probeDuration
 	}
-	seconds, _ := strconv.Atoi(params.Get("timeoutSeconds")) // without it, no end is early
+	seconds, _ := strconv.Atoi(params.Get("timeoutSeconds")) // the client library always sets it
 	x.regularEnd = time.Now().Add(time.Duration(seconds) * time.Second)
 	ctx, cancel := context.WithTimeout(req.Context(), timeout)
 	x.cancel = cancel
@@ -49,13 +51,16 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	limited := req.WithContext(ctx)
 	limited.URL = &url
 	res, err := t.next.RoundTrip(limited)
+	x.succeeded = err == nil && res.StatusCode == http.StatusOK
+	if !x.succeeded { // The client reports this failure, and would take expiredResponse for a recovery.
+		t.silences.end(x.path)
+	}
 	if err != nil {
 		x.recordEnd()
 		cancel()
 		return nil, err
 	}
 	x.body = res.Body
-	x.succeeded = res.StatusCode == http.StatusOK
 	if res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound { // No watch will follow.
 		t.guard.endStall(x.source, true)
 	}
@@ -81,13 +86,14 @@ func (x *exchange) abandoned() bool { return x.request.Context().Err() != nil }
 
 // recordEnd records the outcome of a request whose response has ended or failed.
 func (x *exchange) recordEnd() {
+	late := time.Since(x.regularEnd)
 	switch {
 	case x.expired():
 		x.beginStall()
 	case !x.succeeded || x.received || x.abandoned():
 	case !x.resumes: // Even an empty list has data.
 		x.beginStall()
-	case time.Now().Before(x.regularEnd): // A proxy with a short idle timeout also ends healthy watches in this way.
+	case late < 0 || late > endTolerance: // The idle timeout of a proxy has ended it, which also happens to healthy watches.
 		x.client.guard.endStall(x.source, x.watch)
 		x.client.silences.begin(x.path)
 	default:
