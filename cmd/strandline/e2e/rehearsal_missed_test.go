@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -19,19 +20,32 @@ const (
 	missedWarmUp = 2 * time.Minute
 	// missedClockError exceeds the clock steps that shorten a wait. Larger ones empty the range of the query.
 	missedClockError = 20 * time.Second
+	// missedReaction is how long a busy node can take to evaluate the alert after its metrics have changed.
+	missedReaction = 40 * time.Second
 )
 
 // missHistory records when the condition of missedAlert can have held on a node, from its counters. The schedule does
 // not determine that, because a busy machine can delay an evaluation at any time.
 type missHistory struct {
 	last    missReading
-	periods []missPeriod // disjoint and ascending
+	started time.Time               // of the first reading of the process
+	causes  map[missCause]time.Time // since when all readings have had each
+	periods []missPeriod            // disjoint and ascending
 }
 
 type missReading struct {
 	at      time.Time
 	process string // differs after a restart
 	missed  float64
+	causes  []missCause
+	// afterFailure means that the previous attempt has failed, so the causes may have ended in between.
+	afterFailure bool
+}
+
+// missCause is a term of the alert's "unless": a cause that has its own alert.
+type missCause struct {
+	name  string
+	lasts time.Duration // before the term is true
 }
 
 type missPeriod struct {
@@ -48,12 +62,16 @@ func (d *deployment) watchMissedEvaluations() {
 	}
 	for node, base := range bases {
 		var next time.Time
+		failed := false
 		d.t.Cleanup(inBackground(d.t, time.Second, func(ctx context.Context) error {
 			if time.Now().Before(next) {
 				return nil
 			}
 			next = time.Now().Add(10 * time.Second)
-			if reading, ok := readMissed(ctx, base); ok && d.alerts.pages.recordMisses(node, reading) {
+			reading, ok := readMissed(ctx, base)
+			reading.afterFailure = failed
+			failed = !ok
+			if ok && d.alerts.pages.recordMisses(node, reading) {
 				d.logf("%q has missed %v evaluations since its start", node, reading.missed)
 			}
 			return nil
@@ -66,18 +84,38 @@ func readMissed(ctx context.Context, base string) (r missReading, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	text, err := get(ctx, base+"/metrics")
+	r = parseMissReading(text)
 	r.at = time.Now()
+	return r, err == nil && r.process != ""
+}
+
+func parseMissReading(text string) (r missReading) {
+	lostNodes := 0
 	for line := range strings.Lines(text) {
-		if strings.HasPrefix(line, "process_start_time_seconds ") {
-			r.process = line
+		value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndex(line, " ")+1:]), 64)
+		if err != nil || value == 0 {
+			continue
 		}
-		if strings.HasPrefix(line, "strandline_rule_group_iterations_missed_total{") {
-			fields := strings.Fields(line)
-			missed, _ := strconv.ParseFloat(fields[len(fields)-1], 64) // without the value, the alert is unexplained
-			r.missed += missed
+		name, _, _ := strings.Cut(strings.Fields(line)[0], "{")
+		switch name {
+		case "process_start_time_seconds":
+			r.process = line
+		case "strandline_rule_group_iterations_missed_total":
+			r.missed += value
+		case "strandline_read_only":
+			r.causes = append(r.causes, missCause{name: "read-only"})
+		case "strandline_cluster_groups_without_leader":
+			r.causes = append(r.causes, missCause{name: "no leader", lasts: time.Minute})
+		case "strandline_cluster_node_unhealthy":
+			if strings.Contains(line, `cause="down"`) || strings.Contains(line, `cause="disk"`) {
+				lostNodes++
+			}
 		}
 	}
-	return r, err == nil && r.process != ""
+	if lostNodes > 1 {
+		r.causes = append(r.causes, missCause{name: "lost nodes"})
+	}
+	return r
 }
 
 // recordMisses reports whether the node has missed an evaluation since the previous reading.
@@ -100,7 +138,9 @@ func (h *missHistory) record(r missReading, faulty bool) bool {
 	restarted := r.process != previous.process
 	if restarted {
 		previous.missed = 0
+		h.started = r.at
 	}
+	suppressed := h.recordCauses(r)
 	missed := r.missed > previous.missed
 	if len(h.periods) == 0 || previous.at.After(h.periods[len(h.periods)-1].to) {
 		if !missed {
@@ -109,6 +149,10 @@ func (h *missHistory) record(r missReading, faulty bool) bool {
 		h.periods = append(h.periods, missPeriod{from: previous.at})
 	}
 	p := &h.periods[len(h.periods)-1]
+	if suppressed { // The wait starts again.
+		p.from = r.at.Add(-missedReaction)
+		p.held = 0
+	}
 	switch {
 	case missed:
 		p.to = r.at.Add(missedRange)
@@ -119,6 +163,21 @@ func (h *missHistory) record(r missReading, faulty bool) bool {
 		p.held += r.at.Sub(previous.at)
 	}
 	return missed
+}
+
+// recordCauses reports whether the alert's "unless" has been true for missedReaction.
+func (h *missHistory) recordCauses(r missReading) (suppressed bool) {
+	previous := h.causes
+	h.causes = map[missCause]time.Time{}
+	if r.afterFailure || r.at.Sub(h.started) < missedWarmUp {
+		return false
+	}
+	for _, cause := range r.causes {
+		since := cmp.Or(previous[cause], r.at)
+		h.causes[cause] = since
+		suppressed = suppressed || r.at.Sub(since) >= cause.lasts+missedReaction
+	}
+	return suppressed
 }
 
 // explains reports whether the condition has recently held for the duration wait, and a fault has contributed to it.
@@ -136,10 +195,24 @@ func TestMissedEvaluationsNeedTheirConditionAndAFault(t *testing.T) {
 	t.Parallel()
 	start := time.Now()
 	minute := func(m int) time.Time { return start.Add(time.Duration(m) * time.Minute) }
-	// Each character is a minute: m is a missed evaluation, r is a restart, and f is a fault.
+	// Each character is a minute: m is a missed evaluation, r is a restart, and f is a fault. Other letters select metrics.
+	const down = `strandline_cluster_node_unhealthy{cause="down",member="n2"} 1` + "\n"
+	metrics := map[rune]string{
+		'.': "strandline_read_only 0\n",
+		'o': "strandline_read_only 1\n",
+		'l': "strandline_cluster_groups_without_leader 3\n",
+		'd': down,
+		'D': down + `strandline_cluster_node_unhealthy{cause="disk",member="n3"} 1`,
+	}
 	for timeline, allowed := range map[string]bool{
 		".....m...m.f.m..":      true,
 		".....m...frm....":      true,
+		".....mo.om.f.m..":      true,
+		".....m.llm.f.m..":      true,
+		".....mdddm.f.m..":      true,
+		".....m.oom.f.m..":      false,
+		".....mlllm.f.m..":      false,
+		".....m.DDm.f.m..":      false,
 		".....m...m...m..":      false,
 		".....m...m...m.f":      false,
 		".....f..........":      false,
@@ -161,6 +234,7 @@ func TestMissedEvaluationsNeedTheirConditionAndAFault(t *testing.T) {
 				l.mu.faults = append(l.mu.faults, faultPeriod{from: minute(i), to: minute(i + 1)})
 			}
 			reading.at = minute(i)
+			reading.causes = parseMissReading(metrics[event]).causes
 			l.recordMisses("n1", reading)
 		}
 		err := l.check(managedAlert{Labels: map[string]string{"alertname": missedAlert, "node": "n1"}}, reading.at)
