@@ -145,7 +145,7 @@ func (d *diagnosis) findUnstable(running []string) {
 		return l.Outages, l.Outages > 0 || !l.Flapping // the previous release does not count them
 	})
 	culprits, _ := blame(d.members, d.links, func(l Link) bool {
-		return l.Flapping && max(l.Outages, flappingOutages) >= flappingOutages+2*typical
+		return l.Flapping && max(l.Outages, flappingWeight) >= flappingWeight+2*typical
 	})
 	unstable := map[string]bool{}
 	for _, c := range culprits {

@@ -126,7 +126,7 @@ func TestProbationGrowsWithEachInterruption(t *testing.T) {
 			n2Fails.Store(false)
 			time.Sleep(time.Duration(outages)*probation - time.Second)
 			require.False(t, m.Steady("n2"))
-			require.Equal(t, Link{Flapping: outages == flappingOutages, Outages: outages}, m.Report().Links["n2"])
+			require.Equal(t, Link{Flapping: outages == flappingOutages, Outages: outages * failureWeight}, m.Report().Links["n2"])
 			time.Sleep(2 * time.Second)
 			require.True(t, m.Steady("n2"))
 		}

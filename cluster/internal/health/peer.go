@@ -13,6 +13,11 @@ const (
 	// A link is flapping after flappingOutages within outageWindow. One or two are an ordinary restart.
 	flappingOutages = 3
 	outageWindow    = 2 * time.Minute
+	// An outage in which all probes have returned, although late, has less weight. A busy cluster has those at random,
+	// so a few on one node are no evidence against it.
+	lateWeight     = 1
+	failureWeight  = 2
+	flappingWeight = flappingOutages * failureWeight
 	// probation is how long a node must respond without interruption, per recent outage, before it counts as steady.
 	probation = 10 * time.Second
 )
@@ -26,12 +31,17 @@ type peer struct {
 	failures   int  // of consecutive probes
 	roundTrips []time.Duration
 
-	prompt      bool        // the last probe returned in time
-	interrupted time.Time   // the last probe that did not
-	outages     []time.Time // the starts of the recent series of such probes
+	prompt      bool      // the last probe returned in time
+	interrupted time.Time // the last probe that did not
+	outages     []outage  // the recent series of such probes
 
 	clock    time.Time     // its time of day at the moment measured
 	measured time.Duration // by Options.Elapsed
+}
+
+type outage struct {
+	start  time.Time
+	weight int
 }
 
 // setReport stores a report. Failed probes of an earlier process are no evidence about a new one.
@@ -46,7 +56,7 @@ func (p *peer) setReport(r Report, now time.Time) {
 func (p *peer) recordFailure(now time.Time) {
 	p.failures++
 	p.roundTrips = nil
-	p.recordInterruption(now)
+	p.recordInterruption(now, failureWeight)
 }
 
 // recordResponse records a probe that has returned. One that took longer than timeout is also an interruption.
@@ -57,23 +67,27 @@ func (p *peer) recordResponse(roundTrip, timeout time.Duration, now time.Time) {
 		p.roundTrips = p.roundTrips[1:]
 	}
 	if roundTrip > timeout {
-		p.recordInterruption(now)
+		p.recordInterruption(now, lateWeight)
 	} else {
 		p.prompt = true
 	}
 }
 
-func (p *peer) recordInterruption(now time.Time) {
+func (p *peer) recordInterruption(now time.Time, weight int) {
 	if p.prompt {
-		p.outages = append(p.recentOutages(now), now)
+		p.outages = append(p.recentOutages(now), outage{start: now})
+	}
+	if len(p.outages) > 0 { // otherwise, it has never been prompt
+		current := &p.outages[len(p.outages)-1]
+		current.weight = max(current.weight, weight)
 	}
 	p.prompt = false
 	p.interrupted = now
 }
 
-func (p *peer) recentOutages(now time.Time) []time.Time {
+func (p *peer) recentOutages(now time.Time) []outage {
 	recent := p.outages
-	for len(recent) > 0 && now.Sub(recent[0]) >= outageWindow {
+	for len(recent) > 0 && now.Sub(recent[0].start) >= outageWindow {
 		recent = recent[1:]
 	}
 	return recent
@@ -81,8 +95,11 @@ func (p *peer) recentOutages(now time.Time) []time.Time {
 
 // link returns the state of the link to the peer, and whether it is known.
 func (p *peer) link(now time.Time) (Link, bool) {
-	outages := len(p.recentOutages(now))
-	l := Link{Failing: p.failures >= failingProbes, Flapping: outages >= flappingOutages, Outages: outages}
+	l := Link{Failing: p.failures >= failingProbes}
+	for _, o := range p.recentOutages(now) {
+		l.Outages += o.weight
+	}
+	l.Flapping = l.Outages >= flappingWeight
 	if len(p.roundTrips) > 0 {
 		l.RoundTrip = slices.Min(p.roundTrips)
 	}

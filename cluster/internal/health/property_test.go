@@ -126,3 +126,51 @@ func TestSharedFaultBlamesNobody(t *testing.T) {
 		}
 	}
 }
+
+// unstableAfterPauses returns the nodes that are blamed after each has responded late the given number of times.
+func unstableAfterPauses(pauses map[string]int) (blamed []string) {
+	var now time.Time
+	links := map[string]Link{}
+	for node, count := range pauses {
+		var p peer
+		p.recordResponse(time.Millisecond, minInterval, now)
+		for range count {
+			p.recordResponse(2*minInterval, minInterval, now)
+			p.recordResponse(time.Millisecond, minInterval, now)
+		}
+		links[node], _ = p.link(now)
+	}
+	s := snapshot{members: slices.Sorted(maps.Keys(pauses)), reports: map[string]Report{}}
+	s.self = s.members[0]
+	s.clocks = map[string]time.Duration{s.self: 0}
+	for node := range pauses {
+		s.reports[node] = Report{Links: links}
+	}
+	for node, r := range diagnose(s) {
+		if r.Has(CauseUnstable) {
+			blamed = append(blamed, node)
+		}
+	}
+	return blamed
+}
+
+// Each pause hits a random node. No threshold can exclude every coincidence.
+func TestRandomPausesRarelyBlameANode(t *testing.T) {
+	require.Equal(t, []string{"n2"}, unstableAfterPauses(map[string]int{"n1": 0, "n2": 6, "n3": 0}))
+	const windows = 2000
+	rng := rand.New(rand.NewPCG(1, 0))
+	blamed := 0
+	for range windows {
+		names := randomNames(rng)
+		pauses := map[string]int{}
+		for _, node := range names {
+			pauses[node] = 0
+		}
+		for range rng.IntN(4 * len(names)) {
+			pauses[names[rng.IntN(len(names))]]++
+		}
+		blamed += len(unstableAfterPauses(pauses))
+	}
+	t.Logf("%d nodes were blamed in %d windows", blamed, windows)
+	require.Less(t, blamed, windows/200)
+}

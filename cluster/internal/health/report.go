@@ -35,7 +35,7 @@ type Conditions struct {
 type Link struct {
 	Failing   bool          `json:"failing,omitempty"`
 	Flapping  bool          `json:"flapping,omitempty"`  // it has been interrupted repeatedly
-	Outages   int           `json:"outages,omitempty"`   // the number of recent interruptions
+	Outages   int           `json:"outages,omitempty"`   // the total weight of the recent interruptions
 	RoundTrip time.Duration `json:"roundTrip,omitempty"` // the minimum of the recent probes
 }
 

@@ -170,7 +170,7 @@ func (w *world) report(node string) Report {
 	for _, to := range w.nodes {
 		if to != node {
 			outages := w.faults.outages[edge{node, to}]
-			r.Links[to] = Link{Failing: !w.connects(node, to), Flapping: outages >= flappingOutages, Outages: outages,
+			r.Links[to] = Link{Failing: !w.connects(node, to), Flapping: outages >= flappingOutages, Outages: outages * failureWeight,
 				RoundTrip: time.Millisecond + w.faults.delays[node] + w.faults.delays[to]}
 		}
 	}
