@@ -57,13 +57,19 @@ func (b *balancer) run(ctx context.Context) {
 // targetOf returns the node to which this node should transfer the leadership of g for balance, or "" to keep it.
 // That is the preferred node, except that the settings of the voters decide for the metadata group.
 func (b *balancer) targetOf(ctx context.Context, g *group, preferred string) string {
-	if !b.mayReceive(g, preferred) {
+	if !g.leads() {
+		return ""
+	}
+	// A node that has just paused still looks steady, and responds when it resumes, so its health is checked again.
+	accepts := func(name string) bool {
+		return b.mayReceive(g, name) && g.acceptsLeadership(name) && b.mayReceive(g, name)
+	}
+	if !accepts(preferred) {
 		preferred = ""
 	}
-	if g.id != wire.MetaGroup || !g.leads() {
+	if g.id != wire.MetaGroup {
 		return preferred
 	}
-	accepts := func(name string) bool { return b.mayReceive(g, name) && g.acceptsLeadership(name) }
 	return b.settings.ChooseLeader(ctx, preferred, g.memberVoters(b.clusterMap.Current()), accepts)
 }
 

@@ -163,16 +163,31 @@ func TestDistantNodeIsHealthyButDoesNotLead(t *testing.T) {
 
 func TestPausingNodeGetsNoLeadershipBack(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
-		for range 6 {
+		for i := range 6 {
 			s.paused.Store(true)
 			time.Sleep(2 * time.Second)
 			s.paused.Store(false)
-			c.holdsFor(2*time.Second, "n1 does not lead", func() bool { return c.leading("n1") == 0 })
+			c.holdsFor(2*time.Second, fmt.Sprint("n1 does not lead after pause ", i+1), func() bool { return c.leading("n1") == 0 })
 		}
 		require.True(t, c.nodes["n2"].node.Health()["n1"].Has(health.CauseUnstable))
 		time.Sleep(2 * time.Minute)
 		c.awaitCauses()
 		c.leads("n1", true)
+	})
+}
+
+// The new leader asks n1 about its progress before any probe has failed, and n1 responds when it resumes.
+func TestNodeThatPausesDuringTheCheckGetsNoLeadership(t *testing.T) {
+	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
+		n2 := c.nodes["n2"].node
+		time.Sleep(time.Minute)
+		groups := n2.groups.running()
+		g := groups[slices.IndexFunc(groups, (*group).leads)]
+		require.Equal(t, "n1", n2.balancer.targetOf(t.Context(), g, "n1"))
+		s.paused.Store(true)
+		time.Sleep(600 * time.Millisecond)
+		time.AfterFunc(950*time.Millisecond, func() { s.paused.Store(false) })
+		require.Empty(t, n2.balancer.targetOf(t.Context(), g, "n1"))
 	})
 }
 
