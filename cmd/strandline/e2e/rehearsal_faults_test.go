@@ -154,14 +154,18 @@ func (s *scene) restartAll() (heal func()) {
 func (s *scene) restartWithSlowDiscovery() (heal func()) {
 	release := s.targets.holdDiscovery()
 	restarted := []*rehearsalNode{s.pick([]*rehearsalNode{s.roles.leader}), s.pick(s.roles.workers, s.nodes), s.pick(s.roles.workers, s.nodes)}
+	const discoveryWait = 2 * time.Minute // after which a node becomes ready anyway
+	launched := map[*rehearsalNode]time.Time{}
 	for _, n := range restarted {
 		s.excuse(n)
 		s.stop(n)
+		launched[n] = time.Now()
 		s.launch(n)
 		s.await(fmt.Sprint("the replicas of ", n), func() error { return s.replicated(n) })
-	}
-	for _, n := range restarted {
-		require.Error(s.t, checkReady(s.t.Context(), n.base), "%v is ready without its targets, so a rollout would continue", n)
+		for n, at := range launched {
+			ready := checkReady(s.t.Context(), n.base) == nil
+			require.False(s.t, ready && time.Since(at) < discoveryWait, "%v is ready without its targets, so a rollout would continue", n)
+		}
 	}
 	s.minDuration = pageTime
 	return release
@@ -175,7 +179,17 @@ func (s *scene) restartWithFailingDiscovery() (heal func()) {
 	s.minDuration = pageTime
 	return func() {
 		s.targets.failing.Store(false)
-		s.restart(n) // instead of waiting for the next refresh
+		s.restart(n)                    // instead of waiting for the next refresh
+		for _, other := range s.nodes { // Their refresh can have failed too.
+			var metrics string
+			s.await(fmt.Sprint("the metrics of ", other), func() (err error) {
+				metrics, err = get(s.t.Context(), other.base+"/metrics")
+				return err
+			})
+			if strings.Contains(metrics, "strandline_discovery_failing{") {
+				s.restart(other)
+			}
+		}
 	}
 }
 
