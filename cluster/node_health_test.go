@@ -176,7 +176,7 @@ func TestPausingNodeGetsNoLeadershipBack(t *testing.T) {
 	})
 }
 
-// The new leader asks n1 about its progress before any probe has failed, and n1 responds when it resumes.
+// The new leader asks n1 about its progress before any probe is overdue, and n1 responds when it resumes.
 func TestNodeThatPausesDuringTheCheckGetsNoLeadership(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		n2 := c.nodes["n2"].node
@@ -185,7 +185,7 @@ func TestNodeThatPausesDuringTheCheckGetsNoLeadership(t *testing.T) {
 		g := groups[slices.IndexFunc(groups, (*group).leads)]
 		require.Equal(t, "n1", n2.balancer.targetOf(t.Context(), g, "n1"))
 		s.paused.Store(true)
-		time.Sleep(600 * time.Millisecond)
+		time.Sleep(350 * time.Millisecond)
 		time.AfterFunc(950*time.Millisecond, func() { s.paused.Store(false) })
 		require.Empty(t, n2.balancer.targetOf(t.Context(), g, "n1"))
 	})

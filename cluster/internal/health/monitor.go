@@ -111,8 +111,8 @@ func (m *Monitor) claimProbes() (nodes []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for node, p := range m.mu.peers {
-		if !p.probing {
-			p.probing = true
+		if p.probeSent.IsZero() {
+			p.probeSent = time.Now()
 			nodes = append(nodes, node)
 		}
 	}
@@ -131,18 +131,21 @@ func (m *Monitor) probe(ctx context.Context, node string, own Report) {
 	if p == nil {
 		return
 	}
-	p.probing = false
+	p.probeSent = time.Time{}
 	if err != nil {
 		p.recordFailure(now)
 		return
 	}
 	p.setReport(report, now)
-	p.recordResponse(roundTrip, max(m.o.Heartbeat, minInterval), now)
+	p.recordResponse(roundTrip, m.promptTime(), now)
 	if roundTrip <= maxClockRoundTrip {
 		p.clock = clock
 		p.measured = sent + roundTrip/2
 	}
 }
+
+// promptTime returns the round-trip time above which a probe counts as an interruption.
+func (m *Monitor) promptTime() time.Duration { return max(m.o.Heartbeat, minInterval) }
 
 // Receive stores the report in another node's probe.
 func (m *Monitor) Receive(node string, r Report) {
@@ -269,5 +272,5 @@ func (m *Monitor) Steady(node string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.mu.peers[node]
-	return p != nil && p.steady(time.Now())
+	return p != nil && p.steady(time.Now(), m.promptTime())
 }

@@ -116,6 +116,12 @@ func TestClockIsKnownAfterTheFirstProbes(t *testing.T) {
 	})
 }
 
+func TestPeerWithAnOverdueProbeIsNotSteady(t *testing.T) {
+	p := peer{prompt: true, probeSent: time.Now()}
+	require.True(t, p.steady(p.probeSent.Add(minInterval/2), minInterval))
+	require.False(t, p.steady(p.probeSent.Add(2*minInterval), minInterval))
+}
+
 func TestProbationGrowsWithEachInterruption(t *testing.T) {
 	withMonitor(t, func(m *Monitor, _ *atomic.Int64, n2Fails *atomic.Bool) {
 		require.True(t, m.Steady("n2"))

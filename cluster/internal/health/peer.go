@@ -27,8 +27,8 @@ type peer struct {
 	report   Report
 	reported time.Time // when report arrived
 
-	probing    bool // a probe is in flight
-	failures   int  // of consecutive probes
+	probeSent  time.Time // zero unless a probe is in flight
+	failures   int       // of consecutive probes
 	roundTrips []time.Duration
 
 	prompt      bool      // the last probe returned in time
@@ -106,8 +106,11 @@ func (p *peer) link(now time.Time) (Link, bool) {
 	return l, l.Failing || l.Flapping || len(p.roundTrips) > 0
 }
 
-// steady reports whether the peer has responded promptly since its probation began.
-func (p *peer) steady(now time.Time) bool {
+// steady reports whether the peer has responded promptly since its probation began, and no probe has exceeded timeout.
+func (p *peer) steady(now time.Time, timeout time.Duration) bool {
+	if !p.probeSent.IsZero() && now.Sub(p.probeSent) > timeout {
+		return false
+	}
 	if len(p.outages) == 0 {
 		return p.prompt
 	}
