@@ -195,7 +195,8 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 			r.evaluated = true
 		}
 		r.adopted = nil
-		r.pace.observe(ts)
+		lastIteration, _ := g.timing()
+		r.pace.observe(ts, lastIteration+g.spec.Interval)
 		r.incomplete = missing.incomplete()
 		if g.spec.subscription == nil {
 			g.notify(r, ts)

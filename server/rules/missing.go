@@ -139,15 +139,16 @@ type pace struct {
 	latest, previous time.Duration
 }
 
-func (p *pace) observe(ts time.Time) {
+// observe records a successful evaluation. limit is the longest time since the previous one that the group's own work explains.
+func (p *pace) observe(ts time.Time, limit time.Duration) {
 	if !p.last.IsZero() {
 		p.previous = p.latest
-		p.latest = ts.Sub(p.last)
+		p.latest = min(ts.Sub(p.last), limit)
 	}
 	p.last = ts
 }
 
-// endIteration discards the measurement in progress if the evaluation at ts has failed or was skipped.
+// endIteration discards the measurement in progress unless the evaluation at ts has succeeded.
 func (p *pace) endIteration(ts time.Time) {
 	if !p.last.Equal(ts) {
 		p.last = time.Time{}

@@ -64,3 +64,11 @@ func TestInheritedAlertStaysHeld(t *testing.T) {
 	a.notePendingResult(returned, true, missing)
 	require.Equal(t, 30*time.Second, returned.Sub(a.ActiveAt))
 }
+
+func TestPausesBetweenIterationsDoNotSetThePace(t *testing.T) {
+	var p pace
+	for i := range int64(4) {
+		p.observe(time.Unix(100*i, 0), 10*time.Second)
+	}
+	require.Equal(t, 10*time.Second, p.usual())
+}
