@@ -185,7 +185,7 @@ func TestProxyClosesSilentWatches(t *testing.T) {
 	}
 }
 
-func TestOnlyUninterruptedSilenceExpiresAWatch(t *testing.T) {
+func TestSilentWatchExpiresUnlessRequestsFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Guard
 		server := apiServer{sendsHeaders: true, proxyTimeout: 10 * time.Minute}
@@ -212,5 +212,8 @@ func TestOnlyUninterruptedSilenceExpiresAWatch(t *testing.T) {
 			require.Empty(t, watch(), "a failure must not look like a recovery")
 			time.Sleep(time.Minute)
 		}
+		server.status.Store(0)
+		require.Empty(t, watch())
+		require.Contains(t, watch(), "Expired", "failures must not restart the silence")
 	})
 }

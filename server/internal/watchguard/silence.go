@@ -12,36 +12,52 @@ import (
 // connections, a hung watch and a quiet one look the same, so only a new list shows whether the objects have changed.
 // The zero value is ready to use. It is safe for concurrent use.
 type silences struct {
-	mu    sync.Mutex
-	since map[string]time.Time
+	mu     sync.Mutex
+	byPath map[string]*silence
 }
 
+type silence struct {
+	since     time.Time
+	suspended bool
+}
+
+// begin starts or resumes a silence.
 func (s *silences) begin(path string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.since == nil {
-		s.since = map[string]time.Time{}
+	if s.byPath == nil {
+		s.byPath = map[string]*silence{}
 	}
-	if _, ok := s.since[path]; !ok {
-		s.since[path] = time.Now()
+	if s.byPath[path] == nil {
+		s.byPath[path] = &silence{since: time.Now()}
+	}
+	s.byPath[path].suspended = false
+}
+
+// suspend keeps a silence from expiring until the next call of begin.
+func (s *silences) suspend(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if current := s.byPath[path]; current != nil {
+		current.suspended = true
 	}
 }
 
 func (s *silences) end(path string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.since, path)
+	delete(s.byPath, path)
 }
 
 // expire ends a silence that has lasted for requestTimeout, and reports whether it has done so.
 func (s *silences) expire(path string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	since, ok := s.since[path]
-	if !ok || time.Since(since) < requestTimeout {
+	current := s.byPath[path]
+	if current == nil || current.suspended || time.Since(current.since) < requestTimeout {
 		return false
 	}
-	delete(s.since, path)
+	delete(s.byPath, path)
 	return true
 }
 

@@ -52,8 +52,8 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	limited.URL = &url
 	res, err := t.next.RoundTrip(limited)
 	x.succeeded = err == nil && res.StatusCode == http.StatusOK
-	if !x.succeeded { // The client reports this failure, and would take expiredResponse for a recovery.
-		t.silences.end(x.path)
+	if !x.succeeded { // The client would take expiredResponse for a recovery.
+		t.silences.suspend(x.path)
 	}
 	if err != nil {
 		x.recordEnd()
