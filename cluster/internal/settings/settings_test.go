@@ -110,6 +110,7 @@ func TestWatcher(t *testing.T) {
 	w.Set(rules)
 	require.Empty(t, choose("n3", true), "n3 would stop the rules")
 	require.Equal(t, "n2", choose("n2", true))
+	require.Empty(t, choose("n2", false), "n2 has become unhealthy while its report was requested")
 
 	delete(c, "n3")
 	w.RefreshAll(t.Context())

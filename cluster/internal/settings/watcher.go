@@ -297,7 +297,7 @@ func (w *Watcher) ChooseLeader(ctx context.Context, preferred string, voters []s
 	if own == 0 || preferred == "" || preferred == w.peers.Self() {
 		return preferred
 	}
-	if !w.refresh(ctx, preferred) {
+	if !w.refresh(ctx, preferred) || !accepts(preferred) { // It can have paused during the request.
 		return ""
 	}
 	if r := w.Report(preferred); r.Revision != 0 && !r.hasTasksOf(local) {
