@@ -44,6 +44,7 @@ type group struct {
 	grant       uint64        // under which the group runs; 0 if it does not
 	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
 	busy        time.Duration // estimated CPU time of the current iteration
+	iteration   time.Duration // the duration of the last iteration, including the time to restore and save its alerts
 	mu          struct {
 		sync.Mutex
 		started        bool    // the group has its state
@@ -195,8 +196,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 			r.evaluated = true
 		}
 		r.adopted = nil
-		lastIteration, _ := g.timing()
-		r.pace.observe(ts, lastIteration+g.spec.Interval)
+		r.pace.observe(ts, g.iteration+g.spec.Interval)
 		r.incomplete = missing.incomplete()
 		if g.spec.subscription == nil {
 			g.notify(r, ts)
@@ -306,7 +306,7 @@ func (r *rule) series() []labels.Labels {
 
 // run evaluates at each slot until ctx ends. If restore is set, the state before a
 // restart is looked up after the second successful evaluation, when recording rules
-// that alerts stand on have written again.
+// that alerts depend on have written again.
 func (g *group) run(ctx context.Context, restore bool) {
 	if ctx.Err() != nil { // the handover may be incomplete
 		return
@@ -336,6 +336,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 			continue
 		}
 		g.m.scheduled(g.spec.Key(), 1)
+		start := g.o.Clock.Now()
 		g.evaluate(ctx, g.next)
 		for _, r := range g.rules {
 			g.advanceRestore(ctx, r)
@@ -345,6 +346,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 		}
 		g.remember(ctx)
 		g.saveLocalAlerts()
+		g.iteration = g.o.Clock.Now().Sub(start)
 		g.next = g.next.Add(g.spec.Interval)
 		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
 			missed := late / g.spec.Interval
