@@ -23,7 +23,6 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model/scope"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // testCluster has managers that share the storage of a process. The test assigns their groups.
@@ -50,7 +49,7 @@ type testNode struct {
 	offset         atomic.Int64         // of its clock
 	cut            bool                 // from Alertmanager
 	queue          []alertmanager.Alert // while it is cut
-	clock.Real
+	pausableClock
 }
 
 func (n *testNode) Now() time.Time { return time.Now().Add(time.Duration(n.offset.Load())) }

@@ -39,6 +39,7 @@ type process struct {
 	reg     *prometheus.Registry
 	m       *Manager
 	start   time.Time
+	clock   pausableClock
 	dir     string
 	leads   atomic.Bool
 	moved   chan struct{}
@@ -138,7 +139,7 @@ func (p *process) open() {
 	q := EngineQuery(p.engine, "rules")
 	var err error
 	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
-		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir,
+		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
 		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },

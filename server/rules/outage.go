@@ -19,6 +19,8 @@ import (
 const (
 	// probeInterval is how often Outages.Watch checks the storage, and how long one check may take.
 	probeInterval = 5 * time.Second
+	// maxStep is the duration of one step of Outages.Watch beyond which the process must have been paused.
+	maxStep = 3 * probeInterval
 	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last successful check.
 	availableFile = "last-available"
 )
@@ -50,6 +52,10 @@ type Outages struct {
 		latest  time.Time // when it last became unavailable
 		start   time.Time // of the first of several outages with overlapping periods
 		until   time.Time // when the samples should be complete again
+		// step is when Watch began its current step. It has no monotonic reading, because that clock can stop while a
+		// machine is suspended.
+		step  time.Time
+		clock clock.Clock // of Watch; nil if that is not running
 		// The first and last of the latest series of successful checks. Both are zero after a failed one.
 		first, last time.Time
 		skipped     *skippedTargets // nil if there are none; a pointer keeps Outages comparable
@@ -71,16 +77,23 @@ func (o *Outages) resume(dir string) {
 }
 
 // Watch calls check periodically until ctx ends. An error means that the storage is unavailable.
+// A pause of the process is also an outage.
 func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.Context) error) {
-	for clock.Sleep(ctx, c, probeInterval) {
-		now := c.Now()
+	defer o.endWatch()
+	for {
+		o.beginStep(c)
+		if !clock.Sleep(ctx, c, probeInterval) {
+			return
+		}
+		start := o.beginStep(c)
 		limited, cancel := context.WithTimeout(ctx, probeInterval)
 		err := check(limited)
 		cancel()
 		if err != nil {
-			o.recordFailure(now)
+			o.recordFailure(start)
 			continue
 		}
+		now := o.beginStep(c)
 		if o.ongoing() {
 			o.endOutage(o.recoveryTime(ctx, now))
 		}
@@ -88,6 +101,39 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 			_ = touch(file, now) // an older time only makes the next downtime seem longer
 		}
 	}
+}
+
+// beginStep records that Watch is running, and starts an outage if its previous step included a pause. It returns the
+// current time.
+func (o *Outages) beginStep(c clock.Clock) time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := c.Now()
+	if o.pausedLocked() {
+		o.recordFailureLocked(o.mu.step)
+		o.mu.latest = o.mu.latest.Round(0) // An ongoing outage includes the pause.
+	}
+	if now.Before(o.mu.step) { // The clock was set back, so a gap can end too far in the future.
+		limit := now.Add(min(now.Sub(o.mu.start), o.Grace))
+		if o.mu.until.Round(0).After(limit) {
+			o.mu.until = limit
+		}
+	}
+	o.mu.clock = c
+	o.mu.step = now.Round(0)
+	return now
+}
+
+// endWatch stops the detection of pauses.
+func (o *Outages) endWatch() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.mu.clock = nil
+}
+
+// pausedLocked reports whether the process was paused, and Watch has not recorded that yet. Other goroutines can resume first.
+func (o *Outages) pausedLocked() bool {
+	return o.mu.clock != nil && o.mu.clock.Now().Sub(o.mu.step) > maxStep
 }
 
 // Record records an outage that Watch cannot detect, such as the time from the failure of another server to its
@@ -100,6 +146,10 @@ func (o *Outages) Record(start, end time.Time) {
 func (o *Outages) recordFailure(t time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.recordFailureLocked(t)
+}
+
+func (o *Outages) recordFailureLocked(t time.Time) {
 	o.mu.first = time.Time{}
 	o.mu.last = time.Time{}
 	if o.mu.ongoing {
@@ -116,7 +166,7 @@ func (o *Outages) recordFailure(t time.Time) {
 func (o *Outages) recordSuccess(t time.Time) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if t.Sub(o.mu.last) > 3*probeInterval { // a check has failed, or the process was paused
+	if o.mu.first.IsZero() {
 		o.mu.first = t
 	}
 	o.mu.last = t
@@ -165,6 +215,9 @@ func (o *Outages) availableFor() time.Duration {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.pausedLocked() {
+		return 0
+	}
 	return o.mu.last.Sub(o.mu.first)
 }
 
@@ -183,6 +236,9 @@ func (o *Outages) gapsAt(t time.Time) []gap {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if !o.mu.ongoing && o.pausedLocked() && t.Sub(o.mu.step) <= o.Tolerance {
+		return []gap{{since: o.mu.step}}
+	}
 	if !o.mu.ongoing && !t.Before(o.mu.until) || t.Sub(o.mu.start) > o.Tolerance {
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const outageRules = "groups: [{name: g, rules: [{alert: Down, expr: 'last_over_time(up[30s]) == 0', for: 30s}]}]"
@@ -40,7 +40,7 @@ func (p *process) firing() []string {
 func (p *process) watchOutages(m *Manager) {
 	leased := m.o.Leased
 	m.done.Go(func() {
-		m.o.Outages.Watch(m.ctx, clock.Real{}, func(ctx context.Context) error {
+		m.o.Outages.Watch(m.ctx, m.o.Clock, func(ctx context.Context) error {
 			if p.readOnly.Load() || !leased() {
 				return model.ErrUnavailable
 			}
@@ -259,6 +259,25 @@ func TestSlowGroupFiresDuringAnOutage(t *testing.T) {
 		p.until(12*time.Minute, "a=0")
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 	})
+}
+
+// The evaluations are quick, but each attempt to save the firing alert takes three intervals.
+func TestSlowRecordsDoNotDelayAlerts(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.readOnly.Store(true)
+		p.m.o.Store = timingOutStore{p.store}
+		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 5m}, {alert: Watchdog, expr: vector(1)}]}]`)
+		p.until(4*time.Minute, "a=1")
+		p.until(10*time.Minute, "a=0")
+		require.Equal(p.t, []string{"Down a", "Watchdog other"}, p.firing())
+	})
+}
+
+type timingOutStore struct{ *hooktest.Store }
+
+func (timingOutStore) ChangeRecords(context.Context, *model.RecordChange) error {
+	time.Sleep(30 * time.Second)
+	return model.ErrUnavailable
 }
 
 // The alert fires on a sample from before the outage, which leaves the lookback window before the sender catches up.
