@@ -18,14 +18,14 @@ image:
   pullSecrets: []
 
 # Series, scraping and queries share the memory limit. The minimum is 512Mi.
-# Three pods with 2Gi can monitor about 2,000 pods; see `strandline manual sizing`.
+# See "Sizing" in `strandline manual kubernetes`.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
 
 persistence:
   # Kubernetes does not allow an upgrade to change these two values. To enlarge the volumes, edit their claims.
-  # With 2,000 monitored pods, 100Gi last for 18 to 141 days. The default retention is 395 days.
+  # This size can fill up long before the default retention applies. See "Disk space" in `strandline manual kubernetes`.
   size: 100Gi
   storageClass: ""
   # Delete the oldest samples when the blocks exceed this percentage of size, such as 80. It sets retention-bytes.
