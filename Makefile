@@ -411,14 +411,28 @@ $(PEERS)/%:
 peers: $(PEERS)/victoria-metrics ## build the VictoriaMetrics version that the benchmarks compare with
 
 # With SAVE=1, a benchmark that the documentation cites replaces its report in bench/results. Run `make figures` afterwards.
-save = $(if $(SAVE),--save $(1))
+save = $(if $(SAVE),$(REPORT_FLAGS_$(1)) --save $(1))
+REPORT_FLAGS_capacity := --cluster-limit 0
+REPORT_FLAGS_cluster := --offered 100000 --kills 50
+REPORT_FLAGS_day := --duration 3m
+REPORT_FLAGS_fleet := --settle 45s
+REPORT_FLAGS_histograms := --runs 3
+REPORT_FLAGS_kubernetes := --sets 2d,30d
+REPORT_FLAGS_objects := --idle 10m
+REPORT_FLAGS_scrape := --scrapes 6
+REPORT_FLAGS_series-ten-million := --only strandline
 
 bench: build setup peers ## compare ingestion with VictoriaMetrics and Prometheus, then measure WAL replay
 	go run ./bench ingest $(call save,fleet)
 	go run ./bench replay --serve-args "--head-bytes=4GiB --flush-interval=24h"
 
-bench-series: build peers ## compare high cardinality, series churn and series per memory limit with VictoriaMetrics
-	for c in $$(tr , ' ' <<<'$(CASES)'); do go run ./bench series --cases $$c --series $(SERIES) --scrapes $(SCRAPES) $(call save,series-$$c); done
+bench-series: build peers ## compare high cardinality and series churn with VictoriaMetrics, then measure the series per memory limit
+ifdef SAVE
+	go run ./bench series --cases killed $(call save,series-killed)
+	go run ./bench series --cases ten-million $(call save,series-ten-million)
+else
+	go run ./bench series --cases $(CASES) --series $(SERIES) --scrapes $(SCRAPES)
+endif
 	go run ./bench capacity $(call save,capacity)
 
 bench-query: build setup peers ## compare queries with VictoriaMetrics and Prometheus

@@ -32,7 +32,7 @@ const (
 func capacityBench(ctx context.Context, out *report, args []string) (err error) {
 	fs := out.flags()
 	var servers serverFlags
-	servers.register(fs, "strandline,victoria-metrics")
+	servers.register(fs, "strandline")
 	limits := fs.String("limits", "512,1024,2048", "comma-separated list of memory limits of a standalone server, in MiB")
 	clusterLimit := fs.Int64("cluster-limit", 2048, "memory limit of each node of the cluster that scrapes, in MiB; 0 skips the cluster")
 	maxPods := fs.Int("max-pods", math.MaxInt, "maximum number of pods for a standalone server; a pod has 16 series")
@@ -50,12 +50,18 @@ func capacityBench(ctx context.Context, out *report, args []string) (err error) 
 	out.begin("Series per memory limit")
 	out.printf(`
 The series have the labels of kube-prometheus. Pods are added until Strandline rejects a series, and all series then receive at
-least %d samples. VictoriaMetrics receives the same pods, each with its samples in one request. It rejects nothing, so its count is where its
-memory first exceeded the limit. One client then requests the %d panels of a dashboard concurrently. Strandline also evaluates rules.
+least %d samples. One client then requests the %d panels of a dashboard concurrently. Strandline also evaluates rules.
 
-The limits are not enforced. Strandline has a GOMEMLIMIT of 90%% and VictoriaMetrics has -memory.allowedBytes of 60%%, which are their
-defaults in a container. Memory is in MiB. RSS includes mapped files, which the kernel can reclaim.
+The limits are not enforced. Strandline has a GOMEMLIMIT of 90%%, which is its default in a container. Memory is in MiB.
+RSS includes mapped files, which the kernel can reclaim.
 `, capacityScrapes, len(capacityPanels()))
+	if strings.Contains(servers.only, "victoria-metrics") {
+		out.printf(`
+VictoriaMetrics has -memory.allowedBytes of 60%% and receives the same pods, each with all its samples in one request. It rejects
+nothing, so its count is where its memory first exceeded the limit. That depends on the speed of the requests, so the count
+is only a lower bound for its capacity.
+`)
+	}
 	out.table("Limit", "Server", "Series", "Peak anonymous memory, ingestion", "With the dashboard", "Peak RSS", "Panels served", "Rules")
 	for text := range strings.FieldsFuncSeq(*limits, func(r rune) bool { return r == ',' }) {
 		limit, err := strconv.ParseInt(text, 10, 64)

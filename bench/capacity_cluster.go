@@ -155,7 +155,8 @@ func measureScrapingCluster(ctx context.Context, out *report, binary, serveArgs 
 Three nodes store all series and share targets of %d pods, whose values are constant. Targets are added until a series or a target is
 rejected, and one node is then killed. The nodes discover the targets in a file, so the memory excludes Kubernetes objects.
 Because they share one machine, they have a cluster-heartbeat of %v and a cluster-commit-timeout of %v.
-`, podsPerTarget, sharedHeartbeat, sharedCommitTimeout)
+The scrape interval is %v.
+`, podsPerTarget, sharedHeartbeat, sharedCommitTimeout, clusterScrapeInterval)
 	out.table("Limit", "Series", "Targets", "Up", "Up with two nodes", "Peak anonymous memory", "Peak RSS", "Panels served", "Rules")
 	out.printf("| %.0f | %d | %d | %d | %d | %.0f | %.0f | %s | %s |\n", mib(limit), series, len(targets.groups), up, upAfterLoss,
 		mib(max(c.nodes[0].PeakAnon(), c.nodes[1].PeakAnon())), mib(max(rss0, rss1)), served, rules)

@@ -77,7 +77,9 @@ func ingest(ctx context.Context, out *report, args []string) (err error) {
 	out.printf("- Workload: %d series, %d samples in %d requests over %d connections, %.2f compressed bytes per sample on the wire\n",
 		info.Series, info.Samples, info.Bodies, lanes, float64(info.Bytes)/float64(info.Samples))
 	out.printf("\nCPU time is in seconds per million samples. It is cumulative: at the end of ingestion, after background work has\n" +
-		"finished (settled), and after shutdown. Memory is anonymous memory. Disk usage is in bytes per sample.\n")
+		"finished (settled), and after shutdown. Memory is anonymous memory. Disk usage is in bytes per sample.\n" +
+		"It is not comparable between the servers, because it includes their WALs and caches, and the run is too short for\n" +
+		"compaction. The months benchmark compares compacted data.\n")
 	out.table("Server", "Samples per second", "CPU, ingestion", "CPU, settled", "CPU, shutdown", "Peak memory (MiB)",
 		"Disk, running", "Disk, shutdown", "CPU, load generator", "Retries", "Samples visible / sent")
 	var rows []row
@@ -94,13 +96,14 @@ func ingest(ctx context.Context, out *report, args []string) (err error) {
 	return nil
 }
 
+// ingestRatios reports the measurements of s relative to those of the other servers.
 func ingestRatios(out *report, s row, others []row) {
 	if len(others) > 0 {
-		out.table(s.Server+" relative to", "Samples per second", "CPU, ingestion", "CPU, settled", "CPU, shutdown", "Peak memory", "Disk, shutdown")
+		out.table(s.Server+" relative to", "Samples per second", "CPU, ingestion", "CPU, settled", "CPU, shutdown", "Peak memory")
 	}
 	for _, r := range others {
-		out.printf("| %s | %.2f | %.2f | %.2f | %.2f | %.2f | %.2f |\n", r.Server, s.SamplesPerSec/r.SamplesPerSec, s.CPUIngest/r.CPUIngest,
-			s.CPUSettled/r.CPUSettled, s.CPUStop/r.CPUStop, float64(s.PeakAnon)/float64(r.PeakAnon), s.BytesStopped/r.BytesStopped)
+		out.printf("| %s | %.2f | %.2f | %.2f | %.2f | %.2f |\n", r.Server, s.SamplesPerSec/r.SamplesPerSec, s.CPUIngest/r.CPUIngest,
+			s.CPUSettled/r.CPUSettled, s.CPUStop/r.CPUStop, float64(s.PeakAnon)/float64(r.PeakAnon))
 	}
 }
 

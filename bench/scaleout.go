@@ -39,6 +39,7 @@ func scaleOutBench(ctx context.Context, out *report, args []string) error {
 		"settings and are rebalanced once. They hold an hour of Kubernetes data. In each of %d rounds, %d senders write one scrape,\n"+
 		"each of the %d rules of the day benchmark runs as an instant query on a fixed node, and each of %d viewers refreshes its dashboard.\n"+
 		"The fitted columns are least-squares lines through the clusters with at least three nodes. They are extrapolations.\n"+
+		"CPU times can vary by a factor of two or three between runs, and twelve nodes can overload the machine.\n"+
 		"The idle traffic varies by a few kB, so a smaller figure can be negative.\n",
 		*rounds, scaleOutSenders, len(dayRules()), scaleOutViewers)
 	for text := range strings.SplitSeq(*podList, ",") {

@@ -164,7 +164,7 @@ func (r *scaleOutRun) generate(scrapes int) (*senderBodies, error) {
 	return &s, err
 }
 
-// write sends each sender's requests to the nodes in turn, like a load balancer.
+// write spreads the requests evenly over the nodes. With three or six nodes, each sender always uses the same one.
 func (r *scaleOutRun) write(ctx context.Context, s *senderBodies) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for sender, bodies := range s.bySender {

@@ -128,7 +128,11 @@ func (c seriesCase) run(ctx context.Context, out *report, specs []peers.Spec, wo
 		out.table(first.server+" relative to", "CPU time", "Peak memory", "Index on disk")
 	}
 	for _, r := range rows[1:] {
-		out.printf("| %s | %.2f | %.2f | %.2f |\n", r.server, first.cpu/r.cpu, float64(first.peak)/float64(r.peak), float64(first.index)/float64(r.index))
+		indexRatio := "not flushed"
+		if !c.kill {
+			indexRatio = fmt.Sprintf("%.2f", float64(first.index)/float64(r.index))
+		}
+		out.printf("| %s | %.2f | %.2f | %s |\n", r.server, first.cpu/r.cpu, float64(first.peak)/float64(r.peak), indexRatio)
 	}
 	return nil
 }

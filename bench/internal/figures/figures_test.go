@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -66,28 +67,29 @@ func day(t *testing.T) string {
 		return section.row("Measurement", "CPU time")["Ratio"] + " and " + section.row("Measurement", "Peak")["Ratio"]
 	}
 	one := r.section("Rules as queries, and dashboards")
-	text := r.figure(cost(one), "CPU time and memory for %s minutes of a day's rules and dashboards on %s series, relative to %s",
-		r.find(r.text, `measured for (\d+)m0s`), r.count("active series"), r.find(one.text, `\| Strandline \| (.+) \| Ratio`))
-	return text + r.figure(cost(r.section("The same on three nodes")), "The same for three Strandline nodes together")
+	text := r.figure(cost(one), "CPU time and memory for rule queries and dashboards on %s series, measured for %s minutes, relative to %s",
+		r.count("active series"), r.find(r.text, `measured for (\d+)m0s`), r.find(one.text, `\| Strandline \| (.+) \| Ratio`))
+	return text + r.figure(cost(r.section("The same on three nodes")), "The same for three Strandline nodes together, relative to one VictoriaMetrics server")
 }
 
 func ingestion(t *testing.T) (text string) {
 	r := load(t, "fleet")
 	for _, row := range r.table(ratios) {
-		text += r.figure(row["CPU, settled"]+" and "+row["Disk, shutdown"], "CPU time and disk space for remote write, relative to %s", row[ratios])
+		text += r.figure(row["CPU, settled"]+" and "+row["Peak memory"], "CPU time and memory for remote write, relative to %s", row[ratios])
 	}
 	r = load(t, "scrape")
 	summary := r.section("Summary")
 	cpu := summary.row("Strandline", "CPU time per sample, ")
 	memory := summary.row("Strandline", "Resident memory")
-	return text + r.figure(cpu["Result"]+" and "+memory["Result"], "CPU time and peak memory for scraping, %s", r.find(cpu["Strandline"], `(relative to .+)`))
+	return text + r.figure(cpu["Result"]+" and "+memory["Result"], "CPU time and resident memory for scraping %s series, before the first block is written, %s",
+		r.count("series"), r.find(cpu["Strandline"], `(relative to .+)`))
 }
 
 func queries(t *testing.T) (text string) {
 	r := load(t, "kubernetes")
 	section := r.section("Two days")
 	for _, row := range section.table(ratios) {
-		text += r.figure(row["Latency"]+" and "+row["Worst latency"], "Mean and worst latency of %s uncached Kubernetes queries over two days, relative to %s",
+		text += r.figure(row["Latency"]+" and "+row["Worst latency"], "Latency of %s uncached Kubernetes queries over two days, relative to %s: geometric mean and highest ratio",
 			section.count("queries"), row[ratios])
 	}
 	r = load(t, "months")
@@ -97,8 +99,12 @@ func queries(t *testing.T) (text string) {
 	for _, row := range rows {
 		latency[row["Steps"]] = row["Latency"]
 	}
-	return text + r.figure(latency["Aligned in UTC"]+" and "+latency["Unaligned"], "Latency of %s queries over 2 years, with aligned and unaligned steps, relative to %s",
-		section.count("queries"), rows[0][ratios])
+	text += r.figure(latency["Aligned in UTC+1"]+" and "+latency["Unaligned"],
+		"Latency of %s uncached queries over 2 years of %s series, with steps aligned in UTC+1 and unaligned, relative to %s",
+		section.count("queries"), section.count("series"), rows[0][ratios])
+	section.text = r.find(section.text, `(?s)\n### Disk usage\n(.*)`)
+	disk := section.table(ratios)[0]
+	return text + r.figure(disk["Total"]+" and "+disk["Without the WAL"], "Disk space for that data, with and without the WAL, relative to %s", disk[ratios])
 }
 
 func clusters(t *testing.T) string {
@@ -109,11 +115,19 @@ func clusters(t *testing.T) string {
 			busiest = append(busiest, fmt.Sprintf("%.1f", r.number(row["6 × 32"])/r.number(row["3 × 8"])))
 		}
 	}
-	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest of six nodes for rules and for writes of 184,000 series, relative to three nodes")
+	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest node for rules and for writes of 184,000 series, "+
+		"on six nodes with 32 shards relative to three with 8; linear scaling would be 0.5, and runs vary widely")
 	r = load(t, "cluster")
 	row := r.row("Measurement", "Write pause after SIGKILL")
 	pause := fmt.Sprintf("%.0f ms", r.number(r.find(row["Result"], `worst (.+)ms`)))
-	return text + r.figure(pause, "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
+	text += r.figure(pause, "Write pause in a cluster after SIGKILL of a leader, worst of %s", r.find(row["Measurement"], `(\d+ runs)`))
+	var pauses []float64
+	for _, row := range r.table("Measurement") {
+		if strings.HasPrefix(row["Measurement"], "Write pause on healthy nodes") {
+			pauses = append(pauses, r.number(r.find(row["Result"], `^(\S+) s`)))
+		}
+	}
+	return text + r.figure(fmt.Sprintf("%.1f s", slices.Max(pauses)), "Write pause when a node is reachable in only one direction, worst of %d cases", len(pauses))
 }
 
 // report is the text of a saved report, or of one of its sections. Its methods fail the test if
