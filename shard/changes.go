@@ -102,8 +102,11 @@ func wholeSeconds(r model.TimeRange) model.TimeRange {
 	return r
 }
 
-// set notes that all of a range has changed.
+// set records that all of a range has changed. An empty range changes nothing.
 func (c *changes) set(r model.TimeRange) {
+	if r.MinT > r.MaxT {
+		return
+	}
 	from := sort.Search(len(c.spans), func(i int) bool { return c.spans[i].from >= r.MinT })
 	to := sort.Search(len(c.spans), func(i int) bool { return c.spans[i].from > r.MaxT })
 	put := append(make([]changed, 0, 2), changed{r.MinT, c.revision})

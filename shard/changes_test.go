@@ -174,3 +174,17 @@ func TestChangesJoined(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyRangeIsNoChange(t *testing.T) {
+	for _, empty := range []model.TimeRange{{MinT: 30, MaxT: 0}, {MinT: 50, MaxT: 40}, noTime} {
+		c := newChanges()
+		c.begin()
+		c.set(model.TimeRange{MinT: 10, MaxT: 20})
+		want := slices.Clone(c.spans)
+		c.begin()
+		c.set(empty)
+		if !slices.Equal(c.spans, want) {
+			t.Errorf("after the range %v, the spans are %v, want %v", empty, c.spans, want)
+		}
+	}
+}
