@@ -60,7 +60,8 @@ type Request struct {
 // Budget is safe for concurrent use. A nil *Budget has no limits.
 type Budget struct {
 	opts     Options
-	capacity atomic.Int64 // written under mu
+	capacity atomic.Int64          // written under mu
+	pause    atomic.Pointer[pause] // nil if there is none
 
 	mu       sync.Mutex
 	usable   int64 // the part of capacity that can be reserved now

@@ -24,6 +24,8 @@
 // A read that can be repeated (see Read.AllowRestart) does not fail for its client in either case. The
 // oldest of such reads keeps its memory, and the others return to the queue and then run one at a time.
 //
+// Garbage is not charged. If it accumulates, Budget.Pause and Jobs.Pause stop the work that produces it.
+//
 // # Slots
 //
 // Each Class has its own slots and queue. A free slot goes to the client with the fewest running

@@ -54,8 +54,10 @@ type jobTraits struct {
 	name string
 	lane lane
 	// reads marks a job that selects series like a query. It is charged to JobOptions.Reads, so a
-	// reservation can wait or fail. Other jobs have a bounded working set, and their reservations always succeed.
+	// reservation can fail. Other jobs have a bounded working set, and their reservations always succeed.
 	reads bool
+	// blocksWrites marks a job during which its shard cannot apply writes. Jobs.Pause does not stop it.
+	blocksWrites bool
 	// stateless marks a job that makes no durable progress, and therefore repeats its runs after every start.
 	stateless  bool
 	crashLimit int           // default: usualCrashLimit
@@ -72,7 +74,7 @@ func (k JobKind) traits() jobTraits {
 		JobDeleteScan:        {name: "delete_scan", lane: rewriteLane},
 		JobPurge:             {name: "purge", lane: rewriteLane},
 		JobRollup:            {name: "rollup", lane: rewriteLane},
-		JobSplit:             {name: "split", crashLimit: neverPostponed}, // applies a log entry
+		JobSplit:             {name: "split", blocksWrites: true, crashLimit: neverPostponed}, // applies a log entry
 		JobTierUpload:        {name: "tier_upload", lane: sealLane},
 		JobTierVerification:  {name: "tier_verification", lane: sealLane},
 		JobTierDownload:      {name: "tier_download"},

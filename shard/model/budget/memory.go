@@ -63,13 +63,16 @@ func (b *Budget) grow(ctx context.Context, a *account) error {
 		a.client.starved--
 		b.dispatchAll()
 	}()
-	for tick := range evictionTicks {
+	for tick := 0; tick < evictionTicks; {
 		b.recallFor(a)
 		if tick > 0 || a.Class == Rule || b.small(a) { // large reads first wait for others to finish
 			b.evictFor(a, tick)
 		}
 		if done, err := b.growWithin(ctx, a, b.opts.Wait/evictionTicks); done {
 			return err
+		}
+		if b.pause.Load() == nil { // The reads that have the memory cannot finish during a pause.
+			tick++
 		}
 	}
 	if a.borrows() { // Restarts would keep the client's share occupied until the query times out.

@@ -21,7 +21,8 @@ type account struct {
 	used    atomic.Int64 // reserved by the parts, including reservations that are waiting
 	granted atomic.Int64 // taken from the budget; written under Budget.mu
 
-	mayBorrow atomic.Bool // see loan.go
+	mayBorrow    atomic.Bool // see loan.go
+	blocksWrites atomic.Bool // see jobTraits
 
 	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
@@ -115,14 +116,14 @@ func (r *Read) Reserve(n int64) error {
 		return context.Canceled
 	}
 	a := r.account
-	if a.used.Add(n) <= a.granted.Load() {
-		return nil
+	if a.used.Add(n) > a.granted.Load() {
+		if err := a.budget.grow(r.ctx, a); err != nil {
+			r.Release(n)
+			return err
+		}
 	}
-	err := a.budget.grow(r.ctx, a)
-	if err != nil {
-		r.Release(n)
-	}
-	return err
+	r.awaitResume(n)
+	return nil
 }
 
 // TryReserve is like Reserve, but reports false instead of waiting or failing.
