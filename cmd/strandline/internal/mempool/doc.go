@@ -17,5 +17,6 @@
 //
 // An eighth of the limit is headroom for the garbage collector and for the time between two measurements. If the
 // heap uses it up nevertheless, the pool cancels the largest running read. Jobs may exceed the
-// headroom by a twentieth of the limit before that happens.
+// headroom by a twentieth of the limit before that happens. If garbage takes the heap beyond the limit, reads and
+// jobs pause until it has been collected (throttle.go).
 package mempool

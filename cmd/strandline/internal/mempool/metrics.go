@@ -1,11 +1,15 @@
 package mempool
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 // collector reports the last measurement of a pool.
 type collector struct {
-	pool                  *Pool
-	used, limit, canceled *prometheus.Desc
+	pool                          *Pool
+	used, limit, canceled, paused *prometheus.Desc
 }
 
 // Collector returns the metrics of the pool.
@@ -18,6 +22,8 @@ func (p *Pool) Collector() prometheus.Collector {
 			"Memory that a consumer of the memory pool can currently use, in bytes.", []string{"consumer"}, nil),
 		canceled: prometheus.NewDesc("strandline_memory_pool_canceled_reads_total",
 			"Total number of reads that were canceled because the heap was nearly full.", nil, nil),
+		paused: prometheus.NewDesc("strandline_memory_pool_pause_seconds_total",
+			"Total time for which reads and background jobs were paused for garbage collection because the heap exceeded the memory limit.", nil, nil),
 	}
 }
 
@@ -26,6 +32,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.used
 	ch <- c.limit
 	ch <- c.canceled
+	ch <- c.paused
 }
 
 // Collect implements prometheus.Collector.
@@ -58,4 +65,6 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.limit, consumer.Name, l.caches[i])
 	}
 	ch <- prometheus.MustNewConstMetric(c.canceled, prometheus.CounterValue, float64(canceled))
+	paused := time.Duration(c.pool.throttle.paused.Load())
+	ch <- prometheus.MustNewConstMetric(c.paused, prometheus.CounterValue, paused.Seconds())
 }

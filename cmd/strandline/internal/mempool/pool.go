@@ -3,6 +3,7 @@ package mempool
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ type Jobs interface {
 	Used() int64
 	Busy() bool
 	SetCapacity(bytes int64)
+	Pause(allowance int64) (resume func())
 }
 
 // Consumers are the components that share a pool with its reads.
@@ -51,10 +53,12 @@ type Consumers struct {
 
 // Pool is safe for concurrent use.
 type Pool struct {
-	sizes    Sizes
-	reads    *budget.Budget
-	clock    clock.Clock
-	readHeap func() Heap
+	sizes       Sizes
+	reads       *budget.Budget
+	clock       clock.Clock
+	readHeap    func() Heap
+	freeGarbage func()
+	throttle    throttle
 
 	mu struct {
 		sync.Mutex
@@ -71,7 +75,7 @@ type Pool struct {
 
 // New returns a pool that sets the capacity of reads. It changes no limit until Attach is called.
 func New(s Sizes, reads *budget.Budget) *Pool {
-	return &Pool{sizes: s, reads: reads, clock: clock.Real{}, readHeap: ReadHeap}
+	return &Pool{sizes: s, reads: reads, clock: clock.Real{}, readHeap: ReadHeap, freeGarbage: debug.FreeOSMemory}
 }
 
 // Attach adds the consumers and sets their limits. It must be called once, before Run.
@@ -82,10 +86,25 @@ func (p *Pool) Attach(c *Consumers) {
 	p.balance()
 }
 
-// Run adjusts the limits until ctx is canceled.
+// Run adjusts the limits and throttles reads and jobs until ctx is canceled.
 func (p *Pool) Run(ctx context.Context) {
+	p.mu.Lock()
+	jobs := p.mu.consumers.Jobs
+	p.mu.Unlock()
+
+	// The guard must keep running during a pause, which cannot stop a read that allocates without reserving.
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		p.repeat(ctx, func() { p.pauseIfDue(ctx, jobs) })
+	})
+	p.repeat(ctx, func() { p.balance() })
+	wg.Wait()
+}
+
+// repeat calls fn at the interval of measurements until ctx is canceled.
+func (p *Pool) repeat(ctx context.Context, fn func()) {
 	for interval := idleInterval; clock.Sleep(ctx, p.clock, clock.UntilMultiple(p.clock.Now(), interval)); {
-		p.balance()
+		fn()
 		interval = idleInterval
 		if p.reads.Used() > 0 {
 			interval = busyInterval
@@ -115,7 +134,7 @@ func (p *Pool) balance() (fits bool) {
 	u.demand = p.mu.history.observe(p.clock.Now(), sumUsed(u.state), p.reads.TakeRulePeak(), degraded)
 
 	l := p.sizes.divide(u)
-	if overfull(heap, p.sizes.Limit) {
+	if overfull(heap, p.sizes.Limit) || heap.InUse > p.sizes.Limit {
 		l.caches = p.sizes.divideCaches(u.caches, 0)
 	}
 	setLimits(c.Caches, l.caches)

@@ -1,0 +1,56 @@
+package mempool
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// throttle decides when to pause reads and jobs for a garbage collection.
+//
+// The memory limit of the Go runtime is soft. If the heap is nearly full, a collection may overshoot its goal by a tenth,
+// and by any amount once the collector uses half of the CPU time. Everything that is allocated meanwhile counts as live,
+// so the next collection begins above the limit. Reads and flushes allocate many times the memory that they keep.
+type throttle struct {
+	lowest int64        // the minimum of Heap.InUse since the last pause; 0 before the first
+	paused atomic.Int64 // total duration of the pauses, in nanoseconds
+}
+
+// observe reports whether the heap has exceeded the limit with memory that a collection may free. The heap can always
+// grow between two pauses, so that work progresses even if the limit is out of reach.
+func (t *throttle) observe(h Heap, limit int64) bool {
+	t.lowest = min(t.lowest, h.InUse)
+	// If the process survives beyond the usual limit of its container, frequent pauses protect nothing.
+	beyondContainer := t.lowest - limit/9*10
+	growth := max(limit/50, beyondContainer)
+	return h.InUse > max(limit, t.lowest+growth)
+}
+
+// resumed records a pause, and the heap at its end.
+func (t *throttle) resumed(h Heap, d time.Duration) {
+	t.lowest = h.InUse
+	t.paused.Add(int64(d))
+}
+
+// pauseIfDue pauses reads and jobs for a complete garbage collection, if one is due. It must not be called concurrently.
+func (p *Pool) pauseIfDue(ctx context.Context, jobs Jobs) {
+	due := p.throttle.observe(p.readHeap(), p.sizes.Limit)
+	if !due || p.reads.Used()+jobs.Used() == 0 {
+		return
+	}
+
+	began := p.clock.Now()
+	forSmallReads := p.sizes.Limit / 128
+	resumeReads := p.reads.Pause(forSmallReads)
+	resumeJobs := jobs.Pause(forSmallReads)
+	p.freeGarbage()
+	duration := p.clock.Now().Sub(began)
+	p.throttle.resumed(p.readHeap(), duration)
+	resumeJobs()
+	resumeReads()
+
+	// Writes are never paused, so their garbage could otherwise keep rules and flushes paused all the time.
+	clock.Sleep(ctx, p.clock, duration/4)
+}
