@@ -153,14 +153,14 @@ func (h *head) reviveLocked(s *series, old *store) {
 
 // thawLocked drops the frozen generations after their blocks are live.
 func (h *head) thawLocked(c *FrozenHead) {
+	h.saveFlushedLocked(c)
 	h.mu.tabled = c.numbered
 	var dropped []uint32
 	left := model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
-	for s := range h.mu.byNo.allSeen { // in the order of their memory, which that of the cut is no longer
+	for s := range h.mu.byNo.allSeen { // in memory order, unlike c.series
 		if s.older == nil {
 			continue
 		}
-		h.saveLocked(s)
 		for s.older != nil && s.older.to <= c.applied {
 			s.older = s.older.next
 		}

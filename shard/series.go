@@ -334,10 +334,13 @@ type headPart struct {
 	hasLast bool
 }
 
+// part returns the generation for a reader.
+func (g *generation) part() headPart { return headPart{store: g.store.snapshot(), to: g.to} }
+
 // appendParts appends what a series has in the head, oldest first.
 func (s *series) appendParts(dst []headPart) []headPart {
 	for g := s.older; g != nil; g = g.next {
-		dst = append(dst, headPart{store: g.store.snapshot(), to: g.to})
+		dst = append(dst, g.part())
 	}
 	if s.active.any() {
 		hasLast := !s.hidden && s.lastT == s.active.maxT

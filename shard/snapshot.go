@@ -27,6 +27,7 @@ type headSnapshot struct {
 	span      model.TimeRange        // of their samples
 	wanted    []uint32               // numbers of the matching series that have not been copied yet
 	saved     map[uint32]savedSeries // series that have changed, by number
+	flushed   []flushedGenerations   // oldest first; nil once the index has been searched
 	// limit, if set, restricts saved to what the read is charged for. A further change of a wanted
 	// series sets overflowed, after which the snapshot is invalid.
 	limit      *SnapshotLimit
@@ -67,21 +68,32 @@ func (h *head) endSnapshotLocked(l *headSnapshot) {
 // saveLocked must be called before a series is changed.
 func (h *head) saveLocked(s *series) {
 	for _, l := range h.snapshots.all {
-		if _, found := slices.BinarySearch(l.wanted, s.no); !found && l.postings == nil || s.no >= l.end {
-			continue
+		if _, wanted := slices.BinarySearch(l.wanted, s.no); wanted || l.postings != nil {
+			l.saveLocked(s.no)
 		}
-		if _, has := l.saved[s.no]; has {
-			continue
-		}
-		if l.limit != nil && l.limit.left.Add(-1) < 0 {
-			l.overflowed = true
-			continue
-		}
-		if l.saved == nil {
-			l.saved = map[uint32]savedSeries{}
-		}
-		l.saved[s.no] = savedSeries{s.key, s.appendParts(nil)}
 	}
+}
+
+// unchanged reports whether a series is part of the snapshot, and has not been saved.
+func (l *headSnapshot) unchanged(no uint32) bool {
+	_, saved := l.saved[no]
+	return no < l.end && !saved
+}
+
+// saveLocked saves the state of a series, if that is still necessary.
+func (l *headSnapshot) saveLocked(no uint32) {
+	if !l.unchanged(no) {
+		return
+	}
+	if l.limit != nil && l.limit.left.Add(-1) < 0 {
+		l.overflowed = true
+		return
+	}
+	if l.saved == nil {
+		l.saved = map[uint32]savedSeries{}
+	}
+	parts, key := l.partsLocked(nil, no)
+	l.saved[no] = savedSeries{key, parts}
 }
 
 // partsLocked appends the generations that a series had in the snapshot. It returns the key, or 0 if
@@ -90,10 +102,16 @@ func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, serie
 	if saved, changed := l.saved[no]; changed {
 		return append(dst, saved.parts...), saved.key
 	}
-	if s := l.byNo.seen(no); s != nil {
-		return s.appendParts(dst), s.key
+	s := l.byNo.seen(no)
+	if s == nil {
+		return dst, 0
 	}
-	return dst, 0
+	for _, flushed := range l.flushed {
+		for _, g := range flushed.of(no) {
+			dst = append(dst, g.part())
+		}
+	}
+	return s.appendParts(dst), s.key
 }
 
 // takeBatch is the number of series that are copied while writes wait. That takes less than 1 ms.
@@ -169,6 +187,10 @@ func (sel *Selection) narrowSnapshot() {
 	defer sel.q.head.mu.RUnlock()
 	sel.snapshot.postings = nil
 	sel.snapshot.wanted = sel.found.head
+	for _, flushed := range sel.snapshot.flushed {
+		sel.snapshot.saveWantedLocked(flushed)
+	}
+	sel.snapshot.flushed = nil
 }
 
 // searchHead is like matchHead, but charges the selection for the result.

@@ -119,7 +119,6 @@ func (js *Jobs) begin(ctx context.Context, key jobKey) (context.Context, *Job) {
 	} else {
 		// The job has its own account, even inside another job.
 		ctx, j.read = js.memory.Hold(context.WithValue(ctx, readKey{}, nil), req)
-		j.read.account.blocksWrites.Store(key.kind.traits().blocksWrites)
 	}
 	js.mu.Lock()
 	defer js.mu.Unlock()
