@@ -113,6 +113,7 @@ func (js *Jobs) begin(ctx context.Context, key jobKey) (context.Context, *Job) {
 	if parent := JobOf(ctx); parent != nil {
 		j.hasSlot = parent.hasSlot
 	}
+	ctx = context.WithValue(ctx, jobContextKey{}, j)
 	req := Request{Client: "jobs", What: key.kind.String()}
 	if key.kind.traits().reads && js.opts.Reads != nil {
 		ctx, j.read = js.opts.Reads.Hold(ctx, req)
@@ -123,7 +124,7 @@ func (js *Jobs) begin(ctx context.Context, key jobKey) (context.Context, *Job) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	js.mu.active = append(js.mu.active, j)
-	return context.WithValue(ctx, jobContextKey{}, j), j
+	return ctx, j
 }
 
 // end releases the memory and the slots of a job, and records its result.

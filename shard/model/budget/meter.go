@@ -20,8 +20,15 @@ func (m *Meter) Add(n int) error {
 	return m.Flush()
 }
 
-// GrowTo raises the charge to n bytes, for buffers that are reused. It never lowers the charge.
-func (m *Meter) GrowTo(n int) error { return m.Add(max(0, n-int(m.used))) }
+// GrowTo raises the charge to n bytes, for buffers that are reused. It never lowers the charge. It may block
+// like Read.Reserve.
+func (m *Meter) GrowTo(n int) error {
+	// A caller whose charge has stopped growing still produces garbage.
+	if err := m.Read.pauseIfLarge(); err != nil {
+		return err
+	}
+	return m.Add(max(0, n-int(m.used)))
+}
 
 // Flush reserves all bytes that have been added.
 func (m *Meter) Flush() error {

@@ -1,24 +1,27 @@
 package budget
 
-import "sync/atomic"
+import "context"
 
-// maxUnpausedBytes is the size up to which a read can continue during a pause. It is enough for a simple rule, or for a
-// compressed status response.
-const maxUnpausedBytes = 2 << 20
+const (
+	// maxUnpausedBytes is the size up to which a running read continues during a pause. Such a read may still be searching
+	// the indexes, and until it has finished, every write has to save the previous state of its series for that read.
+	maxUnpausedBytes = 2 << 20
+	// admissionsPerPause is the number of reads that each client can begin during a pause.
+	admissionsPerPause = 4
+)
 
 // pause is the state of one call of Budget.Pause.
 type pause struct {
-	ended     chan struct{}
-	allowance int64                 // bytes per class
-	reserved  [classes]atomic.Int64 // by small reads, during the pause
+	ended      chan struct{}
+	admissions map[clientKey]int // guarded by Budget.mu
 }
 
-// Pause makes Read.Reserve and Meter.GrowTo wait until resume is called, which must happen exactly once and before the
-// next call of Pause. It is for a process that allocates faster than the garbage collector frees memory.
+// Pause stops the reads of a process that allocates faster than the garbage collector frees memory. Large reads wait in
+// Read.Reserve and Meter.GrowTo. New reads wait in Admit, except for a few of each client.
 //
-// Small reads continue until those of their class have reserved allowance bytes in total, including released memory.
-func (b *Budget) Pause(allowance int64) (resume func()) {
-	p := &pause{ended: make(chan struct{}), allowance: allowance}
+// resume must be called exactly once, and before the next call of Pause.
+func (b *Budget) Pause() (resume func()) {
+	p := &pause{ended: make(chan struct{}), admissions: map[clientKey]int{}}
 	b.pause.Store(p)
 	return func() {
 		b.pause.Store(nil)
@@ -27,24 +30,48 @@ func (b *Budget) Pause(allowance int64) (resume func()) {
 }
 
 // Pause is like Budget.Pause for the jobs that Used covers, except for those that block writes.
-func (js *Jobs) Pause(allowance int64) (resume func()) { return js.memory.Pause(allowance) }
+func (js *Jobs) Pause() (resume func()) { return js.memory.Pause() }
 
-// awaitResume waits for the end of the current pause, if it applies to a read that has just reserved n bytes. A canceled
-// read does not wait, so that it can release its memory.
-func (r *Read) awaitResume(n int64) {
-	if r == nil {
-		return
-	}
-	a := r.account
-	p := a.budget.pause.Load()
-	if p == nil || a.blocksWrites.Load() {
-		return
-	}
-	if a.used.Load() <= maxUnpausedBytes && p.reserved[a.Class].Add(n) <= p.allowance {
-		return
-	}
+// wait returns at the end of the pause. It fails if the read is canceled first.
+func (p *pause) wait(r *Read) error {
+	r.account.paused.Add(1)
+	defer r.account.paused.Add(-1)
 	select {
 	case <-p.ended:
+		return nil
 	case <-r.ctx.Done():
+		return context.Cause(r.ctx)
 	}
+}
+
+// pauseAdmission delays a new read during a pause. It requires Budget.mu, and unlocks it while it waits.
+func (r *Read) pauseAdmission() error {
+	a, b := r.account, r.account.budget
+	p := b.pause.Load()
+	if p == nil {
+		return nil
+	}
+	key := clientKey{a.Class, a.Client}
+	p.admissions[key]++
+	if p.admissions[key] <= admissionsPerPause {
+		return nil
+	}
+	b.mu.Unlock()
+	defer b.mu.Lock()
+	return p.wait(r)
+}
+
+// pauseIfLarge delays a running read during a pause.
+func (r *Read) pauseIfLarge() error {
+	if r == nil {
+		return nil
+	}
+	p := r.account.budget.pause.Load()
+	if p == nil || r.account.used.Load() <= maxUnpausedBytes {
+		return nil
+	}
+	if job := JobOf(r.ctx); job != nil && job.kind.traits().blocksWrites {
+		return nil
+	}
+	return p.wait(r)
 }

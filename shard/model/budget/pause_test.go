@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -27,7 +28,7 @@ func TestPauseStopsLargeReads(t *testing.T) {
 		buffer := budget.Meter{Read: streaming}
 		require.NoError(t, buffer.GrowTo(10*mib))
 
-		resume := b.Pause(100 * mib)
+		resume := b.Pause()
 		grown := attempt(func() error { return growing.Reserve(20 * mib) })
 		reused := attempt(func() error { return buffer.GrowTo(mib) })
 		require.Empty(t, grown)
@@ -40,38 +41,42 @@ func TestPauseStopsLargeReads(t *testing.T) {
 	})
 }
 
-func TestCancellationEndsThePauseOfARead(t *testing.T) {
+func TestPausedReadIsCanceledOnlyIfUrgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(budget.Options{Bytes: 200 * mib})
 		_, r := hold(t, b, budget.Client, "a", 10*mib)
-		resume := b.Pause(0)
+		resume := b.Pause()
 		defer resume()
 		result := attempt(func() error { return r.Reserve(1) })
 		require.Empty(t, result)
-		b.Cancel(r.ID(), context.Canceled)
-		synctest.Wait()
-		require.Len(t, result, 1)
+		time.Sleep(time.Second)
+		require.False(t, b.CancelLargest(false))
+		require.True(t, b.CancelLargest(true))
+		require.ErrorIs(t, <-result, model.ErrOverloaded)
 	})
 }
 
-func TestSmallReadsHaveAnAllowanceDuringAPause(t *testing.T) {
+func TestAFewSmallReadsPerClientBeginDuringAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(budget.Options{Bytes: 200 * mib})
-		smallRead := func(class budget.Class) <-chan error {
+		smallRead := func(class budget.Class, client string) <-chan error {
 			return attempt(func() error {
-				_, r := b.Hold(t.Context(), budget.Request{Class: class})
+				_, r, err := b.Admit(t.Context(), budget.Request{Class: class, Client: client})
+				if err != nil {
+					return err
+				}
 				defer r.Close()
 				return r.Reserve(mib)
 			})
 		}
-		resume := b.Pause(3 * mib)
+		resume := b.Pause()
 		defer resume()
-		for range 3 {
-			require.NoError(t, <-smallRead(budget.Client))
+		for range 4 {
+			require.NoError(t, <-smallRead(budget.Client, "a"))
 		}
-		require.Empty(t, smallRead(budget.Client), "a query after the allowance is used up")
-		require.NoError(t, <-smallRead(budget.Rule))
-		require.NoError(t, <-smallRead(budget.Peer))
+		require.Empty(t, smallRead(budget.Client, "a"), "the fifth read of a client")
+		require.NoError(t, <-smallRead(budget.Client, "b"))
+		require.NoError(t, <-smallRead(budget.Rule, "a"))
 	})
 }
 
@@ -82,7 +87,7 @@ func TestWaitForMemoryDoesNotExpireDuringAPause(t *testing.T) {
 		_, waiter := hold(t, b, budget.Client, "b", 0)
 		result := attempt(func() error { return waiter.Reserve(30 * mib) })
 
-		resume := b.Pause(0)
+		resume := b.Pause()
 		time.Sleep(time.Minute)
 		require.Empty(t, result)
 		require.NoError(t, holderCtx.Err(), "a read that has had no time to finish")
@@ -96,7 +101,7 @@ func TestPauseStopsJobsUnlessTheyBlockWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		jobs := budget.NewJobs(budget.JobOptions{})
 		reserve := func(ctx context.Context) error { return budget.Of(ctx).Reserve(10 * mib) }
-		resume := jobs.Pause(mib)
+		resume := jobs.Pause()
 		flushed := attempt(func() error { return jobs.Run(t.Context(), budget.JobFlush, 0, reserve) })
 		require.Empty(t, flushed)
 		require.NoError(t, jobs.Run(t.Context(), budget.JobSplit, 1, reserve))

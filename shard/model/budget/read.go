@@ -21,8 +21,8 @@ type account struct {
 	used    atomic.Int64 // reserved by the parts, including reservations that are waiting
 	granted atomic.Int64 // taken from the budget; written under Budget.mu
 
-	mayBorrow    atomic.Bool // see loan.go
-	blocksWrites atomic.Bool // see jobTraits
+	mayBorrow atomic.Bool  // see loan.go
+	paused    atomic.Int32 // goroutines that wait for the end of a pause
 
 	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
@@ -116,14 +116,17 @@ func (r *Read) Reserve(n int64) error {
 		return context.Canceled
 	}
 	a := r.account
+	var err error
 	if a.used.Add(n) > a.granted.Load() {
-		if err := a.budget.grow(r.ctx, a); err != nil {
-			r.Release(n)
-			return err
-		}
+		err = a.budget.grow(r.ctx, a)
 	}
-	r.awaitResume(n)
-	return nil
+	if err == nil {
+		err = r.pauseIfLarge()
+	}
+	if err != nil {
+		r.Release(n)
+	}
+	return err
 }
 
 // TryReserve is like Reserve, but reports false instead of waiting or failing.

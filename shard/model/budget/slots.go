@@ -44,6 +44,9 @@ func (r *Read) acquireSlot(ctx context.Context) (context.Context, error) {
 			return ctx, nil
 		}
 	}
+	if err := r.pauseAdmission(); err != nil {
+		return ctx, err
+	}
 	r.objects.BeforeWait = r.moveToObjectSlot
 	return model.WithObjectReads(ctx, &r.objects), r.awaitSlot(ctx, localSlot)
 }

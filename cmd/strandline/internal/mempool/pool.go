@@ -35,7 +35,7 @@ type Jobs interface {
 	Used() int64
 	Busy() bool
 	SetCapacity(bytes int64)
-	Pause(allowance int64) (resume func())
+	Pause() (resume func())
 }
 
 // Consumers are the components that share a pool with its reads.
@@ -134,7 +134,7 @@ func (p *Pool) balance() (fits bool) {
 	u.demand = p.mu.history.observe(p.clock.Now(), sumUsed(u.state), p.reads.TakeRulePeak(), degraded)
 
 	l := p.sizes.divide(u)
-	if overfull(heap, p.sizes.Limit) || heap.InUse > p.sizes.Limit {
+	if overfull(heap, p.sizes.Limit) {
 		l.caches = p.sizes.divideCaches(u.caches, 0)
 	}
 	setLimits(c.Caches, l.caches)

@@ -35,7 +35,7 @@ type fakeJobs struct {
 func (j *fakeJobs) Used() int64             { return j.used }
 func (j *fakeJobs) Busy() bool              { return j.busy }
 func (j *fakeJobs) SetCapacity(bytes int64) { j.capacity = bytes }
-func (j *fakeJobs) Pause(int64) func()      { return func() {} }
+func (j *fakeJobs) Pause() func()           { return func() {} }
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, Pool: New(container(512*mib), budget.New(budget.Options{Bytes: mib}))}

@@ -18,8 +18,8 @@ type throttle struct {
 	paused atomic.Int64 // total duration of the pauses, in nanoseconds
 }
 
-// observe reports whether the heap has exceeded the limit with memory that a collection may free. The heap can always
-// grow between two pauses, so that work progresses even if the limit is out of reach.
+// observe reports whether the heap has exceeded the limit with memory that a collection may free. If the limit is out
+// of reach, it waits until the heap has grown.
 func (t *throttle) observe(h Heap, limit int64) bool {
 	t.lowest = min(t.lowest, h.InUse)
 	// If the process survives beyond the usual limit of its container, frequent pauses protect nothing.
@@ -28,26 +28,27 @@ func (t *throttle) observe(h Heap, limit int64) bool {
 	return h.InUse > max(limit, t.lowest+growth)
 }
 
-// resumed records a pause, and the heap at its end.
-func (t *throttle) resumed(h Heap, d time.Duration) {
-	t.lowest = h.InUse
+// resumed records a pause, and the heap at its start and its end.
+func (t *throttle) resumed(before, after Heap, d time.Duration) {
+	// Garbage from the pause itself can survive it, and must not raise the threshold of the next one.
+	t.lowest = after.InUse - int64(after.Allocated-before.Allocated)
 	t.paused.Add(int64(d))
 }
 
 // pauseIfDue pauses reads and jobs for a complete garbage collection, if one is due. It must not be called concurrently.
 func (p *Pool) pauseIfDue(ctx context.Context, jobs Jobs) {
-	due := p.throttle.observe(p.readHeap(), p.sizes.Limit)
+	before := p.readHeap()
+	due := p.throttle.observe(before, p.sizes.Limit)
 	if !due || p.reads.Used()+jobs.Used() == 0 {
 		return
 	}
 
 	began := p.clock.Now()
-	forSmallReads := p.sizes.Limit / 128
-	resumeReads := p.reads.Pause(forSmallReads)
-	resumeJobs := jobs.Pause(forSmallReads)
+	resumeReads := p.reads.Pause()
+	resumeJobs := jobs.Pause()
 	p.freeGarbage()
 	duration := p.clock.Now().Sub(began)
-	p.throttle.resumed(p.readHeap(), duration)
+	p.throttle.resumed(before, p.readHeap(), duration)
 	resumeJobs()
 	resumeReads()
 

@@ -126,23 +126,31 @@ func TestGarbageOfWritesDoesNotStarveReads(t *testing.T) {
 	})
 }
 
-func TestThresholdFallsWithTheHeap(t *testing.T) {
+func TestThresholdFollowsTheHeapWithoutGarbage(t *testing.T) {
 	var th throttle
-	th.resumed(Heap{InUse: 1040}, 0)
+	th.resumed(Heap{Allocated: 500}, Heap{InUse: 1055, Allocated: 515}, 0)
 	require.False(t, th.observe(Heap{InUse: 1060}, 1000))
 	require.True(t, th.observe(Heap{InUse: 1061}, 1000))
 	require.False(t, th.observe(Heap{InUse: 900}, 1000))
 	require.True(t, th.observe(Heap{InUse: 1001}, 1000))
 }
 
-func TestCachesShrinkAboveTheLimit(t *testing.T) {
+func TestGuardCancelsARunawayReadDuringAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t)
-		f.heap.InUse = f.sizes.Limit
-		f.balance()
-		require.Greater(t, f.cacheLimit, f.sizes.cacheFloor())
-		f.heap.InUse++
-		f.balance()
-		require.Equal(t, f.sizes.cacheFloor(), f.cacheLimit)
+		h := newLeakyHeap(t, 700*mib)
+		ctx, read, err := h.pool.reads.Admit(t.Context(), budget.Request{})
+		require.NoError(t, err)
+		defer read.Close()
+		require.NoError(t, read.Reserve(10*mib))
+		h.garbage.Store(310 * mib)
+		time.Sleep(300 * time.Millisecond)
+		require.NoError(t, ctx.Err())
+
+		h.garbage.Store(330 * mib)
+		time.Sleep(300 * time.Millisecond)
+		require.Error(t, ctx.Err())
+		require.Zero(t, h.pauses(), "completed pauses")
+		time.Sleep(time.Second)
+		require.EqualValues(t, 1, h.pauses())
 	})
 }
