@@ -16,7 +16,7 @@ import (
 
 // headSnapshot is the state of the head at one instant, from which a selection has yet to copy its
 // series. A write saves the old state of a series here before it changes it. Writes therefore wait
-// only while a batch of series is copied, never for the whole selection.
+// only while a batch of series is copied, or while all matches are saved because of a flush.
 type headSnapshot struct {
 	// The head's series at that instant. Those numbered from end were added later.
 	byNo      numbers
@@ -187,8 +187,10 @@ func (sel *Selection) narrowSnapshot() {
 	defer sel.q.head.mu.RUnlock()
 	sel.snapshot.postings = nil
 	sel.snapshot.wanted = sel.found.head
-	for _, flushed := range sel.snapshot.flushed {
-		sel.snapshot.saveWantedLocked(flushed)
+	if sel.err == nil { // A failed selection copies no series.
+		for _, flushed := range sel.snapshot.flushed {
+			sel.snapshot.saveWantedLocked(flushed)
+		}
 	}
 	sel.snapshot.flushed = nil
 }

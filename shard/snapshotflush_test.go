@@ -46,9 +46,13 @@ func TestFlushSavesOnlyTheMatchesOfASelection(t *testing.T) {
 	require.NoError(t, s.Persist(t.Context(), frozen, Mark{Applied: 1, Term: 1}))
 	require.Empty(t, sel.snapshot.saved)
 
+	// One match changes between those flushes, one after them, and the third is dropped.
 	write(3, 1)
+	_, err = s.Apply(4, AppendDropOp(PayloadHeader(nil), []uint32{3}))
+	require.NoError(t, err)
 	flush()
-	write(4, 2)
+	require.True(t, s.head.mu.byNo.seen(3).dropped)
+	write(5, 2)
 	flush()
 	require.Len(t, sel.snapshot.flushed, 2, "the third flush has nothing that the selection needs")
 
