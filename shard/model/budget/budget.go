@@ -204,7 +204,7 @@ func (b *Budget) Hold(ctx context.Context, req Request) (context.Context, *Read)
 }
 
 // Admit is like Hold, but also waits for a slot, unless an enclosing read has one. It fails with
-// model.ErrOverloaded if the queue is full, and with the cause of ctx when that is done.
+// model.ErrOverloaded if the queue is full, and with the cause of ctx when that is done. See also Pause.
 func (b *Budget) Admit(ctx context.Context, req Request) (context.Context, *Read, error) {
 	readCtx, r := b.Hold(ctx, req)
 	if r == nil {

@@ -72,8 +72,8 @@ func (b *Budget) SetCapacity(capacity, usable int64) {
 // CancelLargest cancels the largest running read, and reports whether there is one. It is for a process whose
 // heap is nearly full, because some read uses more memory than it has reserved. That may be another read, so a
 // read that can restart gets a second attempt, and only then fails with a *model.LimitError. Small reads and
-// the class Rule are canceled only if urgent is set and no other read is running. A read that Pause has
-// stopped cannot grow, so it is also canceled only if urgent is set.
+// the class Rule are canceled only if urgent is set and no other read is running. A read that is
+// waiting during a pause is unlikely to grow, so it is also canceled only if urgent is set.
 func (b *Budget) CancelLargest(urgent bool) bool {
 	if b == nil {
 		return false
@@ -83,7 +83,8 @@ func (b *Budget) CancelLargest(urgent bool) bool {
 	now := b.opts.Clock.Now()
 	large := func(a *account) bool { return a.granted.Load() > b.smallBytes() }
 	suspect := func(a *account) bool {
-		if a.paused.Load() > 0 && !urgent {
+		waiting := a.paused.Load() > 0 || a.starved > 0
+		if waiting && b.pause.Load() != nil && !urgent {
 			return false
 		}
 		// A streamed response is computed while it is sent, and a live query has no slot.

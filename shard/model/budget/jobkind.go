@@ -54,7 +54,7 @@ type jobTraits struct {
 	name string
 	lane lane
 	// reads marks a job that selects series like a query. It is charged to JobOptions.Reads, so a
-	// reservation can fail for lack of memory. Other jobs have a bounded working set, and no limit.
+	// reservation can fail. Other jobs have a bounded working set, and their reservations always succeed.
 	reads bool
 	// blocksWrites marks a job during which its shard cannot apply writes. Jobs.Pause does not stop it.
 	blocksWrites bool

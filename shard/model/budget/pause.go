@@ -1,6 +1,9 @@
 package budget
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 const (
 	// maxUnpausedBytes is the size up to which a running read continues during a pause. Such a read may still be searching
@@ -56,9 +59,15 @@ func (r *Read) pauseAdmission() error {
 	if p.admissions[key] <= admissionsPerPause {
 		return nil
 	}
+	a.state = Queued
 	b.mu.Unlock()
-	defer b.mu.Lock()
-	return p.wait(r)
+	err := p.wait(r)
+	b.mu.Lock()
+	a.state = Holding
+	if errors.Is(err, context.DeadlineExceeded) {
+		b.failures.QueueTimeout++
+	}
+	return err
 }
 
 // pauseIfLarge delays a running read during a pause.
@@ -70,8 +79,12 @@ func (r *Read) pauseIfLarge() error {
 	if p == nil || r.account.used.Load() <= maxUnpausedBytes {
 		return nil
 	}
-	if job := JobOf(r.ctx); job != nil && job.kind.traits().blocksWrites {
-		return nil
+	job := JobOf(r.ctx)
+	if job == nil {
+		return p.wait(r)
 	}
-	return p.wait(r)
+	if !job.kind.traits().blocksWrites {
+		_ = p.wait(r) // A job checks for cancellation where it can stop safely.
+	}
+	return nil
 }

@@ -75,6 +75,7 @@ func TestAFewSmallReadsPerClientBeginDuringAPause(t *testing.T) {
 			require.NoError(t, <-smallRead(budget.Client, "a"))
 		}
 		require.Empty(t, smallRead(budget.Client, "a"), "the fifth read of a client")
+		require.Equal(t, budget.Queued, b.Status().Reads[0].State)
 		require.NoError(t, <-smallRead(budget.Client, "b"))
 		require.NoError(t, <-smallRead(budget.Rule, "a"))
 	})
@@ -107,5 +108,17 @@ func TestPauseStopsJobsUnlessTheyBlockWrites(t *testing.T) {
 		require.NoError(t, jobs.Run(t.Context(), budget.JobSplit, 1, reserve))
 		resume()
 		require.NoError(t, <-flushed)
+	})
+}
+
+func TestReservationOfACanceledJobSucceedsDuringAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		jobs := budget.NewJobs(budget.JobOptions{})
+		resume := jobs.Pause()
+		defer resume()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := jobs.Run(ctx, budget.JobCompaction, 0, func(ctx context.Context) error { return budget.Of(ctx).Reserve(10 * mib) })
+		require.NoError(t, err)
 	})
 }
