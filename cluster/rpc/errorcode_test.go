@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 func TestErrorCodes(t *testing.T) {
@@ -57,4 +59,24 @@ func TestErrorCodes(t *testing.T) {
 func TestErrorBytes(t *testing.T) {
 	w := &Wire{Errors: []error{errors.New("a"), errors.New("b")}}
 	require.Equal(t, []byte{2, 7, 2, 2, 'b', '!'}, w.encodeError(7, errors.New("b!")).append(nil))
+}
+
+func TestCallCanceledByALimitDoesNotBlameThePeer(t *testing.T) {
+	for cause, blamed := range map[error]bool{model.ErrOverloaded: false, model.ErrLimit: false, context.DeadlineExceeded: true} {
+		synctest.Test(t, func(t *testing.T) {
+			network := slowNetwork{make(chan net.Conn)}
+			l := linkOver(network)
+			go l.Run(t.Context())
+			w := NewWire(<-network.accept, &Buffers{})
+			defer w.Close()
+			ctx, cancel := context.WithCancelCause(t.Context())
+			defer cancel(nil)
+			go func() { _ = w.Write() }()
+			go func() { _ = w.Read(func(*Message) { cancel(cause) }) }()
+
+			_, err := l.Call(ctx, KindRead, 2, nil)
+			require.ErrorIs(t, err, cause)
+			require.Equal(t, blamed, errors.Is(err, model.ErrUnavailable), err)
+		})
+	}
 }

@@ -385,8 +385,8 @@ func (l *Link) Call(ctx context.Context, k Kind, group uint64, data []byte) ([]b
 	return l.CallFor(ctx, nil, nil, k, group, data)
 }
 
-// CallFor is call, with frame as in send. late, if it is not nil, is called with an answer that
-// comes when ctx has ended, or with why none does.
+// CallFor is like Call, with frame as in Send. If ctx is canceled first and late is not nil, late receives
+// the eventual response or error.
 func (l *Link) CallFor(ctx context.Context, frame *[]byte, late func([]byte, error), k Kind, group uint64, data []byte) (_ []byte, err error) {
 	m := &Message{Kind: k, Group: group, Data: data}
 	end := l.Trace(OriginOf(ctx), m)
@@ -407,7 +407,11 @@ func (l *Link) CallFor(ctx context.Context, frame *[]byte, late func([]byte, err
 			r := <-ch
 			late(r.Data, r.Err)
 		}
-		return nil, fmt.Errorf("%w: no response from %s: %w", model.ErrUnavailable, l.to, context.Cause(ctx))
+		cause := context.Cause(ctx)
+		if errors.Is(cause, model.ErrOverloaded) || errors.Is(cause, model.ErrLimit) {
+			return nil, cause // The caller has reached a limit, which is not a failure of the peer.
+		}
+		return nil, fmt.Errorf("%w: no response from %s: %w", model.ErrUnavailable, l.to, cause)
 	}
 }
 
