@@ -315,7 +315,7 @@ func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
 	inBubble(t, func(w *world) {
 		dir := w.t.TempDir()
 		start := func() (n *node, stop func()) {
-			o := &rules.Options{Query: rules.EngineQuery(w.engine, "rules"), Queryable: noSeries{}, Appender: noSeries{}, StateDir: dir,
+			o := &rules.Options{Query: rules.EngineQuery(w.engine, "rules"), Queryable: w.engine.Queryable(), Appender: noSeries{}, StateDir: dir,
 				Outages: &rules.Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}}
 			m, err := rules.New(o)
 			if err != nil {
@@ -342,14 +342,14 @@ func TestDowntimeDoesNotResolveSubscription(t *testing.T) {
 		w.values = map[string]float64{"x": 11}
 		w.until(13 * time.Minute)
 		w.expect("while samples may be missing", w.told(), []string{"1: firing x 11, firing y 11"})
-		w.until(15 * time.Minute)
+		w.until(19 * time.Minute)
 		w.expect("afterwards", w.told()[1:], []string{"2: resolved y 11"})
 
 		stop()
 		_, stop = start()
 		defer stop()
 		w.values["x"] = 0
-		w.until(15*time.Minute + 30*time.Second)
+		w.until(19*time.Minute + 30*time.Second)
 		w.expect("after a quick restart", w.told()[2:], []string{"3: resolved x 11"})
 	})
 }

@@ -157,11 +157,11 @@ func newManager(o *Options) (*rules.Manager, error) {
 		ExternalLabels: o.ExternalLabels, Budget: o.Budget, Quotas: o.Quotas, Clock: o.Clock, Logger: o.Logger})
 }
 
-// noSeries is an empty, read-only storage.
+// noSeries is a storage that can be neither read nor written.
 type noSeries struct{}
 
 // Querier implements storage.Queryable.
-func (noSeries) Querier(int64, int64) (storage.Querier, error) { return storage.NoopQuerier(), nil }
+func (noSeries) Querier(int64, int64) (storage.Querier, error) { return nil, model.ErrUnavailable }
 
 // Append implements rules.Appender.
 func (noSeries) Append(context.Context, *model.Batch) (model.AppendResult, error) {

@@ -104,7 +104,7 @@ type Alerts struct {
 		silent bool
 		// prior are alerts that an earlier run sent and that are not active again yet.
 		prior map[string]Alert
-		// inherited has the start times of the alerts that were active on a failed node; see continueAlerts.
+		// inherited has the start times of the alerts that were active on a failed node or before a restart; see continueAlerts.
 		inherited map[string]inheritedTimes
 	}
 }
@@ -125,10 +125,15 @@ func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 // Evaluate queries the expression at ts minus offset, and updates the alerts. It returns the samples of ALERTS and
 // ALERTS_FOR_STATE. More than limit alerts are an error that discards all of them; 0 means no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
-	return r.evaluate(ctx, ts, offset, limit, newMissingData(r.spec, r.env.Outages.gapsAt(ts), offset))
+	missing := missingData{lag: offset, next: ts, outages: r.env.Outages}
+	t := ts.Add(-offset)
+	if o, recent := r.env.Outages.recentAt(t); recent {
+		missing.addOutage(o.unknownGap(), o, t)
+	}
+	return r.evaluate(ctx, ts, offset, limit, missing)
 }
 
-// evaluate implements Evaluate. Missing data neither ends nor causes an alert.
+// evaluate implements Evaluate for input that can be incomplete.
 func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int, missing missingData) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
 	env := *r.env
@@ -174,6 +179,7 @@ func (r *Alerts) evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 			if times, ok := r.mu.inherited[key]; ok {
 				a.ActiveAt = times.activeAt
 				a.evaluatedAt = times.pendingAt
+				delete(r.mu.inherited, key)
 			}
 			r.mu.active[key] = a
 		}
@@ -276,7 +282,7 @@ func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool, missing mi
 	}
 	elapsed := ts.Sub(a.ActiveAt) >= r.spec.For
 	switch {
-	case a.State == Pending && elapsed && (continues || !missing.postpones(a)):
+	case a.State == Pending && elapsed && (continues || !missing.postpones(a, a.ActiveAt.Add(r.spec.For))):
 		a.State = Firing
 		a.FiredAt = ts
 		if continues {
@@ -416,17 +422,18 @@ func sortAlerts(list []Alert) {
 	slices.SortFunc(list, func(a, b Alert) int { return labels.Compare(a.Labels, b.Labels) })
 }
 
-// settle ends the time after a restart: alerts that an earlier run sent and that
-// don't hold any more are resolved at ts.
-func (r *Alerts) settle(ts time.Time) {
+// settle ends the time after a restart. It resolves the alerts of an earlier run that are no longer active at ts, unless
+// their input is missing.
+func (r *Alerts) settle(ts time.Time, missing missingData) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, p := range r.mu.prior {
-		if r.mu.active[key] != nil {
-			continue // pends: it may take up where it was
+		if r.mu.active[key] != nil || missing.holds(&p) { // A pending alert can continue the earlier one.
+			continue
 		}
 		if p.ResolvedAt.IsZero() {
-			p.State, p.ResolvedAt = Inactive, ts
+			p.State = Inactive
+			p.ResolvedAt = ts
 		}
 		r.mu.active[key] = &p
 		delete(r.mu.prior, key)

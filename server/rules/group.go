@@ -44,7 +44,6 @@ type group struct {
 	grant       uint64        // under which the group runs; 0 if it does not
 	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
 	busy        time.Duration // estimated CPU time of the current iteration
-	iteration   time.Duration // the duration of the last iteration, including the time to restore and save its alerts
 	mu          struct {
 		sync.Mutex
 		started        bool    // the group has its state
@@ -133,7 +132,11 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if err == nil {
 			o.warnings = append(o.warnings, r.sharedResults(access)...)
 		}
-		r.pace.endIteration(ts)
+		if !r.queriedAt.Equal(ts) {
+			r.queriedAt = time.Time{}
+		} else if g.local == nil {
+			o.warnings = append(o.warnings, r.missing.warnings()...)
+		}
 		o.took = g.o.Clock.Now().Sub(at)
 		samples += n
 		g.m.rule(g.spec.Key(), o.took, err)
@@ -174,13 +177,15 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 	var v *results
 	var alerts promql.Vector
 	var missing missingData
+	if r.alerts != nil {
+		missing = g.missingData(ctx, r, ts, partial)
+	}
 	start := g.o.Clock.Now()
 	evaluation := fair.Evaluation{Rule: "rules: " + r.spec.Name, Expr: r.spec.Query, Interval: g.spec.Interval}
 	read, err := g.spec.party().Evaluate(ctx, g.o.Budget, evaluation, func(ctx context.Context) (err error) {
 		if r.alerts == nil {
 			v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
 		} else {
-			missing = g.missingData(ctx, r, ts, partial)
 			alerts, err = r.alerts.evaluate(ctx, ts, g.spec.Offset, g.spec.Limit, missing)
 		}
 		return err
@@ -196,8 +201,8 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, partial
 			r.evaluated = true
 		}
 		r.adopted = nil
-		r.pace.observe(ts, g.iteration+g.spec.Interval)
-		r.incomplete = missing.incomplete()
+		r.missing = missing
+		r.queriedAt = ts
 		if g.spec.subscription == nil {
 			g.notify(r, ts)
 		}
@@ -321,7 +326,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 		slot = slot.Add(g.spec.Interval)
 	}
 	for _, r := range g.rules {
-		r.skipped = r.skipped || r.alerts != nil && g.o.Cluster != nil && slot.After(g.next)
+		r.skipped = r.skipped || r.alerts != nil && (restore || g.o.Cluster != nil && slot.After(g.next))
 	}
 	g.next = slot
 	g.mu.Lock()
@@ -336,7 +341,6 @@ func (g *group) run(ctx context.Context, restore bool) {
 			continue
 		}
 		g.m.scheduled(g.spec.Key(), 1)
-		start := g.o.Clock.Now()
 		g.evaluate(ctx, g.next)
 		for _, r := range g.rules {
 			g.advanceRestore(ctx, r)
@@ -346,7 +350,6 @@ func (g *group) run(ctx context.Context, restore bool) {
 		}
 		g.remember(ctx)
 		g.saveLocalAlerts()
-		g.iteration = g.o.Clock.Now().Sub(start)
 		g.next = g.next.Add(g.spec.Interval)
 		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
 			missed := late / g.spec.Interval

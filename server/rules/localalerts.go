@@ -67,7 +67,7 @@ func (l *localAlerts) missingData(r *rule, ts time.Time) missingData {
 	if !restored || ts.Sub(since).Abs() >= localWarmUp {
 		return missingData{}
 	}
-	return missingData{gaps: []gap{{since: since}}}
+	return missingData{gaps: []gap{{since: since, incomplete: allTargets()}}}
 }
 
 // outgoing returns the due alerts that must be sent, with their validity. It returns all of them if l is nil.

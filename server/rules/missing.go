@@ -6,36 +6,30 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql/parser"
-
-	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/server/rules/internal/monotone"
 )
+
+// This file decides how an alert changes while Strandline itself has failed to store some of its input.
+
+// maxWait is the longest time by which waiting for samples delays an evaluation or a new alert.
+const maxWait = time.Minute
 
 // noDataAnnotation keeps an alert pending while its value is "true". A rule that continues its alerts during a gap in their
 // source sets it, because an expression alone cannot keep a timer running without also letting the alert fire.
 const noDataAnnotation = "strandline_no_data"
 
-// maxUnobserved is the longest interruption of the evaluations that counts toward "for" even during an outage. A node
-// also assumes an outage while it starts or takes over from a failed one.
-const maxUnobserved = 3 * probeInterval
+// The warnings of a rule whose input has a gap.
+const (
+	waitingNote = "Waiting for current samples after an outage or skipped scrapes. Alerts on the affected targets neither start firing nor resolve."
+	holdingNote = "Some input is incomplete after an outage or skipped scrapes. Earlier alerts on the affected targets do not resolve yet."
+)
 
-// gap is a period in which Strandline itself may have failed to store samples.
+// gap describes the input that an outage or skipped scrapes have left incomplete.
 type gap struct {
-	since time.Time
-	// target has the job and instance of the affected series. It is empty if all series are affected.
-	target labels.Labels
-}
-
-// concerns reports whether an alert can depend on the series of the gap, because none of its labels contradicts them.
-func (g gap) concerns(a *Alert) bool {
-	concerns := true
-	g.target.Range(func(l labels.Label) {
-		if value := a.Labels.Get(l.Name); value != "" && value != l.Value {
-			concerns = false
-		}
-	})
-	return concerns
+	since      time.Time
+	incomplete targetSet // the alerts on these targets keep their state
+	behind     targetSet // the alerts on these also do not start firing
+	// ongoing means that the samples still cannot be stored. Otherwise, an alert is delayed by at most maxWait.
+	ongoing bool
 }
 
 // missingData describes what an evaluation may lack. The zero value means that its data is complete.
@@ -44,47 +38,76 @@ type missingData struct {
 	gaps    []gap
 	// lag is the time after which an evaluation has seen the last samples before a gap.
 	lag time.Duration
-	// pace is the usual time between evaluations. It is 0 unless an outage has left a gap.
-	pace time.Duration
-	// firesOnGap means that the gaps can make the expression true.
-	firesOnGap bool
+	// next is when the next evaluation will run.
+	next time.Time
+	// outages has the times that do not count toward "for". It can be nil.
+	outages *Outages
+	// observed means that an outage is ongoing, but has not prevented this evaluation or the previous one.
+	observed bool
 }
 
-// newMissingData returns the missingData of a rule whose query can encounter the given gaps.
-func newMissingData(s *Spec, gaps []gap, lag time.Duration) missingData {
-	if len(gaps) == 0 {
-		return missingData{}
-	}
-	expr, err := s.parse()
-	return missingData{gaps: gaps, lag: lag, firesOnGap: err == nil && monotone.FiresOnGap(expr)}
-}
-
-// parse returns the expression of a rule. It is only needed during a gap, so rules do not keep it in memory.
-func (s *Spec) parse() (parser.Expr, error) {
-	return query.NewParser(&query.Options{ExperimentalFunctions: true, BinopFillModifiers: true, UnquotedUTF8Names: true}).ParseExpr(s.Query)
-}
-
-// missingData returns what the evaluation of a rule at ts may lack.
+// missingData returns what the evaluation of a rule at ts may lack. It must be called before the query, because samples
+// can arrive in between.
 func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial bool) missingData {
 	if g.local != nil {
 		return g.local.missingData(r, ts)
 	}
-	m := missingData{partial: partial}
 	if r.spec.constant {
+		return missingData{}
+	}
+	t := ts.Add(-g.spec.Offset)
+	o, recent := g.o.Outages.recentAt(t)
+	m := missingData{partial: partial, lag: g.spec.Interval + g.spec.Offset, next: ts.Add(g.spec.Interval), outages: g.o.Outages}
+	m.observed = !r.queriedAt.IsZero() && g.o.Outages.ongoingWithoutPause(r.queriedAt)
+	if partial {
 		return m
 	}
-	outages := g.o.Outages.gapsAt(ts)
-	if !partial {
-		gaps := slices.Concat(outages, g.skippedInputs(ctx, r.spec, ts))
-		m = newMissingData(r.spec, gaps, g.spec.Interval+g.spec.Offset)
+	if recent && (o.ongoing() || !r.recoveredFrom.Equal(o.end)) && (o.delaysAlertsAt(t) || r.alerts.hasState()) {
+		inputs := g.dependencies(r.spec, ts)
+		m.addOutage(g.outageGap(ctx, inputs, o), o, t)
+		readsOutage := slices.ContainsFunc(inputs, func(d *dependency) bool { return d.at.Before(o.end) })
+		if len(m.gaps) == 0 && !readsOutage {
+			r.recoveredFrom = o.end
+		}
 	}
-	if len(outages) > 0 {
-		m.pace = max(r.pace.usual(), g.spec.Interval)
+	if skipped := g.o.Outages.noteSkipped(ts, g.o.SkippedTargets()); len(skipped) > 0 {
+		m.add(g.skippedGap(ctx, g.dependencies(r.spec, ts), skipped))
 	}
 	return m
 }
 
+// addOutage adds the gap that an outage has left for a query at t.
+func (m *missingData) addOutage(found gap, o outage, t time.Time) {
+	found.ongoing = o.ongoing() && t.Sub(o.start) > briefOutage
+	if !o.delaysAlertsAt(t) {
+		found.behind = nil
+	}
+	m.add(found)
+}
+
+func (m *missingData) add(found gap) {
+	if len(found.incomplete) > 0 {
+		m.gaps = append(m.gaps, found)
+	}
+}
+
 func (m missingData) incomplete() bool { return m.partial || len(m.gaps) > 0 }
+
+// waits reports whether new alerts can be postponed.
+func (m missingData) waits() bool {
+	return slices.ContainsFunc(m.gaps, func(g gap) bool { return len(g.behind) > 0 })
+}
+
+// warnings describes the gaps for the API.
+func (m missingData) warnings() []string {
+	switch {
+	case m.waits():
+		return []string{waitingNote}
+	case len(m.gaps) > 0:
+		return []string{holdingNote}
+	}
+	return nil
+}
 
 // holds reports whether an active alert keeps its state although the query has not returned it. An alert that has started
 // after a gap began does not, because its samples are evidently stored.
@@ -93,26 +116,33 @@ func (m missingData) holds(a *Alert) bool {
 	if a.State == Firing && a.FiredAt.Before(started) { // it continues an alert of an earlier run
 		started = a.FiredAt
 	}
-	return m.partial || slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) && started.Sub(g.since) <= m.lag })
+	return m.partial || slices.ContainsFunc(m.gaps, func(g gap) bool {
+		return g.incomplete.concerns(a.Labels) && started.Sub(g.since) <= m.lag
+	})
 }
 
-// postpones reports whether a pending alert must not start to fire, because a gap can be its cause.
-func (m missingData) postpones(a *Alert) bool {
-	if a.Annotations.Get(noDataAnnotation) == "true" {
+// cannotStore reports whether the input of an alert still cannot be stored.
+func (m missingData) cannotStore(alert labels.Labels) bool {
+	return slices.ContainsFunc(m.gaps, func(g gap) bool { return g.ongoing && g.behind.concerns(alert) })
+}
+
+// postpones reports whether a pending alert must not start to fire yet. due is the end of its "for" duration.
+func (m missingData) postpones(a *Alert, due time.Time) bool {
+	if a.Annotations.Get(noDataAnnotation) == "true" || m.cannotStore(a.Labels) {
 		return true
 	}
-	return m.firesOnGap && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.concerns(a) })
+	return m.next.Sub(due) <= maxWait && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.behind.concerns(a.Labels) })
 }
 
-// notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. While data is
-// missing, only the time for which the condition was observed counts toward the "for" duration.
+// notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. The time in which
+// its input could not be stored or read does not count toward the "for" duration.
 func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingData) {
 	if a.evaluatedAt.IsZero() { // it is new or restored
 		a.evaluatedAt = ts
 	}
 	elapsed := ts.Sub(a.evaluatedAt)
 	switch {
-	case !returned:
+	case !returned || missing.cannotStore(a.Labels):
 		a.delay(elapsed)
 	case a.interrupted && missing.partial: // Its shard is available, so its condition was false in between.
 		a.ActiveAt = ts
@@ -120,8 +150,8 @@ func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingDa
 	case a.interrupted: // It was only held.
 		a.ActiveAt = a.ActiveAt.Add(elapsed)
 		a.unobserved = 0
-	case missing.pace > 0 && elapsed-missing.pace > maxUnobserved: // Evaluations failed or were missed.
-		a.delay(elapsed - missing.pace)
+	case !missing.observed:
+		a.delay(missing.outages.downtime(a.evaluatedAt, ts))
 	}
 	a.interrupted = !returned
 	a.evaluatedAt = ts
@@ -133,27 +163,12 @@ func (a *Alert) delay(d time.Duration) {
 	a.unobserved += d
 }
 
-// pace measures the time between consecutive successful evaluations of a rule. It exceeds the interval if the group is slow.
-type pace struct {
-	last             time.Time
-	latest, previous time.Duration
-}
-
-// observe records a successful evaluation. limit is the longest time since the previous one that the group's own work explains.
-func (p *pace) observe(ts time.Time, limit time.Duration) {
-	if !p.last.IsZero() {
-		p.previous = p.latest
-		p.latest = min(ts.Sub(p.last), limit)
+// hasState reports whether the rule has an alert that a gap could hold.
+func (r *Alerts) hasState() bool {
+	if r.state() != Inactive {
+		return true
 	}
-	p.last = ts
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.mu.prior)+len(r.mu.inherited) > 0
 }
-
-// endIteration discards the measurement in progress unless the evaluation at ts has succeeded.
-func (p *pace) endIteration(ts time.Time) {
-	if !p.last.Equal(ts) {
-		p.last = time.Time{}
-	}
-}
-
-// usual returns the shorter of the last two measurements, so that a single interruption has no effect.
-func (p *pace) usual() time.Duration { return min(p.latest, p.previous) }

@@ -27,15 +27,18 @@ func TestAlertWithoutDataKeepsItsState(t *testing.T) {
 
 func TestOnlyOutagesDelayPendingAlerts(t *testing.T) {
 	start := time.Unix(1000, 0)
-	delay := func(missing missingData) time.Duration {
+	delay := func(missing missingData, outage time.Duration) time.Duration {
+		missing.outages = &Outages{}
+		missing.outages.Record(start.Add(time.Second), start.Add(time.Second+outage))
 		a := Alert{State: Pending, ActiveAt: start}
 		a.notePendingResult(start, true, missing)
 		a.notePendingResult(start.Add(time.Minute), true, missing)
 		return a.ActiveAt.Sub(start)
 	}
-	require.Zero(t, delay(missingData{gaps: []gap{{since: start, target: labels.FromStrings("job", "a")}}}), "a skipped target")
-	require.Zero(t, delay(missingData{partial: true, pace: time.Minute}), "a group that is always slow")
-	require.Equal(t, 50*time.Second, delay(missingData{pace: 10 * time.Second}))
+	require.Zero(t, delay(missingData{gaps: []gap{{since: start, incomplete: allTargets(), ongoing: true}}}, 0), "a skipped target")
+	require.Zero(t, delay(missingData{partial: true, observed: true}, time.Hour), "consecutive partial evaluations")
+	require.Zero(t, delay(missingData{}, 10*time.Second), "a failover")
+	require.Equal(t, 50*time.Second, delay(missingData{}, 50*time.Second))
 }
 
 func TestRestoreKeepsTheDelayOfAnOutage(t *testing.T) {
@@ -58,17 +61,9 @@ func TestInheritedAlertStaysHeld(t *testing.T) {
 	alerts.Put([]Alert{{State: Pending, ActiveAt: time.Unix(1060, 0), unobserved: time.Minute, interrupted: true}})
 	alerts.inherit(map[string]lastSample{labelKey(labels.EmptyLabels()): {t: 1_150_000, v: 1120}}, 0)
 	a := alerts.All()[0]
-	missing := missingData{gaps: []gap{{since: time.Unix(1030, 0)}}}
+	missing := missingData{gaps: []gap{{since: time.Unix(1030, 0), incomplete: allTargets()}}}
 	require.True(t, missing.holds(&a))
 	returned := time.Unix(1200, 0)
 	a.notePendingResult(returned, true, missing)
 	require.Equal(t, 30*time.Second, returned.Sub(a.ActiveAt))
-}
-
-func TestPausesBetweenIterationsDoNotSetThePace(t *testing.T) {
-	var p pace
-	for i := range int64(4) {
-		p.observe(time.Unix(100*i, 0), 10*time.Second)
-	}
-	require.Equal(t, 10*time.Second, p.usual())
 }

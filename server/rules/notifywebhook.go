@@ -49,7 +49,7 @@ func (g *group) notifyWebhook(ctx context.Context, r *rule, ts time.Time) error 
 	// The result can lack alerts during the first evaluations after a restart, during an outage, and at the memory limit.
 	restoring := r.restoreStep == 1 || r.restoreStep == 2
 	e := &outbox.Evaluation{At: ts, Alerts: r.alerts.observed(), ExternalLabels: g.o.ExternalLabels(),
-		Complete: !restoring && !r.incomplete && r.alerts.omitted == 0}
+		Complete: !restoring && !r.missing.incomplete() && r.alerts.omitted == 0}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	err := r.outbox.Commit(ctx, e)

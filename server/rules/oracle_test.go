@@ -344,7 +344,7 @@ func (o *ours) settle(ts time.Time) {
 	for _, g := range o.groups {
 		for _, r := range g.rules {
 			if r.alerts != nil {
-				r.alerts.settle(ts)
+				r.alerts.settle(ts, missingData{})
 			}
 		}
 	}

@@ -19,6 +19,11 @@ import (
 const (
 	// probeInterval is how often Outages.Watch checks the storage, and how long one check may take.
 	probeInterval = 5 * time.Second
+	// recoveryInterval replaces probeInterval between the checks during an outage.
+	recoveryInterval = time.Second
+	// briefOutage is the longest outage that counts toward "for". A node also assumes an outage while it starts or takes
+	// over from a failed one.
+	briefOutage = 3 * probeInterval
 	// maxStep is the duration of one step of Outages.Watch beyond which the process must have been paused.
 	maxStep = 3 * probeInterval
 	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last successful check.
@@ -34,24 +39,40 @@ func isOutage(err error) bool {
 	return kind != query.Execution && kind != query.BadData || errors.Is(err, model.ErrReadOnly)
 }
 
-// Outages tracks the periods in which samples may be missing because the storage was unavailable or this node was
-// not running. A period continues after the recovery, because scrapes must refill the ranges of queries, and senders
-// must catch up. It is safe for concurrent use.
+// period is a time in which the storage was unavailable.
+type period struct {
+	start time.Time
+	end   time.Time // zero while it lasts
+}
+
+func (p period) ongoing() bool { return p.end.IsZero() }
+
+// outage is a series of periods between which senders had no time to catch up.
+type outage struct {
+	period
+	latest time.Time // the start of the last period
+}
+
+// delaysAlertsAt reports whether new alerts wait for current samples in a query at t.
+func (o outage) delaysAlertsAt(t time.Time) bool { return o.ongoing() || t.Sub(o.end) < maxWait }
+
+// Outages tracks the periods in which the storage was unavailable or this node was not running. It is safe for
+// concurrent use.
 type Outages struct {
 	// Tolerance is the maximum duration for which an outage keeps alerts active.
 	Tolerance time.Duration
-	// Grace is the maximum duration for which alerts stay active after an outage.
+	// Grace is the maximum duration after an outage for which alerts stay active while their input is incomplete.
 	Grace time.Duration
 	// Cluster, if set, is used to recognize an outage that has affected only this node.
 	Cluster Cluster
 
 	mu struct {
 		sync.Mutex
-		file    string    // see availableFile; can be empty
-		ongoing bool      // the storage is unavailable
-		latest  time.Time // when it last became unavailable
-		start   time.Time // of the first of several outages with overlapping periods
-		until   time.Time // when the samples should be complete again
+		file      string    // see availableFile; can be empty
+		failedAt  time.Time // the start of the ongoing period; zero while the storage is available
+		resumedAt time.Time // the end of the last pause of the process
+		// ended has the latest periods, newest first. They do not overlap. An array keeps Outages comparable.
+		ended [16]period
 		// step is when Watch began its current step. It has no monotonic reading, because that clock can stop while a
 		// machine is suspended.
 		step  time.Time
@@ -82,7 +103,11 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	defer o.endWatch()
 	for {
 		o.beginStep(c)
-		if !clock.Sleep(ctx, c, probeInterval) {
+		interval := probeInterval
+		if o.ongoing() {
+			interval = recoveryInterval
+		}
+		if !clock.Sleep(ctx, c, interval) {
 			return
 		}
 		start := o.beginStep(c)
@@ -111,13 +136,10 @@ func (o *Outages) beginStep(c clock.Clock) time.Time {
 	now := c.Now()
 	if o.pausedLocked() {
 		o.recordFailureLocked(o.mu.step)
-		o.mu.latest = o.mu.latest.Round(0) // An ongoing outage includes the pause.
+		o.mu.resumedAt = now
 	}
-	if now.Before(o.mu.step) { // The clock was set back, so a gap can end too far in the future.
-		limit := now.Add(min(now.Sub(o.mu.start), o.Grace))
-		if o.mu.until.Round(0).After(limit) {
-			o.mu.until = limit
-		}
+	if latest := &o.mu.ended[0]; latest.end.After(now) { // The clock was set back.
+		latest.end = now.Round(0)
 	}
 	o.mu.clock = c
 	o.mu.step = now.Round(0)
@@ -152,13 +174,8 @@ func (o *Outages) recordFailure(t time.Time) {
 func (o *Outages) recordFailureLocked(t time.Time) {
 	o.mu.first = time.Time{}
 	o.mu.last = time.Time{}
-	if o.mu.ongoing {
-		return
-	}
-	o.mu.ongoing = true
-	o.mu.latest = t
-	if t.After(o.mu.until) {
-		o.mu.start = t
+	if o.mu.failedAt.IsZero() || t.Before(o.mu.failedAt) {
+		o.mu.failedAt = t.Round(0)
 	}
 }
 
@@ -185,15 +202,25 @@ func (o *Outages) recoveryTime(ctx context.Context, now time.Time) time.Time {
 	return now.Add(probeInterval - slices.Max(append(durations, probeInterval)))
 }
 
-// endOutage starts the time for catching up at t. It is as long as the outage, but at most Grace.
+// endOutage ends the ongoing period at t. It discards the period if t is not after its start.
 func (o *Outages) endOutage(t time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mu.ongoing = false
-	until := t.Add(min(t.Sub(o.mu.latest), o.Grace))
-	if t.After(o.mu.latest) && until.After(o.mu.until) {
-		o.mu.until = until
+	p := period{start: o.mu.failedAt, end: t.Round(0)}
+	o.mu.failedAt = time.Time{}
+	if p.start.IsZero() || !p.end.After(p.start) {
+		return
 	}
+	list := []period{p}
+	for _, earlier := range o.mu.ended {
+		if earlier.end.Before(p.start) {
+			list = append(list, earlier)
+		} else if earlier.start.Before(p.start) {
+			list[0].start = earlier.start
+		}
+	}
+	clear(o.mu.ended[:])
+	copy(o.mu.ended[:], list)
 }
 
 // touch sets the modification time of a file, which it creates if necessary.
@@ -221,26 +248,67 @@ func (o *Outages) availableFor() time.Duration {
 	return o.mu.last.Sub(o.mu.first)
 }
 
-// ongoing reports whether the storage is unavailable.
-func (o *Outages) ongoing() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.mu.ongoing
-}
-
-// gapsAt returns the gap that an outage may have left for a query at t. There is none if o is nil, or once the period has
-// lasted for Tolerance.
-func (o *Outages) gapsAt(t time.Time) []gap {
+// periods returns the latest periods, newest first. It returns none if o is nil.
+func (o *Outages) periods() (list []period) {
 	if o == nil {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.mu.ongoing && o.pausedLocked() && t.Sub(o.mu.step) <= o.Tolerance {
-		return []gap{{since: o.mu.step}}
+	if !o.mu.failedAt.IsZero() {
+		list = append(list, period{start: o.mu.failedAt})
+	} else if o.pausedLocked() {
+		list = append(list, period{start: o.mu.step})
 	}
-	if !o.mu.ongoing && !t.Before(o.mu.until) || t.Sub(o.mu.start) > o.Tolerance {
-		return nil
+	for _, p := range o.mu.ended {
+		if !p.end.IsZero() {
+			list = append(list, p)
+		}
 	}
-	return []gap{{since: o.mu.latest}}
+	return list
+}
+
+// ongoing reports whether the storage is unavailable.
+func (o *Outages) ongoing() bool {
+	list := o.periods()
+	return len(list) > 0 && list[0].ongoing()
+}
+
+// ongoingWithoutPause reports whether the storage is unavailable, although the process has been running since t.
+func (o *Outages) ongoingWithoutPause(t time.Time) bool {
+	if !o.ongoing() {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.pausedLocked() && t.After(o.mu.resumedAt)
+}
+
+// recentAt returns the outage that may have left a gap for a query at t. There is none once it has lasted for Tolerance,
+// or has been over for Grace.
+func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
+	list := o.periods()
+	if len(list) == 0 {
+		return outage{}, false
+	}
+	found := outage{period: list[0], latest: list[0].start}
+	for _, p := range list[1:] {
+		if found.start.Sub(p.end) < maxWait {
+			found.start = p.start
+		}
+	}
+	return found, t.Sub(found.start) <= o.Tolerance && (found.ongoing() || t.Sub(found.end) < o.Grace)
+}
+
+// downtime returns for how long the storage was unavailable between two times. It ignores brief outages.
+func (o *Outages) downtime(from, to time.Time) (total time.Duration) {
+	for _, p := range o.periods() {
+		if p.ongoing() {
+			p.end = to
+		}
+		if length := p.end.Sub(p.start); length > briefOutage {
+			total += max(0, min(length, to.Sub(from), p.end.Sub(from), to.Sub(p.start)))
+		}
+	}
+	return total
 }

@@ -280,7 +280,7 @@ func (timingOutStore) ChangeRecords(context.Context, *model.RecordChange) error 
 	return model.ErrUnavailable
 }
 
-// The alert fires on a sample from before the outage, which leaves the lookback window before the sender catches up.
+// The last sample from before the outage leaves the lookback window before the sender catches up.
 func TestAlertThatWasPendingBeforeAnOutageIsHeld(t *testing.T) {
 	inBubble(t, func(p *process) {
 		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 30s}]}]`)
@@ -290,6 +290,7 @@ func TestAlertThatWasPendingBeforeAnOutageIsHeld(t *testing.T) {
 		p.until(5 * time.Minute)
 		p.unsynced.Store(false)
 		p.until(7 * time.Minute)
+		p.until(7*time.Minute+10*time.Second, "a=0")
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 	})
 }
@@ -299,13 +300,13 @@ func TestGapOfAnOutageCausesNoAlert(t *testing.T) {
 	const file = `groups: [{name: g, rules: [
 		{alert: Absent, expr: 'absent_over_time(up{instance="a"}[30s])'},
 		{alert: Absent, expr: 'absent_over_time(up{instance="gone"}[30s])'},
-		{alert: Few, expr: 'count_over_time(up{instance="a"}[1m]) < 10', for: 10s},
+		{alert: Few, expr: 'count(last_over_time(up{instance=~"a|b"}[30s])) < 2'},
 		{alert: Down, expr: up == 0}]}]`
 	for owner := range 2 {
 		inCluster(t, file, func(p *process, c *testCluster) {
-			p.until(time.Minute, "a=1", "gone=1")
+			p.until(time.Minute, "a=1", "b=1", "gone=1")
 			c.assign("g", 1)
-			p.until(2*time.Minute, "a=1", "gone=1")
+			p.until(2*time.Minute, "a=1", "b=1", "gone=1")
 			p.unsynced.Store(true)
 			c.assign("g", len(c.nodes))
 			c.nodes[1].api.m.Close()
@@ -315,12 +316,76 @@ func TestGapOfAnOutageCausesNoAlert(t *testing.T) {
 			p.unsynced.Store(false)
 			c.assign("g", owner)
 			p.until(5*time.Minute+30*time.Second, "b=0")
-			require.Equal(p.t, []string{"Down b"}, p.firing(), "a gap cannot cause this alert, so it is not delayed")
+			require.Equal(p.t, []string{"Down b"}, p.firing(), "its samples are current, so it is not delayed")
+			p.until(6*time.Minute+10*time.Second, "a=1", "b=0")
+			require.Equal(p.t, []string{"Absent gone", "Down b"}, p.firing(), "an alert waits for at most a minute")
 			p.until(9*time.Minute, "a=1", "b=0")
 			require.Equal(p.t, []string{"Absent gone", "Down b"}, p.firing())
 			require.Len(p.t, p.mu.ends, 2, "no other alert was ever sent")
 		})
 	}
+}
+
+// The service breaks after a restart. Neither a long stop nor a crash loop delays the alerts, whatever their expressions.
+func TestCurrentSamplesRaiseAlertsAfterARestart(t *testing.T) {
+	const file = `groups: [{name: g, rules: [
+		{record: 'all:up:sum', expr: sum(up)},
+		{alert: Sum, expr: sum(up) < 2},
+		{alert: Recorded, expr: 'all:up:sum < 2'},
+		{alert: Unless, expr: up == 0 unless on () maintenance == 1},
+		{alert: Slow, expr: up == 0, for: 1m}]}]`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "a=1", "b=1")
+		p.m.Close()
+		p.until(3 * time.Minute)
+		p.restart(file)
+		p.until(190*time.Second, "a=1", "b=1")
+		p.until(205*time.Second, "a=1", "b=0")
+		require.Equal(p.t, []string{"Recorded other", "Sum other", "Unless b"}, p.firing())
+		p.until(225*time.Second, "a=1", "b=0")
+		p.m.Close()
+		p.until(275 * time.Second)
+		p.restart(file)
+		p.until(290*time.Second, "a=1", "b=0")
+		require.NotContains(p.t, p.firing(), "Slow b", "the downtime does not count")
+		p.until(320*time.Second, "a=1", "b=0")
+		require.Contains(p.t, p.firing(), "Slow b", "the time before it does")
+	})
+}
+
+func TestAlertOnARecordedRateOutlastsARestart(t *testing.T) {
+	const file = `groups:
+- {name: g, rules: [{record: scrapes, expr: 'sum(count_over_time(up[2m]))'}]}
+- {name: h, rules: [{alert: Busy, expr: scrapes > 20}]}`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(3*time.Minute, "a=1")
+		p.m.Close()
+		p.until(330 * time.Second)
+		p.restart(file)
+		p.until(350 * time.Second)
+		require.Equal(p.t, []string{waitingNote}, p.m.list()[1].rules[0].outcome().warnings)
+		p.until(9*time.Minute, "a=1")
+		require.Equal(p.t, []string{"Busy other"}, p.firing())
+		require.Empty(p.t, p.m.list()[1].rules[0].outcome().warnings)
+		p.until(10 * time.Minute)
+		require.Empty(p.t, p.firing(), "a later gap is not Strandline's")
+	})
+}
+
+func TestKeepFiringForOutlastsARestart(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, keep_firing_for: 5m}]}]`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "a=0")
+		p.until(3*time.Minute, "a=1")
+		p.restart(file)
+		p.until(6*time.Minute, "a=1")
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+		p.until(6*time.Minute+10*time.Second, "a=1")
+		require.Empty(p.t, p.firing())
+	})
 }
 
 func TestRestartOfOneNodeDelaysNoAlert(t *testing.T) {

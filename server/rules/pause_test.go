@@ -75,7 +75,7 @@ func TestPauseOfOneNodeDelaysNoResolution(t *testing.T) {
 	})
 }
 
-// The process evaluates once between pauses, which must not become the usual pace of the group.
+// The process evaluates once between pauses.
 func TestRepeatedPausesDoNotCountTowardFor(t *testing.T) {
 	inBubble(t, func(p *process) {
 		p.readOnly.Store(true) // The gap does not depend on which goroutine resumes first.
@@ -102,31 +102,29 @@ func TestSuspensionIsAnOutageBeforeTheNextCheck(t *testing.T) {
 		go o.Watch(p.t.Context(), n, func(context.Context) error { return nil })
 		p.until(time.Minute)
 		require.Equal(p.t, 55*time.Second, o.availableFor())
-		require.Empty(p.t, o.gapsAt(n.Now()))
+		require.Empty(p.t, o.periods())
 
 		n.offset.Store(int64(20 * time.Minute))
 		require.Zero(p.t, o.availableFor())
-		require.Len(p.t, o.gapsAt(n.Now()), 1)
-		require.Len(p.t, o.gapsAt(p.start.Add(70*time.Second)), 1, "a group first evaluates the slot that it was waiting for")
+		require.True(p.t, o.ongoing())
 		p.until(2 * time.Minute)
-		require.Len(p.t, o.gapsAt(n.Now()), 1)
+		require.Equal(p.t, 20*time.Minute+probeInterval, o.downtime(p.start, n.Now()))
 
 		n.offset.Store(0)
 		p.until(4 * time.Minute)
-		require.Empty(p.t, o.gapsAt(n.Now()), "the clock was wrong for only a minute")
+		require.Equal(p.t, time.Minute+probeInterval, o.downtime(p.start, n.Now()), "the clock was wrong for only a minute")
 	})
 }
 
 // A standby restarts eight minutes after its primary has failed, and is promoted a minute later.
-func TestRecordedOutageOutlastsAShorterOne(t *testing.T) {
+func TestRecordedOutageIncludesAShorterOne(t *testing.T) {
 	inBubble(t, func(p *process) {
 		p.until(8 * time.Minute)
 		p.restart("groups: []")
 		p.until(9 * time.Minute)
 		p.m.o.Outages.Record(p.start, time.Now())
 		p.until(17 * time.Minute)
-		require.Len(p.t, p.m.o.Outages.gapsAt(time.Now()), 1)
-		p.until(18 * time.Minute)
-		require.Empty(p.t, p.m.o.Outages.gapsAt(time.Now()))
+		require.Len(p.t, p.m.o.Outages.periods(), 1)
+		require.Equal(p.t, 9*time.Minute, p.m.o.Outages.downtime(p.start, time.Now()))
 	})
 }

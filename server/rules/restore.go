@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -32,15 +33,18 @@ func (g *group) advanceRestore(ctx context.Context, r *rule) {
 		return
 	}
 	if r.restoreStep == 2 {
+		if r.spec.For >= g.o.ForGracePeriod && r.missing.waits() { // Its alerts may not be active yet; see continuationTime.
+			return
+		}
 		if !g.restore(ctx, r, g.o.Clock.Now()) {
 			return // the next iteration or the next owner repeats the restoration
 		}
 	}
 	if r.restoreStep != 1 {
-		r.alerts.inherit(nil, 0)
+		r.alerts.discardInherited(r.missing)
 	}
-	if r.restoreStep > 2 && !r.incomplete {
-		r.alerts.settle(g.next)
+	if r.restoreStep > 2 {
+		r.alerts.settle(g.next, r.missing)
 	} else if r.restoreStep == 1 || r.restoreStep == 2 {
 		r.restoreStep++
 	}
@@ -93,14 +97,32 @@ func (g *group) takeoverTime() time.Duration {
 	if g.o.Cluster == nil {
 		return math.MinInt64
 	}
+	return g.maxStateAge()
+}
+
+// maxStateAge returns the maximum age of ALERTS_FOR_STATE for an active alert while the storage is available.
+func (g *group) maxStateAge() time.Duration {
 	return g.spec.Offset + 3*g.spec.Interval + handoverTime
 }
 
-// continueAlerts reads the start times of the alerts that another node has evaluated recently, so that they keep
+// continuationTime returns the maximum age of the stored state that the alerts of a rule continue. It is negative if there
+// is no such age. As in Prometheus, an alert with a long "for" gets the grace period after a restart instead.
+func (g *group) continuationTime(r *rule, now time.Time) time.Duration {
+	if o, recent := g.o.Outages.recentAt(now); recent && r.spec.For < g.o.ForGracePeriod {
+		return now.Sub(o.start) + g.maxStateAge()
+	}
+	return g.takeoverTime()
+}
+
+// continueAlerts reads the start times of the alerts that another node or process has evaluated recently, so that they keep
 // their state in the next evaluation. If they had to wait for restore, Alertmanager would resolve the firing ones.
 func (g *group) continueAlerts(ctx context.Context, r *rule) {
 	now := g.o.Clock.Now()
-	last, err := g.storedState(ctx, r, now.Add(-g.takeoverTime()), now)
+	maxAge := g.continuationTime(r, now)
+	if maxAge < 0 {
+		return
+	}
+	last, err := g.storedState(ctx, r, now.Add(-maxAge), now)
 	if err != nil { // restore tries again
 		return
 	}
@@ -149,6 +171,7 @@ func (g *GroupSpec) mayHaveWritten(l lastSample) bool {
 
 // inheritedTimes is the stored state of an alert.
 type inheritedTimes struct {
+	alert     labels.Labels
 	activeAt  time.Time
 	pendingAt time.Time // the last evaluation; zero if the alert was firing
 }
@@ -159,7 +182,7 @@ func (r *Alerts) inherit(last map[string]lastSample, offset time.Duration) {
 	defer r.mu.Unlock()
 	r.mu.inherited = map[string]inheritedTimes{}
 	for key, l := range last {
-		times := inheritedTimes{activeAt: l.activeAt()}
+		times := inheritedTimes{alert: l.alert, activeAt: l.activeAt()}
 		if evaluated := time.UnixMilli(l.t).Add(offset); evaluated.Sub(times.activeAt) < r.spec.For {
 			times.pendingAt = evaluated
 		}
@@ -174,6 +197,15 @@ func (r *Alerts) inherit(last map[string]lastSample, offset time.Duration) {
 		a.evaluatedAt = times.pendingAt
 		a.ActiveAt = times.activeAt
 	}
+}
+
+// discardInherited forgets the stored state of the alerts that have not become active, unless their input is missing.
+func (r *Alerts) discardInherited(missing missingData) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.mu.inherited, func(_ string, times inheritedTimes) bool {
+		return !missing.holds(&Alert{Labels: times.alert, ActiveAt: times.activeAt})
+	})
 }
 
 // recallsFiring reports whether an alert that an earlier run sent as firing is neither restored nor resolved yet.
@@ -284,6 +316,7 @@ type sentAlert struct {
 	ResolvedAt  time.Time     `json:"resolved,omitzero"`
 	LastSentAt  time.Time     `json:"sent"`
 	ValidUntil  time.Time     `json:"until"`
+	KeptSince   time.Time     `json:"kept,omitzero"` // see Alert.KeepFiringSince
 }
 
 func (g *GroupSpec) sentKey() string {
@@ -328,7 +361,7 @@ func (g *group) sentAlerts() (list [][]byte, omitted int) {
 		}
 		var sent []sentAlert
 		for _, a := range r.alerts.sent() {
-			sent = append(sent, sentAlert{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil})
+			sent = append(sent, sentAlert{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil, a.KeepFiringSince})
 		}
 		queue = append(queue, sent)
 	}
@@ -373,9 +406,8 @@ func (g *group) recall() {
 			earlier := slices.DeleteFunc(g.earlier(r.spec.Name), func(a Alert) bool { // rules can share a name and differ in severity
 				return !r.spec.produces(a.Labels) && slices.ContainsFunc(g.rules, func(other *rule) bool { return other.spec.produces(a.Labels) })
 			})
-			if r.alerts.begin(earlier); g.o.Cluster != nil {
-				r.alerts.keepFiring(g.o.Clock.Now())
-			}
+			r.alerts.begin(earlier)
+			r.alerts.keepFiring(g.o.Clock.Now())
 		}
 	}
 }
@@ -387,13 +419,14 @@ func (s *Spec) produces(alert labels.Labels) bool {
 	return ok
 }
 
-// keepFiring continues the alerts of a failed node that keep_firing_for may have kept firing, because
-// the expression does not return those. Their period starts again.
+// keepFiring continues the alerts of an earlier run that keep_firing_for may have kept firing, because
+// the expression does not return those.
 func (r *Alerts) keepFiring(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, a := range r.mu.prior {
-		if r.spec.KeepFiringFor > 0 && a.State == Firing && now.Before(a.ValidUntil) {
+		keptUntil := cmp.Or(a.KeepFiringSince, a.LastSentAt).Add(r.spec.KeepFiringFor)
+		if r.spec.KeepFiringFor > 0 && a.State == Firing && (now.Before(a.ValidUntil) || now.Before(keptUntil)) {
 			a.ActiveAt = a.FiredAt.Add(-r.spec.For)
 			r.mu.active[key] = &a
 			delete(r.mu.prior, key)
@@ -416,7 +449,7 @@ func (g *group) earlier(rule string) []Alert {
 		for _, t := range all {
 			if t.Rule == rule && g.o.Clock.Now().Sub(t.LastSentAt) <= g.o.OutageTolerance {
 				list = append(list, Alert{State: Firing, Labels: t.Labels, Annotations: t.Annotations, ActiveAt: t.FiredAt, FiredAt: t.FiredAt,
-					ResolvedAt: t.ResolvedAt, LastSentAt: t.LastSentAt, ValidUntil: t.ValidUntil})
+					ResolvedAt: t.ResolvedAt, LastSentAt: t.LastSentAt, ValidUntil: t.ValidUntil, KeepFiringSince: t.KeptSince})
 			}
 		}
 	}

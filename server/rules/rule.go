@@ -32,16 +32,17 @@ type rule struct {
 	wrote  outputs      // by the last evaluation; the group's alone
 	charge *stateCharge // for alerts and wrote; nil: no limit
 	// restoreStep is the number of the next successful evaluation since the alerts began to be restored, or 0 if they never were.
-	restoreStep int
-	skipped     bool            // another node may have evaluated the alerts after the state that this one has
-	adopted     []labels.Labels // series of a failed node, until the first successful evaluation
-	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
-	incomplete  bool            // that query may have lacked samples because of an outage
-	pace        pace            // of the queries of the alerts
-	wasQuick    bool            // the last evaluation; see ruleSlots
-	continued   bool            // a subscription has restored its alerts from outbox
-	outbox      *outbox.Outbox  // nil: the rule has no webhook
-	mu          struct {
+	restoreStep   int
+	skipped       bool            // another node or process may have evaluated the alerts after the state that this one has
+	adopted       []labels.Labels // series of a failed node, until the first successful evaluation
+	evaluated     bool            // the query of the alerts has succeeded since the last call of advanceRestore
+	queriedAt     time.Time       // the last iteration; zero if that query has failed in it
+	missing       missingData     // what the last successful query may have lacked
+	recoveredFrom time.Time       // the end of the latest outage after which the input has been complete
+	wasQuick      bool            // the last evaluation; see ruleSlots
+	continued     bool            // a subscription has restored its alerts from outbox
+	outbox        *outbox.Outbox  // nil: the rule has no webhook
+	mu            struct {
 		sync.Mutex
 		last outcome
 	}

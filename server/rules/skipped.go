@@ -9,109 +9,110 @@ import (
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql/parser"
-
-	"github.com/strandline-db/strandline/server/rules/internal/monotone"
+	"github.com/prometheus/prometheus/storage"
 )
 
-// targetID identifies a scrape target and its series.
-type targetID struct{ job, instance string }
-
-func targetOf(ls labels.Labels) targetID {
-	return targetID{ls.Get(commonmodel.JobLabel), ls.Get(commonmodel.InstanceLabel)}
-}
-
 // skippedTargets records since when the scrapes of targets have been skipped.
-type skippedTargets struct {
-	since map[targetID]time.Time
-}
+type skippedTargets map[targetID]time.Time
 
-// targetGaps returns a gap for each of the targets whose scrapes are skipped at t, unless that has lasted for Tolerance.
-// It returns none if o is nil.
-func (o *Outages) targetGaps(t time.Time, targets []labels.Labels) (gaps []gap) {
+// noteSkipped records the targets whose scrapes are skipped at t, and returns those for which that has not lasted for
+// Tolerance. It returns none if o is nil.
+func (o *Outages) noteSkipped(t time.Time, targets []labels.Labels) skippedTargets {
 	if o == nil {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var previous map[targetID]time.Time
+	var previous skippedTargets
 	if o.mu.skipped != nil {
-		previous = o.mu.skipped.since
+		previous = *o.mu.skipped
 	}
 	o.mu.skipped = nil
+	if len(targets) == 0 {
+		return nil
+	}
+	all := skippedTargets{}
+	tolerated := skippedTargets{}
 	for _, target := range targets {
 		id := targetOf(target)
 		since, known := previous[id]
 		if !known {
 			since = t
 		}
-		if o.mu.skipped == nil {
-			o.mu.skipped = &skippedTargets{since: map[targetID]time.Time{}}
-		}
-		o.mu.skipped.since[id] = since
+		all[id] = since
 		if t.Sub(since) <= o.Tolerance {
-			gaps = append(gaps, gap{since: since, target: target})
+			tolerated[id] = since
 		}
 	}
-	return gaps
+	o.mu.skipped = &all
+	return tolerated
 }
 
-// skippedInputs returns the gaps of the skipped targets whose series a rule reads, so that one target does not affect
-// unrelated alerts. If that cannot be determined, it returns those of all skipped targets.
-func (g *group) skippedInputs(ctx context.Context, s *Spec, ts time.Time) []gap {
-	gaps := g.o.Outages.targetGaps(ts, g.o.SkippedTargets())
-	if len(gaps) == 0 {
-		return nil
-	}
-	expr, err := s.parse()
+// skippedGap returns the skipped targets among the input of an evaluation. They count as behind only if there is no other
+// input, because scrapes can be skipped for a long time, during which the other targets must be able to raise an alert.
+func (g *group) skippedGap(ctx context.Context, inputs []*dependency, skipped skippedTargets) gap {
+	found := gap{incomplete: targetSet{}, ongoing: true}
+	read, err := g.targetsRead(ctx, inputs, skipped)
 	if err != nil {
-		return gaps
+		read = skipped
 	}
-	read, err := g.targetsRead(ctx, expr, gaps, ts)
-	if err != nil {
-		return gaps
+	for id, since := range read {
+		found.incomplete.add(id)
+		if since.After(found.since) {
+			found.since = since
+		}
 	}
-	return slices.DeleteFunc(gaps, func(x gap) bool { return !read[targetOf(x.target)] })
+	if err == nil && len(read) > 0 && !g.readsOtherTargets(ctx, inputs, skipped) {
+		found.behind = found.incomplete
+	}
+	return found
 }
 
-// targetsRead returns which targets of the gaps have recently had a series that an expression selects.
-func (g *group) targetsRead(ctx context.Context, expr parser.Expr, gaps []gap, ts time.Time) (map[targetID]bool, error) {
-	ofTargets, err := targetMatchers(gaps)
+// targetsRead returns the skipped targets that have recently had a series among the inputs.
+func (g *group) targetsRead(ctx context.Context, inputs []*dependency, skipped skippedTargets) (skippedTargets, error) {
+	ofTargets, err := skipped.matchers()
 	if err != nil {
 		return nil, err
 	}
-	q, err := g.o.Queryable.Querier(ts.Add(-g.o.OutageTolerance-g.spec.Offset).UnixMilli(), ts.UnixMilli())
-	if err != nil {
-		return nil, err
-	}
-	defer q.Close()
-	read := map[targetID]bool{}
-	for _, selector := range parser.ExtractSelectors(expr) {
-		if slices.ContainsFunc(selector, selectsRecorded) { // its inputs are unknown, so any target that the rule can see counts
-			selector = []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"}}
-		}
-		set := q.Select(ctx, false, nil, slices.Concat(selector, ofTargets)...)
-		for set.Next() {
-			read[targetOf(set.At().Labels())] = true
-		}
-		if err := set.Err(); err != nil {
+	read := skippedTargets{}
+	for _, d := range inputs {
+		err := g.eachSeries(ctx, slices.Concat(d.matchers, ofTargets), d.at.Add(-g.o.OutageTolerance), d.at, func(s storage.Series) (bool, error) {
+			id := targetOf(s.Labels())
+			if since, ok := skipped[id]; ok {
+				read[id] = since
+			}
+			return true, nil
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
 	return read, nil
 }
 
-func selectsRecorded(m *labels.Matcher) bool {
-	return m.Name == commonmodel.MetricNameLabel && monotone.IsRecorded(m.Value)
+// readsOtherTargets reports whether the inputs may have a recent sample that is neither recorded nor from a skipped target.
+func (g *group) readsOtherTargets(ctx context.Context, inputs []*dependency, skipped skippedTargets) bool {
+	return slices.ContainsFunc(inputs, func(d *dependency) bool {
+		if d.recorded {
+			return false
+		}
+		allSkipped := true
+		err := g.eachSeries(ctx, d.matchers, d.at.Add(-intervalHistory), d.at, func(s storage.Series) (bool, error) {
+			_, allSkipped = skipped[targetOf(s.Labels())]
+			return allSkipped, nil
+		})
+		return err != nil || !allSkipped
+	})
 }
 
-// targetMatchers select at least the series of the gaps.
-func targetMatchers(gaps []gap) (matchers []*labels.Matcher, _ error) {
-	for _, name := range []string{commonmodel.JobLabel, commonmodel.InstanceLabel} {
-		values := make([]string, len(gaps))
-		for i, x := range gaps {
-			values[i] = regexp.QuoteMeta(x.target.Get(name))
-		}
+// matchers select at least the series of the targets.
+func (s skippedTargets) matchers() (matchers []*labels.Matcher, _ error) {
+	var jobs, instances []string
+	for id := range s {
+		jobs = append(jobs, regexp.QuoteMeta(id.job))
+		instances = append(instances, regexp.QuoteMeta(id.instance))
+	}
+	for name, values := range map[string][]string{commonmodel.JobLabel: jobs, commonmodel.InstanceLabel: instances} {
 		slices.Sort(values)
 		m, err := labels.NewMatcher(labels.MatchRegexp, name, strings.Join(slices.Compact(values), "|"))
 		if err != nil {

@@ -31,3 +31,17 @@ func TestSkippedScrapesNeitherEndNorCauseAlerts(t *testing.T) {
 		require.NotContains(t, p.mu.ends, "Absent a")
 	})
 }
+
+func TestSkippedScrapesWithholdNoAlertOfOtherTargets(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [
+			{record: 'service:up:sum', expr: 'sum(up{instance="b"})'},
+			{alert: Recorded, expr: 'service:up:sum == 0'},
+			{alert: Any, expr: min(up) < 1}]}]`)
+		p.until(time.Minute, "a=1", "b=1")
+		p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "a")})
+		p.until(2*time.Minute, "b=1")
+		p.until(130*time.Second, "b=0")
+		require.Equal(t, []string{"Any other", "Recorded other"}, p.firing())
+	})
+}
