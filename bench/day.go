@@ -19,20 +19,27 @@ const (
 	dayWarmUp   = time.Minute
 	dayViewers  = 5
 	dayRefresh  = 10 * time.Second
+
+	// dayRulesWarmUp outlasts the three minutes for which rules treat the load of the history as late input. An import
+	// would avoid that, but would leave the storage in another state than remote write does.
+	dayRulesWarmUp = 4 * time.Minute
+	baselineName   = "Baseline"
 )
 
 type dayOptions struct {
 	serverFlags
 	pods     int
 	duration time.Duration
+	baseline string
 }
 
 // dayMode is one comparison of the day benchmark.
 type dayMode struct {
-	title     string
-	peer      string // a value of --only
-	clustered bool
-	ownRules  bool // the servers evaluate the rules
+	title      string
+	peer       string // a value of --only
+	clustered  bool
+	ownRules   bool // the servers evaluate the rules
+	lateSender bool // see newLateSender
 }
 
 // dayBench measures the steady state in which the same rules and dashboards run over series that barely change.
@@ -42,7 +49,8 @@ func dayBench(ctx context.Context, out *report, args []string) error {
 	o.register(fs, "")
 	fs.IntVar(&o.pods, "pods", 5000, "number of running pods, each with 16 series")
 	fs.DurationVar(&o.duration, "duration", 5*time.Minute, "length of the measurement in each mode")
-	names := fs.String("modes", "queries,cluster,rules", "comma-separated list of modes: queries, cluster or rules")
+	fs.StringVar(&o.baseline, "baseline", "", "path of an earlier Strandline binary to run as the last server, to which the ratios then refer")
+	names := fs.String("modes", "queries,cluster,rules", "comma-separated list of modes: queries, cluster, rules or late-sender")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -50,16 +58,17 @@ func dayBench(ctx context.Context, out *report, args []string) error {
 		return fmt.Errorf("--pods must be at least 500, and --duration at least %v", dayInterval)
 	}
 	modes := map[string]dayMode{
-		"queries": {title: "Rules as queries, and dashboards", peer: "victoria-metrics"},
-		"cluster": {title: "The same on three nodes", peer: "victoria-metrics", clustered: true},
-		"rules":   {title: "Rules inside the server", peer: "prometheus", ownRules: true},
+		"queries":     {title: "Rules as queries, and dashboards", peer: "victoria-metrics"},
+		"cluster":     {title: "The same on three nodes", peer: "victoria-metrics", clustered: true},
+		"rules":       {title: "Rules inside the server", peer: "prometheus", ownRules: true},
+		"late-sender": {title: "Rules while an unrelated sender is five minutes behind", peer: "prometheus", ownRules: true, lateSender: true},
 	}
 	out.begin("An ordinary day")
 	out.printf("- Workload: %d active series, %v of history, measured for %v\n", 16*o.pods, dayHistory, o.duration)
 	for name := range strings.SplitSeq(*names, ",") {
 		mode, ok := modes[name]
 		if !ok {
-			return fmt.Errorf("unknown mode %q: use queries, cluster or rules", name)
+			return fmt.Errorf("unknown mode %q: use queries, cluster, rules or late-sender", name)
 		}
 		if err := o.measure(ctx, out, mode); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -77,6 +86,9 @@ func (o dayOptions) measure(ctx context.Context, out *report, mode dayMode) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if specs, err = o.withBaseline(specs); err != nil {
+		return err
+	}
 	run := dayRun{ownRules: mode.ownRules}
 	defer func() { err = errors.Join(err, run.kill()) }()
 	for i, spec := range specs {
@@ -92,7 +104,15 @@ func (o dayOptions) measure(ctx context.Context, out *report, mode dayMode) (err
 	if err := run.catchUp(ctx); err != nil {
 		return err
 	}
-	if _, err := run.measure(ctx, dayWarmUp); err != nil {
+	warmUp := dayWarmUp
+	if mode.ownRules {
+		warmUp = dayRulesWarmUp
+		run.senders = append(run.senders, &daySender{data: run.data})
+	}
+	if mode.lateSender {
+		run.senders = append(run.senders, newLateSender(o.pods/10, time.Now()))
+	}
+	if _, err := run.measure(ctx, warmUp); err != nil {
 		return err
 	}
 	results, err := run.measure(ctx, o.duration)
@@ -106,12 +126,30 @@ func (o dayOptions) measure(ctx context.Context, out *report, mode dayMode) (err
 	return nil
 }
 
+// withBaseline appends the server of --baseline, if that is set.
+func (o dayOptions) withBaseline(specs []peers.Spec) ([]peers.Spec, error) {
+	if o.baseline == "" {
+		return specs, nil
+	}
+	binary, err := peers.Find(o.baseline)
+	if err != nil {
+		return nil, fmt.Errorf("--baseline: %w", err)
+	}
+	spec := peers.Strandline(binary, strings.Fields(o.serveArgs)...)
+	spec.Name = baselineName
+	if o.port != 0 {
+		spec.Addr = fmt.Sprintf("127.0.0.1:%d", o.port+len(specs))
+	}
+	return append(specs, spec), nil
+}
+
 // start runs one server, or the three nodes of a cluster.
 func (o dayOptions) start(ctx context.Context, mode dayMode, spec peers.Spec, dir string) ([]*peers.Process, error) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil, err
 	}
-	if mode.clustered && spec.Name == strandlineName {
+	isStrandline := spec.Name == strandlineName || spec.Name == baselineName
+	if mode.clustered && isStrandline {
 		c, err := prepareTrio(&clusterOptions{serveArgs: o.serveArgs}, spec.Binary, dir, 8)
 		if err != nil {
 			return nil, err
@@ -126,7 +164,7 @@ func (o dayOptions) start(ctx context.Context, mode dayMode, spec peers.Spec, di
 		if err := os.WriteFile(file, []byte(dayRuleFile()), 0o644); err != nil {
 			return nil, err
 		}
-		if spec.Name == strandlineName {
+		if isStrandline {
 			spec = spec.WithArgs("--rule-files", file)
 		} else {
 			name := spec.Name
@@ -157,5 +195,11 @@ func reportDay(out *report, mode dayMode, servers []*dayServer, results []dayRes
 	row("Median latency of a rule, ms", func(r dayResult) float64 { return r.rule.Seconds() * 1000 })
 	if !mode.ownRules {
 		row("Median latency of a dashboard, ms", func(r dayResult) float64 { return r.dashboard.Seconds() * 1000 })
+		return
 	}
+	out.printf("| Longest wait for input, seconds |")
+	for _, r := range results {
+		out.printf(" %.1f |", r.inputWait)
+	}
+	out.printf(" |\n") // There is no ratio, because most servers never wait.
 }

@@ -24,6 +24,8 @@ type dayServer struct {
 	name     string
 	nodes    []*peers.Process
 	requests atomic.Int64
+
+	inputWait float64 // the longest that readRuleDurations has seen in this measurement, in seconds
 }
 
 // base returns the URL of the node that gets the next request.
@@ -47,6 +49,7 @@ func (s *dayServer) cpu() (total time.Duration, _ error) {
 type dayResult struct {
 	cpu, rule, dashboard time.Duration
 	peak                 int64
+	inputWait            float64 // the longest, in seconds
 }
 
 // dayRun sends the same writes and reads to several servers.
@@ -54,6 +57,7 @@ type dayRun struct {
 	servers  []*dayServer
 	data     *workload.KubernetesCluster
 	ownRules bool
+	senders  []*daySender // replace catchUp during the measurement if ownRules is set
 }
 
 func (r *dayRun) kill() (err error) {
@@ -102,24 +106,30 @@ func (r *dayRun) measure(ctx context.Context, length time.Duration) ([]dayResult
 			return nil, err
 		}
 		results[i].cpu = -before
+		s.inputWait = 0
 		for _, p := range s.nodes {
 			p.ForgetPeak()
 		}
 	}
 	var rules, dashboards [][]time.Duration
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		return repeat(ctx, time.Second, length, func(int) error { return r.catchUp(ctx) })
-	})
+	for _, sender := range r.senders {
+		g.Go(func() error { return sender.run(ctx, time.Now().Add(length), r.write) })
+	}
 	g.Go(func() (err error) {
 		evaluate := queryRules
+		interval := dayInterval
 		if r.ownRules {
 			evaluate = readRuleDurations
+			interval /= 2 // A wait shifts the evaluations, and none must be missed.
 		}
-		rules, err = r.collect(ctx, dayInterval, length, evaluate)
+		rules, err = r.collect(ctx, interval, length, evaluate)
 		return err
 	})
 	if !r.ownRules {
+		g.Go(func() error {
+			return repeat(ctx, time.Second, length, func(int) error { return r.catchUp(ctx) })
+		})
 		g.Go(func() (err error) {
 			dashboards, err = r.collect(ctx, dayRefresh/dayViewers, length, refreshDashboard)
 			return err
@@ -134,6 +144,7 @@ func (r *dayRun) measure(ctx context.Context, length time.Duration) ([]dayResult
 			return nil, err
 		}
 		results[i].cpu += after
+		results[i].inputWait = s.inputWait
 		for _, p := range s.nodes {
 			results[i].peak += p.PeakAnon()
 		}
@@ -197,11 +208,13 @@ func queryRules(ctx context.Context, s *dayServer, now time.Time) ([]time.Durati
 	return latencies, nil
 }
 
-// readRuleDurations returns the duration that the server reports for the last evaluation of each rule.
+// readRuleDurations returns the duration that the server reports for the last evaluation of each rule. It also
+// updates s.inputWait.
 func readRuleDurations(ctx context.Context, s *dayServer, _ time.Time) ([]time.Duration, error) {
 	var status struct {
 		Groups []struct {
-			Rules []struct {
+			InputWait float64
+			Rules     []struct {
 				Name, LastError string
 				EvaluationTime  float64
 			}
@@ -213,6 +226,7 @@ func readRuleDurations(ctx context.Context, s *dayServer, _ time.Time) ([]time.D
 	if len(status.Groups) != 1 {
 		return nil, errors.New("the rule group is not loaded")
 	}
+	s.inputWait = max(s.inputWait, status.Groups[0].InputWait)
 	var durations []time.Duration
 	for _, rule := range status.Groups[0].Rules {
 		if rule.LastError != "" {

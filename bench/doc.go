@@ -51,9 +51,13 @@
 // Kubernetes data described below, and then continue in real time, with a scrape every 30 seconds. Each request goes to
 // one server after the other, in alternating order. The first minute is not measured. The modes are:
 //
-//	queries  13 rules run as instant queries every 30 seconds, and five viewers refresh a dashboard every 10
-//	cluster  the same, with three Strandline nodes that receive the requests in turn
-//	rules    Strandline and Prometheus evaluate those rules themselves, and there are no viewers
+//	queries      13 rules run as instant queries every 30 seconds, and five viewers refresh a dashboard every 10
+//	cluster      the same, with three Strandline nodes that receive the requests in turn
+//	rules        Strandline and Prometheus evaluate those rules themselves, and there are no viewers
+//	late-sender  like rules, with 10% more series that no rule reads and that are five minutes late; not run by default
+//
+// In the last two modes, samples arrive 0 to 5 seconds after their timestamps, and the first four minutes are not
+// measured. To compare with an earlier Strandline binary in the same run, add --baseline PATH.
 //
 // # Kubernetes benchmark
 //
