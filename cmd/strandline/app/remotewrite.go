@@ -3,11 +3,14 @@ package app
 import (
 	"context"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
+	"github.com/strandline-db/strandline/server/rules"
 )
 
 // remoteWriteFeature forwards samples to the receivers in the remote_write section of config.file, and to the standby.
@@ -25,6 +28,9 @@ func (f *remoteWriteFeature) start(s *services) error {
 	o.PeerDelivered = s.standby.PeerDelivered
 	o.QueuedDeletions = s.standby.QueuedDeletions
 	o.Sync = s.standby.Sync
+	// The rules start later, but before the first reload adds a destination.
+	recorded := &recordedNames{groups: func() []rules.GroupSpec { return s.rules.catalog.Groups() }}
+	o.Recorded = recorded.get
 	if store.cluster != nil {
 		o.Now = store.cluster.Now
 		o.SyncShards = func(ctx context.Context) error {
@@ -49,6 +55,39 @@ func (f *remoteWriteFeature) reload(s *services, c *settings) {
 		endpoints = append(endpoints, forward.Endpoint{Name: entry.Name, Contents: entry.Contents, Config: entry.Config})
 	}
 	f.forwarder.Apply(endpoints, c.ExternalLabels)
+}
+
+// recordedNames caches the metric names of the recording rules and SLOs for a second, because listing the groups reads
+// all stored rules. It is safe for concurrent use.
+type recordedNames struct {
+	groups func() []rules.GroupSpec
+	mu     struct {
+		sync.Mutex
+		names  map[string]bool
+		listed time.Time
+	}
+}
+
+func (r *recordedNames) get() map[string]bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.mu.listed) < time.Second {
+		return r.mu.names
+	}
+	groups := r.groups()
+	if len(groups) == 0 { // This is not cached, because forwarding starts just before the rules are loaded.
+		return nil
+	}
+	r.mu.names = map[string]bool{}
+	r.mu.listed = time.Now()
+	for _, g := range groups {
+		for _, rule := range g.Rules {
+			if !rule.Alerting {
+				r.mu.names[rule.Name] = true
+			}
+		}
+	}
+	return r.mu.names
 }
 
 // checkDestinationNames returns an error if an entry of remote_write would share the cursors of the standby.

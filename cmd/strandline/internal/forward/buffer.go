@@ -27,6 +27,8 @@ type buffer struct {
 	keys  []byte
 	bytes int
 	lanes map[lane][]model.BatchSeries // of the last flush, whose memory the next one reuses
+
+	uncertain, corrections []model.BatchSeries // use the columns of batch, but are not among its series; see resultKind
 }
 
 // hasSamplesBefore reports whether a batch has a float or a histogram that is older than t.
@@ -39,6 +41,8 @@ func (b *buffer) reset() {
 	b.batch.Reset()
 	b.keys = b.keys[:0]
 	b.bytes = 0
+	b.uncertain = b.uncertain[:0]
+	b.corrections = b.corrections[:0]
 }
 
 // addSeries copies the samples of one entry that the configuration selects. src must have a start timestamp for each float.
@@ -89,7 +93,11 @@ func (t *transmission) addSeries(src *model.Batch, s *model.BatchSeries, now tim
 	entry.To = len(dst.T)
 	entry.HTo = len(dst.Hist)
 	entry.ETo = len(dst.Exemplars)
-	dst.Series = append(dst.Series, entry)
+	if t.isRecorded(s.Key) {
+		t.addResults(s.Key, entry, now)
+	} else {
+		dst.Series = append(dst.Series, entry)
+	}
 	b.bytes += seriesBytes + len(entry.Key)
 }
 
@@ -99,15 +107,15 @@ type lane struct {
 	number  uint64
 }
 
-// divide assigns the series to count lanes per replica.
-func (b *buffer) divide(count int, replicaLabel string) {
+// divide assigns entries to count lanes per replica.
+func (b *buffer) divide(entries []model.BatchSeries, count int, replicaLabel string) {
 	if b.lanes == nil {
 		b.lanes = map[lane][]model.BatchSeries{}
 	}
 	for key, series := range b.lanes {
 		b.lanes[key] = series[:0]
 	}
-	for _, s := range b.batch.Series {
+	for _, s := range entries {
 		key := lane{number: model.HashKey(s.Key) % uint64(count)}
 		if replicaLabel != "" {
 			key.replica = string(model.KeyValue(s.Key, replicaLabel))

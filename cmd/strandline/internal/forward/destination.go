@@ -58,10 +58,11 @@ type destination struct {
 	ownsMetadata atomic.Bool
 
 	// The responses set these.
-	hasResponded atomic.Bool // it has accepted or rejected a request
-	hasWritten   atomic.Bool // since the last checkReceiver
-	isStrandline atomic.Bool
-	sentLanes    atomic.Uint64
+	hasResponded      atomic.Bool // it has accepted or rejected a request
+	hasWritten        atomic.Bool // since the last checkReceiver
+	isStrandline      atomic.Bool
+	sentLanes         atomic.Uint64
+	correctionsPaused atomic.Pointer[time.Time] // see sendCorrections
 
 	histogramWarning, downsampledWarning, ownMetricsWarning, importWarning sync.Once
 

@@ -14,7 +14,8 @@
 //
 // Retention and downsampling do not wait for a cursor. The worker reports the pending ranges that they have passed (expiry.go).
 //
-// Only a Strandline receiver gets imported history by default (imports.go).
+// Only a Strandline receiver gets imported history by default (imports.go). Other receivers get the corrections of rule
+// results in separate requests, which they may reject (corrections.go).
 //
 // Each step (transmission.go) passes its samples through a buffer (buffer.go), which relabels them (relabel.go), to a
 // remotewrite.Sender. The number of buffers, not that of shards, determines the memory and the concurrency.

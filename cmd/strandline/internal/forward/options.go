@@ -66,6 +66,9 @@ type Options struct {
 	PeerDelivered func() Delivered
 	// QueuedDeletions returns each deletion from before it begins until the peer has applied it. Default: none.
 	QueuedDeletions func() ([]api.Deletion, error)
+	// Recorded returns the metric names that the rules of this server record. It is called concurrently, for each step
+	// of each shard, and its result must not be modified. Default: none.
+	Recorded func() map[string]bool
 
 	tick    time.Duration // the unit of the intervals below; default: 1s
 	created time.Time     // approximately when this process loaded its replicas
@@ -80,6 +83,7 @@ const (
 	patienceTicks = 60  // for which a request is retried before its shard is released
 	pauseTicks    = 30  // for which a node that has failed leaves a shard to other replicas
 	handoverTicks = 30  // for which a promoted side waits for the former primary at most
+	discardTicks  = 60  // for which a receiver that has rejected corrections gets no others
 	graceTicks    = 3   // for a worker to finish before it is canceled
 )
 
@@ -106,6 +110,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.QueuedDeletions == nil {
 		o.QueuedDeletions = func() ([]api.Deletion, error) { return nil, nil }
+	}
+	if o.Recorded == nil {
+		o.Recorded = func() map[string]bool { return nil }
 	}
 	o.created = o.Now()
 	if o.Logger == nil {

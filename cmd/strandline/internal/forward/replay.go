@@ -71,11 +71,16 @@ func (w *worker) awaitOthers(ctx context.Context, t, written int64) (inTime bool
 func (w *worker) pacedAdd(t *transmission, written int64) func(context.Context, *model.Batch) error {
 	isPaced := true
 	return func(ctx context.Context, b *model.Batch) error {
-		if len(b.T)+len(b.Hist) == 0 {
+		if len(b.T)+len(b.Hist) == 0 || w.sent.hasOnlyCorrections(b) { // These cannot advance the receiver's time.
 			return t.add(ctx, b)
 		}
-		window := shard.TailWindowStart(timeRangeOf(b).MinT)
-		if current := w.window.Load(); current != nil && window <= *current {
+		oldest := timeRangeOf(b).MinT
+		window := shard.TailWindowStart(oldest)
+		current := w.window.Load()
+		if current == nil && written-sliceWidth <= oldest && window <= written { // Only corrections were old.
+			return t.add(ctx, b)
+		}
+		if current != nil && window <= *current {
 			return t.add(ctx, b)
 		}
 		if err := t.flush(ctx); err != nil {

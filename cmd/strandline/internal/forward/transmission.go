@@ -29,6 +29,11 @@ type transmission struct {
 	isBacklog bool   // the samples are read from storage
 	deletions uint64 // cursor.Deletions
 
+	// See corrections.go.
+	recorded  map[string]bool // Options.Recorded, or nil for a Strandline receiver
+	sent      *sentResults
+	sentUntil int64 // no earlier step has sent a newer rule result
+
 	deferred []model.TimeRange // see cursor.Deferred
 
 	withheld      []model.TimeRange // see withheldRanges
@@ -42,8 +47,11 @@ type transmission struct {
 }
 
 // newTransmission returns a transmission from a cursor. The caller must acquire and release its buffer.
-func (d *destination) newTransmission(c cursor) *transmission {
-	t := &transmission{d: d, since: c.Since, minT: math.MinInt64, deletions: c.Deletions}
+func (d *destination) newTransmission(c cursor, sent *sentResults) *transmission {
+	t := &transmission{d: d, since: c.Since, minT: math.MinInt64, deletions: c.Deletions, sent: sent, sentUntil: max(c.Since, c.RepeatsUntil)}
+	if !d.isStrandline.Load() {
+		t.recorded = d.o.Recorded()
+	}
 	if limit := time.Duration(d.Config.QueueConfig.SampleAgeLimit); limit > 0 {
 		t.minT = d.o.Now().Add(-limit).UnixMilli()
 	}
@@ -90,22 +98,38 @@ func (t *transmission) add(ctx context.Context, src *model.Batch) (err error) {
 }
 
 // flush sends the buffer and empties it. It returns nil only if the receiver has stored or rejected all samples.
-//
-// All samples of a series are in one lane. The senders of an HA pair have separate lanes, because the HA tracker of Mimir
-// and Cortex can accept or discard a request by its first series.
 func (t *transmission) flush(ctx context.Context) error {
 	b := t.buffer
-	if len(b.batch.Series) == 0 {
+	if len(b.batch.Series)+len(b.uncertain)+len(b.corrections) == 0 {
 		return nil
 	}
 	defer b.reset()
 	if err := t.deferDeleted(ctx); err != nil {
 		return err
 	}
+	// The uncertain results of a series are older than its new ones, and a correction must follow its original.
+	if err := t.sendLanes(ctx, b.uncertain, t.sendUncertain); err != nil {
+		return err
+	}
+	if err := t.sendLanes(ctx, b.batch.Series, t.sendLane); err != nil {
+		return err
+	}
+	return t.sendLanes(ctx, b.corrections, t.sendCorrections)
+}
+
+// sendLanes divides entries of the buffer into lanes, and passes those to send concurrently.
+//
+// All samples of a series are in one lane. The senders of an HA pair have separate lanes, because the HA tracker of Mimir
+// and Cortex can accept or discard a request by its first series.
+func (t *transmission) sendLanes(ctx context.Context, entries []model.BatchSeries, send func(context.Context, *remotewrite.Sender, *model.Batch) error) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	b := t.buffer
 	queue := &t.d.Config.QueueConfig
 	concurrency := min(maxLanes, queue.MaxShards)
-	count := min(concurrency, 1+(len(b.batch.T)+len(b.batch.Hist))/queue.MaxSamplesPerSend)
-	b.divide(count, t.d.o.ReplicaLabel)
+	count := min(concurrency, 1+countSamples(entries)/queue.MaxSamplesPerSend)
+	b.divide(entries, count, t.d.o.ReplicaLabel)
 	sender := t.d.sender
 	// A Strandline receiver must not count the series that have ended against its limits.
 	if t.d.isPeer() && t.isBacklog || hasSamplesBefore(&b.batch, t.since-historyAge) {
@@ -116,7 +140,7 @@ func (t *transmission) flush(ctx context.Context) error {
 	for _, series := range b.lanes {
 		part := b.batch
 		part.Series = series
-		g.Go(func() error { return t.sendLane(ctx, sender, &part) })
+		g.Go(func() error { return send(ctx, sender, &part) })
 	}
 	if err := g.Wait(); err != nil {
 		return sendError{err}
@@ -127,17 +151,35 @@ func (t *transmission) flush(ctx context.Context) error {
 // sendLane sends a part of the buffer. It is safe for concurrent use.
 func (t *transmission) sendLane(ctx context.Context, sender *remotewrite.Sender, part *model.Batch) error {
 	result, err := t.d.send(ctx, sender, part)
-	written := result.Written.Samples + result.Written.Histograms
-	rejected := result.Rejected.Samples + result.Rejected.Histograms // Many receivers store no exemplars.
-	t.d.countWritten(written)
-	if err != nil || rejected == 0 {
+	t.d.countWritten(samplesOf(result.Written))
+	if err != nil {
 		return err
+	}
+	return t.reportRejected(ctx, result, part)
+}
+
+// samplesOf omits the exemplars, because many receivers store none.
+func samplesOf(c remotewrite.Counts) int { return c.Samples + c.Histograms }
+
+// countSamples returns the number of floats and histograms.
+func countSamples(entries []model.BatchSeries) (n int) {
+	for _, s := range entries {
+		n += s.To - s.From + s.HTo - s.HFrom
+	}
+	return n
+}
+
+// reportRejected counts the rejected samples of a lane, if there are any, and records its gap.
+func (t *transmission) reportRejected(ctx context.Context, result remotewrite.Result, part *model.Batch) error {
+	rejected := samplesOf(result.Rejected)
+	if rejected == 0 {
+		return nil
 	}
 	if t.mayRepeat && hasNewerSamples(result.Reason) {
 		t.d.metrics.repeated.Add(float64(rejected))
 		return nil
 	}
-	if written == 0 {
+	if samplesOf(result.Written) == 0 {
 		if err := t.d.checkReceiver(ctx, result.Reason); err != nil {
 			return err
 		}

@@ -44,6 +44,7 @@ type worker struct {
 	isOutdated    bool   // the buffer of the tail must not be sent; see role.go
 	isInterrupted bool   // sendTail has taken the buffer, but has not delivered it
 	isPaced       bool   // the pending ranges are a replay; see replay.go
+	sent          sentResults
 
 	window atomic.Pointer[int64] // the start of the window of a replay that sendTail is sending, or nil
 
@@ -196,7 +197,7 @@ func (w *worker) step(ctx context.Context) (pause time.Duration, err error) {
 
 // sendTail sends the samples in the buffer of the tail.
 func (w *worker) sendTail(ctx context.Context, c cursor) error {
-	t := w.d.newTransmission(c)
+	t := w.d.newTransmission(c, &w.sent)
 	if err := t.acquire(ctx); err != nil {
 		return err
 	}
@@ -261,7 +262,7 @@ func (w *worker) sendSlice(ctx context.Context, c cursor) error {
 	if w.isPaced && !isWide {
 		w.isPaced = w.awaitOthers(ctx, slice.MinT, w.indexTime)
 	}
-	t := w.d.newTransmission(c)
+	t := w.d.newTransmission(c, &w.sent)
 	if err := t.acquire(ctx); err != nil {
 		return err
 	}

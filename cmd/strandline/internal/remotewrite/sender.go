@@ -113,6 +113,8 @@ type Result struct {
 	// Rejected includes all samples of a rejected request whose response does not report how many were written.
 	Rejected Counts
 	Reason   string // of the first rejection
+	// MayHaveDiscarded means that the receiver may have discarded valid samples together with a rejected 1.0 request.
+	MayHaveDiscarded bool
 	// Unconfirmed is the number of samples and histograms in Written for which the only evidence is a 2xx status.
 	Unconfirmed int
 	// StartTimestamps is the number of start timestamps that were omitted, because 1.0 cannot represent them.
@@ -126,6 +128,7 @@ func (r *Result) Add(x Result) {
 	r.Written = r.Written.plus(x.Written)
 	r.Rejected = r.Rejected.plus(x.Rejected)
 	r.Reason = cmp.Or(r.Reason, x.Reason)
+	r.MayHaveDiscarded = r.MayHaveDiscarded || x.MayHaveDiscarded
 	r.Unconfirmed += x.Unconfirmed
 	r.StartTimestamps += x.StartTimestamps
 	r.Summaries += x.Summaries
@@ -302,6 +305,7 @@ func resultOf(r *request, p Protocol, res *response) (result Result) {
 	result.Rejected = Counts{sent.Samples - written.Samples, sent.Histograms - written.Histograms, sent.Exemplars - written.Exemplars}
 	if result.Rejected.total() > 0 {
 		result.Reason = res.reason()
+		result.MayHaveDiscarded = p == V1 && res.rejected() && written.total() == 0
 	}
 	return result
 }
