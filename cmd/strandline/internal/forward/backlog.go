@@ -29,7 +29,7 @@ func backlogOf(records map[int]record) []model.TimeRange {
 		ranges = append(ranges, r.Gaps...)
 		if r.isBehind() {
 			ranges = append(ranges, r.Pending...)
-			ranges = append(ranges, model.TimeRange{MinT: r.Since - liveAge, MaxT: math.MaxInt64})
+			ranges = append(ranges, model.TimeRange{MinT: r.Since - resultAge, MaxT: math.MaxInt64})
 		}
 	}
 	return joinRanges(ranges)

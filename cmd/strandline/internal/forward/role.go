@@ -96,7 +96,7 @@ func (w *worker) takeOver(c cursor) cursor {
 	if !found || since > now {
 		return c
 	}
-	c = c.extend(c.Index, []model.TimeRange{{MinT: since - liveAge, MaxT: now}}) // since is a time of writes, not of samples.
+	c = c.extend(c.Index, []model.TimeRange{{MinT: since - resultAge, MaxT: now}}) // since is a time of writes, not of samples.
 	c.After = 0
 	c.Since = min(c.Since, since)
 	c.RepeatsUntil = max(c.RepeatsUntil, now)
