@@ -3,10 +3,7 @@ package live
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
-
-	"github.com/strandline-db/strandline/query"
 )
 
 const (
@@ -34,9 +31,12 @@ func (r *rounds) due(now, horizon int64) bool {
 	return !r.paced || now < r.started || now-r.started >= interval
 }
 
-// markLate schedules a correction of the published steps in changed that are within the horizon.
+// markLate schedules a correction of the published steps in changed that are within the horizon, and
+// a notice of the older ones.
 func (e *evaluation) markLate(changed span, now int64) {
-	from, to := max(changed.from, now-e.hub.opts.horizon()), min(changed.to, e.next-e.key.step)
+	oldest := now - e.hub.opts.horizon()
+	e.markChanged(span{changed.from, min(changed.to, oldest-1)})
+	from, to := max(changed.from, oldest), min(changed.to, e.next-e.key.step)
 	if from <= to {
 		e.late.add(from, to)
 	}
@@ -53,33 +53,16 @@ func (e *evaluation) oldestNeeded(now int64) int64 {
 	return oldest
 }
 
-// expireCorrections cancels the corrections that have waited too long and returns their steps.
-func (e *evaluation) expireCorrections(now int64) span {
-	horizon, r := e.hub.opts.horizon(), &e.mu.recent
-	oldest, expired := now-horizon-max(horizon, minCorrectionWait.Milliseconds()), none
+// expireCorrections replaces the corrections that have waited too long with a notice.
+func (e *evaluation) expireCorrections(now int64) {
+	horizon := e.hub.opts.horizon()
+	oldest := now - horizon - max(horizon, minCorrectionWait.Milliseconds())
 	for _, s := range []*span{&e.correcting, &e.late} {
-		if s.empty() || s.from >= oldest {
-			continue
+		if !s.empty() && s.from < oldest {
+			e.markChanged(span{s.from, min(s.to, oldest-1)})
+			s.from = oldest
 		}
-		first, _ := r.find(s.from)
-		if end, _ := r.find(min(s.to+1, oldest)); first < end {
-			expired.add(r.at[first].step.T, r.at[end-1].step.T)
-		}
-		s.from = oldest
 	}
-	return expired
-}
-
-// reportUncorrected notifies subscribers that steps may be outdated. It uses an error event, which
-// every client understands and which does not end the subscription.
-func (e *evaluation) reportUncorrected(steps span) {
-	if steps.empty() {
-		return
-	}
-	format := func(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339Nano) }
-	err := fmt.Errorf("steps from %s to %s could not be re-evaluated in time and may be missing late samples; "+
-		"query that range again, or use a longer step or a cheaper expression", format(steps.from), format(steps.to))
-	e.publish(entry{err: &query.Error{Kind: query.Execution, Err: err}, t: steps.to, held: true}, e.next-e.key.step)
 }
 
 // correct re-evaluates the steps that may have changed, oldest first, and publishes those that

@@ -39,6 +39,20 @@
 // Range queries compute a backfill up to the cursor, and further if the ring has advanced in the
 // meantime (fill.go). Subscribers that wait for the same steps share one query.
 //
+// # Changes beyond the horizon
+//
+// Older steps are not re-evaluated, because only the client knows which of them it still has. Instead,
+// [Subscription.TakeChanged] and Result.Changed report their range, and the client queries it again
+// (changed.go). An evaluation merges all such changes into at most one notice per ten seconds.
+//
+//   - For a late or overwritten sample, the range is the steps that can read it. Feeds are restricted to
+//     the scope, so samples outside it cause no notice.
+//   - A correction that could not be computed in time becomes a notice (correct.go).
+//   - If the changes are unknown, the range is all steps beyond the horizon. This applies after a feed has
+//     lost samples or was reset or reopened, once per minute without feeds, after a resume, and if a slow
+//     subscriber has missed a correction or a notice. The storage's record of changes is not used to
+//     narrow it, because that includes other scopes. The query cache does use it for the range query.
+//
 // # Evaluation modes
 //
 // Incremental mode (incremental.go) handles a plain selector, optionally inside a range function and
@@ -55,7 +69,6 @@
 // query if several steps are due and the result does not depend on the range. One feed per selector
 // shows which closed steps late samples can change (reach.go, track.go). If an expression has too many
 // selectors or series for that, all steps within the horizon are re-evaluated periodically.
-// Subscribers receive an error for steps that could not be corrected in time (correct.go).
 //
 // In both modes, an evaluation that is behind catches up on as many steps as the ring holds, also
 // after a storage outage. It skips steps only if it remains too slow, and then reports them.

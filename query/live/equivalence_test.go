@@ -130,41 +130,6 @@ func TestLateSampleCorrects(t *testing.T) {
 	}
 }
 
-// TestUncorrectedStepsAreReported checks that subscribers receive an error if the storage stays
-// unreadable until a correction expires.
-func TestUncorrectedStepsAreReported(t *testing.T) {
-	r := newGappyRig(t, live.Options{Delay: -1, Horizon: 5 * time.Second}, newGaps())
-	at := func(i int64) int64 { return start.UnixMilli() + i*1000 }
-	c := r.subscribe(live.Request{Query: `m + 0`})
-	r.clock.Advance(time.Second)
-	c.until(at(1))
-	r.gaps.blind.Store(true)
-	r.append(gauge("a", at(1), 1))
-	r.clock.Advance(time.Second)
-	c.until(at(2)) // fails, after the late sample has been noticed
-	r.clock.Advance(10 * time.Second)
-	for deadline := time.After(30 * time.Second); ; {
-		events := c.Poll(nil)
-		for _, ev := range events {
-			if ev.Kind != live.ErrorKind || query.KindOf(ev.Err) != query.Execution {
-				continue
-			}
-			if ev.T != at(1) || !strings.Contains(ev.Err.Error(), "steps from 2023-11-14T22:13:21Z to 2023-11-14T22:13:21Z could not be re-evaluated") {
-				t.Errorf("got %v at %d", ev.Err, ev.T)
-			}
-			return
-		}
-		if len(events) > 0 {
-			continue
-		}
-		select {
-		case <-r.wake:
-		case <-deadline:
-			t.Fatal("no error was reported")
-		}
-	}
-}
-
 // TestInvalidDurationIsRejected checks that a subscription fails like the instant query does.
 func TestInvalidDurationIsRejected(t *testing.T) {
 	r := newRig(t, live.Options{})

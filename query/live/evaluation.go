@@ -28,6 +28,9 @@ type evaluation struct {
 	known atomic.Int64 // in samples mode: all that was applied by then, Unix ms, has been told
 	how   atomic.Pointer[string]
 	reads atomic.Bool // the next run reads the storage, which may take its time
+	// watching is set after the first refresh, from which on every change is corrected or reported.
+	// Backfills wait for it, so that a new evaluation needs no notice.
+	watching atomic.Bool
 
 	owner     *owner
 	account   account
@@ -40,6 +43,7 @@ type evaluation struct {
 	late       span // what late samples may have changed
 	correcting span // of that, what is being corrected: it goes before late
 	rounds     rounds
+	notices    notices
 	newest     *Step    // in its newest revision
 	wakes      []func() // scratch of publishAll
 	events     []entry  // scratch of publish
@@ -111,7 +115,11 @@ func newEvaluation(h *Hub, key evalKey, p *plan, o *owner) *evaluation {
 	e := &evaluation{hub: h, key: key, plan: p, owner: o}
 	e.fills.e, e.fills.stepwise = e, none
 	e.pace.chunk = catchUp
-	e.late, e.correcting, e.mu.late, e.mu.filledLate = none, none, none, none
+	e.late = none
+	e.correcting = none
+	e.notices.pending = none
+	e.mu.late = none
+	e.mu.filledLate = none
 	e.ready = make(chan struct{})
 	size := h.opts.Ring
 	if key.samples {
@@ -151,7 +159,7 @@ func (e *evaluation) setMode(mode string) { e.how.Store(&mode) }
 // subscribe adds a subscription; the caller holds the hub's lock.
 func (e *evaluation) subscribe(req *Request) (*Subscription, error) {
 	now := e.hub.opts.Clock.Now().UnixMilli()
-	s := &Subscription{e: e, wake: req.Wake, after: req.After, jumped: true, max: e.hub.opts.MaxSeries}
+	s := &Subscription{e: e, wake: req.Wake, after: req.After, jumped: true, changed: none, max: e.hub.opts.MaxSeries}
 	if req.MaxSeries > 0 {
 		s.max = min(s.max, req.MaxSeries)
 	}
@@ -186,11 +194,20 @@ func (e *evaluation) placeLocked(s *Subscription, req *Request, now int64) {
 		return
 	}
 	last, step := e.mu.last, e.key.step
-	if s.since = req.After; s.since == 0 {
+	s.since = req.After
+	if s.since == 0 {
 		s.since = min(from, last+step) - step
 	}
 	from = min(from, last+step)
 	s.start, s.caught = min(from, again), s.seq
+	switch {
+	case req.After > 0: // The client may have missed notices, also on another node.
+		s.changed = always
+	case s.missing != nil: // The client may load these steps with a range query.
+		s.oldest = s.missing.From
+	default:
+		s.oldest = s.start
+	}
 	f := &fill{next: from, seam: from - step, fix: none}
 	if from <= last {
 		var there bool
@@ -358,7 +375,7 @@ func (e *evaluation) runDue(ctx context.Context, now time.Time) time.Time {
 		return e.sampler.run(ctx, now)
 	}
 	ms := now.UnixMilli()
-	e.reportUncorrected(e.forget(ms))
+	e.forget(ms)
 	since := min(e.oldestNeeded(ms), e.next)
 	changed, err := e.src.refresh(ctx, since)
 	if errors.Is(err, errTooMuch) {
@@ -367,6 +384,12 @@ func (e *evaluation) runDue(ctx context.Context, now time.Time) time.Time {
 	}
 	e.note(changed)
 	e.markLate(changed, ms)
+	if !e.watching.Swap(true) {
+		e.hub.sched.kick(&e.fills)
+	}
+	if err == nil { // Otherwise, range queries would probably fail too.
+		e.publishNotice(now)
+	}
 	done, held := true, false
 	if err == nil || errors.Is(err, errFeedBehind) {
 		done, held = e.correct(ctx, ms)
@@ -427,6 +450,9 @@ func (e *evaluation) tellLocked(en *entry, now int64) {
 	en.known = e.mu.series.next
 	r, old := &e.mu.recent, en.old
 	en.old = nil
+	if old != nil || en.changed != nil {
+		e.mu.ring.lastChange = e.mu.ring.head
+	}
 	switch {
 	case e.key.samples:
 	case en.held:

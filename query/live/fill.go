@@ -96,6 +96,9 @@ const (
 // run implements task. One query serves all who wait for steps of the same range.
 func (f *filler) run(ctx context.Context, now time.Time) time.Time {
 	e := f.e
+	if !e.watching.Load() {
+		return time.Time{}
+	}
 	e.wake(e.serve())
 	if now.Before(f.hold) {
 		return f.hold
@@ -225,7 +228,8 @@ func (e *evaluation) nextPiece() (x *piece, ok bool) {
 func (e *evaluation) keep(x *piece, steps []*Step, failed span) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if x.steps, x.known = steps, e.mu.series.next; len(steps) > 0 {
+	x.steps, x.known = steps, e.mu.series.next
+	if len(steps) > 0 {
 		e.mu.pieces.add(x, e.maxValues())
 	}
 	horizon := e.hub.opts.Clock.Now().UnixMilli() - e.hub.opts.horizon()
@@ -237,7 +241,9 @@ func (e *evaluation) keep(x *piece, steps []*Step, failed span) {
 	for t := max(failed.from, ceil(horizon, e.key.step)); t <= failed.to; t += e.key.step {
 		e.mu.filled = append(e.mu.filled, &Step{T: t, failed: true})
 	}
-	if late := e.mu.late; len(e.mu.filled) > 0 && !late.empty() {
+	// These steps changed during the query, and may have left the horizon since then.
+	late := span{max(e.mu.late.from, x.from), min(e.mu.late.to, max(x.to, failed.to))}
+	if !late.empty() {
 		e.mu.filledLate.add(late.from, late.to)
 		e.hub.sched.kick(e)
 	}

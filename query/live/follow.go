@@ -3,10 +3,13 @@ package live
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Follower is a blocking interface to a live query, for a program that dedicates a goroutine to it.
@@ -29,6 +32,9 @@ type Result struct {
 	// Missed describes the results that were dropped before this one because the caller was too
 	// slow.
 	Missed Dropped
+	// Changed, if not nil, is a range of results that may have changed and are too old to be corrected.
+	// A caller that keeps them must query that range again; see Subscription.TakeChanged.
+	Changed *model.TimeRange
 }
 
 // Follow is like Subscribe, but returns a Follower and ignores Request.Wake. The caller must close
@@ -111,6 +117,9 @@ func (f *Follower) take(ev *Event) (*Result, error) {
 func (f *Follower) result(step *Step) *Result {
 	res := &Result{Time: time.UnixMilli(step.T), Corrected: step.Rev > 0, Missed: f.missed, Vector: make(promql.Vector, len(step.Values))}
 	f.missed = Dropped{}
+	if !slices.ContainsFunc(f.events, func(ev Event) bool { return ev.Kind == DataKind }) {
+		res.Changed = f.sub.TakeChanged() // only now, because the other steps of the poll may be outdated too
+	}
 	for i, v := range step.Values {
 		res.Vector[i] = promql.Sample{Metric: f.series[v.Series], T: step.T, F: v.V, H: v.H}
 	}

@@ -33,7 +33,7 @@ type incremental struct {
 	levels   []map[string]*output // by label set
 	pass     uint64
 	total    int // samples held, roughly
-	living   int // windows that hold any
+	living   int // windows that hold any, or whose sender is behind
 	cols     model.Columns
 	buf      scratch
 	hists    model.HistogramColumns // of one window
@@ -133,10 +133,17 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 	last := s.e.next - s.e.key.step // the newest step that is out
 	for i := range s.batch.Samples {
 		x := &s.batch.Samples[i]
-		if x.T <= oldest || x.T < s.batch.Cut {
+		if x.T < s.batch.Cut {
 			continue
 		}
+		if x.T <= last {
+			changed.add(x.T, x.T+s.chain.window-1)
+		}
 		w := s.byID[x.Series]
+		if x.T <= oldest {
+			w.activeUntil = oldest + feedWarmup.Milliseconds()
+			continue
+		}
 		if x.Hist != nil {
 			s.total += w.putHistogram(x.T, x.Hist)
 		} else {
@@ -146,9 +153,6 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 				s.hasStarts = s.hasStarts || start != 0
 			}
 			s.total += w.put(x.T, start, x.V)
-		}
-		if x.T <= last {
-			changed.add(x.T, x.T+s.chain.window-1)
 		}
 	}
 	if s.batch.Cut > oldest {
@@ -268,7 +272,7 @@ func (s *incremental) isPaired(ls labels.Labels) bool {
 func (s *incremental) trim(t int64) {
 	s.total, s.living = 0, 0
 	for _, w := range s.order {
-		if n := w.trim(t); n > 0 {
+		if n := w.trim(t); n > 0 || t < w.activeUntil {
 			s.total += n
 			s.living++
 		}

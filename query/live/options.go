@@ -19,7 +19,7 @@ type Options struct {
 	// arrive. Default: 500ms. Negative: no delay.
 	Delay time.Duration
 	// Horizon is how long after its timestamp a step is still corrected when late samples change
-	// it. Default: 1m. Negative: no corrections.
+	// it. Subscription.TakeChanged reports older steps. Default: 1m. Negative: neither is done.
 	Horizon time.Duration
 	// MaxBackfill is the maximum duration of a backfill. Default: 24h.
 	MaxBackfill time.Duration

@@ -146,9 +146,8 @@ func (e *evaluation) note(changed span) {
 }
 
 // forget discards steps that are too old to be corrected or resent, adds backfilled steps to the
-// recent ones, and releases unused series numbers. It returns the steps that it discarded while
-// they were still waiting for a correction.
-func (e *evaluation) forget(now int64) (uncorrected span) {
+// recent ones, and releases unused series numbers.
+func (e *evaluation) forget(now int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	r, horizon := &e.mu.recent, e.hub.opts.horizon()
@@ -162,7 +161,7 @@ func (e *evaluation) forget(now int64) (uncorrected span) {
 	if e.mu.filling.Load() == 0 {
 		e.mu.pieces = pieces{perStep: e.mu.pieces.perStep}
 	}
-	uncorrected = e.expireCorrections(now)
+	e.expireCorrections(now)
 	needed := e.oldestNeeded(now)
 	r.forget(min(now-2*horizon, needed), needed, e.maxValues())
 	if e.mu.series.crowded() && e.mu.filling.Load() == 0 {
@@ -174,5 +173,4 @@ func (e *evaluation) forget(now int64) (uncorrected span) {
 		}
 		e.mu.series.forget(e.mu.ring.tail, used)
 	}
-	return uncorrected
 }

@@ -6,6 +6,7 @@ type entry struct {
 	stale   []uint32 // series that ended with step
 	old     *Step    // what step, or err, is in the place of; until it is told
 	dropped Dropped
+	changed *span   // a notice of steps that may have changed and will not be corrected
 	gap     []*Step // in samples mode, what was lost and read from the storage
 	err     error
 	t       int64  // of step or err
@@ -20,6 +21,7 @@ type entry struct {
 type ring struct {
 	at         []entry // room for those that are there, or more
 	tail, head uint64
+	lastChange uint64 // sequence number of the newest correction or notice
 	values     int
 	bytes      int64
 	maxEvents  int

@@ -42,6 +42,8 @@ type Subscription struct {
 	caught  uint64 // corrections before this event are in what was sent again
 	stamp   int64  // of what is sent again, see recents
 	since   int64  // see Since
+	oldest  int64  // the first step that the client can have; 0: unknown
+	changed span   // see TakeChanged
 	seq     uint64
 	told    uint32   // the number behind those told
 	last    *Step    // the newest given
@@ -133,7 +135,7 @@ func (s *Subscription) pollRing(dst []Event) (_ []Event, more bool) {
 	r := &s.e.mu.ring
 	if s.seq < r.tail {
 		was := s.seq
-		s.seq = r.newest()
+		s.skipTo(r.newest())
 		s.skipToNewest(r, was)
 		return dst, true
 	}
@@ -152,6 +154,8 @@ func (s *Subscription) pollRing(dst []Event) (_ []Event, more bool) {
 	case en.err != nil && en.t < s.start: // a step that this subscriber did not request
 	case en.err != nil:
 		dst = append(dst, Event{Kind: ErrorKind, Err: en.err, T: en.t})
+	case en.changed != nil:
+		s.changed.add(en.changed.from, en.changed.to)
 	case en.gap != nil:
 		s.fill = &fill{ready: en.gap, next: maxTime + 1, seam: maxTime, known: en.known, fix: none}
 		s.e.mu.filling.Add(1)
@@ -297,7 +301,8 @@ func (s *Subscription) pollFill(dst []Event) (_ []Event, more, ask bool) {
 		return dst, false, true
 	case s.seq < s.e.mu.ring.tail && !s.e.key.samples: // the ring has moved on meanwhile
 		f.fix, f.was = span{s.start, f.next - s.e.key.step}, s.seq
-		s.seq, f.seam = s.e.mu.ring.head, s.e.mu.last
+		s.skipTo(s.e.mu.ring.head)
+		f.seam = s.e.mu.last
 	default:
 		f.backlog.release()
 		s.fill = nil

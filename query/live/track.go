@@ -22,7 +22,8 @@ const (
 //
 // It follows one feed per selector. That is not possible with too many selectors or series, or if
 // samples arrive faster than the feeds can buffer them. The tracker is then in polling mode: it has
-// no feeds and always reports all steps, which the evaluation re-evaluates periodically.
+// no feeds and always reports the steps within the horizon, which the evaluation re-evaluates
+// periodically. It reports the older steps once per feedRetry.
 type tracker struct {
 	e            *evaluation
 	feeds        []sampleFeed // one per reach of the plan; nil: not open
@@ -80,7 +81,7 @@ func (k *tracker) maxSeries() int { return max(k.e.hub.opts.MaxSamples/seriesCos
 // call.
 func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 	if k.polling() && k.e.hub.opts.Clock.Now().Sub(k.pollingSince) < feedRetry {
-		return always, nil
+		return k.e.correctable(), nil
 	}
 	changed := none
 	// The feeds remember inactive series too, so they are reopened when there are many.
@@ -100,8 +101,11 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 		if err != nil {
 			return always, k.fail(err)
 		}
-		if k.batch.Reset || k.batch.Cut > math.MinInt64 || k.batch.Expired != 0 {
+		if k.batch.Reset {
 			changed = always
+		}
+		if k.batch.Cut > math.MinInt64 || k.batch.Expired != 0 { // Clients can keep older steps that have expired.
+			changed.add(k.e.correctable().from, always.to)
 		}
 		k.announced += len(k.batch.Series)
 		k.bytes += feedBytes(&k.batch, k.announced/len(k.feeds))

@@ -20,6 +20,9 @@ type window struct {
 	hist     []histogramSample // at other timestamps than ts; stale markers are in vs
 	histSize int               // of hist, in samples
 	out      *output           // where its values go
+	// activeUntil is the trim time until which the series counts as active although its samples are too
+	// old to keep. Otherwise, a sender that is behind would cause the feed to be reopened repeatedly.
+	activeUntil int64
 }
 
 // put stores a sample, which replaces what is at its timestamp, and returns by how
