@@ -5,6 +5,7 @@
 // Results are computed by a hub (package query/live), whose subscriptions are cursors into shared
 // results. A connection holds its subscriptions, and holds a buffer only while it is being written to.
 // Unsent results stay in the hub, which replaces old results with the newest when a client is slow.
+// Heartbeats report the steps that have changed but are too old for a correction.
 //
 //  1. Each connection has one reader goroutine, plus one per subscription that waits for a write.
 //  2. A small shared pool of writers serves the connections that have data to send.

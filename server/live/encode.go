@@ -9,6 +9,7 @@ import (
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/server/promjson"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // maxSeriesBytes is about how much of label sets goes into one frame.
@@ -193,8 +194,9 @@ func appendDropped(b, id []byte, d qlive.Dropped) []byte {
 
 // known is up to when all of a subscription has been sent.
 type known struct {
-	id []byte
-	t  int64
+	id      []byte
+	t       int64
+	changed *model.TimeRange // steps that the client must query again, or nil
 }
 
 // appendHeartbeat writes the least of the times, and each.
@@ -221,7 +223,30 @@ func appendHeartbeat(b []byte, now time.Time, all []known) []byte {
 	if sep == `,` {
 		b = append(b, '}')
 	}
-	return append(b, '}')
+	return append(appendChanged(b, all), '}')
+}
+
+// appendChanged appends the changed ranges, unless there are none. They are a field of the heartbeat
+// because released clients must ignore unknown fields, but not unknown frame types.
+func appendChanged(b []byte, all []known) []byte {
+	sep := `,"changed":{`
+	for _, k := range all {
+		if k.changed == nil {
+			continue
+		}
+		b = append(b, sep...)
+		sep = `,`
+		b = append(b, k.id...)
+		b = append(b, `:[`...)
+		b = appendTime(b, k.changed.MinT)
+		b = append(b, ',')
+		b = appendTime(b, k.changed.MaxT)
+		b = append(b, ']')
+	}
+	if sep == `,` {
+		b = append(b, '}')
+	}
+	return b
 }
 
 // appendTime writes seconds with as many decimals as they need, up to milliseconds.

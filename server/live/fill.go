@@ -64,7 +64,7 @@ func (c *conn) fill(w *work) (more bool) {
 	if d.beat && !more {
 		w.known = w.known[:0]
 		for _, s := range d.subs {
-			w.known = append(w.known, known{s.id, s.reached})
+			w.known = append(w.known, known{s.id, s.reached, s.feed.TakeChanged()})
 		}
 		w.buf = appendHeartbeat(w.buf[:0], time.Now(), w.known)
 		c.send(frame.Heartbeat, w.buf, nil, true)

@@ -202,3 +202,17 @@ func TestBadStreams(t *testing.T) {
 		t.Errorf("got %d", res.StatusCode)
 	}
 }
+
+func TestHeartbeatEventReportsChangedSteps(t *testing.T) {
+	f := newFixture(t, &Options{Heartbeat: 100 * time.Millisecond})
+	s := f.stream("", url.Values{"query": {"m"}, "step": {"1m"}, "backfill": {"30m"}})
+	first := s.next(frame.Data).T
+	f.put(time.UnixMilli(int64(first)+1), 1, "__name__", "m")
+	var changed map[string][2]frame.Time
+	for changed == nil {
+		changed = s.next(frame.Heartbeat).Changed
+	}
+	if want := [2]frame.Time{first + 60_000, first + 300_000}; changed["0"] != want {
+		t.Errorf("got %v, want %v", changed, want)
+	}
+}

@@ -76,6 +76,8 @@ type Frame struct {
 	To    Time  `json:"to"`
 
 	Known map[string]Time `json:"known"` // heartbeat
+	// Changed has, by subscription, the first and last step that the client must query again.
+	Changed map[string][2]Time `json:"changed,omitempty"` // heartbeat
 
 	ErrorType string `json:"errorType"`
 	Error     string `json:"error"`

@@ -58,6 +58,7 @@ func FuzzFrame(f *testing.F) {
 	for _, s := range []string{
 		`{"type":"data","id":"a","t":1763900000.25,"v":[[0,"12.5"],[1,{"count":"5"}]]}`, `{"type":"series","id":"a","series":[[0,{"a":"b"}]]}`,
 		`{"type":"heartbeat","now":1,"t":2,"known":{"a":3.001}}`, `{"type":"stale","stale":[1]}`, `{"type":"ack","step":"1s"}`,
+		`{"type":"heartbeat","changed":{"a":[0,3.001]}}`, `{"type":"heartbeat","changed":{"a":[],"b":[3,2,1],"c":null}}`,
 	} {
 		f.Add([]byte(s))
 	}
