@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"strconv"
 	"sync"
 	"time"
@@ -23,21 +24,26 @@ const maxFrame = 64 << 20
 // writeTimeout is how long a message to the server may take.
 const writeTimeout = 5 * time.Second
 
+// maxReloadConns is the maximum number of concurrent reload queries per server.
+const maxReloadConns = 4
+
 // Client is a connection to a server. Given several nodes of a cluster, it fails over between them.
 type Client struct {
-	opts    *Options
-	targets []target
-	dialer  websocket.Dialer
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	done    sync.WaitGroup
-	retry   chan struct{} // capacity 1: a subscription is to be tried again
-	mu      struct {
+	opts      *Options
+	targets   []target
+	dialer    websocket.Dialer
+	transport *http.Transport // for reloads
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	done      sync.WaitGroup
+	retry     chan struct{} // capacity 1: a subscription is to be tried again
+	mu        struct {
 		sync.Mutex
-		ws    *websocket.Conn // nil: not connected
-		subs  map[string]*Subscription
-		count int
-		err   error // why the client has ended
+		ws     *websocket.Conn // nil: not connected
+		target *target         // of the most recent connection
+		subs   map[string]*Subscription
+		count  int
+		err    error // why the client has ended
 	}
 	sending sync.Mutex // for one writer at a time
 	// timeouts counts the connections that have timed out since the last message. Only the goroutine of run uses it.
@@ -47,6 +53,10 @@ type Client struct {
 // New returns a client that connects to one of the URLs (http or https) in the background. Errors
 // wrap ErrBadOptions.
 func New(urls []string, o *Options) (*Client, error) {
+	return newClient(urls, o, new(net.Dialer).DialContext)
+}
+
+func newClient(urls []string, o *Options, dial func(ctx context.Context, network, addr string) (net.Conn, error)) (*Client, error) {
 	c := &Client{opts: o.EnsureDefaults(), retry: make(chan struct{}, 1)}
 	if err := c.opts.Validate(); err != nil {
 		return nil, err
@@ -61,7 +71,9 @@ func New(urls []string, o *Options) (*Client, error) {
 	if len(c.targets) == 0 {
 		return nil, fmt.Errorf("%w: a URL is required", ErrBadOptions)
 	}
-	c.dialer = websocket.Dialer{TLSClientConfig: c.opts.TLS, HandshakeTimeout: c.opts.Timeout, ReadBufferSize: 4 << 10, WriteBufferSize: 1 << 10}
+	c.dialer = websocket.Dialer{NetDialContext: dial, TLSClientConfig: c.opts.TLS, HandshakeTimeout: c.opts.Timeout, ReadBufferSize: 4 << 10, WriteBufferSize: 1 << 10}
+	c.transport = &http.Transport{DialContext: dial, TLSClientConfig: c.opts.TLS, TLSHandshakeTimeout: c.opts.Timeout,
+		MaxConnsPerHost: maxReloadConns, IdleConnTimeout: c.opts.Timeout}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.mu.subs = map[string]*Subscription{}
 	c.done.Go(c.run)
@@ -73,6 +85,7 @@ func New(urls []string, o *Options) (*Client, error) {
 func (c *Client) Close() error {
 	c.cancel(ErrClosed)
 	c.done.Wait()
+	c.transport.CloseIdleConnections()
 	return nil
 }
 
@@ -144,6 +157,7 @@ func (c *Client) session(t *target) (served bool, err error) {
 	}()
 	c.mu.Lock()
 	c.mu.ws = ws
+	c.mu.target = t
 	c.mu.Unlock()
 	if err := c.sendWanted(); err != nil {
 		return true, err
@@ -209,7 +223,7 @@ func (c *Client) read(ws *websocket.Conn) error {
 			return fmt.Errorf("drained: %s", f.Reason)
 		}
 		if f.Type == frame.Heartbeat {
-			c.known(f.Known)
+			c.heartbeat(f)
 		}
 		if s := c.find(f.ID); s != nil {
 			s.take(f)
@@ -217,9 +231,14 @@ func (c *Client) read(ws *websocket.Conn) error {
 	}
 }
 
-// known tells the subscriptions up to where they have all.
-func (c *Client) known(upTo map[string]frame.Time) {
-	for id, t := range upTo {
+// heartbeat passes the changed ranges and the progress to the subscriptions.
+func (c *Client) heartbeat(f *frame.Frame) {
+	for id, r := range f.Changed {
+		if s := c.find(id); s != nil {
+			s.changed(r[0], r[1])
+		}
+	}
+	for id, t := range f.Known {
 		if s := c.find(id); s != nil {
 			s.known(t)
 		}
@@ -306,18 +325,19 @@ func (c *Client) Subscribe(q Query) (*Subscription, error) {
 	if q.Expr == "" || q.Step < 0 || q.Backfill < 0 {
 		return nil, fmt.Errorf("%w: query %q, step %s, backfill %s", ErrBadOptions, q.Expr, q.Step, q.Backfill)
 	}
-	s := &Subscription{c: c, began: time.Now(), wake: make(chan struct{}, 1)}
+	s := &Subscription{c: c, began: time.Now(), wake: make(chan struct{}, 1), popped: make(chan struct{}, 1)}
 	s.sub = frame.Sub{Query: q.Expr, Step: frame.Duration(q.Step), Backfill: frame.Duration(q.Backfill)}
 	if q.Samples {
 		s.sub.Mode = frame.ModeSamples
 	}
-	s.mu.revs, s.mu.series = map[int64]uint32{}, map[uint32]series{}
+	s.mu.series = map[uint32]series{}
 	c.mu.Lock()
 	if c.mu.subs == nil {
 		err := c.mu.err
 		c.mu.Unlock()
 		return nil, err
 	}
+	s.ctx, s.cancel = context.WithCancel(c.ctx)
 	c.mu.count++
 	s.sub.ID = strconv.Itoa(c.mu.count)
 	c.mu.subs[s.sub.ID] = s

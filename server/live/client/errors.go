@@ -15,6 +15,9 @@ var (
 	ErrRefused = errors.New("the server rejected the connection")
 )
 
+// errReloadRejected means that the HTTP API rejected a request permanently, regardless of its time range.
+var errReloadRejected = errors.New("the query was rejected")
+
 // Error is an error that the server reported for a subscription or a step.
 type Error struct {
 	Type    string // as in the HTTP API: bad_data, execution, timeout, unavailable, internal; or limit

@@ -21,7 +21,7 @@ type Options struct {
 	// MinBackoff and MaxBackoff limit the delay before a reconnect. Defaults: 100ms and 10s.
 	MinBackoff, MaxBackoff time.Duration
 	// Timeout limits both the time to connect and the time between messages from the server, which
-	// sends a heartbeat every 5s. Default: 20s.
+	// sends a heartbeat every 5s. It also limits each query that reloads steps. Default: 20s.
 	Timeout time.Duration
 	// MaxTimeouts is the number of connections that may reach Timeout without a message in between. The client then
 	// ends with an error that wraps the last timeout. Default: unlimited.
@@ -69,6 +69,7 @@ func (o *Options) Validate() error {
 // target is where to connect to, and as whom.
 type target struct {
 	url    string
+	api    *url.URL // of /api/v1 over HTTP
 	header http.Header
 }
 
@@ -95,6 +96,9 @@ func (o *Options) target(server string) (target, error) {
 		h.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+pass)))
 	}
 	u.Scheme, u.User = scheme, nil
-	u.Path = strings.TrimSuffix(u.Path, "/") + "/api/v1/live"
-	return target{u.String(), h}, nil
+	u.Path = strings.TrimSuffix(u.Path, "/") + "/api/v1"
+	api := *u
+	api.Scheme = strings.Replace(scheme, "ws", "http", 1)
+	u.Path += "/live"
+	return target{u.String(), &api, h}, nil
 }

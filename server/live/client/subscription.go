@@ -13,9 +13,6 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 )
 
-// maxRevs is how many corrected steps are remembered, to know a repetition.
-const maxRevs = 4096
-
 // Update is one event of a subscription: the result of a step, raw samples, series that became
 // stale, a gap, or a failed step.
 type Update struct {
@@ -47,23 +44,29 @@ type Dropped struct {
 
 // Subscription is a live query.
 type Subscription struct {
-	c     *Client
-	told  *websocket.Conn // on which the server knows it; guarded by c.mu
-	sub   frame.Sub
-	began time.Time
-	wake  chan struct{} // capacity 1
-	mu    struct {
+	c      *Client
+	told   *websocket.Conn // on which the server knows it; guarded by c.mu
+	sub    frame.Sub
+	began  time.Time
+	wake   chan struct{}   // capacity 1
+	popped chan struct{}   // capacity 1: the queue has become shorter
+	ctx    context.Context // canceled when the subscription ends
+	cancel context.CancelFunc
+	mu     struct {
 		sync.Mutex
-		on      *websocket.Conn // that the numbers in series are of
-		series  map[uint32]series
-		cursor  int64            // what to resume after: the newest step seen; Unix milliseconds
-		first   int64            // the oldest that came, or failed, or was dropped
-		revs    map[int64]uint32 // of corrected steps
-		revised int64            // the greatest sum of time and revision of these
-		seen    seen             // in samples mode
-		queue   []Update
-		dropped *Dropped // what did not fit into the queue
-		err     error
+		on        *websocket.Conn // that the numbers in series are of
+		series    map[uint32]series
+		cursor    int64 // what to resume after: the newest step seen; Unix milliseconds
+		first     int64 // the oldest that came, or failed, or was dropped
+		step      int64 // milliseconds, from the ack
+		history   history
+		changed   *stepRange // waiting for a reload
+		reloading bool       // reloadChanged is running
+		revised   int64      // the greatest sum of time and revision of the server's corrections
+		seen      seen       // in samples mode
+		queue     []Update
+		dropped   *Dropped // what did not fit into the queue
+		err       error
 	}
 }
 
@@ -106,6 +109,7 @@ func (s *Subscription) pop() (u Update, ok bool, err error) {
 		u = s.mu.queue[0]
 		s.mu.queue[0] = Update{}
 		s.mu.queue = s.mu.queue[1:]
+		signal(s.popped)
 		return u, true, nil
 	}
 	return u, false, s.mu.err
@@ -124,12 +128,13 @@ func (s *Subscription) end(err error) {
 		s.mu.err = err
 	}
 	s.mu.Unlock()
-	s.signal()
+	s.cancel()
+	signal(s.wake)
 }
 
-func (s *Subscription) signal() {
+func signal(c chan<- struct{}) {
 	select {
-	case s.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -156,7 +161,7 @@ func (s *Subscription) want(ws *websocket.Conn) frame.Sub {
 func (s *Subscription) take(f *frame.Frame) {
 	switch f.Type {
 	case frame.Ack:
-		s.begun(f.T)
+		s.begun(f.T, time.Duration(f.Step))
 	case frame.Series:
 		s.mu.Lock()
 		for _, d := range f.Series {
@@ -182,37 +187,46 @@ func (s *Subscription) fault(f *frame.Frame) {
 	switch {
 	case !f.Ended:
 		s.begin(f.T)
+		s.markFailed(f.T)
 		s.push(Update{Time: at(f.T), Err: err})
 	case err.passing():
 		s.c.mu.Lock()
 		s.told = nil
 		s.c.mu.Unlock()
-		select {
-		case s.c.retry <- struct{}{}:
-		default:
-		}
+		signal(s.c.retry)
 	default:
 		s.c.forget(s, false)
 		s.end(err)
 	}
 }
 
+// markFailed records that a step has no result, so that a reload delivers any result that it finds.
+func (s *Subscription) markFailed(t frame.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.history.at(int64(t)).digest = failedStep
+}
+
 func (s *Subscription) data(f *frame.Frame) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	samples := s.sub.Mode == frame.ModeSamples
-	fresh := samples || s.freshLocked(int64(f.T), f.Rev)
-	u := Update{Time: at(f.T), Rev: f.Rev, Warnings: f.Warnings, Infos: f.Infos}
-	if fresh {
-		u.Samples = make([]Sample, 0, len(f.V))
-		for _, v := range f.V {
-			if x := s.mu.series[v.N]; !samples || s.mu.seen.add(x.hash, int64(f.T), v.Raw) {
-				u.Samples = append(u.Samples, sampleOf(x.labels, v.Raw))
-			}
+	if !samples && !s.freshLocked(int64(f.T), f.Rev) {
+		return
+	}
+	u := Update{Time: at(f.T), Rev: f.Rev, Samples: make([]Sample, 0, len(f.V)), Warnings: f.Warnings, Infos: f.Infos}
+	sum := emptyStep
+	for _, v := range f.V {
+		if x := s.mu.series[v.N]; !samples || s.mu.seen.add(x.hash, int64(f.T), v.Raw) {
+			u.Samples = append(u.Samples, sampleOf(x.labels, v.Raw))
+			sum.add(x, v.Raw)
 		}
 	}
-	s.mu.Unlock()
-	if fresh && (!samples || len(u.Samples) > 0) {
-		s.push(u)
+	if !samples {
+		s.mu.history.at(int64(f.T)).digest = sum
+	}
+	if !samples || len(u.Samples) > 0 {
+		s.pushLocked(u)
 	}
 }
 
@@ -227,17 +241,11 @@ func (s *Subscription) freshLocked(t int64, rev uint32) bool {
 		if s.mu.first == 0 || t < s.mu.first { // nobody asked for it: the server does not know where we began
 			return false
 		}
-		if old, ok := s.mu.revs[t]; ok && rev <= old {
+		v := s.mu.history.at(t)
+		if rev <= v.rev {
 			return false
 		}
-		if len(s.mu.revs) >= maxRevs {
-			oldest := t
-			for k := range s.mu.revs {
-				oldest = min(oldest, k)
-			}
-			delete(s.mu.revs, oldest)
-		}
-		s.mu.revs[t] = rev
+		v.rev = rev
 	}
 	if rev > 0 {
 		s.mu.revised = max(s.mu.revised, t+int64(rev))
@@ -248,9 +256,10 @@ func (s *Subscription) freshLocked(t int64, rev uint32) bool {
 
 // begun notes from where on the server sends, for the case that the connection breaks
 // before it has sent anything.
-func (s *Subscription) begun(t frame.Time) {
+func (s *Subscription) begun(t frame.Time, step time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.mu.step = step.Milliseconds()
 	if s.mu.cursor == 0 {
 		s.mu.cursor = int64(t)
 	}
@@ -300,27 +309,36 @@ func (s *Subscription) stale(f *frame.Frame) {
 // push queues an update; when there is no room, the oldest goes.
 func (s *Subscription) push(u Update) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pushLocked(u)
+}
+
+func (s *Subscription) pushLocked(u Update) {
 	if len(s.mu.queue) >= s.c.opts.Buffer {
 		s.dropLocked()
 	}
 	s.mu.queue = append(s.mu.queue, u)
-	s.mu.Unlock()
-	s.signal()
+	signal(s.wake)
 }
 
 func (s *Subscription) dropLocked() {
 	old := s.mu.queue[0]
 	s.mu.queue[0] = Update{}
 	s.mu.queue = s.mu.queue[1:]
-	d := s.mu.dropped
-	if d == nil {
-		d = &Dropped{From: old.Time}
-		if old.Dropped != nil {
-			d.From = old.Dropped.From
-		}
-		s.mu.dropped = d
+	from := old.Time
+	if old.Dropped != nil {
+		from = old.Dropped.From
 	}
-	d.To = old.Time
+	if s.mu.dropped == nil {
+		s.mu.dropped = &Dropped{From: from, To: old.Time}
+	}
+	d := s.mu.dropped
+	if from.Before(d.From) { // Corrections are not in order of time.
+		d.From = from
+	}
+	if old.Time.After(d.To) {
+		d.To = old.Time
+	}
 	switch {
 	case old.Dropped != nil:
 		d.Count += old.Dropped.Count
@@ -328,5 +346,6 @@ func (s *Subscription) dropLocked() {
 		d.Count += int64(len(old.Samples))
 	case old.Samples != nil:
 		d.Count++
+		s.mu.history.at(old.Time.UnixMilli()).digest = undelivered
 	}
 }
