@@ -10,7 +10,7 @@ import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '
 import { BackfillRule, targetOwner } from './backfill'
 import { OwnerBadge } from './owner'
 import { NobodyNotified, webhookRemedy, WebhookStatus } from './receivers'
-import type { Group, Groups, Placed, Rule } from './rules'
+import { lateInputText, type Group, type Groups, type Placed, type Rule } from './rules'
 import { linkTo, type Show, type View } from './state'
 import { useStoredRules } from './storedrules'
 
@@ -74,12 +74,14 @@ export function RuleList({ view, show, lacksAlertmanager }: { view: View, show: 
 }
 
 /** Shows the evaluation interval of a group, and whether evaluations finish within it. */
-function GroupTiming({ group: { interval, evaluationTime, lastEvaluation } }: { group: Group }): JSX.Element {
+function GroupTiming({ group }: { group: Group }): JSX.Element {
+  const { interval, evaluationTime, lastEvaluation } = group
   const last = Date.parse(lastEvaluation) / 1000
-  if (last <= 0) return <span>Interval {duration(interval)}, not evaluated yet</span>
+  if (last <= 0) return <span>Interval {duration(interval)}, not evaluated yet{lateInputText(group)}</span>
   const late = evaluationTime > interval
   return <span class={late ? 'warning' : ''}>
     Interval {duration(interval)}, last run {ago(last)} ago, took {short(evaluationTime, 'seconds')}{late && ' (too slow, evaluations are being skipped)'}
+    {lateInputText(group)}
   </span>
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { alerting, ruleOf, type Group } from './rules'
+import { alerting, lateInputText, ruleOf, type Group } from './rules'
 
 const group = (name: string, stored?: { team: string, tenant?: string }): Group => ({
   name, file: 'ns', interval: 60, evaluationTime: 0, lastEvaluation: '', ...stored && { stored: { kind: 'groups', id: name, ...stored } },
@@ -25,4 +25,10 @@ test.each([
   ['errors > 0', false],
 ])('the rule %s of the operator can have an alert with the labels of a team: %s', (query, want) => {
   expect(ruleOf({ alertname: 'A', slo_team: 'shop', strandline_team: 'shop' }, alerting([group(query)])) !== null).toBe(want)
+})
+
+test('a group shows its wait and its repair only if it has them', () => {
+  expect(lateInputText({})).toBe('')
+  expect(lateInputText({ inputWait: 7.5 })).toMatch(/^, waits 7\.5\s?s for late samples$/)
+  expect(lateInputText({ repairFrom: '2026-03-01T14:30:07Z' })).toMatch(/^, recomputing results since .*:07/)
 })

@@ -1,4 +1,4 @@
-import type { Unit } from '../format'
+import { short, time, type Unit } from '../format'
 import { conditions } from '../incident'
 import { keyOf, number, type Labels } from '../result'
 import { unitOf } from '../suggest'
@@ -14,6 +14,15 @@ export interface Group {
   stored?: { kind: string, team: string, tenant?: string, id: string }
   evaluationTime: number
   lastEvaluation: string
+  inputWait?: number // how long each evaluation currently waits for late input
+  repairFrom?: string // results since this time are being recomputed
+}
+
+/** Describes how a group handles late samples, as a continuation of its timing. */
+export function lateInputText({ inputWait, repairFrom }: Pick<Group, 'inputWait' | 'repairFrom'>): string {
+  const wait = inputWait ? `, waits ${short(inputWait, 'seconds')} for late samples` : ''
+  const repair = repairFrom ? `, recomputing results since ${time(Date.parse(repairFrom) / 1000)}` : ''
+  return wait + repair
 }
 
 export interface Rule {
