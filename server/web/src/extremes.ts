@@ -31,10 +31,16 @@ export class Extremes {
   readonly low: Result
   readonly high: Result
   private loaded = -Infinity // the newest complete step
+  private changed = Infinity // the oldest step that late samples may have changed since the last load
 
   constructor(private readonly server: Server, private readonly selector: string, private readonly step: number) {
     this.low = new Result(step)
     this.high = new Result(step)
+  }
+
+  /** Makes the next load include the steps from a time on. */
+  invalidate(from: number): void {
+    this.changed = Math.min(this.changed, from)
   }
 
   /**
@@ -42,6 +48,8 @@ export class Extremes {
    * samples outside the range do not count. It fails if there are too many series, or series that differ only in their names.
    */
   async load(from: number, to: number, signal: AbortSignal): Promise<void> {
+    this.loaded = Math.min(this.loaded, this.changed - this.step)
+    this.changed = Infinity
     const steps = stepTimes(from + 1, to, this.step)
     const [first = to, last = from] = [steps[0], steps.at(-1)]
     if (steps.length > 0 && last > this.loaded) {

@@ -28,6 +28,7 @@ export function Firing(): JSX.Element | null {
         error: () => undefined, // the view of alerts says what is wrong
         full: () => undefined, // it is among the first
         missing: () => undefined,
+        changed: () => undefined, // only the newest step is used
       },
     })
   }, [live, entered])

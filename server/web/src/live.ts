@@ -14,7 +14,7 @@ type Frame =
   | { type: 'series', id: string, series: [number, Labels][] }
   | { type: 'data', id: string, t: number, rev?: number, v: [number, Sample][], warnings?: string[], infos?: string[] }
   | { type: 'dropped', id: string, from: number, to: number }
-  | { type: 'heartbeat', now: number, known: Record<string, number> | null }
+  | { type: 'heartbeat', now: number, known: Record<string, number> | null, changed?: Record<string, [number, number]> }
   | { type: 'error', id?: string, errorType: string, error: string, ended?: boolean }
   | { type: 'drain' }
   | { type: 'stale' }
@@ -31,6 +31,7 @@ export interface Subscription {
     error: (text: string, ended: boolean) => void
     full: () => void // the server follows no more queries for this page, or not so many series
     missing: (from: number, to: number) => void
+    changed: (from: number, to: number) => void // these steps may be outdated, and the server will not correct them
   }
 }
 
@@ -177,6 +178,7 @@ export class Live {
       this.failures = 0
       observeClock(f.now, maxHeartbeatAge)
       for (const id of Object.keys(f.known ?? {})) this.behind.delete(id)
+      for (const [id, [from, to]] of Object.entries(f.changed ?? {})) this.subs.get(id)?.on.changed(from, to)
       this.progress()
       return
     }

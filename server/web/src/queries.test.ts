@@ -198,3 +198,60 @@ test('an instant panel shows a new metric before its next step', async () => {
   await vi.advanceTimersByTimeAsync(3000)
   expect([queries.frame.rows[0]?.last, queries.panes[0]?.hint]).toEqual([7, null])
 })
+
+/** Opens a live query over an hour, all of whose steps arrive with the value 1. */
+async function withSteps(valueOf: (query: string, t: number) => number | null, options = {}) {
+  const { queries, subscriptions, requests } = queriesWith(valueOf)
+  queries.show(['x'], { range: 3600, end: null }, 60, options)
+  const [{ on, result }] = subscriptions as [Subscription]
+  for (const t of stepTimes(now - 3600, now, 60)) result.put(t, [[result.intern({}), '1']])
+  on.data([])
+  await vi.advanceTimersByTimeAsync(1000)
+  requests.length = 0
+  return { queries, on, requests }
+}
+
+test('changed steps are replaced or removed, and others are kept', async () => {
+  const { queries, on } = await withSteps((_, t) => t === now - 180 ? null : 50)
+  on.changed(now - 240, now - 120)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.frame.rows[0]?.values.slice(-6)).toEqual([1, 50, null, 50, 1, 1])
+})
+
+test('notices during a reload are merged, and limited to the time range', async () => {
+  const valueOf = vi.fn((_: string, t: number) => t)
+  const { queries, on, requests } = await withSteps(valueOf)
+  for (const t of stepTimes(now - 7200, now, 60).reverse()) on.changed(t, t)
+  await vi.advanceTimersByTimeAsync(200_000)
+  expect(requests).toHaveLength(2)
+  expect(Math.min(...valueOf.mock.calls.map(([, t]) => t))).toBe(now - 3600)
+  expect(queries.frame.rows[0]?.min).toBeGreaterThan(1)
+})
+
+test('a failed reload is reported until a retry succeeds', async () => {
+  const history = vi.fn(overloaded)
+  const { queries, on } = await withSteps(history)
+  on.changed(0, now - 120)
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(queries.panes.flatMap(warningsOf)).toEqual([expect.stringMatching(/^The figures may be outdated: .*overloaded$/)])
+  history.mockReturnValue(50)
+  await vi.advanceTimersByTimeAsync(600_000)
+  expect([queries.panes.flatMap(warningsOf), queries.frame.rows[0]?.max]).toEqual([[], 50])
+})
+
+test('the extremes of changed steps are reloaded', async () => {
+  let peak = 1
+  const { queries, on } = await withSteps((query, t) => query.startsWith('max_over_time') && t === now - 600 ? peak : 1, { extremes: true })
+  peak = 50
+  on.changed(now - 600, now - 360)
+  await vi.advanceTimersByTimeAsync(600_000)
+  expect(queries.frame.rows[0]?.max).toBe(50)
+})
+
+test('a polled query picks up late samples', async () => {
+  vi.stubGlobal('document', { hidden: false })
+  const { queries, on } = await withSteps((_, t) => t === now - 600 ? 50 : 1)
+  on.full()
+  await vi.advanceTimersByTimeAsync(600_000)
+  expect(queries.frame.rows[0]?.max).toBe(50)
+})

@@ -24,6 +24,10 @@ export interface Pane {
   instantWarnings: string[]
   liveWarnings: string[] // of all live steps and filled gaps so far
   gaps: Map<number, string> // by start, the periods that a live query omitted: '' while loading, and a warning after a failure
+  changed: { from: number, to: number } | null // steps that wait for a reload
+  reloading: boolean
+  reloadWarning: string // '' unless the latest reload failed
+  extremes?: Extremes // unlike result.extremes, also while they are loading
   watch: (() => void) | null // starts the instant queries when the first result arrives
   lastSamples?: LastSamples // absent if the query is empty
   asked: number // milliseconds of Date.now
@@ -32,7 +36,7 @@ export interface Pane {
 }
 
 /** Returns the distinct warnings and infos of a query. They include only the first gap, because an overload can cause many. */
-export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings, [...p.gaps.values()].find(Boolean) ?? ''])].filter(Boolean)
+export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings, p.reloadWarning, [...p.gaps.values()].find(Boolean) ?? ''])].filter(Boolean)
 
 /** Returns the sampling notice of an empty result, or '' if the step cannot be the cause. */
 export const emptyNotice = ({ hint, result }: Pane): string =>
@@ -59,6 +63,8 @@ export interface Options {
 }
 
 const leastWait = 5 // seconds between two requests for what is not pushed
+
+const pollReloadInterval = 60 // seconds between reloads of a polled query, for which the server reports no changes
 
 const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query can exceed the 64 KiB limit of a live message
 
@@ -191,7 +197,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], gaps: new Map(), watch: null, asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], gaps: new Map(), changed: null, reloading: false, reloadWarning: '', watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.server, query, this.session.units).then(more => {
       if (!more) return
@@ -243,6 +249,7 @@ export class Queries {
           void this.poll(pane, abort.signal)
         },
         missing: (from, to) => void this.fillGap(pane, from, to, abort.signal),
+        changed: (from, to) => this.invalidate(pane, from, to, abort.signal),
       },
     })
     pane.stop = () => {
@@ -279,10 +286,10 @@ export class Queries {
   }
 
   /**
-   * Requests the steps from one time to another, both inclusive, and keeps those that are new. It returns an error message,
-   * which is empty on success, or null if the request was canceled.
+   * Requests the steps from one time to another, both inclusive, and keeps those that are new, or all if replace is set. It
+   * returns an error message, which is empty on success, or null if the request was canceled.
    */
-  private async load(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<string | null> {
+  private async load(pane: Pane, from: number, to: number, signal: AbortSignal, replace = dependsOnRange(pane.query)): Promise<string | null> {
     const { result } = pane
     const times = stepTimes(Math.max(from, to - 11_000 * result.step), to, result.step, this.options.localDays)
     if (times.length === 0) return '' // if the range is shorter than a step, an instant query provides the only point
@@ -291,7 +298,7 @@ export class Queries {
       const responses = await Promise.all(runsOf(times, result.step).map(run =>
         this.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
       pane.warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
-      result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, dependsOnRange(pane.query))
+      result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, replace)
       pane.took = tookSince(begun)
       return signal.aborted ? null : ''
     } catch (e) {
@@ -338,6 +345,32 @@ export class Queries {
       if (pane.error === '') this.came(pane)
       await rest(Math.min(leastWait * 2 ** failures, maxWarningsInterval), begun, signal)
     }
+  }
+
+  /** Schedules a reload of steps that late samples may have changed. */
+  private invalidate(pane: Pane, from: number, to: number, signal: AbortSignal): void {
+    pane.changed = { from: Math.min(from, pane.changed?.from ?? from), to: Math.max(to, pane.changed?.to ?? to) }
+    pane.extremes?.invalidate(from)
+    if (!pane.reloading) void this.reload(pane, signal)
+  }
+
+  /** Replaces the changed steps in the time range. It runs one request at a time, so that an older result never replaces a newer one. */
+  private async reload(pane: Pane, signal: AbortSignal): Promise<void> {
+    pane.reloading = true
+    for (let failures = 0; pane.changed && !signal.aborted;) {
+      const begun = performance.now()
+      const from = Math.max(pane.changed.from, spanStart(this.span, Number.isFinite(pane.result.newest) ? pane.result.newest : serverNow()))
+      const { to } = pane.changed
+      pane.changed = null
+      const error = await this.load(pane, from, to, signal, true)
+      if (error === null) break
+      if (error !== '') this.invalidate(pane, from, to, signal)
+      failures = error === '' ? 0 : failures + 1
+      pane.reloadWarning = error && `The figures may be outdated: failed to reload data starting at ${time(from)}: ${error}`
+      this.draw()
+      await rest(Math.min(leastWait * 2 ** failures, minWarningsInterval), begun, signal)
+    }
+    pane.reloading = false
   }
 
   /**
@@ -406,12 +439,14 @@ export class Queries {
   }
 
   /** Loads the extremes of a plain selector: once if the time range is fixed, and otherwise periodically. */
-  private async watchExtremes({ query, result }: Pane, signal: AbortSignal): Promise<void> {
+  private async watchExtremes(pane: Pane, signal: AbortSignal): Promise<void> {
+    const { query, result } = pane
     const selector = this.options.extremes && result.series.size <= maxBandSeries ? plainSelector(query) : null
     if (selector === null) return
     const { span } = this
     const { end } = span
     const extremes = new Extremes(this.server, selector, result.step)
+    pane.extremes = extremes
     for (let failures = 0; !signal.aborted;) {
       const begun = performance.now()
       const to = end ?? Math.floor(serverNow()) - 1
@@ -431,9 +466,14 @@ export class Queries {
     const wholeRange = dependsOnRange(pane.query)
     const { localDays } = this.options
     result.begun = spanStart(span, serverNow())
+    let reloaded = serverNow()
     while (!signal.aborted) {
       const now = serverNow() - 1 // a step is closed a little after its time
       if (!document.hidden) await this.fetch(pane, Math.max(spanStart(span, now), wholeRange ? 0 : result.newest + 1), now, signal)
+      if (!wholeRange && pane.error === '' && now - reloaded >= pollReloadInterval) {
+        reloaded = now
+        this.invalidate(pane, 0, result.newest, signal)
+      }
       await sleep(1000 * Math.max(leastWait, localDays && !wholeRange ? maxFreshStep : result.step), signal)
     }
   }
