@@ -44,6 +44,10 @@ const (
 	longFrom      = 24 * time.Hour
 )
 
+// alertFor outlasts a remote-write request that times out and is retried. Meanwhile, the good events can lag behind the total,
+// which looks like errors.
+const alertFor = time.Minute
+
 // condition is one line of the workbook's table 5-8: it holds when both windows burn
 // faster than the factor. The short one ends it soon after the burning has ended.
 type condition struct {
@@ -180,7 +184,7 @@ func (o *Objective) alert(severity string, ls map[string]string) rulefmt.Rule {
 	}
 	all := maps.Clone(ls)
 	all[labelSeverity] = severity
-	return rulefmt.Rule{Alert: alertName, Expr: expr, Labels: all, Annotations: map[string]string{
+	return rulefmt.Rule{Alert: alertName, Expr: expr, For: prommodel.Duration(alertFor), Labels: all, Annotations: map[string]string{
 		"summary": "SLO {{ $labels.slo }} is burning its error budget at {{ $value | printf \"%.1f\" }} times the sustainable rate",
 		"description": fmt.Sprintf("The SLO is %s%% good events over %s. At a burn rate of 1, the error budget lasts exactly that long. See /api/v1/slo for the burn rates of all windows.",
 			number(o.Target), windowName(o.Window)),
