@@ -95,6 +95,7 @@ type Config struct {
 	RuleInterval, RuleQueryOffset, AlertResendDelay         time.Duration
 	AlertMaxSubscriptions                                   int
 	WebhookAllow                                            []netip.Prefix
+	RuleRepairWindow                                        time.Duration
 	AlertOutageTolerance, AlertGracePeriod                  time.Duration
 
 	LiveMaxConnections, LiveMaxSubscriptions, LiveMaxSeries, LiveMaxQueries int

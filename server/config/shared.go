@@ -110,6 +110,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"self-alerts":             leaderTask(sharedScalar(c.SelfAlerts), c.SelfAlerts),
 		"slo":                     leaderTask(c.sharedSLOs(), len(c.Objectives) > 0),
 		"rule-interval":           sharedDuration(c.RuleInterval),
+		"rule-repair-window":      sharedDuration(c.RuleRepairWindow),
 		"rule-query-offset":       sharedDuration(c.RuleQueryOffset),
 		"external-labels":         sharedSet(pairs(c.ExternalLabels.Map())),
 		"alertmanagers":           leaderTask(c.sharedAlertmanagers(), len(c.Alertmanagers) > 0),

@@ -114,6 +114,7 @@ func TestSharedValues(t *testing.T) {
 		"slo": {"[{name: a, target: 99, error-ratio: 'avg(rate(m[$window]))'}]", "[{name: a, window: 30d, target: 99.0, error-ratio: 'avg ( rate(m[$window]) )'}]",
 			"[{name: a, target: 99, error-ratio: 'max(rate(m[$window]))'}]", "1 SLO", ""},
 		"rule-interval":           {"60s", "1m", "2m", "1m", ""},
+		"rule-repair-window":      {"60s", "1m", "2m", "1m", ""},
 		"rule-query-offset":       {"60s", "1m", "2m", "1m", ""},
 		"external-labels":         {"b=1,a=2", "{a: 2, b: 1}", "a=1,b=2", "a=2,b=1", ""},
 		"alertmanagers":           {"http://b/,http://a", "http://a,http://b", "http://a", "http://a,http://b", ""},

@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -41,12 +42,14 @@ type (
 // node that received the request, and its status is a replicated record. It is safe for concurrent use.
 type Backfills struct {
 	BackfillOptions
-	catalog *Catalog
-	service *backfill.Service
+	catalog    *Catalog
+	service    *backfill.Service
+	stopRepair context.CancelFunc
+	repairing  sync.WaitGroup
 }
 
 // NewBackfills returns Backfills for the groups of a Catalog. They use the Appender, the Budget and the Sync
-// function of its Manager. The caller must close them.
+// function of its Manager, and repair the results of its groups; see Options.RepairWindow. The caller must close them.
 func NewBackfills(c *Catalog, o BackfillOptions) *Backfills {
 	b := &Backfills{BackfillOptions: o, catalog: c}
 	live := c.m.o
@@ -62,11 +65,21 @@ func NewBackfills(c *Catalog, o BackfillOptions) *Backfills {
 		Logger:    live.Logger,
 	}
 	b.service = backfill.New(host, &b.BackfillOptions)
+	ctx, cancel := context.WithCancel(context.Background())
+	b.stopRepair = cancel
+	if live.Arrivals != nil && live.Store != nil && live.RepairWindow > 0 {
+		r := &repairer{catalog: c, o: live, service: b.service}
+		b.repairing.Go(func() { r.run(ctx) })
+	}
 	return b
 }
 
 // Close interrupts the backfills of this node, and waits until they have recorded that.
-func (b *Backfills) Close() { b.service.Close() }
+func (b *Backfills) Close() {
+	b.stopRepair()
+	b.service.Close()
+	b.repairing.Wait()
+}
 
 // RecordDeletion records that the samples of some selectors are deleted between two times in milliseconds. A recomputation
 // then keeps the results that may have been computed from them.

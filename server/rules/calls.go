@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -28,6 +29,8 @@ var (
 	callNext = httpjson.Call[string, time.Time]{Path: "/rules/next", Compressed: true}
 	// callAvailable returns how long the storage has been available to a node.
 	callAvailable = httpjson.Call[httpjson.NoQuery, time.Duration]{Path: "/rules/available", Compressed: true}
+	// callArrivals returns when a node has stored the input of each group.
+	callArrivals = httpjson.Call[arrival.Cursors, arrival.Report]{Path: "/rules/arrivals", Compressed: true}
 
 	// These forward the query string of a client to the leader, and return the body of its response.
 	callListRules  = httpjson.Call[string, []byte]{Path: "/api/v1/rules"}
@@ -58,6 +61,12 @@ func (a *API) Calls() []httpjson.CallHandler {
 		}),
 		callAvailable.Handle(func(context.Context, httpjson.NoQuery) (time.Duration, error) {
 			return a.m.o.Outages.availableFor(), nil
+		}),
+		callArrivals.Handle(func(_ context.Context, known arrival.Cursors) (arrival.Report, error) {
+			if a.m.o.Arrivals == nil {
+				return arrival.Report{}, nil
+			}
+			return a.m.o.Arrivals.tracker.Report(known), nil
 		}),
 		a.handleReports(pathRules),
 		a.handleReports(pathAlerts),

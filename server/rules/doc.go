@@ -13,8 +13,11 @@
 //     Prometheus resends the former and never sends the latter.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
-//  3. An outage of the storage does not resolve alerts, let them expire or cause them (outage.go, missing.go, renew.go).
+//  3. An outage of the storage does not resolve alerts or let them expire (outage.go, gaps.go, missing.go, renew.go).
 //  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
+//  5. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
+//     and missed evaluations (repair.go).
+//  6. A pending alert whose "for" is shorter than the grace period continues after a restart.
 //
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of
 // their teams (origin.go). A Ruler edits them through Mimir's ruler API.

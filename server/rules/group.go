@@ -8,14 +8,15 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // group is a group of rules at work. run owns it; the methods that look may be called meanwhile.
@@ -38,11 +39,14 @@ type group struct {
 	discard context.CancelFunc
 	// sending orders notifications, so that the renewal of an alert cannot follow its resolution.
 	sending sync.Mutex
+	// ledger is nil unless the group runs, and has results that can be repaired.
+	ledger atomic.Pointer[groupLedger]
 
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
 	grant       uint64        // under which the group runs; 0 if it does not
 	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
+	waited      time.Duration // how far behind its slots the group is because of late input
 	busy        time.Duration // estimated CPU time of the current iteration
 	mu          struct {
 		sync.Mutex
@@ -60,8 +64,13 @@ func newGroup(s *GroupSpec, o *Options, m *metrics) *group {
 	if o.Partial != nil {
 		env.partialQuery = o.Partial.Query
 	}
+	recordings := 0
 	for i := range s.Rules {
 		r := newRule(&s.Rules[i], env)
+		if r.alerts == nil {
+			r.recordingIndex = recordings
+			recordings++
+		}
 		r.reserve = s.seriesReserve(r.spec)
 		r.outbox = g.newOutbox(r.spec)
 		g.rules = append(g.rules, r)
@@ -81,9 +90,8 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	var written writtenSeries
 	samples := 0
 	g.busy = 0
-	access, denied := g.o.accessOf(g.spec.Origin)
-	access = g.spec.confine(access)
-	denied = cmp.Or(g.spec.invalid, denied)
+	access, denied := g.access()
+	g.beginIteration(ts, access)
 	var unsynced error // why a query may not see all earlier writes
 	if denied == nil {
 		unsynced = g.o.Sync(ctx, nil)
@@ -151,6 +159,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		}
 	}
 	g.markGone(ctx, ts, written)
+	g.endIteration()
 	took := g.o.Clock.Now().Sub(start)
 	g.m.iteration(g.spec.Key(), start, took, samples)
 	g.mu.Lock()
@@ -234,9 +243,11 @@ func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.T
 	to := g.o.Appender
 	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
 		to = limitedAppender{to}
+		g.noteNewSeries(r, v)
 	} else if partial {
 		to = g.o.Partial.Appender
 	}
+	to = g.o.Arrivals.observing(to, arrival.Source{Group: g.spec.id(), Offset: g.spec.Offset})
 	applied, err := r.store(ctx, to, v, ts.Add(-g.spec.Offset).UnixMilli(), written)
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
 		return nil, nil
@@ -273,6 +284,7 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 	g.mu.Unlock()
 	predecessors := map[*rule]*rule{}
 	g.sentRecord = old.sentRecord
+	g.waited = old.waited
 	left := map[string][]*rule{}
 	for _, r := range old.rules {
 		id := r.spec.identity()
@@ -320,15 +332,12 @@ func (g *group) run(ctx context.Context, restore bool) {
 	if restore {
 		g.recall()
 	}
-	// After a handover, the current slot is evaluated unless the previous owner has done that.
-	slot := Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now())
-	if g.next.IsZero() || slot.Before(g.next) {
-		slot = slot.Add(g.spec.Interval)
-	}
+	slot := g.firstSlot()
 	for _, r := range g.rules {
 		r.skipped = r.skipped || r.alerts != nil && (restore || g.o.Cluster != nil && slot.After(g.next))
 	}
 	g.next = slot
+	g.openLedger(ctx)
 	g.mu.Lock()
 	g.mu.started = true
 	g.mu.Unlock()
@@ -337,7 +346,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		if g.awaitsDiscovery(ctx) {
-			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
+			g.next = g.slotAt(g.o.Clock.Now()).Add(g.spec.Interval)
 			continue
 		}
 		g.m.scheduled(g.spec.Key(), 1)
@@ -350,14 +359,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 		}
 		g.remember(ctx)
 		g.saveLocalAlerts()
-		g.next = g.next.Add(g.spec.Interval)
-		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
-			missed := late / g.spec.Interval
-			g.m.missed(g.spec.Key(), int(missed))
-			g.next = g.next.Add(missed * g.spec.Interval)
-		} else if late < -2*g.spec.Interval { // the clock was set back
-			g.next = Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
-		}
+		g.advance()
 	}
 }
 
@@ -378,17 +380,4 @@ func (g *group) awaitsDiscovery(ctx context.Context) bool {
 		active, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
 		return err != nil || len(active) > 0
 	})
-}
-
-// awaitSlot publishes the next slot, and waits for it.
-func (g *group) awaitSlot(ctx context.Context) bool {
-	g.mu.Lock()
-	g.mu.next = g.next
-	g.mu.Unlock()
-	return g.wait(ctx, g.next)
-}
-
-// wait returns true at time t, or false as soon as ctx is done.
-func (g *group) wait(ctx context.Context, t time.Time) bool {
-	return clock.Sleep(ctx, g.o.Clock, t.Sub(g.o.Clock.Now()))
 }

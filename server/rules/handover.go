@@ -93,7 +93,7 @@ func (m *Manager) release(r *running) bool {
 // Without a lease, it keeps the state to renew the firing alerts.
 func (m *Manager) expireReleased(g *group) {
 	defer g.discard()
-	waiting := clock.Sleep(g.retired, m.o.Clock, min(g.next.Sub(m.o.Clock.Now()), g.spec.Interval)+handoverTime+g.spec.Interval)
+	waiting := clock.Sleep(g.retired, m.o.Clock, min(g.next.Sub(m.o.Clock.Now())+g.waited, g.spec.Interval)+handoverTime+g.spec.Interval)
 	for waiting && !m.o.Leased() && m.o.Clock.Now().Sub(g.next) < m.o.OutageTolerance {
 		waiting = clock.Sleep(g.retired, m.o.Clock, handoverTime)
 	}
@@ -129,6 +129,7 @@ func (m *Manager) maintain() {
 type groupState struct {
 	Next, At time.Time
 	Took     time.Duration
+	Waited   time.Duration `json:",omitempty"` // see group.waited
 	Stale    []labels.Labels
 	Sent     []byte // group.sentRecord
 	Rules    []ruleState
@@ -158,7 +159,7 @@ type alertState struct {
 
 // state returns the state of a group that has stopped.
 func (g *group) state() *groupState {
-	s := &groupState{Next: g.next, Stale: g.stale, Sent: g.sentRecord}
+	s := &groupState{Next: g.next, Waited: g.waited, Stale: g.stale, Sent: g.sentRecord}
 	s.Took, s.At = g.timing()
 	for _, r := range g.rules {
 		o := r.outcome()
@@ -213,11 +214,12 @@ func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 			latest = s
 		}
 	}
-	age := m.o.Clock.Now().Sub(latest.Next)
+	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
 	if ctx.Err() != nil || age > handoverTime+g.spec.Interval || age >= g.spec.Interval && g.sentSince(latest) {
 		return false
 	}
-	if g.resume(latest); own != nil {
+	g.resume(latest)
+	if own != nil {
 		own.discard() // or each edit would keep and charge another copy
 	}
 	return true
@@ -230,7 +232,7 @@ func (g *group) sentSince(s *groupState) bool {
 
 // resume applies the state of a group, whose rules may differ as after a reload.
 func (g *group) resume(s *groupState) {
-	old := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent}
+	old := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent, waited: s.Waited}
 	old.mu.took = s.Took
 	old.mu.at = s.At
 	states := map[*rule]ruleState{}

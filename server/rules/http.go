@@ -161,6 +161,10 @@ type groupJSON struct {
 	EvaluationTime float64   `json:"evaluationTime"`
 	LastEvaluation time.Time `json:"lastEvaluation"`
 	Stored         *Origin   `json:"stored,omitempty"`
+	// InputWait is how long each evaluation currently waits for late samples, in seconds.
+	InputWait float64 `json:"inputWait,omitempty"`
+	// RepairFrom is the time of the first result that awaits its repair.
+	RepairFrom time.Time `json:"repairFrom,omitzero"`
 }
 
 // spec returns the fields of the group that identify it.
@@ -374,7 +378,8 @@ func pageToken(g *groupJSON) string {
 func (f *filter) group(g *group, problem error) groupJSON {
 	took, at := g.timing()
 	j := groupJSON{Name: g.spec.Name, File: g.spec.File, Interval: g.spec.Interval.Seconds(), Limit: g.spec.Limit,
-		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at, Stored: g.spec.Origin}
+		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at, Stored: g.spec.Origin,
+		InputWait: g.inputWait().Round(100 * time.Millisecond).Seconds(), RepairFrom: g.repairFrom()}
 	for _, r := range g.rules {
 		if !wants(f.names, r.spec.Name) || !f.matches(r.spec.Labels) {
 			continue

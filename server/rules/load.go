@@ -199,6 +199,7 @@ func Specs(file string, parsed *rulefmt.RuleGroups, p parser.Parser, d Defaults)
 		}
 		if rg.QueryOffset != nil {
 			g.Offset = time.Duration(*rg.QueryOffset)
+			g.explicitOffset = true
 		}
 		for _, r := range rg.Rules {
 			s, err := specOf(&rg, &r, p)

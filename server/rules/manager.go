@@ -15,17 +15,19 @@ import (
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
 type Manager struct {
-	o           *Options
-	metrics     *metrics
-	pool        *statePool // nil: no limit
-	slots       *ruleSlots
-	teamMetrics teamMetrics // set by the Catalog
-	ctx         context.Context
-	cancel      context.CancelFunc
-	done        sync.WaitGroup
-	changed     chan struct{} // the wanted groups are others than those at work
-	mu          struct {
+	o             *Options
+	metrics       *metrics
+	pool          *statePool // nil: no limit
+	slots         *ruleSlots
+	teamMetrics   teamMetrics // set by the Catalog
+	ctx           context.Context
+	cancel        context.CancelFunc
+	done          sync.WaitGroup
+	changed       chan struct{} // the wanted groups are others than those at work
+	inputsChanged chan struct{} // the same for trackInputs
+	mu            struct {
 		sync.Mutex
+		loaded        bool // Set has been called
 		wanted        []GroupSpec
 		subscriptions []GroupSpec         // in addition to wanted
 		groups        map[string]*running // by key: those that work, or would if this node led
@@ -51,7 +53,7 @@ func New(o *Options) (*Manager, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	m := &Manager{o: &opts, changed: make(chan struct{}, 1), first: true}
+	m := &Manager{o: &opts, changed: make(chan struct{}, 1), inputsChanged: make(chan struct{}, 1), first: true}
 	m.slots = newRuleSlots()
 	var err error
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
@@ -69,13 +71,19 @@ func New(o *Options) (*Manager, error) {
 	if opts.Cluster != nil {
 		m.done.Go(m.maintain)
 	}
+	if opts.Arrivals != nil {
+		opts.Arrivals.outages.Store(opts.Outages)
+		m.done.Go(m.trackInputs)
+		m.done.Go(m.exchangeArrivals)
+	}
 	return m, nil
 }
 
-// Set replaces the groups. Those that are as before go on undisturbed; a changed one takes
-// over the state of its rules. It does not wait for that.
+// Set replaces the groups. Unchanged groups continue, and a changed one keeps the state of its rules.
+// It does not wait for that.
 func (m *Manager) Set(groups []GroupSpec) {
 	m.mu.Lock()
+	m.mu.loaded = true
 	m.mu.wanted = slices.Clone(groups)
 	for i, g := range groups {
 		m.mu.wanted[i].local = g.local && m.o.Gatherer != nil
@@ -90,11 +98,13 @@ func (m *Manager) wantedGroups() []GroupSpec {
 	return slices.Clone(m.mu.wanted)
 }
 
-// rearrange makes control call arrange.
+// rearrange makes control call arrange, and updates the tracked inputs.
 func (m *Manager) rearrange() {
-	select {
-	case m.changed <- struct{}{}:
-	default:
+	for _, changed := range []chan struct{}{m.changed, m.inputsChanged} {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -259,7 +269,7 @@ func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
 	for _, r := range g.rules {
 		series = append(series, r.series()...)
 	}
-	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval)) {
+	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval+g.waited)) {
 		return
 	}
 	if g.o.Cluster != nil {

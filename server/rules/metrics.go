@@ -12,7 +12,7 @@ type metrics struct {
 	evaluations, failures, iterations, missing *prometheus.CounterVec
 	last, took, samples, interval, rules       *prometheus.GaugeVec
 	leads                                      prometheus.Gauge
-	webhookDropped                             prometheus.Counter
+	webhookDropped, repaired                   prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
@@ -35,13 +35,15 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		interval:    gauge("group_interval_seconds", "Evaluation interval of the rule group in seconds."),
 		rules:       gauge("group_rules", "Number of rules in the group."),
 		leads:       prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_rule_evaluating", Help: "Whether this node evaluates rules (1) or not (0)."}),
+		repaired: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_rule_repaired_samples_total",
+			Help: "Total number of recorded samples that were corrected or added after late samples or missed evaluations."}),
 		webhookDropped: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_rule_webhook_messages_dropped_total",
 			Help: "Total number of messages dropped because the queue of a rule's webhook was full."}),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.duration, m.evaluations, m.failures, m.iterations, m.missing, m.last, m.took, m.samples, m.interval, m.rules, m.leads, m.webhookDropped} {
+	for _, c := range []prometheus.Collector{m.duration, m.evaluations, m.failures, m.iterations, m.missing, m.last, m.took, m.samples, m.interval, m.rules, m.leads, m.webhookDropped, m.repaired} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 )
 
 // This file decides how an alert changes while Strandline itself has failed to store some of its input.
 
 // maxWait is the longest time by which waiting for samples delays an evaluation or a new alert.
-const maxWait = time.Minute
+const maxWait = arrival.MaxWait
+
+// negligibleWait lets a group with an interval of maxWait postpone an alert once, unless its input is late too.
+const negligibleWait = 2 * time.Second
 
 // noDataAnnotation keeps an alert pending while its value is "true". A rule that continues its alerts during a gap in their
 // source sets it, because an expression alone cannot keep a timer running without also letting the alert fire.
@@ -57,7 +62,8 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 	}
 	t := ts.Add(-g.spec.Offset)
 	o, recent := g.o.Outages.recentAt(t)
-	m := missingData{partial: partial, lag: g.spec.Interval + g.spec.Offset, next: ts.Add(g.spec.Interval), outages: g.o.Outages}
+	m := missingData{partial: partial, lag: g.spec.Interval + g.spec.Offset, outages: g.o.Outages}
+	m.next = ts.Add(g.spec.Interval + g.inputWait().Truncate(negligibleWait))
 	m.observed = !r.queriedAt.IsZero() && g.o.Outages.ongoingWithoutPause(r.queriedAt)
 	if partial {
 		return m

@@ -28,12 +28,12 @@ func (g *group) validity() time.Duration {
 
 // notify passes the alerts that are due after the evaluation at ts to the notifier, which does not block.
 func (g *group) notify(r *rule, ts time.Time) {
-	if now := g.o.Clock.Now(); now.Sub(ts) > g.spec.Interval { // after a slow evaluation, they would arrive expired
+	if now := g.o.Clock.Now().Add(-g.waited); now.Sub(ts) > g.spec.Interval { // after a slow evaluation, they would arrive expired
 		ts = now
 	}
 	g.sending.Lock()
 	defer g.sending.Unlock()
-	due := r.alerts.Due(ts, g.o.ResendDelay, g.validity()/validPeriods)
+	due := r.alerts.Due(ts, g.o.ResendDelay, (g.validity()+g.waited)/validPeriods)
 	g.send(r, g.local.outgoing(due), g.source(), false)
 }
 

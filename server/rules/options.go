@@ -75,6 +75,11 @@ type Options struct {
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
+	// Arrivals, if set, makes each group without an offset wait for as long as its input has recently been late.
+	Arrivals *Arrivals
+	// RepairWindow is the maximum age of the results that Backfills recompute after late samples or missed evaluations. It
+	// requires Arrivals and Store. 0 disables that.
+	RepairWindow time.Duration
 	// SkippedTargets returns the job and instance labels of the targets that some node cannot scrape or store. It
 	// requires Outages, and must not block. Nil means none.
 	SkippedTargets func() []labels.Labels

@@ -300,6 +300,19 @@ func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
 	return found, t.Sub(found.start) <= o.Tolerance && (found.ongoing() || t.Sub(found.end) < o.Grace)
 }
 
+// recoveredAt returns the end of the last outage that was not brief, or now if it is ongoing. It returns the zero time if there is none.
+func (o *Outages) recoveredAt(now time.Time) time.Time {
+	for _, p := range o.periods() {
+		if p.ongoing() {
+			p.end = now
+		}
+		if p.end.Sub(p.start) > briefOutage {
+			return p.end
+		}
+	}
+	return time.Time{}
+}
+
 // downtime returns for how long the storage was unavailable between two times. It ignores brief outages.
 func (o *Outages) downtime(from, to time.Time) (total time.Duration) {
 	for _, p := range o.periods() {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
@@ -102,14 +101,14 @@ func (g *group) takeoverTime() time.Duration {
 
 // maxStateAge returns the maximum age of ALERTS_FOR_STATE for an active alert while the storage is available.
 func (g *group) maxStateAge() time.Duration {
-	return g.spec.Offset + 3*g.spec.Interval + handoverTime
+	return g.spec.Offset + g.waited + 3*g.spec.Interval + handoverTime
 }
 
 // continuationTime returns the maximum age of the stored state that the alerts of a rule continue. It is negative if there
 // is no such age. As in Prometheus, an alert with a long "for" gets the grace period after a restart instead.
 func (g *group) continuationTime(r *rule, now time.Time) time.Duration {
 	if o, recent := g.o.Outages.recentAt(now); recent && r.spec.For < g.o.ForGracePeriod {
-		return now.Sub(o.start) + g.maxStateAge()
+		return now.Sub(o.start) + g.maxStateAge() + maxWait
 	}
 	return g.takeoverTime()
 }
@@ -320,7 +319,7 @@ type sentAlert struct {
 }
 
 func (g *GroupSpec) sentKey() string {
-	return fmt.Sprintf("%s%016x", sentPrefix, xxhash.Sum64String(g.Key()))
+	return fmt.Sprintf("%s%016x", sentPrefix, g.id())
 }
 
 // remember persists the sent alerts if they have changed. It only logs an error, because the worst

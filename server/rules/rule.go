@@ -47,7 +47,8 @@ type rule struct {
 		last outcome
 	}
 
-	reserve model.Reserve // for the series that it creates beyond the series limits
+	recordingIndex int           // among the recording rules of its group
+	reserve        model.Reserve // for the series that it creates beyond the series limits
 }
 
 // outcome is what is known of a rule's last evaluation.

@@ -48,6 +48,8 @@ type GroupSpec struct {
 	Late bool
 	// Origin is set if the group is from a stored document, and restricts it to the scope of its owner.
 	Origin *Origin
+	// explicitOffset means that the group sets Offset itself, so it does not wait for late input even if that is 0.
+	explicitOffset bool
 	// untrusted means that the author is not the operator, so the group's templates and state are limited.
 	untrusted bool
 	// within is nil unless the group is restricted to these series; see Confine.
@@ -71,7 +73,7 @@ func (g *GroupSpec) Key() string {
 func (g *GroupSpec) equal(o *GroupSpec) bool {
 	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() || text(g.invalid) != text(o.invalid) ||
 		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || g.within.String() != o.within.String() || len(g.Rules) != len(o.Rules) ||
-		g.subscription != o.subscription {
+		g.subscription != o.subscription || g.explicitOffset != o.explicitOffset {
 		return false
 	}
 	for i := range g.Rules {

@@ -20,7 +20,7 @@ func (s *services) startCollector() (err error) {
 		Ingest:            s.front.ingest,
 		OTLP:              s.front.otlp,
 		Storage:           s.query.Queryable(),
-		Appender:          s.store.db,
+		Appender:          s.front.arrivals.Observing(s.store.db),
 		Paused:            func() bool { return !s.standby.Active() },
 		SetRules:          func(groups []rules.GroupSpec) { s.rules.catalog.SetConfigured(groups) },
 		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/otlp"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/tracing"
 )
 
@@ -37,6 +38,7 @@ type frontend struct {
 	log, audit *slog.Logger
 	auditFile  *os.File // nil if audit events go to the server log
 	ingest     *ingest.Handler
+	arrivals   *rules.Arrivals
 	otlp       *otlp.Handler
 	drops      *waste.DropWatcher
 	loops      forward.LoopGuard
@@ -143,7 +145,8 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 		f.drops.Sync = env.syncMetadata
 	}
 	f.gate.hasPeer = env.cfg.Standby.At != "" || env.cfg.Standby.Of != ""
-	f.ingest, err = ingest.New(db, &ingest.Options{
+	f.arrivals = rules.NewArrivals(env.cfg.Data, env.cfg.QueryLookbackDelta, env.clock())
+	f.ingest, err = ingest.New(f.arrivals.Observing(db), &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
 		ForwardChecker: &f.loops, Gate: &f.gate, RecordTemporality: true,

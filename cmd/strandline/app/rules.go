@@ -113,6 +113,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 		TeamDiffers: func(team string) bool { return env.accessDiffers(auth.TeamSetting(team), false) },
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Outages:  s.outages,
+		Arrivals: front.arrivals, RepairWindow: c.RuleRepairWindow,
 		StateDir: c.Data,
 		Starting: s.collector.Starting,
 		Gatherer: env.reg, Target: newSelfScrape(env, front, store, q).Target(),
@@ -218,9 +219,9 @@ func (r *ruleFeature) suspended() (list []string) {
 	return list
 }
 
-// Notifications reports the stored rules that this node cannot evaluate, and alerts that it cannot deliver.
+// Notifications reports the stored rules that this node cannot evaluate, alerts that it cannot deliver, and unrepaired results.
 func (r *ruleFeature) Notifications() []api.Notification {
-	list := deliveryNotifications(r.sender.Problem())
+	list := append(deliveryNotifications(r.sender.Problem()), r.backfills.Notifications()...)
 	suspended := r.suspended()
 	if len(suspended) == 0 {
 		return list

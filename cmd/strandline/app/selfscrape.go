@@ -12,7 +12,8 @@ import (
 // newSelfScrape returns the scrape of the server's own metrics.
 func newSelfScrape(env *environment, front *frontend, store *storage, q *query.Engine) *server.SelfScrape {
 	// Without Node, cluster nodes that listen on 0.0.0.0 would write to the same series.
-	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(urgentAppender{store.db}), Interval: env.cfg.SelfScrapeInterval,
+	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(front.arrivals.Observing(urgentAppender{store.db})),
+		Interval: env.cfg.SelfScrapeInterval,
 		Instance: front.addr, Node: env.cfg.ClusterNode, Storage: q.Queryable(), Lookback: env.cfg.QueryLookbackDelta,
 		Clock: env.clock(), Logger: env.log}
 	if store.cluster != nil {

@@ -41,13 +41,21 @@ func GroupOf(key string) string {
 	return group
 }
 
+// Client returns the name of the party's rules in the budget of reads, or "" for the operator.
+func (p Party) Client() string {
+	if p == (Party{}) {
+		return ""
+	}
+	return "rules of " + p.Group
+}
+
 // Hold begins the read of one evaluation. Only the operator's rules have priority, and each of them is a client. All
 // rules of another party are one ordinary client, however they are named.
 func (p Party) Hold(ctx context.Context, b *budget.Budget, rule, expr string) (context.Context, *budget.Read) {
 	if p == (Party{}) {
 		return b.Hold(ctx, budget.Request{Class: budget.Rule, Client: rule, What: expr})
 	}
-	return b.Hold(ctx, budget.Request{Client: "rules of " + p.Group, What: expr, Periodic: true})
+	return b.Hold(ctx, budget.Request{Client: p.Client(), What: expr, Periodic: true})
 }
 
 // Evaluate calls fn with the read of Hold, and returns that read, which the caller must close. Unless the party is the

@@ -45,12 +45,20 @@ type batch struct {
 	series map[string]*batchSeries // by model.AppendKey
 	memory budget.Meter
 
-	recompute *recomputation // nil if stored results are kept
+	recompute   *recomputation // nil if stored results are kept
+	repair      *repairState   // nil unless the recomputation is a repair
+	failedSteps map[ruleStep]bool
 
 	rule                  *plannedRule // that is being evaluated
 	step                  int          // that is being evaluated
 	pending, largest      int          // samples of the current rule, and the maximum of all rules
 	written, kept, failed int64
+}
+
+// ruleStep identifies one evaluation of a batch.
+type ruleStep struct {
+	rule *plannedRule
+	step int
 }
 
 // batchSeries is an output series with the samples that have not been written yet.
@@ -77,10 +85,11 @@ func (b *batch) timeOf(step int) time.Time {
 
 // run evaluates and stores the batch. After an error, it can be repeated with any number of steps.
 func (b *batch) run(ctx context.Context) error {
-	ctx, read := b.host.Budget.Hold(ctx, budget.Request{Client: Client, What: b.group.spec.Name})
+	ctx, read := b.host.Budget.Hold(ctx, budget.Request{Client: b.client(), What: b.group.spec.Name})
 	defer read.Close()
 	read.AllowRestart(nil) // it then releases its memory to queries
 	b.series = map[string]*batchSeries{}
+	b.failedSteps = map[ruleStep]bool{}
 	b.memory.Read = read
 	err := b.findStored(ctx)
 	evaluated := make([]Recorder, len(b.group.rules))
@@ -171,6 +180,9 @@ func (b *batch) evaluateStep(ctx context.Context, r *plannedRule, state Recorder
 	v, err := state.Record(ctx, run, t)
 	switch {
 	case err == nil && t.Before(r.from):
+		if b.repair != nil {
+			b.repair.noteInitial(v)
+		}
 		state.AssumeStored(v)
 	case err == nil:
 		err = state.Store(ctx, b, v, t)
@@ -181,6 +193,7 @@ func (b *batch) evaluateStep(ctx context.Context, r *plannedRule, state Recorder
 	case failsLive(err):
 		if !t.Before(r.from) {
 			b.failed++
+			b.failedSteps[ruleStep{r, b.step}] = true
 			b.warn("evaluation", fmt.Sprintf("some evaluations failed and stored nothing, first of %s at %s: %v", r.spec.Name, model.Moment(t.UnixMilli()), err))
 		}
 		return nil
@@ -312,14 +325,30 @@ func (b *batch) flush(ctx context.Context) error {
 		s.t = nil
 		s.v = nil
 		s.hist = nil
+		if b.repair != nil && len(out.T)+len(out.Hist) >= maxRepairWrite {
+			if err := b.write(ctx, out, written); err != nil {
+				return err
+			}
+			out = &model.Batch{}
+			written = nil
+		}
 	}
 	b.largest = max(b.largest, b.pending)
 	b.pending = 0
+	return b.write(ctx, out, written)
+}
+
+// write stores the samples of some series, and waits until queries can read them.
+func (b *batch) write(ctx context.Context, out *model.Batch, written []*batchSeries) error {
 	if len(out.Series) == 0 || b.rule.blocked {
 		return nil
 	}
 	b.rule.filled = true
-	res, err := quota.Append(ctx, b.host.Appender, out)
+	to := b.host.Appender
+	if b.repair != nil {
+		to = b.repair.Appender
+	}
+	res, err := quota.Append(ctx, to, out)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -29,6 +30,7 @@ type deletion struct {
 	Series string `json:"series"` // see scope.Scope.String
 	MinT   int64  `json:"minT"`   // milliseconds, inclusive
 	MaxT   int64  `json:"maxT"`
+	At     int64  `json:"at,omitempty"` // when they were deleted; earlier releases omit it
 }
 
 // decodeDeletions returns nil if the value is invalid.
@@ -54,7 +56,8 @@ func (s *Service) RecordDeletion(ctx context.Context, selectors [][]*labels.Matc
 	if len(selectors) == 0 {
 		return nil
 	}
-	d := deletion{Series: scope.New(selectors[0], selectors[1:]...).String(), MinT: minT, MaxT: min(maxT, s.host.Clock.Now().UnixMilli())}
+	now := s.host.Clock.Now().UnixMilli()
+	d := deletion{Series: scope.New(selectors[0], selectors[1:]...).String(), MinT: minT, MaxT: min(maxT, now), At: now}
 	if len(d.Series) > maxDeletedSelectorBytes {
 		d.Series = ""
 	}
@@ -85,7 +88,7 @@ func encodeDeletions(list []deletion) ([]byte, error) {
 		if len(list) > 1 {
 			list = list[1:]
 		}
-		list[0] = deletion{MinT: min(oldest.MinT, list[0].MinT), MaxT: max(oldest.MaxT, list[0].MaxT)}
+		list[0] = deletion{MinT: min(oldest.MinT, list[0].MinT), MaxT: max(oldest.MaxT, list[0].MaxT), At: list[0].At}
 	}
 }
 
@@ -105,6 +108,9 @@ func (b *batch) markDeleted(r *plannedRule, obstacles []obstacle) {
 	for _, d := range list {
 		reads := func(step int) bool {
 			t := b.timeOf(step)
+			if b.repair != nil && t.UnixMilli() > max(d.At, d.MaxT) { // Live evaluation has not read them either.
+				return false
+			}
 			return t.Add(-r.back).UnixMilli() <= d.MaxT && t.Add(r.ahead).UnixMilli() >= d.MinT
 		}
 		if b.timeOf(0).Add(-r.back).UnixMilli() > d.MaxT || !d.mayAffect(r) {
@@ -114,6 +120,35 @@ func (b *batch) markDeleted(r *plannedRule, obstacles []obstacle) {
 			if obstacles[step].reason == noObstacle && reads(step) {
 				obstacles[step] = obstacle{reason: inputDeleted}
 			}
+		}
+	}
+}
+
+// deletedRange is a deletion with its parsed selectors.
+type deletedRange struct {
+	series     *scope.Scope
+	minT, maxT int64
+}
+
+type deletedRanges []deletedRange
+
+// deletedResults returns the deletions that can have removed results of the batch.
+func (b *batch) deletedResults() (ranges deletedRanges) {
+	list, _ := b.deletions()
+	for _, d := range list {
+		if d.MaxT >= b.timeOf(0).UnixMilli() {
+			series, _ := scope.FromString(d.Series) // nil matches all series
+			ranges = append(ranges, deletedRange{series: series, minT: d.MinT, maxT: d.MaxT})
+		}
+	}
+	return ranges
+}
+
+// removeFrom discards the buffered samples of a series that have been deleted.
+func (ranges deletedRanges) removeFrom(key string, s *batchSeries) {
+	for _, d := range ranges {
+		if d.series.Matches(model.LabelsOf(key)) {
+			s.retain(func(sample promql.Sample) bool { return sample.T < d.minT || sample.T > d.maxT })
 		}
 	}
 }

@@ -13,6 +13,8 @@
 // A recomputation is a backfill that overwrites stored results instead of comparing them (recompute.go). It keeps those
 // that it cannot reproduce (obstacles.go), and reports them (skipped.go). Neither ever deletes a sample.
 //
+// A repair is a recomputation that package rules starts after late samples or missed evaluations (repair.go).
+//
 // A backfill runs on the node that received the request. Each batch is charged to the budget of reads. A Service is safe
 // for concurrent use, and Close waits for its goroutines. The heuristics are in server/rules/DESIGN.md. The tests that
 // compare backfills with live evaluation are in package rules.

@@ -29,6 +29,7 @@ type job struct {
 	plan              *plan
 	recompute, dryRun bool           // see Request
 	ignoreDeletions   bool           // likewise
+	repair            *repairState   // nil unless it is a repair
 	skipped           skippedResults // only the goroutine of run uses it
 	changes           largeChanges   // likewise
 	mu                struct {
@@ -119,7 +120,7 @@ func (j *job) runBatch(ctx context.Context, g *plannedGroup, steps int) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	b := &batch{Service: j.Service, group: g, start: g.next.Add(-g.spec.Offset), steps: steps, warn: j.warn}
+	b := &batch{Service: j.Service, group: g, start: g.next.Add(-g.spec.Offset), steps: steps, warn: j.warn, repair: j.repair}
 	if j.recompute {
 		b.recompute = &recomputation{dryRun: j.dryRun, ignoreDeletions: j.ignoreDeletions, obstacles: map[*plannedRule][]obstacle{}}
 	}

@@ -121,6 +121,9 @@ func (b *batch) findObstacles(ctx context.Context, r *plannedRule, notes Estimat
 	if r.runsFirst {
 		return slices.Repeat([]obstacle{{reason: orderDependent}}, b.steps), nil
 	}
+	if b.repair != nil {
+		return b.repairObstacles(r), nil
+	}
 	if len(notes.Warnings)+len(notes.Infos) > 0 {
 		return slices.Repeat([]obstacle{{reason: inputEstimated}}, b.steps), nil
 	}

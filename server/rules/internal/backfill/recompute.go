@@ -30,19 +30,21 @@ type recomputation struct {
 
 // previousStep describes what a series had at one step before the batch.
 type previousStep struct {
-	value      float64
-	hasResult  bool // at this step, or nearer to it than to any other
-	isFloat    bool // value is the result at exactly this step
-	hasMarker  bool
-	nearOthers bool // a result between two steps is within the lookback delta or one interval
-	current    bool // the result equals that of the rule, or is being replaced
+	value       float64 // or the sum of a histogram
+	count       float64 // of a histogram
+	isHistogram bool    // value and count describe the result at exactly this step
+	hasResult   bool    // at this step, or nearer to it than to any other
+	isFloat     bool    // value is the result at exactly this step
+	hasMarker   bool
+	nearOthers  bool // a result between two steps is within the lookback delta or one interval
+	current     bool // the result equals that of the rule, or is being replaced
 }
 
 // addPrevious records the stored samples of a series. Their times are sorted, and relative to step -1.
 func (b *batch) addPrevious(s *batchSeries, samples []promql.FPoint, c *model.Columns) error {
 	if s.previous == nil {
 		s.previous = make([]previousStep, b.steps)
-		if err := b.memory.Add(16 * b.steps); err != nil {
+		if err := b.memory.Add(24 * b.steps); err != nil {
 			return err
 		}
 	}
@@ -74,6 +76,13 @@ func (b *batch) addPrevious(s *batchSeries, samples []promql.FPoint, c *model.Co
 			old.isFloat = len(c.Hist) == 0
 		}
 	}
+	for _, h := range c.Hist {
+		t := h.T - b.timeOf(-1).UnixMilli()
+		if step := nearestStep(t, interval); t%interval == 0 && step >= 0 && step < b.steps && h.FH != nil && !value.IsStaleNaN(h.FH.Sum) {
+			s.previous[step].isHistogram = true
+			s.previous[step].count = h.FH.Count
+		}
+	}
 	return nil
 }
 
@@ -94,7 +103,7 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		}
 		s.relabeled = s.relabeled || b.StoredKey([]byte(key)) == nil
 		s.rule = r
-		b.selectSamples(key, s)
+		s.retain(func(sample promql.Sample) bool { return b.mustWrite(key, s, sample) })
 		if b.recompute.dryRun {
 			b.recompute.replaced += s.replacing
 			s.replacing = 0
@@ -103,6 +112,10 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 			s.hist = nil
 		}
 		writes = writes || len(s.t)+len(s.hist) > 0
+	}
+	if b.repair != nil { // It is canceled when the group changes.
+		b.completeRepair(r)
+		return nil
 	}
 	if !writes {
 		return nil
@@ -114,10 +127,11 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 	return b.group.checkUnchanged()
 }
 
-func (b *batch) selectSamples(key string, s *batchSeries) {
+// retain discards the buffered samples for which keep returns false.
+func (s *batchSeries) retain(keep func(promql.Sample) bool) {
 	n := 0
 	for i, t := range s.t {
-		if b.mustWrite(key, s, promql.Sample{T: t, F: s.v[i]}) {
+		if keep(promql.Sample{T: t, F: s.v[i]}) {
 			s.t[n] = t
 			s.v[n] = s.v[i]
 			n++
@@ -127,7 +141,7 @@ func (b *batch) selectSamples(key string, s *batchSeries) {
 	s.v = s.v[:n]
 	histograms := s.hist[:0]
 	for _, h := range s.hist {
-		if b.mustWrite(key, s, promql.Sample{T: h.T, H: h.FH}) {
+		if keep(promql.Sample{T: h.T, H: h.FH}) {
 			histograms = append(histograms, h)
 		}
 	}
@@ -146,7 +160,7 @@ func (b *batch) mustWrite(key string, s *batchSeries, sample promql.Sample) bool
 	case sample.H == nil && value.IsStaleNaN(sample.F):
 		// A marker must not replace a result. A series normally ends because its input does, so that is no obstacle.
 		return !old.hasResult && !old.hasMarker && (why.reason == noObstacle || why.reason == inputMissing)
-	case sample.H == nil && old.isFloat && !old.nearOthers && sameValue(old.value, sample.F):
+	case !old.nearOthers && b.isStored(old, sample):
 		old.current = true
 		b.kept++
 		return false
@@ -164,8 +178,18 @@ func (b *batch) mustWrite(key string, s *batchSeries, sample promql.Sample) bool
 		old.current = true
 		old.value = sample.F // A later rule can return the same series.
 		old.isFloat = sample.H == nil
+		old.isHistogram = false
 	}
 	return true
+}
+
+// isStored reports whether a result equals the stored one. Late samples change the count or the sum of a histogram, but
+// an edited rule can change only its buckets.
+func (b *batch) isStored(old *previousStep, sample promql.Sample) bool {
+	if sample.H == nil {
+		return old.isFloat && sameValue(old.value, sample.F)
+	}
+	return b.repair != nil && old.isHistogram && sameValue(old.value, sample.H.Sum) && sameValue(old.count, sample.H.Count)
 }
 
 func sameValue(a, b float64) bool {

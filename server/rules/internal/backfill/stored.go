@@ -45,7 +45,7 @@ func (b *batch) findStored(ctx context.Context) error {
 			kept[i] = model.KeyLabels(stored)
 		}
 		err := own.Validate(func(l labels.Label) error {
-			if kept[i].Has(l.Name) && r.isEditable(l.Name) && !r.separatesManyNamesakes(l) { // Earlier results can have any value.
+			if b.repair == nil && kept[i].Has(l.Name) && r.isEditable(l.Name) && !r.separatesManyNamesakes(l) { // Earlier results can have any value.
 				return nil
 			}
 			kind := labels.MatchEqual
@@ -85,7 +85,7 @@ func (b *batch) findStored(ctx context.Context) error {
 				if err := b.addStored(r, ls, samples, &c); err != nil {
 					return err
 				}
-			} else if step, ok := b.findConsecutiveResults(r, samples); ok {
+			} else if step, ok := b.findConsecutiveResults(r, samples); ok && b.repair == nil {
 				earlier = append(earlier, earlierResult{ls, step})
 			}
 		}

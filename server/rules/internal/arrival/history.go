@@ -1,0 +1,106 @@
+package arrival
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxWait is the longest time for which a group waits.
+const MaxWait = time.Minute
+
+const (
+	second  = 1000
+	maxWait = int64(MaxWait / time.Millisecond)
+	// maxTimestamp keeps the arithmetic on timestamps from overflowing. It is in the year 2223.
+	maxTimestamp = 8e12
+
+	// retention is how long an arrival is kept.
+	retention = 180 * second
+	// mergePeriod is the resolution of Arrival.At for arrivals that affect the same evaluation.
+	mergePeriod = 10 * second
+
+	// A delay of up to usualWait counts for the whole retention. A longer one is more likely the backlog of one incident.
+	// It counts for incidentAge, and for recurringAge if it had also occurred incidentAge before that.
+	usualWait    = 12 * second
+	incidentAge  = 30 * second
+	recurringAge = 65 * second
+)
+
+// Arrival describes samples that a group reads.
+type Arrival struct {
+	At int64 `json:"at"` // when the last of them was stored
+	// First is the first slot whose evaluation reads them.
+	First int64 `json:"first"`
+	// Last is the latest time at which a recording rule reads them. It is before First if none does.
+	Last int64 `json:"last,omitempty"`
+	// Wait is how long an evaluation must wait for samples like these.
+	Wait int64 `json:"wait,omitempty"`
+	// Assumed means that the series are unknown, so the group may not read them.
+	Assumed bool `json:"assumed,omitempty"`
+
+	sequence uint64 // of the last change
+	remote   bool   // another node has received the samples
+}
+
+// isBacklog reports whether no wait could have been long enough.
+func (a *Arrival) isBacklog() bool { return a.At-a.First > maxWait }
+
+// mergesWith reports whether two arrivals can be merged without making an evaluation seem early that was not.
+func (a *Arrival) mergesWith(b *Arrival) bool {
+	return a.At/mergePeriod == b.At/mergePeriod && a.remote == b.remote && a.Assumed == b.Assumed &&
+		(a.Last < a.First) == (b.Last < b.First) && (a.First == b.First || a.isBacklog() && b.isBacklog())
+}
+
+// history has the recent arrivals of a group, approximately in the order of their times.
+type history struct {
+	id       uint64
+	arrivals []Arrival
+}
+
+func (h *history) add(a Arrival) {
+	for i := len(h.arrivals) - 1; i >= 0 && a.At-h.arrivals[i].At < 2*mergePeriod; i-- {
+		if known := &h.arrivals[i]; known.mergesWith(&a) {
+			known.At = max(known.At, a.At)
+			known.First = min(known.First, a.First)
+			known.Last = max(known.Last, a.Last)
+			known.Wait = max(known.Wait, a.Wait)
+			known.sequence = a.sequence
+			return
+		}
+	}
+	h.arrivals = append(h.arrivals, a)
+}
+
+// expire removes the arrivals that were stored long before now, or seemingly after it.
+func (h *history) expire(now int64) {
+	h.arrivals = slices.DeleteFunc(h.arrivals, func(a Arrival) bool { return now-a.At > retention || a.At-now > retention })
+}
+
+// after returns the arrivals that have changed after a sequence number.
+func (h *history) after(sequence uint64) (list []Arrival) {
+	for _, a := range h.arrivals {
+		if a.sequence > sequence {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// wait returns how long the group must wait.
+func (h *history) wait(now int64) int64 {
+	var wait, recent, earlier int64
+	for _, a := range h.arrivals {
+		switch age := now - a.At; {
+		case age > retention:
+			continue
+		case age < incidentAge:
+			wait = max(wait, a.Wait)
+		case age < recurringAge:
+			recent = max(recent, a.Wait)
+		case age >= recurringAge+incidentAge:
+			earlier = max(earlier, a.Wait)
+		}
+		wait = max(wait, min(a.Wait, usualWait))
+	}
+	return min(max(wait, min(recent, earlier)), maxWait)
+}

@@ -1,0 +1,185 @@
+package backfill
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// A repair is a recomputation of recent results with the definition that has computed them. Live evaluation has seen no
+// more than the samples that are stored now, so it has fewer obstacles, and can also withdraw a result.
+
+const (
+	// maxExactRange is the longest range whose start must not have expired. A longer one, such as that of an SLO, can exceed the
+	// retention in live evaluation too.
+	maxExactRange = 6 * time.Hour
+	// maxRepairWrite is the number of samples at which a repair ends a write. Corrections must fit in the buffers of forwarding.
+	maxRepairWrite = 10_000
+)
+
+// Repair selects the slots of a group to recompute. Live evaluation must have finished them.
+type Repair struct {
+	Group    Group
+	From, To time.Time
+	Rules    []RepairedRule // one per rule of Group
+	Client   string         // in the budget of reads; the default is Client
+	Appender Appender
+}
+
+// RepairedRule is what live evaluation knows about a rule.
+type RepairedRule struct {
+	Since  time.Time // the first slot with the current definition
+	Series []uint64  // model.HashKey of some series that it has written
+}
+
+// RepairResult is valid even if the repair has failed.
+type RepairResult struct {
+	Written  int64
+	Warnings []string
+	// Series has, by rule, the hashes of the written series that did not exist before Repair.From.
+	Series [][]uint64
+	// Extended means that a result was added to the last slot.
+	Extended bool
+}
+
+// repairState is the state of a repair across its batches.
+type repairState struct {
+	*Repair
+	RepairResult
+	// own has the hashes of the series that are known to be the group's. The value reports whether the next repair also knows that.
+	own map[uint64]bool
+}
+
+// Repair recomputes results with the scope of the group and the quotas of ctx. It has no Status.
+func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
+	state := &repairState{Repair: r, own: map[uint64]bool{}}
+	state.Series = make([][]uint64, len(r.Rules))
+	offset := r.Group.Offset
+	g := newPlannedGroup(&r.Group, r.From.Add(-offset))
+	g.live = r.To.Add(r.Group.Interval)
+	p := &planner{engine: s.Engine, start: r.From, candidates: g.rules, only: g.rules}
+	for i, rule := range g.rules {
+		if since := r.Rules[i].Since; since.After(r.From) {
+			rule.from = since.Add(-offset)
+		}
+		for _, hash := range r.Rules[i].Series {
+			state.own[hash] = true
+		}
+		if err := p.visit(rule); err != nil {
+			return RepairResult{}, err
+		}
+	}
+	p.add(g, r.To.Add(-offset), r.To)
+	j := &job{Service: s, plan: &p.plan, recompute: true, repair: state}
+	err := j.execute(ctx)
+	state.Written = j.mu.status.SamplesWritten
+	j.skipped[notReturned] = skipped{} // Those of other writers remain.
+	state.Warnings = append(j.mu.status.Warnings, j.skipped.warnings()...)
+	return state.RepairResult, err
+}
+
+// client returns the name of the batch in the budget of reads.
+func (b *batch) client() string {
+	if b.repair == nil {
+		return Client
+	}
+	return cmp.Or(b.repair.Client, Client)
+}
+
+// noteInitial records the results before the first repaired slot.
+func (r *repairState) noteInitial(results promql.Vector) {
+	var key []byte
+	for i := range results {
+		key = model.AppendKey(key[:0], results[i].Metric)
+		r.own[model.HashKey(key)] = true
+	}
+}
+
+// repairObstacles is findObstacles for a repair.
+func (b *batch) repairObstacles(r *plannedRule) []obstacle {
+	obstacles := make([]obstacle, b.steps)
+	for _, selector := range r.selectors {
+		cutoff := b.ExpiredBefore(selector)
+		for step := range obstacles {
+			if b.timeOf(step).Add(-min(r.back, maxExactRange)).UnixMilli() < cutoff {
+				obstacles[step] = obstacle{reason: inputExpired}
+			}
+		}
+	}
+	return obstacles
+}
+
+// completeRepair follows the selection of a rule's writes. It withdraws the results that were computed from incomplete
+// input and are no longer returned, and keeps deleted results from returning.
+func (b *batch) completeRepair(r *plannedRule) {
+	exact := b.exactSteps(r.spec.Name)
+	deleted := b.deletedResults()
+	for key, s := range b.series {
+		if s.rule == nil || s.rule.spec.Name != r.spec.Name {
+			continue
+		}
+		hash := model.HashKey(model.KeyBytes(key))
+		remembered, own := b.repair.own[hash]
+		if !own && !slices.Contains(s.returned, true) {
+			continue
+		}
+		withdrawn := b.withdraw(s, exact)
+		deleted.removeFrom(key, s)
+		if withdrawn || !remembered && len(s.t)+len(s.hist) > 0 {
+			b.repair.Series[r.index] = append(b.repair.Series[r.index], hash)
+			remembered = true
+		}
+		b.repair.own[hash] = remembered
+		last := b.steps - 1
+		added := s.returned[last] && (s.previous == nil || !s.previous[last].hasResult) && len(s.t)+len(s.hist) > 0
+		b.repair.Extended = b.repair.Extended || added && b.steps == b.group.remaining()
+	}
+}
+
+// exactSteps reports, by step, whether all rules of a metric have been evaluated without an error or an obstacle.
+func (b *batch) exactSteps(metric string) []bool {
+	exact := slices.Repeat([]bool{true}, b.steps)
+	for _, r := range b.group.rules {
+		if r.spec.Name != metric {
+			continue
+		}
+		obstacles := b.recompute.obstacles[r]
+		for step := range exact {
+			exact[step] = exact[step] && obstacles != nil && obstacles[step].reason == noObstacle &&
+				!b.timeOf(step).Before(r.from) && !b.failedSteps[ruleStep{r, step}]
+		}
+	}
+	return exact
+}
+
+// withdraw replaces the stored results that no rule has returned with stale markers, and reports whether there are any.
+func (b *batch) withdraw(s *batchSeries, exact []bool) (found bool) {
+	for step := range s.previous {
+		old := &s.previous[step]
+		if !exact[step] || !old.hasResult || s.returned[step] || b.obstacleAt(s, step).reason != noObstacle {
+			continue
+		}
+		s.t = append(s.t, b.timeOf(step).UnixMilli())
+		s.v = append(s.v, math.Float64frombits(value.StaleNaN))
+		old.current = true
+		found = true
+	}
+	return found
+}
+
+// Recomputed reports whether a recomputation that was started after a time has covered all rules of a group between two times.
+func (s *Service) Recomputed(group Request, after time.Time) bool {
+	return slices.ContainsFunc(s.list(""), func(status Status) bool {
+		r := &status.Request
+		return r.Recompute && !r.DryRun && (status.State == Succeeded || status.State == Partial) && status.Created.After(after) &&
+			r.Group == group.Group && r.Rule == "" && cmp.Or(r.File, group.File) == group.File && r.Team != nil && *r.Team == *group.Team &&
+			!r.Start.After(group.Start) && !r.End.Before(group.End)
+	})
+}

@@ -1,0 +1,247 @@
+package repair
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/server/rules/internal/arrival"
+)
+
+const (
+	second = 1000
+	// evaluationHistory is how long the start of an evaluation is kept. It exceeds the retention of arrivals.
+	evaluationHistory = 240 * second
+	// A repair begins when no late samples have arrived for quietTime, or after maxDeferral.
+	quietTime   = 3 * second
+	maxDeferral = 15 * second
+	// minPause is the minimum time between two repairs of a group, and failurePause that after an error.
+	minPause     = 8 * second
+	failurePause = 30 * second
+	// minSeries is the number of new series that a rule remembers even if its results are smaller.
+	minSeries = 256
+)
+
+// Span is a range of slots, both ends inclusive. The zero value is empty.
+type Span struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// Empty reports whether s is the zero value.
+func (s Span) Empty() bool { return s == Span{} }
+
+func (s Span) union(other Span) Span {
+	switch {
+	case s.Empty():
+		return other
+	case other.Empty():
+		return s
+	}
+	return Span{From: min(s.From, other.From), To: max(s.To, other.To)}
+}
+
+// evaluation is one live evaluation of a group.
+type evaluation struct{ slot, started int64 }
+
+// Ledger tracks the outdated results of a running group.
+type Ledger struct {
+	schedule arrival.Schedule
+	window   int64
+	mu       struct {
+		sync.Mutex
+		rules       []Rule
+		evaluations []evaluation
+		next        int64 // the first slot whose evaluation has not finished
+		overloaded  bool  // the last evaluation took longer than the interval
+
+		outdated, running   Span
+		firstMark, lastMark int64 // when outdated was first and last extended
+		notBefore           int64 // for the next repair
+
+		unrepaired Unrepaired
+		saved      Record
+		savedAt    int64
+	}
+}
+
+// NewLedger returns the Ledger of a group that starts at a slot. definitions are as for Define, and saved is the group's last
+// Record, or the zero value. Results that are older than window are not repaired.
+func NewLedger(s arrival.Schedule, window time.Duration, definitions []uint64, saved Record, slot, now int64) *Ledger {
+	l := &Ledger{schedule: s, window: window.Milliseconds()}
+	l.mu.saved = saved
+	l.mu.rules = saved.Rules
+	l.mu.unrepaired = saved.Unrepaired
+	l.mu.next = slot
+	l.Define(definitions, slot)
+	if from := saved.Final; from != 0 {
+		if oldest := now - l.window; from+maxUnsaved >= oldest { // Older slots have probably been evaluated.
+			from = max(from, oldest)
+		}
+		l.markLocked(Span{From: from, To: slot}, now)
+	}
+	return l
+}
+
+// Define sets a digest of each recording rule, which covers everything that determines its results. A rule with a new digest is
+// not repaired before slot.
+func (l *Ledger) Define(definitions []uint64, slot int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known := map[uint64]Rule{}
+	for _, r := range l.mu.rules {
+		known[r.Definition] = r
+	}
+	l.mu.rules = make([]Rule, len(definitions))
+	for i, definition := range definitions {
+		r, ok := known[definition]
+		if !ok {
+			r = Rule{Definition: definition, Since: slot}
+		}
+		r.Series = slices.Clone(r.Series)
+		l.mu.rules[i] = r
+	}
+}
+
+// Begin records the start of a live evaluation. The slots that it skips are outdated.
+func (l *Ledger) Begin(slot, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if slot > l.mu.next {
+		l.markLocked(Span{From: l.mu.next, To: slot}, now)
+	}
+	l.mu.next = slot
+	l.mu.evaluations = slices.DeleteFunc(l.mu.evaluations, func(e evaluation) bool { return now-e.started > evaluationHistory })
+	l.mu.evaluations = append(l.mu.evaluations, evaluation{slot: slot, started: now})
+}
+
+// End records the end of the evaluation that Begin has started. failed means that the storage has failed a recording rule.
+func (l *Ledger) End(failed bool, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	current := l.mu.evaluations[len(l.mu.evaluations)-1]
+	if failed {
+		l.markLocked(Span{From: current.slot, To: current.slot}, now)
+	}
+	l.mu.next = l.schedule.SlotFrom(current.slot + 1)
+	l.mu.overloaded = now-current.started > l.schedule.Interval.Milliseconds()
+}
+
+// AddSeries records the hashes of the series that the recording rule at an index has begun to write. total is the number of its series.
+func (l *Ledger) AddSeries(rule int, hashes []uint64, total int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := &l.mu.rules[rule]
+	for _, hash := range hashes {
+		if len(r.Series) >= minSeries || !slices.Contains(r.Series, hash) {
+			r.Series = append(r.Series, hash)
+		}
+	}
+	r.peak = max(r.peak, total)
+	if excess := len(r.Series) - max(minSeries, 2*r.peak); excess > 0 {
+		r.Series = r.Series[excess:]
+	}
+}
+
+// Observe marks the evaluations that had begun before their input arrived.
+func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range arrivals {
+		if a.Assumed {
+			a.First = max(a.First, now-l.window)
+		}
+		l.markLocked(Span{From: a.First, To: min(a.Last, l.begunLocked(a.At))}, now)
+	}
+}
+
+// begunLocked returns the time up to which the evaluations of slots had begun at t. An earlier owner may not have waited.
+func (l *Ledger) begunLocked(t int64) int64 {
+	unknown := l.mu.next - 1
+	for _, e := range slices.Backward(l.mu.evaluations) {
+		if e.started <= t {
+			return e.slot
+		}
+		unknown = e.slot - 1
+	}
+	return min(unknown, t)
+}
+
+// markLocked adds slots to the outdated ones, as far as a rule was in effect. Those before the window remain unrepaired.
+func (l *Ledger) markLocked(s Span, now int64) {
+	if s.From > s.To {
+		return
+	}
+	since := s.To + 1
+	for _, r := range l.mu.rules {
+		since = min(since, r.Since)
+	}
+	s.From = l.schedule.SlotFrom(max(s.From, since))
+	if oldest := l.schedule.SlotFrom(now - l.window); s.From < oldest && s.From <= s.To {
+		l.mu.unrepaired.add(Span{From: s.From, To: min(s.To, oldest)}, now)
+		s.From = oldest
+	}
+	if s.From > s.To {
+		return
+	}
+	if l.mu.outdated.Empty() {
+		l.mu.firstMark = now
+	}
+	l.mu.lastMark = now
+	l.mu.outdated = l.mu.outdated.union(s)
+}
+
+// Pending returns the first evaluated slot that is outdated or is being repaired, or 0.
+func (l *Ledger) Pending() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.mu.outdated.union(l.mu.running); s.From < l.mu.next {
+		return s.From
+	}
+	return 0
+}
+
+// Due reports whether a repair should start. A group that cannot keep up with its current slots gets none.
+func (l *Ledger) Due(now int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.mu.outdated.Empty() && l.mu.outdated.From < l.mu.next && l.mu.running.Empty() && !l.mu.overloaded &&
+		now >= l.mu.notBefore && (now-l.mu.lastMark >= quietTime || now-l.mu.firstMark >= maxDeferral)
+}
+
+// Task is one repair.
+type Task struct {
+	Span
+	Rules   []Rule // must not be modified
+	started int64
+}
+
+// Start takes the outdated slots that have been evaluated. Due must have returned true. The caller must call Finish.
+func (l *Ledger) Start(now int64) Task {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := l.mu.outdated
+	l.mu.running = Span{From: all.From, To: min(all.To, l.mu.next-1)}
+	l.mu.outdated = Span{}
+	l.markLocked(Span{From: l.mu.next, To: all.To}, now)
+	if oldest := now - l.window - evaluationHistory; all.From < oldest { // The repair was delayed.
+		l.mu.unrepaired.add(Span{From: all.From, To: min(all.To, oldest)}, now)
+		l.mu.running.From = min(oldest, l.mu.running.To)
+	}
+	return Task{Span: l.mu.running, Rules: slices.Clone(l.mu.rules), started: now}
+}
+
+// Finish ends a Task. extended means that it has added a result to its last slot, so the next slot may lack a stale marker.
+func (l *Ledger) Finish(t Task, extended bool, err error, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.running = Span{}
+	l.mu.notBefore = now + max(minPause, now-t.started)
+	if err != nil {
+		l.mu.notBefore += failurePause
+		l.markLocked(t.Span, now)
+	} else if extended {
+		next := l.schedule.SlotFrom(t.To + 1)
+		l.markLocked(Span{From: next, To: next}, now)
+	}
+}
