@@ -138,7 +138,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 			o.warnings = append(o.warnings, g.hiddenInput(ctx, r, access.For(r.spec.Query), ts)...)
 		}
 		if err == nil {
-			o.warnings = append(o.warnings, r.sharedResults(access)...)
+			o.warnings = slices.Concat(o.warnings, r.sharedResults(access), g.repairWarnings(r))
 		}
 		if !r.queriedAt.Equal(ts) {
 			r.queriedAt = time.Time{}
@@ -247,7 +247,7 @@ func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.T
 	} else if partial {
 		to = g.o.Partial.Appender
 	}
-	to = g.o.Arrivals.observing(to, arrival.Source{Group: g.spec.id(), Offset: g.spec.Offset})
+	to = g.o.Arrivals.observing(to, arrival.Source{Group: g.spec.id(), Offset: g.spec.Offset, Waited: g.waited})
 	applied, err := r.store(ctx, to, v, ts.Add(-g.spec.Offset).UnixMilli(), written)
 	if g.spec.local { // its series are only a record, which the alerts do not depend on
 		return nil, nil

@@ -76,19 +76,21 @@ func (n *testNode) setCut(cut bool) {
 }
 
 func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
-	inBubble(t, func(p *process) {
-		c := &testCluster{p: p, owner: map[uint64]int{}}
-		for range 3 {
-			n := &testNode{c: c, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
-			n.name = fmt.Sprint("n", len(c.nodes))
-			n.dir = p.t.TempDir()
-			n.start()
-			defer func() { n.api.m.Close() }()
-			c.nodes = append(c.nodes, n)
-			n.set(file)
-		}
-		f(p, c)
-	})
+	inBubble(t, func(p *process) { p.runCluster(file, f) })
+}
+
+func (p *process) runCluster(file string, f func(*process, *testCluster)) {
+	c := &testCluster{p: p, owner: map[uint64]int{}}
+	for range 3 {
+		n := &testNode{c: c, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
+		n.name = fmt.Sprint("n", len(c.nodes))
+		n.dir = p.t.TempDir()
+		n.start()
+		defer func() { n.api.m.Close() }()
+		c.nodes = append(c.nodes, n)
+		n.set(file)
+	}
+	f(p, c)
 }
 
 // start starts the manager of a node, with an empty registry.
@@ -106,7 +108,7 @@ func (n *testNode) start() {
 	o.StateDir = n.dir
 	o.Gatherer = n.reg
 	o.Target = labels.FromStrings("instance", n.name)
-	m, err := New(&o)
+	m, err := p.newManager(&o)
 	require.NoError(p.t, err)
 	p.watchOutages(m)
 	n.c.mu.Lock()

@@ -49,6 +49,8 @@ type process struct {
 	unsynced, readOnly, unrestorable atomic.Bool
 	partial                          atomic.Bool // Options.Partial is active
 	skipped                          atomic.Pointer[[]labels.Labels]
+	repairWindow                     *time.Duration // see withRepair
+	backfills                        *Backfills
 	mu                               struct {
 		sync.Mutex
 		sent []string
@@ -138,7 +140,7 @@ func (p *process) open() {
 	p.reg = prometheus.NewRegistry()
 	q := EngineQuery(p.engine, "rules")
 	var err error
-	p.m, err = New(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
+	p.m, err = p.newManager(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
 		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
 		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},

@@ -71,6 +71,7 @@ type Outages struct {
 		file      string    // see availableFile; can be empty
 		failedAt  time.Time // the start of the ongoing period; zero while the storage is available
 		resumedAt time.Time // the end of the last pause of the process
+		startedAt time.Time // of Watch
 		// ended has the latest periods, newest first. They do not overlap. An array keeps Outages comparable.
 		ended [16]period
 		// step is when Watch began its current step. It has no monotonic reading, because that clock can stop while a
@@ -140,6 +141,9 @@ func (o *Outages) beginStep(c clock.Clock) time.Time {
 	}
 	if latest := &o.mu.ended[0]; latest.end.After(now) { // The clock was set back.
 		latest.end = now.Round(0)
+	}
+	if o.mu.startedAt.IsZero() {
+		o.mu.startedAt = now
 	}
 	o.mu.clock = c
 	o.mu.step = now.Round(0)
@@ -311,6 +315,20 @@ func (o *Outages) recoveredAt(now time.Time) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// restartedAt returns when this process has started, or the zero time unless that was during an outage.
+func (o *Outages) restartedAt() time.Time {
+	list := o.periods()
+	if len(list) == 0 {
+		return time.Time{}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if oldest := list[len(list)-1]; oldest.start.After(o.mu.startedAt) {
+		return time.Time{}
+	}
+	return o.mu.startedAt
 }
 
 // downtime returns for how long the storage was unavailable between two times. It ignores brief outages.

@@ -117,6 +117,7 @@ func (r *repairer) repair(ctx context.Context, g *group) {
 	for i, hashes := range res.Series {
 		l.AddSeries(i, hashes, len(hashes))
 	}
+	l.orderDependent.Store(&res.OrderDependent)
 	l.Finish(task, res.Extended, err, r.o.Clock.Now().UnixMilli())
 	g.m.repaired.Add(float64(res.Written))
 	switch span := model.Span(task.From, task.To); {

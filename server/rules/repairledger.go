@@ -27,6 +27,8 @@ type groupLedger struct {
 	ctx    context.Context             // ends when the group stops
 	access atomic.Pointer[auth.Access] // of the last evaluation; nil while the group is suspended
 	cursor uint64                      // in the Arrivals; only the repairer uses it
+	// orderDependent is from the last backfill.RepairResult.
+	orderDependent atomic.Pointer[[]bool]
 }
 
 // access returns what the group can read and write now, or why it is suspended.
@@ -123,4 +125,20 @@ func (g *group) repairFrom() time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// unrepairableNote is the warning of a recording rule that a repair has skipped.
+const unrepairableNote = "The results of this rule are not repaired after late samples, because it reads its own output or that of a later rule. " +
+	"Move it after the rules that it reads."
+
+// repairWarnings returns a warning if the last repair has skipped a rule.
+func (g *group) repairWarnings(r *rule) []string {
+	l := g.ledger.Load()
+	if l == nil || r.alerts != nil {
+		return nil
+	}
+	if skipped := l.orderDependent.Load(); skipped != nil && r.recordingIndex < len(*skipped) && (*skipped)[r.recordingIndex] {
+		return []string{unrepairableNote}
+	}
+	return nil
 }

@@ -73,6 +73,9 @@ func (g *group) awaitSlot(ctx context.Context) bool {
 		if !g.o.Outages.ongoing() {
 			wait = min(max(wait, g.o.Outages.recoveredAt(now).Add(reconnectTime).Sub(g.next)), maxWait)
 		}
+		if restarted := g.o.Outages.restartedAt(); !restarted.IsZero() { // Otherwise, a server in a crash loop might never evaluate.
+			wait = min(wait, reconnectTime+max(0, g.next.Sub(restarted)/2))
+		}
 		// When the wait becomes shorter, the group evaluates the slots in between instead of missing them.
 		g.waited = max(wait, min(g.waited, late))
 		if late >= wait || late < -maxWait { // The latter means that the clock was set back.

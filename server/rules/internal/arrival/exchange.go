@@ -13,6 +13,14 @@ type Report struct {
 	Process  string               `json:"process"`
 	Sequence uint64               `json:"sequence"`
 	Groups   map[uint64][]Arrival `json:"groups,omitempty"`
+	Links    []Link               `json:"links,omitempty"`
+}
+
+// Link means that one group reads the results of another.
+type Link struct {
+	Reader uint64 `json:"reader"`
+	Writer uint64 `json:"writer"`
+	Upstream
 }
 
 // Cursors returns the argument for the Report of another node.
@@ -31,6 +39,11 @@ func (t *Tracker) Report(known Cursors) Report {
 		if own := slices.DeleteFunc(h.after(known[t.id]), func(a Arrival) bool { return a.remote }); len(own) > 0 {
 			r.Groups[id] = own
 		}
+		for writer, u := range h.upstream {
+			if u.sequence > known[t.id] {
+				r.Links = append(r.Links, Link{Reader: id, Writer: writer, Upstream: u})
+			}
+		}
 	}
 	return r
 }
@@ -42,6 +55,11 @@ func (t *Tracker) Merge(reports []Report) {
 	t.mu.peers = Cursors{}
 	for _, r := range reports {
 		t.mu.peers[r.Process] = r.Sequence
+		for _, l := range r.Links {
+			if h := t.mu.histories[l.Reader]; h != nil {
+				h.addUpstream(l.Writer, l.Upstream, 0)
+			}
+		}
 		for id, list := range r.Groups {
 			h := t.mu.histories[id]
 			if h == nil {

@@ -1,6 +1,7 @@
 package arrival
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -55,6 +56,24 @@ func (a *Arrival) mergesWith(b *Arrival) bool {
 type history struct {
 	id       uint64
 	arrivals []Arrival
+	upstream map[uint64]Upstream // by the groups whose results it reads
+}
+
+// Upstream describes the results of one group for another that reads them.
+type Upstream struct {
+	At int64 `json:"at"` // when Delay was measured
+	// Delay is how much longer than the writer the reader must wait. It is negative if the reader's slots are later anyway.
+	Delay int64 `json:"delay"`
+
+	sequence uint64 // of the last change; 0 if another node has measured it
+}
+
+// addUpstream keeps the longest recent delay.
+func (h *history) addUpstream(group uint64, u Upstream, sequence uint64) {
+	if old, known := h.upstream[group]; !known || u.Delay >= old.Delay || u.At-old.At > retention/2 {
+		u.sequence = sequence
+		h.upstream[group] = u
+	}
 }
 
 func (h *history) add(a Arrival) {
@@ -73,7 +92,9 @@ func (h *history) add(a Arrival) {
 
 // expire removes the arrivals that were stored long before now, or seemingly after it.
 func (h *history) expire(now int64) {
-	h.arrivals = slices.DeleteFunc(h.arrivals, func(a Arrival) bool { return now-a.At > retention || a.At-now > retention })
+	expired := func(at int64) bool { return now-at > retention || at-now > retention }
+	h.arrivals = slices.DeleteFunc(h.arrivals, func(a Arrival) bool { return expired(a.At) })
+	maps.DeleteFunc(h.upstream, func(_ uint64, u Upstream) bool { return expired(u.At) })
 }
 
 // after returns the arrivals that have changed after a sequence number.

@@ -2,6 +2,7 @@ package arrival
 
 import (
 	"math"
+	"sync"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/value"
@@ -68,12 +69,12 @@ const digestFactor = 0x9e3779b97f4a7c15
 type match struct {
 	entry       *entry
 	recent, old extent // the samples of the series without and with one before scan.oldBefore
-	oldDigest   uint64
 }
 
 // scan finds the entries that select the series of one batch. It is reused.
 type scan struct {
 	oldBefore int64
+	repeats   *repeats // nil if repeated samples count too
 	matches   []match
 	positions []int32 // in matches plus one, by entry.id
 
@@ -82,6 +83,8 @@ type scan struct {
 	labels  seriesLabels // empty until they are needed
 	samples extent
 	digest  uint64
+	// checked means that repeated is set.
+	checked, repeated bool
 }
 
 // run sets s.matches. The caller must call reset afterwards.
@@ -109,6 +112,7 @@ func (s *scan) run(x *index, b *model.Batch, rejected []model.Rejection) {
 			continue
 		}
 		s.samples, s.digest = extentOf(b, series)
+		s.checked = false
 		s.visitBucket(named)
 		s.visitBucket(x.unnamed)
 	}
@@ -166,7 +170,7 @@ func (s *scan) visit(e *entry) {
 	if !old && *position > 0 && s.matches[*position-1].recent.contains(s.samples) {
 		return // The series of a scrape share their timestamp, so most need no matching.
 	}
-	if !e.matches(s.decoded()) {
+	if !e.matches(s.decoded()) || old && s.isRepeated() {
 		return
 	}
 	if *position == 0 {
@@ -176,23 +180,34 @@ func (s *scan) visit(e *entry) {
 	m := &s.matches[*position-1]
 	if old {
 		m.old.extend(s.samples)
-		m.oldDigest += (model.HashKey(s.key) ^ s.digest) * digestFactor
 	} else {
 		m.recent.extend(s.samples)
 	}
 }
 
+// isRepeated reports whether an earlier write had the samples of the current series.
+func (s *scan) isRepeated() bool {
+	if !s.checked {
+		s.checked = true
+		s.repeated = s.repeats != nil && !s.repeats.add(model.HashKey(s.key)^s.digest)
+	}
+	return s.repeated
+}
+
 // maxDigests is the number of digests in one generation of a repeats.
-const maxDigests = 4096
+const maxDigests = 28_000
 
 // repeats recognizes old samples that have recently been written. Some exporters expose the same sample, with its
-// timestamp, for hours. It is late only once.
+// timestamp, for hours. It is late only once. It is safe for concurrent use.
 type repeats struct {
+	mu                sync.Mutex
 	current, previous map[uint64]bool
 }
 
 // add records a digest, and reports whether it is new.
 func (r *repeats) add(digest uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	known := r.current[digest] || r.previous[digest]
 	if r.current == nil || len(r.current) >= maxDigests {
 		r.previous = r.current

@@ -49,6 +49,7 @@ type Selector struct {
 type Source struct {
 	Group  uint64        // the group that has computed the samples
 	Offset time.Duration // of that group. Its results are late by this much on purpose.
+	Waited time.Duration // how long that group has waited for its input
 	Repair bool          // they correct earlier results, so nothing waits for them
 }
 
@@ -59,11 +60,11 @@ type Tracker struct {
 	journal *journal
 	index   atomic.Pointer[index] // nil until the first call of Watch
 	scans   sync.Pool
+	repeats repeats
 	mu      struct {
 		sync.Mutex
 		histories map[uint64]*history
 		sequence  uint64
-		repeats   repeats
 		peers     Cursors
 		// unattributed covers the samples of the previous process, and those before the first call of Watch.
 		unattributed span
@@ -91,7 +92,7 @@ func (t *Tracker) Watch(groups []Group) {
 	for _, g := range groups {
 		histories[g.ID] = t.mu.histories[g.ID]
 		if histories[g.ID] == nil {
-			histories[g.ID] = &history{id: g.ID}
+			histories[g.ID] = &history{id: g.ID, upstream: map[uint64]Upstream{}}
 			added = append(added, g)
 		}
 	}
@@ -126,6 +127,10 @@ func (t *Tracker) Observe(b *model.Batch, rejected []model.Rejection, from Sourc
 	defer t.scans.Put(s)
 	defer s.reset()
 	s.oldBefore = w.now - maxWait
+	s.repeats = nil
+	if from.Group == 0 {
+		s.repeats = &t.repeats
+	}
 	s.run(x, b, rejected)
 	if len(s.matches) > 0 {
 		t.journal.cover(t.addMatches(s.matches, w), w.now)
@@ -154,9 +159,6 @@ func (t *Tracker) addMatches(matches []match, w write) (first int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range matches {
-		if !m.old.empty() && w.Group == 0 && !t.mu.repeats.add(m.oldDigest+uint64(m.entry.id)) {
-			m.old = emptyExtent()
-		}
 		for _, samples := range []extent{m.old, m.recent} {
 			for _, r := range m.entry.readers {
 				if samples.empty() || r.history.id == w.Group {
@@ -164,6 +166,9 @@ func (t *Tracker) addMatches(matches []match, w write) (first int64) {
 				}
 				a := w.arrivalFor(r, samples)
 				t.addLocked(r.history, a)
+				if w.Group != 0 && !w.Repair && r.offset == 0 {
+					r.history.addUpstream(w.Group, w.upstreamFor(r, a), t.mu.sequence)
+				}
 				if a.Last >= a.First {
 					first = min(first, a.First)
 				}
@@ -193,18 +198,17 @@ func (w *write) arrivalFor(r reader, samples extent) Arrival {
 	if r.reach > 0 && samples.minT+offset <= w.now {
 		a.Last = samples.maxT + groupOffset + r.reach
 	}
-	switch {
-	case w.Repair || samples.minValueT > w.now-offset:
-	case w.Group != 0:
-		// Results are stored at the same point of each interval, so only their delay after the reader's slot counts.
-		// Otherwise, the waits of groups that read each other would keep growing.
-		margin := min(second, r.schedule.Interval.Milliseconds()/4)
-		a.Wait = max(0, w.now-a.First+margin)
-	default:
+	if w.Group == 0 && samples.minValueT <= w.now-offset {
 		lag := max(0, w.now-max(samples.minValueT+offset, w.availableSince))
 		a.Wait = lag + lag/4 + min(3*lag, second) // The margins are for the variation of senders and of commits.
 	}
 	return a
+}
+
+// upstreamFor returns how the results of the write delay a reader.
+func (w *write) upstreamFor(r reader, a Arrival) Upstream {
+	margin := min(second, r.schedule.Interval.Milliseconds()/4)
+	return Upstream{At: w.now, Delay: w.now - w.Waited.Milliseconds() - a.First + margin}
 }
 
 // Wait returns how long the input of a group has recently been late, up to MaxWait.
@@ -212,10 +216,26 @@ func (t *Tracker) Wait(group uint64) time.Duration {
 	now := t.clock.Now().UnixMilli()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h := t.mu.histories[group]; h != nil {
-		return time.Duration(h.wait(now)) * time.Millisecond
+	return time.Duration(t.waitLocked(group, now, map[uint64]int64{})) * time.Millisecond
+}
+
+// catchUpTime is how much later than an upstream group a group shortens its wait, so that it does not overtake it.
+const catchUpTime = 3 * second
+
+// waitLocked includes the waits of the groups whose results a group reads. visited has the results so far, and ends cycles.
+func (t *Tracker) waitLocked(group uint64, now int64, visited map[uint64]int64) int64 {
+	wait, known := visited[group]
+	h := t.mu.histories[group]
+	if known || h == nil {
+		return wait
 	}
-	return 0
+	wait = h.wait(now)
+	visited[group] = wait
+	for id, u := range h.upstream {
+		wait = min(max(wait, t.waitLocked(id, now-catchUpTime, visited)+u.Delay), maxWait)
+	}
+	visited[group] = wait
+	return wait
 }
 
 // Since returns the arrivals of a group that are new or have changed since a cursor, and the next cursor. The first cursor is 0.

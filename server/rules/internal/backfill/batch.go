@@ -190,7 +190,7 @@ func (b *batch) evaluateStep(ctx context.Context, r *plannedRule, state Recorder
 			return err
 		}
 		fallthrough
-	case failsLive(err):
+	case failsLive(err), b.repair != nil && b.steps == 1 && exceedsLimit(err): // One rule must not prevent the repair of the others.
 		if !t.Before(r.from) {
 			b.failed++
 			b.failedSteps[ruleStep{r, b.step}] = true

@@ -118,11 +118,11 @@ func newProbe(selector parser.VectorSelector, path []parser.Node, maxWindow time
 // findObstacles returns, by step, why the results of a rule may be less accurate than the stored ones. It must be called after
 // the rule has been evaluated, because retention advances in the meantime.
 func (b *batch) findObstacles(ctx context.Context, r *plannedRule, notes Estimates) ([]obstacle, error) {
-	if r.runsFirst {
-		return slices.Repeat([]obstacle{{reason: orderDependent}}, b.steps), nil
-	}
 	if b.repair != nil {
 		return b.repairObstacles(r), nil
+	}
+	if r.runsFirst {
+		return slices.Repeat([]obstacle{{reason: orderDependent}}, b.steps), nil
 	}
 	if len(notes.Warnings)+len(notes.Infos) > 0 {
 		return slices.Repeat([]obstacle{{reason: inputEstimated}}, b.steps), nil

@@ -45,6 +45,8 @@ type RepairResult struct {
 	Warnings []string
 	// Series has, by rule, the hashes of the written series that did not exist before Repair.From.
 	Series [][]uint64
+	// OrderDependent reports, by rule, that it reads its own output or that of a later rule, and so was not repaired.
+	OrderDependent []bool
 	// Extended means that a result was added to the last slot.
 	Extended bool
 }
@@ -61,6 +63,7 @@ type repairState struct {
 func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state := &repairState{Repair: r, own: map[uint64]bool{}}
 	state.Series = make([][]uint64, len(r.Rules))
+	state.OrderDependent = make([]bool, len(r.Rules))
 	offset := r.Group.Offset
 	g := newPlannedGroup(&r.Group, r.From.Add(-offset))
 	g.live = r.To.Add(r.Group.Interval)
@@ -81,6 +84,7 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	err := j.execute(ctx)
 	state.Written = j.mu.status.SamplesWritten
 	j.skipped[notReturned] = skipped{} // Those of other writers remain.
+	j.skipped[orderDependent] = skipped{}
 	state.Warnings = append(j.mu.status.Warnings, j.skipped.warnings()...)
 	return state.RepairResult, err
 }
@@ -104,6 +108,10 @@ func (r *repairState) noteInitial(results promql.Vector) {
 
 // repairObstacles is findObstacles for a repair.
 func (b *batch) repairObstacles(r *plannedRule) []obstacle {
+	if r.runsFirst && b.readsLaterResults(r) {
+		b.repair.OrderDependent[r.index] = true
+		return slices.Repeat([]obstacle{{reason: orderDependent}}, b.steps)
+	}
 	obstacles := make([]obstacle, b.steps)
 	for _, selector := range r.selectors {
 		cutoff := b.ExpiredBefore(selector)
@@ -114,6 +122,17 @@ func (b *batch) repairObstacles(r *plannedRule) []obstacle {
 		}
 	}
 	return obstacles
+}
+
+// readsLaterResults reports whether a rule selects one of its own series, or one of a later rule. Live evaluation has read
+// their previous values. A selector without a metric name could match any result, but usually does not.
+func (b *batch) readsLaterResults(r *plannedRule) bool {
+	for key, s := range b.series {
+		if (s.rule == nil || s.rule.index >= r.index) && r.reads(model.LabelsOf(key)) {
+			return true
+		}
+	}
+	return false
 }
 
 // completeRepair follows the selection of a rule's writes. It withdraws the results that were computed from incomplete
