@@ -61,6 +61,23 @@ func newInput(matchers []*labels.Matcher, offset time.Duration, path []parser.No
 	return in
 }
 
+// metric returns the metric that the selector requires, or "".
+func (in input) metric() string {
+	for _, m := range in.matchers {
+		if m.Name == commonmodel.MetricNameLabel && m.Type == labels.MatchEqual {
+			return m.Value
+		}
+	}
+	return ""
+}
+
+// mayReadResultsOf reports whether another group belongs to the same owner or to the operator. The rules of other teams must
+// not affect a group, whatever their names are.
+func (g *GroupSpec) mayReadResultsOf(other *GroupSpec) bool {
+	owner := other.party()
+	return owner == fair.Party{} || owner.Group == g.party().Group
+}
+
 // mayRecord reports whether a selector names the metric that a rule records, and accepts the labels that the rule sets.
 func (s *Spec) mayRecord(selector []*labels.Matcher) bool {
 	named := false
@@ -88,13 +105,9 @@ type dependency struct {
 	recorded bool            // it selects the results of a rule
 }
 
-// dependencies returns the distinct selectors on which the evaluation of a rule at ts depends. It follows the recording
-// rules of the group's owner and of the operator.
+// dependencies returns the distinct selectors on which the evaluation of a rule at ts depends.
 func (g *group) dependencies(s *Spec, ts time.Time) []*dependency {
-	groups := slices.DeleteFunc(g.allGroups(), func(other GroupSpec) bool {
-		owner := other.party()
-		return owner != fair.Party{} && owner.Group != g.spec.party().Group
-	})
+	groups := slices.DeleteFunc(g.allGroups(), func(other GroupSpec) bool { return !g.spec.mayReadResultsOf(&other) })
 	w := dependencyWalk{groups: groups, followed: map[*Spec]bool{}, known: map[string]*dependency{}}
 	w.addRule(s, ts.Add(-g.spec.Offset))
 	return w.list

@@ -1,16 +1,13 @@
 package rules
 
 import (
-	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/server/rules/internal/repair"
@@ -199,63 +196,4 @@ func (r *repairer) deletions(known map[string]bool) (list []model.Change) {
 		}
 	}
 	return list
-}
-
-// maxListedCommands limits the commands in the notification about unrepaired results.
-const maxListedCommands = 5
-
-// Notifications reports the results that were too old to be repaired, until they have been recomputed or a day has passed.
-func (b *Backfills) Notifications() []api.Notification {
-	o := b.catalog.m.o
-	if o.Store == nil {
-		return nil
-	}
-	byKey := map[string]repair.Unrepaired{}
-	for _, record := range o.Store.Records(repairPrefix) {
-		if bytes.Contains(record.Value, []byte(`"unrepaired"`)) { // It saves decoding the others.
-			byKey[record.Key] = repair.DecodeRecord(record.Value).Unrepaired
-		}
-	}
-	if len(byKey) == 0 {
-		return nil
-	}
-	var commands []string
-	var latest int64
-	for _, g := range b.catalog.m.list() {
-		u := byKey[g.spec.repairKey()]
-		if !u.Reported(o.Clock.Now().UnixMilli()) {
-			continue
-		}
-		if request := g.spec.recomputation(u.Span); !b.service.Recomputed(request, time.UnixMilli(u.At)) {
-			commands = append(commands, commandFor(request))
-			latest = max(latest, u.At)
-		}
-	}
-	if len(commands) == 0 {
-		return nil
-	}
-	listed := commands[:min(len(commands), maxListedCommands)]
-	text := "Some recorded results can be wrong or missing, because late samples or missed evaluations were older than rule-repair-window. " +
-		"To recompute them, run " + strings.Join(listed, ", ") + ". Then do the same for any groups that read these results."
-	if more := len(commands) - len(listed); more > 0 {
-		text += fmt.Sprintf(" The commands for %d more groups appear here afterwards.", more)
-	}
-	return []api.Notification{{Text: text, Date: time.UnixMilli(latest).UTC(), Active: true}}
-}
-
-// recomputation returns the request that recomputes some slots of a group.
-func (g *GroupSpec) recomputation(slots repair.Span) BackfillRequest {
-	timeOf := func(slot int64) time.Time { return time.UnixMilli(slot).Add(-g.Offset).Truncate(time.Second).UTC() }
-	request := BackfillRequest{Group: g.Name, File: g.File, Team: new(""), Start: timeOf(slots.From), End: timeOf(slots.To)}
-	if g.Origin != nil {
-		request.Team = &g.Origin.Team
-	}
-	return request
-}
-
-// commandFor returns the command for a recomputation. Teams choose the names, so they are quoted for a shell.
-func commandFor(r BackfillRequest) string {
-	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-	return fmt.Sprintf("`strandline backfill --recompute --file %s --group %s --team %s --start %s --end %s`",
-		quote(r.File), quote(r.Group), quote(*r.Team), r.Start.Format(time.RFC3339), r.End.Format(time.RFC3339))
 }

@@ -216,6 +216,7 @@ func TestCrashLoopWithALateSenderStillAlerts(t *testing.T) {
 func TestOneRuleDoesNotPreventTheRepairOfOthers(t *testing.T) {
 	withRepair(t, time.Hour, func(p *process) {
 		p.m.Close()
+		unlimited := p.engine
 		var err error
 		p.engine, err = query.New(p.data, &query.Options{MaxSeries: 2})
 		require.NoError(p.t, err)
@@ -232,10 +233,26 @@ func TestOneRuleDoesNotPreventTheRepairOfOthers(t *testing.T) {
 		p.until(time.Minute, "a=1")
 		p.receive(t.Context(), "b", 0, time.Minute)
 		p.until(3*time.Minute, "a=1")
+		p.engine = unlimited
 		g := p.m.list()[0]
 		require.Equal(p.t, []string{unrepairableNote}, g.rules[0].outcome().warnings)
 		require.Error(p.t, g.rules[1].outcome().err)
 		require.Equal(p.t, []string{"2"}, p.runs("n"))
 		require.Zero(p.t, g.repairFrom())
+	})
+}
+
+func TestNotificationListsTheReadersOfUnrepairedResults(t *testing.T) {
+	withRepair(t, time.Minute, func(p *process) {
+		p.set(`groups:
+- {name: a, rules: [{record: twice, expr: 2 * n}]}
+- {name: b, rules: [{record: n, expr: count(up)}]}
+- {name: c, rules: [{record: other, expr: vector(1)}]}`)
+		p.until(10*time.Minute, "a=1")
+		p.receive(t.Context(), "b", 0, time.Minute)
+		p.until(11*time.Minute, "a=1")
+		text := p.backfills.Notifications()[0].Text
+		require.Regexp(p.t, "--group 'b'.*--group 'a'", text)
+		require.NotContains(p.t, text, "--group 'c'")
 	})
 }

@@ -31,7 +31,8 @@ type Span struct {
 // Empty reports whether s is the zero value.
 func (s Span) Empty() bool { return s == Span{} }
 
-func (s Span) union(other Span) Span {
+// Union returns the smallest span that covers both.
+func (s Span) Union(other Span) Span {
 	switch {
 	case s.Empty():
 		return other
@@ -188,14 +189,14 @@ func (l *Ledger) markLocked(s Span, now int64) {
 		l.mu.firstMark = now
 	}
 	l.mu.lastMark = now
-	l.mu.outdated = l.mu.outdated.union(s)
+	l.mu.outdated = l.mu.outdated.Union(s)
 }
 
 // Pending returns the first evaluated slot that is outdated or is being repaired, or 0.
 func (l *Ledger) Pending() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.mu.outdated.union(l.mu.running); s.From < l.mu.next {
+	if s := l.mu.outdated.Union(l.mu.running); s.From < l.mu.next {
 		return s.From
 	}
 	return 0

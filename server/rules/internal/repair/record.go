@@ -51,7 +51,7 @@ func (u *Unrepaired) add(s Span, now int64) {
 		u.Span = Span{}
 	}
 	s.To += unrepairedResolution - s.To%unrepairedResolution
-	u.Span = u.union(s)
+	u.Span = u.Union(s)
 	u.At = now - now%unrepairedResolution
 }
 
@@ -74,7 +74,7 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := Record{Final: min(l.mu.next, now) - finalAge, Unrepaired: l.mu.unrepaired}
-	if s := l.mu.outdated.union(l.mu.running); !s.Empty() {
+	if s := l.mu.outdated.Union(l.mu.running); !s.Empty() {
 		r.Final = min(r.Final, s.From)
 	}
 	r.Final -= r.Final % savePeriod
