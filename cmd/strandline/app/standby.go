@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -58,6 +59,7 @@ func (s *services) startStandby() (err error) {
 		Leads:        func() bool { return true },
 		OthersActive: s.store.othersActive,
 		Sync:         func(context.Context) error { return nil },
+		Observing:    func(next ingest.Appender) ingest.Appender { return s.front.arrivals.Observing(next) },
 		Promoted:     func(missingSince time.Time) { s.outages.Record(missingSince, env.clock().Now()) },
 		Now:          env.clock().Now,
 		Logger:       env.log,

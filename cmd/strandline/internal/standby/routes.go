@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -114,5 +115,9 @@ func (s *Service) serveWrite(rc *fasthttp.RequestCtx) {
 		return
 	}
 	defer release()
-	s.o.Ingest.HandleCopy(rc, sampleReceiver{Service: s, isBacklog: len(rc.Request.Header.Peek(model.HeaderHistory)) > 0})
+	var to ingest.Appender = sampleReceiver{Service: s, isBacklog: len(rc.Request.Header.Peek(model.HeaderHistory)) > 0}
+	if s.o.Observing != nil && s.view.Load().Role == Primary {
+		to = s.o.Observing(to)
+	}
+	s.o.Ingest.HandleCopy(rc, to)
 }

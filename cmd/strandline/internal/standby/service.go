@@ -38,6 +38,8 @@ type Options struct {
 	OthersActive func(context.Context) bool
 	// Sync waits until DB has all earlier changes of records.
 	Sync func(context.Context) error
+	// Observing, if set, wraps the Appender for the backlog of a former primary, which is late input for the rules.
+	Observing func(ingest.Appender) ingest.Appender
 	// Promoted is called before this node starts to work after a promotion. Samples may be missing since the given time.
 	Promoted   func(missingSince time.Time)
 	Now        func() time.Time // must agree with the other nodes
