@@ -74,3 +74,21 @@ func TestWritesWaitForDrops(t *testing.T) {
 		require.Equal(t, b.Series[1].Key, s.got.Series[0].Key)
 	}
 }
+
+func TestImportAppender(t *testing.T) {
+	current, imported := &store{}, &store{}
+	h, err := New(current, &Options{ImportAppender: imported})
+	require.NoError(t, err)
+	bodies := map[string]string{pathImport: "a 1\n", pathImportPrometheus: "a 2\n", "/write": "a value=3\n"}
+	for _, route := range h.Routes() {
+		if body, ok := bodies[route.Path]; ok {
+			ctx := &fasthttp.RequestCtx{}
+			ctx.Request.Header.SetMethod("POST")
+			ctx.Request.SetRequestURI(route.Path)
+			ctx.Request.SetBodyString(body)
+			route.Handler(ctx)
+		}
+	}
+	require.Equal(t, []float64{2}, imported.got.V)
+	require.Equal(t, []float64{3}, current.got.V)
+}

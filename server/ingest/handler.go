@@ -102,6 +102,9 @@ func New(a Appender, o *Options) (*Handler, error) {
 	if a == nil {
 		return nil, fmt.Errorf("%w: an appender is required", ErrBadOptions)
 	}
+	if h.o.ImportAppender == nil {
+		h.o.ImportAppender = a
+	}
 	var err error
 	if h.metrics, err = newMetrics(h.o.Registerer); err != nil {
 		return nil, err

@@ -41,6 +41,8 @@ type Options struct {
 	DropConfirmer DropConfirmer
 	// ForwardChecker is optional.
 	ForwardChecker ForwardChecker
+	// ImportAppender, if set, stores the requests to /api/v1/import in place of the Handler's Appender.
+	ImportAppender Appender
 	// Gate is optional.
 	Gate Gate
 	// Clock supplies the timestamp of samples that have none. Default: the system clock.

@@ -23,9 +23,10 @@ const disconnectPoll = time.Second
 // Request is a write request in progress. It holds the request's share of the limits of its Handler.
 // It is not safe for concurrent use.
 type Request struct {
-	h      *Handler
-	budget budget
-	client client
+	h        *Handler
+	budget   budget
+	client   client
+	appender Appender
 	// messages, if not nil, receives the batches and stores them later.
 	messages *MessageWriter
 	// copyTo, if not nil, receives the batches unchanged; see Handler.HandleCopy.
@@ -115,7 +116,7 @@ func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
 		// The body's buffer is from the same pool, and an eighth is left to other requests.
 		b.maxHeld = min(b.maxHeld, h.o.MemoryBytes/8*7-min(max(2*b.wire, readAhead), b.maxBody+1))
 	}
-	return &Request{h: h, budget: b, client: clientOfContext(ctx)}
+	return &Request{h: h, appender: h.store, budget: b, client: clientOfContext(ctx)}
 }
 
 // release returns the request's memory and counts its size.

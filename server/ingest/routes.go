@@ -52,7 +52,7 @@ func (h *Handler) importRoutes() []routing.Route {
 		Methods: []string{"POST", "PUT"}, Path: pathImport,
 		Summary: "Import samples in a text format",
 		Params:  "format extra_label timestamp", Body: routing.PlainText,
-		Handler: h.writeText,
+		Handler: h.importText,
 	}
 	return declare(text, text.Alias(pathImportPrometheus, "Alias of /api/v1/import"))
 }

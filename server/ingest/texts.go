@@ -27,13 +27,18 @@ const (
 
 // writeLineProtocol serves the write paths of InfluxDB.
 func (h *Handler) writeLineProtocol(ctx *fasthttp.RequestCtx) {
-	h.writeText(ctx)
+	h.writeText(ctx, h.store)
 	ctx.Response.Header.Set(HeaderInfluxNaming, h.o.Influx.header())
+}
+
+// importText serves the import paths.
+func (h *Handler) importText(ctx *fasthttp.RequestCtx) {
+	h.writeText(ctx, h.o.ImportAppender)
 }
 
 // writeText responds with 2xx if everything is stored, 400 if something can never be stored, and 503 if the sender
 // should retry.
-func (h *Handler) writeText(ctx *fasthttp.RequestCtx) {
+func (h *Handler) writeText(ctx *fasthttp.RequestCtx, to Appender) {
 	if !ctx.IsPost() && !ctx.IsPut() {
 		ctx.Response.Header.Set("Allow", "POST, PUT")
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
@@ -42,7 +47,10 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx) {
 	params, err := textParamsOf(ctx, h.o.Clock.Now())
 	if err == nil {
 		h.databases.add(scope.Of(ctx).String(), params.DB)
-		err = h.serve(ctx, true, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
+		err = h.serve(ctx, true, func(r *Request) error {
+			r.appender = to
+			return r.storeText(ctx.PostBody(), params)
+		})
 	}
 	h.conclude(ctx, protocolText, err)
 }

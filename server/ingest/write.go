@@ -72,7 +72,7 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 
 	// 8. The client's series quota, and the storage (client.go).
 	if !w.leftNothing {
-		res, err = r.client.append(ctx, h.store, h.storable(w.Batch))
+		res, err = r.client.append(ctx, r.appender, h.storable(w.Batch))
 		if err != nil {
 			return res, err
 		}

@@ -147,7 +147,8 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	f.gate.hasPeer = env.cfg.Standby.At != "" || env.cfg.Standby.Of != ""
 	f.arrivals = rules.NewArrivals(env.cfg.Data, env.cfg.QueryLookbackDelta, env.clock())
 	f.ingest, err = ingest.New(f.arrivals.Observing(db), &ingest.Options{
-		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
+		ImportAppender: db,
+		MaxBodyBytes:   int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
 		ForwardChecker: &f.loops, Gate: &f.gate, RecordTemporality: true,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
