@@ -32,6 +32,7 @@ type evaluation struct {
 }
 
 // follow passes the subscriptions to the rule manager, and delivers all webhook messages, while this node has the Assignment.
+// Every node tracks their input.
 func (s *Service) follow(ctx context.Context) {
 	changed, stop := s.o.Store.WatchRecords(prefixAll)
 	defer stop()
@@ -43,7 +44,13 @@ func (s *Service) follow(ctx context.Context) {
 	}
 	defer withdraw()
 	var grant uint64
+	var tracked map[string]*assigned
 	for outdated := true; ; {
+		if outdated {
+			var list []*rules.Subscription
+			tracked, list = s.loadAll(s.o.Store.Records(prefixAll), tracked)
+			s.manager.TrackSubscriptions(list)
+		}
 		previous := grant
 		grant = s.o.Assignment.Grant()
 		if previous != 0 && grant != previous { // Another node may have changed the stored state meanwhile.
@@ -72,6 +79,16 @@ func (s *Service) assign(records []model.Record) {
 	s.mu.Lock()
 	previous := s.mu.assigned
 	s.mu.Unlock()
+	byID, list := s.loadAll(records, previous)
+	s.mu.Lock()
+	s.mu.assigned = byID
+	s.mu.Unlock()
+	s.manager.SetSubscriptions(list)
+	s.metrics.subscriptions.Set(float64(len(list)))
+}
+
+// loadAll returns the subscriptions in the records, by ID and as a list. It reuses the previous ones that have not changed.
+func (s *Service) loadAll(records []model.Record, previous map[string]*assigned) (map[string]*assigned, []*rules.Subscription) {
 	byID := make(map[string]*assigned, len(records))
 	list := make([]*rules.Subscription, 0, len(records))
 	for _, rec := range records {
@@ -87,11 +104,7 @@ func (s *Service) assign(records []model.Record) {
 		byID[id] = a
 		list = append(list, &a.rule)
 	}
-	s.mu.Lock()
-	s.mu.assigned = byID
-	s.mu.Unlock()
-	s.manager.SetSubscriptions(list)
-	s.metrics.subscriptions.Set(float64(len(list)))
+	return byID, list
 }
 
 // load converts a stored subscription to a rule.

@@ -82,19 +82,52 @@ type trackedGroup struct {
 func (m *Manager) trackInputs() {
 	var tracked map[uint64]trackedGroup
 	for {
+		var done chan struct{}
 		select {
-		case <-m.inputsChanged:
+		case done = <-m.inputsChanged:
 		case <-m.ctx.Done():
 			return
 		}
 		m.mu.Lock()
 		loaded := m.mu.loaded
-		specs := slices.Concat(m.mu.wanted, m.mu.subscriptions)
+		specs := slices.Concat(m.mu.wanted, m.mu.trackedSubscriptions)
 		m.mu.Unlock()
-		if loaded {
-			tracked = m.watchInputs(specs, tracked)
-			clock.Sleep(m.ctx, m.o.Clock, indexPause)
+		if !loaded {
+			close(done)
+			continue
 		}
+		tracked = m.watchInputs(specs, tracked)
+		close(done)
+		clock.Sleep(m.ctx, m.o.Clock, indexPause)
+	}
+}
+
+// retrack makes trackInputs read the groups again.
+func (m *Manager) retrack() {
+	if m.o.Arrivals == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	done := make(chan struct{})
+	select {
+	case m.inputsChanged <- done:
+		m.mu.tracked = done
+	default: // The pending update includes this change.
+	}
+}
+
+// awaitTracking waits until the Arrivals have the current groups, so that a renamed one starts with its previous wait.
+func (m *Manager) awaitTracking(ctx context.Context) {
+	m.mu.Lock()
+	done := m.mu.tracked
+	m.mu.Unlock()
+	if done == nil {
+		return
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
 	}
 }
 
@@ -126,6 +159,7 @@ func (a *Arrivals) inputOf(g *GroupSpec, access *auth.Access) arrival.Group {
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		within := access.For(r.Query).Reads
+		out.Input += xxhash.Sum64String(within.String() + r.Query)
 		for _, in := range r.inputs() {
 			s := arrival.Selector{Matchers: in.matchers, Scope: within, Offset: max(in.offset, 0)}
 			if !r.Alerting {
@@ -143,7 +177,7 @@ func (m *Manager) exchangeArrivals() {
 	for clock.Sleep(m.ctx, m.o.Clock, arrivalsInterval) {
 		tracker.Expire()
 		m.mu.Lock()
-		hasGroups := len(m.mu.wanted) > 0
+		hasGroups := len(m.mu.wanted)+len(m.mu.subscriptions) > 0
 		m.mu.Unlock()
 		if m.o.Cluster != nil && hasGroups && m.evaluates() {
 			reports, _, _ := callArrivals.OnPeers(m.ctx, m.o.Cluster, tracker.Cursors()) // Earlier releases reject the call.

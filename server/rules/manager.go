@@ -23,8 +23,8 @@ type Manager struct {
 	ctx           context.Context
 	cancel        context.CancelFunc
 	done          sync.WaitGroup
-	changed       chan struct{} // the wanted groups are others than those at work
-	inputsChanged chan struct{} // the same for trackInputs
+	changed       chan struct{}      // the wanted groups are others than those at work
+	inputsChanged chan chan struct{} // see retrack
 	mu            struct {
 		sync.Mutex
 		loaded        bool // Set has been called
@@ -32,6 +32,9 @@ type Manager struct {
 		subscriptions []GroupSpec         // in addition to wanted
 		groups        map[string]*running // by key: those that work, or would if this node led
 		released      map[string]*group   // by key: stopped groups whose state their next owner can fetch
+
+		trackedSubscriptions []GroupSpec
+		tracked              chan struct{} // closed when trackInputs has processed the last change; nil without Arrivals
 	}
 	withholds atomic.Bool // the last offer omitted a group
 	first     bool        // no group has worked yet; control's alone
@@ -53,7 +56,7 @@ func New(o *Options) (*Manager, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	m := &Manager{o: &opts, changed: make(chan struct{}, 1), inputsChanged: make(chan struct{}, 1), first: true}
+	m := &Manager{o: &opts, changed: make(chan struct{}, 1), inputsChanged: make(chan chan struct{}, 1), first: true}
 	m.slots = newRuleSlots()
 	var err error
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
@@ -100,11 +103,10 @@ func (m *Manager) wantedGroups() []GroupSpec {
 
 // rearrange makes control call arrange, and updates the tracked inputs.
 func (m *Manager) rearrange() {
-	for _, changed := range []chan struct{}{m.changed, m.inputsChanged} {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+	m.retrack()
+	select {
+	case m.changed <- struct{}{}:
+	default:
 	}
 }
 
@@ -229,6 +231,9 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 		defer close(done)
 		if o.Cluster != nil {
 			restore = !m.takeOver(ctx, r.group)
+		}
+		if r.waitsForInput() && !m.o.Arrivals.tracker.Watches(s.id()) {
+			m.awaitTracking(ctx)
 		}
 		r.run(ctx, restore)
 	}()

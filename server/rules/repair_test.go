@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -87,6 +89,35 @@ func TestGroupWaitsForItsOwnInput(t *testing.T) {
 		require.Zero(p.t, p.m.list()[3].inputWait())
 		times, _ := p.series("age")
 		require.Len(p.t, times, 14*6, "a changing wait neither skips nor repeats a slot")
+	})
+}
+
+func TestRenamedGroupContinuesWithItsWait(t *testing.T) {
+	const rules = `groups: [{name: before, rules: [{record: current, expr: 'time() - timestamp(up) < bool 5'}]}]`
+	withRepair(t, 0, func(p *process) {
+		p.set(rules)
+		for at := time.Duration(0); at < 10*time.Minute; at += 5 * time.Second {
+			p.until(at)
+			p.receive(t.Context(), "a", at-20*time.Second, at-20*time.Second)
+			if at == 5*time.Minute {
+				p.set(strings.Replace(rules, "before", "after", 1))
+			}
+		}
+		require.Equal(p.t, []string{"1"}, p.runs("current"))
+		times, _ := p.series("current")
+		require.InDelta(p.t, (595-26)/10.0, len(times), 1.5)
+	})
+}
+
+func TestSubscriptionOfAnotherNodeIsTracked(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		p.set("groups: []")
+		list := []*Subscription{{Outbox: outbox.Options{Header: outbox.Header{ID: "a", Condition: "up == 0"}}, Interval: time.Minute,
+			Access: func() (*auth.Access, error) { return &auth.Access{}, nil }}}
+		p.m.TrackSubscriptions(list)
+		p.until(time.Minute)
+		p.receive(t.Context(), "a", 40*time.Second, 40*time.Second)
+		require.Equal(p.t, 26*time.Second, p.m.o.Arrivals.tracker.Wait(subscriptionGroups(list)[0].id()))
 	})
 }
 

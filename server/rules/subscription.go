@@ -35,16 +35,29 @@ type Subscription struct {
 // continues undisturbed if it has the same address as before, and otherwise restarts from its stored state. It does
 // not wait for that.
 func (m *Manager) SetSubscriptions(list []*Subscription) {
+	m.mu.Lock()
+	m.mu.subscriptions = subscriptionGroups(list)
+	m.mu.Unlock()
+	m.rearrange()
+}
+
+// TrackSubscriptions replaces the subscriptions whose input this node records in Options.Arrivals. Every node of a cluster must
+// pass all of them, so that the node that evaluates one waits for the samples that the others receive.
+func (m *Manager) TrackSubscriptions(list []*Subscription) {
+	m.mu.Lock()
+	m.mu.trackedSubscriptions = subscriptionGroups(list)
+	m.mu.Unlock()
+	m.retrack()
+}
+
+func subscriptionGroups(list []*Subscription) []GroupSpec {
 	groups := make([]GroupSpec, len(list))
 	for i, s := range list {
 		header := &s.Outbox.Header
 		groups[i] = GroupSpec{File: subscriptionFile, Name: header.ID, Interval: s.Interval, untrusted: true, subscription: s,
 			Rules: []Spec{{Name: header.Name, Alerting: true, Query: header.Condition, For: s.For}}}
 	}
-	m.mu.Lock()
-	m.mu.subscriptions = groups
-	m.mu.Unlock()
-	m.rearrange()
+	return groups
 }
 
 // subscriptionOptions returns the options of a subscription's group, which is not assigned by the cluster and keeps no

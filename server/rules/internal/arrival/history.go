@@ -55,8 +55,21 @@ func (a *Arrival) mergesWith(b *Arrival) bool {
 // history has the recent arrivals of a group, approximately in the order of their times.
 type history struct {
 	id       uint64
+	input    uint64 // Group.Input
 	arrivals []Arrival
 	upstream map[uint64]Upstream // by the groups whose results it reads
+}
+
+// newHistory returns a history that causes the same wait as like, which may be nil, and no repair.
+func newHistory(id uint64, like *history) *history {
+	h := &history{id: id, upstream: map[uint64]Upstream{}}
+	if like != nil {
+		for _, a := range like.arrivals {
+			h.add(Arrival{At: a.At, First: a.First, Wait: a.Wait})
+		}
+		maps.Copy(h.upstream, like.upstream)
+	}
+	return h
 }
 
 // Upstream describes the results of one group for another that reads them.

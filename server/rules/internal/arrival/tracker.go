@@ -18,6 +18,7 @@ type Group struct {
 	ID        uint64 // the same on all nodes, and not 0
 	Schedule  Schedule
 	Selectors []Selector
+	Input     uint64 // if not 0, a digest that is equal only for groups with the same selectors
 }
 
 // Schedule has the times at which a group is evaluated.
@@ -83,18 +84,25 @@ func New(dir string, c clock.Clock) *Tracker {
 // loadTime is how long after the first groups those of slower sources can be loaded.
 const loadTime = 120 * second
 
-// Watch replaces the groups. Those that remain keep their arrivals.
+// Watch replaces the groups. Those that remain keep their arrivals. A new one starts with the wait of a previous group
+// with the same input, such as itself under another name.
 func (t *Tracker) Watch(groups []Group) {
 	now := t.clock.Now().UnixMilli()
 	histories := make(map[uint64]*history, len(groups))
 	var added []Group
 	t.mu.Lock()
+	byInput := make(map[uint64]*history, len(t.mu.histories))
+	for _, h := range t.mu.histories {
+		byInput[h.input] = h
+	}
+	delete(byInput, 0)
 	for _, g := range groups {
 		histories[g.ID] = t.mu.histories[g.ID]
 		if histories[g.ID] == nil {
-			histories[g.ID] = &history{id: g.ID, upstream: map[uint64]Upstream{}}
+			histories[g.ID] = newHistory(g.ID, byInput[g.Input])
 			added = append(added, g)
 		}
+		histories[g.ID].input = g.Input
 	}
 	t.mu.Unlock()
 	x := newIndex(groups, histories)
@@ -110,6 +118,13 @@ func (t *Tracker) Watch(groups []Group) {
 			t.addLocked(histories[g.ID], Arrival{At: now, First: g.Schedule.SlotFrom(early.From), Last: early.Until, Assumed: true})
 		}
 	}
+}
+
+// Watches reports whether the last call of Watch included a group.
+func (t *Tracker) Watches(group uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.histories[group] != nil
 }
 
 // Observe records a batch that has just been stored, except for the rejected series. The storage has been available since the given
