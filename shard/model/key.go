@@ -164,6 +164,8 @@ func keyField(b []byte, tag byte) (field, rest []byte, ok bool) {
 
 // CheckKey returns an error that wraps ErrBadLabels if key is not canonical.
 func CheckKey(key []byte) error {
+	// Each string is between ASCII bytes, so it is valid if the whole key is. The reverse is not true for long labels.
+	allValid := utf8.Valid(key)
 	var prev []byte
 	for rest := key; len(rest) > 0; {
 		name, value, next, ok := NextKeyLabel(rest)
@@ -174,7 +176,7 @@ func CheckKey(key []byte) error {
 			return fmt.Errorf("%w: empty label name", ErrBadLabels)
 		case len(value) == 0:
 			return fmt.Errorf("%w: empty value of label %.200q", ErrBadLabels, name)
-		case !utf8.Valid(name) || !utf8.Valid(value):
+		case !allValid && (!utf8.Valid(name) || !utf8.Valid(value)):
 			return fmt.Errorf("%w: label %.200q is not valid UTF-8", ErrBadLabels, name)
 		case prev != nil && string(prev) >= string(name):
 			return fmt.Errorf("%w: label %.200q is repeated or out of order", ErrBadLabels, name)
