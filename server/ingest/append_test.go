@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"time"
 
@@ -91,4 +92,20 @@ func TestImportAppender(t *testing.T) {
 	}
 	require.Equal(t, []float64{2}, imported.got.V)
 	require.Equal(t, []float64{3}, current.got.V)
+}
+
+func TestWritesAreAdmittedBySize(t *testing.T) {
+	admitted := func(bodyBytes int) (count int) {
+		h, err := New(&store{}, &Options{MemoryBytes: 64 << 20})
+		require.NoError(t, err)
+		for ; ; count++ {
+			if _, err := h.admission.enter(t.Context(), bodyBytes, 0); err != nil {
+				require.ErrorIs(t, err, model.ErrOverloaded)
+				return count
+			}
+		}
+	}
+	large := max(32, 8*runtime.GOMAXPROCS(0))
+	require.Equal(t, large, admitted(32<<20))
+	require.Equal(t, max(large, 512), admitted(2<<10))
 }

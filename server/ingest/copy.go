@@ -15,7 +15,7 @@ func (h *Handler) HandleCopy(rc *fasthttp.RequestCtx, to Appender) {
 	p, err := protocolOf(string(rc.Request.Header.ContentType()), string(rc.Request.Header.ContentEncoding()))
 	var res model.AppendResult
 	if err == nil {
-		err = h.serveInSlot(rc, false, func(r *Request) (err error) {
+		err = h.serveAdmitted(rc, false, func(r *Request) (err error) {
 			r.copyTo = to
 			res, err = h.write(r, p, rc.PostBody())
 			return err

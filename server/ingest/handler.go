@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/valyala/fasthttp"
@@ -70,7 +69,7 @@ type Handler struct {
 	dropper    *relabeler.Relabeler // has only the drops; see WithDrops
 	decoders   sync.Pool
 	bodies     bodypool.Pool // decompressed
-	slots      chan struct{}
+	admission  *admission
 	failures   *rejectlog.Logger
 	databases  influxDatabases
 
@@ -122,7 +121,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
 	h.senders = newSenders(h.o.Logger)
-	h.slots = make(chan struct{}, h.o.MaxConcurrent)
+	h.admission = newAdmission(&h.o, h.metrics.inFlight)
 	h.failures = rejectlog.New(h.o.Logger)
 	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil
@@ -294,8 +293,8 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 }
 
 // Append stores a batch that did not arrive in an HTTP request, such as the result of a scrape. The
-// batch takes one of the Handler's slots, and is counted and logged like a request. Because the caller
-// may be unable to retry, it waits up to RequestTimeout for the slot instead of MaxWait.
+// batch is admitted, counted and logged like a request. Because the caller
+// may be unable to retry, it waits up to RequestTimeout for its admission instead of MaxWait.
 //
 // Append does not change b, and does not use it after it returns. If it fails, nothing is known to be
 // stored. Otherwise, everything is durable except what relabeling dropped and what the result lists as
@@ -304,10 +303,11 @@ func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResul
 	if err := h.checkGate(); err != nil {
 		return model.AppendResult{}, err
 	}
-	if err := h.enter(ctx, h.o.RequestTimeout); err != nil {
+	leave, err := h.admission.enter(ctx, len(b.Series)*seriesBodyBytes, h.o.RequestTimeout)
+	if err != nil {
 		return model.AppendResult{}, err
 	}
-	defer h.leave()
+	defer leave()
 	r := h.newRequest(ctx, nil)
 	defer r.budget.release()
 	r.setPolicy(nil)
@@ -376,30 +376,6 @@ func messageOf(body []byte, named protocol) protocol {
 		}
 	}
 	return named
-}
-
-// enter takes a slot, waiting at most maxWait for one.
-func (h *Handler) enter(ctx context.Context, maxWait time.Duration) error {
-	select {
-	case h.slots <- struct{}{}:
-	default:
-		t := time.NewTimer(maxWait)
-		defer t.Stop()
-		select {
-		case h.slots <- struct{}{}:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-t.C:
-			return fmt.Errorf("%w: %d write requests are already in flight", model.ErrOverloaded, h.o.MaxConcurrent)
-		}
-	}
-	h.metrics.inFlight.Inc()
-	return nil
-}
-
-func (h *Handler) leave() {
-	h.metrics.inFlight.Dec()
-	<-h.slots
 }
 
 // release puts a decoder back, emptied so that it holds on to nothing.

@@ -35,14 +35,15 @@ var errGroupTooLarge = fmt.Errorf("%w: the earlier records of its batch exceed t
 // rest of the group is invalid. A group must not depend on timing, so that a retry has the same result.
 func (w *MessageWriter) StartGroup(maxBody int64) { w.group = budget{maxBody: maxBody} }
 
-// WriteMessages calls write with a MessageWriter that holds one of the Handler's slots. If err is nil,
+// WriteMessages calls write with a MessageWriter that is admitted like a large request. If err is nil,
 // all messages are durable, except for the series that rejected describes. Otherwise, nothing is known
 // to be stored, and the caller must retry all messages.
 func (h *Handler) WriteMessages(ctx context.Context, write func(*MessageWriter) error) (rejected, err error) {
-	if err := h.enter(ctx, h.o.RequestTimeout); err != nil {
+	leave, err := h.admission.enter(ctx, h.o.MaxBodyBytes, h.o.RequestTimeout)
+	if err != nil {
 		return nil, err
 	}
-	defer h.leave()
+	defer leave()
 	w := &MessageWriter{store: h.newRequest(ctx, nil), pending: h.decoders.Get().(*decoder)}
 	defer h.release(w.pending)
 	// A merged batch is small. If it competed for memory with the message that fills it, a retry could never succeed.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,8 +16,8 @@ import (
 // Options of a Handler. Nil and zero values mean the defaults named here.
 type Options struct {
 	MaxBodyBytes  int           // after decompression; default 32 MiB
-	MaxConcurrent int           // requests in work at once; default 8 a processor, at least 32
-	MaxWait       time.Duration // for one of those places, before 503; default 250 ms
+	MaxConcurrent int           // requests in flight; by default, their total size is limited instead
+	MaxWait       time.Duration // for admission within that limit, before 503; default 250 ms
 	// Memory limits the bytes that all in-flight requests use for decompression and decoding.
 	// Default: eight times MaxBodyBytes. One request may use six times MaxBodyBytes.
 	Memory *semaphore.Weighted
@@ -68,9 +67,6 @@ func (o *Options) EnsureDefaults() {
 	if o.MaxBodyBytes == 0 {
 		o.MaxBodyBytes = 32 << 20
 	}
-	if o.MaxConcurrent == 0 {
-		o.MaxConcurrent = max(32, 8*runtime.GOMAXPROCS(0))
-	}
 	if o.MaxWait == 0 {
 		o.MaxWait = 250 * time.Millisecond
 	}
@@ -97,7 +93,7 @@ func (o *Options) Validate() error {
 		}
 	}
 	atLeast("MaxBodyBytes", int64(o.MaxBodyBytes), 1)
-	atLeast("MaxConcurrent", int64(o.MaxConcurrent), 1)
+	atLeast("MaxConcurrent", int64(o.MaxConcurrent), 0)
 	atLeast("MaxWait", int64(o.MaxWait), 0)
 	atLeast("RequestTimeout", int64(o.RequestTimeout), 1)
 	return errors.Join(errs...)

@@ -54,12 +54,12 @@ type Request struct {
 	metadataErr error  // the first rejection of metadata
 }
 
-// serve is serveInSlot for the write of a client, which must pass Options.Gate.
+// serve is serveAdmitted for the write of a client, which must pass Options.Gate.
 func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) error {
 	if err := h.checkGate(); err != nil {
 		return err
 	}
-	return h.serveInSlot(rc, isText, handle)
+	return h.serveAdmitted(rc, isText, handle)
 }
 
 func (h *Handler) checkGate() error {
@@ -69,9 +69,9 @@ func (h *Handler) checkGate() error {
 	return h.o.Gate.CheckWrite()
 }
 
-// serveInSlot runs handle in one of the Handler's slots, with a context that is canceled when the client
+// serveAdmitted runs handle once the request is admitted, with a context that is canceled when the client
 // disconnects. The request sets the labels of extra_label, unless handle parses a text and does that itself.
-func (h *Handler) serveInSlot(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) (err error) {
+func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) (err error) {
 	var extra map[string]string
 	if !isText {
 		if extra, err = extraLabelsOf(rc); err != nil {
@@ -81,10 +81,11 @@ func (h *Handler) serveInSlot(rc *fasthttp.RequestCtx, isText bool, handle func(
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
-	if err := h.enter(ctx, h.o.MaxWait); err != nil {
+	leave, err := h.admission.enter(ctx, len(rc.PostBody()), h.o.MaxWait)
+	if err != nil {
 		return err
 	}
-	defer h.leave()
+	defer leave()
 	r := h.newRequest(ctx, rc.PostBody())
 	r.client = clientOfRequest(rc)
 	r.setPolicy(extra)

@@ -23,7 +23,7 @@ const backlogWait = 10 * time.Second
 // admitSamples returns an error unless this side can store a request of a sender now. Otherwise, the caller must call release.
 //
 // A primary admits one request at a time, because it reads each series of a backlog before it writes it. The nodes of a
-// former primary would otherwise take all write slots, and the CPU time and memory of scrapes and rules.
+// former primary would otherwise take all capacity for writes, and the CPU time and memory of scrapes and rules.
 func (s *Service) admitSamples(sender identity, maxWait time.Duration) (release func(), _ error) {
 	release = func() {}
 	if s.view.Load().Role == Primary {

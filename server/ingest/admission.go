@@ -1,0 +1,58 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// bodyExpansion is the typical memory of a write until it is durable, per byte of its compressed body.
+	bodyExpansion = 32
+	// requestOverhead is the memory of a write regardless of its size.
+	requestOverhead = 64 << 10
+	// seriesBodyBytes is the typical size of a series in a compressed body.
+	seriesBodyBytes = 32
+)
+
+// admission makes a burst of writes wait before they are decoded. It admits them by their estimated memory, so that many small
+// ones can wait for the same round or fsync. The exact limit of the memory is that of budget.
+type admission struct {
+	capacity  *semaphore.Weighted
+	maxWeight int64
+	inFlight  prometheus.Gauge
+}
+
+func newAdmission(o *Options, inFlight prometheus.Gauge) *admission {
+	if o.MaxConcurrent > 0 {
+		return &admission{capacity: semaphore.NewWeighted(int64(o.MaxConcurrent)), maxWeight: 1, inFlight: inFlight}
+	}
+	bytes := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes)))
+	// Large requests are decoded in parts or reserve their memory, and must not keep all others waiting.
+	minRequests := int64(max(32, 8*runtime.GOMAXPROCS(0)))
+	return &admission{capacity: semaphore.NewWeighted(bytes), maxWeight: bytes / minRequests, inFlight: inFlight}
+}
+
+// enter waits at most maxWait until a write is admitted. The caller must call leave when it has ended.
+func (a *admission) enter(ctx context.Context, bodyBytes int, maxWait time.Duration) (leave func(), _ error) {
+	weight := min(requestOverhead+bodyExpansion*int64(bodyBytes), a.maxWeight)
+	if !a.capacity.TryAcquire(weight) {
+		waiting, cancel := context.WithTimeout(ctx, maxWait)
+		defer cancel()
+		if a.capacity.Acquire(waiting, weight) != nil {
+			return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w: too many write requests are already in flight; retry later", model.ErrOverloaded))
+		}
+	}
+	a.inFlight.Inc()
+	return func() {
+		a.inFlight.Dec()
+		a.capacity.Release(weight)
+	}, nil
+}
