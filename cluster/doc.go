@@ -41,11 +41,12 @@
 //
 // # Write path
 //
-//  1. Node.Commit accepts operations for any shards on any node (write_commit.go).
+//  1. Node.Commit accepts operations for any shards on any node. Concurrent calls are merged into one
+//     operation per shard (write_merge.go, internal/rounds), which is retried until it commits (write_commit.go).
 //  2. The forwarder sends the operations to their groups' leaders, in one message per node
 //     (write_forward.go, write_batch.go).
 //  3. The leader's proposalQueue combines pending operations into one log entry per group
-//     (write_rounds.go, write_pace.go). In those of other nodes, it replaces labels with series numbers
+//     (write_rounds.go). In those of other nodes, it replaces labels with series numbers
 //     (write_translate.go).
 //  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
 //     (raftlog.Store, internal/transport). The leader counts towards the quorum only after its own

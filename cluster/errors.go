@@ -38,9 +38,7 @@ var (
 
 // Attempts to write.
 var (
-	// errSlow has an attempt looked at again that has not been answered.
-	errSlow = fmt.Errorf("%w: the leader is not responding", model.ErrUnavailable)
-	// errAgain tells that the wait after a refusal is over.
+	// errAgain means that the delay after a rejection has elapsed.
 	errAgain = fmt.Errorf("%w: the retry delay has elapsed", model.ErrUnavailable)
 	// errSuperseded means that a later attempt or a leader change has superseded a proposal.
 	errSuperseded = fmt.Errorf("%w: the write was superseded by a retry or addressed to a previous leader", model.ErrUnavailable)

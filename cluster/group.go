@@ -43,10 +43,8 @@ type group struct {
 	check        func(op []byte) (admitted []byte, refused []int)
 	fence        fence
 	spaceWait    spaceWait
-	pendingBytes atomic.Int64 // of the proposals that are queued or in flight; see reserve
-	pendingOps   atomic.Int64 // the number of those proposals
-	commitTime   atomic.Int64 // nanoseconds from the proposal of the last entry until it was applied
-	writers      recentWriters
+	pendingBytes atomic.Int64                     // of the proposals that are queued or in flight; see reserve
+	pendingOps   atomic.Int64                     // the number of those proposals
 	fingerprints fingerprint.Table                // see translate
 	evictions    atomic.Int64                     // proposed and not yet answered; see translate
 	recoverTo    atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering

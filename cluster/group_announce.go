@@ -1,13 +1,12 @@
 package cluster
 
 import (
-	"context"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // announcements are commits that the followers of this node's groups may not know of. Raft
@@ -46,20 +45,22 @@ func (a *announcements) take() map[*group]raftlog.Position {
 	return due
 }
 
-// run is the goroutine that announces, until ctx ends.
-func (a *announcements) run(ctx context.Context) {
+// announceCommits announces the commits that no later entry has carried, until the node closes.
+func (n *Node) announceCommits() {
 	for {
 		select {
-		case <-a.wake:
-		case <-ctx.Done():
+		case <-n.announcements.wake:
+		case <-n.ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(announceWait):
-		case <-ctx.Done():
+		if !clock.Sleep(n.ctx, clock.Real{}, announceWait) {
 			return
 		}
-		for g, at := range a.take() {
+		due := n.announcements.take()
+		if n.queue.rounds.Busy() && !clock.Sleep(n.ctx, clock.Real{}, n.opts.writeTick()) {
+			return
+		}
+		for g, at := range due {
 			if g.pendingOps.Load() > 0 { // the next entry announces it, or else a heartbeat
 				continue
 			}

@@ -132,12 +132,16 @@ func (l *leaders) known(id uint64) lead {
 	return l.remembered(id)
 }
 
-// find returns who leads a group: as its replica here knows, as is remembered, or as
-// one of those that have replicas says.
+// find returns the known leader of a group, or else queries its replicas.
 func (l *leaders) find(ctx context.Context, id uint64) (lead, error) {
 	if who := l.known(id); who.name != "" {
 		return who, nil
 	}
+	return l.query(ctx, id)
+}
+
+// query returns and remembers the first leader that a remote replica of a group reports.
+func (l *leaders) query(ctx context.Context, id uint64) (lead, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	names := slices.DeleteFunc(slices.Clone(l.holders(id)), func(name string) bool { return name == l.peers.Self() })
@@ -147,7 +151,7 @@ func (l *leaders) find(ctx context.Context, id uint64) (lead, error) {
 			var who lead
 			b, err := l.peers.Link(name).Call(ctx, rpc.KindLeader, id, []byte(askTerm))
 			if err == nil {
-				who, _ = parseLead(b) // what says nothing of use knows no leader
+				who, _ = parseLead(b) // An invalid response names no leader.
 			}
 			answers <- who
 		}()

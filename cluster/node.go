@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/reads"
+	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -93,6 +94,7 @@ type Node struct {
 	reconciler    *reconciler
 
 	// Writes.
+	requests     *rounds.Queue[*request]
 	forwarder    *forwarder
 	hasher       *fingerprint.Hasher // for protocol.Secret; nil without one
 	queue        *proposalQueue
@@ -128,6 +130,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 			err = errors.Join(err, n.Close())
 		}
 	}()
+	n.wg.Go(n.commitRounds) // Writes are forwarded while the replicas load.
 	if err := n.loadReplicas(); err != nil {
 		return nil, err
 	}
@@ -218,7 +221,8 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.mover = mover.New(n.moverOptions())
 	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
 	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
-	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
+	n.announcements = newAnnouncements()
+	n.ageClock = transport.NewClock(n.opts.passed)
 	n.balancer = &balancer{groups: &n.groups, clusterMap: n.clusterMap, replicas: r, settings: n.settings, health: n.health, self: n.name}
 	n.runner = &groupRunner{ctx: n.ctx, wg: &n.wg, opts: &n.opts, storage: n.storage, groups: &n.groups, repairs: n.metrics.repairs, startStopToken: make(chan struct{}, 1),
 		newGroup: func(id uint64) *group { return newGroup(n, id, n.storage.machine(id), r.Log()) }}
@@ -227,7 +231,8 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 		runner: n.runner, registrar: n.registrar, clusterMap: n.clusterMap, membership: n.membership, peers: n.peers}
 
 	n.protocol, n.hasher = newProtocol()
-	n.queue = newProposalQueue()
+	n.requests = rounds.NewQueue[*request](n.opts.requestRounds())
+	n.queue = &proposalQueue{rounds: rounds.NewQueue[[]*proposal](n.opts.proposalRounds())}
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders, queue: n.queue}
 	n.buffers.MaxQueued = int(n.opts.MemoryBytes / 9 * 4)
 	n.seriesMemory = newSeriesMemory(n)
@@ -236,7 +241,8 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.reads = reads.New(n.ctx, n.readsOptions())
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
-	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
+	n.fetches.healLimit = fetchLimiter(n.opts.HealRate)
+	n.fetches.healing = func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
 	n.storage.prepareInstall = func(ctx context.Context, shard uint64, from string, offer []byte) (engine.Fetch, error) {
 		if g := n.groups.get(shard); g != nil {
 			g.noteOffer(offer)
@@ -244,32 +250,33 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 		return n.fetches.blocksOf(shard, from), n.shards.awaitChildren(ctx, int(shard), offer)
 	}
 	n.repairer = &blockRepairer{ctx: n.ctx, storage: n.storage, groups: &n.groups, peers: n.peers, fetches: n.fetches, repairs: n.metrics.repairs}
-	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
+	n.offers = newOffers(n.ctx, r, n.opts.Logger)
+	n.notes = newNotes()
 	return n, nil
 }
 
 // runAll starts the background goroutines, which run until the node closes.
 func (n *Node) runAll() {
 	for _, run := range []func(){
-		func() { n.queue.run(n.ctx) },         // combines writes into log entries
-		func() { n.announcements.run(n.ctx) }, // notifies followers of commits
-		n.checkLeaders,                        // detects silent leaders
-		func() { n.balancer.run(n.ctx) },      // transfers leadership to the preferred nodes
-		n.watchDisk,                           // stops the node if the disk hangs
-		func() { n.liveness.Run(n.ctx) },      // detects unresponsive nodes
-		func() { n.health.Run(n.ctx) },        // maintains the health records
-		n.reads.RouteFeeds,                    // routes feeds around unreachable leaders
-		n.registrar.run,                       // maintains this node's record in the map
-		n.watchSettings,                       // compares this node's settings with those of the others
-		n.watchAlone,                          // stops a new cluster if its peers belong to another
-		n.reconciler.run,                      // starts and stops replicas to match the map
-		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata
-		func() { n.mover.RunPlans(n.ctx) },    // runs the moves, likewise
-		n.reclaimSpace,                        // frees disk space while replication waits for it
-		n.repairer.run,                        // repairs corrupt blocks
-		n.compareReplicas,                     // compares the replicas of each shard
-		n.runner.clearFloors,                  // ends the vote restrictions of replicas that have caught up
-		n.logRecovery.watchStarts,             // detects a rollback of the data directory
+		func() { n.queue.run(n.ctx) },        // combines writes into log entries
+		n.announceCommits,                    // notifies followers of commits
+		n.checkLeaders,                       // detects silent leaders
+		func() { n.balancer.run(n.ctx) },     // transfers leadership to the preferred nodes
+		n.watchDisk,                          // stops the node if the disk hangs
+		func() { n.liveness.Run(n.ctx) },     // detects unresponsive nodes
+		func() { n.health.Run(n.ctx) },       // maintains the health records
+		n.reads.RouteFeeds,                   // routes feeds around unreachable leaders
+		n.registrar.run,                      // maintains this node's record in the map
+		n.watchSettings,                      // compares this node's settings with those of the others
+		n.watchAlone,                         // stops a new cluster if its peers belong to another
+		n.reconciler.run,                     // starts and stops replicas to match the map
+		func() { n.mover.Coordinate(n.ctx) }, // maintains the membership, while this node leads the metadata
+		func() { n.mover.RunPlans(n.ctx) },   // runs the moves, likewise
+		n.reclaimSpace,                       // frees disk space while replication waits for it
+		n.repairer.run,                       // repairs corrupt blocks
+		n.compareReplicas,                    // compares the replicas of each shard
+		n.runner.clearFloors,                 // ends the vote restrictions of replicas that have caught up
+		n.logRecovery.watchStarts,            // detects a rollback of the data directory
 	} {
 		n.wg.Go(run)
 	}

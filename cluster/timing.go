@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 )
 
@@ -26,17 +27,23 @@ func (o *Options) livenessTimeout() time.Duration { return max(2*o.Heartbeat, ti
 // announceWait is how long a commit waits for an entry that carries it, before it is announced separately.
 const announceWait = 10 * time.Millisecond
 
+// writeTick is the interval between the rounds of writes under load.
+func (o *Options) writeTick() time.Duration { return o.Heartbeat / 10 }
+
+// requestRounds configures the rounds in which a node sends its requests. Merging two of them is left to the leaders.
+func (o *Options) requestRounds() rounds.Options {
+	return rounds.Options{Tick: o.writeTick(), BusyWrites: 3}
+}
+
+// proposalRounds configures the rounds of a leader, which leave time for the messages of a tick to arrive.
+func (o *Options) proposalRounds() rounds.Options {
+	return rounds.Options{Tick: o.writeTick(), Offset: o.writeTick() / 4, BusyWrites: 2}
+}
+
 // Writes.
 const (
-	roundWait      = 5 * time.Millisecond   // by which a stuck group can delay the next round
-	submitWait     = time.Millisecond       // that a round waits for the rest of a request
-	writerWait     = 6 * time.Millisecond   // that a round waits for the next concurrent writer; see round.pace
-	maxWritersWait = 30 * time.Millisecond  // that it waits for all of them, in addition to twice the commit time
-	maxRoundPace   = 250 * time.Millisecond // that it waits in total
-
-	recentWritersTTL = time.Second // for which a group expects its highest number of concurrent writers
-
-	leaderWait = 100 * time.Millisecond // between looks whether another leads meanwhile
+	applyWait  = 5 * time.Millisecond   // for Raft to accept an entry
+	leaderWait = 100 * time.Millisecond // between checks whether the leader has changed
 
 	memoryReportEvery = time.Second               // between requests for a node's free series memory, while writes arrive
 	memoryReportTTL   = 2 * settings.PollInterval // after which such a report is outdated

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 )
 
-// This file has both sides of rpc.KindWrites, which carries the operations of one Commit for all groups that a node leads.
+// This file has both sides of rpc.KindWrites, which carries the operations of one round for all groups that a node leads.
 
 // maxBatchBytes limits the operations in one message, so that it does not delay heartbeats. A larger operation is
 // sent individually.
@@ -24,18 +23,18 @@ type resendError struct {
 
 func (*resendError) Error() string { return "the leader requested the write again" }
 
-// sendBatches sends proposals to a leader that supports rpc.KindWrites. It encodes them before it returns.
-func (f *forwarder) sendBatches(l *rpc.Link, secret []byte, proposals []*proposal) {
+// sendBatches sends proposals to a leader that supports rpc.KindWrites. It encodes them before it returns. hasher may be nil.
+func (f *forwarder) sendBatches(l *rpc.Link, hasher *leaderHasher, proposals []*proposal) {
 	var writes []wire.Write
-	var hasher *fingerprint.Hasher
 	size := 0
 	for i, p := range proposals {
-		w := wire.Write{Group: p.group, Term: p.stamp.term, Number: p.stamp.number, Op: p.op}
-		if !p.keepKeys && f.leaders.groups.get(p.group) == nil { // with a replica, only new series have keys
-			if hasher == nil {
-				hasher, _ = fingerprint.NewHasher(secret) // without one, the keys are sent
-			}
-			abbreviate(&w, hasher, p.requiredKeys)
+		w := wire.Write{Group: p.group, Term: p.stamp.term, Number: p.stamp.number}
+		if hasher != nil && p.parts != nil && f.abbreviates(p.parts[0]) {
+			w.Op = p.parts.abbreviate(hasher, p.requiredKeys)
+			w.Abbreviated = true
+		} else {
+			p.encode()
+			w.Op = p.op
 		}
 		writes = append(writes, w)
 		size += len(w.Op)
@@ -44,16 +43,6 @@ func (f *forwarder) sendBatches(l *rpc.Link, secret []byte, proposals []*proposa
 			writes = writes[:0]
 			size = 0
 		}
-	}
-}
-
-func abbreviate(w *wire.Write, h *fingerprint.Hasher, requiredKeys []int) {
-	if h == nil {
-		return
-	}
-	if op, ok := h.Abbreviate(w.Op, requiredKeys); ok {
-		w.Op = op
-		w.Abbreviated = true
 	}
 }
 

@@ -1,104 +1,136 @@
 package cluster
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Commit implements engine.Committer. It sends each operation to its shard's leader, and waits until all are applied.
-func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
-	groups := make([]uint64, len(ops))
-	for i := range ops {
-		groups[i] = uint64(ops[i].Shard)
-	}
-	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
-	defer cancel()
-	c := newCommit(ctx, n, ops)
-	for i := range ops {
-		c.try(i)
-	}
-	c.sendDue()
-	defer c.end()
-	for pending := len(ops); pending > 0; {
-		select {
-		case <-ctx.Done():
-			if errors.Is(context.Cause(ctx), peers.ErrNoQuorum) {
-				return peers.ErrNoQuorum
-			}
-			return fmt.Errorf("%w: the write was not confirmed in time", model.ErrUnavailable)
-		case <-n.ctx.Done():
-			return model.ErrClosed
-		case o := <-c.outcomes:
-			done, err := c.handleOutcome(&o)
-			if err != nil {
-				return err
-			}
-			if done {
-				pending--
-			}
-			if len(c.due) > 0 && len(c.outcomes) == 0 {
-				c.sendDue()
-			}
-		}
-	}
-	return nil
-}
-
-// commit is the state of one call to Commit. An operation is retried after a temporary error, or if the leader
+// commit delivers the merged operations of one round. An operation is retried after a temporary error, or if the leader
 // changes before it responds.
 type commit struct {
 	n        *Node
 	origin   rpc.Origin
-	ops      []engine.Op
-	states   []attempt
+	attempts []attempt
+	pending  int // operations
 	outcomes chan outcome
-	due      []*proposal // attempts that have not been sent yet
+	due      []*attempt // those that have not been sent yet
 }
 
 // attempt is the state of an operation's latest attempt.
 type attempt struct {
-	number atomic.Int64 // counts the attempts; 0 after Commit has returned
-	stamp  uint64       // stamp.number of the attempt
-	sent   time.Time
-	lead   lead // the local replica's leader when it was sent; zero if unknown
-	done   bool
-	wait   time.Duration // the last delay after a rejection
-	timer  *time.Timer
+	group uint64
+	op    mergedOp // nil after the operation has ended
+
+	number  atomic.Int64  // counts the attempts; 0 after the operation has ended
+	stamp   uint64        // stamp.number
+	sent    *proposal     // nil unless it awaits a response
+	checked time.Time     // when it was sent, or when the replicas were last queried for their leader
+	wait    time.Duration // the last delay after a rejection
 
 	requiredKeys []int // see proposal
 }
 
-// outcome is the result of an attempt, or the expiry of its timer (errSlow, errAgain).
+// outcome is the result of an attempt, or errAgain.
 type outcome struct {
-	op     int
+	of     *attempt
 	number int64
 	index  uint64
 	r      engine.Result
 	err    error
 }
 
-func newCommit(ctx context.Context, n *Node, ops []engine.Op) *commit {
-	return &commit{n: n, origin: rpc.OriginOf(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
+func newCommit(n *Node, writes []*rounds.Write[*request]) *commit {
+	ops := mergeRequests(writes)
+	traced := slices.IndexFunc(writes, func(w *rounds.Write[*request]) bool { return trace.SpanFromContext(w.Value.ctx).IsRecording() })
+	c := &commit{n: n, origin: rpc.OriginOf(writes[max(0, traced)].Value.ctx), attempts: make([]attempt, len(ops)), pending: len(ops),
+		outcomes: make(chan outcome, 4*len(ops))}
+	for i, op := range ops {
+		a := &c.attempts[i]
+		a.group = uint64(op[0].Shard)
+		a.op = op
+		c.try(a, 0)
+	}
+	return c
+}
+
+// run returns when every operation has a result or no request waits for it, or when the node closes.
+func (c *commit) run() {
+	check := time.NewTicker(leaderWait)
+	defer check.Stop()
+	for c.pending > 0 {
+		if len(c.due) > 0 && len(c.outcomes) == 0 {
+			c.sendDue()
+		}
+		select {
+		case o := <-c.outcomes:
+			c.handleOutcome(&o)
+		case <-check.C:
+			for i := range c.attempts {
+				c.checkLeader(&c.attempts[i])
+			}
+		case <-c.n.ctx.Done():
+			return
+		}
+	}
+}
+
+// try prepares a new attempt, which supersedes the earlier ones. It gets a stamp that is higher than floor. A request that fails
+// is either omitted, or raises the stamps of later writes above this one.
+func (c *commit) try(a *attempt, floor uint64) {
+	a.number.Add(1)
+	a.sent = nil
+	a.stamp = c.n.numbers.above(floor)
+	remaining := a.op.withoutFailed()
+	if len(remaining) == 0 {
+		c.end(a)
+		return
+	}
+	if len(remaining) < len(a.op) {
+		a.op = remaining
+		a.requiredKeys = nil
+	}
+	c.due = append(c.due, a)
 }
 
 // sendDue passes the new attempts to the forwarder together, so that those for the same node share a message.
 func (c *commit) sendDue() {
-	c.n.forwarder.propose(c.due...)
+	now := time.Now()
+	proposals := make([]*proposal, len(c.due))
+	for i, a := range c.due {
+		proposals[i] = c.newProposal(a)
+		a.sent = proposals[i]
+		a.checked = now
+	}
 	c.due = c.due[:0]
+	c.n.forwarder.propose(proposals...)
 }
 
-// report passes an outcome to Commit, or drops it if the channel is full. It must not block, because it can run on
-// the goroutine of Commit, or after that has returned.
+func (c *commit) newProposal(a *attempt) *proposal {
+	number := a.number.Load()
+	op := a.op
+	return &proposal{
+		group:        a.group,
+		stamp:        stamp{life: c.n.life, number: a.stamp},
+		parts:        op,
+		requiredKeys: a.requiredKeys,
+		origin:       c.origin,
+		superseded:   func() bool { return a.number.Load() != number || len(op.withoutFailed()) < len(op) },
+		done:         func(index uint64, r engine.Result, err error) { c.report(outcome{a, number, index, r, err}) },
+	}
+}
+
+// report passes an outcome to run, or drops it if the channel is full. It must not block, because it can be called on
+// the goroutine of run, or after that has returned.
 func (c *commit) report(o outcome) {
 	select {
 	case c.outcomes <- o:
@@ -106,92 +138,81 @@ func (c *commit) report(o outcome) {
 	}
 }
 
-// try prepares a new attempt of operation i, which supersedes the earlier ones.
-func (c *commit) try(i int) { c.tryAbove(i, c.states[i].stamp) }
+// checkLeader retries an attempt without a response if its group has a new leader, because it may be stuck at the previous one or
+// at a relay. With the same leader, a retry would only be replicated a second time.
+func (c *commit) checkLeader(a *attempt) {
+	if a.sent == nil {
+		return
+	}
+	if len(a.op.withoutFailed()) == 0 {
+		c.end(a)
+		return
+	}
+	term := a.sent.sentTerm.Load()
+	if l := c.n.leaders.known(a.group); l.name != "" && l.term > term {
+		c.try(a, a.stamp)
+		return
+	}
+	if c.n.leaders.localName(a.group) == "" && time.Since(a.checked) >= peers.AttemptWait-leaderWait {
+		a.checked = time.Now()
+		c.n.wg.Go(func() { _, _ = c.n.leaders.query(c.n.ctx, a.group) }) // The next check uses the result.
+	}
+}
 
-// tryAbove is like try. The attempt gets a stamp that is higher than floor.
-func (c *commit) tryAbove(i int, floor uint64) {
-	s := &c.states[i]
-	number := s.number.Add(1)
-	id := uint64(c.ops[i].Shard)
-	s.stamp = c.n.numbers.above(floor)
-	s.lead = c.n.leaders.local(id)
-	s.sent = time.Now()
-	c.checkSoon(i)
-	c.due = append(c.due, &proposal{
-		group:        id,
-		stamp:        stamp{life: c.n.life, number: s.stamp},
-		op:           c.ops[i].Bytes,
-		requiredKeys: s.requiredKeys,
-		keepKeys:     c.ops[i].Retry,
-		origin:       c.origin,
-		superseded:   func() bool { return s.number.Load() != number },
-		done:         func(index uint64, r engine.Result, err error) { c.report(outcome{i, number, index, r, err}) },
-	})
+// handleOutcome completes an operation, or retries it after a temporary error. It ignores earlier attempts, even successful ones:
+// the latest could still arrive and overwrite the caller's next write.
+func (c *commit) handleOutcome(o *outcome) {
+	a := o.of
+	resend, mustResend := errors.AsType[*resendError](o.err)
+	switch {
+	case o.number != a.number.Load():
+	case o.err == nil:
+		fullNode := ""
+		if len(o.r.Refused) > 0 { // The result does not specify which limit rejected a series.
+			fullNode = c.n.seriesMemory.fullReplica(a.group)
+		}
+		a.op.complete(o.index, o.r, fullNode)
+		c.end(a)
+	case mustResend:
+		c.resend(a, resend.keys)
+	case errors.Is(o.err, errAgain):
+		c.try(a, a.stamp)
+	case errors.Is(o.err, model.ErrUnavailable), errors.Is(o.err, model.ErrOverloaded):
+		c.retryLater(a, o.err)
+	default:
+		for _, p := range a.op {
+			p.request.respond(o.err)
+		}
+		c.end(a)
+	}
 }
 
 // resend repeats an attempt that the leader has not proposed, with the series keys that it requires. There is nothing
 // to supersede, so the stamp need not rise, which could make leaders reject this node's concurrent writes.
-func (c *commit) resend(i int, keys []int) {
-	s := &c.states[i]
-	s.timer.Stop()
-	keys = slices.Concat(s.requiredKeys, keys)
+func (c *commit) resend(a *attempt, keys []int) {
+	keys = slices.Concat(a.requiredKeys, keys)
 	slices.Sort(keys)
-	s.requiredKeys = slices.Compact(keys)
-	c.tryAbove(i, s.stamp-1)
+	a.requiredKeys = slices.Compact(keys)
+	c.try(a, a.stamp-1)
 }
 
-// checkSoon reports errSlow for the current attempt after leaderWait.
-func (c *commit) checkSoon(i int) {
-	s := &c.states[i]
-	number := s.number.Load()
-	s.timer = time.AfterFunc(leaderWait, func() { c.report(outcome{op: i, number: number, err: errSlow}) })
-}
-
-// overdue reports whether to retry an attempt that has no response yet:
-//
-//  1. Immediately if the local replica knows a new leader. The attempt may be stuck at the previous one or at a relay.
-//  2. Never while it knows the same leader, because the retry would be queued behind this attempt.
-//  3. After a backoff if it knows no leader.
-func (c *commit) overdue(i int) bool {
-	s := &c.states[i]
-	if now := c.n.leaders.local(uint64(c.ops[i].Shard)); now.name != "" {
-		return now != s.lead
-	}
-	return time.Since(s.sent) >= clock.Backoff(peers.AttemptWait, 8*peers.AttemptWait, int(s.number.Load()))
-}
-
-// handleOutcome reports whether an outcome completes its operation, and retries after a temporary error or if it is overdue.
-// It ignores earlier attempts, even successful ones: the latest could still arrive and overwrite the caller's next write.
-func (c *commit) handleOutcome(o *outcome) (done bool, _ error) {
-	s := &c.states[o.op]
-	resend, mustResend := errors.AsType[*resendError](o.err)
-	switch {
-	case s.done, o.number != s.number.Load():
-		return false, nil
-	case o.err == nil:
-		s.done = true
-		s.timer.Stop()
-		c.ops[o.op].Index, c.ops[o.op].Result = o.index, o.r
-		if len(o.r.Refused) > 0 { // the result does not specify which limit rejected a series
-			c.ops[o.op].FullNode = c.n.seriesMemory.fullReplica(uint64(c.ops[o.op].Shard))
+func (c *commit) retryLater(a *attempt, err error) {
+	if a.wait == 0 && !errors.Is(err, model.ErrOverloaded) {
+		for _, p := range a.op { // An unavailable shard must not delay the next rounds.
+			c.n.requests.Done(&p.request.write)
 		}
-		return true, nil
-	case mustResend:
-		c.resend(o.op, resend.keys)
-	case !errors.Is(o.err, model.ErrUnavailable) && !errors.Is(o.err, model.ErrOverloaded):
-		return false, o.err
-	case errors.Is(o.err, errSlow) && !c.overdue(o.op):
-		c.checkSoon(o.op)
-	case errors.Is(o.err, errSlow), errors.Is(o.err, errAgain):
-		c.try(o.op)
-	default:
-		s.timer.Stop()
-		s.wait = retryDelay(s.wait, o.err)
-		number := s.number.Load()
-		s.timer = time.AfterFunc(s.wait, func() { c.report(outcome{op: o.op, number: number, err: errAgain}) })
 	}
-	return false, nil
+	a.sent = nil
+	a.wait = retryDelay(a.wait, err)
+	again := outcome{of: a, number: a.number.Load(), err: errAgain}
+	time.AfterFunc(a.wait, func() { c.report(again) })
+}
+
+func (c *commit) end(a *attempt) {
+	a.number.Store(0)
+	a.sent = nil
+	a.op = nil
+	c.pending--
 }
 
 // retryDelay returns the pause before the next attempt, given the previous pause. It grows slowly if there is no
@@ -202,15 +223,4 @@ func retryDelay(previous time.Duration, err error) time.Duration {
 		next = max(peers.RetryWait, 2*previous)
 	}
 	return min(next, 10*peers.RetryWait)
-}
-
-// end abandons the unfinished attempts. Later writes from this node supersede them.
-func (c *commit) end() {
-	for i := range c.states {
-		s := &c.states[i]
-		s.number.Store(0)
-		if s.timer.Stop(); !s.done {
-			c.n.numbers.above(s.stamp)
-		}
-	}
 }

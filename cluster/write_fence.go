@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"sync"
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -26,9 +25,8 @@ type stamp struct {
 	number uint64 // higher than those of all attempts that it supersedes
 }
 
-// fence is what a leader remembers of the attempts that it has taken.
+// fence has the latest attempts that a leader has accepted. proposalQueue.order guards it.
 type fence struct {
-	sync.Mutex
 	term   uint64
 	newest map[uint64]uint64 // life -> number
 }
@@ -64,6 +62,9 @@ func (x *numbers) above(one uint64) uint64 {
 		}
 	}
 }
+
+// raise makes later attempts supersede all earlier ones.
+func (x *numbers) raise() { x.last.Add(1) }
 
 // put encodes a proposal behind its stamp.
 func (p *proposal) put(dst []byte) []byte {

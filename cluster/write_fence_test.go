@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"math"
 	"testing"
-	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -126,10 +126,9 @@ func TestLateTerm(t *testing.T) {
 		p.g, got = g, nil
 		r := &round{entries: map[*group]*entry{}}
 		r.add(p)
-		if answered := r.propose(); !errors.Is(got, errSuperseded) {
+		r.propose()
+		if !errors.Is(got, errSuperseded) {
 			t.Errorf("it was made an entry: %v", got)
-		} else {
-			<-answered
 		}
 	})
 }
@@ -141,22 +140,24 @@ func (c *trio) hold(from, to string) *hold {
 	return h
 }
 
-// TestLastAttemptCounts: the success of an attempt that was sent again says nothing as long as
-// the last one may still come.
+// The success of an attempt that was sent again is ignored, because the last one can still arrive.
 func TestLastAttemptCounts(t *testing.T) {
-	c := &commit{ops: make([]engine.Op, 1), states: []attempt{{timer: time.NewTimer(time.Hour)}}}
-	c.states[0].number.Store(2)
+	r := newRequest(t.Context(), make([]engine.Op, 1))
+	c := newCommit(&Node{}, []*rounds.Write[*request]{&r.write})
+	a := &c.attempts[0]
+	c.try(a, a.stamp)
 	for _, x := range []struct {
-		number int64
-		index  uint64
-		done   bool
-	}{{1, 5, false}, {2, 6, true}, {2, 7, false}} {
-		if done, err := c.handleOutcome(&outcome{number: x.number, index: x.index}); done != x.done || err != nil {
-			t.Errorf("the success of attempt %d of 2 at entry %d: done %t, %v", x.number, x.index, done, err)
+		number  int64
+		index   uint64
+		pending int
+	}{{1, 5, 1}, {2, 6, 0}, {2, 7, 0}} {
+		c.handleOutcome(&outcome{of: a, number: x.number, index: x.index})
+		if r.pending != x.pending {
+			t.Errorf("the success of attempt %d of 2 at entry %d leaves %d operations", x.number, x.index, r.pending)
 		}
 	}
-	if c.ops[0].Index != 6 {
-		t.Errorf("stored at entry %d", c.ops[0].Index)
+	if r.parts[0].Index != 6 {
+		t.Errorf("stored at entry %d", r.parts[0].Index)
 	}
 }
 

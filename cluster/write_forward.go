@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -19,23 +18,24 @@ type forwarder struct {
 	silence time.Duration   // time without a response after which writes to a node are relayed
 	leaders *leaders
 	queue   *proposalQueue
+	hashers leaderHashers
 }
 
-// propose delivers the proposals of one request to the leaders of their groups without blocking. Those for the
+// propose delivers the proposals of one round to the leaders of their groups without blocking. Those for the
 // same node are sent together, and before the local ones, because they take longer.
 func (f *forwarder) propose(proposals ...*proposal) {
 	var local []*proposal
 	remote := map[string][]*proposal{}
 	for _, p := range proposals {
 		l := f.leaders.known(p.group)
-		p.stamp.term = l.term
 		if g := f.leaders.groups.get(p.group); g != nil && g.leads() {
 			p.g = g
 			local = append(local, p)
 		} else if l.name != "" && l.name != f.leaders.peers.Self() {
+			p.setTerm(l.term)
 			remote[l.name] = append(remote[l.name], p)
 		} else {
-			p.op = bytes.Clone(p.op) // the caller may reuse it before this attempt ends
+			p.parts = p.parts.clone() // The requests may reuse their buffers before this attempt ends.
 			go f.findAndForward(p)
 		}
 	}
@@ -43,8 +43,8 @@ func (f *forwarder) propose(proposals ...*proposal) {
 		f.forward(leader, remote[leader])
 	}
 	for _, p := range local {
-		p.op = bytes.Clone(p.op)
-		p.stamp.term = p.g.raft.CurrentTerm()
+		p.encode()
+		p.setTerm(p.g.raft.CurrentTerm())
 	}
 	if len(local) > 0 {
 		f.queue.submit(local...)
@@ -65,7 +65,7 @@ func (f *forwarder) findAndForward(p *proposal) {
 		f.fail(p, err)
 		return
 	}
-	p.stamp.term = l.term
+	p.setTerm(l.term)
 	f.forward(l.name, []*proposal{p})
 }
 
@@ -81,7 +81,7 @@ func (f *forwarder) forward(leader string, proposals []*proposal) {
 	if !f.silent(leader) {
 		l := f.leaders.peers.Link(leader)
 		if protocol := wire.ProtocolOf(l); protocol.Version >= wire.ProtocolBatches {
-			f.sendBatches(l, protocol.Secret, proposals)
+			f.sendBatches(l, f.hashers.current(leader, protocol.Secret), proposals)
 		} else {
 			f.sendEach(leader, rpc.KindWrite, proposals...)
 		}
@@ -126,6 +126,7 @@ func (f *forwarder) sendEach(to string, k rpc.Kind, proposals ...*proposal) {
 		rpc.Expect(map[*rpc.Link]int{l: len(proposals)})
 	}
 	for _, p := range proposals {
+		p.encode()
 		m := &rpc.Message{Kind: k, Group: p.group, Put: p.put}
 		end := l.Trace(p.origin, m)
 		l.Send(m, nil, func(b []byte, err error) {

@@ -3,7 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"time"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -25,7 +25,8 @@ type proposal struct {
 	group uint64 // set by the sender
 	g     *group // set by the leader
 	stamp stamp
-	op    []byte // the caller may reuse it once the proposal is superseded
+	op    []byte
+	parts mergedOp // sender: replaces op until encode
 	done  func(index uint64, r engine.Result, err error)
 
 	superseded func() bool // true after a later attempt, or if the caller has stopped waiting; nil if forwarded
@@ -33,9 +34,23 @@ type proposal struct {
 	forwarded  bool        // by another node
 
 	requiredKeys []int // sender: the series keys that must not be replaced with fingerprints; see resendError
-	keepKeys     bool  // sender: no key may be replaced with a fingerprint; see engine.Op.Retry
 	abbreviated  bool  // leader: the sender uses fingerprints
-	writers      int   // leader: the group's pending proposals when this one was queued, including itself
+
+	sentTerm atomic.Uint64 // sender: stamp.term, or 0 while the leader is looked up
+}
+
+// encode sets op, if the proposal still consists of parts.
+func (p *proposal) encode() {
+	if p.parts != nil {
+		p.op = p.parts.encode()
+		p.parts = nil
+	}
+}
+
+// setTerm addresses a proposal to the leader of a term.
+func (p *proposal) setTerm(term uint64) {
+	p.stamp.term = term
+	p.sentTerm.Store(term)
 }
 
 // forwardedProposal returns a proposal for an operation that another node has forwarded.
@@ -55,42 +70,37 @@ func (g *group) submit(p *proposal) {
 	g.node.queue.submit(p)
 }
 
-// enqueue queues a proposal if this node is the leader, the operation is within the limits, and no later
-// attempt has superseded it. The lock keeps the queue in the order in which the fence admitted the proposals.
-func (g *group) enqueue(p *proposal) error {
+// accept reserves the memory for a proposal if this node is the leader, the operation is within the limits, and no later
+// attempt has superseded it. The caller must hold proposalQueue.order.
+func (g *group) accept(p *proposal) error {
 	if !g.leads() {
 		return wire.ErrNotLeader
 	}
 	if err := g.admit(p); err != nil {
 		return err
 	}
-	g.fence.Lock()
-	defer g.fence.Unlock()
 	if !g.fence.admitLocked(p.stamp, g.raft.CurrentTerm()) {
 		return errSuperseded
 	}
-	if err := g.reserve(p); err != nil {
-		return err
-	}
-	select {
-	case g.node.queue.proposals <- p:
-		return nil
-	default:
-		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
-	}
+	return g.reserve(p)
 }
 
 // reserve counts the bytes of a proposal until it is done, which can be long after its sender has stopped waiting.
 // Each group may use its even part of the node's limit in any case, so that a stuck group cannot starve the others.
 func (g *group) reserve(p *proposal) error {
-	n, size, done := g.node, int64(len(p.op)), p.done
+	if g.pendingOps.Load() >= maxProposals {
+		return fmt.Errorf("%w: %d writes are already queued", model.ErrOverloaded, maxProposals)
+	}
+	n := g.node
+	size := int64(len(p.op))
+	done := p.done
 	limit := n.opts.MemoryBytes / 9 * 2
 	if n.pendingBytes.Load() >= limit && g.pendingBytes.Load()*int64(len(n.groups.running())) >= limit {
 		return fmt.Errorf("%w: more than %d bytes of writes are waiting to be committed", model.ErrOverloaded, limit)
 	}
 	n.pendingBytes.Add(size)
 	g.pendingBytes.Add(size)
-	p.writers = int(g.pendingOps.Add(1))
+	g.pendingOps.Add(1)
 	p.done = func(index uint64, r engine.Result, err error) {
 		n.pendingBytes.Add(-size)
 		g.pendingBytes.Add(-size)
@@ -104,10 +114,7 @@ func (g *group) reserve(p *proposal) error {
 type entry struct {
 	proposals []*proposal
 	size      int // upper bound of the encoded size, in bytes
-	writers   int // the maximum of proposal.writers
-	proposed  time.Time
 	future    raft.ApplyFuture
-	completed func() // called after every proposal has received its result
 }
 
 // completeEntries completes the entries in flight in log order, until the replica stops.
@@ -137,7 +144,6 @@ func (g *group) completeRemainingEntries() {
 
 // completeEntry waits until an entry is committed and applied locally, and passes each proposal its result.
 func (g *group) completeEntry(e *entry) {
-	defer e.completed()
 	if err := e.future.Error(); err != nil {
 		e.fail(raftError(err))
 		return
@@ -147,7 +153,6 @@ func (g *group) completeEntry(e *entry) {
 		e.fail(errors.Join(model.ErrFailed, a.err))
 		return
 	}
-	g.commitTime.Store(int64(time.Since(e.proposed)))
 	results, _ := a.result.([]engine.Result)
 	for i, p := range e.proposals {
 		var r engine.Result

@@ -4,135 +4,89 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
-	maxProposals = 4096    // capacity of the proposalQueue
-	maxEntry     = 4 << 20 // bytes of operations joined into one entry
-	opOverhead   = 16      // maximum bytes of framing per operation in an entry
+	maxProposals = 4096 // that are pending in one group
+	opOverhead   = 16   // maximum bytes of framing per operation in an entry
 )
 
 // proposalQueue holds the proposals that wait for the Raft groups which this node leads.
 type proposalQueue struct {
-	proposals  chan *proposal
-	wake       chan struct{} // capacity 1
-	submitting atomic.Int64  // calls of submit in progress
+	order  sync.Mutex // keeps the queue in the order in which the fences admitted the proposals
+	rounds *rounds.Queue[[]*proposal]
 }
 
-func newProposalQueue() *proposalQueue {
-	return &proposalQueue{proposals: make(chan *proposal, maxProposals), wake: make(chan struct{}, 1)}
-}
-
-// submit queues the proposals of one request for the same round, or passes the reason for a rejection to
-// proposal.done. It does not block.
+// submit queues the proposals of one message for the same round, or passes the reason for a rejection to
+// proposal.done. It does not wait for the round.
 func (q *proposalQueue) submit(proposals ...*proposal) {
-	q.submitting.Add(1)
+	for i, err := range q.enqueue(proposals) {
+		if err != nil {
+			proposals[i].done(0, engine.Result{}, err)
+		}
+	}
+}
+
+// enqueue returns the error of each proposal that it has not queued.
+func (q *proposalQueue) enqueue(proposals []*proposal) []error {
+	w := &rounds.Write[[]*proposal]{}
 	for _, p := range proposals {
-		if err := p.g.enqueue(p); err != nil {
-			p.done(0, engine.Result{}, err)
+		scanned, _ := engine.ScanWrite(p.op)
+		w.Count(scanned.Samples, len(p.op))
+	}
+	errs := make([]error, len(proposals))
+	var pending atomic.Int64
+	q.order.Lock()
+	defer q.order.Unlock()
+	for i, p := range proposals {
+		errs[i] = p.g.accept(p)
+		if errs[i] != nil {
+			continue
+		}
+		w.Value = append(w.Value, p)
+		pending.Add(1)
+		done := p.done
+		p.done = func(index uint64, r engine.Result, err error) {
+			if pending.Add(-1) == 0 {
+				q.rounds.Done(w)
+			}
+			done(index, r, err)
 		}
 	}
-	q.submitting.Add(-1)
-	select {
-	case q.wake <- struct{}{}:
-	default:
+	if len(w.Value) > 0 {
+		q.rounds.Add(w)
 	}
+	return errs
 }
 
-// run proposes the queued operations in rounds, until ctx ends. A round covers all groups, and the next one starts
-// when it has completed, so the writes that arrive meanwhile share entries, messages and fsyncs. A stuck group
-// delays the others by at most roundWait, unless translate has to wait for the lock of its shard.
+// run proposes the queued operations in rounds, until ctx ends. A round covers all groups, so that its writes share
+// entries, messages and fsyncs.
 func (q *proposalQueue) run(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
-		r := q.gather(ctx, timer)
-		if r == nil {
-			return
-		}
-		completed := r.propose()
-		timer.Reset(roundWait)
-		select {
-		case <-completed:
-			timer.Stop()
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// gather returns the next round when it is due, or nil when ctx ends.
-func (q *proposalQueue) gather(ctx context.Context, timer *time.Timer) *round {
-	r := &round{entries: map[*group]*entry{}}
-	var began, lastArrival time.Time
-	for {
-		before := r.proposals
-		q.fill(r)
-		if len(r.entries) > 0 {
-			now := time.Now()
-			if began.IsZero() {
-				began = now
+		r := &round{entries: map[*group]*entry{}}
+		for _, w := range q.rounds.Next(ctx) {
+			for _, p := range w.Value {
+				r.add(p)
 			}
-			if r.proposals > before {
-				lastArrival = now
-			}
-			// A pause means that the other writers are not coming, as under light or irregular load.
-			wait := min(r.pace(now)-now.Sub(began), writerWait-now.Sub(lastArrival))
-			if wait <= 0 {
-				q.finishRequests(r, timer)
-				return r
-			}
-			timer.Reset(wait)
 		}
-		select {
-		case <-q.wake:
-		case <-timer.C:
-		case <-ctx.Done():
+		if ctx.Err() != nil {
 			r.fail(model.ErrUnavailable)
-			return nil
-		}
-	}
-}
-
-// finishRequests adds the rest of the requests that are being submitted to a round. A request that spans two rounds
-// would keep its writer out of the next one.
-func (q *proposalQueue) finishRequests(r *round, timer *time.Timer) {
-	timer.Reset(submitWait)
-	defer timer.Stop()
-	for expired := false; !expired && q.submitting.Load() > 0; {
-		select {
-		case <-q.wake:
-		case <-timer.C:
-			expired = true
-		}
-	}
-	q.fill(r)
-}
-
-// fill moves queued proposals to a round until it is full.
-func (q *proposalQueue) fill(r *round) {
-	for !r.full {
-		select {
-		case p := <-q.proposals:
-			r.add(p)
-		default:
 			return
 		}
+		r.propose()
 	}
 }
 
 // round is a set of proposals that become one entry per group.
 type round struct {
-	entries   map[*group]*entry
-	proposals int
-	full      bool
+	entries map[*group]*entry
 }
 
 func (r *round) add(p *proposal) {
@@ -145,9 +99,6 @@ func (r *round) add(p *proposal) {
 	}
 	e.proposals = append(e.proposals, p)
 	e.size += len(p.op) + opOverhead
-	e.writers = max(e.writers, p.writers)
-	r.proposals++
-	r.full = e.size >= maxEntry || r.proposals >= maxProposals
 }
 
 func (r *round) fail(err error) {
@@ -173,46 +124,29 @@ func (r *round) rejectSuperseded() {
 	}
 }
 
-// propose gives Raft the entries. The channel is closed when all of them have completed.
-func (r *round) propose() <-chan struct{} {
+// propose gives Raft the entries.
+func (r *round) propose() {
 	r.rejectSuperseded()
-	completed := make(chan struct{})
-	if len(r.entries) == 0 {
-		close(completed)
-		return completed
-	}
-	var pending atomic.Int64
-	pending.Store(int64(len(r.entries)))
-	completeOne := func() {
-		if pending.Add(-1) == 0 {
-			close(completed)
-		}
-	}
 	links := map[*rpc.Link]int{}
 	for g := range r.entries {
 		g.trans.CountLinks(links)
 	}
 	rpc.Expect(links)
-	now := time.Now()
 	for g, e := range r.entries {
-		g.writers.observe(e.writers, now)
 		// Raft keeps an entry in memory until it is committed, so it gets none that g.inFlight cannot track.
 		if len(g.inFlight) == cap(g.inFlight) {
 			e.fail(fmt.Errorf("%w: %s already has %d entries in flight", model.ErrOverloaded, g.name(), maxEntriesInFlight))
-			completeOne()
 			continue
 		}
 		data := make([]byte, 0, e.size)
 		for _, p := range e.proposals {
-			data, p.op = g.join(data, p.op), nil
+			data = g.join(data, p.op)
+			p.op = nil
 		}
-		e.completed = completeOne
-		e.proposed = now
-		e.future = until(g, g.raft.Apply(data, roundWait))
+		e.future = until(g, g.raft.Apply(data, applyWait))
 		g.inFlight <- e         // no other goroutine sends
 		if g.ctx.Err() != nil { // completeEntries may have ended
 			g.completeRemainingEntries()
 		}
 	}
-	return completed
 }

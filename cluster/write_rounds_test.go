@@ -73,46 +73,6 @@ func TestStuckGroupLeavesMemoryForOthers(t *testing.T) {
 	require.Equal(t, []int{20, 5, 5}, []int{accepted(0), accepted(1), accepted(2)})
 }
 
-func TestRoundPace(t *testing.T) {
-	const ms = time.Millisecond
-	type groupState struct {
-		proposals, pending, recent int
-		age, commitTime            time.Duration
-		thenAlone                  bool
-	}
-	now := time.Now()
-	for name, x := range map[string]struct {
-		groups []groupState
-		want   time.Duration
-	}{
-		"lone writer":                 {[]groupState{{proposals: 1, pending: 1, recent: 1, commitTime: time.Second}}, 0},
-		"a writer is in flight":       {[]groupState{{proposals: 1, pending: 2}}, writerWait},
-		"recent writers are missing":  {[]groupState{{proposals: 2, pending: 2, recent: 3, commitTime: ms}}, 2*writerWait + 2*ms},
-		"all writers have returned":   {[]groupState{{proposals: 3, pending: 3, recent: 3}}, 0},
-		"the writers were long ago":   {[]groupState{{proposals: 1, pending: 1, recent: 3, age: recentWritersTTL}}, 0},
-		"lone writer after load":      {[]groupState{{proposals: 1, pending: 1, recent: 3, thenAlone: true}}, 0},
-		"the load continues":          {[]groupState{{proposals: 2, pending: 2, recent: 3, thenAlone: true}}, 2 * writerWait},
-		"many writers":                {[]groupState{{proposals: 1, pending: 100}}, maxWritersWait},
-		"slow group":                  {[]groupState{{proposals: 1, pending: 2, commitTime: time.Minute}}, maxRoundPace},
-		"slow group and a fast one":   {[]groupState{{proposals: 1, pending: 2, commitTime: time.Minute}, {proposals: 1, pending: 2}}, writerWait},
-		"stuck group and lone writer": {[]groupState{{proposals: 1, pending: 60}, {proposals: 1, pending: 1}}, 0},
-	} {
-		r := &round{entries: map[*group]*entry{}}
-		for _, s := range x.groups {
-			g := &group{}
-			g.writers.observe(s.recent, now.Add(-s.age))
-			if s.thenAlone {
-				g.writers.observe(1, now)
-			}
-			g.commitTime.Store(int64(s.commitTime))
-			r.entries[g] = &entry{proposals: make([]*proposal, s.proposals), writers: s.pending}
-		}
-		require.Equal(t, x.want, r.pace(now), name)
-		r.full = true
-		require.Zero(t, r.pace(now), name)
-	}
-}
-
 // Writers that pause for different times between their requests still share entries.
 func TestConcurrentWritersShareEntries(t *testing.T) {
 	t.Parallel()

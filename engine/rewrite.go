@@ -27,3 +27,18 @@ func (r *Replica) CompleteStarts(op []byte) []byte {
 	}
 	return r.s.CompleteStarts(op)
 }
+
+// ScannedWrite is a write operation that can be merged with others; see package shard.
+//
+// Cluster only.
+type ScannedWrite = shard.ScannedWrite
+
+// ScanWrite parses an operation. ok is false unless it is a valid write with a sample.
+//
+// Cluster only.
+func ScanWrite(op []byte) (_ ScannedWrite, ok bool) { return shard.ScanWrite(op) }
+
+// MergeWrites returns a new operation with the series of all writes; see package shard.
+//
+// Cluster only.
+func MergeWrites(writes []*ScannedWrite) []byte { return shard.MergeWrites(writes) }

@@ -53,7 +53,7 @@ func (h *Hasher) marked(buf, key []byte) []byte {
 func (h *Hasher) Abbreviate(op []byte, keep []int) (_ []byte, ok bool) {
 	buf := newBuffer()
 	position := -1
-	return engine.RewriteKeys(make([]byte, 0, len(op)/8), op, func(key []byte) (uint32, []byte) {
+	return engine.RewriteKeys(make([]byte, 0, len(op)/8+64), op, func(key []byte) (uint32, []byte) {
 		position++
 		if len(keep) > 0 && keep[0] == position {
 			keep = keep[1:]

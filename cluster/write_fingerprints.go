@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"bytes"
+	"sync"
+
+	"github.com/strandline-db/strandline/cluster/internal/fingerprint"
+	"github.com/strandline-db/strandline/engine"
+)
+
+// This file replaces the series keys in the operations for remote shards with fingerprints. Each request does that before it
+// waits for its round, so that merging copies no labels.
+
+// leaderHashers has the hasher that was last used for each node. It is safe for concurrent use.
+type leaderHashers struct {
+	byNode sync.Map // of *leaderHasher
+}
+
+type leaderHasher struct {
+	*fingerprint.Hasher
+	secret []byte
+}
+
+// last returns nil if nothing has been sent to a node.
+func (h *leaderHashers) last(node string) *leaderHasher {
+	value, _ := h.byNode.Load(node)
+	hasher, _ := value.(*leaderHasher)
+	return hasher
+}
+
+// current returns the hasher for the secret of a node, or nil if the keys must be sent.
+func (h *leaderHashers) current(node string, secret []byte) *leaderHasher {
+	if last := h.last(node); last != nil && bytes.Equal(last.secret, secret) {
+		return last
+	}
+	hasher, err := fingerprint.NewHasher(secret)
+	if err != nil {
+		return nil
+	}
+	current := &leaderHasher{Hasher: hasher, secret: secret}
+	h.byNode.Store(node, current)
+	return current
+}
+
+// abbreviates reports whether a part is sent with fingerprints. With a local replica, only new series have keys.
+func (f *forwarder) abbreviates(p *part) bool {
+	return !p.Retry && p.scanned.Keys > 0 && f.leaders.groups.get(uint64(p.Shard)) == nil
+}
+
+// prepare computes the fingerprints of a request for the leaders that will probably receive it.
+func (f *forwarder) prepare(r *request) {
+	for i := range r.parts {
+		p := &r.parts[i]
+		if !f.abbreviates(p) {
+			continue
+		}
+		p.hasher = f.hashers.last(f.leaders.remembered(uint64(p.Shard)).name)
+		if p.hasher != nil {
+			p.abbreviated = p.abbreviate(p.hasher, nil)
+		}
+	}
+}
+
+// abbreviate requires a valid write.
+func (p *part) abbreviate(h *leaderHasher, requiredKeys []int) engine.ScannedWrite {
+	op, _ := h.Abbreviate(p.Bytes, requiredKeys)
+	scanned, _ := engine.ScanWrite(op)
+	return scanned
+}
+
+// abbreviate returns the operation with fingerprints, except at the given ascending positions among its keys.
+func (m mergedOp) abbreviate(h *leaderHasher, requiredKeys []int) []byte {
+	writes := make([]*engine.ScannedWrite, len(m))
+	first := 0
+	for i, p := range m {
+		var own []int
+		for ; len(requiredKeys) > 0 && requiredKeys[0] < first+p.scanned.Keys; requiredKeys = requiredKeys[1:] {
+			own = append(own, requiredKeys[0]-first)
+		}
+		first += p.scanned.Keys
+		writes[i] = &p.abbreviated
+		if p.hasher != h || len(own) > 0 {
+			writes[i] = new(p.abbreviate(h, own))
+		}
+	}
+	return engine.MergeWrites(writes)
+}
