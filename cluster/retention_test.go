@@ -219,6 +219,7 @@ func TestNewClusterHasDefaultRetention(t *testing.T) {
 
 // TestDryRunOfSizeLimit queries a node that has no blocks.
 func TestDryRunOfSizeLimit(t *testing.T) {
+	clk := clock.NewManual(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))
 	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
 		holders := c.first().clusterMap.Current().Shards[0].Replicas
 		empty := c.nodes[c.names()[slices.IndexFunc(c.names(), func(name string) bool { return !slices.Contains(holders, name) })]]
@@ -246,10 +247,13 @@ func TestDryRunOfSizeLimit(t *testing.T) {
 		for _, m := range c.nodes {
 			require.NoError(t, m.db.SetRetention(t.Context(), next))
 		}
+		c.awaitGracePeriod(empty.node.name)
+		require.True(t, c.holds(0, math.MaxInt64))
+		clk.Advance(time.Hour)
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Bytes == 1 })
 		c.upkeep()
 		require.False(t, c.holds(0, math.MaxInt64))
-	}, oneShard)
+	}, oneShard, func(o *engine.Options) { o.Clock = clk })
 }
 
 // TestDifferingSizeLimitsAfterUpgrade removes the record, which a cluster of an older version lacks.

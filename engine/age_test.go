@@ -124,6 +124,7 @@ func TestFirstStartWithClockAhead(t *testing.T) {
 func TestClockBehindDeletesNothing(t *testing.T) {
 	o := memOptions(vfs.NewMem())
 	o.Retention = 0
+	o.RetentionBytes = 1
 	for i := range 3 {
 		db, err := Open("data", o)
 		must(t, err)
@@ -138,6 +139,6 @@ func TestClockBehindDeletesNothing(t *testing.T) {
 			t.Errorf("start %d: got %d samples, want 1", i, len(got))
 		}
 		must(t, db.Close())
-		o.Clock, o.RetentionBytes = clock.NewManual(time.Unix(60, 0)), 1
+		o.Clock = clock.NewManual(time.Unix(60, 0))
 	}
 }

@@ -375,7 +375,7 @@ func TestRetentionBytesCountsTieredBlocks(t *testing.T) {
 
 		s.more = func(o *Options) { o.RetentionBytes = total * 49 / 100 }
 		s.restart()
-		s.wait(3 * time.Minute)
+		s.wait(time.Hour + 3*time.Minute) // including the grace period
 		for k := range s.want {
 			s.want[k] = tierSamples / 2
 		}

@@ -189,6 +189,7 @@ func TestPreviewOfSizeLimit(t *testing.T) {
 	require.Len(t, warnings, 2) // retention is absent too
 	require.Positive(t, effects[0].Samples)
 	w.must(w.SetRetention(t.Context(), next))
+	w.afterGracePeriod()
 	left := 60 - int(effects[0].Samples)/3
 	w.has(left, left, left)
 }
@@ -247,6 +248,8 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	w.write("a", -10*year)
 	w.flush()
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Bytes: 1}))
+	w.afterGracePeriod()
+	w.after(time.Minute) // The previous run has advanced the cutoffs of the rules.
 	w.has(0, 0, 0)
 	check("retention-bytes", "samples=65", 65)
 	check("future", "samples=1", 1)

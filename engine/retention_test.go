@@ -121,3 +121,29 @@ func TestCutAheadOfClock(t *testing.T) {
 		t.Errorf("the cut is at %d", cut)
 	}
 }
+
+func TestLargeReductionOfRetentionBytesHasGracePeriod(t *testing.T) {
+	w := newRetentionWorld(t, Options{RetentionBytes: 500 << 30})
+	w.hours(8)
+	setLimit := func(bytes int64) {
+		if err := w.SetRetention(t.Context(), RetentionSettings{Retention: -1, Bytes: bytes}); err != nil {
+			t.Fatal(err)
+		}
+		w.maintain()
+	}
+	setLimit(5)
+	w.has(w.want...)
+	setLimit(500 << 30)
+	w.hours(2)
+	w.has(w.want...)
+
+	setLimit(5)
+	w.clock.Advance(59 * time.Minute)
+	w.maintain()
+	w.has(w.want...)
+	w.clock.Advance(2 * time.Minute)
+	w.maintain()
+	if left := w.read(labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")); len(left) > 0 {
+		t.Errorf("samples are left after the grace period: %v", left)
+	}
+}

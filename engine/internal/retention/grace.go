@@ -19,8 +19,8 @@ import (
 
 // Retention deletes samples permanently, and a retention that is much shorter than the age of the
 // stored data may be a mistake: 6m is six minutes. Such a change is therefore logged, and takes effect
-// after a grace period. So does any change of the retention rules that has the same effect. A record
-// marks the start of the grace period for all nodes of a cluster.
+// after a grace period. So does any change of the retention rules or the size limit that has the same effect.
+// A record marks the start of the grace period for all nodes of a cluster.
 const (
 	GraceDuration = time.Hour
 	GracePrefix   = "retention/" // of the records that a restore removes
@@ -50,10 +50,20 @@ func (m *Manager) mayNeedGrace(from, to *Policy, now time.Time) bool {
 	})
 }
 
+// shrinksAbruptly reports whether a lower size limit would delete more than a quarter of this node's blocks. A suspended limit
+// has its own grace period.
+func (m *Manager) shrinksAbruptly(from, to *Policy) bool {
+	lowered := larger(from.bytes, to.bytes) != to.bytes
+	return lowered && m.enforcedLimit(to.bytes) > 0 && m.RetainedBytes()/4*3 > to.bytes
+}
+
 // needsGrace reports whether a policy needs a grace period. It compares the policy with the stored
 // series, so it makes no difference whether a rule was added, removed, moved or changed, or whether
 // the samples come from an old backup.
 func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Time) bool {
+	if m.shrinksAbruptly(from, to) {
+		return true
+	}
 	if !m.mayNeedGrace(from, to, now) {
 		return false
 	}
@@ -75,7 +85,8 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 	}
 	switch {
 	case next == nil:
-		if m.withheld.Store(nil); was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
+		m.withheld.Store(nil)
+		if was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
 			m.env.Logger.Warn("the grace period has ended; deleting or downsampling older samples", "policy", d.policy.String())
 		}
 	case d.grace.Policy != next.id:
@@ -101,9 +112,12 @@ func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.T
 		if err := cmp.Or(err, behind); err != nil {
 			log = log.With("not_all_counted", err)
 		}
-		if len(d.policy.rules)+len(next.rules) > 0 {
+		switch {
+		case w.OverLimit && next.bytes != d.policy.bytes:
+			log.Warn("the lower retention-bytes deletes much of the stored data and takes effect after a grace period; to keep the samples, restore the previous retention settings and reload")
+		case len(d.policy.rules)+len(next.rules) > 0:
 			log.Warn("the changed retention rules delete or downsample stored data and take effect after a grace period; to keep the samples, restore the previous retention and retention-rules and reload")
-		} else {
+		default:
 			log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, set a longer retention and reload")
 		}
 	}

@@ -96,7 +96,7 @@ func New(env *Env, s Settings, empty bool) *Manager {
 func (m *Manager) Start() (slow bool) {
 	record := m.recordedPolicy()
 	wanted, now := record.policy.with(m.Settings()), m.env.Ages.Now(m.env.Clock.Now())
-	slow = m.mayNeedGrace(record.policy, wanted, now)
+	slow = m.mayNeedGrace(record.policy, wanted, now) || m.shrinksAbruptly(record.policy, wanted)
 	if slow || record.exists && wanted.id != record.policy.id {
 		m.withheld.Store(&Withheld{})
 	}
