@@ -31,6 +31,21 @@ func (s *Server) readiness(respond fasthttp.RequestHandler) fasthttp.RequestHand
 	}
 }
 
+func (s *Server) primary(rc *fasthttp.RequestCtx) {
+	if err := s.checkPrimary(); err != nil {
+		retryLater(rc, "not the primary: "+err.Error())
+		return
+	}
+	s.readiness(ready)(rc)
+}
+
+func (s *Server) checkPrimary() error {
+	if s.o.Primary == nil {
+		return nil
+	}
+	return s.o.Primary()
+}
+
 // lifecycle returns the handler for an action of the Prometheus management API, or nil if action is nil. Its
 // responses are plain text, as in Prometheus.
 func lifecycle(action func(context.Context) error, respond func(*fasthttp.RequestCtx, error)) fasthttp.RequestHandler {

@@ -53,6 +53,9 @@ type Options struct {
 	// /-/ready?degraded=true succeeds. Such a server closes the connection after a 503 response.
 	// It is optional.
 	Degraded func() bool
+	// Primary returns an error if clients must use the other side of a standby pair, so that /-/primary fails. Such a server
+	// also closes the connection after a 503 response. It is optional.
+	Primary func() error
 	// Waits describes what startup is waiting for before the server is mounted, or returns "" if it
 	// is not blocked. It is optional.
 	Waits func() string

@@ -173,8 +173,8 @@ func (s *Server) finish(rc *fasthttp.RequestCtx, r *routing.Route, requestID str
 		r.Finish(rc)
 	}
 	rc.Response.Header.Set(tracing.HeaderRequest, requestID)
-	if rc.Response.StatusCode() == fasthttp.StatusServiceUnavailable && s.o.Degraded != nil && s.o.Degraded() {
-		rc.SetConnectionClose() // A load balancer keeps this node, so the retry needs a new connection to reach another.
+	if rc.Response.StatusCode() == fasthttp.StatusServiceUnavailable && (s.o.Degraded != nil && s.o.Degraded() || s.checkPrimary() != nil) {
+		rc.SetConnectionClose() // The retry needs a new connection to reach another server.
 	}
 	s.conns.end(rc.Conn())
 	dropBuffers(rc, r.Role == auth.Write && r.HasRawBody())

@@ -67,6 +67,13 @@ func (s *Server) lifecycleRoutes() []routing.Route {
 			Handler: s.readiness(ready),
 		},
 		{
+			Methods: []string{"GET"}, Path: "/-/primary", AllowHEAD: true,
+			Summary: "Health check for the load balancer of a standby pair: like /-/ready, but responds with 503 on a standby",
+			Role:    routing.Public, Group: "health",
+			Content: routing.PlainText,
+			Handler: s.primary,
+		},
+		{
 			Methods: []string{"GET"}, Path: "/health", AllowHEAD: true,
 			Summary: "Alias of /-/healthy for VictoriaMetrics and InfluxDB clients. The response is JSON for InfluxDB clients and with Accept: application/json",
 			Role:    routing.Public, Group: "health", BeforeMount: true,

@@ -73,6 +73,7 @@ func listen(env *environment, requests lifecycleRequests, features []server.Feat
 
 func (f *frontend) newServer(env *environment, requests lifecycleRequests, features []server.Feature) (err error) {
 	c := env.cfg
+	f.gate.hasPeer = c.Standby.At != "" || c.Standby.Of != ""
 	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
 		Features: f.withFeatures(features),
@@ -81,7 +82,8 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests, featu
 		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers, Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
 		Budget: env.budget, QueueTimeout: c.QueryTimeout,
-		Ready: env.health.ready, Degraded: env.health.degraded, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
+		Ready: env.health.ready, Degraded: env.health.degraded, Primary: f.gate.checkPrimary,
+		Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
 		Metrics: fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(env.reg, promhttp.HandlerOpts{EnableOpenMetrics: true})),
 	}
 	if o.MaxConns < conns {
@@ -144,7 +146,6 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	if env.cfg.ClusterNode != "" {
 		f.drops.Sync = env.syncMetadata
 	}
-	f.gate.hasPeer = env.cfg.Standby.At != "" || env.cfg.Standby.Of != ""
 	f.arrivals = rules.NewArrivals(env.cfg.Data, env.cfg.QueryLookbackDelta, env.clock())
 	f.ingest, err = ingest.New(f.arrivals.Observing(db), &ingest.Options{
 		ImportAppender: db,

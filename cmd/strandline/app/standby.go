@@ -93,6 +93,14 @@ func (g *writeGate) CheckWrite() error {
 	return nil
 }
 
+// checkPrimary is server.Options.Primary. A primary that has just started may be about to learn of a promotion.
+func (g *writeGate) checkPrimary() error {
+	if role := g.role.Load(); role != nil && role.Waiting() {
+		return standby.ErrStarting
+	}
+	return g.CheckWrite()
+}
+
 // documentStore is the storage for the features whose records a standby receives, and must not change.
 type documentStore struct {
 	*engine.DB

@@ -463,3 +463,23 @@ func TestStandbyRejectsSnapshotOfFormerPrimary(t *testing.T) {
 	a.flags["data"] = filepath.Join(snapshot, "empty")
 	b.awaitCopy(a.start())
 }
+
+func TestSendersLeaveFormerPrimary(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t)
+	b := p.second.start()
+	a := p.first.start()
+	check := func(primary, other *standbySide) {
+		primary.await("/-/primary", "ready\n")
+		other.must(http.StatusServiceUnavailable, "GET", "/-/primary", "")
+		for side, status := range map[*standbySide]int{primary: http.StatusNoContent, other: http.StatusServiceUnavailable} {
+			res, _ := side.request("POST", "/api/v1/import", "m 1\n")
+			require.Equal(t, status, res.StatusCode)
+			require.Equal(t, side == other, res.Close)
+		}
+	}
+	check(a, b)
+	a.awaitCopy(b)
+	b.must(http.StatusOK, "POST", standby.PromotePath, "")
+	check(b, a)
+}
