@@ -47,7 +47,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests compile-race compile-ahead
 .PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
-.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
+.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-17s %s\n", $$1, $$2}'
@@ -486,8 +486,10 @@ bench-thanos: build ## compare the CPU time of importing one-hour Thanos blocks 
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover, re-replication and, as root, one sick node
 	go run ./bench cluster $(call save,cluster)
 
-bench-scaling: build ## measure the cost of rules, writes and idling on 1 to 12 nodes, and the cache, zone loss and healing on five
-	go run ./bench scale-out $(call save,scale-out)
+bench-scaling: build ## measure writes and rules on 3 to 12 nodes, and throughput, overload, idling and failover on three; BASELINE=BINARY compares
+	go run ./bench scale-out $(if $(BASELINE),--baseline $(BASELINE)) $(call save,scale-out)
+
+bench-zones: build ## measure the query cache, zone loss and healing on five nodes
 	go run ./bench scaling $(call save,scaling)
 
 bench-split: build ## measure the write pause while shards are split, standalone and on five nodes

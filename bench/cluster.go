@@ -93,7 +93,7 @@ func (c *trio) start(ctx context.Context) error {
 	if err := g.Wait(); err != nil {
 		return errors.Join(err, c.kill())
 	}
-	return c.balanced(ctx)
+	return awaitBalancedLeaders(ctx, c.nodes[:], c.shard)
 }
 
 func (c *trio) kill() error {
@@ -106,12 +106,12 @@ func (c *trio) kill() error {
 	return err
 }
 
-// balanced waits until each node leads a third of the groups.
-func (c *trio) balanced(ctx context.Context) error {
-	want := (c.shard + 1) / 3
+// awaitBalancedLeaders waits until each node leads its share of the groups.
+func awaitBalancedLeaders(ctx context.Context, nodes []*peers.Process, shards int) error {
+	want := (shards + 1) / len(nodes)
 	for {
 		ok := true
-		for _, p := range c.nodes {
+		for _, p := range nodes {
 			n, err := leads(ctx, p.Base)
 			ok = ok && err == nil && n >= want
 		}
@@ -391,22 +391,35 @@ func (c *trio) idleCPU(ctx context.Context) error {
 	return nil
 }
 
-// failover kills a node that leads a third of the groups, again and again, and
-// measures how long writes to another node, which go to all shards, stay out.
+// failover reports the write pause after a node is killed.
 func (c *trio) failover(ctx context.Context) error {
-	var gaps []time.Duration
-	body, err := small(7, lightSeries)
+	gaps, err := writePauses(ctx, c.nodes[:], c.shard, c.o.kills)
 	if err != nil {
 		return err
 	}
-	for k := range c.o.kills {
-		if err := c.balanced(ctx); err != nil {
-			return err
+	if n := len(gaps); n > 0 {
+		c.o.out.result(fmt.Sprintf("Write pause after SIGKILL of a node that leads a third of %d groups, %d runs", c.shard+1, n),
+			"p50 %v, p99 %v, worst %v", ms(gaps[n/2]), ms(gaps[n*99/100]), ms(gaps[n-1]))
+	}
+	return nil
+}
+
+// writePauses kills and restarts each of three nodes in turn, and replaces it in nodes. It returns the
+// sorted times until another node has stored a write to all shards.
+func writePauses(ctx context.Context, nodes []*peers.Process, shards, kills int) ([]time.Duration, error) {
+	var pauses []time.Duration
+	body, err := small(7, lightSeries)
+	if err != nil {
+		return nil, err
+	}
+	for k := range kills {
+		if err := awaitBalancedLeaders(ctx, nodes, shards); err != nil {
+			return nil, err
 		}
 		victim := k % 3
-		contact := c.nodes[(victim+1)%3].Base
-		if err := c.nodes[victim].Kill(); err != nil {
-			return err
+		contact := nodes[(victim+1)%3].Base
+		if err := nodes[victim].Kill(); err != nil {
+			return nil, err
 		}
 		begin := time.Now()
 		for {
@@ -417,18 +430,15 @@ func (c *trio) failover(ctx context.Context) error {
 				break
 			}
 			if ctx.Err() != nil || time.Since(begin) > time.Minute {
-				return fmt.Errorf("no write succeeded within a minute of kill %d: status %d: %w", k, status, err)
+				return nil, fmt.Errorf("no write succeeded within a minute of kill %d: status %d: %w", k, status, err)
 			}
 		}
-		gaps = append(gaps, time.Since(begin))
-		if c.nodes[victim], err = peers.Start(ctx, c.spec(victim), filepath.Join(c.dir, nodeName(victim))); err != nil {
-			return err
+		pauses = append(pauses, time.Since(begin))
+		nodes[victim], err = peers.Start(ctx, nodes[victim].Spec, nodes[victim].Dir)
+		if err != nil {
+			return nil, err
 		}
 	}
-	slices.Sort(gaps)
-	if n := len(gaps); n > 0 {
-		c.o.out.result(fmt.Sprintf("Write pause after SIGKILL of a node that leads a third of %d groups, %d runs", c.shard+1, n),
-			"p50 %v, p99 %v, worst %v", ms(gaps[n/2]), ms(gaps[n*99/100]), ms(gaps[n-1]))
-	}
-	return nil
+	slices.Sort(pauses)
+	return pauses, nil
 }

@@ -16,7 +16,7 @@
 //	go run ./bench scrape [--scenarios LIST]            CPU time, memory and capacity of scraping, compared with VictoriaMetrics and Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster [--only sick]                three nodes: CPU time, fsyncs, latency, failover and one sick node
-//	go run ./bench scale-out [--sizes LIST]             CPU time and traffic of rules, writes and idling on 1 to 12 nodes
+//	go run ./bench scale-out [--only writes,...]        writes and reads on 3 to 12 nodes; throughput, overload, idling and failover on three
 //	go run ./bench scaling [--only idle,...]            five nodes in three zones: idle CPU, query cache, zone loss and healing
 //	go run ./bench split [--only cluster] [--series N]  write pause while shards are split
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion

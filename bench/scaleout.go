@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
+	"os"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/strandline-db/strandline/bench/peers"
 )
@@ -12,53 +15,89 @@ import (
 // clusterSize is a column of the scale-out report.
 type clusterSize struct{ nodes, shards int }
 
-// scaleOutBench measures how the cost of the same work changes with the number of nodes.
+func (s clusterSize) String() string { return fmt.Sprintf("%d × %d", s.nodes, s.shards) }
+
+// sharedMachineArgs slows the heartbeats down in proportion to the number of nodes that share the machine.
+func (s clusterSize) sharedMachineArgs() []string {
+	return []string{"--cluster-heartbeat", (time.Duration(s.nodes) * 250 * time.Millisecond).String()}
+}
+
+// scaleOut has the flags of the scale-out benchmark.
+type scaleOut struct {
+	out                   *report
+	binary, baseline      string
+	serveArgs, profileDir string
+	sizes                 []clusterSize
+	requestSizes, senders []int
+	warmUp, duration      time.Duration
+	pods, rounds, kills   int
+}
+
+// scaleOutBench measures how costs change with the number of nodes, and compares two binaries on three nodes.
 func scaleOutBench(ctx context.Context, out *report, args []string) error {
+	const allParts = "writes,senders,overload,idle,failover,reads"
+	b := &scaleOut{out: out}
 	fs := out.flags()
-	binary := fs.String("strandline", "bin/strandline", "path of the Strandline binary")
-	serveArgs := fs.String("serve-args", "", "additional space-separated arguments for strandline serve")
-	sizeList := fs.String("sizes", "1x8,3x8,6x32,12x64", "comma-separated clusters, each as NODESxSHARDS")
-	podList := fs.String("pods", "1150,11500", "comma-separated numbers of running pods, each with 16 series")
-	rounds := fs.Int("rounds", 20, "number of measured scrapes and rule evaluations")
+	fs.StringVar(&b.binary, "strandline", "bin/strandline", "path of the Strandline binary")
+	fs.StringVar(&b.baseline, "baseline", "", "path of a Strandline binary to compare with in the parts senders, overload, idle and failover")
+	fs.StringVar(&b.serveArgs, "serve-args", "", "additional space-separated arguments for strandline serve")
+	fs.StringVar(&b.profileDir, "cpu-profiles", "", "existing directory in which to save a CPU profile of the first node for each write or idle measurement")
+	fs.DurationVar(&b.warmUp, "warm-up", 5*time.Second, "duration of the warm-up before each write or idle measurement")
+	fs.DurationVar(&b.duration, "duration", 15*time.Second, "duration of each write or idle measurement")
+	fs.IntVar(&b.pods, "pods", 2300, "number of running pods in the part reads, each with 16 series")
+	fs.IntVar(&b.rounds, "rounds", 12, "number of rule evaluations in the part reads; use a multiple of each number of nodes")
+	fs.IntVar(&b.kills, "kills", 9, "number of times to kill a node in the part failover")
+	only := fs.String("only", allParts, "comma-separated parts to run")
+	sizes := fs.String("sizes", "3x8,6x32,12x64", "comma-separated clusters for the parts writes and reads, each as NODESxSHARDS")
+	requestSizes := fs.String("request-samples", "2000,500", "comma-separated numbers of samples per request in the part writes")
+	senders := fs.String("senders", "1,4,12", "comma-separated numbers of senders in the part senders")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if *rounds < 1 {
-		return fmt.Errorf("--rounds must be positive, got %d", *rounds)
-	}
-	path, err := peers.Find(*binary)
-	if err != nil {
+	if err := b.configure(*sizes, *requestSizes, *senders); err != nil {
 		return err
 	}
-	sizes, err := parseClusterSizes(*sizeList)
-	if err != nil {
-		return err
+	parts := map[string]func(context.Context) error{
+		"writes": b.writes, "senders": b.throughput, "overload": b.overload, "idle": b.idle, "failover": b.failover, "reads": b.reads,
 	}
-	out.begin("The same work on more nodes")
-	out.printf("\nAll nodes share one machine, so the figures are CPU time and bytes, net of the idle cost. The clusters have default\n"+
-		"settings and are rebalanced once. They hold an hour of Kubernetes data. In each of %d rounds, %d senders write one scrape,\n"+
-		"each of the %d rules of the day benchmark runs as an instant query on a fixed node, and each of %d viewers refreshes its dashboard.\n"+
-		"The fitted columns are least-squares lines through the clusters with at least three nodes. They are extrapolations.\n"+
-		"CPU times can vary by a factor of two or three between runs, and twelve nodes can overload the machine.\n"+
-		"The idle traffic varies by a few kB, so a smaller figure can be negative.\n",
-		*rounds, scaleOutSenders, len(dayRules()), scaleOutViewers)
-	for text := range strings.SplitSeq(*podList, ",") {
-		run := scaleOutRun{binary: path, args: strings.Fields(*serveArgs), rounds: *rounds}
-		if _, err := fmt.Sscan(text, &run.pods); err != nil || run.pods < 500 {
-			return fmt.Errorf("invalid --pods %q: use numbers of at least 500", text)
+	for name := range strings.SplitSeq(*only, ",") {
+		if parts[name] == nil {
+			return fmt.Errorf("invalid --only %q: use any of %s", name, allParts)
 		}
-		var results []*scaleOutResult
-		for _, size := range sizes {
-			result, err := run.measure(ctx, size)
-			if err != nil {
-				return fmt.Errorf("%d nodes: %w", size.nodes, err)
-			}
-			results = append(results, result)
+	}
+	out.begin("Scaling out")
+	out.printf("\nAll nodes and the load generator share one machine. Writes and idling are measured for %v after a warm-up of %v.\n", b.duration, b.warmUp)
+	for name := range strings.SplitSeq(*only, ",") {
+		if err := parts[name](ctx); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
-		out.printf("\n## %d series\n", 16*run.pods)
-		reportScaleOut(out, results)
 	}
 	return nil
+}
+
+// configure validates the flags, parses those that are lists, and locates the binaries.
+func (b *scaleOut) configure(sizes, requestSizes, senders string) (err error) {
+	if b.rounds < 1 || b.kills < 1 || b.pods < 500 || b.duration < time.Second {
+		return errors.New("--rounds and --kills must be at least 1, --pods at least 500, and --duration at least 1s")
+	}
+	b.sizes, err = parseClusterSizes(sizes)
+	if err != nil {
+		return err
+	}
+	b.requestSizes, err = parseCounts("request-samples", requestSizes, seriesPerNode)
+	if err != nil {
+		return err
+	}
+	b.senders, err = parseCounts("senders", senders, 1000)
+	if err != nil {
+		return err
+	}
+	b.binary, err = peers.Find(b.binary)
+	if err != nil || b.baseline == "" {
+		return err
+	}
+	b.baseline, err = peers.Find(b.baseline)
+	return err
 }
 
 func parseClusterSizes(list string) (sizes []clusterSize, _ error) {
@@ -72,68 +111,57 @@ func parseClusterSizes(list string) (sizes []clusterSize, _ error) {
 	return sizes, nil
 }
 
-func reportScaleOut(out *report, results []*scaleOutResult) {
-	fittedSizes := []float64{30, 100}
-	columns := []string{"Nodes × shards"}
-	for _, r := range results {
-		columns = append(columns, fmt.Sprintf("%d × %d", r.nodes, r.shards))
-	}
-	for _, nodes := range fittedSizes {
-		columns = append(columns, fmt.Sprintf("%.0f nodes, fitted", nodes))
-	}
-	out.table(columns...)
-	// The share of one node does not change linearly, and the bytes of single queries are too small to be fitted.
-	row := func(name string, fitted bool, value func(*scaleOutResult) float64) {
-		out.printf("| %s |", name)
-		var points []observation
-		for _, r := range results {
-			out.printf(" %.1f |", value(r))
-			if r.nodes >= 3 {
-				points = append(points, observation{x: float64(r.nodes), y: value(r)})
-			}
+func parseCounts(flag, list string, maximum int) (counts []int, _ error) {
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > maximum {
+			return nil, fmt.Errorf("invalid --%s %q: use numbers from 1 to %d", flag, text, maximum)
 		}
-		intercept, slope, ok := fitLine(points)
-		for _, nodes := range fittedSizes {
-			if fitted && ok {
-				out.printf(" %.0f", intercept+slope*nodes)
-			}
-			out.printf(" |")
-		}
-		out.printf("\n")
+		counts = append(counts, n)
 	}
-	row("A round of rules: CPU ms of all nodes", true, func(r *scaleOutResult) float64 { return r.rules.totalCPU() * 1e3 })
-	row("The same, of the busiest node", false, func(r *scaleOutResult) float64 { return slices.Max(r.rules.cpu) * 1e3 })
-	row("The same, kB between nodes", true, func(r *scaleOutResult) float64 { return r.rules.bytes / 1e3 })
-	row("kB for `x > 4e9` with no result", false, func(r *scaleOutResult) float64 { return r.filter.bytes / 1e3 })
-	row("kB for `absent(x)`", false, func(r *scaleOutResult) float64 { return r.absent.bytes / 1e3 })
-	row("A written sample: CPU µs of all nodes", true, func(r *scaleOutResult) float64 { return r.sample.totalCPU() * 1e6 })
-	row("The same, of the busiest node", false, func(r *scaleOutResult) float64 { return slices.Max(r.sample.cpu) * 1e6 })
-	row("The same, bytes between nodes", true, func(r *scaleOutResult) float64 { return r.sample.bytes })
-	row("The same, bytes from the sender", false, func(r *scaleOutResult) float64 { return r.senderBytes })
-	row("Read CPU time: busiest node, percent of the mean", false, func(r *scaleOutResult) float64 {
-		return 100 * slices.Max(r.reads.cpu) / r.reads.totalCPU() * float64(r.nodes)
-	})
-	row("Idle, per node: percent of a core", true, func(r *scaleOutResult) float64 { return 100 * r.idle.totalCPU() / float64(r.nodes) })
-	row("Idle, per node: kB sent per second", true, func(r *scaleOutResult) float64 { return r.idle.bytes / 1e3 / float64(r.nodes) })
+	return counts, nil
 }
 
-type observation struct{ x, y float64 }
+// withCluster runs fn on a new, balanced cluster, and then deletes the cluster.
+func (b *scaleOut) withCluster(ctx context.Context, binary string, size clusterSize, args []string, fn func(*processCluster) error) (err error) {
+	dir, err := os.MkdirTemp("", "strandline-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	args = append([]string{"--shards", strconv.Itoa(size.shards)}, args...)
+	c, err := newProcessCluster(binary, dir, size.nodes, 0, append(args, strings.Fields(b.serveArgs)...))
+	if err != nil {
+		return err
+	}
+	var all []int
+	for i := range size.nodes {
+		all = append(all, i)
+	}
+	defer func() { err = errors.Join(err, c.kill(all...)) }()
+	if err := c.start(ctx, all...); err != nil {
+		return err
+	}
+	if err := c.balance(ctx); err != nil {
+		return err
+	}
+	return fn(c)
+}
 
-// fitLine returns the least-squares line. ok is false unless the points have two different values of x.
-func fitLine(points []observation) (intercept, slope float64, ok bool) {
-	var mean observation
-	for _, p := range points {
-		mean.x += p.x / float64(len(points))
-		mean.y += p.y / float64(len(points))
+// sizeTable starts a table with one column per cluster size.
+func (b *scaleOut) sizeTable() {
+	columns := []string{"Nodes × shards"}
+	for _, size := range b.sizes {
+		columns = append(columns, size.String())
 	}
-	var covariance, variance float64
-	for _, p := range points {
-		covariance += (p.x - mean.x) * (p.y - mean.y)
-		variance += (p.x - mean.x) * (p.x - mean.x)
+	b.out.table(columns...)
+}
+
+// printRow adds a row with one value per result to a table.
+func printRow[R any](out *report, name string, decimals int, results []R, value func(R) float64) {
+	out.printf("| %s |", name)
+	for _, r := range results {
+		out.printf(" %.*f |", decimals, value(r))
 	}
-	if variance == 0 {
-		return 0, 0, false
-	}
-	slope = covariance / variance
-	return mean.y - slope*mean.x, slope, true
+	out.printf("\n")
 }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/cluster"
 )
@@ -162,4 +163,62 @@ func (c *processCluster) settled(ctx context.Context) (*cluster.Status, error) {
 func (c *processCluster) administer(ctx context.Context, action string) error {
 	_, err := fetch(ctx, http.MethodPost, c.base()+"/api/v1/admin/cluster/"+action)
 	return err
+}
+
+// balance waits until replicas and leaders are spread evenly.
+func (c *processCluster) balance(ctx context.Context) error {
+	if len(c.nodes) == 1 {
+		return nil
+	}
+	if _, err := c.settled(ctx); err != nil {
+		return err
+	}
+	if err := c.administer(ctx, "rebalance"); err != nil {
+		return err
+	}
+	_, err := c.settled(ctx)
+	return err
+}
+
+// sentBytes returns the bytes that all nodes have sent to each other.
+func (c *processCluster) sentBytes(ctx context.Context) (total float64, _ error) {
+	for _, p := range c.nodes {
+		metrics, err := load.Metrics(ctx, p.Base)
+		if err != nil {
+			return 0, err
+		}
+		for name, value := range metrics {
+			if strings.HasPrefix(name, "strandline_cluster_sent_bytes_total{") {
+				total += value
+			}
+		}
+	}
+	return total, nil
+}
+
+// replicationCounters are totals since the start of a cluster.
+type replicationCounters struct {
+	entries float64 // committed by all Raft groups
+	bytes   float64 // sent between nodes
+}
+
+// replication returns the current counters, which are zero for a standalone server.
+func (c *processCluster) replication(ctx context.Context) (total replicationCounters, err error) {
+	if len(c.nodes) == 1 {
+		return total, nil
+	}
+	total.bytes, err = c.sentBytes(ctx)
+	if err != nil {
+		return total, err
+	}
+	s, err := c.await(ctx, "the commit index of every group", func(s *cluster.Status) bool {
+		return !slices.ContainsFunc(s.Groups, func(g cluster.GroupStatus) bool { return g.Commit == 0 })
+	})
+	if err != nil {
+		return total, err
+	}
+	for _, g := range s.Groups {
+		total.entries += float64(g.Commit)
+	}
+	return total, nil
 }

@@ -88,6 +88,25 @@ func Fleet(path string, o FleetOptions) (Info, error) {
 	return w.info, w.Close()
 }
 
+// FleetSender returns a generator of compressed remote write bodies, each with one sample of n series.
+// Senders with different IDs and the same n have different series. The samples of a body have the given
+// time, but are at least a millisecond newer than those of the previous body.
+func FleetSender(id, n int) func(time.Time) []byte {
+	hosts := (n + perHost - 1) / perHost
+	all := fleetSeries(n, id*hosts, uint64(id)+1)
+	var raw, compressed []byte
+	var ts int64
+	return func(now time.Time) []byte {
+		ts = max(ts+1, now.UnixMilli())
+		raw = raw[:0]
+		for i := range all {
+			raw = appendSeries(raw, all[i].labels, all[i].step(), ts)
+		}
+		compressed = snappy.Encode(compressed[:cap(compressed)], raw)
+		return slices.Clone(compressed)
+	}
+}
+
 // senders returns, for each sender, all series' labels as it sends them.
 func senders(all []series, n int) ([][][]byte, error) {
 	out := make([][][]byte, max(1, n))

@@ -3,13 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,7 +19,7 @@ const (
 	scaleOutSenders      = 6
 	scaleOutViewers      = 12 // a multiple of each default number of nodes
 	scaleOutWarmUpRounds = 3
-	scaleOutIdlePeriods  = 7
+	scaleOutIdlePeriods  = 5
 	scaleOutIdlePeriod   = 5 * time.Second
 	followerDelay        = 200 * time.Millisecond // Followers apply a write after it is acknowledged.
 )
@@ -52,49 +48,57 @@ func (c *clusterCost) totalCPU() (seconds float64) {
 	return seconds
 }
 
-// scaleOutResult has the mean costs on one cluster.
-type scaleOutResult struct {
-	clusterSize
+func (c *clusterCost) meanCPU() float64 { return c.totalCPU() / float64(len(c.cpu)) }
+
+// readCosts has the mean costs on one cluster.
+type readCosts struct {
 	idle           clusterCost // per second
-	sample         clusterCost
-	senderBytes    float64     // per sample
 	rules          clusterCost // per round, like the following
 	reads          clusterCost // rules and dashboards
 	filter, absent clusterCost
 }
 
-// scaleOutRun measures one workload on one cluster at a time.
-type scaleOutRun struct {
-	binary       string
-	args         []string
-	pods, rounds int
-
-	cluster *processCluster
-	data    *workload.KubernetesCluster
-	idle    clusterCost
+// reads measures the same queries on each cluster.
+func (b *scaleOut) reads(ctx context.Context) error {
+	b.out.printf("\n## Reads\n\nEach cluster holds an hour of Kubernetes data with %d series. In each of %d rounds, it receives one scrape, each of the %d rules\n"+
+		"of the day benchmark runs as an instant query on the next node, and each of %d viewers refreshes its dashboard.\n"+
+		"The settings are the defaults. The figures are net of the idle cost, which varies, so a small figure can be negative.\n",
+		16*b.pods, b.rounds, len(dayRules()), scaleOutViewers)
+	var results []*readCosts
+	for _, size := range b.sizes {
+		err := b.withCluster(ctx, b.binary, size, nil, func(c *processCluster) error {
+			run := readRun{cluster: c, pods: b.pods, rounds: b.rounds}
+			result, err := run.measure(ctx)
+			results = append(results, result)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("%d nodes: %w", size.nodes, err)
+		}
+	}
+	b.sizeTable()
+	row := func(name string, value func(*readCosts) float64) { printRow(b.out, name, 1, results, value) }
+	row("A round of rules: CPU ms of all nodes", func(r *readCosts) float64 { return r.rules.totalCPU() * 1e3 })
+	row("The same, of the busiest node", func(r *readCosts) float64 { return slices.Max(r.rules.cpu) * 1e3 })
+	row("The same, kB between nodes", func(r *readCosts) float64 { return r.rules.bytes / 1e3 })
+	row("kB for `x > 4e9` with no result", func(r *readCosts) float64 { return r.filter.bytes / 1e3 })
+	row("kB for `absent(x)`", func(r *readCosts) float64 { return r.absent.bytes / 1e3 })
+	row("Read CPU time: busiest node, percent of the mean", func(r *readCosts) float64 { return 100 * slices.Max(r.reads.cpu) / r.reads.meanCPU() })
+	row("Idle, per node: percent of a core", func(r *readCosts) float64 { return 100 * r.idle.meanCPU() })
+	row("Idle, per node: kB sent per second", func(r *readCosts) float64 { return r.idle.bytes / 1e3 / float64(len(r.idle.cpu)) })
+	return nil
 }
 
-func (r *scaleOutRun) measure(ctx context.Context, size clusterSize) (_ *scaleOutResult, err error) {
-	dir, err := os.MkdirTemp("", "strandline-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	r.cluster, err = newProcessCluster(r.binary, dir, size.nodes, 0, append([]string{"--shards", strconv.Itoa(size.shards)}, r.args...))
-	if err != nil {
-		return nil, err
-	}
-	var all []int
-	for i := range size.nodes {
-		all = append(all, i)
-	}
-	defer func() { err = errors.Join(err, r.cluster.kill(all...)) }()
-	if err := r.cluster.start(ctx, all...); err != nil {
-		return nil, err
-	}
-	if err := r.balance(ctx); err != nil {
-		return nil, err
-	}
+// readRun measures the queries on one cluster.
+type readRun struct {
+	cluster      *processCluster
+	pods, rounds int
+
+	data *workload.KubernetesCluster
+	idle clusterCost
+}
+
+func (r *readRun) measure(ctx context.Context) (*readCosts, error) {
 	if err := r.writeHistory(ctx); err != nil {
 		return nil, err
 	}
@@ -108,66 +112,37 @@ func (r *scaleOutRun) measure(ctx context.Context, size clusterSize) (_ *scaleOu
 	if err != nil {
 		return nil, err
 	}
-	result.clusterSize = size
 	result.idle = r.idle
 	return result, nil
 }
 
-// balance waits until replicas and leaders are spread evenly.
-func (r *scaleOutRun) balance(ctx context.Context) error {
-	if len(r.cluster.nodes) == 1 {
-		return nil
-	}
-	if _, err := r.cluster.settled(ctx); err != nil {
-		return err
-	}
-	if err := r.cluster.administer(ctx, "rebalance"); err != nil {
-		return err
-	}
-	_, err := r.cluster.settled(ctx)
-	return err
-}
-
 // writeHistory writes an hour of samples. It ends early enough for all rounds to be in the past.
-func (r *scaleOutRun) writeHistory(ctx context.Context) error {
+func (r *readRun) writeHistory(ctx context.Context) error {
 	const scrapesPerBody = 10
 	end := time.Now().Truncate(dayInterval).Add(-time.Duration(scaleOutWarmUpRounds+r.rounds) * dayInterval)
 	r.data = workload.NewKubernetesCluster(workload.KubernetesOptions{
 		Pods: r.pods, Lifetime: 3 * time.Hour, Span: time.Hour, Interval: dayInterval, Lanes: scaleOutSenders, End: end,
 	})
 	for r.data.Time().Before(end) {
-		scrape, err := r.generate(scrapesPerBody)
-		if err != nil {
-			return err
-		}
-		if err := r.write(ctx, scrape); err != nil {
+		if err := r.write(ctx, scrapesPerBody); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// senderBodies are the requests of all senders.
-type senderBodies struct {
-	bySender       [scaleOutSenders][][]byte
-	samples, bytes int
-}
-
-func (r *scaleOutRun) generate(scrapes int) (*senderBodies, error) {
-	var s senderBodies
-	err := r.data.Scrape(scrapes, func(sender, samples int, body []byte) error {
-		s.bySender[sender] = append(s.bySender[sender], slices.Clone(body))
-		s.samples += samples
-		s.bytes += len(body)
+// write stores the next scrapes, and spreads the requests evenly over the nodes.
+func (r *readRun) write(ctx context.Context, scrapes int) error {
+	var bySender [scaleOutSenders][][]byte
+	err := r.data.Scrape(scrapes, func(sender, _ int, body []byte) error {
+		bySender[sender] = append(bySender[sender], slices.Clone(body))
 		return nil
 	})
-	return &s, err
-}
-
-// write spreads the requests evenly over the nodes. With three or six nodes, each sender always uses the same one.
-func (r *scaleOutRun) write(ctx context.Context, s *senderBodies) error {
+	if err != nil {
+		return err
+	}
 	g, ctx := errgroup.WithContext(ctx)
-	for sender, bodies := range s.bySender {
+	for sender, bodies := range bySender {
 		g.Go(func() error {
 			for i, body := range bodies {
 				if err := postWithRetries(ctx, r.base(sender+i*scaleOutSenders), body); err != nil {
@@ -196,10 +171,10 @@ func postWithRetries(ctx context.Context, base string, body []byte) error {
 }
 
 // base returns the URL of the node for the ith client.
-func (r *scaleOutRun) base(i int) string { return r.cluster.nodes[i%len(r.cluster.nodes)].Base }
+func (r *readRun) base(i int) string { return r.cluster.nodes[i%len(r.cluster.nodes)].Base }
 
 // measureIdle records the median cost of several periods, because background jobs can run during some of them.
-func (r *scaleOutRun) measureIdle(ctx context.Context) error {
+func (r *readRun) measureIdle(ctx context.Context) error {
 	r.idle = clusterCost{}
 	var periods []clusterCost
 	for range scaleOutIdlePeriods {
@@ -218,54 +193,52 @@ func (r *scaleOutRun) measureIdle(ctx context.Context) error {
 }
 
 // runRounds returns the mean costs of n rounds.
-func (r *scaleOutRun) runRounds(ctx context.Context, n int) (*scaleOutResult, error) {
-	var result scaleOutResult
+func (r *readRun) runRounds(ctx context.Context, n int) (*readCosts, error) {
+	var result readCosts
 	share := 1 / float64(n)
-	for range n {
-		scrape, err := r.generate(1)
-		if err != nil {
+	for round := range n {
+		if err := r.write(ctx, 1); err != nil {
 			return nil, err
 		}
-		result.senderBytes += share * float64(scrape.bytes) / float64(scrape.samples)
+		time.Sleep(followerDelay)
 		for _, step := range []struct {
-			work   func() error
-			mean   *clusterCost
-			factor float64
+			work func() error
+			mean *clusterCost
 		}{
-			{func() error { return r.write(ctx, scrape) }, &result.sample, share / float64(scrape.samples)},
-			{func() error { return r.evaluateRules(ctx) }, &result.rules, share},
-			{func() error { return r.refreshDashboards(ctx) }, &result.reads, share},
-			{func() error { return r.query(ctx, 0, "container_memory_working_set_bytes > 4e9") }, &result.filter, share},
-			{func() error { return r.query(ctx, 0, "absent(kube_pod_info)") }, &result.absent, share},
+			{func() error { return r.evaluateRules(ctx, round) }, &result.rules},
+			{func() error { return r.refreshDashboards(ctx) }, &result.reads},
+			{func() error { return r.query(ctx, 0, "container_memory_working_set_bytes > 4e9") }, &result.filter},
+			{func() error { return r.query(ctx, 0, "absent(kube_pod_info)") }, &result.absent},
 		} {
 			cost, err := r.costOf(ctx, step.work)
 			if err != nil {
 				return nil, err
 			}
-			step.mean.add(cost, step.factor)
+			step.mean.add(cost, share)
 		}
 	}
 	result.reads.add(result.rules, 1)
 	return &result, nil
 }
 
-func (r *scaleOutRun) query(ctx context.Context, client int, expr string) error {
+func (r *readRun) query(ctx context.Context, client int, expr string) error {
 	if _, err := get(ctx, r.base(client)+request{expr: expr, end: r.data.Time()}.path()); err != nil {
 		return fmt.Errorf("%s: %w", expr, err)
 	}
 	return nil
 }
 
-func (r *scaleOutRun) evaluateRules(ctx context.Context) error {
+// evaluateRules rotates the rules over the nodes, so that the most expensive rule does not determine the busiest node.
+func (r *readRun) evaluateRules(ctx context.Context, round int) error {
 	for i, rule := range dayRules() {
-		if err := r.query(ctx, i, rule.expr); err != nil {
+		if err := r.query(ctx, round+i, rule.expr); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *scaleOutRun) refreshDashboards(ctx context.Context) error {
+func (r *readRun) refreshDashboards(ctx context.Context) error {
 	for viewer := range scaleOutViewers {
 		for _, path := range slices.Concat(dayVariables(r.data.Time()), dayPanels(r.data.Time())) {
 			if _, err := get(ctx, r.base(viewer)+path); err != nil {
@@ -277,9 +250,9 @@ func (r *scaleOutRun) refreshDashboards(ctx context.Context) error {
 }
 
 // costOf returns the cost of work, net of the idle cost.
-func (r *scaleOutRun) costOf(ctx context.Context, work func() error) (cost clusterCost, _ error) {
+func (r *readRun) costOf(ctx context.Context, work func() error) (cost clusterCost, _ error) {
 	bytesBegan := time.Now()
-	sentBefore, err := r.sentBytes(ctx)
+	sentBefore, err := r.cluster.sentBytes(ctx)
 	if err != nil {
 		return cost, err
 	}
@@ -296,23 +269,7 @@ func (r *scaleOutRun) costOf(ctx context.Context, work func() error) (cost clust
 	}
 	cost.add(clusterCost{cpu: r.idle.cpu}, -time.Since(cpuBegan).Seconds())
 	idleBytes := r.idle.bytes * time.Since(bytesBegan).Seconds()
-	sentAfter, err := r.sentBytes(ctx)
+	sentAfter, err := r.cluster.sentBytes(ctx)
 	cost.bytes = sentAfter - sentBefore - idleBytes
 	return cost, err
-}
-
-// sentBytes returns the bytes that all nodes have sent to each other.
-func (r *scaleOutRun) sentBytes(ctx context.Context) (total float64, _ error) {
-	for _, p := range r.cluster.nodes {
-		metrics, err := load.Metrics(ctx, p.Base)
-		if err != nil {
-			return 0, err
-		}
-		for name, value := range metrics {
-			if strings.HasPrefix(name, "strandline_cluster_sent_bytes_total{") {
-				total += value
-			}
-		}
-	}
-	return total, nil
 }
