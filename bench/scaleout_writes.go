@@ -85,7 +85,7 @@ type senderPool struct {
 	samples          int64 // per request
 	inFlight         *semaphore.Weighted
 	requests         *rate.Limiter
-	started          atomic.Int64 // senders whose series exist
+	client           *http.Client
 	stored, rejected atomic.Int64 // samples
 }
 
@@ -96,28 +96,43 @@ func newSenderPool(l writeLoad) *senderPool {
 	}
 	return &senderPool{
 		samples:  int64(l.samples),
+		client:   &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: l.senders, WriteBufferSize: 128 << 10}},
 		inFlight: semaphore.NewWeighted(int64(cmp.Or(l.maxInFlight, l.senders))),
 		requests: rate.NewLimiter(limit, l.senders),
 	}
 }
 
-// send runs one sender until ctx is canceled or a request fails permanently.
-func (p *senderPool) send(ctx context.Context, base string, nextBody func(time.Time) []byte) error {
-	client := &http.Client{Transport: &http.Transport{WriteBufferSize: 128 << 10}}
-	defer client.CloseIdleConnections()
-	err := p.store(ctx, client, base, nextBody(time.Now()))
-	p.started.Add(1)
-	for err == nil {
-		err = p.store(ctx, client, base, nextBody(time.Now()))
-	}
-	if ctx.Err() != nil {
-		return nil
-	}
-	return err
+// fleetSender writes its own series to one node.
+type fleetSender struct {
+	base     string
+	nextBody func(time.Time) []byte
 }
 
-// store sends a request until it succeeds.
-func (p *senderPool) store(ctx context.Context, client *http.Client, base string, body []byte) error {
+// createSeries stores the first request of each sender. It sends few at a time, because new series are expensive.
+func (p *senderPool) createSeries(ctx context.Context, senders []fleetSender) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(24)
+	for _, s := range senders {
+		g.Go(func() error { return p.store(ctx, s) })
+	}
+	return g.Wait()
+}
+
+// send runs one sender until ctx is canceled or a request fails permanently.
+func (p *senderPool) send(ctx context.Context, s fleetSender) error {
+	for ctx.Err() == nil {
+		if err := p.store(ctx, s); err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// store sends a sender's next request until it succeeds.
+func (p *senderPool) store(ctx context.Context, s fleetSender) error {
+	body := s.nextBody(time.Now())
 	if err := p.inFlight.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -127,7 +142,7 @@ func (p *senderPool) store(ctx context.Context, client *http.Client, base string
 			return err
 		}
 		// Other errors are retried, because an overloaded node can close a connection without reading the body.
-		status, err := load.Post(ctx, client, base, body)
+		status, err := load.Post(ctx, p.client, s.base, body)
 		if errors.Is(err, load.ErrRefused) || errors.Is(err, syscall.ECONNREFUSED) {
 			return err
 		}
@@ -142,20 +157,23 @@ func (p *senderPool) store(ctx context.Context, client *http.Client, base string
 
 // measureLoad applies a load, and measures it after the warm-up. name identifies the CPU profile.
 func (b *scaleOut) measureLoad(ctx context.Context, c *processCluster, name string, l writeLoad) (result writeResult, _ error) {
+	pool := newSenderPool(l)
+	defer pool.client.CloseIdleConnections()
+	senders := make([]fleetSender, l.senders)
+	for i := range senders {
+		senders[i] = fleetSender{base: c.nodes[i%len(c.nodes)].Base, nextBody: workload.FleetSender(i, l.samples)}
+	}
+	if err := pool.createSeries(ctx, senders); err != nil {
+		return result, fmt.Errorf("failed to create the series: %w", err)
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
-	pool := newSenderPool(l)
-	for i := range l.senders {
-		g.Go(func() error { return pool.send(ctx, c.nodes[i%len(c.nodes)].Base, workload.FleetSender(i, l.samples)) })
+	for _, s := range senders {
+		g.Go(func() error { return pool.send(ctx, s) })
 	}
 	g.Go(func() (err error) {
 		defer stop()
-		for deadline := time.Now().Add(time.Minute); pool.started.Load() < int64(l.senders); time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				return errors.New("a sender could not store its first request within a minute")
-			}
-		}
 		clock.Sleep(ctx, clock.Real{}, b.warmUp)
 		result, err = b.measureRates(ctx, c, name, pool)
 		return err
