@@ -30,6 +30,7 @@ type scaleOut struct {
 	sizes                 []clusterSize
 	requestSizes, senders []int
 	warmUp, duration      time.Duration
+	seriesPerNode         int
 	pods, rounds, kills   int
 }
 
@@ -44,6 +45,7 @@ func scaleOutBench(ctx context.Context, out *report, args []string) error {
 	fs.StringVar(&b.profileDir, "cpu-profiles", "", "existing directory in which to save a CPU profile of the first node for each write or idle measurement")
 	fs.DurationVar(&b.warmUp, "warm-up", 5*time.Second, "duration of the warm-up before each write or idle measurement")
 	fs.DurationVar(&b.duration, "duration", 15*time.Second, "duration of each write or idle measurement")
+	fs.IntVar(&b.seriesPerNode, "series-per-node", 8000, "number of series that each node receives in the part writes")
 	fs.IntVar(&b.pods, "pods", 2300, "number of running pods in the part reads, each with 16 series")
 	fs.IntVar(&b.rounds, "rounds", 12, "number of rule evaluations in the part reads; use a multiple of each number of nodes")
 	fs.IntVar(&b.kills, "kills", 9, "number of times to kill a node in the part failover")
@@ -84,7 +86,7 @@ func (b *scaleOut) configure(sizes, requestSizes, senders string) (err error) {
 	if err != nil {
 		return err
 	}
-	b.requestSizes, err = parseCounts("request-samples", requestSizes, seriesPerNode)
+	b.requestSizes, err = parseCounts("request-samples", requestSizes, b.seriesPerNode)
 	if err != nil {
 		return err
 	}

@@ -22,10 +22,8 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-const (
-	seriesPerNode = 8000
-	senderBackoff = 30 * time.Millisecond // the default min_backoff of Prometheus
-)
+// senderBackoff is the default min_backoff of Prometheus.
+const senderBackoff = 30 * time.Millisecond
 
 // writeLoad describes senders that are spread evenly over the nodes. Like a remote write shard of Prometheus,
 // each has its own series and one request in flight, which it retries until it is stored.
@@ -46,7 +44,7 @@ type writeResult struct {
 // writes measures the cost of a sample while the load grows with the cluster.
 func (b *scaleOut) writes(ctx context.Context) error {
 	for _, samples := range b.requestSizes {
-		perNode := seriesPerNode / samples
+		perNode := b.seriesPerNode / samples
 		b.out.printf("\n## Writes of %d samples\n\nEach node receives %d series from %d senders, which write as fast as they can.\n"+
 			"`cluster-heartbeat` is 250 ms times the number of nodes.\n", samples, perNode*samples, perNode)
 		var results []writeResult
