@@ -60,35 +60,82 @@ func (db *DB) background(ctx context.Context) {
 	})
 }
 
-// flushDue flushes the shards that are due, all but those whose blocks are being changed: they
-// are due until they can be flushed, and keep no other waiting.
+// flushDue flushes the shards that are due, and updates their times in flushed. It skips a shard whose blocks are
+// being changed, which remains due. The flushes use at most half of the cores, so that they do not delay requests.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
-	now, full, crowded := db.opts.Clock.Now(), shardsOverHeadBytes(db.shards(), db.opts.HeadBytes, db.opts.MemoryShort), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
+	now := db.opts.Clock.Now()
+	due := db.dueShards(now, flushed)
+	for len(due) > 0 {
+		n := db.concurrentFlushes(due)
+		err := inParallel(ctx, max(1, cap(db.flushing)/2), 0, n, func(ctx context.Context, k int) error {
+			return db.tryFlush(ctx, due[k], now, &flushed[due[k]])
+		})
+		if err != nil {
+			return err
+		}
+		due = due[n:]
+	}
+	return nil
+}
+
+// dueShards returns the shards that should be flushed, given the times of their last flushes.
+func (db *DB) dueShards(now time.Time, flushed []time.Time) (due []int) {
+	full := shardsOverHeadBytes(db.shards(), db.opts.HeadBytes, db.opts.MemoryShort)
+	crowded := db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
 	freeRatio := db.limiter.FreeRatio()
 	historyFull := db.limiter.HistoryFull()
 	for i, s := range db.shards()[:len(flushed)] {
-		deleted, purged := s.Unflushed()
-		freesSpace := purged || deleted && db.disk.ReadOnly()
+		age := now.Sub(flushed[i])
 		freesHistory := historyFull && s.History().Ended > 0
-		if !freesSpace && !freesHistory && !crowded && !slices.Contains(full, i) && !evictionDue(s, freeRatio, now.Sub(flushed[i])) && now.Sub(flushed[i]) < db.opts.FlushInterval {
-			continue
-		}
-		if s.Busy() {
-			continue
-		}
-		if !db.disk.CanFlush(s.FlushBytes()) && (!freesSpace || db.claimSpace(s.FlushBytes()) != nil) {
-			continue
-		}
-		switch err := db.flushShard(ctx, i); {
-		case err == nil:
-			if now.Sub(flushed[i]) < db.opts.FlushInterval {
-				db.flushedEarly.Store(&now)
-			}
-			flushed[i] = now
-		case !errors.Is(err, model.ErrUnavailable):
-			return err
+		if db.flushFreesSpace(s) || freesHistory || crowded || slices.Contains(full, i) || evictionDue(s, freeRatio, age) || age >= db.opts.FlushInterval {
+			due = append(due, i)
 		}
 	}
+	return due
+}
+
+// flushFreesSpace reports whether deleted samples wait for a flush to release their disk space.
+func (db *DB) flushFreesSpace(s *shard.Shard) bool {
+	deleted, purged := s.Unflushed()
+	return purged || deleted && db.disk.ReadOnly()
+}
+
+// concurrentFlushes returns how many of the first due shards have the memory and the disk space to be flushed
+// concurrently. It is at least 1.
+func (db *DB) concurrentFlushes(due []int) int {
+	if db.opts.MemoryShort != nil && db.opts.MemoryShort() {
+		return 1
+	}
+	var bytes int64
+	for n, i := range due {
+		bytes += db.shards()[i].FlushBytes()
+		if n > 0 && (!db.opts.Jobs.FitsFlushes(n+1, bytes) || !db.disk.CanFlush(bytes)) {
+			return n
+		}
+	}
+	return len(due)
+}
+
+// tryFlush flushes a shard and sets flushed to now, unless the shard is busy, unavailable or lacks disk space.
+func (db *DB) tryFlush(ctx context.Context, i int, now time.Time, flushed *time.Time) error {
+	s := db.shards()[i]
+	if s.Busy() {
+		return nil
+	}
+	if !db.disk.CanFlush(s.FlushBytes()) && (!db.flushFreesSpace(s) || db.claimSpace(s.FlushBytes()) != nil) {
+		return nil
+	}
+	err := db.flushShard(ctx, i)
+	if errors.Is(err, model.ErrUnavailable) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if now.Sub(*flushed) < db.opts.FlushInterval {
+		db.flushedEarly.Store(&now)
+	}
+	*flushed = now
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -145,6 +146,7 @@ type request struct {
 type logBatch struct {
 	requests []*request
 	entries  []wal.Entry
+	ops      [][]*Op // by shard, in the order of the requests
 }
 
 const (
@@ -152,6 +154,9 @@ const (
 	maxLogBatch   = 4 << 20   // bytes of operations joined into one batch
 	batchesBehind = 2         // batches durable and not yet applied
 	smallLogBatch = 256 << 10 // bytes of buffers that a batch always keeps
+
+	// bytesPerApplier is the size of the operations that justify a goroutine. It is about 800 samples of known series.
+	bytesPerApplier = 8 << 10
 )
 
 // localLog commits to the log of this node. Two goroutines form a pipeline: one
@@ -307,27 +312,53 @@ func (r *request) size() int {
 	return n
 }
 
-// encode makes the batch's log entries, one a shard. Their buffers are reused.
+// encode creates the batch's WAL entries, one per shard. It reuses their buffers.
 func (l *localLog) encode(b *logBatch) {
+	b.groupByShard()
 	b.entries = b.entries[:0]
-	for i := range l.db.shards() {
-		var e *wal.Entry
-		for _, r := range b.requests {
-			for k := range r.ops {
-				if r.ops[k].Shard != i {
-					continue
-				}
-				if e == nil {
-					e = b.grow()
-					e.Stream, e.Index, e.Term, e.Data = wal.StreamID(i), l.nextIndex(i), 1, e.Data[:0]
-					if !r.alone {
-						e.Data = shard.PayloadHeader(e.Data)
-					}
-				}
-				e.Data = append(e.Data, r.ops[k].Bytes...)
-			}
+	for i, ops := range b.ops {
+		if len(ops) == 0 {
+			continue
+		}
+		e := b.grow()
+		*e = wal.Entry{Stream: wal.StreamID(i), Index: l.nextIndex(i), Term: 1, Data: e.Data[:0]}
+		if !b.requests[0].alone {
+			e.Data = shard.PayloadHeader(e.Data)
+		}
+		for _, op := range ops {
+			e.Data = append(e.Data, op.Bytes...)
 		}
 	}
+}
+
+// groupByShard fills b.ops.
+func (b *logBatch) groupByShard() {
+	for _, r := range b.requests {
+		for k := range r.ops {
+			op := &r.ops[k]
+			for len(b.ops) <= op.Shard {
+				b.ops = append(b.ops, nil)
+			}
+			b.ops[op.Shard] = append(b.ops[op.Shard], op)
+		}
+	}
+}
+
+// releaseRequests removes the batch's references to its requests.
+func (b *logBatch) releaseRequests() {
+	clear(b.requests)
+	for i, ops := range b.ops {
+		clear(ops)
+		b.ops[i] = ops[:0]
+	}
+}
+
+// size returns the bytes of the batch's entries.
+func (b *logBatch) size() (bytes int) {
+	for i := range b.entries {
+		bytes += len(b.entries[i].Data)
+	}
+	return bytes
 }
 
 // nextIndex reserves the next log index of a shard. A new shard's log starts where the split leaves it,
@@ -355,14 +386,11 @@ func (b *logBatch) grow() *wal.Entry {
 // trim releases the buffers if they are much larger than recent batches, as after a burst of new series. usual is the slowly
 // decaying maximum of the sizes of earlier batches, and trim returns it for the next one.
 func (b *logBatch) trim(usual int) int {
-	var size, capacity int
-	for _, e := range b.entries {
-		size += len(e.Data)
-	}
+	capacity := 0
 	for _, e := range b.entries[:cap(b.entries)] {
 		capacity += cap(e.Data)
 	}
-	usual = max(size, usual-usual/16)
+	usual = max(b.size(), usual-usual/16)
 	if capacity > smallLogBatch+4*usual {
 		b.entries = nil
 	}
@@ -382,12 +410,13 @@ func (l *localLog) apply() {
 		for _, r := range b.requests {
 			r.done <- err
 		}
-		clear(b.requests)
+		b.releaseRequests()
 		usual = b.trim(usual)
 		l.free <- b
 	}
 }
 
+// applyBatch applies a batch, which readers see completely or not at all.
 func (l *localLog) applyBatch(b *logBatch) error {
 	l.db.applying.RLock()
 	defer l.db.applying.RUnlock()
@@ -395,25 +424,44 @@ func (l *localLog) applyBatch(b *logBatch) error {
 		e := &b.entries[0]
 		return (&Replicas{l.db}).Shard(int(e.Stream)).Split(context.Background(), e.Data, Mark{Applied: e.Index, Term: e.Term}, true)
 	}
-	for _, e := range b.entries {
-		results, err := l.db.shards()[e.Stream].Apply(e.Index, e.Data)
-		if err != nil {
-			return err
-		}
-		n := 0
-		for _, r := range b.requests {
-			for k := range r.ops {
-				if r.ops[k].Shard == int(e.Stream) {
-					if n >= len(results) {
-						return errors.New("apply returned fewer results than operations")
-					}
-					r.ops[k].Result, r.ops[k].Index = results[n], e.Index
-					n++
-				}
-			}
-		}
+	if err := l.applyEntries(b); err != nil {
+		return err
 	}
 	l.db.shipper.NoteApplied(b.entries...)
+	return nil
+}
+
+// applyEntries applies the entries of a large batch in parallel. Batches grow while the pipeline is full, so
+// it uses more cores when one cannot keep up.
+func (l *localLog) applyEntries(b *logBatch) error {
+	if workers := b.size() / bytesPerApplier; workers > 1 {
+		return inParallel(context.Background(), min(workers, runtime.GOMAXPROCS(0)), 0, len(b.entries), func(_ context.Context, i int) error {
+			return l.applyEntry(b, i)
+		})
+	}
+	for i := range b.entries {
+		if err := l.applyEntry(b, i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyEntry applies an entry to its shard, and sets the results of its operations.
+func (l *localLog) applyEntry(b *logBatch, i int) error {
+	e := &b.entries[i]
+	results, err := l.db.shards()[e.Stream].Apply(e.Index, e.Data)
+	if err != nil {
+		return err
+	}
+	ops := b.ops[e.Stream]
+	if len(results) < len(ops) {
+		return errors.New("apply returned fewer results than operations")
+	}
+	for k, op := range ops {
+		op.Result = results[k]
+		op.Index = e.Index
+	}
 	return nil
 }
 

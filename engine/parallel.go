@@ -17,7 +17,7 @@ func (p *part) each(ctx context.Context, parallel bool, fn func(context.Context,
 	start := time.Now()
 	for i := range p.shards {
 		if parallel || isWorthParallel(time.Since(start), i, len(p.shards)-i) {
-			return inParallel(ctx, i, len(p.shards), fn)
+			return inParallel(ctx, runtime.GOMAXPROCS(0), i, len(p.shards), fn)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -36,8 +36,8 @@ func isWorthParallel(elapsed time.Duration, done, remaining int) bool {
 }
 
 // inParallel calls fn for the indexes in [from, to), and returns the first error, which cancels the other calls. The
-// calling goroutine takes part, and does not wait for a goroutine that starts too late to get an index.
-func inParallel(ctx context.Context, from, to int, fn func(context.Context, int) error) error {
+// calling goroutine is one of the workers, and does not wait for a goroutine that starts too late to get an index.
+func inParallel(ctx context.Context, workers, from, to int, fn func(context.Context, int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
@@ -63,7 +63,7 @@ func inParallel(ctx context.Context, from, to int, fn func(context.Context, int)
 			call(i)
 		}
 	}
-	for range min(runtime.GOMAXPROCS(0), to-from) - 1 {
+	for range min(workers, to-from) - 1 {
 		go work()
 	}
 	work()

@@ -20,7 +20,7 @@ func TestSmallReadsStayOnOneGoroutine(t *testing.T) {
 
 func TestInParallel(t *testing.T) {
 	var calls [8]atomic.Int64
-	require.NoError(t, inParallel(t.Context(), 2, len(calls), func(_ context.Context, i int) error {
+	require.NoError(t, inParallel(t.Context(), 4, 2, len(calls), func(_ context.Context, i int) error {
 		calls[i].Add(1)
 		return nil
 	}))
@@ -30,7 +30,7 @@ func TestInParallel(t *testing.T) {
 
 	failure := errors.New("failure")
 	var running atomic.Int64
-	err := inParallel(t.Context(), 0, 8, func(ctx context.Context, i int) error {
+	err := inParallel(t.Context(), 4, 0, 8, func(ctx context.Context, i int) error {
 		running.Add(1)
 		defer running.Add(-1)
 		if i == 0 {
@@ -44,5 +44,5 @@ func TestInParallel(t *testing.T) {
 
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(failure)
-	require.Same(t, failure, inParallel(ctx, 0, 8, func(context.Context, int) error { return nil }), "skipped calls are not a success")
+	require.Same(t, failure, inParallel(ctx, 4, 0, 8, func(context.Context, int) error { return nil }), "skipped calls are not a success")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,12 +27,12 @@ type JobOptions struct {
 // Jobs is the registry through which all jobs of a process run. It is safe for concurrent use. Run,
 // Used, Status and Totals accept a nil *Jobs, which runs every job immediately and records nothing.
 type Jobs struct {
-	opts    JobOptions
-	memory  *Budget // has no limit; for the jobs with a bounded working set
-	slots   [lanes]slot
-	writer  slot // for block rewrites and seals together, while memory is scarce
-	scarce  atomic.Bool
-	crashes atomic.Pointer[crashFile] // nil without TrackCrashes
+	opts     JobOptions
+	memory   *Budget // has no limit; for the jobs with a bounded working set
+	slots    [lanes]slot
+	writer   slot                      // for block rewrites and seals together, while memory is scarce
+	capacity atomic.Int64              // see SetCapacity
+	crashes  atomic.Pointer[crashFile] // nil without TrackCrashes
 
 	mu struct {
 		sync.Mutex
@@ -46,6 +47,7 @@ func NewJobs(o JobOptions) *Jobs {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.Real{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	js := &Jobs{opts: o, memory: New(Options{Clock: o.Clock}), writer: make(slot, 1)}
+	js.capacity.Store(math.MaxInt64)
 	for l := noLane + 1; l < lanes; l++ {
 		js.slots[l] = make(slot, 1)
 	}

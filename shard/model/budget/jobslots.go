@@ -2,16 +2,25 @@ package budget
 
 import "context"
 
+// writerBytes is the memory that is allowed for a job that writes blocks.
+const writerBytes = 24 << 20
+
 // concurrentWritersBytes is the capacity at which a block rewrite and a seal can run concurrently. It allows
-// 24 MiB for each, and as much for a flush and a hash, which never wait for either.
-const concurrentWritersBytes = 72 << 20
+// writerBytes for each, and as much for a flush and a hash, which never wait for either.
+const concurrentWritersBytes = 3 * writerBytes
 
 // slot admits one job at a time, in order of arrival.
 type slot chan struct{}
 
 // SetCapacity sets the memory that is available for the jobs that Used covers, in bytes. It determines
 // how many jobs start, and never interrupts one. The default is no limit.
-func (js *Jobs) SetCapacity(bytes int64) { js.scarce.Store(bytes < concurrentWritersBytes) }
+func (js *Jobs) SetCapacity(bytes int64) { js.capacity.Store(bytes) }
+
+// FitsFlushes reports whether the capacity allows n concurrent flushes in addition to the other jobs.
+// headBytes is the total size of their heads.
+func (js *Jobs) FitsFlushes(n int, headBytes int64) bool {
+	return concurrentWritersBytes+int64(n-1)*writerBytes+headBytes <= js.capacity.Load()
+}
 
 // Busy reports whether a block rewrite, a seal or a hash is in progress.
 func (js *Jobs) Busy() bool {
@@ -36,7 +45,7 @@ func (j *Job) acquireSlots(ctx context.Context) error {
 	if lane == hashLane {
 		return nil
 	}
-	if j.jobs.scarce.Load() {
+	if j.jobs.capacity.Load() < concurrentWritersBytes {
 		return j.acquire(ctx, j.jobs.writer, "memory")
 	}
 	select {
