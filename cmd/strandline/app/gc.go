@@ -11,11 +11,14 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
 	// enoughGarbage is the amount of garbage, in bytes, that justifies a collection.
 	enoughGarbage = 96 << 20
+	// minGarbage is the amount of garbage, in bytes, below which a collection saves too little memory for its CPU time.
+	minGarbage = 10 << 20
 	// cheapGCInterval is an interval between collections at which their CPU time is negligible.
 	cheapGCInterval = 5 * time.Second
 	// allocationWindow is the time over which the allocation rate is averaged, which is a typical rule interval.
@@ -25,11 +28,12 @@ const (
 
 // gcPercent returns GOGC for a live heap size and an allocation rate in bytes per second. A busy server gets 50, falling
 // to 25 for a large heap, which is mostly series with few pointers to follow. A server that allocates slowly gets less,
-// because it can afford more collections.
+// because it can afford more collections. A very small heap gets up to 100.
 func gcPercent(live int64, rate float64) int {
 	percentOfLive := func(bytes float64) float64 { return 100 * bytes / float64(live+1) }
 	busy := min(max(percentOfLive(enoughGarbage), 25), 50)
-	return int(min(max(percentOfLive(rate*cheapGCInterval.Seconds()), minGCPercent), busy))
+	floor := min(max(percentOfLive(minGarbage), minGCPercent), 100)
+	return int(max(min(percentOfLive(rate*cheapGCInterval.Seconds()), busy), floor))
 }
 
 // allocationRate is an exponential moving average.
@@ -67,7 +71,7 @@ func tuneGC(ctx context.Context, opened <-chan struct{}) {
 		case <-opened:
 			opened = nil
 			pause = 2 * time.Second
-		case <-time.After(pause):
+		case <-time.After(clock.UntilMultiple(time.Now(), pause)):
 		}
 	}
 }

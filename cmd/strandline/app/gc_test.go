@@ -14,7 +14,9 @@ func TestGCPercent(t *testing.T) {
 		rate float64
 		want int
 	}{
-		"idle":              {live: 20 * mib, rate: 0, want: 20},
+		"idle":              {live: 60 * mib, rate: 0, want: 20},
+		"idle, small heap":  {live: 16 * mib, rate: 0, want: 62},
+		"idle, tiny heap":   {live: 4 * mib, rate: 0, want: 100},
 		"moderate load":     {live: 160 * mib, rate: 10 * mib, want: 31},
 		"busy":              {live: 160 * mib, rate: 200 * mib, want: 50},
 		"busy, larger heap": {live: 300 * mib, rate: 200 * mib, want: 31},
