@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -14,6 +15,9 @@ import (
 const (
 	// The pool measures more often while reads are running, because they can allocate hundreds of MiB per second.
 	idleInterval, busyInterval = 100 * time.Millisecond, 20 * time.Millisecond
+	// quietInterval applies without reads, writes and jobs while half of the limit, and at least quietHeadroom, is free.
+	quietInterval = 500 * time.Millisecond
+	quietHeadroom = 1 << 30
 	// reclaimTimeout is the maximum time that a write waits for canceled reads to release their memory.
 	reclaimTimeout = time.Second
 	// maxUnreservedJobBytes limits the heap that is attributed to jobs regardless of their reservations.
@@ -59,6 +63,7 @@ type Pool struct {
 	readHeap    func() Heap
 	freeGarbage func()
 	throttle    throttle
+	quiet       atomic.Bool // at the last measurement; see quietInterval
 
 	mu struct {
 		sync.Mutex
@@ -103,13 +108,20 @@ func (p *Pool) Run(ctx context.Context) {
 
 // repeat calls fn at the interval of measurements until ctx is canceled.
 func (p *Pool) repeat(ctx context.Context, fn func()) {
-	for interval := idleInterval; clock.Sleep(ctx, p.clock, clock.UntilMultiple(p.clock.Now(), interval)); {
+	for clock.Sleep(ctx, p.clock, clock.UntilMultiple(p.clock.Now(), p.interval())) {
 		fn()
-		interval = idleInterval
-		if p.reads.Used() > 0 {
-			interval = busyInterval
-		}
 	}
+}
+
+// interval returns the current interval between measurements.
+func (p *Pool) interval() time.Duration {
+	switch {
+	case p.reads.Used() > 0:
+		return busyInterval
+	case p.quiet.Load():
+		return quietInterval
+	}
+	return idleInterval
 }
 
 // balance measures the consumers and sets their limits. It reports whether the reads are within theirs.
@@ -146,6 +158,7 @@ func (p *Pool) balance() (fits bool) {
 		p.mu.guard.canceled(heap)
 		p.mu.canceled++
 	}
+	p.quiet.Store(u.reads+u.writes+u.jobs == 0 && p.sizes.Limit-heap.InUse >= max(quietHeadroom, p.sizes.Limit/2))
 	p.mu.usage = u
 	p.mu.limits = l
 	return u.reads <= l.usableReads

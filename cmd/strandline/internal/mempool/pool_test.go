@@ -278,3 +278,30 @@ func TestSpareBytesIgnoresGarbage(t *testing.T) {
 	free, _ := p.SpareBytes(stale + 64*mib)
 	require.GreaterOrEqual(t, free, stale+64*mib)
 }
+
+func TestMeasurementInterval(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit, heap, writes, jobs int64
+		want                      time.Duration
+	}{
+		"quiet":       {limit: 4096 * mib, heap: 100 * mib, want: quietInterval},
+		"small limit": {limit: 1024 * mib, heap: 100 * mib, want: idleInterval},
+		"large heap":  {limit: 4096 * mib, heap: 2100 * mib, want: idleInterval},
+		"writes":      {limit: 4096 * mib, writes: 1, want: idleInterval},
+		"jobs":        {limit: 4096 * mib, jobs: 1, want: idleInterval},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t)
+			f.sizes.Limit = c.limit
+			f.writes = c.writes
+			f.jobs.used = c.jobs
+			f.collect(c.heap)
+			require.Equal(t, c.want, f.interval(), name)
+
+			_, read := f.reads.Hold(t.Context(), budget.Request{})
+			defer read.Close()
+			require.NoError(t, read.Reserve(mib))
+			require.Equal(t, busyInterval, f.interval(), name)
+		})
+	}
+}
