@@ -19,6 +19,9 @@ import (
 // maxAppendBytes is the maximum size of the entries in one message. A larger entry is sent individually.
 const maxAppendBytes = 4 << 20
 
+// idleAfter is the time without a request after which a pipeline is idle.
+const idleAfter = time.Second
+
 // batchPrefix returns how many of the first entries fit into one message, and their size.
 func batchPrefix(entries []*raft.Log) (n, size int) {
 	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= maxAppendBytes); n++ {
@@ -123,7 +126,7 @@ func (t *Transport) CountLinks(links map[*rpc.Link]int) {
 // AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{trans: t, target: target, link: t.host.Peers.Link(string(target)), id: id, group: t.group, inFlight: make(chan *appendFuture, pipelineCap),
-		ready: make(chan raft.AppendFuture, pipelineCap), capacity: semaphore.NewWeighted(maxInFlight)}
+		ready: make(chan raft.AppendFuture, pipelineCap), capacity: semaphore.NewWeighted(maxInFlight), lastAppend: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	t.pipelines.add(p)
 	go p.deliver()
@@ -142,6 +145,10 @@ type pipeline struct {
 	capacity *semaphore.Weighted // limits the bytes in flight
 	ctx      context.Context     // ends with Close
 	cancel   context.CancelFunc
+
+	// These belong to the caller of AppendEntries.
+	lastAppend time.Time
+	flush      func() // sends the postponed request unless it has been sent; nil if there is none
 }
 
 // AppendEntries implements raft.AppendPipeline.
@@ -157,14 +164,43 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		close(f.done)
 		return f, nil
 	}
-	p.trans.followers.noteCommit(p.target, args.LeaderCommitIndex)
-	ps := splitRequest(args)
-	f.mu.open, resp.Success = len(ps), true
+	if p.flush != nil {
+		p.flush()
+		p.flush = nil
+	}
+	idle := p.isIdleCheck(f)
+	p.lastAppend = f.start
+	if idle {
+		p.postpone(f)
+		return f, nil
+	}
+	return f, p.send(f)
+}
+
+// isIdleCheck reports whether a request only verifies the follower's log position, as Raft does after its CommitTimeout.
+func (p *pipeline) isIdleCheck(f *appendFuture) bool {
+	return len(f.args.Entries) == 0 && f.start.Sub(p.lastAppend) >= idleAfter && p.trans.Announced(p.target, f.args.LeaderCommitIndex)
+}
+
+// postpone sends a request without entries at the next tick, when both nodes are awake, or before the next request.
+func (p *pipeline) postpone(f *appendFuture) {
+	p.flush = sync.OnceFunc(func() {
+		_ = p.send(f) // It needs no capacity, so it does not block, and fails only after Close.
+	})
+	p.trans.host.Ticker.call(p.flush)
+}
+
+// send sends a request, in several messages if it is large.
+func (p *pipeline) send(f *appendFuture) error {
+	p.trans.followers.noteCommit(p.target, f.args.LeaderCommitIndex)
+	ps := splitRequest(f.args)
+	f.mu.open = len(ps)
+	f.resp.Success = true
 	for _, part := range ps {
 		_, size := batchPrefix(part.Entries)
 		size = min(size, maxInFlight)
 		if p.capacity.Acquire(p.ctx, int64(size)) != nil {
-			return nil, raft.ErrPipelineShutdown
+			return raft.ErrPipelineShutdown
 		}
 		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), part) }
 		p.link.Send(&rpc.Message{Kind: rpc.KindAppend, Group: p.group, Put: put}, nil, func(b []byte, err error) {
@@ -172,7 +208,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 			f.addResponse(b, err)
 		})
 	}
-	return f, nil
+	return nil
 }
 
 // deliver passes the responses to Raft. A failure is delivered too, and closes the pipeline: Raft stops reading

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers/peerstest"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -100,5 +104,53 @@ func TestPipelineEnds(t *testing.T) {
 			}
 		}
 		t.Fatal("the pipeline is still running")
+	})
+}
+
+// Only a request that contains nothing new waits for the tick, and it never delays the next one.
+func TestIdleChecksWaitForTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := &peerstest.Network{}
+		follower := newTransport(t.Context(), &fakeReplica{})
+		follower.host.WG = &sync.WaitGroup{}
+		network.Add(t, "follower", func(_ context.Context, _ *rpc.Wire, m *rpc.Message, respond func([]byte, error)) {
+			follower.Receive(m, respond)
+		})
+		leader := newTransport(t.Context(), &fakeReplica{synced: func(uint64) error { return nil }})
+		leader.host.Peers = network.Add(t, "leader", nil)
+		leader.host.Ticker = NewTicker(idleAfter)
+		p, err := leader.AppendEntriesPipeline(follower.host.ID, "follower")
+		require.NoError(t, err)
+		defer p.Close()
+		send := func(previous, committed uint64, entries ...*raft.Log) {
+			_, err := p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: previous, LeaderCommitIndex: committed, Entries: entries}, &raft.AppendEntriesResponse{})
+			require.NoError(t, err)
+		}
+		received := func() (previous []uint64) {
+			synctest.Wait()
+			for len(follower.Consumer()) > 0 {
+				r := <-follower.Consumer()
+				previous = append(previous, r.Command.(*raft.AppendEntriesRequest).PrevLogEntry)
+				r.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			}
+			return previous
+		}
+
+		time.Sleep(idleAfter)
+		send(1, 1)
+		require.Equal(t, []uint64{1}, received(), "a new commit index")
+
+		time.Sleep(idleAfter)
+		send(2, 1)
+		require.Empty(t, received())
+		time.Sleep(idleAfter)
+		require.Equal(t, []uint64{2}, received())
+
+		send(3, 1)
+		require.Empty(t, received())
+		send(4, 1, &raft.Log{Index: 5})
+		require.Equal(t, []uint64{3, 4}, received())
+		time.Sleep(idleAfter)
+		require.Empty(t, received(), "the tick must not repeat the request")
 	})
 }

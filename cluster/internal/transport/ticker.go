@@ -27,6 +27,7 @@ type Ticker struct {
 // tick is the work of one tick.
 type tick struct {
 	heartbeats []*heartbeat
+	calls      []func()
 	passed     chan struct{}
 }
 
@@ -54,6 +55,14 @@ func (t *Ticker) schedule(h *heartbeat) {
 	next.heartbeats = append(next.heartbeats, h)
 }
 
+// call calls fn at the next tick. fn must not block.
+func (t *Ticker) call(fn func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := t.nextLocked()
+	next.calls = append(next.calls, fn)
+}
+
 // Wait returns at the next tick, or when ctx ends.
 func (t *Ticker) Wait(ctx context.Context) {
 	t.mu.Lock()
@@ -71,5 +80,8 @@ func (t *Ticker) tick() {
 	t.mu.next = nil
 	t.mu.Unlock()
 	sendHeartbeats(due.heartbeats)
+	for _, fn := range due.calls {
+		fn()
+	}
 	close(due.passed)
 }
