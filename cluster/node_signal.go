@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // changeSignal tells any number of goroutines that something has changed.
@@ -29,14 +31,14 @@ func (s *changeSignal) Raise() {
 	s.mu.next = make(chan struct{})
 }
 
-// Wait returns true when the signal has been raised since seen, which it brings up to
-// date, or after some time; false when ctx has ended.
-func (s *changeSignal) Wait(ctx context.Context, seen *uint64, most time.Duration) bool {
+// Wait returns true when the signal has been raised since seen, which it updates, or at the next multiple of period.
+// It returns false when ctx has ended.
+func (s *changeSignal) Wait(ctx context.Context, seen *uint64, period time.Duration) bool {
 	s.mu.Lock()
 	now, next := s.mu.count, s.mu.next
 	s.mu.Unlock()
 	if now == *seen {
-		timer := time.NewTimer(most)
+		timer := time.NewTimer(clock.UntilMultiple(time.Now(), period))
 		defer timer.Stop()
 		select {
 		case <-next:

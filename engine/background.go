@@ -24,9 +24,9 @@ const (
 	scarceRatio  = 0.1  // free fraction of SeriesBytes below which memory is reclaimed eagerly
 )
 
-// each calls fn at every tick until ctx ends or it fails.
-func (db *DB) each(ctx context.Context, tick time.Duration, fn func(ctx context.Context) error) {
-	for clock.Sleep(ctx, db.opts.Clock, tick) {
+// each calls fn at an interval until ctx ends or fn fails. The calls fall on multiples of tick, so that they share a wakeup.
+func (db *DB) each(ctx context.Context, interval time.Duration, fn func(ctx context.Context) error) {
+	for clock.Sleep(ctx, db.opts.Clock, interval-tick+clock.UntilMultiple(db.opts.Clock.Now(), tick)) {
 		if err := fn(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
 			_ = db.fail(err) // reported there
 			return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Every node compares its settings with those of the other reachable members. The response to a probe contains
@@ -204,7 +205,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 		logged = current
 		select {
-		case <-time.After(PollInterval):
+		case <-time.After(clock.UntilMultiple(time.Now(), PollInterval)):
 		case <-ctx.Done():
 			return
 		}

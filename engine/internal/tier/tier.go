@@ -117,7 +117,7 @@ func (t *Tier) Start(ctx context.Context, wg *sync.WaitGroup) {
 	t.audit.dueAt = t.env.Clock.Now().Add(FirstAudit)
 	if t.started.Store(true); !t.env.Passive {
 		wg.Go(func() {
-			for clock.Sleep(ctx, t.env.Clock, tick) {
+			for clock.Sleep(ctx, t.env.Clock, clock.UntilMultiple(t.env.Clock.Now(), tick)) {
 				t.run(ctx)
 			}
 		})

@@ -18,7 +18,8 @@ const (
 	// minLease outlasts an election and a round that waits for the failed leader.
 	minLease = 8 * time.Second
 	// checkInterval is how long the end of a lease or the start of a term may go unnoticed.
-	checkInterval = 100 * time.Millisecond
+	// It equals the default interval between Raft heartbeats, so that both share a wakeup.
+	checkInterval = 125 * time.Millisecond
 	// leaveTimeout limits how long a shutdown waits for the handover.
 	leaveTimeout = 3 * time.Second
 	// exclusiveTime is how long after a report the leader cannot have replaced the node.

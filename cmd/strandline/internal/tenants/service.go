@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Storage measures the shards that this node leads. See engine.DB.
@@ -34,7 +35,7 @@ type Service struct {
 
 // ShareRates charges the tenants for their writes to other nodes every second, until ctx is canceled.
 func (s *Service) ShareRates(ctx context.Context) {
-	for totals := (peerTotals{}); sleep(ctx, time.Second); {
+	for totals := (peerTotals{}); clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), time.Second)); {
 		totals = s.chargePeerSamples(ctx, totals)
 	}
 }
@@ -57,14 +58,4 @@ func (s *Service) chargePeerSamples(ctx context.Context, previous peerTotals) pe
 		}
 	}
 	return current
-}
-
-// sleep returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

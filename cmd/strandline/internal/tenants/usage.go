@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -31,7 +32,7 @@ func (s *Service) SetTeams(teams Teams) { s.teams.Store(&teams) }
 
 // Measure measures the usage repeatedly, until ctx is canceled.
 func (s *Service) Measure(ctx context.Context) {
-	for pause := time.Duration(0); sleep(ctx, pause); {
+	for pause := time.Duration(0); clock.Sleep(ctx, clock.Real{}, pause); {
 		start := time.Now()
 		if rows, err := s.measure(ctx); err == nil {
 			s.local.Store(&rows)

@@ -33,7 +33,7 @@ func (s *Service) MarkStaleSeries(ctx context.Context) {
 	var searched, logged, cleaned time.Time
 	checkedResumed := false
 	for pause := markInterval; clock.Sleep(ctx, clock.Real{}, pause); {
-		pause = markInterval
+		pause = clock.UntilMultiple(time.Now(), markInterval)
 		checkedResumed = checkedResumed || s.observeResumedDrops(ctx)
 		changes := s.recentChanges()
 		if len(changes) == 0 {

@@ -62,9 +62,11 @@ func (s *Service) keepSaving() {
 	for pause := checkInterval; clock.Sleep(s.ctx, clock.Real{}, pause); {
 		start, version := time.Now(), s.o.Query.UsageVersion()
 		if _, changed := s.checkMembers(); !changed && version == savedVersion && start.Sub(saved) < saveInterval {
-			pause = checkInterval
+			pause = clock.UntilMultiple(time.Now(), checkInterval)
 		} else if s.save() {
-			saved, savedVersion, pause = start, version, min(max(checkInterval, pauseFactor*time.Since(start)), time.Minute)
+			saved = start
+			savedVersion = version
+			pause = min(max(checkInterval, pauseFactor*time.Since(start)), time.Minute)
 		} else {
 			pause = time.Minute
 		}
