@@ -317,12 +317,14 @@ func (r *heavyRead) send(ctx context.Context, client *http.Client, s *strandline
 	return res.StatusCode, strconv.Quote(string(text)), err
 }
 
-// subscribe is send for a WebSocket.
+// subscribe is send for a WebSocket. A rejected handshake is a complete response, and not an error.
 func (r *heavyRead) subscribe(ctx context.Context, url, message string, read bool) (int, string, error) {
 	conn, res, err := websocket.DefaultDialer.DialContext(ctx, url, nil)
-	if err != nil && res != nil {
-		return res.StatusCode, "", err
-	} else if err != nil {
+	if errors.Is(err, websocket.ErrBadHandshake) {
+		text, err := io.ReadAll(res.Body)
+		return res.StatusCode, strconv.Quote(string(text)), err
+	}
+	if err != nil {
 		return 0, "", err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"syscall"
@@ -63,6 +64,22 @@ func TestSizedReadsCoverRoutes(t *testing.T) {
 			t.Errorf("route %s has no entry in readScenarios", r.route)
 		}
 	}
+}
+
+// TestSizedReadReportsRejectedHandshake checks that a WebSocket gets the status 503, after which check retries. A
+// server rejects the handshake while the live queries of earlier requests use all of the client's memory.
+//
+//tier:basic
+func TestSizedReadReportsRejectedHandshake(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "no memory", http.StatusServiceUnavailable)
+	}))
+	defer server.Close()
+	r := heavyRead{route: "/api/v1/live", subscriptions: 1, body: "{}"}
+	status, text := r.sendWhenIdle(t, &strandline{base: server.URL})
+	require.Equal(t, http.StatusServiceUnavailable, status)
+	require.Contains(t, text, "no memory")
 }
 
 func (c *readScenario) run(t *testing.T) {
