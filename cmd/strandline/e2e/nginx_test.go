@@ -204,6 +204,17 @@ func checkEditorSLO(p *tab, editor rulerClient) {
 	p.awaitText("main", "No SLOs yet")
 }
 
+// delayDashboardRequests makes a save wait for resumeSave, and never completes the reload that follows it.
+const delayDashboardRequests = `(() => {
+	const send = fetch
+	const resumed = new Promise(resolve => window.resumeSave = resolve)
+	window.fetch = (url, init) => {
+		if (!String(url).includes('/dashboards/') || init?.method === 'DELETE') return send(url, init)
+		return init?.method === 'PUT' ? resumed.then(() => send(url, init)) : new Promise(() => {})
+	}
+	return ''
+})()`
+
 func checkEditorDashboard(p *tab, editor rulerClient) {
 	p.open(editor.s.base + "/dashboards")
 	p.click("main button", "New dashboard")
@@ -221,7 +232,10 @@ func checkEditorDashboard(p *tab, editor rulerClient) {
 	p.click("button", "Edit")
 	p.replaceField(".editbar label .what", "Dashboard title", "Renamed")
 	p.enter("")
+	p.read(delayDashboardRequests)
 	p.click("main button.primary", "Save")
+	p.await("no deletion during the save", `document.querySelector('.editbar .danger').disabled`)
+	p.read(`(resumeSave(), '')`)
 	editor.await(path, "Renamed")
 	p.await("the saved dashboard", `!document.querySelector('.editbar')`)
 	p.click("button", "Edit")

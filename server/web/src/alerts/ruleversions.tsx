@@ -19,6 +19,7 @@ export function RuleVersions({ target: { stored, rule }, load, replaced }: Props
   const history = usePolled<{ versions: Version[] }>('rule_group_versions', { id: stored.id, ...ownerParams(stored) }, 0)
   const versions = history.data?.versions ?? []
   const [earlier, setEarlier] = useState<Stored | null>(null)
+  const [replacing, setReplacing] = useState(false)
   const [error, setError] = useState('')
   const fail = (e: unknown): void => setError(errorMessage(e))
   const select = async (version: Version | undefined): Promise<void> => {
@@ -28,12 +29,16 @@ export function RuleVersions({ target: { stored, rule }, load, replaced }: Props
     setError(found ? '' : 'That version does not have this rule.')
     if (found) load({ ...found, paused: rule.paused === true })
   }
+  const replace = ({ group }: Stored): void => {
+    setReplacing(true)
+    saveGroup(server, { ...stored, group }).then(replaced, fail).finally(() => setReplacing(false))
+  }
   return <>
     {versions.length > 0 && <label>Start from <select name="version" onChange={e => void select(versions[e.currentTarget.selectedIndex - 1]).catch(fail)}>
       <option>the current version</option>
       {versions.map(v => <option key={v.version}>the version of {time(v.saved)}{v.author && ` by ${v.author}`}</option>)}
     </select></label>}
-    {earlier && <button type="button" title={earlier.group.rules.map(nameOf).join(', ')} onClick={() => void saveGroup(server, { ...stored, group: earlier.group }).then(replaced, fail)}>
+    {earlier && <button type="button" disabled={replacing} title={earlier.group.rules.map(nameOf).join(', ')} onClick={() => replace(earlier)}>
       Replace the group with that version ({plural(earlier.group.rules.length, 'rule')})
     </button>}
     <PollStatus on={history} />

@@ -52,6 +52,7 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
   const initialQueries = useMemo(() => form, [form.kind]) // an editor reads its text only when it appears
   const [backfill, setBackfill] = useState(isNew)
   const [error, fail] = useState('')
+  const [busy, setBusy] = useState(false) // a second change would conflict with the one in flight
   const element = useRef<HTMLFormElement>(null)
   useEffect(() => element.current?.querySelector<HTMLElement>('input:not([readonly])')?.focus(), [])
   const field = (key: keyof typeof form): { name: string, value: string, autocomplete: string, spellcheck: boolean, onInput: (e: Event) => void } =>
@@ -62,10 +63,14 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
   const draft = { ...events, target, window: window === seconds(form.window) ? form.window.trim() : duration(window ?? 0) }
   const settled = useSettled(Object.values(draft).includes('') || target === undefined || window === null ? '' : JSON.stringify(draft))
   const slo = form.name.trim(), path = `${pathOf(slo)}?${new URLSearchParams(params).toString()}`
-  const failed = (e: unknown): void => fail(errorMessage(e))
+  const run = (change: Promise<void>): void => {
+    setBusy(true)
+    change.catch((e: unknown) => fail(errorMessage(e))).finally(() => setBusy(false))
+  }
 
   const submit = (e: SubmitEvent): void => {
     e.preventDefault()
+    if (busy) return
     if (Object.values(events).some(text => text.trim() === '')) {
       fail(form.kind === 'ratio' ? 'Enter the error ratio.' : 'Enter the good events and all events.')
       return
@@ -87,8 +92,8 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
     const labels = keepsLabels ? d.labels ?? {} : Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2] ?? '']))
     const start = ({ tenant = '' }: { tenant?: string }): Promise<unknown> =>
       startBackfill(server, { slo, team: params.team ?? team, tenant, labels }, window, isNew ? {} : { recompute: true, dryRun: true })
-    server.change('PUT', path, { ...draft, labels })
-      .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done('', !isNew), (x: unknown) => done(errorMessage(x))) : done(), failed)
+    run(server.change('PUT', path, { ...draft, labels })
+      .then(saved => backfill ? start(saved as { tenant?: string }).then(() => done('', !isNew), (x: unknown) => done(errorMessage(x))) : done()))
   }
 
   const query = (key: 'good' | 'total' | 'error_ratio', label: string, example: string): JSX.Element => <div key={key} class="long field" data-field={key}>
@@ -116,8 +121,8 @@ function Form({ stored: { name, version, definition: d }, params, done }: { stor
       <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> {isNew ? `Backfill the last ${form.window}` : `Preview a recomputation of the last ${form.window}`}</label>
       {error !== '' && <p class="error" role="alert">{error}</p>}
       <p>
-        <button class="primary">Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
-        {!isNew && <button type="button" class="danger" onClick={() => void server.change('DELETE', path).then(() => done(), failed)}>Delete SLO</button>}
+        <button class="primary" disabled={busy}>Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
+        {!isNew && <button type="button" class="danger" disabled={busy} onClick={() => run(server.change('DELETE', path).then(() => done()))}>Delete SLO</button>}
       </p>
       {!isNew && <p class="note">Deleting stops its alerts and keeps its recorded series.</p>}
     </div>

@@ -15,7 +15,7 @@ import { Check, Field, Pick } from './fields'
 import { Health } from './health'
 import { BoardPalette } from './lines'
 import { Links } from './links'
-import { add, fresh, put } from './drafts'
+import { add, fresh, put, type Draft } from './drafts'
 import { EditBar, EditButtons } from './editbar'
 import type { Dashboard, Read, Row, Variable } from './model'
 import { useNow } from './now'
@@ -54,8 +54,11 @@ export function BoardView({ id, team }: { id: string, team: string }): JSX.Eleme
   useLayoutEffect(() => {
     if (owner !== null) go(`dashboards?${new URLSearchParams([...params, ['owner', owner]]).toString()}`, 'replace')
   }, [owner])
+  // The next edit can begin before the dashboard has been loaded again, and must start from the saved version.
+  const saved = ({ version, shared, dashboard }: Draft): void =>
+    set(old => old && { ...old, source: 'stored', team, version, dashboard, ...shared !== undefined && { shared } })
   const shown = draft ?? read
-  if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} read={read} dashboard={shown.dashboard} editing={editing} /></BoardPalette>
+  if (shown) return <BoardPalette value={palette}><Shown id={id} team={team} read={read} dashboard={shown.dashboard} editing={editing} saved={saved} /></BoardPalette>
   return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}{error !== '' && session.who?.teams?.includes(team) && <OwnerNote team={team} />}</Page>
 }
 
@@ -73,9 +76,9 @@ function useView(dashboard: Dashboard): { p: URLSearchParams, span: Span, link: 
   return { p, span, link, show: (change, way) => go(link(change), way) }
 }
 
-interface ShownProps { id: string, team: string, read: Read | null, dashboard: Dashboard, editing: Editing }
+interface ShownProps { id: string, team: string, read: Read | null, dashboard: Dashboard, editing: Editing, saved: (d: Draft) => void }
 
-function Shown({ id, team, read, dashboard, editing }: ShownProps): JSX.Element {
+function Shown({ id, team, read, dashboard, editing, saved }: ShownProps): JSX.Element {
   const { draft, edit } = editing
   const { variables = [], rows = [] } = dashboard
   const session = useSession()
@@ -117,7 +120,7 @@ function Shown({ id, team, read, dashboard, editing }: ShownProps): JSX.Element 
         {read && session.mayStore && <EditButtons team={team} read={read} edit={edit} />}
       </span>)}
     </div>
-    {draft && <EditBar {...editing} read={read} draft={draft} change={change} />}
+    {draft && <EditBar {...editing} read={read} draft={draft} change={change} saved={saved} />}
     {span.end === null && <Health newest={() => newest.current} />}
     {read?.source === 'stored' && <OwnerNote team={team} />}
     {dashboard.description && <p class="note">{dashboard.description}</p>}

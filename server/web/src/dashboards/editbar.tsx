@@ -19,6 +19,7 @@ interface Props extends Editing {
   read: Read | null // the saved dashboard; null if it was not loaded or is new
   draft: Draft
   change: (f: (d: Dashboard) => void) => void
+  saved: (d: Draft) => void // receives the draft with its new version
 }
 
 const panelsOf = (d: Dashboard): number => (d.rows ?? []).reduce((n, r) => n + (r.panels?.length ?? 0), 0)
@@ -29,9 +30,14 @@ export function begin(draft: Draft, way?: Way): void {
   go(`dashboards?id=${encodeURIComponent(draft.id)}`, way)
 }
 
-/** Saves a dashboard over the version that was read, or as a new one. It keeps the sharing unless the draft changes that. */
-const save = async (server: Server, { id, team, version, shared, dashboard }: Draft): Promise<void> => {
-  await server.change('PUT', pathOf(id, team, { version, shared: String(shared ?? '') }), dashboard)
+/**
+ * Saves a draft over the version that was read, or as a new dashboard, and returns it with its new version. It keeps the sharing
+ * unless the draft changes that.
+ */
+async function save(server: Server, draft: Draft): Promise<Draft> {
+  const { id, team, version, shared, dashboard } = draft
+  const result = await server.change('PUT', pathOf(id, team, { version, shared: String(shared ?? '') }), dashboard) as { version: string }
+  return { ...draft, version: result.version }
 }
 
 /** The buttons that start editing a saved dashboard or one of its earlier versions. */
@@ -55,12 +61,8 @@ function viewOf(id: string, panel?: string): string {
   return `dashboards?${p.toString()}`
 }
 
-/** Saves a draft and returns its ID. A new dashboard is named after its title. */
-async function saveNamed(server: Server, draft: Draft): Promise<string> {
-  const id = draft.unnamed ? draft.id.replace('new', idOf(draft.dashboard.title).slice(0, 50)) : draft.id
-  await save(server, { ...draft, id })
-  return id
-}
+/** Returns the ID under which a draft is saved. A new dashboard is named after its title. */
+const finalId = (draft: Draft): string => draft.unnamed ? draft.id.replace('new', idOf(draft.dashboard.title).slice(0, 50)) : draft.id
 
 /** The buttons that add to a draft, and that undo and redo changes. */
 function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, redo }: Props): JSX.Element {
@@ -78,11 +80,12 @@ function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, r
 
 /** The toolbar of a dashboard that is being edited. */
 export function EditBar(props: Props): JSX.Element {
-  const { read, draft, edit, change } = props
+  const { read, draft, edit, change, saved } = props
   const { id, team } = draft
   const session = useSession()
   const [error, fail] = useState('')
   const [conflict, set] = useState(false)
+  const [busy, setBusy] = useState(false) // a second change would conflict with the one in flight
   const [settings, showSettings] = useState(false)
   const section = useRef<HTMLElement>(null)
   useLayoutEffect(() => { // the toolbar and the Edit button replace each other
@@ -90,26 +93,31 @@ export function EditBar(props: Props): JSX.Element {
     return () => restoreFocus('.start-editing')
   }, [])
   const may = session.mayStore
-  const run = (work: Promise<unknown>, then: () => void): void => {
+  const run = (work: Promise<unknown>): void => {
     fail('')
     set(false)
-    work.then(then, (e: unknown) => {
+    setBusy(true)
+    work.catch((e: unknown) => {
       session.judge(e)
       if (e instanceof ServerError && e.status === 409) set(true)
       fail(errorMessage(e))
-    })
+    }).finally(() => setBusy(false))
   }
-  const finish = (savedAs: string): void => {
+  const saveAs = async (as: string, version: string): Promise<void> => {
+    const stored = await save(session.server, { ...draft, id: as, version })
+    if (as === id) saved(stored)
     edit(null)
-    go(viewOf(savedAs), 'replace')
+    go(viewOf(as), 'replace')
   }
   const overwrite = async (): Promise<void> => {
     const { version } = await session.server.ask(pathOf(id, team)) as Read
-    await save(session.server, { ...draft, version })
+    await saveAs(id, version)
   }
-  const copy = (): void => {
-    const other = { ...draft, id: `${idOf(draft.dashboard.title)}-${Date.now().toString(36)}`, version: '' }
-    run(save(session.server, other), () => finish(other.id))
+  const copy = (): void => run(saveAs(`${idOf(draft.dashboard.title)}-${Date.now().toString(36)}`, ''))
+  const remove = async (): Promise<void> => {
+    await session.server.change('DELETE', pathOf(id, team, { version: draft.version }))
+    edit(null)
+    go('dashboards')
   }
   return <section class="editbar" aria-label="Edit dashboard" ref={section} tabIndex={-1}>
     <div class="fields">
@@ -117,20 +125,17 @@ export function EditBar(props: Props): JSX.Element {
       <DraftButtons {...props} />
       <button aria-expanded={settings} onClick={() => showSettings(!settings)}>Settings and variables</button>
       {session.managesAllTeams && session.who?.teams && <Check label="Share with all teams" value={draft.shared ?? read?.shared} set={shared => edit({ ...draft, shared })} />}
-      <button class="primary" disabled={!may} onClick={() => run(saveNamed(session.server, draft).then(finish), () => undefined)}>{draft.restores ? 'Restore this version' : 'Save'}</button>
-      <button onClick={() => {
+      <button class="primary" disabled={!may || busy} onClick={() => run(saveAs(finalId(draft), draft.version))}>{draft.restores ? 'Restore this version' : 'Save'}</button>
+      <button disabled={busy} onClick={() => {
         edit(null)
         go(!read && draft.version === '' ? 'dashboards' : viewOf(id), 'replace')
       }}>Discard changes</button>
-      <button onClick={() => run(session.server.file('dashboards/import?format=yaml', draft.dashboard).then(f => download(`${id}.yaml`, f)), () => undefined)}>Export YAML</button>
-      {draft.version !== '' && may && <button class="danger" onClick={() => run(session.server.change('DELETE', pathOf(id, team, { version: draft.version })), () => {
-        edit(null)
-        go('dashboards')
-      })}>Delete dashboard and {plural(panelsOf(draft.dashboard), 'panel')}</button>}
+      <button disabled={busy} onClick={() => run(session.server.file('dashboards/import?format=yaml', draft.dashboard).then(f => download(`${id}.yaml`, f)))}>Export YAML</button>
+      {draft.version !== '' && may && <button class="danger" disabled={busy} onClick={() => run(remove())}>Delete dashboard and {plural(panelsOf(draft.dashboard), 'panel')}</button>}
     </div>
     {!may && <p class="note">Saving requires {session.storingRequires}. Your changes are kept only in this browser tab.</p>}
     {conflict ? <div class="error" role="alert">Someone else has saved a dashboard with this ID. Choose which version to keep:{' '}
-      <button onClick={() => run(overwrite(), () => edit(null))}>Overwrite with mine</button>{' '}
+      <button onClick={() => run(overwrite())}>Overwrite with mine</button>{' '}
       <button onClick={() => edit(null)}>Discard mine</button>{' '}
       <button onClick={copy}>Keep both</button>
     </div> : error !== '' && <p class="error" role="alert">{error}</p>}
