@@ -50,6 +50,13 @@ func (t Tails) Current(i int) bool {
 // Open opens a Tail of one of the shards in Layout.
 func (t Tails) Open(i, maxBytes int) *shard.Tail { return t.db.shards()[i].OpenTail(maxBytes) }
 
+// SetRecorded calls shard.Shard.SetRecorded on the current shards.
+func (t Tails) SetRecorded(names map[string]bool) {
+	for _, s := range t.db.shards() {
+		s.SetRecorded(names)
+	}
+}
+
 // OpenedIndex returns the index at which this node's log of a shard ended when the database was opened, before it
 // accepted any write. It returns false for a shard that a split has added since then.
 func (t Tails) OpenedIndex(i int) (uint64, bool) {

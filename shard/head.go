@@ -76,6 +76,8 @@ type head struct {
 
 	publishedHistory atomic.Pointer[HistoryUsage] // mu.history, for Shard.History
 
+	recorded atomic.Pointer[map[string]bool] // see Shard.SetRecorded
+
 	plainStarts bool // see Options.PlainStarts
 }
 
@@ -97,7 +99,7 @@ func newHead(symbols *Symbols) *head {
 func (h *head) clearLocked() {
 	h.mu.byKey, h.mu.byNo = serieshash.Table{}, numbers{}
 	h.mu.numbering = new(numbering)
-	h.mu.written = writeHistory{times: newChanges()}
+	h.mu.written = newWriteHistory()
 	clear(h.mu.counted.series)
 	h.mu.history = HistoryUsage{}
 	h.mu.keys.Reset()
@@ -105,7 +107,9 @@ func (h *head) clearLocked() {
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.logState = logState{applied: h.mu.applied, cut: math.MinInt64}
-	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
+	h.mu.samples = 0
+	h.mem.bytes = 0
+	h.mem.tails = 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.mu.flushing = model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	h.publishUsageLocked()
@@ -428,7 +432,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 		fn()
 	}
 	h.mu.changes.end()
-	h.mu.written.times.end()
+	h.mu.written.endEntry()
 	h.mu.applied = idx
 	h.publishUsageLocked()
 	return out, r.err()
@@ -450,6 +454,7 @@ func (h *head) applyWriteLocked(r *reader) Result {
 	limit, n := r.Uvarint(), r.Uvarint()
 	t, newest := int64(0), int64(math.MinInt64)
 	cut := writeCutoff{t: max(h.mu.cut, h.mu.retention.Current().Latest())}
+	h.mu.written.inResults = h.recorded.Load() != nil
 	for i := 0; i < int(n) && !r.Bad; i++ {
 		s, why := h.resolveLocked(r, limit)
 		if s == nil {
@@ -457,6 +462,9 @@ func (h *head) applyWriteLocked(r *reader) Result {
 			res.Refused = append(res.Refused, why)
 		} else if limit != HistoryLimit && s.historical {
 			h.mu.history.InUse = true
+		}
+		if h.mu.written.inResults && s != nil {
+			h.selectHistoryLocked(s)
 		}
 		if old := h.applySeriesLocked(r, s, &t, cut); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})
@@ -553,7 +561,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 		return
 	}
 	h.mu.changes.mark(t)
-	h.mu.written.times.mark(t)
+	h.mu.written.mark(t)
 	if len(h.mu.tails) > 0 {
 		h.copyToTailsLocked(tailRecord{kind: tailFloat, no: s.no, blob: blob{t: t, st: st}, v: v})
 	}
@@ -603,7 +611,7 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, b.t), max(h.mu.maxT, b.t)
 	h.mu.samples++
 	s.idle = idleness{}
-	h.mu.written.times.mark(b.t)
+	h.mu.written.mark(b.t)
 	h.copyToTailsLocked(tailRecord{kind: kind, no: s.no, blob: b})
 }
 

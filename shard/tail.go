@@ -6,39 +6,12 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
-
-// writeHistory records the timestamps that log entries have written. Unlike head.mu.changes, it omits deletions, and
-// its revisions are log indexes, which have the same meaning on every replica.
-type writeHistory struct {
-	times changes
-	after uint64 // times covers the entries above this index
-}
-
-// beginEntry must precede the samples of a log entry, and times.end must follow them.
-func (w *writeHistory) beginEntry(index uint64) {
-	w.times.begin()
-	w.times.revision = index
-}
-
-// copyWriteHistory returns the history for the two shards that result from a split.
-func (h *head) copyWriteHistory() writeHistory {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	history := h.mu.written
-	history.times.spans = slices.Clone(history.times.spans)
-	return history
-}
-
-func (h *head) setWriteHistory(history writeHistory) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.written = history
-}
 
 // Tail returns the samples that were written to a replica after a log index. While its reader keeps up, Next returns
 // exactly the new samples, from a buffer of limited size. Otherwise, Restart reports their time ranges, and Read
@@ -165,6 +138,7 @@ func (t *Tail) writtenLocked(after uint64) (index uint64, times []model.TimeRang
 		return 0, nil, ErrTailReplaced
 	}
 	times = h.mu.written.times.since(after, allTime, nil)
+	times = h.mu.written.results.since(after, allTime, times)
 	if after < h.mu.written.after {
 		for _, b := range t.q.blocks.live.current().blocks {
 			if b.ref.ToIndex > after {
@@ -262,8 +236,9 @@ func (t *Tail) decode(r *reader, b *model.Batch, keys []byte) ([]byte, error) {
 }
 
 // Read passes to emit at least the stored samples in a time range that were written above the log index after. It skips
-// the blocks that have only older entries. Each batch has one series, in time order. Read also removes the range
-// from the buffer, so that Next does not repeat it. It is charged to the read in ctx.
+// the blocks that have only older entries, and the other series at times for which only rule results were written (see
+// Shard.SetRecorded). Each batch has one series, in time order. Read also removes the range from the buffer, so that
+// Next does not repeat it. It is charged to the read in ctx.
 func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, emit func(*model.Batch) error) (err error) {
 	held := t.q.hold()
 	if t.epoch != t.q.head.mu.epoch {
@@ -276,6 +251,7 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 		after = 0
 		within = wholeIntervals(within.MinT, within.MaxT)
 	}
+	timesOf := t.q.head.mu.written.timesBySeries(after, within)
 	sel := held.Fix([]*model.SelectRequest{{MinT: within.MinT, MaxT: within.MaxT}})[0]
 	sel.writtenAfter = after
 	defer func() {
@@ -287,6 +263,10 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 	defer r.memory.ReleaseTo(0)
 	var b model.Batch
 	return sel.eachSeries(ctx, func(x *selected) error {
+		times := timesOf(x.Key())
+		if len(times) == 0 {
+			return nil
+		}
 		r.memory.ReleaseTo(0)
 		r.plan = x.planner.plan(readKind{})
 		if err := x.gather(&r); err != nil {
@@ -294,7 +274,7 @@ func (t *Tail) Read(ctx context.Context, after uint64, within model.TimeRange, e
 		}
 		b.Reset()
 		addSummaries(&b, x.Key(), r.m.cols.Summarize())
-		if err := r.addGathered(&b, x.Key()); err != nil || len(b.Series) == 0 {
+		if err := r.addGathered(&b, x.Key(), times); err != nil || len(b.Series) == 0 {
 			return err
 		}
 		return emit(t.visible(&b))
@@ -330,12 +310,16 @@ func (t *Tail) discardLocked(within model.TimeRange) {
 	t.buffer = kept
 }
 
-// addGathered adds the result of gather to a batch. A receiver reads the floats of an entry before its
-// histograms, so a float that follows a histogram begins another entry.
-func (r *seriesReader) addGathered(b *model.Batch, key []byte) error {
+// addGathered adds the result of gather within sorted time ranges to a batch. A receiver reads the floats of an entry
+// before its histograms, so a float that follows a histogram begins another entry.
+func (r *seriesReader) addGathered(b *model.Batch, key []byte, times []model.TimeRange) error {
 	c, histograms := &r.m.cols, r.m.hist
 	last := tailExemplar + 1
 	add := func(x tailRecord) error {
+		i := sort.Search(len(times), func(i int) bool { return times[i].MaxT >= x.t })
+		if i == len(times) || x.t < times[i].MinT {
+			return nil
+		}
 		if x.kind < last {
 			beginSeries(b, key)
 		}

@@ -41,6 +41,7 @@ type shardState struct {
 // run coordinates until ctx ends, and then stops the workers and releases their shards.
 func (c *coordinator) run(ctx context.Context) {
 	for {
+		c.o.Shards.SetRecorded(c.o.Recorded()) // Any replica can become the owner of its shard.
 		c.round(ctx)
 		if !clock.Sleep(ctx, clock.Real{}, c.o.tick) {
 			break

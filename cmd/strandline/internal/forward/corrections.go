@@ -19,8 +19,9 @@ import (
 // Stored samples have no origin, and a current result can be older than the correction of another rule. A worker
 // therefore remembers the newest timestamp that it has sent of each recorded series.
 //
-// Pending ranges apply to all series. If a repair is read from storage, the other samples of its period are repeated.
-// Their rejection is reported, because they cannot be distinguished from late samples.
+// If a repair is read from storage, the shard omits the other series (see shard.Shard.SetRecorded). They are still
+// repeated at the times of undelivered late samples, or if the replica has restarted since the repair. Their rejection
+// is then reported, because they cannot be distinguished from late samples.
 
 const (
 	// resultAge is the maximum age of a current rule result when it is written, in milliseconds. A group waits up to a

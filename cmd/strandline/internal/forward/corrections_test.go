@@ -68,6 +68,7 @@ func (r *strictReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 type repairFixture struct {
 	*fixture
 	strict    *strictReceiver
+	url       string
 	forwarder *Forwarder
 	metrics   destinationMetrics
 	now       int64
@@ -83,19 +84,26 @@ func newRepairFixture(t *testing.T, status int, reason string) *repairFixture {
 	f.strict.mu.newest = map[string]int64{}
 	server := httptest.NewServer(f.strict)
 	t.Cleanup(server.Close)
+	f.url = server.URL
 	now := time.Now()
 	f.now = now.UnixMilli()
 	f.forwarder = f.start(Options{
 		Now:      func() time.Time { return now },
 		Recorded: func() map[string]bool { return map[string]bool{"fast": true, "slow": true} },
-	}, server.URL)
+	}, f.url)
 	f.metrics = f.forwarder.metrics.of(f.name)
 	f.forward(sample{"warm_up", 0}) // The later samples come from the tail.
 	return f
 }
 
-// forward writes samples with a new value, and waits until they have been sent. Their times are seconds from now.
+// forward stores samples, and waits until they have been sent.
 func (f *repairFixture) forward(samples ...sample) {
+	f.store(samples...)
+	f.awaitSent()
+}
+
+// store writes samples with a new value. Their times are seconds from now.
+func (f *repairFixture) store(samples ...sample) {
 	f.appends++
 	var b model.Batch
 	for _, s := range samples {
@@ -104,6 +112,9 @@ func (f *repairFixture) forward(samples ...sample) {
 	res, err := f.db.Append(f.t.Context(), &b)
 	require.NoError(f.t, err)
 	require.NoError(f.t, res.Err())
+}
+
+func (f *repairFixture) awaitSent() {
 	end := logEnds(f.db.Tails(), false)[0]
 	f.awaitRecords("the delivery", func(r record) bool { return r.Index >= end && len(r.Pending) == 0 })
 }
@@ -174,6 +185,38 @@ func TestOtherRejectionsAreReported(t *testing.T) {
 			f.forward(sample{"fast", 1}, c.rejected)
 			require.Equal(t, 1.0, testutil.ToFloat64(f.metrics.rejected))
 			require.Len(t, gapsOf(loadRecords(f.db, prefixOf(f.name))), 1)
+		})
+	}
+}
+
+func TestRepairFromStorageRepeatsNoOtherSeries(t *testing.T) {
+	for name, c := range map[string]struct {
+		late     sample
+		rejected int
+	}{
+		"accepted late sample": {sample{"other", -590}, 0},
+		"rejected late sample": {sample{"raw", -590}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newRepairFixture(t, http.StatusBadRequest, "out of order sample")
+			f.forward(sample{"raw", -600}, sample{"raw", -580}, sample{"raw", -20}, sample{"fast", -20})
+			f.forwarder.Apply(nil, labels.EmptyLabels()) // The next worker reads from storage.
+			f.forwarder.o.created = time.Time{}          // The clock stands still, so this would otherwise look like a restart.
+			f.store(c.late)
+			f.store(sample{"fast", -600}, sample{"fast", -590}, sample{"fast", -580}, sample{"fast", -20})
+			current := []sample{{"fast", 10}, {"raw", 10}, {"slow", 20}}
+			f.store(current...)
+			f.addDestination(f.forwarder, f.url)
+			f.metrics = f.forwarder.metrics.of(f.name)
+			f.awaitSent()
+
+			f.requireNewest(current...)
+			require.EqualValues(t, c.rejected, testutil.ToFloat64(f.metrics.rejected))
+			require.Len(t, gapsOf(loadRecords(f.db, prefixOf(f.name))), c.rejected)
+			require.Equal(t, 4.0, testutil.ToFloat64(f.metrics.corrections))
+			if c.rejected == 0 {
+				f.requireNewest(c.late)
+			}
 		})
 	}
 }

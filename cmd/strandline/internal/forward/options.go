@@ -23,6 +23,7 @@ type Shards interface {
 	Leads(i int) bool
 	Current(i int) bool
 	Open(i, maxBytes int) *shard.Tail
+	SetRecorded(names map[string]bool)
 	OpenedIndex(i int) (uint64, bool)
 	RecoveredIndex(i int, rev uint64) uint64
 	Imported() []model.TimeRange
