@@ -19,12 +19,13 @@ ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 # The latest release.
-RELEASED := bbbf4ce2
+RELEASED := 24046384
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
+BEFORE_JOBS := bbbf4ce2
 BEFORE_HEALTH := 5affd252
 BEFORE_RULES := fcf1f6b6
 BEFORE_ZONES := b1dddc9
-RELEASES := $(addprefix $(CACHE)/released/,$(RELEASED) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
+RELEASES := $(addprefix $(CACHE)/released/,$(RELEASED) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEED := 1
@@ -257,8 +258,8 @@ test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 se
 	$(GO_TEST) ./$(S3)
 
 test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
-	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-health $(word 2,$(RELEASES)) \
-		-before-rules $(word 3,$(RELEASES)) -before-zones $(word 4,$(RELEASES))
+	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-jobs $(word 2,$(RELEASES)) \
+		-before-health $(word 3,$(RELEASES)) -before-rules $(word 4,$(RELEASES)) -before-zones $(word 5,$(RELEASES))
 
 # Neither Debian nor conda-forge has the Collector. It is not optimized, because it is slow to compile.
 COLLECTOR := $(CACHE)/otelcol

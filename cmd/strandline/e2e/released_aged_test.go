@@ -23,8 +23,8 @@ const (
 )
 
 // TestReleasedClusterWithOldHistory upgrades a cluster of the latest release node by node and rolls it back, while it
-// receives writes. It has months of churned history from an HA pair. At each step, all replicas must have the same
-// hash and results, although the new version divides the blocks that the retention cutoff has reached.
+// receives writes. It has months of churned history from an HA pair, in the wide blocks of an earlier release. At each
+// step, all replicas must have the same hash and results, while each divides the blocks that the retention cutoff has reached.
 //
 //tier:released
 func TestReleasedClusterWithOldHistory(t *testing.T) {
@@ -35,7 +35,7 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 	days := 84 + int(today.Sub(time.Unix(0, 0))/day)%28 // from the start of a cold window
 	oldest := today.Add(-time.Duration(days) * day)
 	retentionDays := days + 2
-	c := &trio{dir: t.TempDir(), programs: [3]string{*latest, *latest, *latest}}
+	c := &trio{dir: t.TempDir(), programs: [3]string{*beforeJobs, *beforeJobs, *beforeJobs}}
 	c.more = func(string) []string {
 		return []string{fmt.Sprint("--shards=", churnShards), fmt.Sprintf("--retention=%dd", retentionDays), "--flush-interval=2s"}
 	}
@@ -49,6 +49,8 @@ func TestReleasedClusterWithOldHistory(t *testing.T) {
 			return b.MaxT-b.MinT > (27*day).Milliseconds() && b.DedupedBy > 0
 		})
 	}
+
+	c.replaceAll(t, *latest)
 
 	// The query omits the days that will expire, but includes the rest of their blocks.
 	queriedDays := days - 5

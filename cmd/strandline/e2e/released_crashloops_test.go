@@ -14,7 +14,7 @@ import (
 //tier:released
 func TestReleasedCrashLoops(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
+	needRelease(t, *beforeJobs)
 	for _, c := range []struct {
 		step          string
 		store         workload.AgedOptions
@@ -28,7 +28,7 @@ func TestReleasedCrashLoops(t *testing.T) {
 		t.Run(c.step, func(t *testing.T) {
 			t.Parallel()
 			tour := newTour(t, c.store)
-			tour.Binary = *latest
+			tour.Binary = *beforeJobs
 			for _, step := range c.before {
 				_, err := tour.Run(t.Context(), step)
 				require.NoError(t, err)

@@ -76,12 +76,12 @@ func TestReleasedTeams(t *testing.T) {
 }
 
 // TestReleasedOwnership upgrades a server on which another team has caused the label strandline_team for one result,
-// and restarts it with other teams. The series must stay the same, and the release must still read the records.
+// and restarts it with other teams. The series must stay the same, and the releases must still read the records.
 //
 //tier:released
 func TestReleasedOwnership(t *testing.T) {
 	t.Parallel()
-	needRelease(t, *latest)
+	needRelease(t, *beforeJobs)
 	dir, config := t.TempDir(), filepath.Join(t.TempDir(), "config.yml")
 	const before = `{name: shop, scope: ['{namespace=~"shop-.*"}']}, {name: pay, scope: ['{namespace="pay"}'], also-reads: ['{job="node"}']}`
 	const after = `{name: store, id: shop, scope: ['{namespace=~"shop-.*"}']}, {name: ksm, scope: ['{job="ksm"}']}`
@@ -91,7 +91,7 @@ func TestReleasedOwnership(t *testing.T) {
 		`{"__name__":"copy","job":"ksm","namespace":"shop-a"}`,
 		`{"__name__":"copy","job":"node","namespace":"shop-a","strandline_team":"shop"}`,
 	}
-	for i, step := range []struct{ binary, teams string }{{*latest, before}, {program, before}, {program, after}, {*latest, before}} {
+	for i, step := range []struct{ binary, teams string }{{*beforeJobs, before}, {program, before}, {program, after}, {*latest, after}, {*beforeJobs, before}} {
 		write(t, config, adminConfig()+"rule-interval: 1s\nquery-lookback-delta: 30m\nteams: ["+step.teams+"]\n")
 		addr := freeAddr(t)
 		s := &strandline{child: start(t, step.binary, serveArgs(addr, dir, "--config", config)...), base: "http://" + addr}

@@ -23,6 +23,7 @@ import (
 // cluster with this version.
 var (
 	latest       = flag.String("latest", "", "binary of the latest release")
+	beforeJobs   = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs, team IDs and feature level 10")
 	beforeHealth = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
 	beforeRules  = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
 	beforeZones  = flag.String("before-zones", "", "binary of a release without zones, healing and the feature levels above 2")
@@ -120,7 +121,8 @@ func (c *trio) replaceAll(t *testing.T, binary string) {
 func (c *trio) holdReleased(level int) {
 	more := c.more
 	c.more = func(name string) []string {
-		if c.programs[name[1]-'1'] != *latest {
+		i := int(name[1] - '1')
+		if i >= len(c.programs) || c.programs[i] != *latest {
 			return more(name)
 		}
 		return append(more(name), fmt.Sprint("--max-feature-level=", level))

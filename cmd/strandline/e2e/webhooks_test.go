@@ -20,6 +20,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine"
+
 	"github.com/strandline-db/strandline/server/webhook"
 )
 
@@ -110,6 +112,9 @@ func startWebhookCluster(t *testing.T, binary string) (*trio, func(token string,
 	}
 	write(t, config, text)
 	c := &trio{dir: t.TempDir(), programs: [3]string{binary, binary, binary}, more: func(string) []string { return []string{"--config", config} }}
+	if binary == *latest {
+		c.holdReleased(engine.LevelWebhooksAndTemporality - 1)
+	}
 	c.place(t)
 	c.form(t)
 	return c, func(token string, node int) rulerClient { return rulerClient{t: t, s: c.nodes[node], token: token} }
@@ -216,7 +221,7 @@ func TestReleasedWebhooks(t *testing.T) {
 	await(t, "the rejection of a rule's webhook", func() error {
 		status, body := as("shop", 0).sendOnce("POST", "/config/v1/rules/ns", r.rule())
 		require.Equal(t, http.StatusServiceUnavailable, status, body)
-		if !strings.Contains(body, "runs an older version") {
+		if !strings.Contains(body, "at level 9") {
 			return fmt.Errorf("got %s", body)
 		}
 		return nil
