@@ -48,7 +48,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests compile-race compile-ahead
 .PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
-.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
+.PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-17s %s\n", $$1, $$2}'
@@ -457,6 +457,9 @@ bench-histograms: build setup ## compare native histograms with Prometheus: quer
 
 bench-scrape: build setup peers ## compare the CPU time and memory of scraping with VictoriaMetrics and Prometheus
 	go run ./bench scrape $(call save,scrape)
+
+bench-scrape-small: build setup peers ## run only the scenarios of bench-scrape with many small targets (4 minutes)
+	go run ./bench scrape --scenarios small,small-cluster --scrapes 6 --cluster-limit 0
 
 bench-objects: build setup ## measure continuous backup and the object-store tier; DATA=DIR as for bench-months
 	go run ./bench objects $(if $(DATA),--data $(DATA)) $(call save,objects)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 	servers.register(fs, allServers)
 	fs.DurationVar(&run.interval, "interval", 10*time.Second, "scrape interval")
 	fs.IntVar(&run.scrapes, "scrapes", 18, "number of intervals to measure in each scenario, after three intervals of warm-up")
-	selected := fs.String("scenarios", "steady,churn,protobuf", "comma-separated list of scenarios to run")
+	selected := fs.String("scenarios", "steady,churn,protobuf,small,small-cluster", "comma-separated list of scenarios to run")
 	clusterLimit := fs.Int64("cluster-limit", 2048, "memory limit of each node of the cluster whose capacity is measured, in MiB; 0 skips the cluster")
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -66,13 +67,17 @@ func scrapeBench(ctx context.Context, out *report, args []string) (err error) {
 
 	out.begin("Scraping")
 	out.printf("- Workload: 41 targets with %d series, scraped every %v for %v after %v of warm-up\n",
-		scrapedSeries(), run.interval, time.Duration(run.scrapes)*run.interval, scrapeWarmUp*run.interval)
+		scrapeScenario{kinds: exporterKinds()}.series(), run.interval, time.Duration(run.scrapes)*run.interval, scrapeWarmUp*run.interval)
 	out.printf("\n20 targets resemble node-exporter, 20 cAdvisor (HTTPS, timestamps and long labels), and a large one kube-state-metrics.\n" +
 		"All respond with gzip. The servers run at the same time with their default settings, except that Strandline does not store its\n" +
 		"own metrics. Memory is the peak since startup. The run ends before Strandline or Prometheus writes a block.\n")
 	defer run.printSummary(out) // also after a failure, for the measurements that are complete
 	for _, scenario := range scenarios {
-		if err := run.compare(ctx, out, scenario); err != nil {
+		compare := run.compare
+		if scenario.cluster {
+			compare = run.compareTargetSizes
+		}
+		if err := compare(ctx, out, scenario); err != nil {
 			return fmt.Errorf("%s: %w", scenario.name, err)
 		}
 	}
@@ -111,25 +116,20 @@ func (r *scrapeRun) summarize(format string, args ...any) {
 // scrapeScenarios returns the scenarios in a comma-separated list.
 func scrapeScenarios(names string) (selected []scrapeScenario, _ error) {
 	all := []scrapeScenario{
-		{name: "steady", description: "Text format, constant series"},
-		{name: "churn", description: "Text format, a tenth of the series change per scrape", churn: true},
-		{name: "protobuf", description: "Protobuf, constant series", protobuf: true},
+		{name: "steady", description: "Text format, constant series", kinds: exporterKinds()},
+		{name: "churn", description: "Text format, a tenth of the series change per scrape", churn: true, kinds: exporterKinds(), maxCPU: 1},
+		{name: "protobuf", description: "Protobuf, constant series", protobuf: true, kinds: exporterKinds(), maxCPU: 1},
+		{name: "small", label: "2,000 small targets", description: "2,000 targets of 50 series", kinds: podFleet(2000, 50), maxCPU: 0.6},
+		{name: "small-cluster", description: "Small and large targets on three nodes", cluster: true},
 	}
 	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(all, func(s scrapeScenario) bool { return s.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("unknown scenario %q: use steady, churn or protobuf", name)
+			return nil, fmt.Errorf("unknown scenario %q: use steady, churn, protobuf, small or small-cluster", name)
 		}
 		selected = append(selected, all[i])
 	}
 	return selected, nil
-}
-
-func scrapedSeries() (series int) {
-	for _, kind := range exporterKinds() {
-		series += kind.targets * kind.metrics * kind.objects
-	}
-	return series
 }
 
 // compare runs one scenario, and prints its table.
@@ -144,7 +144,7 @@ func (r *scrapeRun) compare(ctx context.Context, out *report, scenario scrapeSce
 	prometheus.Name = r.prometheus.Name
 	prometheus.Addr = r.prometheus.Addr
 	specs := []peers.Spec{r.strandline.WithArgs("--self-scrape-interval=0s", "--scrape-config", file), prometheus}
-	withVictoria := !scenario.churn && !scenario.protobuf // the targets of the other scenarios refer to Prometheus
+	withVictoria := scenario.maxCPU == 0
 	if withVictoria {
 		specs = append(specs, r.victoria.WithArgs("-promscrape.config="+file))
 	}
@@ -158,12 +158,13 @@ func (r *scrapeRun) compare(ctx context.Context, out *report, scenario scrapeSce
 		running = append(running, p)
 	}
 	out.printf("\n## %s\n", scenario.description)
-	costs, err := r.measure(ctx, out, running)
+	costs, err := r.measure(ctx, out, scenario, running)
 	if err != nil {
 		return err
 	}
 	if !withVictoria {
-		r.summarize("CPU time per sample with %s, relative to %s | %.2f | 1.0", scenario.name, r.prometheus.Name, costs[0].cpuPerSample/costs[1].cpuPerSample)
+		r.summarize("CPU time per sample with %s, relative to %s | %.2f | %.1f",
+			cmp.Or(scenario.label, scenario.name), r.prometheus.Name, costs[0].cpuPerSample/costs[1].cpuPerSample, scenario.maxCPU)
 		return nil
 	}
 	r.summarize("CPU time per sample, relative to %s | %.2f | 0.33", r.victoria.Name, costs[0].cpuPerSample/costs[2].cpuPerSample)
@@ -172,7 +173,7 @@ func (r *scrapeRun) compare(ctx context.Context, out *report, scenario scrapeSce
 }
 
 // measure prints and returns the cost of each server.
-func (r *scrapeRun) measure(ctx context.Context, out *report, servers []*peers.Process) ([]scrapeCost, error) {
+func (r *scrapeRun) measure(ctx context.Context, out *report, scenario scrapeScenario, servers []*peers.Process) ([]scrapeCost, error) {
 	window := time.Duration(r.scrapes) * r.interval
 	before, err := cpuAfter(ctx, servers, scrapeWarmUp*r.interval)
 	if err != nil {
@@ -193,23 +194,30 @@ func (r *scrapeRun) measure(ctx context.Context, out *report, servers []*peers.P
 		anonymous[i] = p.PeakAnon()
 	}
 	time.Sleep(r.interval) // for the scrapes in flight, and until VictoriaMetrics makes their samples visible
-	series := float64(scrapedSeries())
+	series := float64(scenario.series())
 	out.table("Server", "Samples", "CPU seconds per million samples", "Resident bytes per series", "Anonymous bytes per series")
 	for i, p := range servers {
-		samples, err := queryNumber(ctx, p.Base, p.Query, fmt.Sprintf("sum(sum_over_time(scrape_samples_scraped[%dms]))", window.Milliseconds()), end.UnixMilli())
+		samples, err := r.storedSamples(ctx, p, scenario, end)
 		if err != nil {
-			return nil, err
-		}
-		if want := float64(r.scrapes) * series; samples < 0.95*want || samples > 1.05*want {
-			return nil, fmt.Errorf("%s scraped %.0f samples, want %.0f; is the machine overloaded?", p.Name, samples, want)
-		}
-		if err := checkStored(ctx, p, end); err != nil {
 			return nil, err
 		}
 		costs[i].cpuPerSample = (after[i] - before[i]).Seconds() / samples
 		out.printf("| %s | %.0f | %.2f | %.0f | %.0f |\n", p.Name, samples, costs[i].cpuPerSample*1e6, costs[i].rss/series, float64(anonymous[i])/series)
 	}
 	return costs, nil
+}
+
+// storedSamples returns the number of samples in the measurement that ends at a time. It fails if too many are missing.
+func (r *scrapeRun) storedSamples(ctx context.Context, p *peers.Process, scenario scrapeScenario, end time.Time) (float64, error) {
+	window := time.Duration(r.scrapes) * r.interval
+	samples, err := queryNumber(ctx, p.Base, p.Query, fmt.Sprintf("sum(sum_over_time(scrape_samples_scraped[%dms]))", window.Milliseconds()), end.UnixMilli())
+	if err != nil {
+		return 0, err
+	}
+	if want := float64(r.scrapes * scenario.series()); samples < 0.95*want || samples > 1.05*want {
+		return 0, fmt.Errorf("%s scraped %.0f samples, want %.0f; is the machine overloaded?", p.Name, samples, want)
+	}
+	return samples, checkStored(ctx, p, scenario.kinds, end)
 }
 
 // cpuAfter waits, and returns the total CPU time of each server.
@@ -230,8 +238,8 @@ func cpuAfter(ctx context.Context, servers []*peers.Process, wait time.Duration)
 }
 
 // checkStored checks that a server has stored all series of one metric of each kind of target.
-func checkStored(ctx context.Context, p *peers.Process, at time.Time) error {
-	for _, kind := range exporterKinds() {
+func checkStored(ctx context.Context, p *peers.Process, kinds []exporterKind, at time.Time) error {
+	for _, kind := range kinds {
 		metric := fmt.Sprintf(kind.name, 2)
 		stored, err := queryNumber(ctx, p.Base, p.Query, "count(last_over_time("+metric+"[1m]))", at.UnixMilli())
 		if err != nil {

@@ -38,6 +38,11 @@ func exporterKinds() []exporterKind {
 	}
 }
 
+// podFleet returns equal targets. The number of series per target must be a multiple of 5.
+func podFleet(targets, series int) []exporterKind {
+	return []exporterKind{{job: "pods", targets: targets, metrics: series / 5, objects: 5, name: "app_subsystem%d_operations", labels: nodeLabels}}
+}
+
 func nodeLabels(object int) []string {
 	return []string{"device", fmt.Sprintf("nvme%dn1", object/2), "mode", []string{"read", "write"}[object%2]}
 }
@@ -62,8 +67,20 @@ func containerLabels(object int) []string {
 // scrapeScenario is a variant of the workload.
 type scrapeScenario struct {
 	name, description string
-	churn             bool // a tenth of the series are replaced in each interval
+	label             string // in the summary; the default is name
+	churn             bool   // a tenth of the series are replaced in each interval
 	protobuf          bool
+	kinds             []exporterKind
+	cluster           bool    // compares small and large targets on three nodes, instead of servers
+	maxCPU            float64 // the goal, relative to Prometheus; 0 compares with VictoriaMetrics instead
+}
+
+// series returns the number of series that all targets expose.
+func (s scrapeScenario) series() (series int) {
+	for _, kind := range s.kinds {
+		series += kind.targets * kind.metrics * kind.objects
+	}
+	return series
 }
 
 // benchExporter exposes counters, gauges and constants. It renders one response per interval for all targets of its kind, so
@@ -87,7 +104,7 @@ type benchExporter struct {
 func serveTargets(scenario scrapeScenario, interval time.Duration) (config string, stop func()) {
 	var servers []*httptest.Server
 	config = fmt.Sprintf("global: {scrape_interval: %dms}\nscrape_configs:\n", interval.Milliseconds())
-	for _, kind := range exporterKinds() {
+	for _, kind := range scenario.kinds {
 		e := &benchExporter{kind: kind, scenario: scenario, interval: interval, start: time.Now()}
 		e.mu.rng = rand.New(rand.NewPCG(1, 2))
 		e.mu.values = make([]float64, kind.metrics*kind.objects)
