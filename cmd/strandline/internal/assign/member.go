@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,6 +71,7 @@ type Member struct {
 	o             Options
 	work          [kinds]*Work
 	subscriptions *LeaderWork
+	owners        ownerClient
 	decide        func(snapshot) *decision // tests replace it
 	decision      atomic.Pointer[decision] // the last one of this node as the leader
 	mu            struct {
@@ -95,6 +95,7 @@ type Member struct {
 // New returns a Member that offers nothing.
 func New(o Options) *Member {
 	m := &Member{o: o, decide: decide, subscriptions: &LeaderWork{changed: make(chan struct{}, 1)}}
+	m.owners.leader = o.Cluster
 	m.mu.revision = rand.Uint64()>>1 + 1 // so that the leader notices a restart
 	m.mu.starting = true
 	for kind := range kinds {
@@ -214,13 +215,8 @@ func (m *Member) Calls() []httpjson.CallHandler {
 			m.apply(g)
 			return nil, nil
 		}),
-		callOwner.Handle(func(ctx context.Context, q ownerQuery) (string, error) {
-			owner, err := m.owner(ctx, q)
-			if err != nil {
-				return "", &httpjson.StatusError{Status: http.StatusServiceUnavailable, Body: err.Error()}
-			}
-			return owner, nil
-		}),
+		callOwners.Handle(m.serveOwners),
+		callOwner.Handle(m.serveOwner),
 	}
 }
 
@@ -300,19 +296,6 @@ func (m *Member) apply(g grant) {
 			w.changedLocked()
 		}
 	}
-}
-
-// owner returns the owner of a unit if a quorum confirms that this node decides that.
-func (m *Member) owner(ctx context.Context, q ownerQuery) (string, error) {
-	d := m.decision.Load()
-	if d == nil || q.Kind >= kinds {
-		return "", errUndecided
-	}
-	owner := d.units[q.Kind][q.ID].owner
-	if owner == "" && q.Offered && !d.synchronized {
-		return "", errUndecided
-	}
-	return owner, confirmLeadership(ctx, m.o.Cluster, d.term)
 }
 
 // errUndecided means that there is no current decision, as during an election.

@@ -29,13 +29,14 @@ type network struct {
 	leader  string
 	term    uint64
 	// faults has "partitioned", "down", "inbound", "slow", "delayed", "draining", "unsynchronized" or "starting".
-	faults    map[string]string
-	penalties map[string][kinds]int
-	offsets   map[string]time.Duration // of the clocks
-	reports   map[string]int           // number of requests for one
-	released  map[string]bool          // the nodes that respond like the previous release
-	planTime  time.Duration
-	largest   int // the size of the largest request or response
+	faults         map[string]string
+	penalties      map[string][kinds]int
+	offsets        map[string]time.Duration // of the clocks
+	reports        map[string]int           // number of requests for one
+	released       map[string]bool          // the nodes that respond like the previous release
+	planTime       time.Duration
+	leaderRequests int
+	largest        int // the size of the largest request or response
 }
 
 func offers(version uint64) map[uint64]uint64 {
@@ -223,7 +224,7 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 	}
 	var released bool
 	e.locked(func() { released = e.released[name] })
-	if released && path == callReport.Path {
+	if released && (path == callReport.Path || path == callOwners.Path) {
 		return http.StatusNotFound, nil, nil
 	}
 	status, body := httpjson.NewCallMux(e.members[name].Calls()).Serve(ctx, path, query)
@@ -235,6 +236,7 @@ func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, [
 }
 
 func (e endpoint) AskMetadataLeader(ctx context.Context, path, query string) (int, []byte, error) {
+	e.locked(func() { e.leaderRequests++ })
 	_, leader, _ := e.state(e.name)
 	return e.AskNode(ctx, leader, path, query)
 }

@@ -16,7 +16,9 @@ var (
 	callReport = httpjson.Call[reportQuery, report]{Path: "/assign/changes", Timeout: requestTimeout}
 	// callGrant is sent by the leader. Its response is always nil.
 	callGrant = httpjson.Call[grant, *struct{}]{Path: "/assign/grant", Timeout: requestTimeout}
-	// callOwner is sent to the leader. It returns the owner of a unit, or "" if there is no such unit.
+	// callOwners is sent to the leader. It returns the owner of each unit: "" if there is no such unit, and nil if that is undecided.
+	callOwners = httpjson.Call[[]ownerQuery, []*string]{Path: "/assign/owners"}
+	// callOwner is callOwners for one unit. Release 0.6.0 has only this call.
 	callOwner = httpjson.Call[ownerQuery, string]{Path: "/assign/owner"}
 )
 

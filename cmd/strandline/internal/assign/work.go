@@ -2,7 +2,6 @@ package assign
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -137,8 +136,9 @@ func (w *Work) SetCosts(costs map[uint64]float64) {
 
 // Confirm reports whether this node may record that a unit or some of its series are absent. That is
 // the case if the unit no longer exists in the cluster, or if this node still owns it under the given grant.
+// Concurrent calls share one request to the leader.
 func (w *Work) Confirm(ctx context.Context, id, grant uint64) (bool, error) {
-	owner, err := w.owner(ctx, id)
+	owner, err := w.m.owners.owner(ctx, ownerQuery{w.kind, id, w.offered(id)})
 	if err != nil {
 		return false, err
 	}
@@ -156,15 +156,6 @@ func (w *Work) offered(id uint64) bool {
 	defer w.m.mu.Unlock()
 	_, ok := w.offers[id]
 	return ok
-}
-
-// owner requests the owner of a unit from the leader. It is "" if the unit does not exist.
-func (w *Work) owner(ctx context.Context, id uint64) (string, error) {
-	owner, err := callOwner.OnLeader(ctx, w.m.o.Cluster, ownerQuery{w.kind, id, w.offered(id)})
-	if _, rejected := errors.AsType[*httpjson.StatusError](err); rejected {
-		return "", errUndecided
-	}
-	return owner, err
 }
 
 // AskPeers sends a request to the other nodes that may have units. It returns the bodies of the successful
