@@ -116,7 +116,7 @@ type Cluster interface {
 	// whether the leader has renewed the grant within the last second.
 	Fence(id uint64) (after int64, exclusive bool)
 	// Confirm reports whether this node may store samples and stale markers of a unit: it still has the grant, or no node has
-	// the unit. It must not rely on this node's clock.
+	// the unit. It must not rely on this node's clock. Concurrent calls should share a request, because each scrape makes one.
 	Confirm(ctx context.Context, id, grant uint64) (bool, error)
 
 	// Now returns the time for the timestamps of samples.

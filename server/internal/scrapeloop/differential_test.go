@@ -117,7 +117,7 @@ func (s *memoryStorage) Commit(r *scrapepage.Result) {
 	if r.TooNew > 0 {
 		s.tooNew = append(s.tooNew, r.Time)
 	}
-	b := s.pages.NewBatch()
+	b := s.pages.NewBatch(r.Samples())
 	defer b.Release()
 	s.table.Resolve(&s.list, r, b)
 	for _, entry := range b.Series {

@@ -10,7 +10,7 @@ import (
 )
 
 // keyChunkBytes is the unit in which a Batch gets the memory for its keys.
-const keyChunkBytes = 64 << 10
+const keyChunkBytes = 16 << 10
 
 type keyChunk [keyChunkBytes]byte
 
@@ -25,6 +25,7 @@ type Batch struct {
 	NewKeyBytes int
 
 	pool      *Pool
+	class     sizeClass
 	chunks    []*keyChunk
 	free      []byte            // the rest of the last chunk
 	listed    []*series         // the next List.series
@@ -32,9 +33,11 @@ type Batch struct {
 	untracked []*series         // had no timestamp in the previous scrape, and have one now
 }
 
-// NewBatch returns an empty Batch.
-func (p *Pool) NewBatch() *Batch {
-	b := p.batches.Get().(*Batch)
+// NewBatch returns an empty Batch for about a number of samples and stale markers.
+func (p *Pool) NewBatch(samples int) *Batch {
+	class := classOf(samples)
+	b := p.batches.get(class)
+	b.class = class
 	b.pool = p
 	return b
 }
@@ -51,8 +54,8 @@ func (b *Batch) Release() {
 	b.Reset()
 	clear(b.listed)
 	clear(b.refs)
-	*b = Batch{Batch: b.Batch, listed: b.listed[:0], refs: b.refs[:0]}
-	pool.batches.Put(b)
+	*b = Batch{Batch: b.Batch, class: b.class, listed: b.listed[:0], refs: b.refs[:0]}
+	pool.batches.put(b.class, b, cap(b.Series))
 }
 
 // grow allocates space for a number of samples and stale markers. The elements of refs then keep their addresses.
@@ -68,7 +71,7 @@ func (b *Batch) grow(samples, markers int) {
 // key returns the key of a series in the memory of the batch.
 func (b *Batch) key(s *series) []byte {
 	n := s.keyLen()
-	if n > keyChunkBytes/8 {
+	if n > keyChunkBytes/4 {
 		return s.appendKey(make([]byte, 0, n))
 	}
 	if n > len(b.free) {

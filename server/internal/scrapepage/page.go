@@ -28,18 +28,18 @@ const unlimitedBody = math.MaxInt64 >> 12
 
 // Pool has the buffers and hash seeds that all pages share.
 type Pool struct {
-	hasher                             hasher
-	maxKeyBytes                        int64
-	readBytes                          atomic.Int64
-	scans, results, batches, keyChunks sync.Pool
+	hasher           hasher
+	maxKeyBytes      int64
+	readBytes        atomic.Int64
+	scans, keyChunks sync.Pool
+	results          sizedPool[Result]
+	batches          sizedPool[Batch]
 }
 
 // NewPool returns a Pool with random seeds. A scrape fails if the keys of its series total more than maxKeyBytes.
 func NewPool(maxKeyBytes int64) *Pool {
 	p := &Pool{hasher: hasher{maphash.MakeSeed(), maphash.MakeSeed()}, maxKeyBytes: min(maxKeyBytes, math.MaxInt32)} // a dictionary has 32-bit offsets
-	p.batches.New = func() any { return &Batch{} }
 	p.keyChunks.New = func() any { return &keyChunk{} }
-	p.results.New = func() any { return &Result{} }
 	p.scans.New = func() any {
 		symbols := labels.NewSymbolTable()
 		return &scan{window: make([]byte, 0, windowBytes), symbols: symbols, builder: labels.NewBuilderWithSymbolTable(symbols)}

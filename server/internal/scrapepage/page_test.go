@@ -62,7 +62,7 @@ func (f *fixture) resolve(t testing.TB, text string) *Batch {
 	r := f.readText(t, text)
 	defer r.Release()
 	require.NoError(t, r.Err)
-	b := f.page.pool.NewBatch()
+	b := f.page.pool.NewBatch(r.Samples())
 	f.table.Resolve(&f.list, r, b)
 	return b
 }
@@ -265,7 +265,7 @@ func BenchmarkScrape(b *testing.B) {
 			bodies := [][]byte{compress(exposition(0, series)), compress(exposition(changed, changed+series))}
 			for i := 0; b.Loop(); i++ {
 				r := f.read(b, Response{ContentType: textType, ContentEncoding: "gzip", Body: bytes.NewReader(bodies[i%2])})
-				batch := f.page.pool.NewBatch()
+				batch := f.page.pool.NewBatch(r.Samples())
 				f.table.Resolve(&f.list, r, batch)
 				f.table.Stored(&f.list, batch)
 				batch.Release()

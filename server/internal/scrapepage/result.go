@@ -29,6 +29,7 @@ type Result struct {
 	counts
 
 	page               *Page
+	class              sizeClass
 	readBytes          int64 // its part of Pool.ReadBytes
 	previousWriteBytes int64 // Page.writeBytes before the scrape
 	repeatedSamples    int64 // further samples of lines that have occurred before
@@ -53,7 +54,9 @@ type counts struct {
 
 func (p *Page) newResult(time int64) *Result {
 	p.scrapes++
-	r := p.pool.results.Get().(*Result)
+	class := classOf(len(p.lines.lines))
+	r := p.pool.results.get(class)
+	r.class = class
 	r.page = p
 	r.Time = time
 	r.Number = p.scrapes
@@ -134,7 +137,7 @@ func (r *Result) Memory() int64 { return max(r.page.reserved, r.page.retainedByt
 
 // WriteBytes estimates the memory for building and writing the batch, including its stale markers.
 func (r *Result) WriteBytes() int64 {
-	return max(r.previousWriteBytes, r.page.writeBytes()) + writeBytes(r.repeatedSamples, r.repeatedKeyBytes)
+	return keyChunkBytes + max(r.previousWriteBytes, r.page.writeBytes()) + writeBytes(r.repeatedSamples, r.repeatedKeyBytes)
 }
 
 func (r *Result) discardSamples() {
@@ -155,6 +158,6 @@ func (r *Result) Release() {
 		return
 	}
 	r.discardSamples()
-	*r = Result{samples: r.samples, extras: r.extras, exemplars: r.exemplars, report: r.report[:0]}
-	pool.results.Put(r)
+	*r = Result{class: r.class, samples: r.samples, extras: r.extras, exemplars: r.exemplars, report: r.report[:0]}
+	pool.results.put(r.class, r, cap(r.samples))
 }

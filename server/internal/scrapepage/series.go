@@ -31,6 +31,9 @@ type List struct {
 	written int       // number of series in the last scrape that was stored
 }
 
+// Len returns the number of series, including those that await their stale markers.
+func (l *List) Len() int { return len(l.series) }
+
 // Bytes returns the memory of the series that no other target has taken over.
 func (l *List) Bytes() (bytes int64) {
 	var keys keyMeter

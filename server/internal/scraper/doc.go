@@ -7,6 +7,7 @@
 //     Kubernetes object, and finds other duplicates (duplicates.go) and jobs without targets (jobstatus.go).
 //   - The write of each scrape (transaction.go, term.go, write.go). A scrape that this node cannot perform or store writes
 //     neither up nor stale markers (skipped.go).
+//   - Rounds, in which small scrapes share a confirmation and a write (rounds.go).
 //   - A limit on the memory of all targets (memory.go), which removed targets release (release.go).
 //   - Stale markers for removed targets (term.go).
 //   - Stale markers for the series that are not in memory: those that end during a restart, a takeover or a change of

@@ -20,12 +20,19 @@ func (t *term) inheritedMarkers(target *scrapeloop.Target, state *targetState, r
 	if o.Storage == nil || o.Unavailable() != nil { // The query would time out, and delay the scrapes of other targets.
 		return nil
 	}
+	first := state.stored[0] == 0
+	inherits := first && (state.inherits || state.skipped || r.Err != nil)
+	relabeled := !first && state.relabeling != relabeling
+	if !inherits && !relabeled {
+		return nil
+	}
+	t.scraper.searches <- struct{}{}
+	defer func() { <-t.scraper.searches }()
 	var found [][]byte
 	var err error
-	switch first := state.stored[0] == 0; {
-	case first && (state.inherits || state.skipped || r.Err != nil):
+	if inherits {
 		found, err = t.seriesOfPredecessor(target, state.unit, r, current)
-	case !first && state.relabeling != relabeling:
+	} else {
 		// The rules can have changed before the last scrape was written, so the one before it counts too.
 		scrapes := slices.DeleteFunc(slices.Clone(state.stored[:]), func(time int64) bool { return time == 0 })
 		found, err = t.unmarkedSeries(&seriesSearch{footprint: &state.footprint, scrapes: scrapes, before: r.Time, renamedUp: upSeries(current.Labels)})

@@ -17,6 +17,9 @@ import (
 // smallTarget is the maximum charge of a target that takes priority over larger ones, in bytes.
 const smallTarget = 1 << 20
 
+// minSmallWrites is the minimum size of memoryBudget.smallWrites, in bytes.
+const minSmallWrites = 16 << 20
+
 // errNoMemory means that a response would fit if there were fewer other targets.
 var errNoMemory = errors.New("scrape memory limit exceeded")
 
@@ -24,10 +27,12 @@ var errNoMemory = errors.New("scrape memory limit exceeded")
 // scrapepage.Page remembers its lines.
 type memoryBudget struct {
 	maxLimit, targetLimit int64
-	// writes limits the total weight of the scrapes that are being written. With the copies for replication, they
+	// writes limits the total weight of the large scrapes that are being written. With the copies for replication, they
 	// take up to twice as much memory.
-	writes  *semaphore.Weighted
-	writing atomic.Int64 // held of writes
+	writes *semaphore.Weighted
+	// smallWrites is the same for scrapes of up to smallTarget, which must not wait behind a large one.
+	smallWrites *semaphore.Weighted
+	writing     atomic.Int64 // held of both
 
 	mu      sync.Mutex
 	limit   int64 // of used; at most maxLimit
@@ -47,30 +52,37 @@ type targetKey struct {
 
 func keyOf(t *scrapeloop.Target) targetKey { return targetKey{t.Job, t.String(), t.Ordinal} }
 
-// newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for writes.
+// newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for large writes.
+// Small writes can use a further tenth while the storage is slow.
 func newMemoryBudget(n int64) *memoryBudget {
 	fifth := cmp.Or(n, math.MaxInt64) / 5
 	return &memoryBudget{limit: 3 * fifth, maxLimit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth),
-		charges: map[targetKey]int64{}, rejected: map[targetKey]int64{}, sizes: map[targetKey]targetSize{}}
+		smallWrites: semaphore.NewWeighted(max(minSmallWrites, fifth/4)),
+		charges:     map[targetKey]int64{}, rejected: map[targetKey]int64{}, sizes: map[targetKey]targetSize{}}
 }
 
 // startWrite waits until a scrape with a scrapepage.Result.WriteBytes can be written. The caller must pass the weight to endWrite.
 func (m *memoryBudget) startWrite(bytes int64) (weight int64) {
 	weight = min(bytes, m.targetLimit)
-	if weight <= smallTarget {
-		return 0
-	}
-	_ = m.writes.Acquire(context.Background(), weight) // fails only with the context
+	_ = m.writesOf(weight).Acquire(context.Background(), weight) // fails only with the context
 	m.writing.Add(weight)
 	return weight
 }
 
 func (m *memoryBudget) endWrite(weight int64) {
 	m.writing.Add(-weight)
-	m.writes.Release(weight)
+	m.writesOf(weight).Release(weight)
 }
 
-// WriteBytes returns the memory of the samples that have been read, and of the large scrapes that are being written.
+// writesOf returns the limit for the writes of a weight.
+func (m *memoryBudget) writesOf(weight int64) *semaphore.Weighted {
+	if weight <= smallTarget {
+		return m.smallWrites
+	}
+	return m.writes
+}
+
+// WriteBytes returns the memory of the samples that have been read, and of the scrapes that are being written.
 func (s *Scraper) WriteBytes() int64 { return s.pages.ReadBytes() + 2*s.memory.writing.Load() }
 
 // TargetBytes returns the memory that is charged for all targets.

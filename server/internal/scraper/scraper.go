@@ -3,7 +3,6 @@ package scraper
 import (
 	"context"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,9 +31,6 @@ const (
 	pauseInterval = 500 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
-	// minSlots is the minimum number of scrapes that can be written concurrently. It exceeds
-	// the number of processors because most of them wait for the same fsync.
-	minSlots = 16
 )
 
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
@@ -104,7 +100,7 @@ type Scraper struct {
 	skips           *skipLedger
 	relabeling      atomic.Uint64   // see SetRelabeling
 	ctx             context.Context // canceled by Close
-	slots           chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
+	searches        chan struct{}   // has a capacity of maxSearches
 	writeWarnings   rate.Sometimes
 	skipWarnings    rate.Sometimes
 	inheritWarnings rate.Sometimes
@@ -179,7 +175,7 @@ func New(o Options) *Scraper {
 	s.created = time.Now()
 	s.loadTargets()
 	s.loadDiscovered()
-	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
+	s.searches = make(chan struct{}, maxSearches)
 	s.pages = scrapepage.NewPool(s.memory.targetLimit / 2)
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
 		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})

@@ -24,6 +24,8 @@ const (
 	inheritWindow = 5 * time.Minute
 	// inheritTimeout limits each search in the storage.
 	inheritTimeout = 5 * time.Second
+	// maxSearches is the number of scrapes that can search the storage concurrently, so that a takeover leaves memory for queries.
+	maxSearches = 16
 )
 
 // unmarkedSeries returns the keys of the stored series of a target that have had neither a sample nor a stale marker since

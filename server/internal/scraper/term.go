@@ -33,6 +33,7 @@ type term struct {
 	ctx     context.Context // canceled when the term ends
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
+	merger  merger
 	epoch   uint64 // see Cluster.Epoch
 	// missingSince has the time at which discovery first lacked the unit of a saved target. Only the watcher uses it.
 	missingSince map[uint64]time.Time
@@ -92,8 +93,10 @@ func (t *term) watchRemovals() {
 	}
 }
 
-// commit stores a scrape, and records the outcome in the target's state. b is an empty batch.
-func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Result, b *scrapepage.Batch) error {
+// commit stores a scrape, and records the outcome in the target's state. merge is write.merge.
+func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Result, merge bool) error {
+	b := t.scraper.pages.NewBatch(r.Samples())
+	defer b.Release()
 	up, metadataSize := r.Err == nil, target.SizeMetadata()
 	state := t.stateOf(target, grant, r.Time)
 	relabeling := t.scraper.relabeling.Load()
@@ -117,7 +120,8 @@ func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Res
 			b.Metadata = append(b.Metadata, model.Metadata{Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
 		}
 	}
-	res, err := t.writeScrape(b, state, up, nextScrape)
+	w := write{batch: &b.Batch, unit: state.unit, grant: state.grant, reportsAbsence: !up || b.Markers > 0, merge: merge, deadline: nextScrape}
+	res, err := t.writeScrape(w, b.NewKeyBytes)
 	if err == nil {
 		markers = t.writeInherited(state, cmp.Or(markers, state.markers), nextScrape)
 	}
@@ -281,7 +285,7 @@ func (t *term) markStale(target *scrapeloop.Target, state *targetState) (ok bool
 	}
 	last := state.lastScrape.UnixMilli()
 	due := last + state.interval.Milliseconds()
-	b := t.scraper.pages.NewBatch()
+	b := t.scraper.pages.NewBatch(state.list.Len())
 	defer b.Release()
 	t.mu.table.End(&state.list, due, b)
 	t.mu.Unlock()

@@ -78,16 +78,16 @@ func (tx *transaction) store(r *scrapepage.Result) error {
 	if tx.term == nil {
 		return errMoved
 	}
+	bytes := r.WriteBytes()
+	merge := false
+	if bytes <= smallTarget {
+		merge = tx.term.awaitRound(tx.target.Interval(), s.o.Now().Sub(tx.start.time))
+	}
 	if err := tx.term.checkOrder(tx.target, tx.start, r.Time); err != nil {
 		return err
 	}
-	defer s.memory.endWrite(s.memory.startWrite(r.WriteBytes()))
-	s.slots <- struct{}{}
-	defer func() { <-s.slots }()
-
-	b := s.pages.NewBatch()
-	defer b.Release()
-	return tx.term.commit(tx.target, tx.start.grant, r, b)
+	defer s.memory.endWrite(s.memory.startWrite(bytes))
+	return tx.term.commit(tx.target, tx.start.grant, r, merge)
 }
 
 func (s *Scraper) warnOfFailedWrite(target *scrapeloop.Target, err error) {

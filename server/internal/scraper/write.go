@@ -8,7 +8,6 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/strandline-db/strandline/server/ingest"
-	"github.com/strandline-db/strandline/server/internal/scrapepage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -31,18 +30,19 @@ type write struct {
 	// no other node has taken over, because that node may have scraped the target successfully meanwhile.
 	reportsAbsence bool
 	relabeled      bool      // the keys are those in the storage, so write-relabel-configs must not apply again
+	merge          bool      // it shares a write with other scrapes; see rounds.go
 	deadline       time.Time // for retries
 }
 
 // writeScrape stores the batch of a scrape. The storage copies the labels of new series several times, so the first scrape of a
 // large target is split. A scrape with stale markers is not, because queries would see old and new series together.
-func (t *term) writeScrape(b *scrapepage.Batch, state *targetState, up bool, deadline time.Time) (total model.AppendResult, _ error) {
-	w := write{batch: &b.Batch, unit: state.unit, grant: state.grant, reportsAbsence: !up || b.Markers > 0, deadline: deadline}
-	parts := min(b.NewKeyBytes/partKeyBytes, maxParts, len(b.Series))
+func (t *term) writeScrape(w write, newKeyBytes int) (total model.AppendResult, _ error) {
+	b := w.batch
+	parts := min(newKeyBytes/partKeyBytes, maxParts, len(b.Series))
 	if w.reportsAbsence || parts < 2 {
 		return t.write(w)
 	}
-	part := b.Batch
+	part := *b
 	w.batch = &part
 	giveUp := time.Now().Add(completionTime)
 	for i := range parts {
@@ -71,14 +71,19 @@ func (t *term) write(w write) (model.AppendResult, error) {
 		if err != nil && t.ctx.Err() != nil {
 			return res, errMoved
 		}
-		temporary := errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
-		if !temporary || w.deadline.Sub(t.scraper.o.Now()) < retryDelay {
+		if !isTemporary(err) || w.deadline.Sub(t.scraper.o.Now()) < retryDelay {
 			return res, err
 		}
 		clock.Sleep(t.ctx, clock.Real{}, retryDelay)
 	}
 }
 
+// isTemporary reports whether a failed write should be retried.
+func isTemporary(err error) bool {
+	return errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
+}
+
+// attempt tries a write once.
 func (t *term) attempt(w write) (model.AppendResult, error) {
 	o := &t.scraper.o
 	if err := t.ctx.Err(); err != nil {
@@ -96,7 +101,11 @@ func (t *term) attempt(w write) (model.AppendResult, error) {
 	if w.relabeled {
 		return ingest.PartialAppender{Next: o.DirectAppender, Unavailable: o.Unavailable}.Append(t.ctx, w.batch)
 	}
-	return ingest.PartialAppender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}.Append(t.ctx, w.batch)
+	to := ingest.PartialAppender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}
+	if w.merge {
+		return t.merger.append(t.ctx, to, w.batch)
+	}
+	return to.Append(t.ctx, w.batch)
 }
 
 // reportLosses counts the samples that are missing from a stored scrape, and returns the reason. The write path counts and logs
