@@ -141,6 +141,8 @@ func (s *memoryStorage) Commit(r *scrapepage.Result) {
 // byInstance gives the target with the instance "main" a memoryStorage, and discards the scrapes of the others.
 type byInstance struct{ main *memoryStorage }
 
+func (byInstance) Missed(*Target, int) {}
+
 func (b byInstance) Begin(target *Target, due time.Time) Transaction {
 	if target.GetValue("instance") == "main" {
 		return b.main.Begin(target, due)

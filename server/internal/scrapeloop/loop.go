@@ -62,8 +62,9 @@ func (l *loop) run(phase uint64) {
 	if !l.wait(ticker) {
 		return
 	}
+	first := time.Now() // before the reset, so that no tick precedes its interval
 	ticker.Reset(l.interval)
-	first := time.Now()
+	last := 0 // the number of the interval in which the last scrape began
 	for start := first; ; {
 		l.scrape(page, start, align(start, first, l.interval))
 		if !l.wait(ticker) {
@@ -72,6 +73,11 @@ func (l *loop) run(phase uint64) {
 		previous := start
 		start = time.Now()
 		l.shared.metrics.observeInterval(l.interval, start.Sub(previous))
+		current := int(start.Sub(first) / l.interval)
+		if missed := current - last - 1; missed > 0 {
+			l.shared.Storage.Missed(l.target, missed)
+		}
+		last = current
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 type slowVerdict struct{}
 
 func (s slowVerdict) Begin(*Target, time.Time) Transaction { return s }
+func (slowVerdict) Missed(*Target, int)                    {}
 func (slowVerdict) Time() time.Time                        { return time.Now() }
 func (slowVerdict) Reserve(int64) error                    { return nil }
 func (slowVerdict) Commit(*scrapepage.Result)              {}

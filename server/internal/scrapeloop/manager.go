@@ -30,6 +30,8 @@ type Target struct {
 type Storage interface {
 	// Begin is called before the request of a scrape that is due at a time of the local clock.
 	Begin(target *Target, due time.Time) Transaction
+	// Missed reports a number of scrapes that never began, because the previous one had not ended or the process was paused.
+	Missed(target *Target, scrapes int)
 }
 
 // Transaction is one scrape. It holds no resources before Commit, which is not called if the Manager stops.

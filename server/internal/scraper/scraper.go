@@ -103,6 +103,7 @@ type Scraper struct {
 	searches        chan struct{}   // has a capacity of maxSearches
 	writeWarnings   rate.Sometimes
 	skipWarnings    rate.Sometimes
+	overrunWarnings rate.Sometimes
 	inheritWarnings rate.Sometimes
 	saveWarnings    rate.Sometimes
 	clockWarnings   rate.Sometimes
@@ -160,6 +161,7 @@ func New(o Options) *Scraper {
 	}
 	s := &Scraper{o: o, skips: newSkipLedger(o.Registerer)}
 	s.skipWarnings.Interval = time.Minute
+	s.overrunWarnings.Interval = time.Minute
 	s.writeWarnings.Interval = time.Minute
 	s.inheritWarnings.Interval = time.Minute
 	s.saveWarnings.Interval = time.Minute

@@ -39,8 +39,14 @@ const (
 	skipClock       skipReason = "clock"
 	skipUnconfirmed skipReason = "unconfirmed"
 	skipWriteFailed skipReason = "write_failed"
-	skipMoved       skipReason = "moved" // only counted, because another node scrapes the target
+	skipOverrun     skipReason = "overrun"     // see Scraper.Missed
+	skipSlowTarget  skipReason = "slow_target" // only counted, because the target is the cause
+	skipMoved       skipReason = "moved"       // only counted, because another node scrapes the target
 )
+
+// errOverrun is the error of a target with the reason skipOverrun.
+var errOverrun = errors.New("a scrape was missed because the previous one was not stored in time or the process was paused; " +
+	"check the disk latency and CPU usage, or raise scrape_interval")
 
 // fetchSkipReason returns "" if the target is the cause of an error that has prevented a complete response.
 func fetchSkipReason(err error) skipReason {
@@ -95,7 +101,8 @@ func newSkipLedger(reg prometheus.Registerer) *skipLedger {
 	l.ofPeers.Store(new([]labels.Labels))
 	reg.MustRegister(l.total)
 	l.total.WithLabelValues(string(skipMoved))
-	for _, reason := range []skipReason{skipMemory, skipOpenFiles, skipUnreachable, skipPaused, skipClock, skipUnconfirmed, skipWriteFailed} {
+	l.total.WithLabelValues(string(skipSlowTarget))
+	for _, reason := range []skipReason{skipMemory, skipOpenFiles, skipUnreachable, skipPaused, skipClock, skipUnconfirmed, skipWriteFailed, skipOverrun} {
 		l.total.WithLabelValues(string(reason))
 		options := prometheus.GaugeOpts{Name: "strandline_scrape_skipped_targets", ConstLabels: prometheus.Labels{"reason": string(reason)},
 			Help: "Number of targets whose last scrape this node could not perform or store."}
@@ -116,6 +123,29 @@ func (s *Scraper) recordSkip(target *scrapeloop.Target, k skip) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.targets[target] = k
+}
+
+// Missed implements scrapeloop.Storage.
+func (s *Scraper) Missed(target *scrapeloop.Target, scrapes int) {
+	// A target that responds or times out at the end of each interval slowly falls behind, even with fast storage.
+	if scrapes == 1 && target.LastScrapeDuration() >= target.Interval()/10*9 {
+		s.skips.total.WithLabelValues(string(skipSlowTarget)).Inc()
+		return
+	}
+	s.skips.recordOverrun(target, scrapes)
+	s.overrunWarnings.Do(func() {
+		s.o.Logger.Warn("missed scrapes (logged at most once per minute)", "target", target, "scrapes", scrapes, "err", errOverrun)
+	})
+}
+
+// recordOverrun counts missed scrapes. The target keeps any other recent reason, which is the likely cause.
+func (l *skipLedger) recordOverrun(target *scrapeloop.Target, scrapes int) {
+	l.total.WithLabelValues(string(skipOverrun)).Add(float64(scrapes))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if k, ok := l.mu.targets[target]; !ok || k.reason == skipOverrun {
+		l.mu.targets[target] = skip{reason: skipOverrun, err: errOverrun}
+	}
 }
 
 // recordStored records that a scrape of a target was stored.
@@ -172,7 +202,9 @@ func (l *skipLedger) identities() (list []labels.Labels) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.mu.targets {
-		list = append(list, k.identity)
+		if k.reason != skipOverrun { // The other scrapes of that target are stored, so its alerts must not wait.
+			list = append(list, k.identity)
+		}
 	}
 	return list
 }

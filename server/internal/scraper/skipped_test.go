@@ -7,6 +7,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -105,4 +106,29 @@ func TestSkippedTargetsOfOtherNodes(t *testing.T) {
 	other.scraper.skips.retain(nil)
 	s.pollSkippedOfPeers(t.Context())
 	require.Empty(t, s.SkippedTargets(), "the target was removed")
+}
+
+func TestMissedScrapesAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{targets: 1, fsync: 2 * time.Second}
+		f.run(t, 41*time.Second)
+		s := f.scraper
+		target := s.loops.Active()["j"][0]
+		intervals := (target.LastScrape().UnixMilli() - f.times[0]) / 1000 // before the scrape in flight
+		require.Equal(t, 10, f.batches)
+		require.EqualValues(t, intervals-10, testutil.ToFloat64(s.skips.total.WithLabelValues("overrun")))
+		require.EqualValues(t, 1, s.skips.count(skipOverrun))
+		require.Equal(t, errOverrun.Error(), s.describe(s.term.Load(), "j", target, labels.NewBuilder(labels.EmptyLabels())).LastError)
+		require.Contains(t, f.log.String(), "missed scrapes")
+		require.Empty(t, s.SkippedTargets(), "alerts continue")
+	})
+}
+
+func TestTargetThatTimesOutIsNoOverrun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{targets: 1, fsync: 20 * time.Millisecond, responseTime: time.Hour}
+		f.run(t, time.Minute)
+		require.EqualValues(t, 2, testutil.ToFloat64(f.scraper.skips.total.WithLabelValues("slow_target")))
+		require.Zero(t, testutil.ToFloat64(f.scraper.skips.total.WithLabelValues("overrun")))
+	})
 }
