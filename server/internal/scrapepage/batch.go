@@ -31,7 +31,12 @@ type Batch struct {
 	listed    []*series         // the next List.series
 	refs      []model.SeriesRef // of the first elements of listed
 	untracked []*series         // had no timestamp in the previous scrape, and have one now
+
+	reportFrom, reportTo int // the range of Series from Result.AddReport
 }
+
+// IsReport reports whether the element of Series at a position is from Result.AddReport, and not from the target.
+func (b *Batch) IsReport(position int) bool { return b.reportFrom <= position && position < b.reportTo }
 
 // NewBatch returns an empty Batch for about a number of samples and stale markers.
 func (p *Pool) NewBatch(samples int) *Batch {

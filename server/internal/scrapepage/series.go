@@ -84,9 +84,11 @@ func (t *Table) Resolve(list *List, r *Result, b *Batch) {
 		x := &r.samples[i]
 		t.add(list, id, &p.lines.lines[x.line].value, x, r, b)
 	}
+	b.reportFrom = len(b.Series)
 	for i, v := range r.report {
 		t.add(list, id, &p.report[i], &sample{time: r.Time, value: v, tracked: true}, r, b)
 	}
+	b.reportTo = len(b.Series)
 	for _, s := range b.untracked {
 		if !s.tracked && b.timeOf(s.entry) < r.Time {
 			b.addMarker(s, r.Time)

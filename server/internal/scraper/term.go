@@ -123,6 +123,7 @@ func (t *term) commit(target *scrapeloop.Target, grant uint64, r *scrapepage.Res
 	w := write{batch: &b.Batch, unit: state.unit, grant: state.grant, reportsAbsence: !up || b.Markers > 0, merge: merge, deadline: nextScrape}
 	res, err := t.writeScrape(w, b.NewKeyBytes)
 	if err == nil {
+		res.Rejected = t.writeReportInReserve(target.Job, w, b, res.Rejected)
 		markers = t.writeInherited(state, cmp.Or(markers, state.markers), nextScrape)
 	}
 

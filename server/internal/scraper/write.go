@@ -29,9 +29,10 @@ type write struct {
 	// reportsAbsence means that the batch has stale markers or an up sample of 0. Each attempt then needs a confirmation that
 	// no other node has taken over, because that node may have scraped the target successfully meanwhile.
 	reportsAbsence bool
-	relabeled      bool      // the keys are those in the storage, so write-relabel-configs must not apply again
-	merge          bool      // it shares a write with other scrapes; see rounds.go
-	deadline       time.Time // for retries
+	relabeled      bool           // the keys are those in the storage, so write-relabel-configs must not apply again
+	merge          bool           // it shares a write with other scrapes; see rounds.go
+	deadline       time.Time      // for retries
+	reserve        *model.Reserve // for new series beyond the series limits; overrides merge
 }
 
 // writeScrape stores the batch of a scrape. The storage copies the labels of new series several times, so the first scrape of a
@@ -57,7 +58,9 @@ func (t *term) writeScrape(w write, newKeyBytes int) (total model.AppendResult, 
 		if err != nil {
 			return total, err
 		}
-		total.Rejected = append(total.Rejected, res.Rejected...)
+		for _, r := range res.Rejected {
+			total.Rejected = append(total.Rejected, model.Rejection{Series: from + r.Series, Err: r.Err})
+		}
 		total.Undescribed = append(total.Undescribed, res.Undescribed...)
 		part.Metadata = nil
 	}
@@ -102,6 +105,9 @@ func (t *term) attempt(w write) (model.AppendResult, error) {
 		return ingest.PartialAppender{Next: o.DirectAppender, Unavailable: o.Unavailable}.Append(t.ctx, w.batch)
 	}
 	to := ingest.PartialAppender{Next: o.Appender, Unavailable: o.Unavailable, StoredKey: o.StoredKey}
+	if w.reserve != nil {
+		return to.Append(model.WithReserve(t.ctx, *w.reserve), w.batch)
+	}
 	if w.merge {
 		return t.merger.append(t.ctx, to, w.batch)
 	}
