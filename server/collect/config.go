@@ -14,6 +14,10 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 )
 
+// defaultBodySizeLimit ends the response of a broken exporter. It is far above real responses, because Prometheus has no
+// default limit, and scrape-memory-bytes bounds the memory.
+const defaultBodySizeLimit = 1 << 30
+
 // Config is a validated configuration of a Collector. Create it with Load, and do not modify it.
 type Config struct {
 	// Settings are those that Load received, combined with the parts of config.file that correspond to settings,
@@ -47,12 +51,13 @@ type RemoteWrite struct {
 // Load reads config.file or scrape-config, if one of them is set, and adds the targets of the scrape setting.
 func Load(settings *config.Config) (*Config, error) {
 	file, err := promconfig.Load(promconfig.Sources{
-		File:         cmp.Or(settings.ConfigFile, settings.ScrapeConfig),
-		Whole:        settings.ConfigFile != "",
-		RemoteWrite:  settings.RemoteWrite,
-		Targets:      settings.ScrapeTargets,
-		MaxBodyBytes: settings.MaxBodyBytes,
-		Clustered:    settings.ClusterNode != "",
+		File:             cmp.Or(settings.ConfigFile, settings.ScrapeConfig),
+		Whole:            settings.ConfigFile != "",
+		RemoteWrite:      settings.RemoteWrite,
+		Targets:          settings.ScrapeTargets,
+		MaxBodyBytes:     settings.MaxBodyBytes,
+		DefaultBodyBytes: defaultBodySizeLimit,
+		Clustered:        settings.ClusterNode != "",
 	})
 	if err != nil {
 		return nil, err

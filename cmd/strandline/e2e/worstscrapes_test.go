@@ -42,7 +42,7 @@ func worstScrapes() []worstScrape {
 		{"long exemplar", open, `a 1 # {b="` + huge + "\"} 1\n# EOF\n", long},
 		{"many labels", text, "a{" + joinIndexed(80_000, `b@="c"`, ",") + "} 1\n", expands},
 		{"descending buckets", text, "# TYPE h histogram\n" + descending.String(), expands},
-		{"large body", text, strings.Repeat("a 1\n", 9<<20), "body size limit exceeded"},
+		{"large body", text, strings.Repeat("a 1\n", 9<<20), expands},
 		{"repeated series", text, strings.Repeat("a 1\n", 7<<20), expands},
 		{"protobuf long label", proto, histogram(label(huge)), long},
 		{"protobuf empty families", proto, strings.Repeat("\x00", 20<<20), "have no metrics"},

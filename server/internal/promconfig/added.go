@@ -40,7 +40,8 @@ const stateMetricsJob = "kubernetes/kube-state-metrics"
 // global settings of c to them. The result has only these jobs; pass it to With. They cannot scrape Unix
 // sockets, but the caller must check the files that they refer to.
 func (c *Config) LoadAdded(jobs []*config.ScrapeConfig) (*Config, error) {
-	added := &Config{Global: c.Global, Jobs: map[string]*config.ScrapeConfig{}, Digests: map[string]uint64{}, Clients: map[string]*http.Client{}}
+	added := &Config{Global: c.Global, Jobs: map[string]*config.ScrapeConfig{}, Digests: map[string]uint64{}, Clients: map[string]*http.Client{},
+		VersionLimits: map[string]Limits{}}
 	if c.sources.File == "" {
 		added.Global.ScrapeInterval = model.Duration(addedInterval)
 	}
@@ -66,12 +67,14 @@ func (c *Config) With(added ...*Config) *Config {
 	out.Jobs = maps.Clone(c.Jobs)
 	out.Digests = maps.Clone(c.Digests)
 	out.Clients = maps.Clone(c.Clients)
+	out.VersionLimits = maps.Clone(c.VersionLimits)
 	out.Added = map[string]bool{}
 	out.JobPrecedence = map[string]Precedence{stateMetricsJob: Fallback}
 	for _, a := range added {
 		for name, job := range a.Jobs {
 			out.Jobs[name] = job
 			out.Digests[name] = a.Digests[name]
+			out.VersionLimits[name] = a.VersionLimits[name]
 			out.Clients[name] = a.Clients[name]
 			out.Added[name] = true
 			out.JobPrecedence[name] = a.Precedence

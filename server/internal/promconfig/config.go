@@ -50,12 +50,13 @@ const (
 
 // Sources are the settings from which Load builds a Config.
 type Sources struct {
-	File         string   // path of a Prometheus configuration file; optional
-	Whole        bool     // File is config.file, whose rule and alerting sections also apply
-	RemoteWrite  bool     // the remote_write section also applies; requires Whole
-	Targets      []string // additional targets, as host:port
-	MaxBodyBytes int64    // body_size_limit of jobs that do not set one
-	Clustered    bool     // the server is a cluster node
+	File             string   // path of a Prometheus configuration file; optional
+	Whole            bool     // File is config.file, whose rule and alerting sections also apply
+	RemoteWrite      bool     // the remote_write section also applies; requires Whole
+	Targets          []string // additional targets, as host:port
+	DefaultBodyBytes int64    // body_size_limit of jobs that do not set one
+	MaxBodyBytes     int64    // replaces DefaultBodyBytes if it is larger
+	Clustered        bool     // the server is a cluster node
 }
 
 // Config is a validated Prometheus configuration.
@@ -85,6 +86,9 @@ type Config struct {
 	Added   map[string]bool // the jobs from LoadAdded
 	// JobPrecedence has the Precedence of each job that With has added.
 	JobPrecedence map[string]Precedence
+	// VersionLimits has the limits that release 0.6.0 gives each job, which ignore Sources.DefaultBodyBytes. Nodes compare jobs
+	// with these, because a node whose job differs from that of the others gets none of its targets.
+	VersionLimits map[string]Limits
 
 	sources Sources
 }
@@ -92,12 +96,13 @@ type Config struct {
 // Load reads and validates a configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
 	c := &Config{
-		FileJobs: map[string]string{},
-		Global:   config.DefaultGlobalConfig,
-		Jobs:     map[string]*config.ScrapeConfig{},
-		Digests:  map[string]uint64{},
-		Clients:  map[string]*nethttp.Client{},
-		sources:  s,
+		FileJobs:      map[string]string{},
+		Global:        config.DefaultGlobalConfig,
+		Jobs:          map[string]*config.ScrapeConfig{},
+		Digests:       map[string]uint64{},
+		Clients:       map[string]*nethttp.Client{},
+		VersionLimits: map[string]Limits{},
+		sources:       s,
 	}
 	setting := "scrape-config"
 	if s.Whole {
@@ -122,10 +127,24 @@ func Load(s Sources) (*Config, error) {
 	return c, nil
 }
 
+// Limits are the body_size_limit and sample_limit of a job.
+type Limits struct {
+	BodySize units.Base2Bytes
+	Samples  uint
+}
+
+// limitsOf returns the limits of a job, with the defaults for a body size in bytes.
+func limitsOf(job *config.ScrapeConfig, defaultBytes int64) Limits {
+	bodySize := cmp.Or(job.BodySizeLimit, units.Base2Bytes(defaultBytes))
+	return Limits{bodySize, cmp.Or(job.SampleLimit, uint(max(int64(bodySize), defaultBytes, bytesPerSample)/bytesPerSample))}
+}
+
 // finishJob applies Strandline's default limits to a job, and checks it.
 func (c *Config) finishJob(job *config.ScrapeConfig, s Sources) error {
-	job.BodySizeLimit = cmp.Or(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes))
-	job.SampleLimit = cmp.Or(job.SampleLimit, uint(max(int64(job.BodySizeLimit), s.MaxBodyBytes, bytesPerSample)/bytesPerSample))
+	c.VersionLimits[job.JobName] = limitsOf(job, s.MaxBodyBytes)
+	limits := limitsOf(job, max(s.DefaultBodyBytes, s.MaxBodyBytes))
+	job.BodySizeLimit = limits.BodySize
+	job.SampleLimit = limits.Samples
 	if job.ScrapeFailureLogFile != "" {
 		c.ignoref("job %q: scrape_failure_log_file is not supported and is ignored; set log-level to debug to log failed scrapes", job.JobName)
 		job.ScrapeFailureLogFile = ""

@@ -292,7 +292,8 @@ func (s *scenario) compareTargets(reloaded bool) {
 	require.Len(t, ours, len(theirs))
 	for _, got := range ours {
 		want := theirs[slices.IndexFunc(theirs, func(target *scrape.Target) bool { return target.String() == got.String() })]
-		require.Equal(t, fmt.Sprintf("%.*v", MaxErrorLength, want.LastError()), fmt.Sprint(got.LastError()))
+		withoutRemedy, _, _ := strings.Cut(fmt.Sprint(got.LastError()), "; raise ")
+		require.Equal(t, fmt.Sprintf("%.*v", MaxErrorLength, want.LastError()), withoutRemedy)
 		require.Equal(t, want.Health(), got.Health())
 		require.Equal(t, want.LastScrape().UnixNano(), got.LastScrape().UnixNano())
 		switch {

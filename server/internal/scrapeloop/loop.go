@@ -1,12 +1,14 @@
 package scrapeloop
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
 
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 )
@@ -119,7 +121,7 @@ func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
 	}
 	var lastError error
 	if r.Err != nil {
-		lastError = fmt.Errorf("%.*v", MaxErrorLength, r.Err)
+		lastError = fmt.Errorf("%.*v%s", MaxErrorLength, r.Err, remedy(r.Err, s.Config))
 		l.logger.Debug("Scrape failed", "target", l.target.Target, "err", lastError)
 	}
 	l.target.Report(tx.Time(), duration, lastError)
@@ -129,4 +131,15 @@ func (l *loop) scrape(page *scrapepage.Page, start, due time.Time) {
 	if s.Config.ExtraScrapeMetricsEnabled() {
 		l.shared.metrics.scrapeSeconds.Observe(time.Since(start).Seconds())
 	}
+}
+
+// remedy returns a suffix for the error of a limit that has a default, which the configuration file therefore may not show.
+func remedy(err error, job *config.ScrapeConfig) string {
+	switch {
+	case errors.Is(err, scrapepage.ErrBodySize):
+		return fmt.Sprintf("; raise body_size_limit (%v) in the job or in global", job.BodySizeLimit)
+	case errors.Is(err, scrapepage.ErrSampleLimit):
+		return fmt.Sprintf("; raise sample_limit (%d) in the job or in global", job.SampleLimit)
+	}
+	return ""
 }

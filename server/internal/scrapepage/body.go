@@ -11,6 +11,9 @@ import (
 // wireBufferBytes is the size of the reads of a compressed body.
 const wireBufferBytes = 16 << 10
 
+// minWorkBytes is the response size whose parsing work every response may cause.
+const minWorkBytes = 32 << 20
+
 // Response is the response of a target with the status 200.
 type Response struct {
 	ContentType     string
@@ -83,3 +86,7 @@ func (b *body) failure() error {
 
 // wireSize returns the number of bytes that were read before decompression.
 func (b *body) wireSize() int64 { return 2*b.limit - b.wire.N }
+
+// workBytes returns the size from which package ingest derives the maximum parsing work. It grows with the response, so that a
+// high body_size_limit does not let a small one take more CPU time.
+func (b *body) workBytes() int64 { return min(b.limit, max(minWorkBytes, b.size)) }

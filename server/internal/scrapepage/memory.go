@@ -112,7 +112,7 @@ func (s *scan) checkKeyBytes(lineKeyBytes int64) error {
 		return nil
 	}
 	s.outOfMemory = true
-	return fmt.Errorf("scrape memory limit exceeded: the labels total more than %d bytes after relabeling", limit)
+	return fmt.Errorf("scrape memory limit exceeded: the labels total more than %d bytes after relabeling; raise scrape-memory-bytes or the memory limit", limit)
 }
 
 // writeBytes estimates the memory for writing a sample or a stale marker for each line.

@@ -275,3 +275,10 @@ func BenchmarkScrape(b *testing.B) {
 		})
 	}
 }
+
+func TestHighBodySizeLimitAllowsNoMoreWork(t *testing.T) {
+	for size, want := range map[int64]int64{1000: 32 << 20, 100 << 20: 100 << 20} {
+		require.Equal(t, want, (&body{limit: 1 << 30, size: size}).workBytes())
+	}
+	require.EqualValues(t, 1<<20, (&body{limit: 1 << 20}).workBytes())
+}

@@ -118,7 +118,7 @@ func (s *scan) parseMetrics(f *simpleFamily, metrics []byte) error {
 
 // parseFamily passes a message with its length prefix to Prometheus' parser, if that takes limited time and memory.
 func (s *scan) parseFamily(delimited []byte) error {
-	memory, err := s.families.Check(s.ctx, delimited, s.body.wireSize(), s.body.size, s.body.limit)
+	memory, err := s.families.Check(s.ctx, delimited, s.body.wireSize(), s.body.size, s.body.workBytes())
 	if err != nil {
 		s.rejected = true
 		return err

@@ -238,7 +238,7 @@ func (s *scan) readRest(start []byte) error {
 		return err
 	}
 	converts := s.page.parserOptions.ConvertClassicHistogramsToNHCB
-	estimate, err := ingest.CheckScraped(s.ctx, s.text, s.body.wireSize(), s.body.limit, false, converts)
+	estimate, err := ingest.CheckScraped(s.ctx, s.text, s.body.wireSize(), s.body.workBytes(), false, converts)
 	if err != nil {
 		s.rejected = true
 		return err

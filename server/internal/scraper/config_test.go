@@ -78,3 +78,14 @@ func FuzzPoolConfig(f *testing.F) {
 		}
 	})
 }
+
+// Otherwise, an upgraded node would get no targets in a cluster with release 0.6.0.
+func TestDefaultBodySizeDoesNotChangeJobVersions(t *testing.T) {
+	version := func(defaultBytes int64, options string) uint64 {
+		c, err := load(t, promconfig.Sources{DefaultBodyBytes: defaultBytes}, "scrape_configs: [{job_name: a"+options+"}]")
+		require.NoError(t, err)
+		return newUnitIndex(c.With(), nil, nil).jobs["a"].version
+	}
+	require.Equal(t, version(0, ", body_size_limit: 1MB, sample_limit: 32768"), version(1<<30, ""))
+	require.NotEqual(t, version(1<<30, ", body_size_limit: 2MB"), version(1<<30, ""))
+}

@@ -98,7 +98,7 @@ scrape_configs:
 - {job_name: socket, basic_auth: *auth, static_configs: [{targets: [%[2]q], labels: {__unix_socket__: %[4]q}}]}
 `, plain, secure.Listener.Addr(), ca, socket))
 	awaitTargets(t, s, map[string]string{"plain ü": "", "moved": "", "secure": "", "socket": "", "forbidden": "status 403 Forbidden",
-		"unfollowed": "status 302 Found", "slow": "deadline exceeded", "large": "body size limit exceeded", "untrusted": "unknown authority",
+		"unfollowed": "status 302 Found", "slow": "deadline exceeded", "large": "body size limit exceeded; raise body_size_limit (1MiB)", "untrusted": "unknown authority",
 		"h2": "", "h1": "", "oauth": "", "proxied": "", "zstd": "zstd", "nhcb": "", "slow2": "deadline exceeded", "stalled2": "deadline exceeded"})
 	for _, job := range []string{"plain ü", "proxied", "socket"} {
 		target := s.loops.Active()[job][0]

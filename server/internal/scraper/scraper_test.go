@@ -139,8 +139,8 @@ scrape_configs:
 	eventually(t, func(c *assert.CollectT) {
 		targets, _ := s.Targets(t.Context(), api.TargetQuery{Active: true})
 		require.Len(c, targets.Active, 2)
-		require.Equal(c, "body size limit exceeded", targets.Active[0].LastError)
-		require.Equal(c, "sample limit exceeded", targets.Active[1].LastError)
+		require.Equal(c, "body size limit exceeded; raise body_size_limit (1MiB) in the job or in global", targets.Active[0].LastError)
+		require.Equal(c, "sample limit exceeded; raise sample_limit (32768) in the job or in global", targets.Active[1].LastError)
 	})
 	require.NotContains(t, r.take(), "m0")
 }

@@ -111,7 +111,7 @@ func newUnitIndex(c *promconfig.Config, discovered map[string][]*targetgroup.Gro
 		}
 		j.version = old.version
 		if previous == nil || previous.config.Jobs[name] != job {
-			j.version = jobVersion(job)
+			j.version = jobVersion(job, c.VersionLimits[name])
 		}
 		active, dropped := map[keptTarget]bool{}, 0
 		for _, group := range j.groups {
@@ -141,9 +141,11 @@ func newUnitIndex(c *promconfig.Config, discovered map[string][]*targetgroup.Gro
 }
 
 // jobVersion returns a digest of how a job scrapes. It omits discovery, so that adding a target does not affect the others.
-func jobVersion(job *config.ScrapeConfig) uint64 {
+func jobVersion(job *config.ScrapeConfig, limits promconfig.Limits) uint64 {
 	withoutDiscovery, hash := *job, xxhash.New()
 	withoutDiscovery.ServiceDiscoveryConfigs = nil
+	withoutDiscovery.BodySizeLimit = limits.BodySize
+	withoutDiscovery.SampleLimit = limits.Samples
 	err := yaml.NewEncoder(hash).Encode(&withoutDiscovery)
 	_, _ = fmt.Fprintf(hash, "%q %v", promconfig.InlineCredentials(&job.HTTPClientConfig), err) // never fails
 	return hash.Sum64()

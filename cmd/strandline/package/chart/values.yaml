@@ -74,8 +74,6 @@ kubernetes:
 prometheusConfig:
   global:
     scrape_interval: 30s
-    # kube-state-metrics exceeds the default of 32MiB at about 3,000 pods. The memory limit still applies.
-    body_size_limit: 256MiB
 
 # Alertmanager URLs.
 alertmanagers: []
