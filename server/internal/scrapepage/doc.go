@@ -14,7 +14,7 @@
 // are decoded directly (protowire.go), and all others go to Prometheus' parser.
 //
 // Text whose classic histograms are converted is read completely before it is parsed. So is the rest of a text response after
-// a line that cannot be parsed separately, such as one with a newline in a label value.
+// a line that cannot be parsed separately, such as one that is longer than the buffer.
 //
 // A batch also has the key of each series, because the stages of the write path and remote shards require it. Between
 // scrapes, series share their labels (keys.go). Deletes, splits and evictions invalidate nothing here, because

@@ -2,6 +2,7 @@ package scrapepage
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"unique"
@@ -59,6 +60,16 @@ func (s *scan) streamLines(text []byte) (rest []byte, stuck bool, err error) {
 			done, err = s.commentLine(text[:end])
 		} else {
 			done, err = s.sampleLine(text[:end])
+		}
+		if err == nil && !done && !isComment(text) { // a label value may continue in the next line
+			lineEnd := end
+			end = sampleEnd(text)
+			if end < 0 {
+				return text, false, nil
+			}
+			if end > lineEnd {
+				done, err = s.sampleLine(text[:end])
+			}
 		}
 		if err != nil || !done {
 			return text, true, err
@@ -239,6 +250,15 @@ func (s *scan) readRest(start []byte) error {
 	}
 	converts := s.page.parserOptions.ConvertClassicHistogramsToNHCB
 	estimate, err := ingest.CheckScraped(s.ctx, s.text, s.body.wireSize(), s.body.workBytes(), false, converts)
+	// CheckScraped counts everything after a newline in a label value as one line.
+	if errors.Is(err, ingest.ErrTooLarge) {
+		if err := s.growTemporary(int64(len(s.text))); err != nil {
+			return err
+		}
+		joined := bytes.Clone(s.text)
+		joinSampleLines(joined)
+		estimate, err = ingest.CheckScraped(s.ctx, joined, s.body.wireSize(), s.body.workBytes(), false, converts)
+	}
 	if err != nil {
 		s.rejected = true
 		return err
