@@ -104,6 +104,8 @@ type Scraper struct {
 	writeWarnings   rate.Sometimes
 	skipWarnings    rate.Sometimes
 	overrunWarnings rate.Sometimes
+	tooNewWarnings  rate.Sometimes
+	repeatWarnings  rate.Sometimes
 	inheritWarnings rate.Sometimes
 	saveWarnings    rate.Sometimes
 	clockWarnings   rate.Sometimes
@@ -162,6 +164,8 @@ func New(o Options) *Scraper {
 	s := &Scraper{o: o, skips: newSkipLedger(o.Registerer)}
 	s.skipWarnings.Interval = time.Minute
 	s.overrunWarnings.Interval = time.Minute
+	s.tooNewWarnings.Interval = time.Minute
+	s.repeatWarnings.Interval = time.Minute
 	s.writeWarnings.Interval = time.Minute
 	s.inheritWarnings.Interval = time.Minute
 	s.saveWarnings.Interval = time.Minute

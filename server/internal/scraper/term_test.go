@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -324,4 +325,16 @@ func TestEndedTermWritesNothing(t *testing.T) {
 	f := newTermFixture(t, nil)
 	f.term.cancel()
 	require.Empty(t, f.scrape(newTarget("a"), "up"))
+}
+
+func TestDroppedSamplesAreLogged(t *testing.T) {
+	f, target := newTermFixture(t, nil), newTarget("a")
+	var log strings.Builder
+	f.scraper.o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	f.scrapeFully(target, "a 1")
+	require.Empty(t, log.String())
+	for range 2 {
+		f.scrapeFully(target, "a 1", "a 2", "a 3", "b 1 99999")
+	}
+	require.Regexp(t, `^.*in the future.*job=j.*samples=1\n.*repeat an earlier series.*job=j.*samples=2\n$`, log.String())
 }

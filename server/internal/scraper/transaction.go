@@ -57,6 +57,7 @@ func (tx *transaction) Skip(r *scrapepage.Result) bool {
 func (tx *transaction) Commit(r *scrapepage.Result) {
 	s := tx.scraper
 	defer s.memory.settle(tx.key, r.Memory())
+	s.warnOfDroppedSamples(tx.target, r)
 	err := tx.store(r)
 	if err == nil {
 		s.skips.recordStored(tx.target)
@@ -94,6 +95,22 @@ func (s *Scraper) warnOfFailedWrite(target *scrapeloop.Target, err error) {
 	s.writeWarnings.Do(func() {
 		s.o.Logger.Warn("failed to store a scrape (logged at most once per minute)", "target", target, "err", err)
 	})
+}
+
+// warnOfDroppedSamples logs the samples that were dropped while a response was read.
+func (s *Scraper) warnOfDroppedSamples(target *scrapeloop.Target, r *scrapepage.Result) {
+	if r.TooNew > 0 {
+		s.tooNewWarnings.Do(func() {
+			s.o.Logger.Warn("dropped scraped samples that are more than 10 minutes in the future; correct the target's clock, "+
+				"or set honor_timestamps to false (logged at most once per minute)", "job", target.Job, "target", target, "samples", r.TooNew)
+		})
+	}
+	if r.RepeatedLines > 0 {
+		s.repeatWarnings.Do(func() {
+			s.o.Logger.Warn("dropped scraped samples that repeat an earlier series of the response; fix the exporter "+
+				"(logged at most once per minute)", "job", target.Job, "target", target, "samples", r.RepeatedLines)
+		})
+	}
 }
 
 // rejectedSamples estimates the samples of a response that failed only because other targets use the memory. Otherwise, it returns 0.
