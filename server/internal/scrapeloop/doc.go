@@ -3,7 +3,7 @@
 // A [Manager] has a pool of targets for each job (manager.go, pool.go), and runs one loop per target (loop.go). Each loop
 // sends the request (request.go), lets package scrapepage read the response, and passes the result to the [Storage]. The
 // labels of targets, the requests, the schedule and the prometheus_target_* metrics (metrics.go) are the same as in
-// Prometheus, which the differential test verifies.
+// Prometheus, which the differential test verifies. With many targets, the requests start in groups (schedule.go).
 //
 // The caller provides discovery, the HTTP clients, the memory limit and the stale markers of removed targets.
 //

@@ -13,12 +13,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/scrapepage"
 )
 
-const (
-	// maxAlignment is how far a timestamp is moved to make the intervals equal, because those compress better.
-	maxAlignment = 2 * time.Millisecond
-	// MaxErrorLength limits the last error of a target, which can quote the response.
-	MaxErrorLength = 4000
-)
+// MaxErrorLength limits the last error of a target, which can quote the response.
+const MaxErrorLength = 4000
 
 // loop scrapes one target.
 type loop struct {
@@ -26,7 +22,6 @@ type loop struct {
 	settings          *atomic.Pointer[settings]
 	logger            *slog.Logger
 	target            *Target
-	url               string
 	interval, timeout time.Duration
 	stopped           chan struct{}
 }
@@ -37,7 +32,6 @@ func newLoop(s *shared, current *atomic.Pointer[settings], logger *slog.Logger, 
 		settings: current,
 		logger:   logger,
 		target:   target,
-		url:      target.URL().String(),
 		interval: target.Interval(),
 		timeout:  target.duration(commonmodel.ScrapeTimeoutLabel),
 		stopped:  make(chan struct{}),
@@ -58,35 +52,37 @@ func (l *loop) run(phase uint64) {
 	l.target.SetMetadataStore(page.Metadata())
 	defer l.target.SetMetadataStore(nil) // the target remains until it has its stale markers
 
-	elapsed := (time.Duration(time.Now().UnixNano()) - time.Duration(phase%uint64(l.interval))) % l.interval
-	ticker := time.NewTicker(l.interval - elapsed)
-	defer ticker.Stop()
-	if !l.wait(ticker) {
-		return
-	}
-	first := time.Now() // before the reset, so that no tick precedes its interval
-	ticker.Reset(l.interval)
-	last := 0 // the number of the interval in which the last scrape began
-	for start := first; ; {
-		l.scrape(page, start, align(start, first, l.interval))
-		if !l.wait(ticker) {
+	l.shared.loops.Add(1)
+	defer l.shared.loops.Add(-1)
+
+	plan := newSchedule(time.Now(), l.interval, phase)
+	timer := time.NewTimer(l.interval)
+	defer timer.Stop()
+	var previous time.Time
+	for next := 0; ; {
+		delay := plan.delay(next, l.shared.loops.Load())
+		timer.Reset(time.Until(plan.due(next)) + delay)
+		if !l.wait(timer) {
 			return
 		}
-		previous := start
-		start = time.Now()
-		l.shared.metrics.observeInterval(l.interval, start.Sub(previous))
-		current := int(start.Sub(first) / l.interval)
-		if missed := current - last - 1; missed > 0 {
-			l.shared.Storage.Missed(l.target, missed)
+		start := time.Now()
+		current := plan.numberAt(start)
+		if current > next {
+			l.shared.Storage.Missed(l.target, current-next)
 		}
-		last = current
+		if !previous.IsZero() {
+			l.shared.metrics.observeInterval(l.interval, start.Sub(previous))
+		}
+		l.scrape(page, start, plan.timestamp(start, delay))
+		previous = start
+		next = current + 1
 	}
 }
 
-// wait returns true at the next tick, unless the loop is stopped.
-func (l *loop) wait(ticker *time.Ticker) bool {
+// wait returns true when the timer fires, unless the loop is stopped.
+func (l *loop) wait(timer *time.Timer) bool {
 	select {
-	case <-ticker.C:
+	case <-timer.C:
 	case <-l.stopped:
 	case <-l.shared.ctx.Done():
 	}
@@ -96,16 +92,6 @@ func (l *loop) wait(ticker *time.Ticker) bool {
 	default:
 		return l.shared.ctx.Err() == nil
 	}
-}
-
-// align moves now to a whole number of intervals after first, if it is close to that.
-func align(now, first time.Time, interval time.Duration) time.Time {
-	now = now.Round(0) // compare the times of the wall clock
-	aligned := first.Round(0).Add(now.Sub(first).Round(interval))
-	if now.Sub(aligned).Abs() <= min(maxAlignment, interval/100) {
-		return aligned
-	}
-	return now
 }
 
 // scrape performs and stores one scrape.

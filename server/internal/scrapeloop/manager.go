@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,6 +25,15 @@ type Target struct {
 	Job string
 	// Ordinal distinguishes the active targets of a job that have the same URL. A new target gets the lowest unused one.
 	Ordinal int
+
+	urlOnce sync.Once
+	url     string
+}
+
+// String returns the URL of the target. It is cached, because each scrape requires it.
+func (t *Target) String() string {
+	t.urlOnce.Do(func() { t.url = t.Target.String() })
+	return t.url
 }
 
 // Storage receives the scrapes. It is called concurrently for different targets.
@@ -83,6 +93,7 @@ type shared struct {
 	ctx     context.Context
 	metrics *metrics
 	running sync.WaitGroup
+	loops   atomic.Int64 // number of running loops
 }
 
 // New returns a Manager without jobs. Canceling ctx stops it, and cancels the scrapes in flight.

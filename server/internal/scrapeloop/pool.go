@@ -110,16 +110,16 @@ func (p *pool) assignOrdinals(loops map[uint64]*loop) {
 		if p.loops[hash] == nil {
 			added = append(added, l)
 		} else {
-			used[slot{l.url, l.target.Ordinal}] = true
+			used[slot{l.target.String(), l.target.Ordinal}] = true
 		}
 	}
 	next := map[string]int{} // by URL
 	for _, l := range added {
-		for used[slot{l.url, next[l.url]}] {
-			next[l.url]++
+		for used[slot{l.target.String(), next[l.target.String()]}] {
+			next[l.target.String()]++
 		}
-		l.target.Ordinal = next[l.url]
-		next[l.url]++
+		l.target.Ordinal = next[l.target.String()]
+		next[l.target.String()]++
 	}
 }
 

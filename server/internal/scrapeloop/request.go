@@ -68,7 +68,7 @@ func (l *loop) send(ctx context.Context, s *settings) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, l.url, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, l.target.String(), http.NoBody)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	// timeTolerance is the maximum difference between Options.Now and a timestamp that is kept. The scrape
-	// loop aligns timestamps by a few milliseconds, so that they compress better.
+	// loop aligns timestamps by a few milliseconds, so that they compress better. The wait for a group of scrapes is added to it.
 	timeTolerance = 50 * time.Millisecond
 	// renewalTime is the maximum age of a lease for which Cluster.Fence reports that a unit has no later owner.
 	renewalTime = time.Second
@@ -55,7 +55,7 @@ func (s *Scraper) startScrape(target *scrapeloop.Target) scrapeStart {
 
 // timestamp returns the time for the samples of a scrape that is due at a time of the local clock, which can be wrong.
 func (s scrapeStart) timestamp(due time.Time) time.Time {
-	if s.time.Sub(due).Abs() <= timeTolerance {
+	if delay := s.time.Sub(due); -timeTolerance <= delay && delay <= timeTolerance+scrapeloop.MaxStartDelay {
 		return due
 	}
 	return s.time

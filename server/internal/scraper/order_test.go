@@ -34,6 +34,9 @@ func TestWrongTimestampsAreCorrected(t *testing.T) {
 	f.now = f.now.Add(10 * time.Second)
 	aligned := f.now.Add(-2 * time.Millisecond)
 	require.Equal(t, []int64{7000, aligned.UnixMilli()}, f.scrapeAt(target, func() {}, aligned, lines))
+	f.now = f.now.Add(10 * time.Second)
+	grouped := f.now.Add(-scrapeloop.MaxStartDelay)
+	require.Equal(t, []int64{7000, grouped.UnixMilli()}, f.scrapeAt(target, func() {}, grouped, lines))
 }
 
 func TestScrapesAfterClockIsSetBack(t *testing.T) {
