@@ -35,9 +35,10 @@ func (o *Options) requestRounds() rounds.Options {
 	return rounds.Options{Tick: o.writeTick(), BusyWrites: 3}
 }
 
-// proposalRounds configures the rounds of a leader, which leave time for the messages of a tick to arrive.
+// proposalRounds configures the rounds of a leader, which leave time for the messages of a tick to arrive. Three nodes
+// have at most six messages in flight that are not full, so they never crowd it.
 func (o *Options) proposalRounds() rounds.Options {
-	return rounds.Options{Tick: o.writeTick(), Offset: o.writeTick() / 4, BusyWrites: 2}
+	return rounds.Options{Tick: o.writeTick(), Offset: o.writeTick() / 4, BusyWrites: 2, CrowdedWrites: 7}
 }
 
 // Writes.

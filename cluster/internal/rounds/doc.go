@@ -9,7 +9,7 @@
 //   - Few writes overlap, as with a lone writer.
 //   - The round is full, or has an urgent write.
 //   - The writers of the earlier rounds have all returned promptly. They are sending as fast as they get responses, so no
-//     further write can arrive.
+//     further write can arrive. See Options.CrowdedWrites for the limit of this rule.
 //
 // The package performs no I/O, starts no goroutines, and does not inspect the writes.
 package rounds

@@ -20,7 +20,7 @@ const (
 	maxInFlight = 2
 	// stuckTicks is the age at which an unfinished round no longer delays others.
 	stuckTicks = 10
-	// busyTicks is for how long a Queue remains busy.
+	// busyTicks is for how long a Queue remains busy or crowded.
 	busyTicks = 3
 )
 
@@ -30,6 +30,9 @@ type Options struct {
 	Tick, Offset time.Duration
 	// BusyWrites is the number of concurrent writes from which they wait for the tick.
 	BusyWrites int
+	// CrowdedWrites, if not 0, is the number from which they wait even after the writers have returned. Many writers would
+	// otherwise divide into groups that take turns.
+	CrowdedWrites int
 }
 
 // Write is an element of a Queue.
@@ -76,7 +79,8 @@ type Queue[T any] struct {
 		fill     float64   // of the queued writes
 		nextTick time.Time // the first one after the oldest of them arrived
 		inFlight []*round  // oldest first
-		lastBusy time.Time
+
+		lastBusy, lastCrowded time.Time
 
 		lastDone time.Time
 		absent   int // samples of the writes that have just finished, and that no new write has replaced
@@ -179,6 +183,7 @@ func (q *Queue[T]) delayLocked(now time.Time) time.Duration {
 		return stuckTicks*q.o.Tick - now.Sub(q.mu.inFlight[0].started)
 	case !q.busyLocked(now):
 		return 0
+	case now.Sub(q.mu.lastCrowded) < busyTicks*q.o.Tick:
 	case len(q.mu.inFlight) == 0 && q.mu.absent <= max(q.mu.largest/3, fewSamples): // The sizes of writes vary.
 		return 0
 	}
@@ -192,7 +197,7 @@ func (q *Queue[T]) busyLocked(now time.Time) bool {
 // promptLocked reports whether a write that arrives now can be a reaction to the last response.
 func (q *Queue[T]) promptLocked(now time.Time) bool { return now.Sub(q.mu.lastDone) < q.o.Tick/2 }
 
-// updateLocked removes the rounds that have finished or are stuck, and records whether the Queue is busy.
+// updateLocked removes the rounds that have finished or are stuck, and records whether the Queue is busy or crowded.
 func (q *Queue[T]) updateLocked(now time.Time) {
 	q.mu.inFlight = slices.DeleteFunc(q.mu.inFlight, func(r *round) bool {
 		return r.pending == 0 || now.Sub(r.started) >= stuckTicks*q.o.Tick
@@ -203,6 +208,9 @@ func (q *Queue[T]) updateLocked(now time.Time) {
 	}
 	if writes >= q.o.BusyWrites {
 		q.mu.lastBusy = now
+	}
+	if q.o.CrowdedWrites > 0 && writes >= q.o.CrowdedWrites {
+		q.mu.lastCrowded = now
 	}
 }
 

@@ -28,7 +28,7 @@ type simulation struct {
 func simulate(t *testing.T, commitTime time.Duration, load func(*simulation)) *simulation {
 	s := &simulation{}
 	synctest.Test(t, func(t *testing.T) {
-		s.queue = NewQueue[chan struct{}](Options{Tick: tick, BusyWrites: 2})
+		s.queue = NewQueue[chan struct{}](Options{Tick: tick, BusyWrites: 2, CrowdedWrites: 40})
 		ctx, cancel := context.WithTimeout(t.Context(), duration)
 		defer cancel()
 		s.ctx = ctx
@@ -102,13 +102,13 @@ func TestStuckRoundsDoNotBlockOthers(t *testing.T) {
 	require.InDelta(t, 200/stuckTicks*maxInFlight, s.rounds.Load(), 3)
 }
 
-// Writers that wait for their responses would be limited to one write per tick.
-func TestSequentialWritersAreNotLimitedByTick(t *testing.T) {
-	for _, writers := range []int{1, 4, 12} {
+// Writers that wait for their responses are limited to one write per tick only if they crowd the queue.
+func TestSequentialWriters(t *testing.T) {
+	for writers, perTick := range map[int]int{1: 10, 4: 10, 12: 10, 40: 1} {
 		s := simulate(t, 4*time.Millisecond, func(s *simulation) {
 			for i := range writers {
 				s.Go(func() {
-					time.Sleep(time.Duration(i) * 7 * time.Millisecond)
+					time.Sleep(time.Duration(i%4) * 7 * time.Millisecond)
 					for s.ctx.Err() == nil {
 						s.write(20)
 						time.Sleep(time.Millisecond)
@@ -116,7 +116,7 @@ func TestSequentialWritersAreNotLimitedByTick(t *testing.T) {
 				})
 			}
 		})
-		require.InEpsilon(t, writers*int(duration/(5*time.Millisecond)), s.writes.Load(), 0.1, "%d writers", writers)
+		require.InEpsilon(t, writers*perTick*int(duration/tick), s.writes.Load(), 0.1, "%d writers", writers)
 	}
 }
 
