@@ -19,7 +19,7 @@ func (s clusterSize) String() string { return fmt.Sprintf("%d × %d", s.nodes, s
 
 // sharedMachineArgs slows the heartbeats down in proportion to the number of nodes that share the machine.
 func (s clusterSize) sharedMachineArgs() []string {
-	return []string{"--cluster-heartbeat", (time.Duration(s.nodes) * 250 * time.Millisecond).String()}
+	return []string{"--cluster-heartbeat", fmt.Sprintf("%dms", 250*s.nodes)}
 }
 
 // scaleOut has the flags of the scale-out benchmark.
