@@ -27,8 +27,8 @@ func (o *Options) livenessTimeout() time.Duration { return max(2*o.Heartbeat, ti
 // announceWait is how long a commit waits for an entry that carries it, before it is announced separately.
 const announceWait = 10 * time.Millisecond
 
-// writeTick is the interval between the rounds of writes under load.
-func (o *Options) writeTick() time.Duration { return o.Heartbeat / 10 }
+// writeTick is the interval between the rounds of writes under load. It must leave most of the commit timeout.
+func (o *Options) writeTick() time.Duration { return min(o.Heartbeat, o.CommitTimeout) / 10 }
 
 // requestRounds configures the rounds in which a node sends its requests. Merging two of them is left to the leaders.
 func (o *Options) requestRounds() rounds.Options {
