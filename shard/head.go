@@ -454,7 +454,6 @@ func (h *head) applyWriteLocked(r *reader) Result {
 	limit, n := r.Uvarint(), r.Uvarint()
 	t, newest := int64(0), int64(math.MinInt64)
 	cut := writeCutoff{t: max(h.mu.cut, h.mu.retention.Current().Latest())}
-	h.mu.written.inResults = h.recorded.Load() != nil
 	for i := 0; i < int(n) && !r.Bad; i++ {
 		s, why := h.resolveLocked(r, limit)
 		if s == nil {
@@ -462,9 +461,6 @@ func (h *head) applyWriteLocked(r *reader) Result {
 			res.Refused = append(res.Refused, why)
 		} else if limit != HistoryLimit && s.historical {
 			h.mu.history.InUse = true
-		}
-		if h.mu.written.inResults && s != nil {
-			h.selectHistoryLocked(s)
 		}
 		if old := h.applySeriesLocked(r, s, &t, cut); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})
@@ -561,7 +557,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 		return
 	}
 	h.mu.changes.mark(t)
-	h.mu.written.mark(t)
+	h.markWrittenLocked(s, t)
 	if len(h.mu.tails) > 0 {
 		h.copyToTailsLocked(tailRecord{kind: tailFloat, no: s.no, blob: blob{t: t, st: st}, v: v})
 	}
@@ -611,7 +607,7 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, b.t), max(h.mu.maxT, b.t)
 	h.mu.samples++
 	s.idle = idleness{}
-	h.mu.written.mark(b.t)
+	h.markWrittenLocked(s, b.t)
 	h.copyToTailsLocked(tailRecord{kind: kind, no: s.no, blob: b})
 }
 

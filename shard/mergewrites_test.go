@@ -81,3 +81,21 @@ func FuzzScanWrite(f *testing.F) {
 		require.Equal(t, []int64{w.firstT, w.lastT}, []int64{merged.firstT, merged.lastT})
 	})
 }
+
+func TestMergedRuleResultsHaveTheirOwnHistory(t *testing.T) {
+	s := headWithSeries(t, "a", "result", "b")
+	s.SetRecorded(map[string]bool{"result": true})
+	const now, repaired = 7_200_000, 3_600_000
+	var w writeOp
+	for i, at := range []int64{now, repaired, now} {
+		w.series(uint32(i+1), nil)
+		w.counts(1, false, false, false)
+		w.time(at)
+		w.float(1)
+	}
+	_, err := s.Apply(2, append(PayloadHeader(nil), w.finish(0)...))
+	require.NoError(t, err)
+	written := s.head.mu.written.timesBySeries(1, model.TimeRange{MinT: repaired, MaxT: repaired})
+	require.Empty(t, written(keysNamed("b")[0]))
+	require.NotEmpty(t, written(keysNamed("result")[0]))
+}

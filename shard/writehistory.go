@@ -19,8 +19,10 @@ type writeHistory struct {
 	times, results changes
 	resultNames    map[string]bool
 
-	inResults bool   // all series of the current write have been rule results so far
-	key       []byte // scratch
+	classified *series // the last series of the current entry whose name was looked up, or nil
+	isResult   bool    // of that series
+	lastT      int64   // of that series
+	key        []byte  // scratch
 }
 
 func newWriteHistory() writeHistory {
@@ -44,23 +46,32 @@ func (w *writeHistory) beginEntry(index uint64) {
 func (w *writeHistory) endEntry() {
 	w.times.end()
 	w.results.end()
+	w.classified = nil
 }
 
-// selectHistoryLocked must precede the samples of each series of a write while inResults is set. Rules write their
-// results separately, so other writes require only the lookup of their first series.
-func (h *head) selectHistoryLocked(s *series) {
+// similarTime is the distance from a sample in writeHistory.times within which others are added to it without a lookup
+// of their names, in milliseconds.
+const similarTime = 1000
+
+// markWrittenLocked records a sample. One operation can merge the writes of senders and of rules.
+func (h *head) markWrittenLocked(s *series, t int64) {
 	w := &h.mu.written
-	w.key = h.mu.keys.Append(w.key[:0], s.key)
-	name := model.KeyValue(w.key, "__name__")
-	w.inResults = (*h.recorded.Load())[string(name)]
-	if w.inResults && !w.resultNames[string(name)] {
-		w.resultNames[string(name)] = true
+	recorded := h.recorded.Load()
+	if recorded == nil || w.classified != nil && !w.isResult && max(t-w.lastT, w.lastT-t) < similarTime {
+		w.times.mark(t)
+		return
 	}
-}
-
-// mark records a sample of the current series.
-func (w *writeHistory) mark(t int64) {
-	if w.inResults {
+	if s != w.classified {
+		w.key = h.mu.keys.Append(w.key[:0], s.key)
+		name := model.KeyValue(w.key, "__name__")
+		w.classified = s
+		w.isResult = (*recorded)[string(name)]
+		if w.isResult && !w.resultNames[string(name)] {
+			w.resultNames[string(name)] = true
+		}
+	}
+	w.lastT = t
+	if w.isResult {
 		w.results.mark(t)
 	} else {
 		w.times.mark(t)
