@@ -39,6 +39,12 @@ func NewArrivals(stateDir string, lookback time.Duration, c clock.Clock) *Arriva
 // scrapes. The Manager records those of rules.
 func (a *Arrivals) Observing(next Appender) Appender { return a.observing(next, arrival.Source{}) }
 
+// ObservingCurrent is like Observing, for a route that receives both imports and current samples. It treats a batch as an import
+// if no group could have waited for all of its samples.
+func (a *Arrivals) ObservingCurrent(next Appender) Appender {
+	return observingAppender{arrivals: a, next: next, onlyCurrent: true}
+}
+
 // observing returns next if a is nil.
 func (a *Arrivals) observing(next Appender, from arrival.Source) Appender {
 	if a == nil {
@@ -48,15 +54,28 @@ func (a *Arrivals) observing(next Appender, from arrival.Source) Appender {
 }
 
 type observingAppender struct {
-	arrivals *Arrivals
-	next     Appender
-	from     arrival.Source
+	arrivals    *Arrivals
+	next        Appender
+	from        arrival.Source
+	onlyCurrent bool
+}
+
+func (a observingAppender) isImport(ctx context.Context, b *model.Batch) bool {
+	if model.IsHistory(ctx) {
+		return true
+	}
+	if !a.onlyCurrent {
+		return false
+	}
+	oldest := a.arrivals.clock.Now().Add(-maxWait).UnixMilli()
+	return slices.ContainsFunc(b.T, func(t int64) bool { return t < oldest }) ||
+		slices.ContainsFunc(b.Hist, func(h model.HistogramSample) bool { return h.T < oldest })
 }
 
 // Append implements Appender.
 func (a observingAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	res, err := a.next.Append(ctx, b)
-	if err == nil && b != nil && !model.IsHistory(ctx) {
+	if err == nil && b != nil && !a.isImport(ctx, b) {
 		a.arrivals.tracker.Observe(b, res.Rejected, a.from, a.arrivals.outages.Load().recoveredAt(a.arrivals.clock.Now()))
 	}
 	return res, err

@@ -100,12 +100,32 @@ func TestRenamedGroupContinuesWithItsWait(t *testing.T) {
 			p.until(at)
 			p.receive(t.Context(), "a", at-20*time.Second, at-20*time.Second)
 			if at == 5*time.Minute {
+				p.set("groups: []")
+				p.until(at + time.Second)
 				p.set(strings.Replace(rules, "before", "after", 1))
 			}
 		}
 		require.Equal(p.t, []string{"1"}, p.runs("current"))
 		times, _ := p.series("current")
 		require.InDelta(p.t, (595-26)/10.0, len(times), 1.5)
+	})
+}
+
+func TestImportRouteCausesWaitOnlyForCurrentSamples(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		p.set(recording)
+		p.until(10 * time.Minute)
+		waitAfter := func(ages ...time.Duration) time.Duration {
+			b := &model.Batch{}
+			for _, age := range ages {
+				addFloat(b, labels.FromStrings("__name__", "up"), p.start.Add(10*time.Minute-age).UnixMilli(), 1)
+			}
+			_, err := p.m.o.Arrivals.ObservingCurrent(p.data).Append(t.Context(), b)
+			require.NoError(p.t, err)
+			return p.m.list()[0].inputWait()
+		}
+		require.Zero(p.t, waitAfter(5*time.Minute, 30*time.Second))
+		require.Equal(p.t, 26*time.Second, waitAfter(20*time.Second))
 	})
 }
 

@@ -148,7 +148,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	}
 	f.arrivals = rules.NewArrivals(env.cfg.Data, env.cfg.QueryLookbackDelta, env.clock())
 	f.ingest, err = ingest.New(f.arrivals.Observing(db), &ingest.Options{
-		ImportAppender: db,
+		ImportAppender: f.arrivals.ObservingCurrent(db),
 		MaxBodyBytes:   int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
 		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
 		ForwardChecker: &f.loops, Gate: &f.gate, RecordTemporality: true,

@@ -65,6 +65,7 @@ type Tracker struct {
 	mu      struct {
 		sync.Mutex
 		histories map[uint64]*history
+		byInput   map[uint64]*history // includes removed groups until their arrivals expire
 		sequence  uint64
 		peers     Cursors
 		// unattributed covers the samples of the previous process, and those before the first call of Watch.
@@ -77,6 +78,7 @@ type Tracker struct {
 func New(dir string, c clock.Clock) *Tracker {
 	t := &Tracker{clock: c, id: rand.Text(), journal: openJournal(dir)}
 	t.scans.New = func() any { return &scan{} }
+	t.mu.byInput = map[uint64]*history{}
 	t.mu.unattributed = t.journal.saved
 	return t
 }
@@ -91,18 +93,16 @@ func (t *Tracker) Watch(groups []Group) {
 	histories := make(map[uint64]*history, len(groups))
 	var added []Group
 	t.mu.Lock()
-	byInput := make(map[uint64]*history, len(t.mu.histories))
-	for _, h := range t.mu.histories {
-		byInput[h.input] = h
-	}
-	delete(byInput, 0)
 	for _, g := range groups {
 		histories[g.ID] = t.mu.histories[g.ID]
 		if histories[g.ID] == nil {
-			histories[g.ID] = newHistory(g.ID, byInput[g.Input])
+			histories[g.ID] = newHistory(g.ID, t.mu.byInput[g.Input])
 			added = append(added, g)
 		}
-		histories[g.ID].input = g.Input
+		if g.Input != 0 {
+			t.mu.byInput[g.Input] = histories[g.ID]
+			histories[g.ID].input = g.Input
+		}
 	}
 	t.mu.Unlock()
 	x := newIndex(groups, histories)
@@ -269,6 +269,15 @@ func (t *Tracker) Expire() {
 	t.mu.Lock()
 	for _, h := range t.mu.histories {
 		h.expire(now)
+	}
+	for input, h := range t.mu.byInput {
+		removed := t.mu.histories[h.id] != h
+		if removed {
+			h.expire(now)
+		}
+		if h.input != input || removed && len(h.arrivals) == 0 {
+			delete(t.mu.byInput, input)
+		}
 	}
 	loaded := t.index.Load() != nil && now-t.mu.watchedSince >= loadTime
 	t.mu.Unlock()
