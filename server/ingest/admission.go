@@ -34,7 +34,7 @@ func newAdmission(o *Options, inFlight prometheus.Gauge) *admission {
 	if o.MaxConcurrent > 0 {
 		return &admission{capacity: semaphore.NewWeighted(int64(o.MaxConcurrent)), maxWeight: 1, inFlight: inFlight}
 	}
-	bytes := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes)))
+	bytes := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes))/2) // The bodies of queries use the same memory.
 	// Large requests are decoded in parts or reserve their memory, and must not keep all others waiting.
 	minRequests := int64(max(32, 8*runtime.GOMAXPROCS(0)))
 	return &admission{capacity: semaphore.NewWeighted(bytes), maxWeight: bytes / minRequests, inFlight: inFlight}

@@ -96,7 +96,7 @@ func TestImportAppender(t *testing.T) {
 
 func TestWritesAreAdmittedBySize(t *testing.T) {
 	admitted := func(bodyBytes int) (count int) {
-		h, err := New(&store{}, &Options{MemoryBytes: 64 << 20})
+		h, err := New(&store{}, &Options{MemoryBytes: 128 << 20})
 		require.NoError(t, err)
 		for ; ; count++ {
 			if _, err := h.admission.enter(t.Context(), bodyBytes, 0); err != nil {
