@@ -31,6 +31,9 @@ type fence struct {
 	newest map[uint64]uint64 // life -> number
 }
 
+// isRetryLocked reports whether an attempt has a higher number than all that the leader of its term has accepted from the sender.
+func (f *fence) isRetryLocked(s stamp) bool { return f.term != s.term || s.number > f.newest[s.life] }
+
 // admitLocked reports whether the leader of a term may accept a proposal.
 func (f *fence) admitLocked(s stamp, term uint64) bool {
 	if s.term != term {

@@ -46,6 +46,7 @@ func (q *proposalQueue) enqueue(proposals []*proposal) []error {
 	q.order.Lock()
 	defer q.order.Unlock()
 	for i, p := range proposals {
+		w.Urgent = w.Urgent || p.g.fence.isRetryLocked(p.stamp) // It has already waited, as for an election.
 		errs[i] = p.g.accept(p)
 		if errs[i] != nil {
 			continue

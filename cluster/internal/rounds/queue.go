@@ -37,11 +37,11 @@ type Options struct {
 
 // Write is an element of a Queue.
 type Write[T any] struct {
-	Value T
+	Value  T
+	Urgent bool // it starts a round immediately
 
 	shards, samples int
 	bytes           int // of the largest operation
-	urgent          bool
 
 	// The mutex of the Queue guards these.
 	round *round // nil while the write is queued
@@ -53,12 +53,12 @@ func (w *Write[T]) Count(samples, bytes int) {
 	w.shards++
 	w.samples += samples
 	w.bytes = max(w.bytes, bytes)
-	w.urgent = w.urgent || samples == 0
+	w.Urgent = w.Urgent || samples == 0
 }
 
 // fill returns the fraction of a round that the write fills.
 func (w *Write[T]) fill() float64 {
-	if w.urgent {
+	if w.Urgent {
 		return 1
 	}
 	return max(float64(w.samples)/float64(w.shards*fullSamples), float64(w.bytes)/fullBytes)
