@@ -110,13 +110,11 @@ func queries(t *testing.T) (text string) {
 func clusters(t *testing.T) string {
 	r := load(t, "scale-out")
 	var busiest []string
-	for _, row := range r.section("184000 series").table("Nodes × shards") {
-		if row["Nodes × shards"] == "The same, of the busiest node" {
-			busiest = append(busiest, fmt.Sprintf("%.1f", r.number(row["6 × 32"])/r.number(row["3 × 8"])))
-		}
+	for _, section := range []string{"Writes of 2000 samples", "Writes of 500 samples"} {
+		busiest = append(busiest, r.section(section).row("Nodes × shards", "Busiest node, relative to 3 × 8")["12 × 64"])
 	}
-	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest node for rules and for writes of 184,000 series, "+
-		"on six nodes with 32 shards relative to three with 8; linear scaling would be 0.5, and runs vary widely")
+	text := r.figure(strings.Join(busiest, " and "), "CPU time of the busiest node per written sample, with 2,000 and 500 samples per request, "+
+		"on 12 nodes relative to three; linear scaling would be 0.25")
 	r = load(t, "cluster")
 	row := r.row("Measurement", "Write pause after SIGKILL")
 	pause := fmt.Sprintf("%.0f ms", r.number(r.find(row["Result"], `worst (.+)ms`)))
