@@ -7,7 +7,7 @@
 // A round starts before the tick if waiting would gain nothing:
 //
 //   - Few writes overlap, as with a lone writer.
-//   - The round is full, or has an urgent write.
+//   - Its samples already cost more than its entries, or it has an urgent write.
 //   - The writers of the earlier rounds have all returned promptly. They are sending as fast as they get responses, so no
 //     further write can arrive. See Options.CrowdedWrites for the limit of this rule.
 //

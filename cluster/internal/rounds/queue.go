@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	// fullSamples is the number of samples per shard that fills a round. An entry costs as much as about 300 samples.
-	fullSamples = 1000
+	// fullSamples is the number of samples per shard that fills a round.
+	fullSamples = 2000
+	// sufficientFill is the fraction of a round from which it does not wait for the tick. An entry costs as much as about 300 samples.
+	sufficientFill = 450.0 / fullSamples
 	// fullBytes is the size per shard from which no further write is added to a round.
 	fullBytes = 1 << 20
 	// fewSamples is the number of samples that no round waits for. Such small writes involve other shards each time.
@@ -181,7 +183,7 @@ func (q *Queue[T]) delayLocked(now time.Time) time.Duration {
 		return 0
 	case len(q.mu.inFlight) >= maxInFlight:
 		return stuckTicks*q.o.Tick - now.Sub(q.mu.inFlight[0].started)
-	case !q.busyLocked(now):
+	case q.mu.fill >= sufficientFill || !q.busyLocked(now):
 		return 0
 	case now.Sub(q.mu.lastCrowded) < busyTicks*q.o.Tick:
 	case len(q.mu.inFlight) == 0 && q.mu.absent <= max(q.mu.largest/3, fewSamples): // The sizes of writes vary.

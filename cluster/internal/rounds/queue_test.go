@@ -80,7 +80,7 @@ func atRandom(samples int) func(*simulation) {
 }
 
 func TestRandomArrivalsShareTicks(t *testing.T) {
-	s := simulate(t, 4*time.Millisecond, atRandom(20))
+	s := simulate(t, 4*time.Millisecond, atRandom(10))
 	require.Less(t, s.rounds.Load(), int64(250))
 	require.Greater(t, s.onTick.Load(), int64(150))
 }
@@ -110,7 +110,7 @@ func TestSequentialWriters(t *testing.T) {
 				s.Go(func() {
 					time.Sleep(time.Duration(i%4) * 7 * time.Millisecond)
 					for s.ctx.Err() == nil {
-						s.write(20)
+						s.write(10)
 						time.Sleep(time.Millisecond)
 					}
 				})
