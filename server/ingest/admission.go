@@ -1,8 +1,10 @@
 package ingest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"runtime"
 	"time"
@@ -34,10 +36,28 @@ func newAdmission(o *Options, inFlight prometheus.Gauge) *admission {
 	if o.MaxConcurrent > 0 {
 		return &admission{capacity: semaphore.NewWeighted(int64(o.MaxConcurrent)), maxWeight: 1, inFlight: inFlight}
 	}
-	bytes := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes))/2) // The bodies of queries use the same memory.
+	memory := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes))/2) // The bodies of queries use the same memory.
 	// Large requests are decoded in parts or reserve their memory, and must not keep all others waiting.
 	minRequests := int64(max(32, 8*runtime.GOMAXPROCS(0)))
-	return &admission{capacity: semaphore.NewWeighted(bytes), maxWeight: bytes / minRequests, inFlight: inFlight}
+	return &admission{capacity: semaphore.NewWeighted(memory), maxWeight: memory / minRequests, inFlight: inFlight}
+}
+
+// admittedBytes returns the size of a body for enter. Text can compress much better than remote write, and its parser reserves
+// memory by the decompressed size.
+func admittedBytes(body []byte) int {
+	const (
+		gzipMagic = "\x1f\x8b"
+		zstdMagic = "\x28\xb5\x2f\xfd"
+		sizeBytes = 4 // at the end of a gzip stream
+	)
+	switch {
+	case len(body) > sizeBytes && bytes.HasPrefix(body, []byte(gzipMagic)):
+		decoded := int64(binary.LittleEndian.Uint32(body[len(body)-sizeBytes:]))
+		return max(len(body), int(decoded*textMemoryPerByte/bodyExpansion))
+	case bytes.HasPrefix(body, []byte(zstdMagic)):
+		return max(len(body), maxTextMemory/bodyExpansion)
+	}
+	return len(body)
 }
 
 // enter waits at most maxWait until a write is admitted. The caller must call leave when it has ended.

@@ -1,6 +1,8 @@
 package ingest
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"runtime"
 	"testing"
@@ -108,4 +110,11 @@ func TestWritesAreAdmittedBySize(t *testing.T) {
 	large := max(32, 8*runtime.GOMAXPROCS(0))
 	require.Equal(t, large, admitted(32<<20))
 	require.Equal(t, max(large, 512), admitted(2<<10))
+
+	var compressed bytes.Buffer
+	z := gzip.NewWriter(&compressed)
+	_, err := z.Write(make([]byte, 60<<10))
+	require.NoError(t, err)
+	require.NoError(t, z.Close())
+	require.Equal(t, max(large, 64), admitted(admittedBytes(compressed.Bytes())))
 }

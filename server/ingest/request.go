@@ -81,7 +81,7 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
-	leave, err := h.admission.enter(ctx, len(rc.PostBody()), h.o.MaxWait)
+	leave, err := h.admission.enter(ctx, admittedBytes(rc.PostBody()), h.o.MaxWait)
 	if err != nil {
 		return err
 	}
