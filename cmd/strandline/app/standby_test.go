@@ -480,6 +480,6 @@ func TestSendersLeaveFormerPrimary(t *testing.T) {
 	}
 	check(a, b)
 	a.awaitCopy(b)
-	b.must(http.StatusOK, "POST", standby.PromotePath, "")
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
 	check(b, a)
 }
