@@ -24,9 +24,18 @@ const (
 	scarceRatio  = 0.1  // free fraction of SeriesBytes below which memory is reclaimed eagerly
 )
 
-// each calls fn at an interval until ctx ends or fn fails. The calls fall on multiples of tick, so that they share a wakeup.
+// untilNextRun returns the pause of a periodic task. Frequent tasks run at multiples of tick, so that they share a wakeup. The
+// others keep their exact intervals, which the clocks of the end-to-end tests recognize and shorten.
+func (db *DB) untilNextRun(interval time.Duration) time.Duration {
+	if interval >= maintainTick {
+		return interval
+	}
+	return interval - tick + clock.UntilMultiple(db.opts.Clock.Now(), tick)
+}
+
+// each calls fn at an interval until ctx ends or fn fails.
 func (db *DB) each(ctx context.Context, interval time.Duration, fn func(ctx context.Context) error) {
-	for clock.Sleep(ctx, db.opts.Clock, interval-tick+clock.UntilMultiple(db.opts.Clock.Now(), tick)) {
+	for clock.Sleep(ctx, db.opts.Clock, db.untilNextRun(interval)) {
 		if err := fn(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
 			_ = db.fail(err) // reported there
 			return
