@@ -271,7 +271,7 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	p.awaitText(".growth", "zone")
 	require.Len(t, costsOf(t, s, "unused=true").Metrics, 2)
 	p.click(".breadcrumbs a", "All metrics")
-	p.awaitText(".series-count .legend", "cache_debug")
+	p.awaitText(".series-count .legend", "spare") // The drop may have marked all series of cache_debug as stale.
 	require.Len(t, costsOf(t, s, "unused=true").Metrics, 2)
 	p.click("input.search", "")
 	p.fill("orders")
