@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 
-	"github.com/strandline-db/strandline/query/internal/pushed"
+	"github.com/strandline-db/strandline/query/internal/pushgateway"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -16,7 +16,7 @@ import (
 type Annotator struct {
 	Reader    model.Reader
 	MaxSeries int // per selector; 0: no limit
-	Pushed    *pushed.Index
+	Pushed    *pushgateway.Index
 	// IncompletePeriod is optional. See query.Engine.WarnAbout.
 	IncompletePeriod func() (minT, maxT int64, ok bool)
 }

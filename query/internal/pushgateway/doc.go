@@ -1,4 +1,4 @@
-// Package pushed finds the series of Pushgateway clients that instant selectors no longer return.
+// Package pushgateway finds the series of Pushgateway clients that instant selectors no longer return.
 //
 // A Pushgateway exposes the last push until it is deleted. Strandline stores each push once, so its series become
 // stale after the lookback delta, and an alert on the last success of a batch job would never fire.
@@ -9,4 +9,4 @@
 // same metric, but with earlier values, and is ignored.
 //
 // One goroutine may call Refresh. Find reads only memory, and is safe for concurrent use.
-package pushed
+package pushgateway
