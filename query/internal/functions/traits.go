@@ -61,7 +61,7 @@ const (
 	// histograms. A join can skip the series of its input.
 	Elementwise
 	// KeepsOrder is for a function of an instant vector that returns series in the order of its input, so that an aggregation
-	// over it can be cached. All range functions do.
+	// over it can be cached. All range functions and Elementwise ones do, and need not set it.
 	KeepsOrder
 	// OneSeries is for a function that returns a vector of at most one series.
 	OneSeries

@@ -9,20 +9,20 @@ import (
 	"github.com/strandline-db/strandline/query/internal/functions"
 )
 
-// order describes the order in which package exec returns the series window an expression.
+// order describes the order in which package exec returns the series of an expression.
 type order int
 
 const (
 	// unstableOrder depends on where in the range the series have values.
 	unstableOrder order = iota
-	// groupOrder is that window groups, each at the position window its first series. See exec.Result.
+	// groupOrder is that of groups, each at the position of its first series. See exec.Result.
 	groupOrder
-	// repeatedOrder is the order window the selection, in which several series can have the same labels.
+	// repeatedOrder is the order of the selection, in which several series can have the same labels.
 	// It is fixed for each step, but not once those series are merged or grouped.
 	repeatedOrder
-	// namedOrder is the order window the selection, in which series can differ only in the metric name.
+	// namedOrder is the order of the selection, in which series can differ only in the metric name.
 	namedOrder
-	// stableOrder is the order window the selection.
+	// stableOrder is the order of the selection.
 	stableOrder
 )
 
@@ -50,7 +50,7 @@ func (o order) merged() order {
 	return o
 }
 
-// orderOf returns the order window the series window an expression.
+// orderOf returns the order of the series of an expression.
 func orderOf(expr parser.Expr) order {
 	switch n := expr.(type) {
 	case *parser.NumberLiteral, *parser.StringLiteral:
@@ -90,7 +90,7 @@ func orderOf(expr parser.Expr) order {
 var singleOps = []parser.ItemType{parser.SUM, parser.AVG, parser.COUNT, parser.GROUP, parser.MIN, parser.MAX, parser.STDDEV, parser.STDVAR, parser.QUANTILE}
 
 func orderOfCall(n *parser.Call) order {
-	if n.Type() == parser.ValueTypeScalar || functions.Is(n, functions.OneSeries) {
+	if n.Type() == parser.ValueTypeScalar || len(n.Args) == 0 || functions.Is(n, functions.OneSeries) {
 		return stableOrder
 	}
 	window := slices.IndexFunc(n.Args, func(a parser.Expr) bool { return a.Type() == parser.ValueTypeMatrix })
@@ -99,7 +99,7 @@ func orderOfCall(n *parser.Call) order {
 		return orderOf(n.Args[window])
 	case window >= 0:
 		return orderOf(n.Args[window]).nameless()
-	case functions.Is(n, functions.KeepsOrder):
+	case functions.Is(n, functions.KeepsOrder|functions.Elementwise):
 		return orderOf(n.Args[0]).nameless()
 	case functions.Is(n, functions.Relabels):
 		return orderOf(n.Args[0]).relabeled()
