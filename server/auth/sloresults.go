@@ -69,9 +69,8 @@ func keepsSeriesApart(node, operand parser.Node) bool {
 	case *parser.AggregateExpr:
 		return false
 	case *parser.Call:
-		name := n.Func.Name
-		combines := strings.HasPrefix(name, "absent") || strings.HasPrefix(name, "label_") || strings.HasPrefix(name, "histogram_")
-		return !combines && name != "scalar" && name != "info"
+		f := query.DescribeFunction(n.Func.Name)
+		return f.PerSeries || f.Sorts
 	case *parser.BinaryExpr:
 		m := n.VectorMatching
 		if m == nil || !m.On && len(m.MatchingLabels) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 )
 
@@ -89,7 +90,7 @@ func operandOf(s *parser.VectorSelector, path []parser.Node) (_ parser.Node, ok 
 			isRange = true
 			continue
 		case *parser.Call:
-			if slices.Contains([]string{"absent", "absent_over_time", "info"}, p.Func.Name) { // They use the matchers.
+			if f := query.DescribeFunction(p.Func.Name); f.Absent || f.SelectsSeries { // They use the matchers.
 				return nil, false
 			}
 			if isRange || p.Func.Name == "timestamp" {

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -165,8 +166,8 @@ func hideError(text string) string {
 }
 
 // readsWithin reports whether a query has selectors, and their equality matchers keep each within the scope.
-func (a *API) readsWithin(s *scope.Scope, query string) bool {
-	expr, err := a.parser.ParseExpr(query)
+func (a *API) readsWithin(s *scope.Scope, text string) bool {
+	expr, err := a.parser.ParseExpr(text)
 	if err != nil {
 		return false
 	}
@@ -174,7 +175,7 @@ func (a *API) readsWithin(s *scope.Scope, query string) bool {
 	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
 		switch n := node.(type) {
 		case *parser.Call:
-			within = within && n.Func.Name != "info" // it selects series implicitly
+			within = within && !query.DescribeFunction(n.Func.Name).SelectsSeries
 		case *parser.VectorSelector:
 			known := map[string]string{}
 			for _, m := range n.LabelMatchers {

@@ -207,7 +207,8 @@ func (p *Previews) combinesSeries(text string) (combines bool) {
 			matching := n.VectorMatching
 			combines = combines || matching != nil && (matching.On || len(matching.MatchingLabels) > 0)
 		case *parser.Call:
-			combines = combines || slices.Contains([]string{"absent", "absent_over_time", "scalar", "info"}, n.Func.Name)
+			f := query.DescribeFunction(n.Func.Name)
+			combines = combines || f.Absent || f.SelectsSeries || n.Func.Name == "scalar"
 		}
 		return nil
 	})

@@ -3,9 +3,10 @@ package monotone
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query"
 )
 
 // Holds reports whether every label set that an expression returns for a subset of the series is also returned for all
@@ -61,19 +62,8 @@ func classify(expr parser.Expr) class {
 	return unknown // including a subquery, whose series can lack some of their steps
 }
 
-// perSeriesFunctions compute each element of their result from one series. histogram_quantile and histogram_fraction
-// do not, because each bucket of a classic histogram is a series.
-const perSeriesFunctions = `abs ceil floor round sgn sqrt exp ln log2 log10 clamp clamp_max clamp_min deg rad
-	sin cos tan asin acos atan sinh cosh tanh asinh acosh atanh
-	rate irate increase delta idelta deriv predict_linear changes resets double_exponential_smoothing
-	avg_over_time min_over_time max_over_time sum_over_time count_over_time quantile_over_time stddev_over_time
-	stdvar_over_time mad_over_time first_over_time last_over_time present_over_time
-	histogram_avg histogram_count histogram_sum histogram_stddev histogram_stdvar
-	timestamp minute hour day_of_week day_of_month day_of_year days_in_month month year
-	label_replace label_join sort sort_desc time pi vector`
-
 func classifyCall(e *parser.Call) class {
-	if !slices.Contains(strings.Fields(perSeriesFunctions), e.Func.Name) {
+	if combinesSeries(e) {
 		return unknown
 	}
 	result := complete
@@ -87,6 +77,15 @@ func classifyCall(e *parser.Call) class {
 		}
 	}
 	return result
+}
+
+// combinesSeries reports whether an element of a function's result can depend on more than one series.
+func combinesSeries(e *parser.Call) bool {
+	f := query.DescribeFunction(e.Func.Name)
+	if f.PerSeries || f.Relabels || f.Sorts {
+		return false
+	}
+	return slices.ContainsFunc(e.Args, func(arg parser.Expr) bool { return arg.Type() != parser.ValueTypeScalar })
 }
 
 func classifyAggregation(e *parser.AggregateExpr) class {
