@@ -10,7 +10,9 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"sync"
@@ -20,6 +22,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/internal/nolinger"
+	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -140,7 +144,8 @@ func New(opts *Options) (*Sender, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
-	s.client = &http.Client{Timeout: s.o.Timeout, Transport: &http.Transport{Proxy: nil, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}}
+	transport := &http.Transport{DialContext: nolinger.Dialer(nil), MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}
+	s.client = &http.Client{Timeout: s.o.Timeout, Transport: transport}
 	s.mu.running = map[string]int{}
 	s.Set([]Group{StaticGroup(s.o.URLs, s.o.User, s.o.PasswordFile)})
 	return s, nil
@@ -377,7 +382,7 @@ func (t *target) try(ctx context.Context, batch []Alert) ([]Alert, error) {
 		if err != nil {
 			return batch, err
 		}
-		err = t.post(ctx, body)
+		err = t.postOrAbort(ctx, body)
 		t.health.observeDelivery(err)
 		if err == nil && t.lead()-lead >= minClockLead && n == 1 { // The alerts may have arrived expired.
 			continue
@@ -417,6 +422,18 @@ func (t *target) newRequest(ctx context.Context, method, url string, body []byte
 		req.SetBasicAuth(g.User, password)
 	}
 	return req, nil
+}
+
+// postOrAbort is like post, but closes the connection if there is no response. HTTP/2 would keep it, and could deliver the
+// alerts after another node has sent a more recent state.
+func (t *target) postOrAbort(ctx context.Context, body []byte) error {
+	var conn net.Conn
+	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { conn = info.Conn }}
+	err := t.post(httptrace.WithClientTrace(ctx, trace), body)
+	if err != nil && !errors.Is(err, ErrRefused) {
+		socket.Reset(conn)
+	}
+	return err
 }
 
 // post sends a JSON list of alerts.

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/internal/alertmanagersd"
 	"github.com/strandline-db/strandline/server/internal/kafka"
+	"github.com/strandline-db/strandline/server/internal/nolinger"
 	"github.com/strandline-db/strandline/server/internal/providers"
 	"github.com/strandline-db/strandline/server/internal/scraper"
 )
@@ -46,7 +47,7 @@ func Start(o Options) (_ *Collector, err error) {
 	c := &Collector{log: o.Logger, dial: o.Dial}
 	if o.Dial != nil {
 		timeout := time.Duration(prometheusconfig.DefaultAlertmanagerConfig.Timeout)
-		c.staticClient = &http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: o.Dial, IdleConnTimeout: time.Minute}}
+		c.staticClient = &http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: nolinger.Dialer(o.Dial), IdleConnTimeout: time.Minute}}
 	}
 	c.scraper = c.newScraper(&o)
 	c.alertmanagers = alertmanagersd.New(c.scraper.Providers(), o.Logger, o.SetAlertmanagers)

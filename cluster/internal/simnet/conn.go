@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +17,7 @@ type conn struct {
 	peer          *conn
 	closed        chan struct{}
 	closeOnce     sync.Once
+	noLinger      atomic.Bool
 	wake          chan struct{} // signals to Read that the queue or the deadline has changed
 	mu            struct {
 		sync.Mutex
@@ -157,8 +159,29 @@ func (c *conn) shut(notify bool) {
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
+	if c.noLinger.Load() && !c.isClosed() {
+		c.peer.discardInFlight()
+	}
 	c.shut(true)
 	return nil
+}
+
+// SetLinger is that of net.TCPConn. After SetLinger(0), Close discards the data that has not arrived.
+func (c *conn) SetLinger(seconds int) error {
+	c.noLinger.Store(seconds == 0)
+	return nil
+}
+
+// discardInFlight drops the segments of the peer that are delayed, or that wait for a cut link.
+func (c *conn) discardInFlight() {
+	c.network.mu.Lock()
+	cut := c.network.isCutLocked(c.remote, c.local)
+	c.network.mu.Unlock()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.mu.queue = slices.DeleteFunc(c.mu.queue, func(s segment) bool { return cut || s.arrival.After(now) })
 }
 
 // LocalAddr implements net.Conn.

@@ -7,6 +7,8 @@ import (
 
 	commonconfig "github.com/prometheus/common/config"
 	"github.com/prometheus/prometheus/config"
+
+	"github.com/strandline-db/strandline/server/internal/nolinger"
 )
 
 // WithDialer returns a copy of c whose clients connect with dial, as do those of the jobs that are added to it.
@@ -35,7 +37,7 @@ func newJobClient(job *config.ScrapeConfig, dial commonconfig.DialContextFunc) (
 }
 
 func newAlertmanagerClient(entry *config.AlertmanagerConfig, dial commonconfig.DialContextFunc) (*http.Client, error) {
-	client, err := commonconfig.NewClientFromConfig(entry.HTTPClientConfig, "alertmanager", commonconfig.WithDialContextFunc(dial))
+	client, err := commonconfig.NewClientFromConfig(entry.HTTPClientConfig, "alertmanager", commonconfig.WithDialContextFunc(nolinger.Dialer(dial)))
 	if err != nil {
 		return nil, err
 	}
