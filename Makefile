@@ -229,12 +229,14 @@ $(UNCACHED:%=test/%): CACHED_TEST := $(GO_TEST)
 test-others:
 	@echo "testing the other packages"; $(LAZY_GC) $(CACHED_TEST) $(addprefix ./,$(filter-out $(SEPARATE) $(S3),$(TESTED)))
 
-# The tests of one lane mostly wait, and two of their groups at the same time would starve each other's servers.
-# The other lane uses the idle CPU time. The GitHub workflow runs each target on its own machine.
-lane/waiting: TARGETS := test-kubernetes test-faults test-browser test-peers test-released
-lane/computing: TARGETS := test-long test-race
-# This lane needs less than a core, so it runs in addition to the JOBS others.
-lane/rehearsal: TARGETS := test-rehearsal test-aged
+# The rehearsal runs first and alone, because its nodes must keep up with their load in real time.
+lane/rehearsal: TARGETS := test-rehearsal
+# These lanes run at the same time. The end-to-end tests share one, because they would starve each other's servers.
+# The GitHub workflow runs each target on its own machine.
+LANES := lane/end-to-end lane/long lane/others
+lane/end-to-end: TARGETS := test-faults test-browser test-peers test-released
+lane/long: TARGETS := test-long
+lane/others: TARGETS := test-kubernetes test-aged test-race
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
@@ -246,8 +248,8 @@ lane/%:
 
 test-integration: setup compile-tests ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, long and race tests; installs their tools
 	@$(MAKE) $(QUEUE) $(RELEASES)
-	@status=0; $(MAKE) --no-print-directory lane/rehearsal & rehearsal=$$!; \
-	$(MAKE) $(QUEUE) lane/waiting lane/computing || status=1; wait $$rehearsal; exit $$status
+	@status=0; $(MAKE) --no-print-directory lane/rehearsal || status=1; \
+	$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES) || status=1; exit $$status
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
