@@ -83,6 +83,7 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
+// execute runs all batches. It retries one after a temporary error, usually with fewer steps.
 func (j *job) execute(ctx context.Context) error {
 	for retries, flushRetries := 0, 0; ; {
 		g, steps := j.plan.nextBatch()
@@ -99,6 +100,9 @@ func (j *job) execute(ctx context.Context) error {
 			flushRetries++
 		case query.KindOf(err) == query.Unavailable && retries < maxBatchRetries && clock.Sleep(ctx, j.host.Clock, time.Second):
 			retries++
+			if errors.Is(err, errNotEvaluated) { // The group is starting or moving, so the size of the batch is not the cause.
+				continue
+			}
 		case !exceedsLimit(err) || steps == 1:
 			return fmt.Errorf("group %q at %s: %w", g.spec.Name, model.Moment(g.next.UnixMilli()), err)
 		}
