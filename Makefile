@@ -194,7 +194,7 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
 # The slowest packages are tested first, so that no core is idle at the end.
-LONGEST := cluster engine query $(E2E) shard
+LONGEST := cluster engine query cmd/strandline $(E2E) shard
 # These tests start servers or measure memory, so they use the default GC settings.
 DEFAULT_GC := $(E2E) cmd/strandline server/live server
 # These tests build the binary or run scripts, so the test cache would miss changes.
