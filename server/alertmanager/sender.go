@@ -144,7 +144,7 @@ func New(opts *Options) (*Sender, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{DialContext: nolinger.Dialer(nil), MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}
+	transport := &http.Transport{DialContext: nolinger.Dialer(nil), ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}
 	s.client = &http.Client{Timeout: s.o.Timeout, Transport: transport}
 	s.mu.running = map[string]int{}
 	s.Set([]Group{StaticGroup(s.o.URLs, s.o.User, s.o.PasswordFile)})
