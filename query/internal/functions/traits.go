@@ -56,6 +56,7 @@ const (
 	PreservesMean
 	// PerSeries is for a function that computes each result from one series and keeps its labels, except for the metric name.
 	// It is pushed down. Nodes of the previous release use their own table to find joins, and otherwise decline the fragment.
+	// Without it, access control assumes that the function combines series, and hides the teams' SLO results from its operand.
 	PerSeries
 	// Elementwise is for a PerSeries function that computes each float from the float at the same step, and ignores native
 	// histograms. A join can skip the series of its input.
