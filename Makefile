@@ -213,9 +213,10 @@ TEST_PROGRESS = { count=0; while IFS= read -r line; do \
 		count=$$((count + 1)); line+=" [$$count of $(words $(filter-out $(S3),$(TESTED))) packages, $${SECONDS}s]";; \
 	esac; printf '%s\n' "$$line"; done; }
 
+# Several packages mostly wait for their servers, so one more job keeps the cores busy.
 test: compile-tests ## run the tests that need only Go; installs nothing
 	@echo "Running the tests, which takes 8 to 17 minutes on two cores without cached results. The slowest packages are first."
-	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(SEPARATE))) | $(TEST_PROGRESS)
+	@$(MAKE) $(QUEUE) --jobs $$(($(JOBS) + 1)) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(SEPARATE))) | $(TEST_PROGRESS)
 
 TIER := basic
 
@@ -231,12 +232,13 @@ test-others:
 
 # The rehearsal runs first and alone, because its nodes must keep up with their load in real time.
 lane/rehearsal: TARGETS := test-rehearsal
-# These lanes run at the same time. The end-to-end tests share one, because they would starve each other's servers.
+# These lanes run at the same time, and should end together. The fault, browser and release tests share one, because
+# they would starve each other's servers.
 # The GitHub workflow runs each target on its own machine.
 LANES := lane/end-to-end lane/long lane/others
-lane/end-to-end: TARGETS := test-faults test-browser test-peers test-released
+lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
-lane/others: TARGETS := test-kubernetes test-aged test-race
+lane/others: TARGETS := test-kubernetes test-aged test-peers test-race
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
