@@ -261,8 +261,9 @@ test-faults: setup $(TESTTIER) ## test processes under kills, power cuts, partit
 test-rehearsal: setup $(TESTTIER) ## run a production deployment through every kind of sick node; SEED=N and FAULTS=LIST select the schedule
 	$(GO_TEST) $(call packages,rehearsal) $(call tier,rehearsal) -rehearsal-seed $(SEED) -rehearsal-faults '$(FAULTS)'
 
+# Each seed has its own timeout.
 test-simulation: $(TESTTIER) ## simulate an hour of whole servers with faults for each of 20 seeds; not part of test-integration
-	$(LAZY_GC) $(GO_TEST) $(call packages,simulation) $(call tier,simulation) -seeds $(SIMULATION_SEEDS)
+	$(LAZY_GC) $(GO_TEST) -timeout 0 $(call packages,simulation) $(call tier,simulation) -seeds $(SIMULATION_SEEDS)
 
 test-browser: setup $(TESTTIER) ## test the web UI in Chromium; single sign-on also requires Node
 	@! command -v npm >/dev/null || $(MODULES) || true

@@ -53,3 +53,8 @@ jobs:
       - name: Trust the checkout, which belongs to a different user than the container's
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make ${{ matrix.target }}
+      - if: failure() && matrix.target == 'test-simulation'
+        uses: actions/upload-artifact@v4
+        with:
+          name: simulation-logs
+          path: /tmp/strandline-simulation-logs-*

@@ -25,8 +25,6 @@ const (
 	catchUpTime = time.Minute + longestFor
 	// resendTime is the time until every firing alert is sent again.
 	resendTime = time.Minute + 2*interval
-	// alertValidity is the time after which an alert that is not sent again expires.
-	alertValidity = 4 * time.Minute
 )
 
 // disturbances returns the periods in which a scene may delay scrapes. Alerts can be late for longer.
@@ -36,6 +34,8 @@ func (s *scene) disturbances() []period {
 		return []period{{s.began, s.began.Add(takeoverTime)}, {s.healed, s.ended.Add(takeoverTime)}}
 	case outage:
 		return []period{{s.began, s.ended.Add(takeoverTime)}}
+	case promotion:
+		return []period{{s.began, s.injected.Add(takeoverTime)}, {s.healed, s.ended.Add(takeoverTime)}}
 	}
 	return nil
 }
@@ -47,8 +47,6 @@ type judge struct {
 	delays []period
 	// lost are the periods in which Alertmanager can lack the alert because it has restarted.
 	lost signal
-	// permitted are the periods in which the alert can fire without the reference.
-	permitted signal
 	// readsRate is set if the alert can end early while its range has a gap, as it would in Prometheus.
 	readsRate bool
 }
@@ -57,16 +55,11 @@ func newJudge(h *history, alertName string) *judge {
 	j := &judge{checked: period{h.start.Add(warmUp), h.end}, readsRate: alertName == "Errors"}
 	for _, s := range h.scenes {
 		for _, p := range s.disturbances() {
-			if s.fault.impact == outage {
-				p.to = s.ended.Add(catchUpTime)
-			}
+			p.to = p.to.Add(s.fault.impact.alertDelay() - takeoverTime)
 			j.delays = append(j.delays, p)
 		}
 		if s.fault.impact == lateSamples && alertName == "QueueFull" {
-			j.delays = append(j.delays, period{s.began, s.ended.Add(catchUpTime)})
-		}
-		if s.fault.falseAlert == alertName {
-			j.permitted = append(j.permitted, period{s.healed, s.ended.Add(alertValidity)})
+			j.delays = append(j.delays, period{s.began, s.ended.Add(lateSamples.alertDelay())})
 		}
 		if s.fault.losesAlerts {
 			j.lost = append(j.lost, period{s.healed, s.healed.Add(resendTime)})
@@ -101,7 +94,7 @@ func (j *judge) check(got, want signal) error {
 	for t := j.checked.from; t.Before(j.checked.to); t = t.Add(time.Second) {
 		w := j.window(t)
 		switch active := got.at(t); {
-		case active && !slices.ContainsFunc(want, w.overlaps) && !j.permitted.at(t):
+		case active && !slices.ContainsFunc(want, w.overlaps):
 			return fmt.Errorf("fires at %s, but not in Prometheus during %v", clockTime(t), w)
 		case !active && want.covers(period{w.from, w.to.Add(j.gapInRange(t))}) && !j.lost.at(t):
 			return fmt.Errorf("is missing at %s, but fires in Prometheus during %v", clockTime(t), w)

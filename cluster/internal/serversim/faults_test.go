@@ -17,7 +17,20 @@ const (
 	lateSamples
 	// outage allows a delay until the servers have recovered.
 	outage
+	// promotion allows an outage until the standby has been promoted, and another while the cluster takes over again.
+	promotion
 )
+
+// alertDelay returns the time after the end of a fault until the alerts must be current.
+func (i impact) alertDelay() time.Duration {
+	switch i {
+	case takeover:
+		return takeoverTime
+	case lateSamples, outage, promotion:
+		return catchUpTime
+	}
+	return 0
+}
 
 // fault is a kind of fault.
 type fault struct {
@@ -30,8 +43,6 @@ type fault struct {
 	pages, mayPage []page
 	// losesAlerts is set if Alertmanager restarts at the time of the healing.
 	losesAlerts bool
-	// falseAlert is a users' alert that a former primary may send, because both sides work during a partition.
-	falseAlert string
 }
 
 // page describes a built-in alert.
@@ -41,6 +52,8 @@ func faults() []fault {
 	const (
 		brief   = 5 * time.Second
 		lasting = 2 * time.Minute // long enough for the built-in alert
+		// promoted is long enough for the judge to require current alerts from the standby.
+		promoted = catchUpTime + maxDelay + time.Minute
 	)
 	down := []page{{name: "StrandlineNodeDown"}}
 	noLeader := []page{{name: "StrandlineNoLeader"}}
@@ -66,8 +79,8 @@ func faults() []fault {
 		{name: "blackout", inject: killNodes, victims: nodeCount, minDuration: 45 * time.Second, impact: outage, mayPage: down},
 		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover},
-		{name: "failover", inject: failOver, victims: nodeCount, minDuration: time.Minute, impact: outage, mayPage: down},
-		{name: "site-partition", inject: partitionSite, minDuration: 90 * time.Second, impact: outage, falseAlert: "TargetDown"},
+		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: down},
+		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion},
 	}
 }
 

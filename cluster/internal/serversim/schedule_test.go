@@ -15,17 +15,19 @@ type plan struct {
 	// nodes is a random order of the indexes of all nodes. The fault takes its victims from the start.
 	nodes    []int
 	duration time.Duration
-	// pause is the time between the recovery and the next scene.
+	// pause is the time between the recovery and the next scene. It exceeds the delay that the fault allows, because the
+	// judge would otherwise excuse both scenes as one.
 	pause time.Duration
 }
 
 // scene is the record of a fault.
 type scene struct {
-	fault   fault
-	victims []string
-	began   time.Time
-	healed  time.Time // when the recovery began
-	ended   time.Time // when all servers were ready again
+	fault    fault
+	victims  []string
+	began    time.Time
+	injected time.Time // when all steps of the fault were done
+	healed   time.Time // when the recovery began
+	ended    time.Time // when all servers were ready again
 }
 
 // schedule plans the scenes of a seed. It does not depend on the state of the cluster.
@@ -58,7 +60,7 @@ func (s *schedule) next() plan {
 		fault:    f,
 		nodes:    s.rng.Perm(nodeCount),
 		duration: between(s.rng, f.minDuration, 2*f.minDuration),
-		pause:    between(s.rng, 2*time.Minute, 3*time.Minute),
+		pause:    max(f.impact.alertDelay(), takeoverTime) + maxDelay + between(s.rng, 50*time.Second, 110*time.Second),
 	}
 }
 
@@ -72,6 +74,7 @@ func (d *deployment) playScene(p plan) scene {
 	}
 	d.logf("injecting %s; victims: %v", p.fault.name, victims)
 	heal := p.fault.inject(d, victims)
+	s.injected = time.Now()
 	time.Sleep(p.duration)
 
 	d.logf("healing")

@@ -49,13 +49,18 @@ func TestSimulation(t *testing.T) {
 	seeds.Wait()
 }
 
+// simulateInProcess keeps the server logs of a seed that fails, because the failure may not recur.
 func simulateInProcess(t *testing.T, seed uint64) {
+	logs, err := os.MkdirTemp("", "strandline-simulation-logs-")
+	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$", "-test.cpu=1",
-		fmt.Sprint("-test.timeout=", seedTimeout), fmt.Sprint("-seed=", seed))
+		"-test.artifacts", "-test.outputdir="+logs, fmt.Sprint("-test.timeout=", seedTimeout), fmt.Sprint("-seed=", seed))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s\nTo repeat this seed and keep the server logs, run:\n\n"+
-			"\tgo test -tags invariants ./cluster/internal/serversim -run TestSimulation -cpu 1 -v -artifacts -seed %d", err, out, seed)
+		t.Errorf("%v\n%s\nThe server logs are in %s. To repeat this seed, run:\n\n"+
+			"\tgo test -tags invariants ./cluster/internal/serversim -run TestSimulation -cpu 1 -v -artifacts -seed %d", err, out, logs, seed)
+		return
 	}
+	require.NoError(t, os.RemoveAll(logs))
 }
 
 // history is the record of a simulation.
