@@ -48,6 +48,9 @@ type fault struct {
 // page describes a built-in alert.
 type page struct{ name, cause string }
 
+// behindAlert fires on a promoted standby while the former primary is unreachable.
+const behindAlert = "StrandlineRemoteWriteBehind"
+
 func faults() []fault {
 	const (
 		brief   = 5 * time.Second
@@ -59,6 +62,7 @@ func faults() []fault {
 	noLeader := []page{{name: "StrandlineNoLeader"}}
 	noPeer := []page{{name: "StrandlinePeerUnreachable"}}
 	noPrimary := []page{{name: "StrandlinePrimaryUnreachable"}}
+	behind := []page{{name: behindAlert}}
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
@@ -79,8 +83,8 @@ func faults() []fault {
 		{name: "blackout", inject: killNodes, victims: nodeCount, minDuration: 45 * time.Second, impact: outage, mayPage: down},
 		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover},
-		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: down},
-		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion},
+		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: slices.Concat(down, behind)},
+		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: behind},
 	}
 }
 
@@ -224,9 +228,10 @@ func partitionSite(d *deployment, _ []*server) (heal func()) {
 	}
 }
 
-// failBack promotes the cluster after it has caught up, and the other side has recorded that in its own metrics.
+// failBack promotes the cluster after it has caught up, and the other side has recorded that in its own metrics and alerts.
 func (d *deployment) failBack() {
 	d.awaitStandby(d.nodes[0])
 	time.Sleep(2 * interval)
+	d.await("the resolution of "+behindAlert, func() error { return d.alertmanager.checkResolved(behindAlert) })
 	d.promote(d.nodes[0])
 }
