@@ -74,6 +74,9 @@ func (j *judge) window(t time.Time) period {
 	for _, p := range slices.Backward(j.delays) {
 		if p.overlaps(period{w.from, t}) && p.from.Add(-maxDelay).Before(w.from) {
 			w.from = p.from.Add(-maxDelay)
+			if p.to.Sub(p.from) > minPause { // If the fault hides the pause after a spike, the spike counts toward "for".
+				w.to = t.Add(maxLead + spike)
+			}
 		}
 	}
 	return w

@@ -232,6 +232,8 @@ func partitionSite(d *deployment, _ []*server) (heal func()) {
 func (d *deployment) failBack() {
 	d.awaitStandby(d.nodes[0])
 	time.Sleep(2 * interval)
-	d.await("the resolution of "+behindAlert, func() error { return d.alertmanager.checkResolved(behindAlert) })
+	// After a partition, the former primary's last sample of its own lag stays visible for the lookback delta.
+	const lookbackDelta = 5 * time.Minute
+	d.awaitWithin(lookbackDelta+time.Minute, "the resolution of "+behindAlert, func() error { return d.alertmanager.checkResolved(behindAlert) })
 	d.promote(d.nodes[0])
 }

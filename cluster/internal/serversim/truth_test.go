@@ -21,6 +21,10 @@ const (
 	// longestFor is the longest "for" of the users' rules.
 	longestFor = time.Minute
 
+	// spike is the duration of a condition that must not raise an alert, and minPause the shortest time after it.
+	spike    = interval
+	minPause = time.Minute
+
 	// rateRange is the range of the rates in the users' rules.
 	rateRange = 2 * time.Minute
 
@@ -106,13 +110,14 @@ func newTruth(rng *rand.Rand, start time.Time) *truth {
 	// A spike is too short for its alert, even if a fault hides the pause between two of them.
 	spikeOrEpisode := func() time.Duration {
 		if rng.IntN(3) > 0 {
-			return interval
+			return spike
 		}
 		return minutes(2, 10)()
 	}
+	pause := func() time.Duration { return between(rng, minPause, 3*minPause) }
 	tr := &truth{start: start}
 	for i := range tr.targets {
-		tr.targets[i].saturated = newSignal(start, minutes(1, 3), spikeOrEpisode)
+		tr.targets[i].saturated = newSignal(start, pause, spikeOrEpisode)
 		tr.targets[i].erring = newSignal(start, minutes(4, 8), minutes(2, 8))
 		if i%groupCount == 0 {
 			tr.targets[i] = target{down: newSignal(start, minutes(4, 8), minutes(3, 8))}
