@@ -92,6 +92,19 @@ func (j *judge) gapInRange(t time.Time) (gap time.Duration) {
 	return min(gap, rateRange)
 }
 
+// required returns the period in which the reference must fire for an alert to be required at a time.
+func (j *judge) required(t time.Time) period {
+	w := j.window(t)
+	w.to = w.to.Add(j.gapInRange(t))
+	// A fault also delays an alert that was pending, even if that is due only after the fault has ended.
+	pending := period{t.Add(-maxDelay - longestFor), t}
+	delayed := t.Add(-maxDelay - takeoverTime)
+	if slices.ContainsFunc(j.delays, pending.overlaps) && delayed.Before(w.from) {
+		w.from = delayed
+	}
+	return w
+}
+
 // check returns the first difference between an alert and its reference that neither timing nor a fault explains.
 func (j *judge) check(got, want signal) error {
 	for t := j.checked.from; t.Before(j.checked.to); t = t.Add(time.Second) {
@@ -99,7 +112,7 @@ func (j *judge) check(got, want signal) error {
 		switch active := got.at(t); {
 		case active && !slices.ContainsFunc(want, w.overlaps):
 			return fmt.Errorf("fires at %s, but not in Prometheus during %v", clockTime(t), w)
-		case !active && want.covers(period{w.from, w.to.Add(j.gapInRange(t))}) && !j.lost.at(t):
+		case !active && want.covers(j.required(t)) && !j.lost.at(t):
 			return fmt.Errorf("is missing at %s, but fires in Prometheus during %v", clockTime(t), w)
 		}
 	}
@@ -168,6 +181,8 @@ func TestJudge(t *testing.T) {
 		{got: "..#######...", err: "fires at"},
 		{got: ".#######....", err: "fires at"},
 		{got: "....####....", delay: ".###........"},
+		{got: "...#####....", delay: ".#.........."},
+		{got: "....####....", delay: ".#..........", err: "is missing"},
 		{got: "..########..", delay: ".......###.."},
 		{got: ".#######....", delay: "####........", err: "fires at"},
 		{got: "..###.##....", delay: "....###.....", err: "is missing"},

@@ -235,5 +235,6 @@ func (d *deployment) failBack() {
 	// After a partition, the former primary's last sample of its own lag stays visible for the lookback delta.
 	const lookbackDelta = 5 * time.Minute
 	d.awaitWithin(lookbackDelta+time.Minute, "the resolution of "+behindAlert, func() error { return d.alertmanager.checkResolved(behindAlert) })
+	time.Sleep(interval) // The cluster would otherwise resume the alert, because it has not received the resolution yet.
 	d.promote(d.nodes[0])
 }
