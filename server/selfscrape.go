@@ -37,6 +37,9 @@ type SelfScrape struct {
 	// Members returns the names of the cluster's nodes. If it and Storage are set, the up series of a node that is
 	// removed gets a stale marker.
 	Members func() map[string]bool
+	// Replaced reports whether another server has taken over, so that the series will not continue. They then get
+	// stale markers when Run returns. It is optional.
+	Replaced func() bool
 	// Storage, if set, is searched for the series that the previous process stored within Lookback, so that
 	// those that no longer exist get stale markers.
 	Storage  storage.Queryable
@@ -80,6 +83,9 @@ func (s *SelfScrape) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			release()
+			if err := s.markReplaced(ctx, c.Now(), live); err != nil {
+				log.Warn("failed to store stale markers for the server's own metrics; their alerts can resolve late", "err", err)
+			}
 			return
 		case <-ch:
 		}

@@ -163,3 +163,29 @@ func TestSelfScrapeMarksRemovedNodeAsStale(t *testing.T) {
 		require.Equal(t, "n2", res.Value.(promql.Vector)[0].Metric.Get("node"))
 	})
 }
+
+func TestSelfScrapeMarksAllSeriesOnlyIfReplaced(t *testing.T) {
+	for replaced, remaining := range map[bool]int{false: 3, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			store := querytest.New()
+			engine, err := query.New(store, nil)
+			require.NoError(t, err)
+			reg := prometheus.NewRegistry()
+			reg.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "lag"}))
+			s := &SelfScrape{Gatherer: reg, Appender: store, Interval: 10 * time.Second, Instance: "i", Node: "n1"}
+			s.Down = func() map[string]string { return map[string]string{"n2": "j"} }
+			s.Replaced = func() bool { return replaced }
+			seriesAt := func(at time.Time) promql.Vector {
+				res, err := engine.Instant(t.Context(), `{job="strandline"}`, at, query.QueryOptions{})
+				require.NoError(t, err)
+				defer res.Close()
+				return slices.Clone(res.Value.(promql.Vector))
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			defer cancel()
+			s.Run(ctx)
+			require.Len(t, seriesAt(time.Now()), 3)
+			require.Len(t, seriesAt(time.Now().Add(time.Millisecond)), remaining)
+		})
+	}
+}

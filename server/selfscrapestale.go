@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -55,6 +56,32 @@ func (s *SelfScrape) markPrevious(ctx context.Context, start time.Time, live ser
 		}
 	}
 	return s.mark(ctx, ended, t)
+}
+
+// markTimeout limits the last write of a replaced server. A former primary ends its backlog a few seconds later.
+const markTimeout = 5 * time.Second
+
+// markReplaced stores stale markers for all series of a server that has been replaced. Otherwise, its successor would
+// read their last values for Lookback, and take their end for an outage during which alerts must not resolve.
+// It ignores the cancellation of ctx.
+func (s *SelfScrape) markReplaced(ctx context.Context, now time.Time, live seriesKeys) error {
+	if s.Replaced == nil || !s.Replaced() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
+	defer cancel()
+	ended := slices.Collect(maps.Keys(live))
+	if s.Down != nil {
+		for node, instance := range s.Down() {
+			ended = append(ended, string(model.AppendKey(nil, upOf(s.targetOf(instance, node)))))
+		}
+	}
+	return s.mark(ctx, ended, now.UnixMilli()+1) // The last scrape can have been in this millisecond.
+}
+
+// upOf returns the labels of a target's up series.
+func upOf(target labels.Labels) labels.Labels {
+	return labels.NewBuilder(target).Set(commonmodel.MetricNameLabel, "up").Labels()
 }
 
 // mark stores stale markers at t.
@@ -119,7 +146,7 @@ func (s *SelfScrape) previousSeries(ctx context.Context, q storage.Querier) (key
 	s.Target().Range(func(l labels.Label) {
 		matchers = append(matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
 	})
-	up := labels.NewBuilder(s.Target()).Set(commonmodel.MetricNameLabel, "up").Labels()
+	up := upOf(s.Target())
 	scraped, last := map[int64]bool{}, map[string]int64{}
 	set := q.Select(ctx, false, nil, matchers...)
 	var it chunkenc.Iterator

@@ -56,6 +56,7 @@ func (selfScrapeFeature) startTasks(s *services) (stop func()) {
 		return func() {}
 	}
 	scrape := newSelfScrape(s.env, s.front, s.store, s.query)
+	scrape.Replaced = func() bool { return s.standby.CheckWrite() != nil }
 	tasks := []func(context.Context){func(ctx context.Context) { s.standby.WhileActive(ctx, scrape.Run) }}
 	if s.env.host.Gatherer != nil {
 		tasks = append(tasks, func(ctx context.Context) { s.standby.WhileActive(ctx, newHostScrape(ctx, s).Run) })

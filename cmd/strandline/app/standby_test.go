@@ -604,3 +604,19 @@ func TestStandbyOmitsResultsFromAfterItsPromotion(t *testing.T) {
 		s.await("/api/v1/export?start=0&match[]="+url.QueryEscape(`up{prometheus="sender"}`), `"values":[7]`)
 	}
 }
+
+//tier:long
+func TestStandbyEndsOwnMetricsOfFormerPrimary(t *testing.T) {
+	t.Parallel()
+	p := newStandbyPair(t, "self-scrape-interval", "1s")
+	a := p.first.start()
+	b := p.second.start()
+	ownMetrics := func(s *standbySide) string {
+		return "/api/v1/query?query=" + url.QueryEscape(fmt.Sprintf(`count({job="strandline",instance=%q})`, s.flags["listen"]))
+	}
+	b.await(ownMetrics(a), `"value"`)
+	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
+	a.await(standby.StatusPath, `"role":"standby"`)
+	require.Contains(t, b.must(http.StatusOK, "GET", ownMetrics(a), ""), `"result":[]`)
+	require.Contains(t, b.must(http.StatusOK, "GET", ownMetrics(b), ""), `"value"`)
+}
