@@ -101,18 +101,6 @@ func (m *alertmanager) restart() {
 	}
 }
 
-// checkResolved returns an error if an alert with the given name is active.
-func (m *alertmanager) checkResolved(name string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for key, a := range m.mu.alerts {
-		if a.labels.Get(labels.AlertName) == name && a.active.at(time.Now()) {
-			return fmt.Errorf("%s is firing", key)
-		}
-	}
-	return nil
-}
-
 // history returns the alerts so far, and starts a new record.
 func (m *alertmanager) history() map[string]*alertHistory {
 	m.mu.Lock()

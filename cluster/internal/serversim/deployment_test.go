@@ -157,18 +157,12 @@ func (d *deployment) logf(format string, args ...any) {
 // await polls until cond returns nil.
 func (d *deployment) await(what string, cond func() error) {
 	d.t.Helper()
-	d.awaitWithin(patience, what, cond)
-}
-
-// awaitWithin is like await, but with another time limit.
-func (d *deployment) awaitWithin(limit time.Duration, what string, cond func() error) {
-	d.t.Helper()
 	for begin := time.Now(); ; time.Sleep(time.Second) {
 		err := cond()
 		if err == nil {
 			return
 		}
-		if time.Since(begin) > limit {
+		if time.Since(begin) > patience {
 			d.t.Fatalf("%s timed out waiting for %s: %v", clockTime(time.Now()), what, err)
 		}
 	}

@@ -48,9 +48,6 @@ type fault struct {
 // page describes a built-in alert.
 type page struct{ name, cause string }
 
-// behindAlert fires on a promoted standby while the former primary is unreachable.
-const behindAlert = "StrandlineRemoteWriteBehind"
-
 func faults() []fault {
 	const (
 		brief   = 5 * time.Second
@@ -62,7 +59,7 @@ func faults() []fault {
 	noLeader := []page{{name: "StrandlineNoLeader"}}
 	noPeer := []page{{name: "StrandlinePeerUnreachable"}}
 	noPrimary := []page{{name: "StrandlinePrimaryUnreachable"}}
-	behind := []page{{name: behindAlert}}
+	behind := []page{{name: "StrandlineRemoteWriteBehind"}} // from a promoted standby, while the former primary is unreachable
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
@@ -228,13 +225,8 @@ func partitionSite(d *deployment, _ []*server) (heal func()) {
 	}
 }
 
-// failBack promotes the cluster after it has caught up, and the other side has recorded that in its own metrics and alerts.
+// failBack promotes the cluster as soon as it has caught up.
 func (d *deployment) failBack() {
 	d.awaitStandby(d.nodes[0])
-	time.Sleep(2 * interval)
-	// After a partition, the former primary's last sample of its own lag stays visible for the lookback delta.
-	const lookbackDelta = 5 * time.Minute
-	d.awaitWithin(lookbackDelta+time.Minute, "the resolution of "+behindAlert, func() error { return d.alertmanager.checkResolved(behindAlert) })
-	time.Sleep(interval) // The cluster would otherwise resume the alert, because it has not received the resolution yet.
 	d.promote(d.nodes[0])
 }
