@@ -106,6 +106,20 @@ func (m *Manager) expireReleased(g *group) {
 	}
 }
 
+// discardReleased discards the state of all released groups when the other side of a standby pair has taken over.
+// That side may have evaluated them for a long time already, so the age of a state does not show whether it is current.
+func (m *Manager) discardReleased() {
+	if m.ctx.Err() != nil {
+		return // other nodes fetch the state during a shutdown
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, g := range m.mu.released {
+		g.discard()
+	}
+	clear(m.mu.released)
+}
+
 // maintain reports the costs of the groups, and updates the offer when the settings of other nodes have changed it.
 func (m *Manager) maintain() {
 	for clock.Sleep(m.ctx, m.o.Clock, costInterval) {

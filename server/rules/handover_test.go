@@ -22,6 +22,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -49,7 +50,23 @@ type testNode struct {
 	offset         atomic.Int64         // of its clock
 	cut            bool                 // from Alertmanager
 	queue          []alertmanager.Alert // while it is cut
+	role           testRole
 	pausableClock
+}
+
+// testRole is the role of a node's side in a standby pair. The zero value is the primary.
+type testRole struct{ standby atomic.Bool }
+
+func (r *testRole) Leads() bool              { return !r.standby.Load() }
+func (r *testRole) Changed() <-chan struct{} { return nil }
+
+// setStandby demotes or promotes the cluster.
+func (c *testCluster) setStandby(standby bool) {
+	for _, n := range c.nodes {
+		n.role.standby.Store(standby)
+		n.api.m.rearrange()
+	}
+	synctest.Wait()
 }
 
 func (n *testNode) Now() time.Time { return time.Now().Add(time.Duration(n.offset.Load())) }
@@ -98,7 +115,7 @@ func (n *testNode) start() {
 	p := n.c.p
 	n.reg = prometheus.NewRegistry()
 	o := *p.m.o
-	o.Leadership = nil
+	o.Leadership = &n.role
 	o.Registerer = nil
 	o.Cluster = n
 	o.Leased = func() bool { return !n.unleased.Load() }
@@ -239,6 +256,28 @@ func TestHandoverIsInvisible(t *testing.T) {
 		samples, sent := run(disturb)
 		require.Equal(t, wantSamples, samples, name)
 		require.Equal(t, wantSent, sent, name)
+	}
+}
+
+// TestFailbackIgnoresStateFromBeforeTheDemotion covers a former primary whose alert was wrong, because it was partitioned.
+func TestFailbackIgnoresStateFromBeforeTheDemotion(t *testing.T) {
+	for name, nextOwner := range map[string]int{"same node": 0, "other node": 1} {
+		inCluster(t, handoverRules, func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(2*time.Minute, "a=0")
+			require.Contains(t, strings.Join(p.sent(), ","), "firing a", name)
+
+			c.setStandby(true)
+			c.assign("g", nextOwner)
+			// The other side has no such alert, and its record replaces that of this side.
+			deletion := model.Change{Key: c.nodes[0].api.m.wantedGroups()[0].sentKey(), Delete: true}
+			require.NoError(t, p.store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{deletion}}))
+			p.until(2*time.Minute+25*time.Second, "a=1")
+
+			c.setStandby(false)
+			p.until(4*time.Minute, "a=1")
+			require.Empty(t, p.sent(), name)
+		})
 	}
 }
 

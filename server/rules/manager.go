@@ -200,6 +200,7 @@ func (m *Manager) arrange(leads bool, standbyRules []Spec) {
 	}
 	if !leads {
 		m.first = true // another node may change the state of the alerts in the meantime
+		m.discardReleased()
 		return
 	}
 	m.retire(gone)
