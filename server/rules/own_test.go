@@ -102,7 +102,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineScrapeMemoryLow": `strandline_scrape_memory_used_ratio{job="three",instance="c"} 0.6x360
 	strandline_scrape_memory_used_ratio{job="three",instance="d"} 0.6x360
 	strandline_scrape_memory_used_ratio{job="three",instance="e"} 0.6x360`,
-		"StrandlineMetricsMissing":          "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x360",
+		"StrandlineMetricsMissing":          "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",node=\"n1\",peer=\"n3\"} 1x360",
 		"StrandlineMemoryShort":             "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
 		"StrandlineQueriesFail":             "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",
 		"StrandlineRulesFail":               `strandline_rule_evaluation_failures_total{instance="c",rule_group="g"} 0+1x360`,
@@ -184,6 +184,9 @@ func TestOwnAlerts(t *testing.T) {
 			cases = append(cases, [2]string{alert + ", " + alert, first + "\n\t" + second})
 		}
 	}
+	// After a switchover, only a node that had failed before it still has series without stale markers.
+	cases = append(cases, [2]string{"", `up{job="strandline",instance="c",node="n3"} 1x358 stale
+	strandline_cluster_peer_connected{instance="e",node="n5",peer="n3"} 1x357`})
 	failedHealing := faults["StrandlineNodeDown"] + "\n\t" + faults["StrandlineMoveFailing"]
 	cases = append(cases, [2]string{"StrandlineNodeDown, StrandlineMoveFailing", failedHealing})
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)

@@ -65,7 +65,8 @@ groups:
     expr: >-
       absent(up{job="strandline"})
       or (present_over_time(up{job="strandline"}[1d]) unless on (node) up{job="strandline"})
-      and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected) == 1, "node", "$1", "peer", "(.+)")
+      and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected
+      and on (instance, node) up{job="strandline"} == 1) == 1, "node", "$1", "peer", "(.+)")
       unless on (node) label_replace(max by (member) (strandline_cluster_node_unhealthy), "node", "$1", "member", "(.+)")
     for: 2m
     labels: {severity: critical}

@@ -10,7 +10,8 @@ var (
 		group:    storedGroup,
 		expr: `absent(up{job="strandline"})
 			or (present_over_time(up{job="strandline"}[1d]) unless on (node) up{job="strandline"})
-			and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected) == 1, "node", "$1", "peer", "(.+)")
+			and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected
+			and on (instance, node) up{job="strandline"} == 1) == 1, "node", "$1", "peer", "(.+)")
 			unless on (node) label_replace(max by (member) (strandline_cluster_node_unhealthy), "node", "$1", "member", "(.+)")`,
 		wait:        2 * time.Minute,
 		primaryOnly: true,
