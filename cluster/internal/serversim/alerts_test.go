@@ -45,6 +45,8 @@ type judge struct {
 	checked period
 	// delays are the periods in which the alert can have any state that the reference has had since their start.
 	delays []period
+	// takeovers are those of the delays that do not include the "for" of an alert.
+	takeovers []period
 	// lost are the periods in which Alertmanager can lack the alert because it has restarted.
 	lost signal
 	// readsRate is set if the alert can end early while its range has a gap, as it would in Prometheus.
@@ -57,6 +59,9 @@ func newJudge(h *history, alertName string) *judge {
 		for _, p := range s.disturbances() {
 			p.to = p.to.Add(s.fault.impact.alertDelay() - takeoverTime)
 			j.delays = append(j.delays, p)
+		}
+		if s.fault.impact == takeover {
+			j.takeovers = append(j.takeovers, s.disturbances()...)
 		}
 		if s.fault.impact == lateSamples && alertName == "QueueFull" {
 			j.delays = append(j.delays, period{s.began, s.ended.Add(lateSamples.alertDelay())})
@@ -96,10 +101,10 @@ func (j *judge) gapInRange(t time.Time) (gap time.Duration) {
 func (j *judge) required(t time.Time) period {
 	w := j.window(t)
 	w.to = w.to.Add(j.gapInRange(t))
-	// A fault also delays an alert that was pending, even if that is due only after the fault has ended.
+	// A takeover also delays an alert that was pending, even if that is due only after the takeover has ended.
 	pending := period{t.Add(-maxDelay - longestFor), t}
 	delayed := t.Add(-maxDelay - takeoverTime)
-	if slices.ContainsFunc(j.delays, pending.overlaps) && delayed.Before(w.from) {
+	if slices.ContainsFunc(j.takeovers, pending.overlaps) && delayed.Before(w.from) {
 		w.from = delayed
 	}
 	return w
@@ -119,7 +124,7 @@ func (j *judge) check(got, want signal) error {
 	for i := 1; i < len(got); i++ {
 		gap := period{got[i-1].to, got[i].from}
 		// Even during a delay, an alert that has fired must not be resolved unless the reference is.
-		since := period{got[i-1].from.Add(maxLead), gap.to.Add(maxLead)}
+		since := period{got[i-1].from.Add(maxLead + spike), gap.to.Add(maxLead)}
 		if want.covers(since) && !j.lost.at(gap.from) {
 			return fmt.Errorf("is resolved during %v, but keeps firing in Prometheus", gap)
 		}
@@ -189,6 +194,7 @@ func TestJudge(t *testing.T) {
 		{got: "..##.###....", delay: ".#####......", err: "is resolved"},
 	} {
 		j := &judge{checked: period{time.Unix(0, 0), time.Unix(60*int64(len(reference)), 0)}, delays: parse(c.delay)}
+		j.takeovers = j.delays
 		err := j.check(parse(c.got), parse(reference))
 		if c.err == "" {
 			require.NoError(t, err, "%+v", c)
@@ -196,4 +202,13 @@ func TestJudge(t *testing.T) {
 			require.ErrorContains(t, err, c.err, "%+v", c)
 		}
 	}
+}
+
+func TestJudgeOfAlertThatIncludesASpike(t *testing.T) {
+	seconds := func(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
+	j := &judge{checked: seconds(0, 900), delays: []period{seconds(100, 400)}}
+	reference := signal{seconds(200, 600)}
+	require.NoError(t, j.check(signal{seconds(171, 600)}, reference))
+	require.ErrorContains(t, j.check(signal{seconds(169, 600)}, reference), "fires at")
+	require.ErrorContains(t, j.check(signal{seconds(171, 250), seconds(300, 600)}, reference), "is resolved")
 }
