@@ -7,7 +7,8 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/simnet"
 )
 
-// impact is the extent to which a fault may disturb scrapes and alerts. The zero value allows no missed scrape and no delay.
+// impact is the extent to which a fault may disturb scrapes and alerts. The zero value allows no delay, and
+// only the missed scrape of scrapeMissedInMove.
 type impact int
 
 const (

@@ -115,6 +115,7 @@ func checkScrapes(h *history, s *model.SampleStream) error {
 	var disturbed signal
 	for _, scene := range h.scenes {
 		disturbed = append(disturbed, scene.disturbances()...)
+		disturbed = append(disturbed, scene.scrapeMissedInMove(s)...)
 	}
 	for _, p := range s.Values {
 		at := p.Timestamp.Time()
@@ -124,6 +125,22 @@ func checkScrapes(h *history, s *model.SampleStream) error {
 		}
 	}
 	return checkGaps(h, s, disturbed)
+}
+
+// scrapeMissedInMove returns the first single scrape that a series lacks during a fault without impact, if any.
+// The targets of its victims can move to other nodes, and a scrape that is due at that moment can be missed.
+func (s *scene) scrapeMissedInMove(series *model.SampleStream) []period {
+	if s.fault.impact != 0 {
+		return nil
+	}
+	moves := period{s.began, s.ended.Add(takeoverTime)}
+	for i := 1; i < len(series.Values); i++ {
+		gap := period{series.Values[i-1].Timestamp.Time(), series.Values[i].Timestamp.Time()}
+		if gap.to.Sub(gap.from).Round(time.Second) == 2*interval && moves.contains(gap.from.Add(interval)) {
+			return []period{gap}
+		}
+	}
+	return nil
 }
 
 // checkGaps checks that a series has a sample in every interval, except during the given periods.
