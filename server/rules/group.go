@@ -42,6 +42,9 @@ type group struct {
 	// ledger is nil unless the group runs, and has results that can be repaired.
 	ledger atomic.Pointer[groupLedger]
 
+	// unrecorded has the sent alerts of a previous owner that may have been unable to update the record. recall consumes it.
+	unrecorded []sentAlert
+
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
 	grant       uint64        // under which the group runs; 0 if it does not

@@ -184,6 +184,18 @@ func (g *group) state() *groupState {
 	return s
 }
 
+// sentAlerts returns the alerts that the group's record would have.
+func (s *groupState) sentAlerts() (list []sentAlert) {
+	for _, r := range s.Rules {
+		for _, a := range slices.Concat(decodeHandover(r.Active, false), decodeHandover(r.Prior, true)) {
+			if a.wasSent() {
+				list = append(list, encodeSent(r.Spec.Name, a))
+			}
+		}
+	}
+	return list
+}
+
 // releasedState returns the state of a group that this node no longer evaluates, or nil. It waits for the
 // group to stop if its grant has only just ended.
 func (m *Manager) releasedState(key string) *groupState {
@@ -202,7 +214,7 @@ func (m *Manager) releasedState(key string) *groupState {
 }
 
 // takeOver continues a group from the most recent state that any node has. It returns false if there is none,
-// as for a new group or after its owner has failed.
+// as for a new group or after its owner has failed, or if that state is too old.
 func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 	latest := &groupState{}
 	m.mu.Lock()
@@ -218,7 +230,11 @@ func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 		}
 	}
 	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
-	if ctx.Err() != nil || age > handoverTime+g.spec.Interval || age >= g.spec.Interval && g.sentSince(latest) {
+	if ctx.Err() != nil || age >= g.spec.Interval && g.sentSince(latest) {
+		return false
+	}
+	if age > handoverTime+g.spec.Interval {
+		g.unrecorded = latest.sentAlerts()
 		return false
 	}
 	g.resume(latest)

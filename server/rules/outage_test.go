@@ -485,6 +485,26 @@ func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 	})
 }
 
+// The alert starts to fire when its record can no longer be written, so only the state of its node has it.
+func TestUnrecordedAlertIsResolvedAfterAnOutage(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "a=1")
+		p.store.Fail(func(*model.RecordChange) error { return model.ErrUnavailable })
+		p.until(80*time.Second, "a=0")
+		c.nodes[0].unleased.Store(true)
+		c.assign("g", len(c.nodes))
+		p.until(5*time.Minute, "a=1")
+		require.Equal(p.t, []string{"Down a"}, p.firing())
+
+		p.store.Fail(nil)
+		c.nodes[0].unleased.Store(false)
+		c.assign("g", 1)
+		p.until(6*time.Minute, "a=1")
+		require.Empty(p.t, p.firing())
+	})
+}
+
 func TestOutageOfOneNodeDelaysNoResolution(t *testing.T) {
 	inCluster(t, outageRules, func(p *process, c *testCluster) {
 		c.assign("g", 1)

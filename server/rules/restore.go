@@ -302,7 +302,7 @@ func (g *group) sentAlerts() (list [][]byte, omitted int) {
 // keeps firing come first, because no evaluation can restore them. Resolved ones come last.
 func (r *Alerts) sent() (list []savedAlert) {
 	for a := range r.saved() {
-		if a.unconfirmed || a.State != Pending && !a.LastSentAt.IsZero() {
+		if a.wasSent() {
 			list = append(list, a)
 		}
 	}
@@ -326,6 +326,7 @@ func (g *group) recall() {
 		})
 		r.alerts.resume(earlier, resumption{mode: resumeSent, now: g.o.Clock.Now(), maxAge: g.o.OutageTolerance})
 	}
+	g.unrecorded = nil
 }
 
 // produces reports whether an alert has the name of the rule, and those of its labels that are not templates.
@@ -335,12 +336,12 @@ func (s *Spec) produces(alert labels.Labels) bool {
 	return ok
 }
 
-// earlier returns the alerts that the group's record has for the rules with a name.
+// earlier returns the alerts that an earlier run has sent for the rules with a name. Later elements are more recent.
 func (g *group) earlier(rule string) []savedAlert {
 	if g.o.Store == nil {
 		return nil
 	}
-	var list []savedAlert
+	var recorded []sentAlert
 	for _, rec := range g.o.Store.Records(g.spec.sentKey()) {
 		var all []sentAlert
 		if err := json.Unmarshal(rec.Value, &all); err != nil {
@@ -348,10 +349,12 @@ func (g *group) earlier(rule string) []savedAlert {
 			continue
 		}
 		g.sentRecord = rec.Value
-		for _, sent := range all {
-			if sent.Rule == rule {
-				list = append(list, decodeSent(sent))
-			}
+		recorded = append(recorded, all...)
+	}
+	var list []savedAlert
+	for _, sent := range append(recorded, g.unrecorded...) {
+		if sent.Rule == rule {
+			list = append(list, decodeSent(sent))
 		}
 	}
 	return list

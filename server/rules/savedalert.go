@@ -27,6 +27,11 @@ func (a savedAlert) seenAt() time.Time {
 	return a.LastSentAt
 }
 
+// wasSent reports whether Alertmanager may have the alert, from this or an earlier run.
+func (a savedAlert) wasSent() bool {
+	return a.unconfirmed || a.State != Pending && !a.LastSentAt.IsZero()
+}
+
 // saved returns all alerts in no particular order. The body of the loop must not use r.
 func (r *Alerts) saved() iter.Seq[savedAlert] {
 	return func(yield func(savedAlert) bool) {
