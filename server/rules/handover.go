@@ -93,8 +93,13 @@ func (m *Manager) release(r *running) bool {
 func (m *Manager) expireReleased(g *group) {
 	defer g.discard()
 	waiting := clock.Sleep(g.retired, m.o.Clock, min(g.next.Sub(m.o.Clock.Now())+g.waited, g.spec.Interval)+handoverTime+g.spec.Interval)
+	lostLease := false
 	for waiting && !m.o.Leased() && m.o.Clock.Now().Sub(g.next) < m.o.OutageTolerance {
+		lostLease = true
 		waiting = clock.Sleep(g.retired, m.o.Clock, handoverTime)
+	}
+	if lostLease { // The lease can return before the next owner has its grant.
+		clock.Sleep(g.retired, m.o.Clock, handoverTime)
 	}
 	if m.ctx.Err() != nil {
 		return // other nodes fetch the state during a shutdown

@@ -499,8 +499,9 @@ func TestUnrecordedAlertIsResolvedAfterAnOutage(t *testing.T) {
 
 		p.store.Fail(nil)
 		c.nodes[0].unleased.Store(false)
+		p.until(5*time.Minute+handoverTime, "a=1") // The lease returns before the grants.
 		c.assign("g", 1)
-		p.until(6*time.Minute, "a=1")
+		p.until(6*time.Minute+handoverTime, "a=1")
 		require.Empty(p.t, p.firing())
 	})
 }
