@@ -163,7 +163,7 @@ func (o outage) stateOf(it chunkenc.Iterator, d *dependency) seriesState {
 	if ended || due.Add(maxWait).Before(o.start) {
 		return seriesCurrent
 	}
-	if !o.ongoing() && last.After(o.end) { // It has resumed, so only a backlog counts.
+	if !o.recovered.IsZero() && last.After(o.recovered) { // It has resumed, so only a backlog counts.
 		due = due.Add(maxWait)
 	}
 	if d.at.After(due) {

@@ -71,7 +71,8 @@ type Options struct {
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
 	Leased func() bool
 	// Starting reports whether the process has just started, and is still discovering its scrape targets. Groups
-	// with active alerts are not evaluated meanwhile, so it must become false in a bounded time. Nil means never.
+	// with active alerts are not evaluated meanwhile, and the outage of a restart continues, so it must become false
+	// in a bounded time. Nil means never.
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages

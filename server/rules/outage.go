@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/query"
@@ -47,10 +48,16 @@ type period struct {
 
 func (p period) ongoing() bool { return p.end.IsZero() }
 
-// outage is a series of periods between which senders had no time to catch up.
+func (p period) overlaps(other period) bool {
+	return (p.ongoing() || !p.end.Before(other.start)) && (other.ongoing() || !other.end.Before(p.start))
+}
+
+// outage is a series of periods between which senders had no time to catch up. After a start, it lasts until the end of
+// the wait for discovery.
 type outage struct {
 	period
-	latest time.Time // the start of the last period
+	latest    time.Time // the start of the last period
+	recovered time.Time // when the storage became available; zero until then
 }
 
 // delaysAlertsAt reports whether new alerts wait for current samples in a query at t.
@@ -65,6 +72,8 @@ type Outages struct {
 	Grace time.Duration
 	// Cluster, if set, is used to recognize an outage that has affected only this node.
 	Cluster Cluster
+
+	discovery atomic.Pointer[discoveryWait] // nil if there was none
 
 	mu struct {
 		sync.Mutex
@@ -107,7 +116,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	for {
 		o.beginStep(c)
 		interval := probeInterval
-		if o.ongoing() {
+		if list := o.withoutScrapes(o.periods()); len(list) > 0 && list[0].ongoing() {
 			interval = recoveryInterval
 		}
 		if !clock.Sleep(ctx, c, interval) {
@@ -255,15 +264,19 @@ func touch(file string, t time.Time) error {
 	return os.Chtimes(file, t, t)
 }
 
-// availableFor returns how long all checks have succeeded. It returns 0 if o is nil.
+// availableFor returns how long all checks have succeeded since the wait for discovery. It returns 0 if o is nil.
 func (o *Outages) availableFor() time.Duration {
-	if o == nil {
+	wait, waited := o.discoveryPeriod()
+	if o == nil || waited && wait.ongoing() {
 		return 0
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.pausedLocked() {
 		return 0
+	}
+	if waited && wait.end.After(o.mu.first) {
+		return max(0, o.mu.last.Sub(wait.end))
 	}
 	return o.mu.last.Sub(o.mu.first)
 }
@@ -311,7 +324,9 @@ func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
 	if len(list) == 0 {
 		return outage{}, false
 	}
-	found := outage{period: list[0], latest: list[0].start}
+	found := outage{latest: list[0].start, recovered: list[0].end}
+	list = o.withoutScrapes(list)
+	found.period = list[0]
 	for _, p := range list[1:] {
 		if found.start.Sub(p.end) < maxWait {
 			found.start = p.start
@@ -347,9 +362,13 @@ func (o *Outages) restartedAt() time.Time {
 	return o.mu.startedAt
 }
 
-// downtime returns for how long the storage was unavailable between two times. It ignores brief outages.
+// downtime returns for how long an alert could not be evaluated between two times. It ignores brief outages.
 func (o *Outages) downtime(from, to time.Time) (total time.Duration) {
-	for _, p := range o.periods() {
+	list := o.periods()
+	if wait, ok := o.discoveryPeriod(); ok && from.Before(wait.start) { // The alert is restored; see awaitsDiscovery.
+		list = o.withoutScrapes(list)
+	}
+	for _, p := range list {
 		if p.ongoing() {
 			p.end = to
 		}

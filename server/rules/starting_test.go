@@ -1,35 +1,82 @@
 package rules
 
 import (
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 	const file = `groups:
-- {name: firing, rules: [{alert: Firing, expr: 'last_over_time(up[30s]) == 0'}]}
-- {name: pending, rules: [{alert: Pending, expr: 'last_over_time(up[30s]) == 0', for: 20m}]}
-- {name: inactive, rules: [{alert: New, expr: 'absent_over_time(up[30s])'}]}`
+- {name: firing, rules: [{alert: Firing, expr: 'last_over_time(up{instance="a"}[30s]) == 0'}]}
+- {name: pending, rules: [{alert: Pending, expr: 'last_over_time(up{instance="a"}[30s]) == 0', for: 20m}]}
+- {name: absent, rules: [{alert: Absent, expr: 'absent_over_time(up{instance="a"}[30s])'}]}
+- {name: inactive, rules: [{alert: New, expr: 'up{instance="sent"} == 0', for: 1m}]}`
 	inBubble(t, func(p *process) {
 		p.until(10*time.Second, "a=0")
 		p.set(file)
-		p.until(5*time.Minute, "a=0")
-		var starting atomic.Bool
-		starting.Store(true)
-		p.m.Close()
-		p.open()
-		synctest.Wait()
-		p.m.o.Starting = starting.Load
-		p.set(file)
+		p.until(5*time.Minute, "a=0", "sent=1")
+		p.starting.Store(true)
+		p.restart(file)
 
-		p.until(7 * time.Minute)
-		require.Equal(t, []string{"Firing a", "New other"}, p.firing())
-		starting.Store(false)
-		p.until(23*time.Minute, "a=0") // the time without evaluations does not count
+		p.until(7*time.Minute, "sent=0")
+		require.Equal(t, []string{"Firing a", "New sent"}, p.firing())
+		p.starting.Store(false)
+		p.until(23*time.Minute, "a=0", "sent=1") // the time without evaluations does not count
 		require.Equal(t, []string{"Firing a", "Pending a"}, p.firing())
+	})
+}
+
+// The first spike is either pending at the restart, or has not been evaluated yet.
+func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s}]}]`
+	for _, evaluated := range []bool{true, false} {
+		inBubble(t, func(p *process) {
+			p.until(time.Minute, "spike=1", "lasting=1")
+			if evaluated {
+				p.set(file)
+			}
+			p.until(75*time.Second, "spike=0", "lasting=0")
+			p.starting.Store(true)
+			p.restart(file)
+			p.until(185 * time.Second)
+
+			p.starting.Store(false)
+			p.until(195*time.Second, "spike=0", "lasting=0")
+			p.until(260*time.Second, "spike=1", "lasting=0")
+			require.Equal(t, []string{"Down lasting"}, p.firing())
+			require.NotContains(t, p.mu.ends, "Down spike", "evaluated: %v", evaluated)
+		})
+	}
+}
+
+func TestDiscoveryDoesNotDelayAlertsOnLateSamples(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 30s}]}]`
+	const lag = 20 * time.Second
+	inBubble(t, func(p *process) {
+		sendUntil := func(d time.Duration, value float64) {
+			for time.Since(p.start) < d {
+				b := &model.Batch{}
+				addFloat(b, labels.FromStrings("__name__", "up", "instance", "a"), time.Now().Add(-lag).UnixMilli(), value)
+				_, err := p.m.o.Arrivals.Observing(p.data).Append(t.Context(), b)
+				require.NoError(t, err)
+				time.Sleep(5 * time.Second)
+			}
+		}
+		p.repairWindow = new(time.Hour) // enables the wait for input
+		p.restart(file)
+		sendUntil(2*time.Minute, 1)
+		p.m.Close()
+		p.until(140 * time.Second)
+		p.starting.Store(true)
+		p.restart(file)
+
+		sendUntil(190*time.Second, 1)
+		sendUntil(245*time.Second, 0)
+		require.Equal(t, []string{"Down a"}, p.firing())
 	})
 }

@@ -10,6 +10,8 @@
 //   - Each lasting fault must raise its built-in alert in time, and nothing else may raise one (pages_test.go).
 //   - Every server must have the acknowledged samples, the scrapes and the repaired rule results (samples_test.go).
 //
+// A failure that the seeds only find by chance gets a short scenario with the same deployment (discovery_test.go).
+//
 // Virtual time advances only while all goroutines wait, so the load of the machine cannot change a duration. The Go
 // scheduler and the random timeouts of Raft are not seeded, so a failure can take several runs of its seed to recur.
 //

@@ -170,14 +170,16 @@ func rollOut(d *deployment, victims []*server) (heal func()) {
 	return restore
 }
 
+// slowDiscovery is the response time of the discovery service in restartWithSlowDiscovery.
+const slowDiscovery = 50 * time.Second
+
 // restartWithSlowDiscovery restarts all nodes together. The rules must wait for the targets.
 func restartWithSlowDiscovery(d *deployment, victims []*server) (heal func()) {
-	const delay = 50 * time.Second
-	d.targets.discoveryDelay.Store(int64(delay))
+	d.targets.discoveryDelay.Store(int64(slowDiscovery))
 	d.kill(victims...)
 	return func() {
 		d.start(victims...)
-		time.Sleep(delay) // The nodes are ready earlier, because none of them has any targets.
+		time.Sleep(slowDiscovery) // The nodes are ready earlier, because none of them has any targets.
 		d.targets.discoveryDelay.Store(0)
 	}
 }

@@ -43,21 +43,22 @@ func TestSimulation(t *testing.T) {
 		cores <- struct{}{}
 		seeds.Go(func() {
 			defer func() { <-cores }()
-			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulateInProcess(t, seed) })
+			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runInProcess(t, "TestSimulation", fmt.Sprint("-seed=", seed)) })
 		})
 	}
 	seeds.Wait()
 }
 
-// simulateInProcess keeps the server logs of a seed that fails, because the failure may not recur.
-func simulateInProcess(t *testing.T, seed uint64) {
+// runInProcess runs a test with an additional flag in another process. It keeps the server logs of a failure, because
+// that may not recur.
+func runInProcess(t *testing.T, test, arg string) {
 	logs, err := os.MkdirTemp("", "strandline-simulation-logs-")
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$", "-test.cpu=1",
-		"-test.artifacts", "-test.outputdir="+logs, fmt.Sprint("-test.timeout=", seedTimeout), fmt.Sprint("-seed=", seed))
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.cpu=1",
+		"-test.artifacts", "-test.outputdir="+logs, fmt.Sprint("-test.timeout=", seedTimeout), arg)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s\nThe server logs are in %s. To repeat this seed, run:\n\n"+
-			"\tgo test -tags invariants ./cluster/internal/serversim -run TestSimulation -cpu 1 -v -artifacts -seed %d", err, out, logs, seed)
+		t.Errorf("%v\n%s\nThe server logs are in %s. To repeat this test, run:\n\n"+
+			"\tgo test -tags invariants ./cluster/internal/serversim -run %s -cpu 1 -v -artifacts %s", err, out, logs, test, arg)
 		return
 	}
 	require.NoError(t, os.RemoveAll(logs))
@@ -74,19 +75,26 @@ type history struct {
 }
 
 func simulate(t *testing.T, seed uint64) {
-	// This starts the goroutine that updates the Date header. It never ends, so it must be outside the bubble.
-	new(fasthttp.ResponseHeader).Header()
-
-	dir := memoryDir(t)
-	logs := t.ArtifactDir()
 	var h *history
-	synctest.Test(t, func(t *testing.T) { h = play(t, seed, dir, logs) })
+	dir := inBubble(t, func(t *testing.T, dir, logs string) { h = play(t, seed, dir, logs) })
 	if h == nil {
 		return
 	}
 	checkUserAlerts(t, h, rulesFile(dir))
 	checkBuiltInAlerts(t, h)
 	checkSamples(t, h)
+}
+
+// inBubble calls f in virtual time, with directories for the data and the logs. It returns the former.
+// A process can call it only once.
+func inBubble(t *testing.T, f func(t *testing.T, dir, logs string)) string {
+	// This starts the goroutine that updates the Date header. It never ends, so it must be outside the bubble.
+	new(fasthttp.ResponseHeader).Header()
+
+	dir := memoryDir(t)
+	logs := t.ArtifactDir()
+	synctest.Test(t, func(t *testing.T) { f(t, dir, logs) })
+	return dir
 }
 
 // play runs the deployment through the faults of a seed.

@@ -1,0 +1,91 @@
+package rules
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// This file protects alerts while a process that has just started waits for service discovery. The storage accepts
+// remote writes during that wait, but the targets may not be scraped.
+
+// discoveryWait records the period in which Options.Starting is true.
+type discoveryWait struct {
+	starting func() bool
+	clock    clock.Clock
+	start    time.Time
+	end      atomic.Pointer[time.Time] // nil until period has noticed the end
+}
+
+// period returns the wait. Outages.Watch calls it often enough to notice the end in time.
+func (w *discoveryWait) period() period {
+	if w.end.Load() == nil {
+		if w.starting() {
+			return period{start: w.start}
+		}
+		w.end.CompareAndSwap(nil, new(w.clock.Now().Round(0)))
+	}
+	return period{start: w.start, end: *w.end.Load()}
+}
+
+// watchDiscovery begins the wait for discovery, if there is one. Managers that do not wait can share o.
+func (o *Outages) watchDiscovery(c clock.Clock, starting func() bool) {
+	if o != nil && starting() {
+		o.discovery.Store(&discoveryWait{starting: starting, clock: c, start: c.Now().Round(0)})
+	}
+}
+
+// discoveryPeriod returns the wait for discovery, or false if there was none.
+func (o *Outages) discoveryPeriod() (_ period, ok bool) {
+	if o == nil || o.discovery.Load() == nil {
+		return period{}, false
+	}
+	return o.discovery.Load().period(), true
+}
+
+// withoutScrapes extends those of the periods that overlap with the wait for discovery to its end, and merges them. The wait
+// alone is not an outage, because other nodes have continued to scrape. The periods are sorted newest first.
+func (o *Outages) withoutScrapes(periods []period) (list []period) {
+	wait, ok := o.discoveryPeriod()
+	if !ok {
+		return periods
+	}
+	merging := false
+	for _, p := range periods {
+		switch {
+		case !p.overlaps(wait):
+			list = append(list, p)
+		case merging:
+			list[len(list)-1].start = p.start
+		default:
+			if !p.ongoing() && (wait.ongoing() || wait.end.After(p.end)) {
+				p.end = wait.end
+			}
+			list = append(list, p)
+			merging = true
+		}
+	}
+	return list
+}
+
+// awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because
+// their targets are not scraped yet. Manager.renew keeps the firing ones from expiring.
+func (g *group) awaitsDiscovery(ctx context.Context) bool {
+	if !g.o.Starting() {
+		return false
+	}
+	now := g.o.Clock.Now()
+	return slices.ContainsFunc(g.rules, func(r *rule) bool {
+		if r.restoreStep != 1 {
+			return false
+		}
+		if r.alerts.recallsFiring() {
+			return true
+		}
+		active, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
+		return err != nil || len(active) > 0
+	})
+}
