@@ -60,6 +60,9 @@ type outage struct {
 	recovered time.Time // when the storage became available; zero until then
 }
 
+// includesDiscovery reports whether the wait for discovery has lasted beyond the recovery of the storage.
+func (o outage) includesDiscovery() bool { return !o.end.Equal(o.recovered) }
+
 // delaysAlertsAt reports whether new alerts wait for current samples in a query at t.
 func (o outage) delaysAlertsAt(t time.Time) bool { return o.ongoing() || t.Sub(o.end) < maxWait }
 
@@ -116,7 +119,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	for {
 		o.beginStep(c)
 		interval := probeInterval
-		if list := o.withoutScrapes(o.periods()); len(list) > 0 && list[0].ongoing() {
+		if list := o.withoutScrapes(o.periods(), time.Time{}); len(list) > 0 && list[0].ongoing() {
 			interval = recoveryInterval
 		}
 		if !clock.Sleep(ctx, c, interval) {
@@ -325,7 +328,7 @@ func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
 		return outage{}, false
 	}
 	found := outage{latest: list[0].start, recovered: list[0].end}
-	list = o.withoutScrapes(list)
+	list = o.withoutScrapes(list, time.Time{})
 	found.period = list[0]
 	for _, p := range list[1:] {
 		if found.start.Sub(p.end) < maxWait {
@@ -362,13 +365,9 @@ func (o *Outages) restartedAt() time.Time {
 	return o.mu.startedAt
 }
 
-// downtime returns for how long an alert could not be evaluated between two times. It ignores brief outages.
-func (o *Outages) downtime(from, to time.Time) (total time.Duration) {
-	list := o.periods()
-	if wait, ok := o.discoveryPeriod(); ok && from.Before(wait.start) { // The alert is restored; see awaitsDiscovery.
-		list = o.withoutScrapes(list)
-	}
-	for _, p := range list {
+// downtime returns how much of the periods is between two times. It ignores brief outages.
+func downtime(periods []period, from, to time.Time) (total time.Duration) {
+	for _, p := range periods {
 		if p.ongoing() {
 			p.end = to
 		}

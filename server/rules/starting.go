@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -47,11 +49,15 @@ func (o *Outages) discoveryPeriod() (_ period, ok bool) {
 }
 
 // withoutScrapes extends those of the periods that overlap with the wait for discovery to its end, and merges them. The wait
-// alone is not an outage, because other nodes have continued to scrape. The periods are sorted newest first.
-func (o *Outages) withoutScrapes(periods []period) (list []period) {
+// alone is not an outage, because other nodes have continued to scrape. The periods are sorted newest first. Unless resumedAt
+// is zero, it is the time of a sample, which ends the wait early.
+func (o *Outages) withoutScrapes(periods []period, resumedAt time.Time) (list []period) {
 	wait, ok := o.discoveryPeriod()
 	if !ok {
 		return periods
+	}
+	if !resumedAt.IsZero() && (wait.ongoing() || resumedAt.Before(wait.end)) {
+		wait.end = resumedAt
 	}
 	merging := false
 	for _, p := range periods {
@@ -69,6 +75,28 @@ func (o *Outages) withoutScrapes(periods []period) (list []period) {
 		}
 	}
 	return list
+}
+
+// resumeTimes has the time of each target's first sample after the recovery of the storage. Its keys are those of a
+// targetSet. It shows which alerts do not depend on discovery, for example because their samples are pushed.
+type resumeTimes map[targetID]time.Time
+
+func (r resumeTimes) add(id targetID, t time.Time) {
+	for _, key := range id.keys() {
+		if first, ok := r[key]; !ok || t.Before(first) {
+			r[key] = t
+		}
+	}
+}
+
+// earliest returns the time of the first sample on which an alert can depend, or the zero time if there is none.
+func (r resumeTimes) earliest(alert labels.Labels) (first time.Time) {
+	for _, key := range keysOfAlert(alert) {
+		if t, ok := r[key]; ok && (first.IsZero() || t.Before(first)) {
+			first = t
+		}
+	}
+	return first
 }
 
 // awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because

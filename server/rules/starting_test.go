@@ -80,3 +80,25 @@ func TestDiscoveryDoesNotDelayAlertsOnLateSamples(t *testing.T) {
 		require.Equal(t, []string{"Down a"}, p.firing())
 	})
 }
+
+// One sender exits before the restart without a stale marker, and the other one continues.
+func TestDiscoveryDoesNotDelayAlertsOnPushedSamples(t *testing.T) {
+	const file = `groups:
+- {name: aggregated, rules: [{alert: Sum, expr: 'sum(up{instance=~"ended|new"}) > 0', for: 30s}]}
+- {name: pending, rules: [{alert: Pending, expr: 'up{instance="pending"} == 1', for: 3m}]}`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "ended=0", "new=0", "pending=0")
+		p.until(90*time.Second, "new=0", "pending=1")
+		p.starting.Store(true)
+		p.restart(file)
+
+		p.until(150*time.Second, "new=0", "pending=1")
+		p.until(200*time.Second, "new=1", "pending=1")
+		require.Equal(t, []string{"Sum other"}, p.firing())
+		p.until(210*time.Second, "new=1", "pending=1")
+		p.starting.Store(false)
+		p.until(270*time.Second, "new=1", "pending=1")
+		require.Equal(t, []string{"Pending pending", "Sum other"}, p.firing())
+	})
+}
