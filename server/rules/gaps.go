@@ -109,9 +109,7 @@ func (g *group) outageGap(ctx context.Context, inputs []*dependency, o outage) g
 		err := g.eachSeries(ctx, d.matchers, o.start.Add(-intervalHistory), d.at, func(s storage.Series) (bool, error) {
 			if found.resumed != nil && !d.recorded { // Recording rules also write while nothing is scraped.
 				it = s.Iterator(it)
-				if it.Seek(o.recovered.UnixMilli()) != chunkenc.ValNone {
-					found.resumed.add(targetOf(s.Labels()), time.UnixMilli(it.AtT()))
-				}
+				found.resumed.add(targetOf(s.Labels()), o.resumeTime(it))
 			}
 			it = s.Iterator(it)
 			state := o.stateOf(it, d)

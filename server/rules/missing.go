@@ -41,7 +41,7 @@ type gap struct {
 
 // delays reports whether an alert must wait for the samples of the gap.
 func (g gap) delays(alert labels.Labels) bool {
-	return g.behind.concerns(alert) && g.resumed.earliest(alert).IsZero()
+	return g.behind.concerns(alert) && (g.resumed == nil || g.resumed.earliest(alert).Equal(notResumed()))
 }
 
 // missingData describes what an evaluation may lack. The zero value means that its data is complete.
@@ -162,10 +162,11 @@ func (m missingData) postpones(a *Alert, due time.Time) bool {
 
 // periodsOf returns the periods in which the input of an alert could not be stored or scraped.
 func (m missingData) periodsOf(alert labels.Labels) []period {
-	if m.resumed == nil {
+	resumedAt := m.resumed.earliest(alert)
+	if resumedAt.IsZero() {
 		return m.outages.periods()
 	}
-	return m.outages.withoutScrapes(m.outages.periods(), m.resumed.earliest(alert))
+	return m.outages.withoutScrapes(m.outages.periods(), resumedAt)
 }
 
 // notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. The time in which

@@ -27,7 +27,7 @@ const (
 	briefOutage = 3 * probeInterval
 	// maxStep is the duration of one step of Outages.Watch beyond which the process must have been paused.
 	maxStep = 3 * probeInterval
-	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last successful check.
+	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last check outside an outage.
 	availableFile = "last-available"
 )
 
@@ -119,7 +119,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	for {
 		o.beginStep(c)
 		interval := probeInterval
-		if list := o.withoutScrapes(o.periods(), time.Time{}); len(list) > 0 && list[0].ongoing() {
+		if o.ongoingWithDiscovery() {
 			interval = recoveryInterval
 		}
 		if !clock.Sleep(ctx, c, interval) {
@@ -137,7 +137,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 		if o.ongoing() {
 			o.endOutage(o.recoveryTime(ctx, now))
 		}
-		if file := o.recordSuccess(now); file != "" {
+		if file := o.recordSuccess(now); file != "" && !o.ongoingWithDiscovery() {
 			_ = touch(file, now) // an older time only makes the next downtime seem longer
 		}
 	}
@@ -310,6 +310,12 @@ func (o *Outages) ongoing() bool {
 	return len(list) > 0 && list[0].ongoing()
 }
 
+// ongoingWithDiscovery reports whether the storage is unavailable, or the wait for discovery extends its last outage.
+func (o *Outages) ongoingWithDiscovery() bool {
+	list := o.withoutScrapes(o.periods(), notResumed())
+	return len(list) > 0 && list[0].ongoing()
+}
+
 // ongoingWithoutPause reports whether the storage is unavailable, although the process has been running since t.
 func (o *Outages) ongoingWithoutPause(t time.Time) bool {
 	if !o.ongoing() {
@@ -328,7 +334,7 @@ func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
 		return outage{}, false
 	}
 	found := outage{latest: list[0].start, recovered: list[0].end}
-	list = o.withoutScrapes(list, time.Time{})
+	list = o.withoutScrapes(list, notResumed())
 	found.period = list[0]
 	for _, p := range list[1:] {
 		if found.start.Sub(p.end) < maxWait {

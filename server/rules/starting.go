@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -49,14 +50,14 @@ func (o *Outages) discoveryPeriod() (_ period, ok bool) {
 }
 
 // withoutScrapes extends those of the periods that overlap with the wait for discovery to its end, and merges them. The wait
-// alone is not an outage, because other nodes have continued to scrape. The periods are sorted newest first. Unless resumedAt
-// is zero, it is the time of a sample, which ends the wait early.
+// alone is not an outage, because other nodes have continued to scrape. The periods are sorted newest first. The wait ends
+// at resumedAt if that is earlier.
 func (o *Outages) withoutScrapes(periods []period, resumedAt time.Time) (list []period) {
 	wait, ok := o.discoveryPeriod()
 	if !ok {
 		return periods
 	}
-	if !resumedAt.IsZero() && (wait.ongoing() || resumedAt.Before(wait.end)) {
+	if resumedAt.Before(notResumed()) && (wait.ongoing() || resumedAt.Before(wait.end)) {
 		wait.end = resumedAt
 	}
 	merging := false
@@ -81,6 +82,17 @@ func (o *Outages) withoutScrapes(periods []period, resumedAt time.Time) (list []
 // targetSet. It shows which alerts do not depend on discovery, for example because their samples are pushed.
 type resumeTimes map[targetID]time.Time
 
+// notResumed returns the resume time of a series without a new sample. It is later than all others.
+func notResumed() time.Time { return time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC) }
+
+// resumeTime returns the time of the first sample of a series since the recovery of the storage.
+func (o outage) resumeTime(it chunkenc.Iterator) time.Time {
+	if it.Seek(o.recovered.UnixMilli()) == chunkenc.ValNone {
+		return notResumed()
+	}
+	return time.UnixMilli(it.AtT())
+}
+
 func (r resumeTimes) add(id targetID, t time.Time) {
 	for _, key := range id.keys() {
 		if first, ok := r[key]; !ok || t.Before(first) {
@@ -89,7 +101,7 @@ func (r resumeTimes) add(id targetID, t time.Time) {
 	}
 }
 
-// earliest returns the time of the first sample on which an alert can depend, or the zero time if there is none.
+// earliest returns the first resume time of the targets on which an alert can depend, or the zero time if there are none.
 func (r resumeTimes) earliest(alert labels.Labels) (first time.Time) {
 	for _, key := range keysOfAlert(alert) {
 		if t, ok := r[key]; ok && (first.IsZero() || t.Before(first)) {
@@ -101,11 +113,17 @@ func (r resumeTimes) earliest(alert labels.Labels) (first time.Time) {
 
 // awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because
 // their targets are not scraped yet. Manager.renew keeps the firing ones from expiring.
+//
+// This applies only if the downtime is unknown, for example without Options.Outages. Otherwise, the gaps in the input hold
+// the alerts, and the group must observe the series that have resumed.
 func (g *group) awaitsDiscovery(ctx context.Context) bool {
 	if !g.o.Starting() {
 		return false
 	}
 	now := g.o.Clock.Now()
+	if _, recent := g.o.Outages.recentAt(now); recent {
+		return false
+	}
 	return slices.ContainsFunc(g.rules, func(r *rule) bool {
 		if r.restoreStep != 1 {
 			return false

@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -24,10 +26,46 @@ func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 		p.restart(file)
 
 		p.until(7*time.Minute, "sent=0")
+		p.restart(file) // The outage continues.
+		p.until(8*time.Minute, "sent=0")
 		require.Equal(t, []string{"Firing a", "New sent"}, p.firing())
 		p.starting.Store(false)
-		p.until(23*time.Minute, "a=0", "sent=1") // the time without evaluations does not count
+		p.until(24*time.Minute, "a=0", "sent=1") // the time without evaluations does not count
 		require.Equal(t, []string{"Firing a", "Pending a"}, p.firing())
+	})
+}
+
+func TestGroupWaitsForDiscoveryIfTheDowntimeIsUnknown(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(outageRules)
+		p.until(2*time.Minute, "a=0")
+		p.m.Close()
+		require.NoError(t, os.Remove(filepath.Join(p.dir, availableFile)))
+		p.starting.Store(true)
+		p.restart(outageRules)
+
+		p.until(4 * time.Minute)
+		p.starting.Store(false)
+		p.until(5*time.Minute, "a=0")
+		require.Equal(t, []string{"Down a"}, p.firing())
+	})
+}
+
+// The targets of the previous process are scraped again before discovery has finished.
+func TestPauseDuringDiscoveryResetsAnAlert(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 1m}]}]`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "a=1")
+		p.until(90*time.Second, "a=0")
+		p.starting.Store(true)
+		p.restart(file)
+		p.until(2 * time.Minute)
+		p.until(3*time.Minute, "a=1")
+
+		p.starting.Store(false)
+		p.until(225*time.Second, "a=0")
+		require.Empty(t, p.firing())
 	})
 }
 
@@ -85,7 +123,7 @@ func TestDiscoveryDoesNotDelayAlertsOnLateSamples(t *testing.T) {
 func TestDiscoveryDoesNotDelayAlertsOnPushedSamples(t *testing.T) {
 	const file = `groups:
 - {name: aggregated, rules: [{alert: Sum, expr: 'sum(up{instance=~"ended|new"}) > 0', for: 30s}]}
-- {name: pending, rules: [{alert: Pending, expr: 'up{instance="pending"} == 1', for: 3m}]}`
+- {name: pending, rules: [{alert: Pending, expr: 'up{instance="pending"} == 1', for: 3m, labels: {instance: renamed}}]}`
 	inBubble(t, func(p *process) {
 		p.set(file)
 		p.until(time.Minute, "ended=0", "new=0", "pending=0")
@@ -99,6 +137,6 @@ func TestDiscoveryDoesNotDelayAlertsOnPushedSamples(t *testing.T) {
 		p.until(210*time.Second, "new=1", "pending=1")
 		p.starting.Store(false)
 		p.until(270*time.Second, "new=1", "pending=1")
-		require.Equal(t, []string{"Pending pending", "Sum other"}, p.firing())
+		require.Equal(t, []string{"Pending renamed", "Sum other"}, p.firing())
 	})
 }
