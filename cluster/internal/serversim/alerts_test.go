@@ -47,6 +47,8 @@ type judge struct {
 	delays []period
 	// takeovers are those of the delays that do not include the "for" of an alert.
 	takeovers []period
+	// restores are the periods in which any move of a group can take as long as a takeover.
+	restores signal
 	// lost are the periods in which Alertmanager can lack the alert because it has restarted.
 	lost signal
 	// readsRate is set if the alert can end early while its range has a gap, as it would in Prometheus.
@@ -66,6 +68,9 @@ func newJudge(h *history, alertName string) *judge {
 		if s.fault.impact == lateSamples && alertName == "QueueFull" {
 			j.delays = append(j.delays, period{s.began, s.ended.Add(lateSamples.alertDelay())})
 		}
+		if s.fault.blocksHandover {
+			j.restores = append(j.restores, period{s.began, s.healed.Add(maxDelay)})
+		}
 		if s.fault.losesAlerts {
 			j.lost = append(j.lost, period{s.healed, s.healed.Add(resendTime)})
 		}
@@ -83,6 +88,9 @@ func (j *judge) window(t time.Time) period {
 				w.to = t.Add(maxLead + spike)
 			}
 		}
+	}
+	if delayed := t.Add(-maxDelay - takeoverTime); j.restores.at(t) && delayed.Before(w.from) {
+		w.from = delayed
 	}
 	return w
 }

@@ -44,6 +44,8 @@ type fault struct {
 	pages, mayPage []page
 	// losesAlerts is set if Alertmanager restarts at the time of the healing.
 	losesAlerts bool
+	// blocksHandover is set if the victims keep their rule groups, but cannot pass their state to each other.
+	blocksHandover bool
 }
 
 // page describes a built-in alert.
@@ -69,7 +71,7 @@ func faults() []fault {
 		{name: "isolation", inject: isolateNode, victims: 1, minDuration: lasting, impact: takeover, pages: down, mayPage: noLeader, losesAlerts: true},
 		{name: "inbound", inject: blockInbound, victims: 1, minDuration: lasting, impact: takeover, pages: unhealthy("inbound")},
 		{name: "outbound", inject: blockOutbound, victims: 1, minDuration: lasting, impact: takeover, pages: unhealthy("outbound")},
-		{name: "link", inject: cutLink, victims: 2, minDuration: lasting, impact: takeover, pages: noPeer},
+		{name: "link", inject: cutLink, victims: 2, minDuration: lasting, impact: takeover, pages: noPeer, blocksHandover: true},
 		{name: "delay", inject: delayNode(300 * time.Millisecond), victims: 1, minDuration: lasting, pages: unhealthy("slow")},
 		{name: "distant", inject: delayNode(100 * time.Millisecond), victims: 1, minDuration: lasting},
 		{name: "alertmanager", inject: blockService(alertmanagerAddr), victims: 1, minDuration: lasting, impact: takeover, pages: unhealthy("alertmanager")},
