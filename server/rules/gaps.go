@@ -44,8 +44,10 @@ func allTargets() targetSet {
 }
 
 func (s targetSet) add(id targetID) {
-	for _, key := range id.keys() {
-		s[key] = true
+	for _, job := range []string{id.job, anyValue} {
+		for _, instance := range []string{id.instance, anyValue} {
+			s[targetID{job, instance}] = true
+		}
 	}
 }
 
@@ -54,17 +56,6 @@ func (s targetSet) concerns(alert labels.Labels) bool {
 	if len(s) == 0 {
 		return false
 	}
-	keys := keysOfAlert(alert)
-	return slices.ContainsFunc(keys[:], func(key targetID) bool { return s[key] })
-}
-
-// keys returns the keys under which a target is stored.
-func (id targetID) keys() [4]targetID {
-	return [4]targetID{id, {id.job, anyValue}, {anyValue, id.instance}, {anyValue, anyValue}}
-}
-
-// keysOfAlert returns the keys of the targets on which an alert can depend.
-func keysOfAlert(alert labels.Labels) [4]targetID {
 	compatible := func(value string) [2]string {
 		if value == "" {
 			return [2]string{anyValue, anyValue}
@@ -72,9 +63,14 @@ func keysOfAlert(alert labels.Labels) [4]targetID {
 		return [2]string{value, ""}
 	}
 	id := targetOf(alert)
-	jobs := compatible(id.job)
-	instances := compatible(id.instance)
-	return [4]targetID{{jobs[0], instances[0]}, {jobs[0], instances[1]}, {jobs[1], instances[0]}, {jobs[1], instances[1]}}
+	for _, job := range compatible(id.job) {
+		for _, instance := range compatible(id.instance) {
+			if s[targetID{job, instance}] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // eachSeries calls f for the series of a selector in a time range, until it returns false or an error.
@@ -98,19 +94,12 @@ func (g *group) eachSeries(ctx context.Context, ms []*labels.Matcher, from, to t
 // outageGap returns the targets whose series an outage has interrupted, among the input of an evaluation.
 func (g *group) outageGap(ctx context.Context, inputs []*dependency, o outage) gap {
 	found := gap{since: o.latest, incomplete: targetSet{}, behind: targetSet{}}
-	if o.includesDiscovery() {
-		found.resumed = resumeTimes{}
-	}
 	for _, d := range inputs {
 		if !d.at.After(o.start) {
 			continue
 		}
 		var it chunkenc.Iterator
 		err := g.eachSeries(ctx, d.matchers, o.start.Add(-intervalHistory), d.at, func(s storage.Series) (bool, error) {
-			if found.resumed != nil && !d.recorded { // Recording rules also write while nothing is scraped.
-				it = s.Iterator(it)
-				found.resumed.add(targetOf(s.Labels()), o.resumeTime(it))
-			}
 			it = s.Iterator(it)
 			state := o.stateOf(it, d)
 			if state != seriesCurrent {
@@ -174,7 +163,7 @@ func (o outage) stateOf(it chunkenc.Iterator, d *dependency) seriesState {
 	if ended || due.Add(maxWait).Before(o.start) {
 		return seriesCurrent
 	}
-	if !o.recovered.IsZero() && last.After(o.recovered) { // It has resumed, so only a backlog counts.
+	if !o.ongoing() && last.After(o.end) { // It has resumed, so only a backlog counts.
 		due = due.Add(maxWait)
 	}
 	if d.at.After(due) {

@@ -368,3 +368,22 @@ func (g *group) run(ctx context.Context, restore bool) {
 		g.advance()
 	}
 }
+
+// awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because
+// their targets are not scraped yet. Manager.renew keeps the firing ones from expiring.
+func (g *group) awaitsDiscovery(ctx context.Context) bool {
+	if !g.o.Starting() {
+		return false
+	}
+	now := g.o.Clock.Now()
+	return slices.ContainsFunc(g.rules, func(r *rule) bool {
+		if r.restoreStep != 1 {
+			return false
+		}
+		if r.alerts.recallsFiring() {
+			return true
+		}
+		active, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
+		return err != nil || len(active) > 0
+	})
+}

@@ -68,7 +68,6 @@ func New(o *Options) (*Manager, error) {
 	m.mu.groups = map[string]*running{}
 	m.mu.released = map[string]*group{}
 	opts.Outages.resume(opts.StateDir)
-	opts.Outages.watchDiscovery(opts.Clock, opts.Starting)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.done.Go(m.control)
 	m.done.Go(m.renew)

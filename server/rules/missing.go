@@ -35,13 +35,6 @@ type gap struct {
 	behind     targetSet // the alerts on these also do not start firing
 	// ongoing means that the samples still cannot be stored. Otherwise, an alert is delayed by at most maxWait.
 	ongoing bool
-	// resumed exempts alerts from behind. It is nil unless the gap is caused by the wait for discovery.
-	resumed resumeTimes
-}
-
-// delays reports whether an alert must wait for the samples of the gap.
-func (g gap) delays(alert labels.Labels) bool {
-	return g.behind.concerns(alert) && (g.resumed == nil || g.resumed.earliest(alert).Equal(notResumed()))
 }
 
 // missingData describes what an evaluation may lack. The zero value means that its data is complete.
@@ -54,8 +47,6 @@ type missingData struct {
 	next time.Time
 	// outages has the times that do not count toward "for". It can be nil.
 	outages *Outages
-	// resumed is nil unless the last outage includes the wait for discovery.
-	resumed resumeTimes
 	// observed means that an outage is ongoing, but has not prevented this evaluation or the previous one.
 	observed bool
 }
@@ -91,19 +82,8 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 	return m
 }
 
-// addOutage adds the gaps that an outage has left for a query at t. The outage of the storage affects all alerts on the
-// targets of found. The wait for discovery affects only those that have had no samples since then.
+// addOutage adds the gap that an outage has left for a query at t.
 func (m *missingData) addOutage(found gap, o outage, t time.Time) {
-	m.resumed = found.resumed
-	if found.resumed != nil {
-		m.addGapAt(found, o, t)
-	}
-	found.resumed = nil
-	o.end = o.recovered
-	m.addGapAt(found, o, t)
-}
-
-func (m *missingData) addGapAt(found gap, o outage, t time.Time) {
 	found.ongoing = o.ongoing() && t.Sub(o.start) > briefOutage
 	if !o.delaysAlertsAt(t) {
 		found.behind = nil
@@ -149,7 +129,7 @@ func (m missingData) holds(a *Alert) bool {
 
 // cannotStore reports whether the input of an alert still cannot be stored.
 func (m missingData) cannotStore(alert labels.Labels) bool {
-	return slices.ContainsFunc(m.gaps, func(g gap) bool { return g.ongoing && g.delays(alert) })
+	return slices.ContainsFunc(m.gaps, func(g gap) bool { return g.ongoing && g.behind.concerns(alert) })
 }
 
 // postpones reports whether a pending alert must not start to fire yet. due is the end of its "for" duration.
@@ -157,16 +137,7 @@ func (m missingData) postpones(a *Alert, due time.Time) bool {
 	if a.Annotations.Get(noDataAnnotation) == "true" || m.cannotStore(a.Labels) {
 		return true
 	}
-	return m.next.Sub(due) <= maxWait && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.delays(a.Labels) })
-}
-
-// periodsOf returns the periods in which the input of an alert could not be stored or scraped.
-func (m missingData) periodsOf(alert labels.Labels) []period {
-	resumedAt := m.resumed.earliest(alert)
-	if resumedAt.IsZero() {
-		return m.outages.periods()
-	}
-	return m.outages.withoutScrapes(m.outages.periods(), resumedAt)
+	return m.next.Sub(due) <= maxWait && slices.ContainsFunc(m.gaps, func(g gap) bool { return g.behind.concerns(a.Labels) })
 }
 
 // notePendingResult updates a pending alert after an evaluation at ts, which has returned it or not. The time in which
@@ -186,7 +157,7 @@ func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingDa
 		a.ActiveAt = a.ActiveAt.Add(elapsed)
 		a.unobserved = 0
 	case !missing.observed:
-		a.delay(downtime(missing.periodsOf(a.Labels), a.evaluatedAt, ts))
+		a.delay(missing.outages.downtime(a.evaluatedAt, ts))
 	}
 	a.interrupted = !returned
 	a.evaluatedAt = ts

@@ -70,8 +70,8 @@ type Options struct {
 	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
 	Leased func() bool
-	// Starting reports whether the process has just started, and is still discovering its scrape targets. Alerts
-	// that lack new samples keep their state meanwhile, so it must become false in a bounded time. Nil means never.
+	// Starting reports whether the process has just started, and is still discovering its scrape targets. Groups
+	// with active alerts are not evaluated meanwhile, so it must become false in a bounded time. Nil means never.
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages

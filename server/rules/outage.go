@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/query"
@@ -27,7 +26,7 @@ const (
 	briefOutage = 3 * probeInterval
 	// maxStep is the duration of one step of Outages.Watch beyond which the process must have been paused.
 	maxStep = 3 * probeInterval
-	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last check outside an outage.
+	// availableFile is an empty file in Options.StateDir. Its modification time is that of the last successful check.
 	availableFile = "last-available"
 )
 
@@ -48,20 +47,11 @@ type period struct {
 
 func (p period) ongoing() bool { return p.end.IsZero() }
 
-func (p period) overlaps(other period) bool {
-	return (p.ongoing() || !p.end.Before(other.start)) && (other.ongoing() || !other.end.Before(p.start))
-}
-
-// outage is a series of periods between which senders had no time to catch up. After a start, it lasts until the end of
-// the wait for discovery.
+// outage is a series of periods between which senders had no time to catch up.
 type outage struct {
 	period
-	latest    time.Time // the start of the last period
-	recovered time.Time // when the storage became available; zero until then
+	latest time.Time // the start of the last period
 }
-
-// includesDiscovery reports whether the wait for discovery has lasted beyond the recovery of the storage.
-func (o outage) includesDiscovery() bool { return !o.end.Equal(o.recovered) }
 
 // delaysAlertsAt reports whether new alerts wait for current samples in a query at t.
 func (o outage) delaysAlertsAt(t time.Time) bool { return o.ongoing() || t.Sub(o.end) < maxWait }
@@ -75,8 +65,6 @@ type Outages struct {
 	Grace time.Duration
 	// Cluster, if set, is used to recognize an outage that has affected only this node.
 	Cluster Cluster
-
-	discovery atomic.Pointer[discoveryWait] // nil if there was none
 
 	mu struct {
 		sync.Mutex
@@ -119,7 +107,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 	for {
 		o.beginStep(c)
 		interval := probeInterval
-		if o.ongoingWithDiscovery() {
+		if o.ongoing() {
 			interval = recoveryInterval
 		}
 		if !clock.Sleep(ctx, c, interval) {
@@ -137,7 +125,7 @@ func (o *Outages) Watch(ctx context.Context, c clock.Clock, check func(context.C
 		if o.ongoing() {
 			o.endOutage(o.recoveryTime(ctx, now))
 		}
-		if file := o.recordSuccess(now); file != "" && !o.ongoingWithDiscovery() {
+		if file := o.recordSuccess(now); file != "" {
 			_ = touch(file, now) // an older time only makes the next downtime seem longer
 		}
 	}
@@ -267,19 +255,15 @@ func touch(file string, t time.Time) error {
 	return os.Chtimes(file, t, t)
 }
 
-// availableFor returns how long all checks have succeeded since the wait for discovery. It returns 0 if o is nil.
+// availableFor returns how long all checks have succeeded. It returns 0 if o is nil.
 func (o *Outages) availableFor() time.Duration {
-	wait, waited := o.discoveryPeriod()
-	if o == nil || waited && wait.ongoing() {
+	if o == nil {
 		return 0
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.pausedLocked() {
 		return 0
-	}
-	if waited && wait.end.After(o.mu.first) {
-		return max(0, o.mu.last.Sub(wait.end))
 	}
 	return o.mu.last.Sub(o.mu.first)
 }
@@ -310,12 +294,6 @@ func (o *Outages) ongoing() bool {
 	return len(list) > 0 && list[0].ongoing()
 }
 
-// ongoingWithDiscovery reports whether the storage is unavailable, or the wait for discovery extends its last outage.
-func (o *Outages) ongoingWithDiscovery() bool {
-	list := o.withoutScrapes(o.periods(), notResumed())
-	return len(list) > 0 && list[0].ongoing()
-}
-
 // ongoingWithoutPause reports whether the storage is unavailable, although the process has been running since t.
 func (o *Outages) ongoingWithoutPause(t time.Time) bool {
 	if !o.ongoing() {
@@ -333,9 +311,7 @@ func (o *Outages) recentAt(t time.Time) (_ outage, ok bool) {
 	if len(list) == 0 {
 		return outage{}, false
 	}
-	found := outage{latest: list[0].start, recovered: list[0].end}
-	list = o.withoutScrapes(list, notResumed())
-	found.period = list[0]
+	found := outage{period: list[0], latest: list[0].start}
 	for _, p := range list[1:] {
 		if found.start.Sub(p.end) < maxWait {
 			found.start = p.start
@@ -371,9 +347,9 @@ func (o *Outages) restartedAt() time.Time {
 	return o.mu.startedAt
 }
 
-// downtime returns how much of the periods is between two times. It ignores brief outages.
-func downtime(periods []period, from, to time.Time) (total time.Duration) {
-	for _, p := range periods {
+// downtime returns for how long the storage was unavailable between two times. It ignores brief outages.
+func (o *Outages) downtime(from, to time.Time) (total time.Duration) {
+	for _, p := range o.periods() {
 		if p.ongoing() {
 			p.end = to
 		}

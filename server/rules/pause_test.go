@@ -108,11 +108,11 @@ func TestSuspensionIsAnOutageBeforeTheNextCheck(t *testing.T) {
 		require.Zero(p.t, o.availableFor())
 		require.True(p.t, o.ongoing())
 		p.until(2 * time.Minute)
-		require.Equal(p.t, 20*time.Minute+probeInterval, downtime(o.periods(), p.start, n.Now()))
+		require.Equal(p.t, 20*time.Minute+probeInterval, o.downtime(p.start, n.Now()))
 
 		n.offset.Store(0)
 		p.until(4 * time.Minute)
-		require.Equal(p.t, time.Minute+probeInterval, downtime(o.periods(), p.start, n.Now()), "the clock was wrong for only a minute")
+		require.Equal(p.t, time.Minute+probeInterval, o.downtime(p.start, n.Now()), "the clock was wrong for only a minute")
 	})
 }
 
@@ -125,6 +125,6 @@ func TestRecordedOutageIncludesAShorterOne(t *testing.T) {
 		p.m.o.Outages.Record(p.start, time.Now())
 		p.until(17 * time.Minute)
 		require.Len(p.t, p.m.o.Outages.periods(), 1)
-		require.Equal(p.t, 9*time.Minute, downtime(p.m.o.Outages.periods(), p.start, time.Now()))
+		require.Equal(p.t, 9*time.Minute, p.m.o.Outages.downtime(p.start, time.Now()))
 	})
 }
