@@ -34,7 +34,8 @@ func (c *Collector) Synchronized() bool { return c.scraper.Synchronized() }
 func (c *Collector) DiscoveryProblem() string { return c.scraper.DiscoveryProblem() }
 
 // SkippedTargets returns the job and instance labels of the targets whose scrapes some node currently cannot perform or store.
-// The absence of their series is no evidence about them. A target remains until two further scrapes are stored. It does not block.
+// The absence of their series is no evidence about them. A target remains until two further scrapes are stored. After a restart, the
+// result includes the previous targets that no node scrapes because discovery has not finished. It does not block.
 func (c *Collector) SkippedTargets() []labels.Labels { return c.scraper.SkippedTargets() }
 
 // Memory lets a memory pool observe and limit the scraper. All sizes are in bytes.

@@ -87,6 +87,8 @@ type skip struct {
 type skipLedger struct {
 	total   *prometheus.CounterVec
 	ofPeers atomic.Pointer[[]labels.Labels]
+	// interrupted has the identities of the targets that wait for discovery after a restart; see interrupted.go.
+	interrupted atomic.Pointer[[]labels.Labels]
 
 	mu struct {
 		sync.Mutex
@@ -99,6 +101,7 @@ func newSkipLedger(reg prometheus.Registerer) *skipLedger {
 		Help: "Total number of scrapes that this node could not perform or store. They write neither up nor stale markers."}, []string{"reason"})}
 	l.mu.targets = map[*scrapeloop.Target]skip{}
 	l.ofPeers.Store(new([]labels.Labels))
+	l.interrupted.Store(new([]labels.Labels))
 	reg.MustRegister(l.total)
 	l.total.WithLabelValues(string(skipMoved))
 	l.total.WithLabelValues(string(skipSlowTarget))
@@ -119,10 +122,15 @@ func (s *Scraper) recordSkip(target *scrapeloop.Target, k skip) {
 		return
 	}
 	stored := s.newFootprint(target.Labels(labels.NewBuilder(labels.EmptyLabels()))).Labels
-	k.identity = stored.MatchLabels(true, commonmodel.InstanceLabel, commonmodel.JobLabel)
+	k.identity = identityOf(stored)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.targets[target] = k
+}
+
+// identityOf returns the job and instance labels of a target.
+func identityOf(target labels.Labels) labels.Labels {
+	return target.MatchLabels(true, commonmodel.InstanceLabel, commonmodel.JobLabel)
 }
 
 // Missed implements scrapeloop.Storage.
@@ -206,7 +214,7 @@ func (l *skipLedger) identities() (list []labels.Labels) {
 			list = append(list, k.identity)
 		}
 	}
-	return list
+	return append(list, *l.interrupted.Load()...)
 }
 
 // SkippedTargets implements collect.Collector.SkippedTargets.
