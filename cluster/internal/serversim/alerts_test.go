@@ -212,6 +212,17 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestJudgeOfAlertThatIsRestored(t *testing.T) {
+	seconds := func(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
+	j := &judge{checked: seconds(0, 900)}
+	reference := signal{seconds(200, 400)}
+	require.ErrorContains(t, j.check(signal{seconds(200, 460)}, reference), "fires at")
+	j.restores = signal{seconds(100, 800)}
+	require.NoError(t, j.check(signal{seconds(200, 460)}, reference))
+	require.ErrorContains(t, j.check(signal{seconds(200, 480)}, reference), "fires at")
+	require.ErrorContains(t, j.check(signal{seconds(280, 400)}, reference), "is missing")
+}
+
 func TestJudgeOfAlertThatIncludesASpike(t *testing.T) {
 	seconds := func(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
 	j := &judge{checked: seconds(0, 900), delays: []period{seconds(100, 400)}}
