@@ -16,10 +16,15 @@ import (
 // process count as skipped in the meantime, so that rules do not mistake the gap for a fact about them. The storage shows
 // whether any node has scraped a target, which is the case after the restart of a single node.
 
-// interruptedTarget is a target of the previous process that has not been scraped since this one started.
+// briefWait is how long the wait for discovery can last before any target counts as skipped. It keeps an ordinary restart
+// from delaying alerts.
+const briefWait = 15 * time.Second
+
+// interruptedTarget is a target of the previous process whose scrapes may not have resumed.
 type interruptedTarget struct {
 	identity   labels.Labels // the target's job and instance, as they are stored
 	lastScrape time.Time
+	resumed    time.Time // the first known scrape since the start of this process; can be zero
 	interval   time.Duration
 	skipped    bool // a scrape became overdue during the wait for discovery
 }
@@ -59,23 +64,15 @@ func (in *interruptions) watch(ctx context.Context) {
 	}
 }
 
-// update returns the identities of the targets that count as skipped. started is when the wait for discovery has ended, or
-// zero. The targets that are skipped by then remain so until their first scrape, but for at most two intervals.
+// update returns the identities of the targets that count as skipped. started is when the wait for discovery has ended, or zero.
 func (in *interruptions) update(ctx context.Context, started time.Time) (skipped []labels.Labels) {
-	if !started.IsZero() {
-		maps.DeleteFunc(in.targets, func(_ uint64, target *interruptedTarget) bool {
-			return !target.skipped || isOverdue(started, target.interval, time.Now())
-		})
-	}
-	if len(in.targets) == 0 {
-		return nil
-	}
 	now := in.scraper.o.Now()
-	err := in.readScrapes(ctx, now) // While the storage is unavailable, the rules wait for it anyway.
+	if started.IsZero() {
+		in.markOverdue(ctx, now)
+	} else {
+		in.awaitRecovery(ctx, now, started)
+	}
 	for _, target := range in.targets {
-		if err == nil {
-			target.skipped = now.Sub(target.lastScrape) > target.interval*11/10
-		}
 		if target.skipped {
 			skipped = append(skipped, target.identity)
 		}
@@ -83,24 +80,60 @@ func (in *interruptions) update(ctx context.Context, started time.Time) (skipped
 	return skipped
 }
 
-// readScrapes updates the time of each target's last scrape. It forgets the targets that have resumed or ended, and
-// those whose series up is not stored.
+// markOverdue updates the targets during the wait. It forgets those that some node has scraped.
+func (in *interruptions) markOverdue(ctx context.Context, now time.Time) {
+	if now.Sub(in.start) < briefWait {
+		return
+	}
+	if err := in.readScrapes(ctx, now); err != nil { // While the storage is unavailable, the rules wait for it anyway.
+		return
+	}
+	for key, target := range in.targets {
+		target.skipped = now.Sub(target.lastScrape) > target.interval*11/10
+		if !target.resumed.IsZero() {
+			delete(in.targets, key)
+		}
+	}
+}
+
+// awaitRecovery updates the targets after the wait. As after any skipped scrape, a target remains until it has had time
+// for two scrapes. It is forgotten if discovery has not found it.
+func (in *interruptions) awaitRecovery(ctx context.Context, now, started time.Time) {
+	maps.DeleteFunc(in.targets, func(_ uint64, target *interruptedTarget) bool {
+		if target.resumed.IsZero() {
+			return !target.skipped || isOverdue(started, target.interval, time.Now())
+		}
+		return now.Sub(target.resumed) > target.interval
+	})
+	if len(in.targets) > 0 {
+		_ = in.readScrapes(ctx, now) // The targets also expire without it.
+	}
+}
+
+// readScrapes updates the scrape times of the targets. It forgets those that have ended, and those whose series up is not stored.
 func (in *interruptions) readScrapes(ctx context.Context, now time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
 	up := matchersOf(labels.FromStrings(commonmodel.MetricNameLabel, "up"))
-	err := lastSamples(ctx, in.scraper.o.Storage, up, in.from.UnixMilli(), now.UnixMilli(), func(ls labels.Labels, t int64, v float64) {
-		key := ls.Hash()
-		if value.IsStaleNaN(v) || t >= in.start.UnixMilli() {
-			delete(in.targets, key)
-		} else if target := in.targets[key]; target != nil {
-			target.lastScrape = time.UnixMilli(t)
-		}
-	})
+	err := lastSamples(ctx, in.scraper.o.Storage, up, in.from.UnixMilli(), now.UnixMilli(), in.addScrape)
 	if err != nil {
 		return err
 	}
 	maps.DeleteFunc(in.targets, func(_ uint64, target *interruptedTarget) bool { return target.lastScrape.IsZero() })
 	in.from = in.start
 	return nil
+}
+
+// addScrape records the last sample of a series up.
+func (in *interruptions) addScrape(series labels.Labels, t int64, v float64) {
+	key := series.Hash()
+	target := in.targets[key]
+	if target == nil || value.IsStaleNaN(v) {
+		delete(in.targets, key)
+		return
+	}
+	target.lastScrape = time.UnixMilli(t)
+	if target.resumed.IsZero() && target.lastScrape.After(in.start) {
+		target.resumed = target.lastScrape
+	}
 }
