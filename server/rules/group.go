@@ -44,8 +44,8 @@ type group struct {
 
 	// unrecorded has the sent alerts of a previous owner that may have been unable to update the record. recall consumes it.
 	unrecorded []sentAlert
-	// skippedInPause has the targets that were skipped while the group waited for discovery, until its next evaluation.
-	skippedInPause skippedTargets
+	// pause has the slots in which the group waited for discovery. It is zero if there were none.
+	pause period
 
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
@@ -354,13 +354,13 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		if g.awaitsDiscovery(ctx) {
-			g.skippedInPause = g.skippedAt(g.next)
+			g.pause.start = cmp.Or(g.pause.start, g.next)
 			g.next = g.slotAt(g.o.Clock.Now()).Add(g.spec.Interval)
+			g.pause.end = g.next
 			continue
 		}
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
-		g.skippedInPause = nil
 		for _, r := range g.rules {
 			g.advanceRestore(ctx, r)
 		}

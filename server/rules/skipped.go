@@ -2,7 +2,6 @@ package rules
 
 import (
 	"context"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,15 +46,6 @@ func (o *Outages) noteSkipped(t time.Time, targets []labels.Labels) skippedTarge
 	}
 	o.mu.skipped = &all
 	return tolerated
-}
-
-// skippedAt returns the targets that count as skipped at a slot. They include those of a preceding wait for discovery,
-// because that time would otherwise count toward the "for" duration of their restored alerts.
-func (g *group) skippedAt(slot time.Time) skippedTargets {
-	skipped := skippedTargets{}
-	maps.Copy(skipped, g.o.Outages.noteSkipped(slot, g.o.SkippedTargets()))
-	maps.Copy(skipped, g.skippedInPause)
-	return skipped
 }
 
 // skippedGap returns the skipped targets among the input of an evaluation. They count as behind only if there is no other

@@ -65,3 +65,21 @@ func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
 		})
 	}
 }
+
+// No label of such an alert shows that it depends on a skipped target.
+func TestWaitForDiscoveryDelaysAlertsWithOtherLabels(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s, labels: {instance: 'host-{{ $labels.instance }}'}}]}]`
+	inBubble(t, func(p *process) {
+		p.until(time.Minute, "spike=1", "lasting=1")
+		p.set(file)
+		p.until(75*time.Second, "spike=0", "lasting=0")
+		starting := p.restartWithDiscovery(file)
+		p.until(185 * time.Second)
+
+		starting.Store(false)
+		p.until(195*time.Second, "spike=0", "lasting=0")
+		p.until(260*time.Second, "spike=1", "lasting=0")
+		require.Equal(t, []string{"Down host-lasting"}, p.firing())
+		require.NotContains(t, p.mu.ends, "Down host-spike")
+	})
+}
