@@ -78,7 +78,7 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 			r.recoveredFrom = o.end
 		}
 	}
-	if skipped := g.o.Outages.noteSkipped(ts, g.o.SkippedTargets()); len(skipped) > 0 {
+	if skipped := g.o.Outages.noteSkipped(g.o.Clock.Now(), g.o.SkippedTargets); len(skipped) > 0 {
 		m.add(g.skippedGap(ctx, g.dependencies(r.spec, ts), skipped))
 	}
 	return m

@@ -82,7 +82,7 @@ type Outages struct {
 		clock clock.Clock // of Watch; nil if that is not running
 		// The first and last of the latest series of successful checks. Both are zero after a failed one.
 		first, last time.Time
-		skipped     *skippedTargets // nil if there are none; a pointer keeps Outages comparable
+		skipped     *skippedList // nil if there are no skipped targets
 	}
 }
 

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -12,40 +13,51 @@ import (
 	"github.com/prometheus/prometheus/storage"
 )
 
+const (
+	// skippedRefresh is how long all rules share one list of skipped targets, which can have all targets of a cluster.
+	skippedRefresh = time.Second
+	// maxMatchedTargets limits the size of a matcher for skipped targets, because each query and node must compile it.
+	maxMatchedTargets = 100
+)
+
 // skippedTargets records since when the scrapes of targets have been skipped.
 type skippedTargets map[targetID]time.Time
 
-// noteSkipped records the targets whose scrapes are skipped at t, and returns those for which that has not lasted for
-// Tolerance. It returns none if o is nil.
-func (o *Outages) noteSkipped(t time.Time, targets []labels.Labels) skippedTargets {
+// skippedList describes the skipped targets at one time. It is immutable.
+type skippedList struct {
+	at        time.Time
+	all       skippedTargets
+	tolerated skippedTargets // those that have not been skipped for longer than Outages.Tolerance
+}
+
+// noteSkipped records the targets that list returns, unless it has just done so. It returns the tolerated ones, which
+// the caller must not modify. It returns none if o is nil.
+func (o *Outages) noteSkipped(now time.Time, list func() []labels.Labels) skippedTargets {
 	if o == nil {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var previous skippedTargets
-	if o.mu.skipped != nil {
-		previous = *o.mu.skipped
+	previous := cmp.Or(o.mu.skipped, &skippedList{})
+	if now.Sub(previous.at).Abs() < skippedRefresh {
+		return previous.tolerated
 	}
 	o.mu.skipped = nil
+	targets := list()
 	if len(targets) == 0 {
 		return nil
 	}
-	all := skippedTargets{}
-	tolerated := skippedTargets{}
+	current := &skippedList{at: now, all: skippedTargets{}, tolerated: skippedTargets{}}
 	for _, target := range targets {
 		id := targetOf(target)
-		since, known := previous[id]
-		if !known {
-			since = t
-		}
-		all[id] = since
-		if t.Sub(since) <= o.Tolerance {
-			tolerated[id] = since
+		since := cmp.Or(previous.all[id], now)
+		current.all[id] = since
+		if now.Sub(since) <= o.Tolerance {
+			current.tolerated[id] = since
 		}
 	}
-	o.mu.skipped = &all
-	return tolerated
+	o.mu.skipped = current
+	return current.tolerated
 }
 
 // skippedGap returns the skipped targets among the input of an evaluation. They count as behind only if there is no other
@@ -105,8 +117,11 @@ func (g *group) readsOtherTargets(ctx context.Context, inputs []*dependency, ski
 	})
 }
 
-// matchers select at least the series of the targets.
+// matchers select at least the series of the targets. There are none for more than maxMatchedTargets.
 func (s skippedTargets) matchers() (matchers []*labels.Matcher, _ error) {
+	if len(s) > maxMatchedTargets {
+		return nil, nil
+	}
 	var jobs, instances []string
 	for id := range s {
 		jobs = append(jobs, regexp.QuoteMeta(id.job))

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -9,6 +10,16 @@ import (
 )
 
 func TestSkippedScrapesNeitherEndNorCauseAlerts(t *testing.T) {
+	for _, targets := range []int{1, maxMatchedTargets + 1} {
+		skipped := []labels.Labels{labels.FromStrings("instance", "a")}
+		for i := 1; i < targets; i++ {
+			skipped = append(skipped, labels.FromStrings("instance", fmt.Sprint("unread-", i)))
+		}
+		t.Run(fmt.Sprint("targets=", targets), func(t *testing.T) { testSkippedScrapes(t, skipped) })
+	}
+}
+
+func testSkippedScrapes(t *testing.T, skipped []labels.Labels) {
 	inBubble(t, func(p *process) {
 		p.until(10*time.Second, "a=0", "b=0", "c=1")
 		p.set(`groups: [{name: g, rules: [
@@ -20,7 +31,7 @@ func TestSkippedScrapesNeitherEndNorCauseAlerts(t *testing.T) {
 			{alert: Absent, expr: 'absent(up{instance="a"})'},
 			{alert: Absent, expr: 'absent(up{instance="c"})'}]}]`)
 		p.until(time.Minute, "a=0", "b=0", "c=1")
-		p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "a")})
+		p.skipped.Store(&skipped)
 		p.until(30*time.Minute, "b=1")
 		require.Equal(t, []string{"Absent c", "Aggregated other", "Down a", "Recorded other"}, p.firing())
 
@@ -44,4 +55,30 @@ func TestSkippedScrapesWithholdNoAlertOfOtherTargets(t *testing.T) {
 		p.until(130*time.Second, "b=0")
 		require.Equal(t, []string{"Any other", "Recorded other"}, p.firing())
 	})
+}
+
+func TestCostOfManySkippedTargetsIsShared(t *testing.T) {
+	var targets []labels.Labels
+	for i := range 10_000 {
+		targets = append(targets, labels.FromStrings("instance", fmt.Sprint(i)))
+	}
+	lists := 0
+	list := func() []labels.Labels {
+		lists++
+		return targets
+	}
+	o := &Outages{Tolerance: time.Hour}
+	start := time.Unix(1e9, 0)
+	require.Len(t, o.noteSkipped(start, list), len(targets))
+
+	skipped := o.noteSkipped(start.Add(skippedRefresh/2), list)
+	require.Len(t, skipped, len(targets))
+	require.Equal(t, 1, lists)
+	matchers, err := skipped.matchers()
+	require.NoError(t, err)
+	require.Empty(t, matchers)
+
+	targets = targets[:1]
+	require.Equal(t, skippedTargets{{instance: "0"}: start}, o.noteSkipped(start.Add(skippedRefresh), list))
+	require.Empty(t, o.noteSkipped(start.Add(2*time.Hour), list))
 }
