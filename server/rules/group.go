@@ -44,8 +44,6 @@ type group struct {
 
 	// unrecorded has the sent alerts of a previous owner that may have been unable to update the record. recall consumes it.
 	unrecorded []sentAlert
-	// pause has the slots in which the group waited for discovery. It is zero if there were none.
-	pause period
 
 	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
@@ -354,9 +352,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		if g.awaitsDiscovery(ctx) {
-			g.pause.start = cmp.Or(g.pause.start, g.next)
 			g.next = g.slotAt(g.o.Clock.Now()).Add(g.spec.Interval)
-			g.pause.end = g.next
 			continue
 		}
 		g.m.scheduled(g.spec.Key(), 1)
@@ -371,23 +367,4 @@ func (g *group) run(ctx context.Context, restore bool) {
 		g.saveLocalAlerts()
 		g.advance()
 	}
-}
-
-// awaitsDiscovery reports whether the group has alerts to restore, which an evaluation would end or restart because
-// their targets are not scraped yet. Manager.renew keeps the firing ones from expiring.
-func (g *group) awaitsDiscovery(ctx context.Context) bool {
-	if !g.o.Starting() {
-		return false
-	}
-	now := g.o.Clock.Now()
-	return slices.ContainsFunc(g.rules, func(r *rule) bool {
-		if r.restoreStep != 1 {
-			return false
-		}
-		if r.alerts.recallsFiring() {
-			return true
-		}
-		active, err := g.storedState(ctx, r, now.Add(-g.o.OutageTolerance), now)
-		return err != nil || len(active) > 0
-	})
 }

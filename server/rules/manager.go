@@ -71,6 +71,7 @@ func New(o *Options) (*Manager, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.done.Go(m.control)
 	m.done.Go(m.renew)
+	m.done.Go(m.watchDiscovery)
 	if opts.Cluster != nil {
 		m.done.Go(m.maintain)
 	}

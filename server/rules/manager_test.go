@@ -48,6 +48,7 @@ type process struct {
 	// These make Sync, the writes of rules and the lookups of ALERTS_FOR_STATE fail.
 	unsynced, readOnly, unrestorable atomic.Bool
 	partial                          atomic.Bool // Options.Partial is active
+	starting                         atomic.Bool // Options.Starting
 	skipped                          atomic.Pointer[[]labels.Labels]
 	repairWindow                     *time.Duration // see withRepair
 	backfills                        *Backfills
@@ -142,6 +143,7 @@ func (p *process) open() {
 	var err error
 	p.m, err = p.newManager(&Options{Queryable: p, Appender: p, Sync: p.sync, Outages: &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute},
 		Notifier: p, Store: p.store, Leadership: p, Registerer: p.reg, StateDir: p.dir, Clock: &p.clock,
+		Starting:       p.starting.Load,
 		SkippedTargets: func() []labels.Labels { return *p.skipped.Load() },
 		Partial:        &Partial{Active: p.partial.Load, Query: q, Appender: p},
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },

@@ -49,8 +49,6 @@ type missingData struct {
 	outages *Outages
 	// observed means that an outage is ongoing, but has not prevented this evaluation or the previous one.
 	observed bool
-	// pause is the group's wait for discovery.
-	pause period
 }
 
 // missingData returns what the evaluation of a rule at ts may lack. It must be called before the query, because samples
@@ -64,7 +62,7 @@ func (g *group) missingData(ctx context.Context, r *rule, ts time.Time, partial 
 	}
 	t := ts.Add(-g.spec.Offset)
 	o, recent := g.o.Outages.recentAt(t)
-	m := missingData{partial: partial, lag: g.spec.Interval + g.spec.Offset, outages: g.o.Outages, pause: g.pause}
+	m := missingData{partial: partial, lag: g.spec.Interval + g.spec.Offset, outages: g.o.Outages}
 	m.next = ts.Add(g.spec.Interval + g.inputWait().Truncate(negligibleWait))
 	m.observed = !r.queriedAt.IsZero() && g.o.Outages.ongoingWithoutPause(r.queriedAt)
 	if partial {
@@ -134,11 +132,6 @@ func (m missingData) cannotStore(alert labels.Labels) bool {
 	return slices.ContainsFunc(m.gaps, func(g gap) bool { return g.ongoing && g.behind.concerns(alert) })
 }
 
-// pausedBetween reports whether the group has waited for discovery between two evaluations. It ignores a brief wait.
-func (m missingData) pausedBetween(from, to time.Time) bool {
-	return m.pause.end.Sub(m.pause.start) > briefOutage && from.Before(m.pause.end) && to.After(m.pause.start)
-}
-
 // postpones reports whether a pending alert must not start to fire yet. due is the end of its "for" duration.
 func (m missingData) postpones(a *Alert, due time.Time) bool {
 	if a.Annotations.Get(noDataAnnotation) == "true" || m.cannotStore(a.Labels) {
@@ -153,9 +146,13 @@ func (a *Alert) notePendingResult(ts time.Time, returned bool, missing missingDa
 	if a.evaluatedAt.IsZero() { // it is new or restored
 		a.evaluatedAt = ts
 	}
+	undiscovered := missing.outages.undiscovered(a.evaluatedAt, ts)
+	a.delay(undiscovered)
+	a.evaluatedAt = a.evaluatedAt.Add(undiscovered)
+
 	elapsed := ts.Sub(a.evaluatedAt)
 	switch {
-	case !returned || missing.cannotStore(a.Labels) || missing.pausedBetween(a.evaluatedAt, ts):
+	case !returned || missing.cannotStore(a.Labels):
 		a.delay(elapsed)
 	case a.interrupted && missing.partial: // Its shard is available, so its condition was false in between.
 		a.ActiveAt = ts

@@ -1,26 +1,13 @@
 package rules
 
 import (
-	"sync/atomic"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 )
-
-// restartWithDiscovery restarts the process, which waits for discovery until the result is set to false.
-func (p *process) restartWithDiscovery(file string) (starting *atomic.Bool) {
-	starting = &atomic.Bool{}
-	starting.Store(true)
-	p.m.Close()
-	p.open()
-	synctest.Wait()
-	p.m.o.Starting = starting.Load
-	p.set(file)
-	return starting
-}
 
 func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 	const file = `groups:
@@ -31,11 +18,12 @@ func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 		p.until(10*time.Second, "a=0")
 		p.set(file)
 		p.until(5*time.Minute, "a=0")
-		starting := p.restartWithDiscovery(file)
+		p.starting.Store(true)
+		p.restart(file)
 
 		p.until(7 * time.Minute)
 		require.Equal(t, []string{"Firing a", "New other"}, p.firing())
-		starting.Store(false)
+		p.starting.Store(false)
 		p.until(23*time.Minute, "a=0") // the time without evaluations does not count
 		require.Equal(t, []string{"Firing a", "Pending a"}, p.firing())
 	})
@@ -53,10 +41,11 @@ func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
 			}
 			p.until(75*time.Second, "spike=0", "lasting=0")
 			p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "spike"), labels.FromStrings("instance", "lasting")})
-			starting := p.restartWithDiscovery(file)
+			p.starting.Store(true)
+			p.restart(file)
 			p.until(185 * time.Second)
 
-			starting.Store(false)
+			p.starting.Store(false)
 			p.skipped.Store(&[]labels.Labels{})
 			p.until(195*time.Second, "spike=0", "lasting=0")
 			p.until(260*time.Second, "spike=1", "lasting=0")
@@ -66,20 +55,51 @@ func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
 	}
 }
 
-// No label of such an alert shows that it depends on a skipped target.
+// No label of the alerts shows that they depend on a skipped target, and a reload replaces the group that has waited.
 func TestWaitForDiscoveryDelaysAlertsWithOtherLabels(t *testing.T) {
 	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s, labels: {instance: 'host-{{ $labels.instance }}'}}]}]`
 	inBubble(t, func(p *process) {
 		p.until(time.Minute, "spike=1", "lasting=1")
 		p.set(file)
 		p.until(75*time.Second, "spike=0", "lasting=0")
-		starting := p.restartWithDiscovery(file)
+		p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "spike"), labels.FromStrings("instance", "lasting")})
+		p.starting.Store(true)
+		p.restart(file)
 		p.until(185 * time.Second)
 
-		starting.Store(false)
+		p.set(strings.Replace(file, "for:", "annotations: {summary: changed}, for:", 1))
+		p.starting.Store(false)
+		p.skipped.Store(&[]labels.Labels{})
 		p.until(195*time.Second, "spike=0", "lasting=0")
 		p.until(260*time.Second, "spike=1", "lasting=0")
 		require.Equal(t, []string{"Down host-lasting"}, p.firing())
 		require.NotContains(t, p.mu.ends, "Down host-spike")
 	})
+}
+
+// Other nodes scrape the targets, or no scrape becomes overdue.
+func TestWaitForDiscoveryDelaysNoTimerUnlessTargetsAreSkipped(t *testing.T) {
+	const file = `groups: [{name: g, interval: 1m, rules: [{alert: Down, expr: up == 0, for: 5m}]}]`
+	inBubble(t, func(p *process) {
+		p.until(10*time.Second, "a=0")
+		p.set(file)
+		p.until(130*time.Second, "a=0")
+		p.starting.Store(true)
+		p.restart(file)
+		p.until(190*time.Second, "a=0")
+		p.starting.Store(false)
+		p.until(370*time.Second, "a=0")
+		require.Equal(t, []string{"Down a"}, p.firing())
+	})
+}
+
+func TestUndiscoveredTime(t *testing.T) {
+	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+	o := &Outages{}
+	require.Zero(t, o.undiscovered(at(90), at(200)), "nothing is recorded")
+	o.recordDiscovery(period{start: at(100), end: at(150)})
+	require.Equal(t, time.Minute, o.undiscovered(at(90), at(200)))
+	require.Equal(t, 30*time.Second, o.undiscovered(at(90), at(120)))
+	require.Zero(t, o.undiscovered(at(110), at(120)), "the alert was evaluated during the wait")
+	require.Zero(t, o.undiscovered(at(80), at(90)), "the clock was set back")
 }
