@@ -32,7 +32,7 @@ func (g *group) awaitsDiscovery(ctx context.Context) bool {
 	})
 }
 
-// watchDiscovery records the wait for discovery if it leaves targets without scrapes. That is not the case if it is
+// watchDiscovery records the wait for discovery if any target is skipped during it. The wait itself skips none if it is
 // brief, or if other nodes scrape them. The node records it, because a group can be replaced or move after the wait.
 func (m *Manager) watchDiscovery() {
 	start := m.o.Clock.Now()

@@ -72,7 +72,7 @@ type Outages struct {
 		failedAt  time.Time // the start of the ongoing period; zero while the storage is available
 		resumedAt time.Time // the end of the last pause of the process
 		startedAt time.Time // of Watch
-		discovery period    // the wait for discovery, if it has left targets without scrapes; see discovery.go
+		discovery period    // the wait for discovery, if any target was skipped during it; see discovery.go
 		// recordedFrom is the start of the period in the last call of Record.
 		recordedFrom time.Time
 		// ended has the latest periods, newest first. They do not overlap. An array keeps Outages comparable.
