@@ -23,7 +23,7 @@ func TestDownsampling(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		clk := clock.NewManual(time.Unix(20*24*3600, 0))
 		c := emptyTrio(t, Options{CommitTimeout: 20 * time.Second}, nil)
-		rules := []model.RetentionRule{{Keep: -1}} // raises the feature level, which requires all nodes
+		rules := []model.RetentionRule{{Keep: -1}}
 		c.engine = func(_ string, o *engine.Options) { o.Clock, o.RetentionRules = clk, rules }
 		c.startAll()
 		c.mustWrite("n1", 0, 3700)
@@ -45,6 +45,7 @@ func TestDownsampling(t *testing.T) {
 		c.awaitGracePeriod("n1")
 		clk.Advance(time.Hour + time.Minute)
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter > 0 })
+		c.raiseLevel(engine.LevelVerified) // Downsampling requires this level, and raising it requires n3.
 		c.stop("n3")
 		c.await("the downsampling", func() error {
 			c.upkeep()
@@ -92,7 +93,7 @@ func TestDownsampling(t *testing.T) {
 				t.Errorf("%s: without the rule, data is downsampled before %d, want all of it", name, before)
 			}
 		}
-		c.raiseToNewestLevel()
+		c.raiseLevel(engine.LevelNewest)
 		c.await("the record of the downsampling on the node without replicas", func() error {
 			clk.Advance(time.Second)
 			if before := c.nodes["n4"].db.DownsampledBefore(); before < 3700_000 {
@@ -108,7 +109,7 @@ func TestNewestLevelImpliesNoDownsampling(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
 		c.startAll()
-		c.raiseToNewestLevel()
+		c.raiseLevel(engine.LevelNewest)
 		for name, m := range c.nodes {
 			if before := m.db.DownsampledBefore(); before != math.MinInt64 {
 				t.Errorf("%s: data is downsampled before %d", name, before)
@@ -117,14 +118,15 @@ func TestNewestLevelImpliesNoDownsampling(t *testing.T) {
 	})
 }
 
-func (c *trio) raiseToNewestLevel() {
+// raiseLevel waits until every node has at least a feature level.
+func (c *trio) raiseLevel(want int) {
 	c.t.Helper()
-	c.await("the newest feature level", func() error {
+	c.await("the feature level", func() error {
 		for name, m := range c.nodes {
-			if err := m.db.RaiseLevel(c.t.Context(), engine.LevelNewest); err != nil {
+			if err := m.db.RaiseLevel(c.t.Context(), want); err != nil {
 				return err
 			}
-			if level, _, _ := m.db.FeatureLevel(c.t.Context()); level != engine.LevelNewest {
+			if level, _, _ := m.db.FeatureLevel(c.t.Context()); level < want {
 				return fmt.Errorf("%s has level %d", name, level)
 			}
 		}
