@@ -108,25 +108,33 @@ type pooledBodyKey struct{}
 
 // growBody copies body to a buffer with the capacity size.
 func (s *Server) growBody(ctx *fasthttp.RequestCtx, r *routing.Route, body []byte, size int) []byte {
-	var pooled *[]byte
-	// The smaller buffers of a very large body would stay in the pool without saving much garbage.
-	if r.PoolBody && ctx.Request.Header.ContentLength() <= bodypool.MaxSize {
-		pooled = s.bodyBuffers.Get(size)
-	}
+	pooled := s.pooledBuffer(ctx, r, size)
 	if pooled == nil {
 		body = append(make([]byte, 0, size), body...)
 		s.recycleBody(ctx)
 		return body
 	}
-	body = append((*pooled)[:0:size], body...)
+	body = append(pooled.Bytes[:0:size], body...)
 	s.recycleBody(ctx)
 	ctx.SetUserValue(pooledBodyKey{}, pooled)
 	return body
 }
 
+// pooledBuffer returns a buffer for size bytes of a request's body, or nil if the caller must allocate one.
+func (s *Server) pooledBuffer(ctx *fasthttp.RequestCtx, r *routing.Route, size int) *bodypool.Buffer {
+	if !r.PoolBody {
+		return nil
+	}
+	// Large bodies are rare, so the smaller buffers through which they grow must not stay in the pool either.
+	if ctx.Request.Header.ContentLength() > bodypool.MaxSize {
+		return s.bodyBuffers.GetTransient(size)
+	}
+	return s.bodyBuffers.Get(size)
+}
+
 // recycleBody returns the pooled buffer of a request, if it has one.
 func (s *Server) recycleBody(ctx *fasthttp.RequestCtx) {
-	if buffer, ok := ctx.UserValue(pooledBodyKey{}).(*[]byte); ok {
+	if buffer, ok := ctx.UserValue(pooledBodyKey{}).(*bodypool.Buffer); ok {
 		ctx.RemoveUserValue(pooledBodyKey{})
 		s.bodyBuffers.Put(buffer)
 	}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"testing"
 
@@ -40,7 +42,7 @@ func TestPooledBodiesStayIntact(t *testing.T) {
 	for seed := range 4 {
 		senders.Go(func() {
 			random := rand.NewChaCha8([32]byte{byte(seed)})
-			for _, size := range []int{100, bodypool.MinSize + 1, 64 << 10, 300_000, 1 << 20, bodypool.MaxSize + 1, 300_001, 20_000} {
+			for _, size := range []int{100, bodypool.MinSize + 1, 64 << 10, 300_000, 1 << 20, bodypool.MaxSize + 2, bodypool.MaxSize + 1, 300_001, 20_000} {
 				body := make([]byte, size)
 				_, _ = random.Read(body) // It does not fail.
 				res, err := http.Post(url, "text/plain", bytes.NewReader(body))
@@ -54,4 +56,26 @@ func TestPooledBodiesStayIntact(t *testing.T) {
 		})
 	}
 	senders.Wait()
+}
+
+func TestConsecutiveLargeBodiesShareBuffers(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // A collection would free the idle buffers.
+	s, err := New(&Options{Features: []Feature{checksums{}}})
+	require.NoError(t, err)
+	require.NoError(t, s.MountFeatures(nil))
+	url := "http://" + listening(t, s) + "/checksum"
+	defer http.DefaultClient.CloseIdleConnections()
+	body := make([]byte, 3*bodypool.MaxSize)
+	send := func() {
+		res, err := http.Post(url, "text/plain", bytes.NewReader(body))
+		require.NoError(t, err)
+		require.NoError(t, res.Body.Close())
+		require.Equal(t, http.StatusOK, res.StatusCode)
+	}
+	send()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	send()
+	runtime.ReadMemStats(&after)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(bodypool.MaxSize), "bytes allocated for the second request")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"github.com/golang/snappy"
@@ -41,6 +42,21 @@ func TestDeclaredLength(t *testing.T) {
 			require.Less(t, took, uint64(256<<10))
 		})
 	}
+}
+
+func TestConsecutiveLargeBodiesShareDecompressionBuffer(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // A collection would free the idle buffer.
+	h, err := New(&store{}, nil)
+	require.NoError(t, err)
+	body := snappy.Encode(nil, make([]byte, 3*keepBytes))
+	send := func() {
+		r := h.newRequest(t.Context(), body)
+		defer r.release()
+		_, err := h.write(r, protocolV1, body)
+		require.ErrorIs(t, err, ErrMalformed)
+	}
+	send()
+	require.Less(t, allocated(send), uint64(keepBytes), "bytes allocated for the second request")
 }
 
 // TestUnfolding sends small bodies of which each byte becomes much in memory.

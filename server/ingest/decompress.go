@@ -79,7 +79,7 @@ func (r *Request) allocateBody(size int) []byte {
 	if r.pooledBody == nil {
 		return make([]byte, size)
 	}
-	return (*r.pooledBody)[:size:size]
+	return r.pooledBody.Bytes[:size:size]
 }
 
 // gunzipDeclared decompresses a body in one pass, into memory of the size in its trailer. It returns nil if

@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
@@ -32,7 +33,7 @@ type Request struct {
 	// copyTo, if not nil, receives the batches unchanged; see Handler.HandleCopy.
 	copyTo Appender
 	// pooledBody, if not nil, is the buffer of the decompressed body.
-	pooledBody *[]byte
+	pooledBody *bodypool.Buffer
 
 	dropped       relabeler.Dropped
 	replaced      int   // estimates

@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// Bodies of more than MinSize and at most MaxSize bytes use pooled buffers.
+// Buffers of at most MinSize bytes are not pooled. Idle buffers of more than MaxSize bytes are reused only until the
+// next garbage collection.
 const (
 	minPooledShift = 14
 	maxPooledShift = 22
@@ -13,10 +14,19 @@ const (
 	MaxSize        = 1 << maxPooledShift
 )
 
+// Buffer is memory from a Pool.
+type Buffer struct {
+	// Bytes is empty, and its capacity is not zeroed. The caller must not assign to it.
+	Bytes []byte
+
+	transient bool
+}
+
 // Pool reuses the buffers of request bodies, which would be most of a server's garbage. It has four size classes
 // per power of two, so a buffer is at most a quarter larger than the memory that is charged for it.
 type Pool struct {
-	classes [4 * (maxPooledShift - minPooledShift)]sync.Pool // of *[]byte
+	classes   [4 * (maxPooledShift - minPooledShift)]sync.Pool // of *Buffer
+	transient weakPool
 }
 
 // sizeClass returns the smallest class whose buffers have at least size bytes, and their capacity.
@@ -26,20 +36,36 @@ func sizeClass(size int) (class, capacity int) {
 	return 4*(shift+2-minPooledShift) + quarters - 4, (quarters + 1) << shift
 }
 
-// Get returns an empty buffer with a capacity of at least size, or nil if that size is not pooled.
-func (p *Pool) Get(size int) *[]byte {
-	if size <= MinSize || size > MaxSize {
+// Get returns a buffer with a capacity of at least size, or nil if size is at most MinSize.
+func (p *Pool) Get(size int) *Buffer {
+	if size <= MinSize {
 		return nil
 	}
+	if size > MaxSize {
+		return p.GetTransient(size)
+	}
 	class, capacity := sizeClass(size)
-	if buffer, ok := p.classes[class].Get().(*[]byte); ok {
+	if buffer, ok := p.classes[class].Get().(*Buffer); ok {
 		return buffer
 	}
-	return new(make([]byte, 0, capacity))
+	return &Buffer{Bytes: make([]byte, 0, capacity)}
 }
 
-// Put returns a result of Get to the pool.
-func (p *Pool) Put(buffer *[]byte) {
-	class, _ := sizeClass(cap(*buffer))
+// GetTransient returns a buffer with a capacity of at least size, which must exceed MinSize. After Put, the next
+// garbage collection frees the buffer unless it has been reused.
+func (p *Pool) GetTransient(size int) *Buffer {
+	if buffer := p.transient.take(size); buffer != nil {
+		return buffer
+	}
+	return &Buffer{Bytes: make([]byte, 0, size), transient: true}
+}
+
+// Put returns a buffer to the pool.
+func (p *Pool) Put(buffer *Buffer) {
+	if buffer.transient {
+		p.transient.put(buffer)
+		return
+	}
+	class, _ := sizeClass(cap(buffer.Bytes))
 	p.classes[class].Put(buffer)
 }
