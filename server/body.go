@@ -125,7 +125,7 @@ func (s *Server) pooledBuffer(ctx *fasthttp.RequestCtx, r *routing.Route, size i
 	if !r.PoolBody {
 		return nil
 	}
-	// Large bodies are rare, so the smaller buffers through which they grow must not stay in the pool either.
+	// Large bodies are rare, so the smaller buffers through which they grow must not survive a collection either.
 	if ctx.Request.Header.ContentLength() > bodypool.MaxSize {
 		return s.bodyBuffers.GetTransient(size)
 	}

@@ -59,6 +59,24 @@ func TestConsecutiveLargeBodiesShareDecompressionBuffer(t *testing.T) {
 	require.Less(t, allocated(send), uint64(keepBytes), "bytes allocated for the second request")
 }
 
+// A pooled decoder must not refer to the buffer of a large body, which another request can be using.
+func TestDecoderOfLargeBodyIsDiscarded(t *testing.T) {
+	h, err := New(&store{}, nil)
+	require.NoError(t, err)
+	var used *decoder
+	h.decoders.New = func() any {
+		used = newDecoder()
+		return used
+	}
+	body := snappy.Encode(nil, make([]byte, keepBytes+1))
+	r := h.newRequest(t.Context(), body)
+	defer r.release()
+	_, err = h.write(r, protocolV1, body)
+	require.ErrorIs(t, err, ErrMalformed)
+	first := used
+	require.NotSame(t, first, h.decoders.Get(), "decoder of the next request")
+}
+
 // TestUnfolding sends small bodies of which each byte becomes much in memory.
 func TestUnfolding(t *testing.T) {
 	const most = 1 << 20

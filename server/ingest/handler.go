@@ -268,10 +268,9 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 	d := h.decoders.Get().(*decoder)
 	d.memory = &r.budget
 	defer h.release(d)
-	if n > keepBytes { // The decoder is discarded after such a body, so it cannot reuse the buffer itself.
-		buffer := h.bodies.GetTransient(n)
-		defer h.bodies.Put(buffer)
-		d.body = buffer.Bytes
+	if n > keepBytes {
+		// This buffer belongs to the request. It makes the decoder oversized, so no other request gets it through d.
+		d.body = r.allocateBody(n)
 	}
 	expansionLimit := min(unfold*r.budget.maxBody, r.budget.expansionLimit())
 	err = d.decode(p, src, n, int(expansionLimit))

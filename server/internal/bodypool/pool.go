@@ -16,7 +16,7 @@ const (
 
 // Buffer is memory from a Pool.
 type Buffer struct {
-	// Bytes is empty, and its capacity is not zeroed. The caller must not assign to it.
+	// Bytes has length 0, and its memory may contain data of an earlier request. The caller must not assign to it.
 	Bytes []byte
 
 	transient bool
@@ -54,18 +54,19 @@ func (p *Pool) Get(size int) *Buffer {
 // GetTransient returns a buffer with a capacity of at least size, which must exceed MinSize. After Put, the next
 // garbage collection frees the buffer unless it has been reused.
 func (p *Pool) GetTransient(size int) *Buffer {
-	if buffer := p.transient.take(size); buffer != nil {
+	class, capacity := sizeClass(size)
+	if buffer := p.transient.take(class); buffer != nil {
 		return buffer
 	}
-	return &Buffer{Bytes: make([]byte, 0, size), transient: true}
+	return &Buffer{Bytes: make([]byte, 0, capacity), transient: true}
 }
 
 // Put returns a buffer to the pool.
 func (p *Pool) Put(buffer *Buffer) {
+	class, _ := sizeClass(cap(buffer.Bytes))
 	if buffer.transient {
-		p.transient.put(buffer)
+		p.transient.put(class, buffer)
 		return
 	}
-	class, _ := sizeClass(cap(buffer.Bytes))
 	p.classes[class].Put(buffer)
 }

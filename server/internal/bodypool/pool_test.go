@@ -38,7 +38,8 @@ func TestLargeBufferIsReused(t *testing.T) {
 		{"same size", size, true},
 		{"slightly smaller", size - 1, true},
 		{"much smaller", size / 2, false},
-		{"larger in the same class", size + 1, false},
+		{"slightly larger", size + 1, true},
+		{"much larger", size * 2, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var p Pool
@@ -60,6 +61,6 @@ func TestCollectionFreesTransientBuffers(t *testing.T) {
 		p.Put(buffer)
 		runtime.GC()
 		require.Nil(t, memory.Value(), "idle buffer of %d bytes after a collection", size)
-		require.Equal(t, size, cap(p.GetTransient(size).Bytes), "capacity of its replacement")
+		require.GreaterOrEqual(t, cap(p.GetTransient(size).Bytes), size, "capacity of its replacement")
 	}
 }

@@ -12,26 +12,23 @@ type weakPool struct {
 	idle map[int][]weak.Pointer[Buffer] // by size class
 }
 
-// take removes and returns an idle buffer with a capacity of at least size, or returns nil. It discards the smaller
-// buffers that it finds, so a class never has more entries than the peak number of its buffers in use.
-func (p *weakPool) take(size int) *Buffer {
-	class, _ := sizeClass(size)
+// take removes and returns an idle buffer of a size class, or returns nil if there is none.
+func (p *weakPool) take(class int) *Buffer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(p.idle[class]) > 0 {
 		last := len(p.idle[class]) - 1
 		buffer := p.idle[class][last].Value()
 		p.idle[class] = p.idle[class][:last]
-		if buffer != nil && cap(buffer.Bytes) >= size {
+		if buffer != nil {
 			return buffer
 		}
 	}
 	return nil
 }
 
-// put adds an idle buffer.
-func (p *weakPool) put(buffer *Buffer) {
-	class, _ := sizeClass(cap(buffer.Bytes))
+// put adds an idle buffer to its size class.
+func (p *weakPool) put(class int, buffer *Buffer) {
 	pointer := weak.Make(buffer)
 	p.mu.Lock()
 	defer p.mu.Unlock()
