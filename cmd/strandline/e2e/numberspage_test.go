@@ -215,7 +215,9 @@ func TestPageNumbers(t *testing.T) {
 	// The last value of a range that ends in the future is the current one, not that of the newest step.
 	opened := time.Now().Unix()
 	p.open(s.base + "/graph?g0.expr=clock&from=now-1y&to=now%2B1M")
+	p.awaitText(".legend", "Min and Max include every sample")
 	p.await("the current value", fmt.Sprintf(`%s >= %d && %[1]s <= Date.now() / 1000 + 5`, last, opened-5))
+	p.await("one row for the series", `document.querySelectorAll('.legend tbody tr').length === 1`)
 	require.Empty(t, p.read(`faults.join()`))
 
 	// The default range starts at a full minute. Its first point stays there while the last one advances.

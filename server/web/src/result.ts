@@ -129,12 +129,13 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     const own = partial ? [...steps, r.latest ?? latest] : steps
     r.spread(own, s => rowOf(s.labels, s.key).values)
     if (r.histograms) own.forEach((t, i) => histograms[i]?.push(...r.steps.get(Math.round(t * 1000))?.histogram.values() ?? []))
-    addBands(r, times, [...found.values()], rowOf)
     // Each query has its own newest step, because live results arrive one by one.
     const current = own.findLastIndex(t => (t <= r.now || start > r.now) && r.steps.has(Math.round(t * 1000)))
     // If the range ends in the future, the latest result is newer than that step, but has no point of its own.
     const newest = r.steps.get(Math.round(Math.max(own[current] ?? -Infinity, r.latest ?? -Infinity) * 1000))
     newest?.series.forEach((s, i) => rowOf(s.labels, s.key).last = newest.values[i] ?? null)
+    // All other rows must exist by now, because a band without a row creates one.
+    addBands(r, times, [...found.values()], rowOf)
     for (const row of found.values()) if (row.last === null) setEnded(row, times, current, step)
     return [...found.values()]
   })
