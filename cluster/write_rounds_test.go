@@ -5,14 +5,17 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Followers whose disks hang still respond to heartbeats, so the leader stays in office and Raft keeps all its
@@ -73,38 +76,72 @@ func TestStuckGroupLeavesMemoryForOthers(t *testing.T) {
 	require.Equal(t, []int{20, 5, 5}, []int{accepted(0), accepted(1), accepted(2)})
 }
 
-// Writers that pause for different times between their requests still share entries.
+// The writes that reach a busy leader between two of its ticks share one entry per shard, although they arrive at
+// different times.
 func TestConcurrentWritersShareEntries(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{}, func(t *testing.T, c *fleet) {
-		const requests = 30
-		entries := func() (sum uint64) {
-			for _, m := range c.nodes {
-				for _, g := range m.node.groups.running() {
-					if g.id != wire.MetaGroup && g.leads() {
-						sum += g.raft.LastIndex()
-					}
-				}
-			}
-			return sum
+		const ticks = 30
+		leader := c.first().opts.proposalRounds()
+		nextTick := func() time.Time {
+			return time.Now().Add(clock.UntilMultiple(time.Now().Add(-leader.Offset), leader.Tick))
 		}
-		before := entries()
-		var wg sync.WaitGroup
-		for i, name := range c.names() {
-			wg.Go(func() {
-				rng := rand.New(rand.NewPCG(1, uint64(i)))
-				for range requests {
-					if _, err := c.store(c.nodes[name], paddedBatch(80, c.next.Add(1))); err != nil {
-						t.Error(err)
-					}
-					time.Sleep(time.Duration(rng.IntN(12)) * time.Millisecond)
-				}
+		var writers sync.WaitGroup
+		writeAt := func(name string, at time.Time) {
+			writers.Go(func() {
+				time.Sleep(time.Until(at))
+				_, err := c.store(c.nodes[name], paddedBatch(80, c.next.Add(1)))
+				assert.NoError(t, err)
 			})
 		}
-		wg.Wait()
-		perShard := float64(entries()-before) / fleetShards / float64(requests*len(c.nodes))
-		t.Logf("%.2f entries per request and shard", perShard)
-		require.Less(t, perShard, 0.45) // the minimum is 1/6
+
+		// The first write of a node is repeated, because the leaders do not know its fingerprints yet.
+		for _, name := range c.names() {
+			writeAt(name, nextTick())
+			writers.Wait()
+		}
+
+		// Commits take no virtual time, so the order of goroutines would decide whether writes overlap. While the disks
+		// hang, they must overlap, which makes every leader busy.
+		time.Sleep(time.Until(nextTick()))
+		hang := make(chan struct{})
+		for _, m := range c.nodes {
+			m.hang.Store(&hang)
+		}
+		for _, name := range c.names() {
+			writeAt(name, time.Now())
+		}
+		synctest.Wait()
+		close(hang)
+		writers.Wait()
+
+		// Each writer selects a time in the second half of every tick. An earlier write would count as a reaction to the
+		// previous response, and could start a round early.
+		before := c.shardEntries()
+		rng := rand.New(rand.NewPCG(1, 2))
+		halfTick := leader.Tick / 2
+		start := nextTick()
+		for range ticks {
+			for _, name := range c.names() {
+				writeAt(name, start.Add(halfTick+time.Duration(rng.Int64N(int64(halfTick)))))
+			}
+			writers.Wait()
+			start = start.Add(leader.Tick)
+		}
+
+		require.EqualValues(t, ticks*fleetShards, c.shardEntries()-before)
 		c.checkAll()
 	})
+}
+
+// shardEntries returns the total length of the Raft logs of all shards, as their leaders report it.
+func (c *fleet) shardEntries() (sum uint64) {
+	for _, m := range c.nodes {
+		for _, g := range m.node.groups.running() {
+			if g.id != wire.MetaGroup && g.leads() {
+				sum += g.raft.LastIndex()
+			}
+		}
+	}
+	return sum
 }
