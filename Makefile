@@ -62,9 +62,12 @@ COMPILE_PROGRESS := { count=0; next=10; while IFS= read -r line; do \
 	count=$$((count + 1)); \
 	if ((SECONDS >= next)); then echo "  compiling package $$count after $${SECONDS}s: $$line"; next=$$((SECONDS + 10)); fi; done; }
 
-build: ## build bin/strandline
+# Stack traces and profiles do not require the symbol table or DWARF data, which are almost a third of the binary.
+STRIP := $(if $(DEBUG),,-s -w)
+
+build: ## build bin/strandline; DEBUG=1 keeps the debug data for Delve, perf and the disassembler of pprof
 	@echo "Building bin/strandline. The first build downloads and compiles over 1,000 packages, which takes several minutes."
-	@$(LAZY_GC) $(BUILD) -v -ldflags '$(LDFLAGS)' -o bin/strandline ./cmd/strandline 2>&1 | $(COMPILE_PROGRESS)
+	@$(LAZY_GC) $(BUILD) -v -ldflags '$(STRIP) $(LDFLAGS)' -o bin/strandline ./cmd/strandline 2>&1 | $(COMPILE_PROGRESS)
 
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST := bin/dist
