@@ -46,8 +46,9 @@ export PATH := $(CACHE)/bin:$(PATH)
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
 
-.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests
-.PHONY: test test-others test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-headroom test-long test-race test-kubernetes test-simulation
+.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
+.PHONY: test test-binary test-selected test-others test-repeat
+.PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-headroom test-long test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
@@ -173,65 +174,101 @@ setup-servers:
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
 # -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
-# All targets use the same build tag, so that each package is compiled once.
-TEST_FLAGS := -vet=off -ldflags=-w -tags invariants -timeout 45m -parallel 4
-GO_TEST := go test -count=1 $(TEST_FLAGS)
-# `make test` uses the test cache, except in CI. The cache does not notice a change of RAPID_SEED.
-CACHED_TEST := $(if $(filter true,$(CI))$(filter-out 1,$(RAPID_SEED)),$(GO_TEST),go test $(TEST_FLAGS))
+TEST_TIMEOUT := 45m
+TEST_FLAGS = -vet=off -ldflags=-w -timeout $(TEST_TIMEOUT) -parallel 4
+GO_TEST = go test -count=1 -tags invariants $(TEST_FLAGS)
 
 # Each test declares its tiers with a //tier: directive; see cmd/strandline/internal/testtier.
 TESTTIER := $(CACHE)/testtier
 $(TESTTIER): $(filter-out %_test.go,$(wildcard cmd/strandline/internal/testtier/*.go))
 	@go build -buildvcs=false -o $@ ./cmd/strandline/internal/testtier
 
-# $(call tier,long) is the flag of go test that selects a tier, and $(call packages,long) lists the packages that name it.
+# $(call tier,long) is the flag of go test that selects a tier, and $(call packages,long) lists the packages that have tests in it.
 tier = -exec '$(TESTTIER) $(1)'
-packages = $(addprefix ./,$(patsubst %/,%,$(sort $(dir \
-	$(shell grep -rlE --include='*_test.go' --exclude-dir=node_modules '^//tier:(.*,)?$(1)(,|$$)' [a-z]*)))))
+packages = $(addprefix ./,$(or $(shell $(TESTTIER) -packages $(1)),$(error cannot list the packages of the tier $(1))))
 
 E2E := cmd/strandline/e2e
-S3 := cmd/strandline/internal/s3
 PACKAGE := cmd/strandline/package
-TESTED = $(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-)
 FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
+# The tests of these targets share one binary of the server. Otherwise, each test process would link its own.
+TEST_BINARY := $(CACHE)/strandline-invariants
+BINARY_TESTS := test/$(E2E) test/cmd/strandline test-faults test-rehearsal test-browser test-peers test-released test-aged \
+	test-headroom test-kubernetes
+$(BINARY_TESTS): test-binary
+$(BINARY_TESTS): export STRANDLINE_BINARY ?= $(TEST_BINARY)
+
+test-binary:
+	@$(LAZY_GC) $(BUILD) -tags invariants -ldflags=-w -o $(TEST_BINARY) ./cmd/strandline
+
+# These variables select what `make test` runs. RUN is a regular expression for the names of tests.
+TIER := basic
+PACKAGES = $(patsubst ./%,%,$(call packages,$(TIER)))
+RUN :=
+# COUNT is the number of runs of each test. If it is empty, results can come from the test cache, which does not notice a change of
+# RAPID_SEED.
+COUNT := $(if $(filter true,$(CI))$(filter-out 1,$(RAPID_SEED)),1)
+
+# The tag basic omits the test files whose imports are slow to compile. No other file may depend on it.
+TAGS.basic := invariants,basic
+TIER_TAGS = $(or $(TAGS.$(TIER)),invariants)
+TIER_TEST = TEST_TIER=$(TIER) $(LAZY_GC) go test $(addprefix -count=,$(COUNT)) -tags $(TIER_TAGS) $(TEST_FLAGS) $(if $(RUN),-run '$(RUN)')
+
 # The slowest packages are tested first, so that no core is idle at the end.
-LONGEST := cluster engine query cmd/strandline $(E2E) shard
+LONGEST := cluster engine cmd/strandline/app cmd/strandline $(E2E) query query/exec server/rules shard server/internal/scraper server/live
 # These tests start servers or measure memory, so they use the default GC settings.
 DEFAULT_GC := $(E2E) cmd/strandline server/live server
-# These tests build the binary or run scripts, so the test cache would miss changes.
+# These tests run the binary or scripts, so the test cache would miss changes.
 UNCACHED := $(E2E) cmd/strandline $(PACKAGE)
-# These packages need their own go command. That includes all that name a tier.
-SEPARATE = $(sort $(LONGEST) $(DEFAULT_GC) $(UNCACHED) $(patsubst ./%,%,$(call packages,[a-z]+)))
+# These packages need their own go command. That includes all that name a tier, because each skips different tests.
+TIERED = $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' --exclude-dir=node_modules '^//tier:' [a-z]*)))
+SEPARATE = $(LONGEST) $(filter-out $(LONGEST),$(sort $(DEFAULT_GC) $(UNCACHED) $(TIERED)))
 
-# Parallel jobs would otherwise compile shared packages twice and starve running tests.
-compile-tests: $(TESTTIER)
-	@echo "Compiling the tests. The first time, this takes several minutes."
-	@$(LAZY_GC) go list -v -export -test -tags invariants ./... 2>&1 >/dev/null | $(COMPILE_PROGRESS)
+# $(call compile,TAGS,PACKAGES) compiles tests. Parallel jobs would otherwise compile shared packages twice and starve running tests.
+compile = echo "Compiling the tests. The first time, this takes a few minutes."; \
+	$(LAZY_GC) go list -v -export -test -tags $(1) $(2) 2>&1 >/dev/null | $(COMPILE_PROGRESS)
 
 # Adds the number of finished packages and the elapsed time to the result of each package.
 TEST_PROGRESS = { count=0; while IFS= read -r line; do \
 	case $$line in ok\ \ $$'\t'* | FAIL$$'\t'*) \
-		count=$$((count + 1)); line+=" [$$count of $(words $(filter-out $(S3),$(TESTED))) packages, $${SECONDS}s]";; \
+		count=$$((count + 1)); line+=" [$$count of $(words $(PACKAGES)) packages, $${SECONDS}s]";; \
 	esac; printf '%s\n' "$$line"; done; }
 
 # Several packages mostly wait for their servers, so one more job keeps the cores busy.
-test: compile-tests ## run the tests that need only Go; installs nothing
-	@echo "Running the tests, which takes 8 to 17 minutes on two cores without cached results. The slowest packages are first."
-	@$(MAKE) $(QUEUE) --jobs $$(($(JOBS) + 1)) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(SEPARATE))) | $(TEST_PROGRESS)
+TEST_JOBS := $$(($(JOBS) + 1))
 
-TIER := basic
+test: $(TESTTIER) ## run the tests to pass before a commit, which need only Go; PACKAGES='wal shard' and RUN=REGEXP select some of them
+	@$(call compile,$(TIER_TAGS),$(addprefix ./,$(PACKAGES)))
+	@$(if $(filter $(BINARY_TESTS),$(addprefix test/,$(PACKAGES))),$(MAKE) --no-print-directory test-binary)
+	@echo "Running the tests. The slowest packages are first."
+	@$(MAKE) $(QUEUE) --jobs $(TEST_JOBS) --assume-old=test-binary test-selected PACKAGES='$(PACKAGES)' | $(TEST_PROGRESS)
 
 test/%: $(TESTTIER)
-	@echo "testing $*"; skip=$$(cd $* && $(TESTTIER) $(TIER)); TEST_TIER=$(TIER) $(LAZY_GC) $(CACHED_TEST) -skip "$$skip" ./$*
+	@skip=$$(cd $* && $(TESTTIER) $(TIER)); $(TIER_TEST) -skip "$$skip" ./$*
 
 $(DEFAULT_GC:%=test/%): LAZY_GC :=
-$(UNCACHED:%=test/%): CACHED_TEST := $(GO_TEST)
+$(UNCACHED:%=test/%): COUNT := 1
+
+# `make test` passes PACKAGES to this target, because its prerequisites must be known when the Makefile is read.
+ifeq ($(MAKECMDGOALS),test-selected)
+OTHERS := $(filter-out $(SEPARATE),$(PACKAGES))
+test-selected: $(addprefix test/,$(filter $(PACKAGES),$(LONGEST))) $(if $(OTHERS),test-others)
+test-selected: $(addprefix test/,$(filter $(PACKAGES),$(SEPARATE)))
+endif
 
 # For most packages, starting the go command takes longer than their tests.
 test-others:
-	@echo "testing the other packages"; $(LAZY_GC) $(CACHED_TEST) $(addprefix ./,$(filter-out $(SEPARATE) $(S3),$(TESTED)))
+	@$(TIER_TEST) $(addprefix ./,$(OTHERS))
+
+quick: $(TESTTIER) ## run make test without the tests of the binary, so that only changed packages are tested
+	@$(MAKE) --no-print-directory test PACKAGES='$(filter-out $(UNCACHED),$(PACKAGES))'
+
+# The busy processes end with the shell.
+test-repeat: ## run each test of make test 100 times, or COUNT times; LOAD=1 keeps every core busy meanwhile
+	@trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
+	$(if $(LOAD),for i in $$(seq $(JOBS)); do yes >/dev/null & done;) \
+	$(MAKE) --no-print-directory test COUNT=$(if $(filter command line,$(origin COUNT)),$(COUNT),100) TEST_TIMEOUT=12h
 
 # The rehearsal runs first and alone, because its nodes must keep up with their load in real time.
 lane/rehearsal: TARGETS := test-rehearsal
@@ -241,18 +278,20 @@ lane/rehearsal: TARGETS := test-rehearsal
 LANES := lane/end-to-end lane/long lane/others
 lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
+lane/long: LANE_FLAGS := TEST_JOBS=1
 lane/others: TARGETS := test-kubernetes test-aged test-peers test-race
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
 	@status=0; for target in $(TARGETS); do \
 		SECONDS=0; result=passed; \
-		$(MAKE) --no-print-directory --assume-old=setup $$target || { status=1; result=FAILED; }; \
+		$(MAKE) --no-print-directory --assume-old=setup --assume-old=test-binary $(LANE_FLAGS) $$target || { status=1; result=FAILED; }; \
 		echo "$$target $$result in $${SECONDS}s"; \
 	done; exit $$status
 
-test-integration: setup compile-tests ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, long and race tests; installs their tools
-	@$(MAKE) $(QUEUE) $(RELEASES)
+test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, long and race tests; installs their tools
+	@$(call compile,invariants,./...)
+	@$(MAKE) $(QUEUE) test-binary $(RELEASES)
 	@status=0; $(MAKE) --no-print-directory lane/rehearsal || status=1; \
 	$(MAKE) --no-print-directory --keep-going --jobs $(words $(LANES)) $(LANES) || status=1; exit $$status
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone minio; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
@@ -274,7 +313,6 @@ test-browser: setup $(TESTTIER) ## test the web UI in Chromium; single sign-on a
 
 test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 servers
 	$(GO_TEST) $(call packages,peers) $(call tier,peers)
-	$(GO_TEST) ./$(S3)
 
 test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
 	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-jobs $(word 2,$(RELEASES)) \
@@ -310,15 +348,14 @@ manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after c
 # The namespaces have no route to the outside, and no process, mount or address outlives them.
 ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
 
-test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+test-kubernetes: setup setup-kubernetes $(TESTTIER) $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
 	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
 		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
-	$(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
-	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
+	$(WITH_KUBE) $(GO_TEST) -exec '$(ISOLATED) $(TESTTIER) kubernetes' $(call packages,kubernetes) -args -binary $(STRANDLINE_BINARY) \
 		-released-binary $(CACHE)/released/$(RELEASED) -released-package $(CACHE)/source/$(RELEASED)/$(PACKAGE)
 
-test-long: $(TESTTIER) ## run the longest in-process tests, and all seeds of the cluster simulations
-	$(LAZY_GC) $(GO_TEST) -p 1 $(call packages,long) $(call tier,long)
+test-long: ## run the tests that need only Go but are too slow for make test, and all seeds of the cluster simulations
+	@$(MAKE) --no-print-directory test TIER=long
 
 RACE := CGO_ENABLED=1 $(LAZY_GC)
 # The race detector can crash when two threads run timers of the same synctest bubble (go.dev/issue/78156),
@@ -330,16 +367,6 @@ test-race: $(TESTTIER) ## run the most concurrent tests with the race detector; 
 	$(RACE) $(GO_TEST) -race ./cluster/rpc
 	$(RACE) $(GO_TEST) -race -short $(filter-out ./cluster,$(call packages,race)) $(call tier,race)
 	$(RACE) $(GO_TEST) $(RACE_CLUSTER) $(call tier,race) -seeds 5 -move-seeds 2 -recovery-seeds 1
-
-# The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
-# runs each only if its own directory has uncommitted changes. It never runs the end-to-end tests.
-SLOW := cluster cmd/strandline query query/exec query/live
-CHANGED = $(patsubst %/,%,$(dir $(shell git diff --name-only HEAD; git ls-files --others --exclude-standard)))
-SKIPPED = cmd/strandline/e2e $(filter-out $(CHANGED),$(SLOW))
-
-quick: ## run the short tests, using the test cache; installs nothing
-	@$(LAZY_GC) go test -short -tags invariants -vet=off -ldflags=-w $(addprefix ./,$(filter-out $(SKIPPED),$(TESTED)))
-	@echo "Skipped $(SKIPPED). Run one with, for example, make test/cluster."
 
 check: ## formatting, dense statements, vet, staticcheck, import direction, API compatibility, other platforms; the web UI if Node is installed, and the workflows if micromamba is
 	@$(MAKE) $(QUEUE) go-check web-check workflow-check
@@ -367,7 +394,7 @@ go-check: api-check cross-check
 
 # The end-to-end tests build the binary with the detector too, which the test cache would miss.
 race: ## run all tests under the race detector
-	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m $(addprefix ./,$(filter-out cluster,$(TESTED)))
+	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m $$(go list ./... | grep -v '/cluster$$')
 	CGO_ENABLED=1 go test -count=1 -tags invariants -timeout 3h -parallel 4 $(RACE_CLUSTER)
 
 # A failing input is saved below the package's testdata/fuzz. Commit it: make test runs those inputs.
@@ -472,8 +499,7 @@ bench-day: build setup peers ## compare a steady state of rules and dashboards w
 bench-months: build peers ## compare queries over months and years with VictoriaMetrics; DATA=DIR keeps and reuses the data; BASELINE as for bench-query
 	go run ./bench months $(if $(DATA),--data $(DATA)) $(if $(BASELINE),--baseline $(BASELINE)) $(call save,months)
 
-bench-aging: build ## compare stores that have seen 500,000 and 5 million series: jobs, idle costs and disk; DATA=DIR as for bench-months
-	$(BUILD) -tags invariants -ldflags=-w -o $(CACHE)/strandline-invariants ./cmd/strandline
+bench-aging: build test-binary ## compare stores that have seen 500,000 and 5 million series: jobs, idle costs and disk; DATA=DIR as for bench-months
 	go run ./bench aging $(if $(DATA),--data $(DATA)) $(call save,aging)
 
 bench-kubernetes: build peers ## compare ingestion and queries on Kubernetes data with VictoriaMetrics; DATA and BASELINE as for bench-months
@@ -522,9 +548,10 @@ bench-embed: ## compare the engine as a library with prometheus/tsdb: writes, re
 bench-files: build ## measure memory while importing line protocol and CSV files of 5 GB; SIZE_MB=N changes the size
 	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB))
 
+# The checks of the tag invariants would distort the benchmark, so it uses the regular binary.
 .PHONY: bench-thanos
 bench-thanos: build ## compare the CPU time of importing one-hour Thanos blocks and their raw data
-	STRANDLINE_BENCH_BINARY=$(CURDIR)/bin/strandline go test ./cmd/strandline -run '^$$' -bench ImportThanos -benchtime 2x
+	STRANDLINE_BINARY=$(CURDIR)/bin/strandline go test ./cmd/strandline -run '^$$' -bench ImportThanos -benchtime 2x
 
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover, re-replication and, as root, one sick node
 	go run ./bench cluster $(call save,cluster)

@@ -19,6 +19,8 @@ import (
 
 // TestDownsampling checks that every node returns the same downsampled data: one that has compacted, one
 // that was down, and one that has no replicas and reads from the others.
+//
+//tier:long
 func TestDownsampling(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		clk := clock.NewManual(time.Unix(20*24*3600, 0))

@@ -230,6 +230,8 @@ func (r *liveRounds) come(sum string) error {
 
 // TestLiveElsewhere: a node without shards serves live queries equal to those of the others,
 // also while what it gets its feeds from restarts, and when a shard comes to it.
+//
+//tier:long
 func TestLiveElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		rounds, n4, server := liveElsewhere(t)

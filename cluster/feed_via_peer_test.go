@@ -14,6 +14,8 @@ import (
 
 // TestLiveViaPeer: a node that can't hear the leader of a shard while another one can gets its
 // feeds of it from there, and so does a node without shards that had them from the first.
+//
+//tier:long
 func TestLiveViaPeer(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		rounds, n4, isolated := liveElsewhere(t)

@@ -18,6 +18,8 @@ func largeAppend() *raft.AppendEntriesRequest {
 
 // TestLargeAppends: a follower answers a request for more than goes over at once. Raft goes by
 // what of the request was sent.
+//
+//tier:long
 func TestLargeAppends(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

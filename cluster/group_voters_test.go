@@ -55,6 +55,8 @@ func (c *fleet) countVoterChanges(group uint64) int {
 }
 
 // TestZoneFailsDuringMove stops all of zone a at the start of each phase of a move within that zone.
+//
+//tier:long
 func TestZoneFailsDuringMove(t *testing.T) {
 	t.Parallel()
 	for _, phase := range []placement.Phase{placement.PhaseCatchingUp, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving, placement.PhaseDeleting} {

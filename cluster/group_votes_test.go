@@ -67,6 +67,8 @@ func (c *fleet) awaitReplica(name string, shard uint64) {
 
 // TestRecreatedReplicaAbstains moves a replica away from b and back, while x misses both moves. The empty
 // replica on b must not elect x, which lacks acknowledged writes.
+//
+//tier:long
 func TestRecreatedReplicaAbstains(t *testing.T) {
 	t.Parallel()
 	for shard, name := range []string{"original shard", "shard from a split"} {

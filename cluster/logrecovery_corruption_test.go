@@ -17,6 +17,8 @@ import (
 // TestDamagedLog: a node whose log is damaged in its midst starts with what lies before
 // that, fetches the rest, and has lost nothing; in the meantime it votes for nobody who lacks
 // what it acknowledged. A whole segment that is missing is the same.
+//
+//tier:long
 func TestDamagedLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
@@ -118,6 +120,8 @@ func TestDamagedLogOfOne(t *testing.T) {
 
 // TestLostLogOfOne: nor when files of the log are missing, all or the last; `cluster recover`
 // goes on without. A last batch that may have been under way keeps no single node from it.
+//
+//tier:long
 func TestLostLogOfOne(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {

@@ -76,6 +76,8 @@ func TestLogRecoveryAfterNewDirectory(t *testing.T) {
 // TestTwoLosses: of three nodes one lost its folder and another its log: nothing tells what the
 // two had acknowledged. The recovering node says for whom it waits and what to do, and so does the
 // third of it; the folder of either becomes a new cluster.
+//
+//tier:long
 func TestTwoLosses(t *testing.T) {
 	t.Parallel()
 	for _, furthest := range []string{"n1", "n2"} {

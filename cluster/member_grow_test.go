@@ -312,6 +312,8 @@ func TestGrownStays(t *testing.T) {
 
 // TestGrowCrash: the growing breaks off at each of its steps; the folder still serves as
 // a single node's, and the next attempt succeeds.
+//
+//tier:long
 func TestGrowCrash(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		for fail := uint64(1); ; fail += 7 {

@@ -37,6 +37,8 @@ func (c *fleet) rebalance() {
 }
 
 // TestRecoverQuorum loses two of five nodes, which return later.
+//
+//tier:long
 func TestRecoverQuorum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
@@ -139,6 +141,8 @@ func TestRecoverFromPartitionedMajority(t *testing.T) {
 
 // TestRecoverWithoutReplica loses all replicas of a shard. The plan must report it, and the shard must accept
 // writes again.
+//
+//tier:long
 func TestRecoverWithoutReplica(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{}, func(t *testing.T, c *fleet) {

@@ -15,6 +15,8 @@ import (
 // TestRecoverKilled: a recovery ends at one of its file operations, by a kill or with the
 // machine's power. Then the folder is as before, or the node doesn't start; the next recovery
 // brings all back that was there.
+//
+//tier:long
 func TestRecoverKilled(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		disks := &memDisks{}

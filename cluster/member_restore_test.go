@@ -173,6 +173,7 @@ func TestAbsentShards(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestRestoreIntoCluster(t *testing.T) {
 	for source, restore := range map[string]func(*restoreFleet, string){
 		"directory": func(c *restoreFleet, name string) { c.fromDirectory(name, "new") },
@@ -230,6 +231,8 @@ func TestRestoreDownloadsOnlyOwnShards(t *testing.T) {
 }
 
 // After each mistake on n3, no node bootstraps, and correcting n3 alone is sufficient.
+//
+//tier:long
 func TestRestoreMistakesPreventBootstrap(t *testing.T) {
 	for name, test := range map[string]struct {
 		mistake func(*restoreFleet)
@@ -465,6 +468,8 @@ func TestRestoredClusterKeepsHistory(t *testing.T) {
 }
 
 // The other nodes of the old cluster would have enforced the limit for the shards that they led.
+//
+//tier:long
 func TestRecoveredClusterKeepsHistory(t *testing.T) {
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
 		c.flush("n1")

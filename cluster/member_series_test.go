@@ -13,6 +13,8 @@ import (
 )
 
 // The series limit follows the placement and the smallest node, except on a node that has an explicit limit.
+//
+//tier:long
 func TestSeriesLimitFollowsCluster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		capacities := map[string]int{"n1": 1200, "n2": 600, "n3": 900, "n4": 900}

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
+//tier:long
 func TestAutoShards(t *testing.T) {
 	for name, tc := range map[string]struct {
 		expected map[string]int // Options.ExpectedNodes

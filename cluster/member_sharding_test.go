@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+//tier:long
 func TestBootstrapRejectsDifferentSharding(t *testing.T) {
 	for mistake, change := range map[string]func(*engine.Options){
 		`shards 2 and replica-label ""`:  func(o *engine.Options) { o.Shards = 2 },

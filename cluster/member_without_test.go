@@ -203,6 +203,8 @@ func TestEmptyMajorityWaits(t *testing.T) {
 // TestNeverTwoClusters: nodes start in any order, with links cut and folders lost, and with any
 // settings that were ever given. The operator consents to what they ask for until a cluster has
 // taken a write. No other takes one from then on, while a folder of the first is left.
+//
+//tier:long
 func TestNeverTwoClusters(t *testing.T) {
 	t.Parallel()
 	var refused atomic.Int64

@@ -14,6 +14,8 @@ import (
 )
 
 // TestRetentionBytesLimitsMoves: neither healing nor a move takes a node above retention-bytes.
+//
+//tier:long
 func TestRetentionBytesLimitsMoves(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
@@ -99,6 +101,8 @@ func TestSeriesMemoryLimitsMoves(t *testing.T) {
 }
 
 // TestAutomaticPlanLosesDestination: a plan that waits for a failed destination ends, and healing continues.
+//
+//tier:long
 func TestAutomaticPlanLosesDestination(t *testing.T) {
 	t.Parallel()
 	// failFirstDestination disconnects the destination of the next move that reaches PhaseCatchingUp.

@@ -19,6 +19,8 @@ import (
 
 // TestZoneFailure bootstraps with all initial metadata voters in two zones. The cluster must spread voters and
 // replicas without an operator, survive the loss of a zone, and not try to heal it.
+//
+//tier:long
 func TestZoneFailure(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "aaabbcc", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
@@ -50,6 +52,7 @@ func TestZoneFailure(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestHealing(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{HealAfter: time.Second, HealRate: 1 << 20}, func(t *testing.T, c *fleet) {
@@ -108,6 +111,8 @@ func TestHealing(t *testing.T) {
 }
 
 // TestHealingWithoutQuorum stops two nodes of one copyset and has the other shards healed.
+//
+//tier:long
 func TestHealingWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
@@ -154,6 +159,8 @@ func (c *fleet) checkVacantMember(name string) {
 }
 
 // TestNodeReturnsDuringHealing checks that the node keeps the replicas that have not moved yet.
+//
+//tier:long
 func TestNodeReturnsDuringHealing(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
@@ -180,6 +187,8 @@ func TestNodeReturnsDuringHealing(t *testing.T) {
 }
 
 // TestAutoAdd also checks that moves to different nodes overlap, and that a node receives one copy at a time.
+//
+//tier:long
 func TestAutoAdd(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "abc", Options{AutoAdd: true}, func(t *testing.T, c *fleet) {
@@ -223,6 +232,8 @@ func TestAutoAdd(t *testing.T) {
 
 // TestBlockedMoves removes two of five nodes by force. The shards that still have a quorum must be
 // re-replicated, and the rest of the plan can be cancelled.
+//
+//tier:long
 func TestBlockedMoves(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
@@ -348,6 +359,8 @@ func TestFullDiskReadiness(t *testing.T) {
 }
 
 // The heal rate also applies to the Raft log. The blocks of this test fit into the limiter's burst.
+//
+//tier:long
 func TestHealRateLimitsLogReplay(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "----", Options{HealAfter: time.Second, HealRate: 1}, func(t *testing.T, c *fleet) {

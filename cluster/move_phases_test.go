@@ -15,6 +15,8 @@ import (
 )
 
 // TestFiveAndBack makes five nodes of three and three of five, under load.
+//
+//tier:long
 func TestFiveAndBack(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{TrailingLogs: 16})
@@ -77,6 +79,8 @@ func TestFiveAndBack(t *testing.T) {
 
 // TestCancelMove cancels a move in each of its phases: it is undone, or, once its source
 // has left, ends.
+//
+//tier:long
 func TestCancelMove(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})
@@ -157,6 +161,8 @@ func TestRemoveTarget(t *testing.T) {
 
 // TestMoveOutlivesCoordinator stops the node that leads the metadata in each phase of
 // a move: the next one carries it on.
+//
+//tier:long
 func TestMoveOutlivesCoordinator(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

@@ -26,6 +26,7 @@ func (c *fleet) checkSuccession() {
 	c.checkAll()
 }
 
+//tier:long
 func TestAddWithDeadNode(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
@@ -41,6 +42,7 @@ func TestAddWithDeadNode(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestAutoAddWithDeadNode(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "---", Options{AutoAdd: true, HealAfter: time.Hour}, func(t *testing.T, c *fleet) {
@@ -52,6 +54,7 @@ func TestAutoAddWithDeadNode(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestReplaceNode(t *testing.T) {
 	for name, dead := range map[string]bool{"dead": true, "running": false} {
 		t.Run(name, func(t *testing.T) {

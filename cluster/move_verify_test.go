@@ -21,6 +21,8 @@ import (
 // TestTargetLosesFolder has a move's target lose its folder in each phase in which it is to be
 // a member: the move begins anew with its next one, and its source stays until that one is
 // what it was.
+//
+//tier:long
 func TestTargetLosesFolder(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

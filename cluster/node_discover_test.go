@@ -40,6 +40,7 @@ func (c *trio) awaitReconnected() {
 	c.checkAll()
 }
 
+//tier:long
 func TestAllAddressesChange(t *testing.T) {
 	for name, addresses := range map[string]map[string]string{
 		"new":     {"n1": "n1:2", "n2": "n2:2", "n3": "n3:2", "n4": "n4:2", "n5": "n5:2"},

@@ -147,6 +147,7 @@ func TestNodeThatCannotConnectIsNotReady(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestDistantNodeIsHealthyButDoesNotLead(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		s.delay.Store(int64(55 * time.Millisecond))
@@ -161,6 +162,7 @@ func TestDistantNodeIsHealthyButDoesNotLead(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestPausingNodeGetsNoLeadershipBack(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		for i := range 6 {
@@ -177,6 +179,8 @@ func TestPausingNodeGetsNoLeadershipBack(t *testing.T) {
 }
 
 // The new leader asks n1 about its progress before any probe is overdue, and n1 responds when it resumes.
+//
+//tier:long
 func TestNodeThatPausesDuringTheCheckGetsNoLeadership(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, s *sickness) {
 		n2 := c.nodes["n2"].node
@@ -225,6 +229,7 @@ func TestReadinessDoesNotWaitForAnUnhealthyNode(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestReadinessWaitsForFirstDiscovery(t *testing.T) {
 	withSickNode(t, func(t *testing.T, c *trio, _ *sickness) {
 		pending := map[string]*atomic.Bool{}

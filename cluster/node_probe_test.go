@@ -38,6 +38,7 @@ func (c helloCountingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+//tier:long
 func TestMembersExchangeOnlyCompactProbes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var hellos atomic.Int64

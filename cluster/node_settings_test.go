@@ -78,6 +78,7 @@ func TestRollingSettingChange(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		with := map[string]Setting{"rule-files": {Summary: "1 rule group", Digest: "a", EnablesLeaderTask: true}}

@@ -18,6 +18,8 @@ import (
 )
 
 // TestPeerBudget reads through a node without replicas, so all work is charged to the other nodes.
+//
+//tier:long
 func TestPeerBudget(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const capacity = 1 << 20
@@ -160,6 +162,8 @@ func TestRuleReserveOnPeers(t *testing.T) {
 }
 
 // TestProgressingSelectionIsNotStalled reads one series per 20 seconds from nodes that are short of memory.
+//
+//tier:long
 func TestProgressingSelectionIsNotStalled(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const capacity, series = 256 << 20, 9

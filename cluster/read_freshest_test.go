@@ -61,6 +61,7 @@ func (c *trio) awaitOutdated(name string) {
 	})
 }
 
+//tier:long
 func TestStaleReadsPreferCurrentReplicas(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		for _, restart := range []bool{true, false} {
@@ -117,6 +118,7 @@ func (c *trio) checkStaleReads(reader, outdated string) {
 	}
 }
 
+//tier:long
 func TestFailoverPrefersCurrentReplica(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		t.Run(name, func(t *testing.T) {

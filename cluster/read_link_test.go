@@ -18,6 +18,8 @@ func (c *trio) dropRequests(from, to string) {
 
 // TestReadsWithFailedLink fails the link between n1 and n3, which both lead shards. Both nodes must accept writes, and
 // every kind of read on them must include those writes.
+//
+//tier:long
 func TestReadsWithFailedLink(t *testing.T) {
 	for name, fail := range map[string]func(*trio){
 		"refused":  func(c *trio) { c.net.part(c.peers["n1"], c.peers["n3"], true) },
@@ -74,6 +76,8 @@ func (c *trio) checkCurrentReads(name string, q *query.Engine, revision model.Re
 }
 
 // TestOutdatedReadsDoNotLookCurrent reads on a node that reaches no other node.
+//
+//tier:long
 func TestOutdatedReadsDoNotLookCurrent(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

@@ -13,6 +13,8 @@ import (
 
 // TestMoveDuringSelect: a replica that moves away while it is being selected from is read
 // where it went, and one that comes is read as well.
+//
+//tier:long
 func TestMoveDuringSelect(t *testing.T) {
 	t.Parallel()
 	c := emptyTrio(t, Options{}, nil)

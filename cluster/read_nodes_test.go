@@ -54,6 +54,8 @@ func TestReadsAvoidHungNode(t *testing.T) {
 }
 
 // TestElsewhere: a node that holds nothing answers as one that holds everything.
+//
+//tier:long
 func TestElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{CommitTimeout: 20 * time.Second})

@@ -143,6 +143,8 @@ func (c *repeatFleet) evaluate(ctx context.Context, q querytest.Query) (*query.R
 
 // FuzzRepeatedQueries compares repeated rules and panels with Prometheus' engine while series change and shards move and
 // split. Odd seeds use days of samples. The second bit of the seed selects six nodes instead of four.
+//
+//tier:long
 func FuzzRepeatedQueries(f *testing.F) {
 	f.Add(uint64(0))
 	f.Add(uint64(1))

@@ -71,6 +71,8 @@ func (c *growingCluster) instant(name, expr string) (result string, sent int64) 
 }
 
 // TestReadsFitOnMoreNodes runs queries over a metric whose labels alone exceed the memory for reads.
+//
+//tier:long
 func TestReadsFitOnMoreNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newGrowingCluster(t, 40_000, 12<<20)
@@ -101,6 +103,8 @@ func TestReadsFitOnMoreNodes(t *testing.T) {
 }
 
 // TestRemotePieces checks the guarantees of model.Stream for pieces from several nodes.
+//
+//tier:long
 func TestRemotePieces(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const series = 10_000

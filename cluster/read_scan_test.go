@@ -14,6 +14,8 @@ import (
 )
 
 // TestScan visits more series than any node can select at once, in local and in remote shards.
+//
+//tier:long
 func TestScan(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const series = 16_000

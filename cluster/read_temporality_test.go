@@ -23,6 +23,7 @@ func (w *temporalityWarnings) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+//tier:long
 func TestNodeThatIgnoresTemporalityWarns(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var warnings temporalityWarnings

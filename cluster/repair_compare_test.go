@@ -17,6 +17,8 @@ import (
 
 // TestCompareReplicas: replicas find out by themselves that one differs. Where a majority tells
 // which, that one is fetched anew; otherwise it is reported.
+//
+//tier:long
 func TestCompareReplicas(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)
@@ -86,6 +88,8 @@ func TestCompareReplicas(t *testing.T) {
 
 // TestAllDiffer: of three replicas that hold three different things, two come to what the third
 // has, and keep what they held.
+//
+//tier:long
 func TestAllDiffer(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)

@@ -86,6 +86,8 @@ func TestContradicted(t *testing.T) {
 // go on without what n2 and n3 had acknowledged. When n2 is back, replicas are found to differ, by
 // the leader's entries, the term histories or the hashes, and become equal. What was acknowledged
 // is there, or in quarantine.
+//
+//tier:long
 func TestForkUnseen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{TrailingLogs: 4, compareEvery: 200 * time.Millisecond}, nil)

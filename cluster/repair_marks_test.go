@@ -17,6 +17,8 @@ import (
 )
 
 // TestSlowHash delays the hashes of one replica for longer than compareWait, and for more than marksKept comparisons.
+//
+//tier:long
 func TestSlowHash(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

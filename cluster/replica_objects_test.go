@@ -118,6 +118,7 @@ func TestClusterUploadsEachShardOnce(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestPartitionDuringUpload(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBackedUpTrio(t, "")
@@ -164,6 +165,8 @@ func TestPartitionDuringUpload(t *testing.T) {
 }
 
 // The uploader of all shards is down. Its blocks are uploaded again early only if the backup is not restorable.
+//
+//tier:long
 func TestUploaderTakeover(t *testing.T) {
 	for name, lost := range map[string]bool{"intact": false, "states lost": true} {
 		t.Run(name, func(t *testing.T) {
@@ -202,6 +205,8 @@ func testUploaderTakeover(t *testing.T, lost bool) {
 
 // The uploader of a shard loses its replica before it has uploaded it. Another node must take over long before
 // the uploader would count as absent.
+//
+//tier:long
 func TestShardMovesBeforeItsFirstUpload(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBackedUpTrio(t, "")

@@ -55,6 +55,8 @@ func (c *backedUpTrio) claimAsEarlierRelease() {
 }
 
 // TestClusterUploadsRecordIncrements checks that increments are used only while no earlier release writes the backup.
+//
+//tier:long
 func TestClusterUploadsRecordIncrements(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newBackedUpTrio(t, "")

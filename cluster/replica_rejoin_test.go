@@ -9,6 +9,8 @@ import (
 
 // TestLostFolder: a node whose folder is gone becomes a member again by itself, under
 // another id, and then serves as well as any.
+//
+//tier:long
 func TestLostFolder(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{TrailingLogs: 1})

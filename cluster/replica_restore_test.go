@@ -206,6 +206,8 @@ func TestAllNodesReportTheAudit(t *testing.T) {
 }
 
 // The node that has uploaded and audited all shards stops, or returns without continuous backup.
+//
+//tier:long
 func TestAuditWithoutTheUploader(t *testing.T) {
 	for name, returns := range map[string]bool{"down": false, "earlier release": true} {
 		t.Run(name, func(t *testing.T) {

@@ -167,6 +167,7 @@ func (c *smallDiskTrio) awaitCaughtUp(name string) {
 	c.checkAll()
 }
 
+//tier:long
 func TestFullFollowerStaysUp(t *testing.T) {
 	for name, trailing := range map[string]uint64{"entries": 1024, "snapshots": testTrailing} {
 		t.Run(name, func(t *testing.T) {
@@ -198,6 +199,8 @@ func TestFullFollowerStaysUp(t *testing.T) {
 }
 
 // The leaders' logs are too short to be truncated, and replaying them would fill the disk again.
+//
+//tier:long
 func TestDeleteFreesFullFollower(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{})
@@ -210,6 +213,7 @@ func TestDeleteFreesFullFollower(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestFullFollowerKeepsOnlyIntactCopy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{})
@@ -239,6 +243,7 @@ func TestFullFollowerKeepsOnlyIntactCopy(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestShorterRetentionFreesFullFollower(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{TrailingLogs: testTrailing})
@@ -253,6 +258,7 @@ func TestShorterRetentionFreesFullFollower(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestDrainFullFollower(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{TrailingLogs: testTrailing})
@@ -285,6 +291,8 @@ func TestForwardedWriteOutlastsFullLeader(t *testing.T) {
 }
 
 // If a quorum is full, writes must fail without blocking the delete that follows them in the Raft log.
+//
+//tier:long
 func TestDeleteWithFullQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{CommitTimeout: 5 * time.Second})
@@ -317,6 +325,7 @@ func TestDeleteWithFullQuorum(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestStartWithoutAnySpace(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSmallDiskTrio(t, Options{})

@@ -95,6 +95,8 @@ func TestSizeCutoffDoesNotApplyToLaterPolicy(t *testing.T) {
 }
 
 // A repair from a replica with wider blocks duplicates a part of a window until the next compaction.
+//
+//tier:long
 func TestRepairNearSizeLimitDeletesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})

@@ -19,15 +19,15 @@ import (
 )
 
 var (
-	fleetMoveSeeds     = flag.Uint64("move-seeds", defaultSeeds(5, 40), "number of seeds that TestFleetSimulation/moves runs")
+	fleetMoveSeeds     = flag.Uint64("move-seeds", 40, "number of seeds that TestFleetSimulation/moves runs")
 	fleetForwardSeeds  = flag.Uint64("forward-seeds", 10, "number of seeds that TestFleetSimulation/forwarding runs")
-	fleetRecoverySeeds = flag.Uint64("recovery-seeds", defaultSeeds(2, 20), "number of seeds that TestFleetSimulation/recovery runs")
+	fleetRecoverySeeds = flag.Uint64("recovery-seeds", 20, "number of seeds that TestFleetSimulation/recovery runs")
 )
 
 // TestFleetSimulation runs larger clusters in virtual time. No acknowledged sample may be lost, and no two
 // replicas may commit different entries at one index (commitLedger).
 //
-//tier:basic,long,race
+//tier:long,race
 func TestFleetSimulation(t *testing.T) {
 	t.Parallel()
 	run := func(name string, seeds uint64, simulate func(*testing.T, *rand.Rand)) {

@@ -272,6 +272,8 @@ func (s traceState) has(op *traceEvent) bool {
 // TestReplay replays the trace of a failed simulation, given by -trace: it says where the
 // log or a state machine does other than it should. Without one it replays sound runs,
 // and runs with an error put in, which it must find.
+//
+//tier:long
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	var r replay

@@ -31,16 +31,17 @@ import (
 )
 
 var (
-	simSeeds = flag.Uint64("seeds", defaultSeeds(20, 200), "number of seeds that TestSimulation runs")
+	simSeeds = flag.Uint64("seeds", defaultSeeds(), "number of seeds that TestSimulation runs")
 	simFirst = flag.Uint64("first-seed", 0, "the first of them")
 )
 
-// defaultSeeds returns first for `make test`, and otherwise all. Passing a flag instead would disable the test cache.
-func defaultSeeds(first, all uint64) uint64 {
+// defaultSeeds returns the number of seeds for the current tier. `make test` runs only the first ones. Passing a flag
+// instead would disable the test cache.
+func defaultSeeds() uint64 {
 	if os.Getenv("TEST_TIER") == "basic" {
-		return first
+		return 20
 	}
-	return all
+	return 200
 }
 
 const (

@@ -66,6 +66,8 @@ func TestBackupDuringSplit(t *testing.T) {
 }
 
 // Five nodes ship different shards, and one of them is down for a part of the splits.
+//
+//tier:long
 func TestContinuousBackupDuringSplit(t *testing.T) {
 	withFleet(t, "abcab", Options{}, func(t *testing.T, c *fleet) {
 		store, defaults := objstoretest.NewMem(time.Now), c.engine

@@ -70,7 +70,7 @@ func (c *fleet) awaitShards(n int) {
 
 // While a healthy cluster splits, no read or write fails, and no block is copied between nodes.
 //
-//tier:basic,race
+//tier:long,race
 func TestSplitUnderLoad(t *testing.T) {
 	for _, zones := range []string{"---", "abcab"} {
 		t.Run(zones, func(t *testing.T) {
@@ -92,6 +92,8 @@ func TestSplitUnderLoad(t *testing.T) {
 }
 
 // A node that was down during two doublings catches up from the log, or from snapshots if that is gone.
+//
+//tier:long
 func TestSplitWhileNodeIsDown(t *testing.T) {
 	for _, truncate := range []bool{false, true} {
 		t.Run(fmt.Sprint("truncate=", truncate), func(t *testing.T) {
@@ -114,6 +116,7 @@ func TestSplitWhileNodeIsDown(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestJoinAfterSplit(t *testing.T) {
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
 		c.split(fleetShards + 3)

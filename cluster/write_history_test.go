@@ -28,6 +28,8 @@ func (c *trio) importLargeSeries(via, metric string) error {
 }
 
 // TestHistoryLeavesMemoryForActiveSeries imports five times as many series as fit on the leader or on a follower.
+//
+//tier:long
 func TestHistoryLeavesMemoryForActiveSeries(t *testing.T) {
 	for _, small := range []string{"n1", "n3"} {
 		t.Run(small, func(t *testing.T) {
@@ -53,6 +55,7 @@ func TestHistoryLeavesMemoryForActiveSeries(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestFullFollowerMakesImportsWait(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrioWithSmallNode(t, "n3")

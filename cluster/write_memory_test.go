@@ -98,6 +98,7 @@ func (c *trio) fillSmallNode(via, small string, pause time.Duration) {
 	require.Less(c.t, used, int64(smallNodeBytes+45_000), "a report lags by up to three writes")
 }
 
+//tier:long
 func TestFollowerLimitsSeriesMemory(t *testing.T) {
 	for name, x := range map[string]struct {
 		via   string

@@ -121,6 +121,8 @@ func unlimited(key []byte, t int64) []byte {
 
 // TestLabelsBeyondReading: earlier versions stored names and values that labels.Labels can't
 // hold. Whoever reads them gets their beginning, each series under labels of its own.
+//
+//tier:long
 func TestLabelsBeyondReading(t *testing.T) {
 	skipIfShort(t)
 	f := newFixture(t, Options{Shards: 1})
@@ -158,6 +160,8 @@ func TestLabelsBeyondReading(t *testing.T) {
 }
 
 // TestLargeBatch: a batch that no write to the log takes is stored all the same, in parts.
+//
+//tier:long
 func TestLargeBatch(t *testing.T) {
 	skipIfShort(t)
 	f := newFixture(t, Options{Shards: 2})

@@ -38,6 +38,8 @@ func stored(t *testing.T, r model.Reader, sender string) (n int) {
 // TestDedup: once what a pair of senders brought is old enough to turn warm, one clean
 // series of it is left, by a log entry at once and on disk after the merges; what is
 // younger, comes later, or comes without the setting stays.
+//
+//tier:long
 func TestDedup(t *testing.T) {
 	f := newFixture(t, Options{PairLabel: "__replica__", Retention: -1})
 	ctx := context.Background()

@@ -356,6 +356,8 @@ func TestBackupIncrement(t *testing.T) {
 
 // TestBackupPowerCut cuts the power at each file operation of a backup: either it is there
 // and sound, or the next one of the same name is made; and nothing is lost.
+//
+//tier:long
 func TestBackupPowerCut(t *testing.T) {
 	skipIfShort(t)
 	mem := vfs.NewMem()
@@ -415,6 +417,8 @@ func backedUp(state *vfs.MemFS, l *ledger, whole *int) error {
 
 // TestBackupFaults fails each file operation of a backup, as a full disk does: it fails
 // and leaves no backup, or nothing was needed of that operation.
+//
+//tier:long
 func TestBackupFaults(t *testing.T) {
 	skipIfShort(t)
 	for at := uint64(1); ; at++ {
@@ -454,6 +458,8 @@ func TestBackupFaults(t *testing.T) {
 
 // TestRestorePowerCut cuts the power at each file operation of a restore: the folder is
 // empty, or refuses to be opened, or is whole; and a restore can be made again.
+//
+//tier:long
 func TestRestorePowerCut(t *testing.T) {
 	mem := vfs.NewMem()
 	db, l, _ := filled(t, mem, "data")

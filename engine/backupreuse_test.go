@@ -66,6 +66,7 @@ func dropChecksums(t *testing.T, o *Options) {
 	}
 }
 
+//tier:long
 func TestSecondBackupReadsNoBlocks(t *testing.T) {
 	for _, tc := range []struct{ otherDisk, released, verify bool }{
 		{}, {otherDisk: true}, {released: true}, {verify: true}, {otherDisk: true, released: true, verify: true},
@@ -126,6 +127,7 @@ func TestRecordingChecksumsPowerCut(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestBackupRejectsCorruptBlock(t *testing.T) {
 	for _, foundBy := range []string{"copy", "verification", "first checksum", "scrub"} {
 		t.Run(foundBy, func(t *testing.T) {

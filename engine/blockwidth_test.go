@@ -88,6 +88,7 @@ func (f *widthFixture) visibleDays() float64 {
 	return days(time.Duration(samples) * 10 * time.Minute)
 }
 
+//tier:long
 func TestRetentionBytesDeletesLittleMoreThanNeeded(t *testing.T) {
 	f := newWidthFixture(t)
 	limit := f.retention.RetainedBytes() * 100 / 102
@@ -102,6 +103,8 @@ func TestRetentionBytesDeletesLittleMoreThanNeeded(t *testing.T) {
 }
 
 // Each flush of a backfill repeats the labels of its series, so the blocks exceed the limit until they are merged.
+//
+//tier:long
 func TestRetentionBytesWaitsForMergeOfBackfill(t *testing.T) {
 	for name, tc := range map[string]struct {
 		free     uint64
@@ -179,6 +182,7 @@ func TestRetentionBytesDoesNotWaitForQuarantinedBlock(t *testing.T) {
 	require.LessOrEqual(t, f.retention.RetainedBytes(), limit)
 }
 
+//tier:long
 func TestShortRetentionKeepsFewExpiredSamples(t *testing.T) {
 	f := newWidthFixture(t)
 	f.setRetention(RetentionSettings{Retention: 60 * oneDay})

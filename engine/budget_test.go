@@ -109,6 +109,8 @@ func TestReadsAreCharged(t *testing.T) {
 }
 
 // TestSelectionChargeIsAccurate compares the charge with the heap, after the labels have been decoded.
+//
+//tier:long
 func TestSelectionChargeIsAccurate(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.append(pods("m", 0, 50_000, start))
@@ -204,6 +206,8 @@ func TestSelectLimitKeepsPairs(t *testing.T) {
 }
 
 // TestSelectionIsDividedByBytes reads selections of every size in a budget that holds only the smallest ones.
+//
+//tier:long
 func TestSelectionIsDividedByBytes(t *testing.T) {
 	for _, c := range []struct{ series, labelBytes int }{{1000, 0}, {5000, 0}, {30_000, 0}, {400, 20_000}} {
 		f, b := newFixture(t, Options{Shards: 1}), &model.Batch{}
@@ -226,6 +230,8 @@ func TestSelectionIsDividedByBytes(t *testing.T) {
 }
 
 // TestExemplarsOfManySeries verifies that series without exemplars need no memory for long.
+//
+//tier:long
 func TestExemplarsOfManySeries(t *testing.T) {
 	const series, every = 40_000, 1000
 	f, b := newFixture(t, Options{Shards: 1}), pods("m", 0, series, start)
@@ -242,6 +248,8 @@ func TestExemplarsOfManySeries(t *testing.T) {
 }
 
 // A flush changes more series of one shard than that shard's part of the snapshot can hold.
+//
+//tier:long
 func TestStreamSurvivesAFlush(t *testing.T) {
 	const series = 40_000
 	f := newFixture(t, Options{Shards: 8})
@@ -266,6 +274,8 @@ func TestStreamSurvivesAFlush(t *testing.T) {
 
 // TestStreamOfManyActiveSeries selects more series than a read could keep a snapshot of. It must succeed
 // while few of them are written to, and must fail rather than return newer samples.
+//
+//tier:long
 func TestStreamOfManyActiveSeries(t *testing.T) {
 	const series = 40_000
 	f := newFixture(t, Options{Shards: 2})

@@ -24,6 +24,8 @@ func pods(metric string, from, to int, at time.Time) *model.Batch {
 
 // TestChurn replaces all series every ten minutes of data time, while the clock stands still. Those that
 // have ended leave memory and table and are still read; those of a sender that lags by days stay.
+//
+//tier:long
 func TestChurn(t *testing.T) {
 	skipIfShort(t)
 	t.Run("alone", func(t *testing.T) { churn(t, 0) })

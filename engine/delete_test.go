@@ -33,6 +33,8 @@ func (l *ledger) delete(t *testing.T, db *DB, series string, minT, maxT int64) {
 
 // TestDeletePowerCut cuts the power after every operation of runs with deletes: what they removed
 // does not come back, and nothing else is lost.
+//
+//tier:long
 func TestDeletePowerCut(t *testing.T) {
 	for seed := range seedCount(12) {
 		fsys, rng, l := vfs.NewMem(), rand.New(rand.NewPCG(seed, 23)), newLedger()

@@ -80,6 +80,8 @@ func TestDownsamplingGracePeriod(t *testing.T) {
 
 // TestDownsamplingOverYears ages data through downsampling and retention, with late samples and
 // power failures. The counters are steady, so the estimates must equal the original samples.
+//
+//tier:long
 func TestDownsamplingOverYears(t *testing.T) {
 	skipIfShort(t)
 	r := rand.New(rand.NewPCG(1, 0))

@@ -352,6 +352,8 @@ func compare(t *testing.T, got map[string]*model.Columns, want map[string]map[in
 // TestLaterWins: at one timestamp the newest in the log is what is read, be it a
 // float or a histogram, wherever the older one lies by then; and each replaced
 // value is counted once.
+//
+//tier:long
 func TestLaterWins(t *testing.T) {
 	skipIfShort(t)
 	ls := labels.FromStrings("__name__", "m")

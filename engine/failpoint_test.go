@@ -45,6 +45,8 @@ func failpoints(t *testing.T) (names []string) {
 // TestPowerCutAtFailpoints cuts the power at every named failpoint that an engine comes
 // to by itself, merges included: those of an installation and a repair need other
 // replicas, and what goes into quarantine in the log was damaged before.
+//
+//tier:long
 func TestPowerCutAtFailpoints(t *testing.T) {
 	skipIfShort(t)
 	for _, name := range failpoints(t) {

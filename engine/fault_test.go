@@ -223,6 +223,8 @@ func TestFailEveryOperation(t *testing.T) {
 // TestRestartThenPowerCut lets the Nth operation of the file system fail, for every N of a
 // run, as if the process had been killed there, starts on the same disk, whose page cache
 // shows what may never have reached it, goes on, and cuts the power: nothing is lost.
+//
+//tier:long
 func TestRestartThenPowerCut(t *testing.T) {
 	skipIfShort(t)
 	for at := uint64(1); at <= 600; at++ {
@@ -281,6 +283,8 @@ func (l *ledger) again(rng *rand.Rand, fsys vfs.FS) (err error) {
 
 // TestBitFlips flips one bit of any file: the folder does not open, or a read fails,
 // or what it says is right (a flip in the last batch of the log reads as a torn tail).
+//
+//tier:long
 func TestBitFlips(t *testing.T) {
 	rng := rand.New(rand.NewPCG(9, 9))
 	mem := vfs.NewMem()
@@ -353,6 +357,8 @@ func flip(t *testing.T, fsys vfs.FS, name string, rng *rand.Rand) {
 
 // TestTiers carries data from the head through all tiers to its end, with right
 // answers at every stage and across restarts.
+//
+//tier:long
 func TestTiers(t *testing.T) {
 	f := newFixture(t, Options{Retention: 90 * 24 * time.Hour, FlushInterval: time.Hour})
 	want := map[string]map[int64]uint64{}

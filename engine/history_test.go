@@ -27,6 +27,7 @@ func (f *fixture) historicalSeries() (n int) {
 	return n
 }
 
+//tier:long
 func TestHistoryCountsAgainstNoLimit(t *testing.T) {
 	api := SelectorLimit{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "job", "api")}, Series: 30}
 	for name, o := range map[string]Options{
@@ -132,6 +133,8 @@ func TestHistoryIsEvictedAfterAnImport(t *testing.T) {
 }
 
 // TestImportLargerThanMemory imports 40 times as many bytes of series as SeriesBytes.
+//
+//tier:long
 func TestImportLargerThanMemory(t *testing.T) {
 	const batches, perBatch = 8, 500
 	f := newFixture(t, Options{SeriesBytes: 1_000_000})

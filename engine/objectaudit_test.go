@@ -61,6 +61,7 @@ func expectAlert(t *testing.T, db *DB, problem string) {
 	require.Greater(t, st.RecoveryPointAge, 5*time.Minute)
 }
 
+//tier:long
 func TestAuditFindsAndRepairsObjects(t *testing.T) {
 	for _, kind := range []bucket.Kind{bucket.KindFile, bucket.KindState, bucket.KindLog, bucket.KindMeta} {
 		for _, fault := range []string{"expired", "truncated", "corrupt", "archived"} {

@@ -306,6 +306,8 @@ func TestUnchangedBlocksAreNotReadAgain(t *testing.T) {
 
 // The process crashes before and after each request of two backups. Every state in the bucket must be
 // restorable then, and the restarted server must continue in the same store.
+//
+//tier:long
 func TestCrashAtEveryUploadStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUploader(t)
@@ -361,6 +363,7 @@ func TestCrashAtEveryUploadStep(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestBackupSurvivesBucketFaults(t *testing.T) {
 	for seed := range uint64(5) {
 		synctest.Test(t, func(t *testing.T) {
@@ -459,6 +462,8 @@ func TestShutdownWithUnreachableBucket(t *testing.T) {
 }
 
 // A shutdown at any point of the first upload leaves a complete backup.
+//
+//tier:long
 func TestShutdownDuringFirstUpload(t *testing.T) {
 	for after := time.Duration(0); after < 3*tick; after += tick / 20 {
 		synctest.Test(t, func(t *testing.T) {

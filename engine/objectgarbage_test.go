@@ -136,6 +136,7 @@ func TestCopyHoldsTheOriginalsBackup(t *testing.T) {
 	require.Empty(t, h.db.ObjectStatus().DeletionWarning)
 }
 
+//tier:long
 func TestOrdinaryHoldsCauseNoWarning(t *testing.T) {
 	x := newOldSamples(t, 1, 2)
 	for _, change := range []func(){func() { x.must(splitTo(x.db, 4)) }, x.add} {
@@ -259,6 +260,7 @@ func TestLostMarksRestartTheDelay(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestGarbageCollectionHasNoDailyLimit(t *testing.T) {
 	const objects = 40_000
 	h := newTieredHistory(t, 6)

@@ -394,6 +394,8 @@ func TestGarbageCollectionWaitsAfterStart(t *testing.T) {
 
 // TestGarbageCollectionWithTier replaces tier objects every day. The server and all kept backups must stay
 // complete, and the restored directories must work without the object store.
+//
+//tier:long
 func TestGarbageCollectionWithTier(t *testing.T) {
 	for _, keep := range []time.Duration{gcTestKeep, 0} {
 		h := newHistory(t, 10, ObjectOptions{BackupKeep: gcTestKeep})

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
+//tier:long
 func TestSecondOwnerLeavesTheStoreUnchanged(t *testing.T) {
 	for name, c := range map[string]struct {
 		reason string

@@ -71,6 +71,7 @@ func (u *uploader) checkLatestRestore() {
 	u.must(restoreAndCompare(u.store, pastPoint{contents: want}))
 }
 
+//tier:long
 func TestSmallChangesUploadLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUploaderWithDashboards(t)
@@ -137,6 +138,7 @@ func TestIncrementsAreConsolidated(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestUnusableBaseOfIncrements(t *testing.T) {
 	for name, fault := range map[string]func(*uploader, bucket.Key){
 		"deleted": func(u *uploader, base bucket.Key) { u.must(u.store.Delete(u.t.Context(), base.String())) },
@@ -179,6 +181,8 @@ func TestUnusableBaseOfIncrements(t *testing.T) {
 }
 
 // TestIncrementsSurviveGarbageCollection restores every point that is kept, also after a crash in each step of a pass.
+//
+//tier:long
 func TestIncrementsSurviveGarbageCollection(t *testing.T) {
 	skipIfShort(t)
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: gcTestKeep})

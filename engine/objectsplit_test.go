@@ -63,6 +63,8 @@ func splitHistory(t *testing.T, seed uint64) *history {
 }
 
 // After every upload, the bucket must be restorable, and its latest point must not be earlier than before.
+//
+//tier:long
 func TestRestoreAfterEveryUploadOfSplits(t *testing.T) {
 	for seed := range *histories {
 		h := splitHistory(t, seed)
@@ -325,6 +327,8 @@ func TestGarbageCollectionOfInheritedTierObjects(t *testing.T) {
 }
 
 // A shard is split while its window is being uploaded. The new shard inherits the open seal.
+//
+//tier:long
 func TestSplitDuringTierUpload(t *testing.T) {
 	for _, step := range []string{"tier-before-build", "tier-before-adopt", "tier-after-adopt", "tier-after-download"} {
 		synctest.Test(t, func(t *testing.T) {

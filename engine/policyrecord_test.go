@@ -89,6 +89,8 @@ func TestRemovingSettingCancelsGracePeriod(t *testing.T) {
 }
 
 // TestStoreWithoutRecord starts without settings on a directory like those of earlier versions.
+//
+//tier:long
 func TestStoreWithoutRecord(t *testing.T) {
 	for name, c := range map[string]struct {
 		before RetentionSettings
@@ -129,6 +131,7 @@ func TestBackupContainsPolicy(t *testing.T) {
 	require.Equal(t, want, policyID(w.DB))
 }
 
+//tier:long
 func TestLargestPolicyIsRecorded(t *testing.T) {
 	var rules []model.RetentionRule
 	for i := range model.MaxRetentionRules {

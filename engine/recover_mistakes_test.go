@@ -166,6 +166,8 @@ func (h *dirHistory) mistakes(t *testing.T, foreign map[string]string) (list []d
 
 // TestRecoverFromMistakes applies each mistake, and random pairs of them. If Open rejects the directory, it names
 // recover, Check and Recover report a problem, and the directory is usable after the repair.
+//
+//tier:long
 func TestRecoverFromMistakes(t *testing.T) {
 	h := newDirHistory(t, "m", 2)
 	found, err := Recover(t.Context(), h.current, diskOptions(), func([]Finding) bool { return false })

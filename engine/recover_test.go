@@ -68,6 +68,8 @@ func killedFolder(t *testing.T) (dir string, whole map[string]uint64) {
 // TestRecover: whatever happens to any file of a folder, Check finds what Open refuses, in the same
 // words, and changes nothing; Recover tells what is lost, and then the folder opens, is sound, and
 // lacks no more than that.
+//
+//tier:long
 func TestRecover(t *testing.T) {
 	master, whole := killedFolder(t)
 	var files []string
@@ -232,6 +234,8 @@ func listing(t *testing.T, dir string) string {
 
 // TestRecoverBrokenOff: a recovery that breaks off anywhere keeps the folder closed until it is run
 // again, and then ends as if it had not.
+//
+//tier:long
 func TestRecoverBrokenOff(t *testing.T) {
 	mem := vfs.NewMem()
 	db, err := Open("data", memOptions(mem))

@@ -63,6 +63,7 @@ func TestReserveAtEveryLimit(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestReserveIsBoundedAndSeparate(t *testing.T) {
 	f := newFixture(t, Options{MaxSeries: 3})
 	f.append(pods("flood", 0, 100, start))
@@ -102,6 +103,8 @@ func TestInactiveSeriesLeaveTheReserve(t *testing.T) {
 }
 
 // A new process has an empty reserve, so only the ceiling on memory stops a rule that keeps growing.
+//
+//tier:long
 func TestReserveIsBoundedAcrossRestarts(t *testing.T) {
 	f := newFixture(t, Options{SeriesBytes: 20_000})
 	stored := 0

@@ -283,6 +283,8 @@ func problemsOf(store objstore.Store) (keys []string, err error) {
 }
 
 // TestRestoreResumesAfterPowerCut cuts the power at every file operation of a restore.
+//
+//tier:long
 func TestRestoreResumesAfterPowerCut(t *testing.T) {
 	skipIfShort(t)
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
@@ -375,6 +377,8 @@ func TestRestoreResumesWithAnotherPoint(t *testing.T) {
 
 // TestRestoreCorruptObjects changes or removes each object. A restore must either fail or be exact, and
 // verification must fail.
+//
+//tier:long
 func TestRestoreCorruptObjects(t *testing.T) {
 	h := newHistory(t, 4, ObjectOptions{BackupKeep: 24 * time.Hour})
 	h.work(16)

@@ -54,6 +54,7 @@ func (h *history) checkPartial(store objstore.Store, want pastPoint) (missing []
 	return p.Missing
 }
 
+//tier:long
 func TestRestoreAllowMissing(t *testing.T) {
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
 	for round := range 3 {
@@ -110,6 +111,8 @@ func TestRestoreAllowMissing(t *testing.T) {
 }
 
 // Garbage collection deletes expired backups before one of the requests of a verification or a restore.
+//
+//tier:long
 func TestGarbageCollectionDuringVerifyAndRestore(t *testing.T) {
 	h := withMarkedGarbage(t)
 	before := h.store.Clone()

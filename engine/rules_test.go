@@ -120,6 +120,8 @@ func (w *ruleWorld) has(want ...int) {
 
 // TestRuleGracePeriod makes every kind of change that deletes stored data. Each must wait for an hour,
 // also across a restart, and must start a new hour after it has been reverted.
+//
+//tier:long
 func TestRuleGracePeriod(t *testing.T) {
 	a, ab := keepRule("a", -1), keepRule("a|b", 40*oneDay)
 	for name, c := range map[string]struct {
@@ -422,6 +424,8 @@ func (m *ruleModel) verify(fsys vfs.FS, dir string) {
 
 // TestRulesModel runs random writes and changes of the rules through about four years, and compares
 // the engine, its state after a power cut and a restored backup with a model.
+//
+//tier:long
 func TestRulesModel(t *testing.T) {
 	for seed := range seedCount(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -444,6 +448,8 @@ func TestRulesModel(t *testing.T) {
 }
 
 // TestRulesStateIsBounded applies an entry per hour for two years.
+//
+//tier:long
 func TestRulesStateIsBounded(t *testing.T) {
 	skipIfShort(t)
 	w := newRuleWorld(t, 90*oneDay, keepRule("a", -1), keepRule("b", 7*oneDay))

@@ -15,6 +15,8 @@ import (
 
 // TestScanEqualsSelect scans an HA pair in a budget that is too small for a selection. The matches are scattered over
 // blocks and the head, and their deduplication is pending.
+//
+//tier:long
 func TestScanEqualsSelect(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	for part := range 3 {
@@ -53,6 +55,8 @@ func TestScanEqualsSelect(t *testing.T) {
 }
 
 // TestPreviewMemoryDoesNotGrowWithHistory compares stores of 1 and 8 blocks with different series.
+//
+//tier:long
 func TestPreviewMemoryDoesNotGrowWithHistory(t *testing.T) {
 	const perBlock = 10_000
 	w := newRuleWorld(t, -1)

@@ -16,6 +16,8 @@ import (
 )
 
 // A pass takes about 4 hours, and the server restarts every 90 minutes. The last block of the pass is corrupt.
+//
+//tier:long
 func TestScrubResumesAfterRestart(t *testing.T) {
 	for _, restart := range []string{"shutdown", "power cut"} {
 		t.Run(restart, func(t *testing.T) {

@@ -51,6 +51,7 @@ func (p *briefProgram) open(o *Options) (*DB, error) {
 	return Open("data", o)
 }
 
+//tier:long
 func TestBriefProgramFlushesAndExpires(t *testing.T) {
 	for name, c := range map[string]struct {
 		interval time.Duration

@@ -54,6 +54,8 @@ func hourOfPairs(rng *rand.Rand, from int64) *model.Batch {
 
 // TestSplitIsInvisible gives two engines the same months of late samples, deletes, HA deduplication,
 // downsampling and retention. One of them splits its shards, and both must return the same.
+//
+//tier:long
 func TestSplitIsInvisible(t *testing.T) {
 	class := func(c string) []*labels.Matcher {
 		return []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "class", c)}

@@ -190,6 +190,8 @@ func TestSplitOvertakesOperations(t *testing.T) {
 
 // TestSplitCrashes fails each file operation of two splits in turn, and then cuts the power. After a
 // restart that accepts writes while it opens, the splits must complete without losing a sample.
+//
+//tier:long
 func TestSplitCrashes(t *testing.T) {
 	for at, failed := 1, true; failed; at++ {
 		mem, l := vfs.NewMem(), newLedger()

@@ -290,6 +290,8 @@ func TestRestoreTierFromPartlyCopiedStore(t *testing.T) {
 }
 
 // Two stores have the same samples, and the newer one has uploaded only one shard.
+//
+//tier:long
 func TestRestoreTierFromStoresWithDifferentShardCounts(t *testing.T) {
 	for _, shards := range [][2]int{{3, 2}, {2, 3}, {4, 1}} {
 		newer, older := newOldSamples(t, 1, shards[0]), newOldSamples(t, 1, shards[1])
@@ -307,6 +309,7 @@ func TestRestoreTierFromStoresWithDifferentShardCounts(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestRestoreTierDetectsMissingShards(t *testing.T) {
 	x := newOldSamples(t, 1, 3)
 	x.must(splitTo(x.db, 4))
@@ -366,6 +369,8 @@ func TestRestoreTierDetectsMissingWindow(t *testing.T) {
 }
 
 // TestSnapshotReadsReplacedObjects restores a disk snapshot whose objects have been replaced and collected.
+//
+//tier:long
 func TestSnapshotReadsReplacedObjects(t *testing.T) {
 	for _, c := range []struct{ splitBefore, splitAfter int }{{2, 2}, {2, 5}, {3, 5}} {
 		x := newOldSamples(t, 1, 2)

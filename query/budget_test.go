@@ -68,6 +68,7 @@ func TestRestartIsNotAFailure(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestBudgetLimitsEvaluation(t *testing.T) {
 	s := querytest.New()
 	load(t, s, budgetSeries, 20)

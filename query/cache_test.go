@@ -198,6 +198,8 @@ func (w *cacheWorld) check(p panel) {
 }
 
 // TestCache: whatever is written between queries, an engine with a cache answers as one without.
+//
+//tier:long
 func TestCache(t *testing.T) {
 	known, all := int64(0), int64(0)
 	for seed := range uint64(8) {
@@ -233,6 +235,8 @@ func TestCache(t *testing.T) {
 
 // TestCachedOrder: sums of groups are added up in the order that the whole range gives them, though
 // series come and go.
+//
+//tier:long
 func TestCachedOrder(t *testing.T) {
 	w := newCacheWorld(t, 1, query.Options{CacheBytes: 64 << 20})
 	for range 150 {
@@ -350,6 +354,8 @@ func TestCachedApart(t *testing.T) {
 }
 
 // TestCacheBytes: what is counted is what is held.
+//
+//tier:long
 func TestCacheBytes(t *testing.T) {
 	w := newCacheWorld(t, 1, query.Options{CacheBytes: 1 << 30})
 	heap := func() int64 {

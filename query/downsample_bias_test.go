@@ -83,6 +83,7 @@ func means(m promql.Matrix) (mean, size float64) {
 	return mean / max(n, 1), size / max(n, 1)
 }
 
+//tier:long
 func TestSelectorsOfDownsampledDataAreUnbiased(t *testing.T) {
 	h, ref := newSkewedHistory(t)
 	for name, e := range h.engines() {

@@ -81,6 +81,8 @@ func (h *history) randomAlignedQuery() (q rangeQuery) {
 // TestDownsamplingKeepsAlignedQueriesExact compares with Prometheus' engine on the raw samples, before
 // and after the blocks are rewritten. It then checks that all engines agree on arbitrary queries while
 // late samples and deletes change the downsampled data.
+//
+//tier:long
 func TestDownsamplingKeepsAlignedQueriesExact(t *testing.T) {
 	h := newHistory(t, rand.New(rand.NewPCG(*firstSeed, 1)), engine.Options{PairLabel: replicaLabel})
 	engines, raw := h.engines(), h.storedSamples()

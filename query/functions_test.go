@@ -78,6 +78,8 @@ load 1m
 
 // TestEveryFunctionOnStoredData compares each range function with Prometheus on compacted blocks. Unlike the storage of the other
 // differential tests, they omit the samples that a function does not need, so this test checks Need and IgnoresValues.
+//
+//tier:long
 func TestEveryFunctionOnStoredData(t *testing.T) {
 	const step = 2 * hourMs
 	h := newHistory(t, rand.New(rand.NewPCG(*firstSeed, 2)), engine.Options{})

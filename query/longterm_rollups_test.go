@@ -35,6 +35,8 @@ func (h *history) alignedQuery(expr string, step, zone int64) rangeQuery {
 
 // TestRollupsAreUsed checks that aligned queries read most samples from rollups, and stay exact, on
 // every path by which a query reaches the storage.
+//
+//tier:long
 func TestRollupsAreUsed(t *testing.T) {
 	h := newHistory(t, rand.New(rand.NewPCG(*firstSeed, 1)), engine.Options{PairLabel: replicaLabel})
 	db, plain := h.dbs[0], h.queryEngine(h.dbs[0], 0)

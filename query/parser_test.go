@@ -48,6 +48,8 @@ func TestHugeExpressions(t *testing.T) {
 
 // TestParserLimits checks that every entry point rejects expensive input, wherever it is hidden,
 // and accepts realistic large input.
+//
+//tier:long
 func TestParserLimits(t *testing.T) {
 	p := query.NewParser(&query.Options{UnquotedUTF8Names: true})
 	repeated := strings.Repeat("a{1000}", 100)

@@ -24,6 +24,8 @@ import (
 
 // TestPieces: series that come in pieces give the bits, counts and errors that they give whole, also
 // those of a pair of senders and those of a scope with several selectors.
+//
+//tier:long
 func TestPieces(t *testing.T) {
 	now, r := time.UnixMilli(1_700_000_000_000), rand.New(rand.NewPCG(1, 1))
 	db, err := storageengine.Open("data", &storageengine.Options{FS: vfs.NewMem(), Clock: clock.NewManual(now), Shards: 3, MinFreeBytes: -1, PieceSeries: 4})

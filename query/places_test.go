@@ -176,6 +176,8 @@ func (p *places) read(r model.Reader, req *model.SelectRequest) (out []string) {
 }
 
 // TestPlaces: what is read is what was written, wherever it lies.
+//
+//tier:long
 func TestPlaces(t *testing.T) { eachSeed(t, testPlaces) }
 
 func testPlaces(t *testing.T, r *rand.Rand) {

@@ -25,6 +25,8 @@ func suiteOptions() *query.Options {
 }
 
 // TestBuiltin runs upstream's acceptance suite whole; nothing is skipped.
+//
+//tier:long
 func TestBuiltin(t *testing.T) {
 	e, err := query.New(querytest.New(), suiteOptions())
 	if err != nil {

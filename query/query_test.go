@@ -86,6 +86,8 @@ func TestLimitsAndKinds(t *testing.T) {
 
 // TestLongLabels: a label that a query makes too long for labels.Labels fails the query, and
 // whoever reads the result meets no panic.
+//
+//tier:long
 func TestLongLabels(t *testing.T) {
 	e := newEngine(t, querytest.New(), nil)
 	for _, size := range []int{1<<24 - 1, 1 << 24, 1<<24 + 1} {

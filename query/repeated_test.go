@@ -76,6 +76,8 @@ func (s *standalone) Evaluate(ctx context.Context, q querytest.Query, use func(*
 
 // FuzzRepeatedQueries compares repeated rules and panels with Prometheus' engine while series appear, end, return and
 // are deleted, late samples arrive, and shards are flushed and split. The low bits of the seed select the configuration.
+//
+//tier:long
 func FuzzRepeatedQueries(f *testing.F) {
 	for _, seed := range []uint64{1, 2, 4} {
 		f.Add(seed)

@@ -150,6 +150,8 @@ func (s cachingSpread) Changes(ctx context.Context, req *model.ChangesRequest) *
 
 // TestScatterChurn compares push-down with a standalone server for short-lived series, topk with ties, and
 // joins. Unlike TestScatterDifferential, it requires that topk keeps the same series among equal ones.
+//
+//tier:long
 func TestScatterChurn(t *testing.T) {
 	eachSeed(t, func(t *testing.T, r *rand.Rand) {
 		total, pushed, hits := map[string]int{}, map[string]int{}, int64(0)
@@ -287,6 +289,8 @@ func TestScatterSparse(t *testing.T) {
 }
 
 // TestScatterJoinDecisions checks when a join reads raw samples, and that the trace shows why.
+//
+//tier:long
 func TestScatterJoinDecisions(t *testing.T) {
 	store := podStore(t)
 	far, _ := spreadEngine(t, store, 3, nil)

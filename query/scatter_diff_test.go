@@ -252,6 +252,8 @@ func notes(expr string, res *query.Result) string {
 
 // TestScatterDifferential: whatever is asked, the answer over several nodes is that over
 // one: values, order, errors, notes and statistics.
+//
+//tier:long
 func TestScatterDifferential(t *testing.T) {
 	differential(t, 4, func(store *querytest.Store, r *rand.Rand) (whole, far *query.Engine, s *spread) {
 		fillRandom(t, store, r, "")
@@ -261,6 +263,8 @@ func TestScatterDifferential(t *testing.T) {
 }
 
 // TestScatterPairDifferential is the same for a pair of senders whose series lie together.
+//
+//tier:long
 func TestScatterPairDifferential(t *testing.T) {
 	differential(t, 2, func(store *querytest.Store, r *rand.Rand) (whole, far *query.Engine, s *spread) {
 		fillRandom(t, store, r, "a")
@@ -273,6 +277,8 @@ func TestScatterPairDifferential(t *testing.T) {
 }
 
 // TestScatterLabelFunctions compares aggregations over label functions, some of which create duplicates.
+//
+//tier:long
 func TestScatterLabelFunctions(t *testing.T) {
 	eachSeed(t, func(t *testing.T, r *rand.Rand) {
 		pick := func(of ...string) string { return of[r.IntN(len(of))] }

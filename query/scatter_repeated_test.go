@@ -82,6 +82,7 @@ var repeatedFragments = []string{`max by (pod) (x)`, `count without (container) 
 	`x / on (pod) group_left max by (pod) (x)`, `max by (pod, c) (x * on (pod) group_left (c) label_replace(x{container="1"}, "c", "$1", "pod", ".*(.)"))`,
 	`stddev by (container) (x{image!=""})`, `max by (id) (label_join(label_replace(x, "pod", "<$1>", "pod", "(.*)"), "id", "/", "container", "pod"))`}
 
+//tier:long
 func TestRepeatedFragmentsOmitLabels(t *testing.T) {
 	c, at := newSeparateNodes(t, 3, 16<<20), time.Unix(10, 0)
 	c.writePods(0, 300, at)
@@ -105,6 +106,8 @@ func TestRepeatedFragmentsWithCommaInLabelName(t *testing.T) {
 
 // TestRepeatedFragmentsWithFaults repeats queries while pods are replaced, responses are lost, nodes restart, caches are
 // emptied, and series move between nodes.
+//
+//tier:long
 func TestRepeatedFragmentsWithFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, r *rand.Rand) {
 		cacheBytes := []int64{40 << 10, 16 << 20}[r.IntN(2)]

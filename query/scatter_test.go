@@ -133,6 +133,8 @@ func (s *suiteEngine) NewRangeQuery(ctx context.Context, q storage.Queryable, o 
 
 // TestBuiltinScattered runs upstream's suite over data that lies at three nodes; nothing
 // is skipped.
+//
+//tier:long
 func TestBuiltinScattered(t *testing.T) {
 	e, err := query.New(querytest.New(), suiteOptions())
 	if err != nil {

@@ -311,6 +311,8 @@ func failureOf(err error) string {
 }
 
 // TestScatterWide is TestScatterDifferential for expressions, times and data of all kinds.
+//
+//tier:long
 func TestScatterWide(t *testing.T) { eachSeed(t, scatterWide) }
 
 func scatterWide(t *testing.T, r *rand.Rand) {

@@ -157,6 +157,8 @@ func TestExpectedBody(t *testing.T) {
 
 // TestMemoryOfBodies: 300 senders that hold back their last byte take no more memory than all may
 // together. Who finds no room is told to try again, and in the end all of it is free.
+//
+//tier:long
 func TestMemoryOfBodies(t *testing.T) {
 	const most, all, senders = 512 << 10, 8 << 20, 300
 	room := semaphore.NewWeighted(all)

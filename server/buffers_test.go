@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
+//tier:long
 func TestIdleConnectionsKeepLittleMemory(t *testing.T) {
 	const conns = 50
 	form := strings.Repeat("a&", 4000)

@@ -101,6 +101,8 @@ func TestInfluxToken(t *testing.T) {
 
 // TestSilence: a connection on which nothing was sent is closed without a word, since a client
 // might take one for the answer to its next request.
+//
+//tier:long
 func TestSilence(t *testing.T) {
 	s, err := New(nil)
 	if err != nil {

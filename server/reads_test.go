@@ -170,6 +170,7 @@ func TestParsingIsCharged(t *testing.T) {
 	require.Equal(t, 200, s.call("POST", "/api/v1/status/reads", large[:16<<10]).StatusCode(), "status routes have their own share")
 }
 
+//tier:long
 func TestReadLastsUntilItsResponseIsSent(t *testing.T) {
 	sum := sha256.Sum256([]byte("r"))
 	a, err := auth.New(&auth.Options{Tokens: []auth.Token{{Name: "team", Hash: hex.EncodeToString(sum[:]), Role: auth.Read, Limits: quota.Limits{Reads: 2}}}})

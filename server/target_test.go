@@ -71,6 +71,8 @@ func exchange(t *testing.T, addr, request string) int {
 
 // TestOneHostAndPath: whatever a request line is like, each route is asked by the header Host
 // alone, and a path is the same with a slash more in front.
+//
+//tier:long
 func TestOneHostAndPath(t *testing.T) {
 	s, err := New(&Options{Hosts: []string{"here.example"}, Metrics: func(*fasthttp.RequestCtx) {}})
 	if err != nil {

@@ -65,6 +65,8 @@ func (w *pairWorld) unchanged(r *pairReplica, before, now shown) {
 
 // TestChanges: after writes of any time, deduplications, cuts, installs and repairs, what is not
 // among the changes since some revision is as it was then.
+//
+//tier:long
 func TestChanges(t *testing.T) {
 	for seed := range seedCount(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -46,6 +46,8 @@ func storedSamples(s *Shard) (samples int64) {
 }
 
 // The labels have many lengths, so the order in blocks differs from the order of labels, and partners are far apart.
+//
+//tier:long
 func TestDedupAndHashInPieces(t *testing.T) {
 	for seed, label := range []string{"A", "__replica__", "m", "zone"} {
 		t.Run(label, func(t *testing.T) {

@@ -87,6 +87,7 @@ func (w *tierWorld) runOverlapping(tiered bool, step func(), check func(r *pairR
 	w.sameHash()
 }
 
+//tier:long
 func TestFlushDuringRewriteModel(t *testing.T) {
 	for seed := range seedCount(*overlapSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -429,6 +429,8 @@ func (m pairModel) within(key string, minT, maxT int64) *model.Columns {
 
 // TestDedups: whatever is written in whatever order, and however replicas flush, merge,
 // crash and replay, each holds what the log says at every entry, and all have one hash.
+//
+//tier:long
 func TestDedups(t *testing.T) {
 	repairs := 0
 	for seed := range seedCount(12) {

@@ -59,6 +59,8 @@ func (w *pairWorld) someSeries() []Matchers {
 
 // TestDeletes: samples are deleted while replicas flush, merge, crash, replay, repair and purge as
 // they like. What was gone stays gone on each, what comes later is there, and all have one hash.
+//
+//tier:long
 func TestDeletes(t *testing.T) {
 	for seed := range seedCount(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

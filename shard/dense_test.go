@@ -76,6 +76,8 @@ func (w *pairWorld) writeTargets(targets, metrics int, end int64) {
 }
 
 // TestReplicasWithAndWithoutDenseBlocks has replicas that exchange blocks of both versions, locally and through the tier.
+//
+//tier:long
 func TestReplicasWithAndWithoutDenseBlocks(t *testing.T) {
 	w := newPairWorld(t, 1, 2)
 	for _, r := range w.replicas {

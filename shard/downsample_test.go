@@ -313,6 +313,8 @@ func (w *downsampleWorld) check(r *pairReplica, whole bool) {
 
 // TestDownsampling checks that replicas return what the model does after every entry, and have the
 // same hash, regardless of when they flush, compact, restart and repair.
+//
+//tier:long
 func TestDownsampling(t *testing.T) {
 	estimated := 0
 	for seed := range seedCount(4) {

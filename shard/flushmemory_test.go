@@ -80,6 +80,8 @@ func (p *heapProbe) growth(fn func()) int64 {
 }
 
 // The engine reserves memory for a flush by the number of series, and the memory pool relies on the charges of jobs.
+//
+//tier:long
 func TestMemoryOfFlushesAndCompactions(t *testing.T) {
 	const series, maxBytesPerSeries = 20_000, 320
 	var probe heapProbe

@@ -65,6 +65,8 @@ func hashOfWholeSelection(t *testing.T, s *Shard, minT, maxT int64) uint64 {
 }
 
 // A series can be active for years, and must not be decoded as a whole.
+//
+//tier:long
 func TestHashMemoryIsIndependentOfSeriesAge(t *testing.T) {
 	peakBytes := func(windows int64) int64 {
 		jobs := budget.NewJobs(budget.JobOptions{})

@@ -212,6 +212,7 @@ func (w *histogramWorld) disturb() {
 
 var histogramSeeds = flag.Int("histogram-seeds", 1, "number of seeds of TestHistogramsMatchModel")
 
+//tier:long
 func TestHistogramsMatchModel(t *testing.T) {
 	needs := []model.Need{model.NeedAll, model.NeedEnds, model.NeedCounter, model.NeedLast, model.NeedLastTwo}
 	var total histogramReads
@@ -246,6 +247,8 @@ func blockBytes(r *pairReplica) (n int64) {
 
 // Blocks with plain chunks are readable with and without their rollup files. Compaction converts
 // them, after which aligned queries use rollups.
+//
+//tier:long
 func TestHistogramConversionAndRollups(t *testing.T) {
 	w := newHistogramWorld(t, 1, 2000, 2000)
 	for _, g := range w.generators {

@@ -44,6 +44,8 @@ func (w *pairWorld) drop(cut, maxT int64) {
 // TestKeeps: the cut is lowered and samples of the latest time are dropped, while replicas flush,
 // merge, crash, replay and repair as they like. What was gone stays gone on each, what comes
 // later is there on each, and all have one hash.
+//
+//tier:long
 func TestKeeps(t *testing.T) {
 	for seed := range seedCount(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -28,6 +28,8 @@ func (w *pairWorld) writeSamples(series int, sample func(i int) (labels.Labels, 
 
 // TestLabelsMatchSelect compares label queries with the labels of the selected series. Most series
 // are short-lived, so the first series of a value is often outside the range, deleted or expired.
+//
+//tier:long
 func TestLabelsMatchSelect(t *testing.T) {
 	for seed := range seedCount(4) {
 		w := newPairWorld(t, seed, 1)

@@ -6,6 +6,8 @@ import (
 
 // TestBackfillHistograms: histograms out of order are stored without looking through all of them
 // for each, in order of time, against it, and at random, below a newest histogram or a float.
+//
+//tier:long
 func TestBackfillHistograms(t *testing.T) {
 	const n = 100_000
 	for name, at := range map[string]func(i int64) int64{

@@ -11,6 +11,8 @@ import (
 
 // TestBackfill: a million samples that are older than a series' newest are stored without
 // looking through all of them for each, in order of time, against it, and at random.
+//
+//tier:long
 func TestBackfill(t *testing.T) {
 	skipIfShort(t)
 	const n = 1_000_000

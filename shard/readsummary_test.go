@@ -57,6 +57,8 @@ func (w *pairWorld) writeCounter(from, to int64, start func(t int64) int64) {
 func noStart(int64) int64 { return 0 }
 
 // Rules are evaluated repeatedly while samples arrive, also late, and are deleted, expired, flushed and compacted.
+//
+//tier:long
 func TestRepeatedWindowsMatchRead(t *testing.T) {
 	needs := []model.Need{model.NeedEnds, model.NeedCounter, model.NeedMin, model.NeedMax, model.NeedLast, model.NeedLastTwo, model.NeedSum, model.NeedAll}
 	for seed := range uint64(4) {

@@ -99,6 +99,7 @@ func TestTieredDashboardsStayLocal(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestTieredReadsArePlanned(t *testing.T) {
 	days, r := newDaysWorld(t, 1)
 	w := newTierWorld(days)

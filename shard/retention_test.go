@@ -64,6 +64,8 @@ func (w *pairWorld) settle(r *pairReplica) {
 
 // TestRetentionRules advances, replaces and removes rules between writes, deletes and deduplications,
 // while replicas independently flush, compact, restart, install snapshots and repair blocks.
+//
+//tier:long
 func TestRetentionRules(t *testing.T) {
 	for seed := range seedCount(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -130,6 +130,7 @@ func (w *pairWorld) compareWindows(r *pairReplica, win model.Windows) (total mod
 	return total
 }
 
+//tier:long
 func TestReadWindowsMatchesRead(t *testing.T) {
 	needs := []model.Need{model.NeedAll, model.NeedEnds, model.NeedCounter, model.NeedMin, model.NeedMax, model.NeedLast, model.NeedLastTwo, model.NeedSum}
 	var rolledUp, summarized [model.NeedAll + 1]int64

@@ -298,6 +298,8 @@ func (w *pairWorld) mixedStep() {
 
 // TestTierModel mixes seals and adoptions with late samples, deletes, retention, deduplications and splits,
 // while replicas flush, compact, restart, install snapshots and repair blocks independently.
+//
+//tier:long
 func TestTierModel(t *testing.T) {
 	var adopted, resealed, confirmed, inherited int
 	for seed := range seedCount(*tierSeeds) {
@@ -331,6 +333,8 @@ func TestTierModelWithDownsampling(t *testing.T) {
 }
 
 // TestTierCrash crashes at every step of a first seal, a second one and a download.
+//
+//tier:long
 func TestTierCrash(t *testing.T) {
 	w := newTierWorld(newPairWorld(t, 1, 1))
 	r, start := w.replicas[0], w.now

@@ -17,6 +17,8 @@ import (
 
 // TestHeadSnapshotIsConsistent: what a selection shows was fixed when it began, whatever is written,
 // flushed, merged, chosen, put back or installed before it takes its series.
+//
+//tier:long
 func TestHeadSnapshotIsConsistent(t *testing.T) {
 	ctx := context.Background()
 	for seed := range seedCount(25) {
@@ -79,7 +81,7 @@ func mustButGone(w *pairWorld, err error) {
 // not at all, in more series than are taken at once. Each entry has a sample for every series,
 // one that replaces an earlier, and a new series.
 //
-//tier:basic,race
+//tier:long,race
 func TestReadersBesideWrites(t *testing.T) {
 	const series, entries = takeBatch + 100, 150
 	s, err := Open(Options{Dir: "s", FS: vfs.NewMem()})

@@ -27,6 +27,8 @@ func checkTable(t *testing.T, s *Shard, series int) {
 
 // TestOnlyChangesWritten: series that come and go cost their runs, twice, also after a start. The gaps
 // that they leave don't let the file grow for ever.
+//
+//tier:long
 func TestOnlyChangesWritten(t *testing.T) {
 	skipIfShort(t)
 	const runs = 12

@@ -34,6 +34,8 @@ func TestWindowsNest(t *testing.T) {
 
 // TestSpreadOverCenturies: samples of one request that lie days or years apart become few files,
 // and the newest of a time is what is read, however they are merged.
+//
+//tier:long
 func TestSpreadOverCenturies(t *testing.T) {
 	skipIfShort(t)
 	const day = 24 * 3600 * 1000

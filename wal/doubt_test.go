@@ -80,6 +80,8 @@ func change(t *testing.T, fsys vfs.FS, name string, fn func(f vfs.File)) {
 
 // TestDoubtOfFlips: a flip of any bit of the last batch is doubted, whether the log was
 // closed or its process killed; ClearDoubt ends it.
+//
+//tier:long
 func TestDoubtOfFlips(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		rng := rand.New(rand.NewPCG(1, 2))

@@ -7,6 +7,8 @@ import (
 
 // TestLargeAppend: entries that are together more than a batch holds, as a follower gets them
 // from a leader that went on without it, are stored like any others.
+//
+//tier:long
 func TestLargeAppend(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(dir, nil)

@@ -231,6 +231,8 @@ func TestCutAtEveryByte(t *testing.T) {
 
 // TestFlipEveryBit flips each bit up to the end of the last batch. In the last batch
 // it reads as a torn tail; before it the log must not open.
+//
+//tier:long
 func TestFlipEveryBit(t *testing.T) {
 	dir := t.TempDir()
 	file, from, to := twoBatches(t, dir)

@@ -89,6 +89,8 @@ func (m *Map) share(name string) float64 {
 //	3 zones                        0.98                        1.04           5, for 30 replicas
 //	5 zones                        1.56                        1.01           5, for 31 replicas
 //	3 zones, weights 100 and 200   2.15                        1.03           3, for 20 replicas
+//
+//tier:long
 func TestPlacementAtScale(t *testing.T) {
 	for _, tc := range []struct {
 		name, zones string
@@ -125,6 +127,8 @@ func TestPlacementAtScale(t *testing.T) {
 }
 
 // TestRandomLayouts changes small clusters at random. Each rebalance must satisfy the placement rules.
+//
+//tier:long
 func TestRandomLayouts(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -45,6 +45,8 @@ func (m *Map) replicaRange() (lowest, highest int) {
 }
 
 // TestPairsAtThirtyNodes reaches 30 nodes by a bootstrap or by growth, and then replaces nodes and splits shards.
+//
+//tier:long
 func TestPairsAtThirtyNodes(t *testing.T) {
 	const nodes, allowed = 30, 30 * 29 / 2 * 7 / 100
 	for seed := range uint64(40) {
@@ -82,6 +84,8 @@ func TestPairsAtThirtyNodes(t *testing.T) {
 }
 
 // TestCopysetMoves produces the table in ../DESIGN.md when it is run with -v.
+//
+//tier:long
 func TestCopysetMoves(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, shards int
@@ -143,6 +147,8 @@ func TestDrainAndHealingAddFewPairs(t *testing.T) {
 }
 
 // TestCopysetsKeepBalance compares random clusters with the result of a rebalance that forms no copysets.
+//
+//tier:long
 func TestCopysetsKeepBalance(t *testing.T) {
 	imbalance := func(m *Map) (sum float64) {
 		for name := range m.Nodes {

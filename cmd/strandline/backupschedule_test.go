@@ -15,6 +15,8 @@ import (
 
 // TestScheduledBackups: backups are made in their time, are sound, and the oldest of them go, but
 // none that somebody made by hand.
+//
+//tier:long
 func TestScheduledBackups(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "backups")
 	p := start(t, t.TempDir(), "--backup-dir", dir, "--backup-schedule", "* * * * * *", "--backup-keep", "2") // each second

@@ -10,6 +10,8 @@ import (
 )
 
 // TestCheckConfigFindsWhatServeRefuses: what the one says of a file, the other does too.
+//
+//tier:long
 func TestCheckConfigFindsWhatServeRefuses(t *testing.T) {
 	const node = "cluster-node: n1\n"
 	for want, text := range map[string]string{

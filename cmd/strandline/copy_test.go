@@ -39,6 +39,7 @@ func proxyTo(t *testing.T, target string, intercept func(*http.Request) int) str
 	return s.URL
 }
 
+//tier:long
 func TestCopyAndCompareSamples(t *testing.T) {
 	t.Parallel()
 	source := serverWith(t, mixedLines(), "--external-labels=site=here")
@@ -61,6 +62,7 @@ func TestCopyAndCompareSamples(t *testing.T) {
 	require.Regexp(t, `(?s)split +\{__name__="c_total"\}.*exit status 1`, compare(destination, source))
 }
 
+//tier:long
 func TestCopyRejectsExternalLabelsThatSplitSeries(t *testing.T) {
 	t.Parallel()
 	plain := upLine("")
@@ -250,6 +252,7 @@ func TestCopyContinuesForwardedHAPair(t *testing.T) {
 	require.Equal(t, "0 samples sent, 80 of 200 verified\n", tool(t, args...), "after a deduplicated copy")
 }
 
+//tier:long
 func TestCopyAndCompareDivideALargeMetric(t *testing.T) {
 	t.Parallel()
 	first := time.Now().Truncate(6 * time.Hour).Add(-5 * time.Hour)

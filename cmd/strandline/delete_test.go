@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+//tier:long
 func TestDeleteWarnsOfEstimatesOutsideItsRange(t *testing.T) {
 	const warning = "the deletion also removes the estimates"
 	p := start(t, t.TempDir(), "--self-scrape-interval=0")

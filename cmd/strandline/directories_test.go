@@ -85,6 +85,8 @@ func tryServe(t *testing.T, args ...string) (log string, started bool) {
 
 // TestServeWithWrongDirectories starts servers with random combinations of directories.
 // TestWrongDirectories in package engine tries many more, without a process for each.
+//
+//tier:long
 func TestServeWithWrongDirectories(t *testing.T) {
 	t.Chdir(t.TempDir())
 	now := time.Now()
@@ -125,6 +127,8 @@ func TestServeWithWrongDirectories(t *testing.T) {
 }
 
 // TestSharedBackupDirectory runs two unrelated servers with the same backup-dir and schedule.
+//
+//tier:long
 func TestSharedBackupDirectory(t *testing.T) {
 	dir, elsewhere := t.TempDir(), t.TempDir()
 	foreign := []string{elsewhere + "/file", dir + "/dump.tmp"}

@@ -69,6 +69,7 @@ func responsesOf(p *process, day time.Time) (all []string) {
 	return all
 }
 
+//tier:long
 func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 	dir, day := downsampledDir(t)
 	flags := []string{"--retention=0", "--self-scrape-interval=0"}
@@ -112,6 +113,8 @@ func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 }
 
 // TestLossyCopyOfDownsampledDataIsReported uses a proxy that behaves as earlier releases do.
+//
+//tier:long
 func TestLossyCopyOfDownsampledDataIsReported(t *testing.T) {
 	older := func(p *process) string {
 		target, err := url.Parse(p.url)
@@ -190,6 +193,7 @@ func TestImportReportsDownsampledDataThatRelabelingLoses(t *testing.T) {
 	require.Regexp(t, `(?s)m\{instance="b"\} +\S+:00:02Z +3\n.*6 samples in 2 series`, combinedOutput("import", both, "--dry-run", "--server", p.url))
 }
 
+//tier:long
 func TestImportWarnsOfDownsamplingWithoutGracePeriod(t *testing.T) {
 	config := tempFile(t, "config.yml", `retention-rules: [{match: exempt, keep: 0}, {match: '{job="node"}', downsample-after: 10d}]`)
 	p := start(t, t.TempDir(), "--self-scrape-interval=0", "--config", config)

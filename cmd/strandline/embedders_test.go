@@ -10,6 +10,8 @@ import (
 
 // TestEmbeddersGainNoDependencies keeps the clients of Kubernetes, Kafka and cloud providers, which the binary links,
 // out of the packages that other programs import.
+//
+//tier:long
 func TestEmbeddersGainNoDependencies(t *testing.T) {
 	const file = "testdata/embedder-modules.txt"
 	allowed := strings.Split(read(t, file), "\n")
@@ -40,6 +42,8 @@ func TestDocumentationQuotesTheExample(t *testing.T) {
 }
 
 // TestExampleImportsNoInternalPackage keeps the example usable in another module.
+//
+//tier:long
 func TestExampleImportsNoInternalPackage(t *testing.T) {
 	for _, pkg := range goList(t, `{{join .Imports "\n"}}`, "./cmd/strandline/example") {
 		require.NotContains(t, pkg, "/internal/")

@@ -75,6 +75,7 @@ func TestImportAsSaved(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestImportAndExport(t *testing.T) {
 	dir := t.TempDir()
 	lines, text, data := filepath.Join(dir, "l"), filepath.Join(dir, "t"), filepath.Join(dir, "data")

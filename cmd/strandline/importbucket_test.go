@@ -74,6 +74,7 @@ func requireThanosResults(t *testing.T, p *process, from time.Time) {
 	}
 }
 
+//tier:long
 func TestImportThanosDirectory(t *testing.T) {
 	dir, from := t.TempDir(), bucketStart()
 	writeThanosBucket(t, dir, from)
@@ -174,6 +175,7 @@ func TestImportDownsampledThanosBlocks(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestImportDownsampledThanosHistograms(t *testing.T) {
 	dir, data, from := t.TempDir(), t.TempDir(), bucketStart()
 	block := buckettest.Block{
@@ -207,6 +209,7 @@ func TestImportDownsampledThanosHistograms(t *testing.T) {
 	check(copied)
 }
 
+//tier:long
 func TestImportRejectsBlockLabelsThatDoubleSeries(t *testing.T) {
 	live, dir, from := t.TempDir(), t.TempDir(), bucketStart()
 	buckettest.Write(t, live, bucketBlock("A", from, time.Second, 0, 1))

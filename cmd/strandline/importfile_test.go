@@ -22,6 +22,8 @@ func tempFile(t *testing.T, name, content string) string {
 }
 
 // TestCSVRoundTrip imports a file as Excel saves it, exports it in all three ways, and imports that again.
+//
+//tier:long
 func TestCSVRoundTrip(t *testing.T) {
 	var saved []byte
 	for _, u := range utf16.Encode([]rune("\ufeffMessung\r\n\r\nZeit\tRaum\tGerät\ttemp\r\n14.03.2024 11:00\t=Küche\t007\t21,5\r\n")) {
@@ -93,6 +95,7 @@ func TestImportReportsRelabeling(t *testing.T) {
 	p.stop()
 }
 
+//tier:long
 func TestImportFailsOnOverwrites(t *testing.T) {
 	p := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0")
 	for text, flags := range map[string][]string{

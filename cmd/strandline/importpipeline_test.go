@@ -121,6 +121,7 @@ func TestImportWithWriteOnlyToken(t *testing.T) {
 	require.Contains(t, out, "cannot check the destination for overlapping samples")
 }
 
+//tier:long
 func TestServerSkipsOverlapForWriteToken(t *testing.T) {
 	p, tokens := startWithTokens(t, "")
 	first := twoHoursAgo()
@@ -183,6 +184,7 @@ func TestImportFailsIfAnExternalLabelOverwritesSamples(t *testing.T) {
 	require.Contains(t, mustImport(t, append(args, "--external-labels=drop")...), "6 samples stored")
 }
 
+//tier:long
 func TestImportChecksOverlapsWithReadToken(t *testing.T) {
 	p, tokens := startWithTokens(t, "")
 	first := twoHoursAgo()

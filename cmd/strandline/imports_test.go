@@ -39,6 +39,7 @@ func goList(t *testing.T, format string, args ...string) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
+//tier:long
 func TestImportDirection(t *testing.T) {
 	for _, line := range goList(t, `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}`, "./...") {
 		fields := strings.Fields(line)

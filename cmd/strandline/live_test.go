@@ -161,6 +161,8 @@ func TestLiveTableValues(t *testing.T) {
 
 // TestLiveGoesOnAfterAKill kills the server under subscribed clients: after it is back
 // no step is missing and none comes twice.
+//
+//tier:long
 func TestLiveGoesOnAfterAKill(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, dir, "--self-scrape-interval", "100ms")

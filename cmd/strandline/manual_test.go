@@ -93,6 +93,7 @@ func TestEverySettingButListsIsAFlag(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestManualExampleRuns(t *testing.T) {
 	raw, err := os.ReadFile("manual/embedding.md")
 	if err != nil {

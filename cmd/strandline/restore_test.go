@@ -21,6 +21,7 @@ func TestFormatIndexes(t *testing.T) {
 	require.Equal(t, []string{"-", "7"}, formatIndexes([]uint64{0, 7}, secondShard{}))
 }
 
+//tier:long
 func TestRestorePrintsHowToStart(t *testing.T) {
 	const peers = "n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3"
 	dir := t.TempDir()

@@ -18,6 +18,8 @@ import (
 )
 
 // TestRetentionCommand previews rules, reloads them, and checks that an invalid rule changes nothing.
+//
+//tier:long
 func TestRetentionCommand(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yml")
 	put := func(rules string) {
@@ -78,6 +80,8 @@ func TestRetentionCommand(t *testing.T) {
 
 // TestRetentionReloadsWithRules replaces a short retention and a rule by a long retention and another rule,
 // and then restarts without the file.
+//
+//tier:long
 func TestRetentionReloadsWithRules(t *testing.T) {
 	file, data := filepath.Join(t.TempDir(), "config.yml"), t.TempDir()
 	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-rules: [{match: slo, keep: 5y}]\n"), 0o600))

@@ -24,9 +24,9 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/app"
 )
 
-// TestMain builds the binary under test once.
+// TestMain builds the binary under test once, unless STRANDLINE_BINARY has its absolute path.
 func TestMain(m *testing.M) {
-	binary = os.Getenv("STRANDLINE_BENCH_BINARY") // The checks of the tag invariants distort benchmarks.
+	binary = os.Getenv("STRANDLINE_BINARY")
 	if binary != "" {
 		os.Exit(m.Run())
 	}

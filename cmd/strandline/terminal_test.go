@@ -50,6 +50,8 @@ func TestQueryOutputIsInert(t *testing.T) {
 }
 
 // TestCommandsEscapeServerText runs commands against a server with escape sequences in every field.
+//
+//tier:long
 func TestCommandsEscapeServerText(t *testing.T) {
 	const text = `"\u001b[2J` + "\u009b" + `mark"`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

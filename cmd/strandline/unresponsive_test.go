@@ -128,6 +128,7 @@ func unresponsiveServer(t *testing.T, stalls bool) string {
 	return server.URL
 }
 
+//tier:long
 func TestCommandsEndIfTheServerDoesNotRespond(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	working := serverWith(t, upLine(""))

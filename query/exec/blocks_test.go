@@ -16,6 +16,8 @@ import (
 
 // TestBlocksAgainstPrometheus compares range functions over data that lies in blocks, partly beside
 // late samples and in memory: with wide steps chunks are not decoded.
+//
+//tier:long
 func TestBlocksAgainstPrometheus(t *testing.T) {
 	var each, ends int64 // bytes
 	for seed := range uint64(8) {

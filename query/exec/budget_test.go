@@ -150,6 +150,8 @@ func (c *comparison) checkHeap(expr string, at times) (err error) {
 }
 
 // TestHeapOfKnownQueries covers queries that once exceeded the budget, or were rejected although they fit.
+//
+//tier:long
 func TestHeapOfKnownQueries(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	c := newSmallBudgetComparison(t, rand.New(rand.NewPCG(1, 3)))
@@ -236,6 +238,8 @@ func hungryQuery(r *rand.Rand) string {
 
 // TestQueriesHoldOnlyWhatTheyNeed evaluates each query in a budget that is too small for a second copy of its
 // input, or for all labels of it.
+//
+//tier:long
 func TestQueriesHoldOnlyWhatTheyNeed(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	store := clusterStore(t, rand.New(rand.NewPCG(1, 3)))

@@ -28,6 +28,8 @@ import (
 var expressions = flag.Int("expressions", 4000, "how many random expressions to compare")
 
 // TestAgainstPrometheus compares random expressions over random data with Prometheus' engine.
+//
+//tier:long
 func TestAgainstPrometheus(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	const perStore = 200

@@ -114,6 +114,7 @@ func TestHistogramFieldsThatAreRead(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestHistogramAllocationsPerSeries(t *testing.T) {
 	const samples, few, many = 1000, 40, 60
 	for _, text := range []string{`sum(rate(h[1m]))`, `avg(irate(h[1m]))`, `sum(histogram_count(rate(h[1m])))`, `count(delta(h[1m]) * 2)`} {

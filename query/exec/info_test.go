@@ -42,6 +42,8 @@ func storeWithInfo(r *rand.Rand) model.Reader {
 }
 
 // TestInfoAgainstPrometheus compares info() with the Prometheus engine, and checks that it does not fall back.
+//
+//tier:long
 func TestInfoAgainstPrometheus(t *testing.T) {
 	by, all := evaluations{}, 0
 	for seed := range uint64(4) {

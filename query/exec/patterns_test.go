@@ -15,6 +15,8 @@ import (
 // TestPatterns compares each kind of expression by which the PromQL compliance suite
 // (github.com/prometheus/compliance) judges a system, over data of three instances, as a range and
 // at an instant.
+//
+//tier:long
 func TestPatterns(t *testing.T) {
 	by := evaluations{}
 	c := newComparison(t, demoStore(rand.New(rand.NewPCG(1, 1))), by)

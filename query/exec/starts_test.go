@@ -126,6 +126,8 @@ func (x *expressionist) counterFunction(metrics ...string) string {
 }
 
 // TestStartTimestampsAgainstPrometheus compares use-start-timestamps with the Prometheus engine, bit for bit.
+//
+//tier:long
 func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 	by, all := evaluations{}, 0
 	for seed := range uint64(6) {
@@ -151,6 +153,8 @@ func TestStartTimestampsAgainstPrometheus(t *testing.T) {
 
 // TestCumulativeSeriesIgnoreStartTimestamps checks that the default results of counters that restart
 // are those of Prometheus, although they have start timestamps.
+//
+//tier:long
 func TestCumulativeSeriesIgnoreStartTimestamps(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 8))
@@ -163,6 +167,8 @@ func TestCumulativeSeriesIgnoreStartTimestamps(t *testing.T) {
 }
 
 // TestDeltasAgreeWithFallback checks that both engines read deltas in the same way, bit for bit.
+//
+//tier:long
 func TestDeltasAgreeWithFallback(t *testing.T) {
 	for seed := range uint64(6) {
 		r := rand.New(rand.NewPCG(seed, 9))

@@ -23,6 +23,8 @@ import (
 
 // TestBuiltin compares every query of upstream's acceptance suite. The suite expects delayed name
 // removal, which is not for package exec, so it gets the results of an engine that has it.
+//
+//tier:long
 func TestBuiltin(t *testing.T) {
 	o := engineOpts(promqltest.DefaultMaxSamplesPerQuery)
 	b := &beside{t: t, by: evaluations{}, histograms: map[string]string{}}

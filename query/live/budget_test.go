@@ -74,6 +74,7 @@ func TestWindowsBeyondBudgetUseEngine(t *testing.T) {
 	require.Empty(t, b.Status().Reads)
 }
 
+//tier:long
 func TestResultsBeyondBudgetEndQueries(t *testing.T) {
 	const bytes = 16 << 20
 	r, b := newBudgetRig(t, bytes, 500, 1) // 60 steps within the horizon are about 1.5 MB

@@ -15,6 +15,8 @@ import (
 
 // TestIncrementalHistograms compares steps and corrections over native histograms with instant queries,
 // and checks that they are computed without the query engine.
+//
+//tier:long
 func TestIncrementalHistograms(t *testing.T) {
 	const horizon = 4 * time.Second
 	r := newRig(t, live.Options{Horizon: horizon, Delay: -1})

@@ -23,6 +23,8 @@ func heap() int64 {
 
 // TestSlowBackfills: subscribers that stop in the midst of backfills of their own hold
 // little each, and get every step in the end.
+//
+//tier:long
 func TestSlowBackfills(t *testing.T) {
 	const series, slow = 1000, 24
 	r := newRig(t, live.Options{Delay: -1, MaxBackfill: 24 * time.Hour, RingValues: 50 * series})

@@ -426,6 +426,8 @@ func (k *crowd) stir() {
 
 // TestRandom: whatever the expression, the data and their order, and however often a client
 // goes and comes, its steps within the horizon are what instant queries say.
+//
+//tier:long
 func TestRandom(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { testRandom(t, seed) })

@@ -91,6 +91,8 @@ func TestResume(t *testing.T) {
 // TestResumeCorrects: whatever was corrected while a client was away comes when it is back,
 // where another evaluation has been going on and where there was none, and no revision
 // of a step comes twice: in the end it has all as an instant query says.
+//
+//tier:long
 func TestResumeCorrects(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -374,6 +376,8 @@ func (c *sampleClient) poll(t *testing.T) (any bool) {
 
 // TestSamplesMode: each applied sample comes once, in order of application a series,
 // whether a client is there from the start or joins with backfill while samples arrive.
+//
+//tier:long
 func TestSamplesMode(t *testing.T) {
 	const series, total = 5, 3000
 	r := newRig(t, live.Options{MaxBackfill: time.Hour})

@@ -191,6 +191,7 @@ func stalledFake(t *testing.T) (f *fake, began chan struct{}, release func()) {
 	return f, began, release
 }
 
+//tier:long
 func TestEveryAlertArrives(t *testing.T) {
 	for _, n := range []int{12_001, 100_000} {
 		healthy := newFake(t, always(200))

@@ -455,6 +455,7 @@ func TestFullQueueDropsTheOldest(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestThousandsOfAlerts(t *testing.T) {
 	const series = 3000 // their state needs several records
 	inBubble(t, func(w *world) {

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/util/features"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
 
@@ -253,6 +255,8 @@ func TestTimeoutAndKill(t *testing.T) {
 }
 
 // TestStalenessHeader: an answer says how old it may be, unless nobody knows.
+//
+//tier:long
 func TestStalenessHeader(t *testing.T) {
 	for _, c := range []struct {
 		age, after time.Duration // what was read was as old after all
@@ -356,5 +360,24 @@ func TestUnknownBodies(t *testing.T) {
 		if resp, body := f.ours(t, req); resp.StatusCode != c.code {
 			t.Errorf("%+v: %d %s", c, resp.StatusCode, body)
 		}
+	}
+}
+
+// TestFeatures: what is told of PromQL is as upstream's engine tells it.
+func TestFeatures(t *testing.T) {
+	f := newFixture(t, nil)
+	r := features.NewRegistry()
+	promql.NewEngine(promql.EngineOpts{EnableAtModifier: true, EnableNegativeOffset: true, FeatureRegistry: r, Parser: f.engine.Parser()})
+	_, body := f.ours(t, call{"GET", "features", ""}.request(t))
+	got := parse(t, body)["data"].(map[string]any)
+	for category, names := range r.Get() {
+		for name, on := range names {
+			if now, known := got[category].(map[string]any)[name]; now != on {
+				t.Errorf("%s %s: %v (known: %t), upstream %v", category, name, now, known, on)
+			}
+		}
+	}
+	if !bytes.Contains(body, []byte(`">=":true`)) {
+		t.Errorf("%s", body)
 	}
 }

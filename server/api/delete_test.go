@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http/httptest"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -27,36 +25,6 @@ func deleting(deleted *[]string) *api.Options {
 		Snapshot: func(_ context.Context, skipHead bool) (string, error) {
 			return fmt.Sprintf("20260102T030405Z-%016x", map[bool]int{true: 1}[skipHead]), nil
 		},
-	}
-}
-
-// TestDeleteAsUpstream compares what administrators ask of upstream's storage: statuses, errors, and
-// what is deleted.
-func TestDeleteAsUpstream(t *testing.T) {
-	var deleted []string
-	f := newFixture(t, deleting(&deleted))
-	var list []call
-	for _, params := range []string{
-		"", "match[]=up", "match[]=up&match[]=lat{a!=%22b%22}", "match[]=up{", "match[]=", "match[]=1", "match[]=up[5m]", "match[]=up&start=x", "match[]=up&end=x",
-		"match[]=up{&start=x", "start=x", "match[]=up&start=1000.5&end=1970-01-01T00:20:00Z", "match[]=up&start=2000&end=1000", "match[]=up&start=&end=", "match[]={job=~%22a|b%22}&end=-5",
-		"match[]=up&start=-292273086-05-16T16:47:06Z&end=292277025-08-18T07:12:54.999999999Z",
-	} {
-		for _, method := range []string{"POST", "PUT"} {
-			list = append(list, call{method, "admin/tsdb/delete_series?" + params, ""}, call{method, "admin/tsdb/delete_series", params})
-		}
-	}
-	list = append(list, call{"GET", "admin/tsdb/delete_series?match[]=up", ""}, call{"DELETE", "admin/tsdb/delete_series?match[]=up", ""}, call{"GET", "admin/tsdb/snapshot", ""},
-		call{"POST", "admin/tsdb/clean_tombstones", ""}, call{"PUT", "admin/tsdb/clean_tombstones", ""}, call{"POST", "admin/tsdb/snapshot?skip_head=x", ""}, call{"PUT", "admin/tsdb/snapshot", "skip_head=2"})
-	for _, c := range list {
-		rec := httptest.NewRecorder()
-		f.oracle.ServeHTTP(rec, c.request(t))
-		resp, body := f.ours(t, c.request(t))
-		if resp.StatusCode != rec.Code || string(body) != rec.Body.String() || resp.Header.Get("Content-Type") != rec.Header().Get("Content-Type") {
-			t.Errorf("%s %s %s\n ours  %d %s\n their %d %s", c.method, c.path, c.form, resp.StatusCode, body, rec.Code, rec.Body)
-		}
-	}
-	if !slices.Equal(deleted, f.deleted) || len(deleted) < 20 {
-		t.Errorf("deleted were\n%s\nby upstream\n%s", strings.Join(deleted, "\n"), strings.Join(f.deleted, "\n"))
 	}
 }
 

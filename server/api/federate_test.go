@@ -1,3 +1,5 @@
+//go:build !basic
+
 package api_test
 
 import (
@@ -97,6 +99,8 @@ func fillNow(t *testing.T, s *querytest.Store) {
 }
 
 // TestFederate compares with upstream's server, to the byte.
+//
+//tier:long
 func TestFederate(t *testing.T) {
 	ls := external()
 	f := newFixture(t, &api.Options{ExternalLabels: func() labels.Labels { return ls }})

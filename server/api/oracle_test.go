@@ -1,15 +1,13 @@
+//go:build !basic
+
 package api_test
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -19,72 +17,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/golang/snappy"
 	"github.com/prometheus/client_golang/prometheus"
 	prommodel "github.com/prometheus/common/model"
 	"github.com/prometheus/common/route"
 	"github.com/prometheus/prometheus/config"
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/scrape"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb"
 	"github.com/prometheus/prometheus/tsdb/index"
-	"github.com/prometheus/prometheus/util/features"
 	"github.com/prometheus/prometheus/util/notifications"
 	v1 "github.com/prometheus/prometheus/web/api/v1"
-	"github.com/valyala/fasthttp"
-	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 )
-
-// fixture is one store behind our handlers and behind upstream's.
-type fixture struct {
-	store   *querytest.Store
-	engine  *query.Engine
-	api     *api.API
-	client  *http.Client
-	oracle  http.Handler
-	deleted []string // by the oracle
-}
-
-func newFixture(t *testing.T, opts *api.Options) *fixture {
-	t.Helper()
-	f := &fixture{store: querytest.New()}
-	fill(t, f.store)
-	e, err := query.New(f.store, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.engine, f.api = e, api.New(f.store, e, opts)
-	ln := fasthttputil.NewInmemoryListener()
-	srv := &fasthttp.Server{MaxIdleWorkerDuration: 10 * time.Millisecond, Handler: func(rc *fasthttp.RequestCtx) {
-		if !f.api.Handle(rc) {
-			rc.NotFound()
-		}
-	}}
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(ln) }()
-	tr := &http.Transport{DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return ln.Dial() }}
-	f.client = &http.Client{Transport: tr}
-	t.Cleanup(func() {
-		tr.CloseIdleConnections()
-		err := errors.Join(f.api.Close(), srv.Shutdown())
-		_ = ln.Close() // Shutdown misses it if Serve has not started yet
-		if err := errors.Join(err, <-served); err != nil {
-			t.Error(err)
-		}
-		if n := f.store.Open(); n != 0 {
-			t.Errorf("%d selections were left open", n)
-		}
-	})
-	f.oracle = upstream(t, f, nil)
-	return f
-}
 
 // chunked has upstream make chunks of what it reads.
 type chunked struct{ *query.Queryable }
@@ -171,7 +122,15 @@ func scraper(t *testing.T) *scrape.Manager {
 	return m
 }
 
-func upstream(t *testing.T, f *fixture, targets v1.TargetRetriever) http.Handler {
+// oracle serves Prometheus' API for the store of a fixture.
+type oracle struct {
+	http.Handler
+	deleted []string // the deletions that it has requested
+}
+
+// newOracle returns the oracle for a fixture. If targets is nil, it has no targets.
+func newOracle(t *testing.T, f *fixture, targets v1.TargetRetriever) *oracle {
+	o := &oracle{}
 	e, pools := f.engine, scraper(t)
 	if targets == nil {
 		targets = pools
@@ -181,7 +140,7 @@ func upstream(t *testing.T, f *fixture, targets v1.TargetRetriever) http.Handler
 		func() config.Config {
 			return config.Config{GlobalConfig: config.GlobalConfig{ExternalLabels: external()}}
 		}, map[string]string{}, v1.GlobalURLOptions{},
-		func(h http.HandlerFunc) http.HandlerFunc { return h }, adminStats{store: f.store, deleted: &f.deleted}, "", true, true, 0,
+		func(h http.HandlerFunc) http.HandlerFunc { return h }, adminStats{store: f.store, deleted: &o.deleted}, "", true, true, 0,
 		slog.New(slog.DiscardHandler), nil, 0, 4, 1<<20, false, nil, func() (v1.RuntimeInfo, error) { return v1.RuntimeInfo(running), nil }, (*v1.PrometheusVersion)(&build),
 		func() []notifications.Notification {
 			return []notifications.Notification{notifications.Notification(noted)}
@@ -190,55 +149,8 @@ func upstream(t *testing.T, f *fixture, targets v1.TargetRetriever) http.Handler
 		false, nil, false, false, false, 5*time.Minute, false, false, nil, nil, v1.OpenAPIOptions{}, e.Parser(), false, 0)
 	r := route.New().WithPrefix("/api/v1")
 	a.Register(r)
-	return r
-}
-
-// fill loads a sample every 15 s from 1000 s to 1300 s into series of all kinds.
-func fill(t *testing.T, s *querytest.Store) {
-	t.Helper()
-	app := (&querytest.Storage{W: s}).AppenderV2(context.Background())
-	add := func(ms int64, v float64, h *histogram.Histogram, ls ...string) {
-		if _, err := app.Append(0, labels.FromStrings(ls...), 0, ms, v, h, nil, storage.AppendV2Options{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	h := &histogram.Histogram{Count: 12, ZeroCount: 2, ZeroThreshold: 0.001, Sum: 18.4, Schema: 1,
-		PositiveSpans: []histogram.Span{{Offset: 0, Length: 2}, {Offset: 1, Length: 2}}, PositiveBuckets: []int64{1, 1, -1, 0},
-		NegativeSpans: []histogram.Span{{Offset: 0, Length: 2}}, NegativeBuckets: []int64{2, 1}}
-	custom := &histogram.Histogram{Count: 5, Sum: 9, Schema: histogram.CustomBucketsSchema, CustomValues: []float64{1, 2.5, 1e30},
-		PositiveSpans: []histogram.Span{{Offset: 0, Length: 3}}, PositiveBuckets: []int64{1, 1, -1}}
-	for i := range int64(21) {
-		ms := 1000_000 + i*15_000 + i%3
-		for j, inst := range []string{"a:9090", "b:9090", "c<&>\"\\\n"} {
-			add(ms, float64(i)*1.5+float64(j), nil, "__name__", "up", "instance", inst, "job", "node")
-			add(ms, float64(i*i), nil, "__name__", "reqs_total", "instance", inst, "code", "200")
-		}
-		add(ms, math.NaN(), nil, "__name__", "odd", "k", "nan")
-		add(ms, math.Inf(1), nil, "__name__", "odd", "k", "inf")
-		add(ms, math.Inf(-1), nil, "__name__", "odd", "k", "ninf")
-		add(ms, math.Copysign(0, -1), nil, "__name__", "odd", "k", "negzero")
-		add(ms, 1e-9, nil, "__name__", "odd", "k", "tiny")
-		add(ms, 1.7976931348623157e308, nil, "__name__", "odd", "k", "huge")
-		add(ms, 1, nil, "__name__", "utf8 métrique", "label.with.dot", "\u2028x")
-		add(ms, 0, h, "__name__", "lat")
-		add(ms, 0, custom, "__name__", "nhcb")
-	}
-	for i := range int64(4) {
-		add(-5001+i*1000, 3, nil, "__name__", "ancient")
-	}
-	if err := app.Commit(); err != nil {
-		t.Fatal(err)
-	}
-	b := &model.Batch{Exemplars: []model.Exemplar{
-		{T: 1000_500, Value: 0.25, Labels: model.AppendKeyLabel(nil, "trace_id", "a<b")},
-		{T: 1001_000, Value: math.Inf(1)},
-	}, Metadata: []model.Metadata{
-		{Metric: "up", Type: "gauge", Help: "is it <up>"}, {Metric: "lat", Type: "histogram", Unit: "seconds"}, {Metric: "up", Type: "counter"},
-	}}
-	b.Series = []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "lat")), ETo: 2}}
-	if _, err := s.Append(context.Background(), b); err != nil {
-		t.Fatal(err)
-	}
+	o.Handler = r
+	return o
 }
 
 // described is a target that tells the metadata of metrics, as Prometheus learns of it.
@@ -254,37 +166,6 @@ func (d described) TargetsActive() map[string][]*scrape.Target {
 	t := scrape.NewTarget(labels.EmptyLabels(), nil, nil, nil)
 	t.SetMetadataStore(d)
 	return map[string][]*scrape.Target{"job": {t}}
-}
-
-type call struct {
-	method, path string
-	form         string // body of a POST
-}
-
-func (c call) request(t *testing.T) *http.Request {
-	t.Helper()
-	req, err := http.NewRequest(c.method, "http://x/api/v1/"+c.path, strings.NewReader(c.form))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.method != "GET" {
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	}
-	return req
-}
-
-func (f *fixture) ours(t *testing.T, req *http.Request) (*http.Response, []byte) {
-	t.Helper()
-	resp, err := f.client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp, b
 }
 
 // calls are the requests in which ours must equal upstream's answer byte for byte.
@@ -372,9 +253,12 @@ func searches() []call {
 }
 
 // TestOracle compares with upstream's handlers: status, type and body.
+//
+//tier:long
 func TestOracle(t *testing.T) {
 	f := newFixture(t, &api.Options{Version: build, Runtime: func() (api.RuntimeInfo, error) { return running, nil },
 		Replayed: 3, Notifications: func() []api.Notification { return []api.Notification{noted} }})
+	oracle := newOracle(t, f, nil)
 	list := calls()
 	if len(list) < 60 {
 		t.Fatalf("only %d requests", len(list))
@@ -383,7 +267,7 @@ func TestOracle(t *testing.T) {
 		rec := httptest.NewRecorder()
 		req := c.request(t)
 		req.RequestURI = req.URL.RequestURI()
-		f.oracle.ServeHTTP(rec, req)
+		oracle.ServeHTTP(rec, req)
 		resp, body := f.ours(t, c.request(t))
 		if resp.StatusCode != rec.Code || !bytes.Equal(body, rec.Body.Bytes()) {
 			t.Errorf("%s %s %s\n ours  %d %s\n their %d %s", c.method, c.path, c.form, resp.StatusCode, body, rec.Code, rec.Body)
@@ -405,11 +289,14 @@ func gatherer() prometheus.Gatherer {
 }
 
 // TestSelfMetrics compares what the JSON means: upstream's encoder varies its spaces.
+//
+//tier:long
 func TestSelfMetrics(t *testing.T) {
 	f := newFixture(t, &api.Options{Gatherer: gatherer()})
+	oracle := newOracle(t, f, nil)
 	for _, path := range []string{"status/self_metrics", "status/self_metrics?metric_name_pattern=g_.*", "status/self_metrics?metric_name_pattern=g"} {
 		c, rec := call{"GET", path, ""}, httptest.NewRecorder()
-		f.oracle.ServeHTTP(rec, c.request(t))
+		oracle.ServeHTTP(rec, c.request(t))
 		_, body := f.ours(t, c.request(t))
 		if ours, theirs := parse(t, body), parse(t, rec.Body.Bytes()); !reflect.DeepEqual(ours, theirs) {
 			t.Errorf("%s\n ours  %v\n their %v", path, ours, theirs)
@@ -418,11 +305,14 @@ func TestSelfMetrics(t *testing.T) {
 }
 
 // TestCardinality compares with upstream's own count, but for what each says of its head.
+//
+//tier:long
 func TestCardinality(t *testing.T) {
 	f := newFixture(t, nil)
+	oracle := newOracle(t, f, nil)
 	for _, limit := range []string{"1", "3", "1000"} {
 		c, rec := call{"GET", "status/tsdb?start=-100&end=2000&limit=" + limit, ""}, httptest.NewRecorder()
-		f.oracle.ServeHTTP(rec, c.request(t))
+		oracle.ServeHTTP(rec, c.request(t))
 		_, body := f.ours(t, c.request(t))
 		ours, theirs := parse(t, body)["data"].(map[string]any), parse(t, rec.Body.Bytes())["data"].(map[string]any)
 		for _, m := range []map[string]any{ours, theirs} {
@@ -461,27 +351,10 @@ func valuesOf(list []any) (out []any) {
 	return out
 }
 
-// TestFeatures: what is told of PromQL is as upstream's engine tells it.
-func TestFeatures(t *testing.T) {
-	f := newFixture(t, nil)
-	r := features.NewRegistry()
-	promql.NewEngine(promql.EngineOpts{EnableAtModifier: true, EnableNegativeOffset: true, FeatureRegistry: r, Parser: f.engine.Parser()})
-	_, body := f.ours(t, call{"GET", "features", ""}.request(t))
-	got := parse(t, body)["data"].(map[string]any)
-	for category, names := range r.Get() {
-		for name, on := range names {
-			if now, known := got[category].(map[string]any)[name]; now != on {
-				t.Errorf("%s %s: %v (known: %t), upstream %v", category, name, now, known, on)
-			}
-		}
-	}
-	if !bytes.Contains(body, []byte(`">=":true`)) {
-		t.Errorf("%s", body)
-	}
-}
-
 // TestSearchMetadata compares what a search tells of the metrics that it finds, by the names that
 // their series have.
+//
+//tier:long
 func TestSearchMetadata(t *testing.T) {
 	f := newFixture(t, nil)
 	var d described
@@ -501,19 +374,22 @@ func TestSearchMetadata(t *testing.T) {
 	}
 	c := call{"GET", "search/metric_names?start=0&end=1&include_metadata=true", ""}
 	rec := httptest.NewRecorder()
-	upstream(t, f, d).ServeHTTP(rec, c.request(t))
+	newOracle(t, f, d).ServeHTTP(rec, c.request(t))
 	if _, body := f.ours(t, c.request(t)); !bytes.Equal(body, rec.Body.Bytes()) || !bytes.Contains(body, []byte(`"type":"histogram"`)) {
 		t.Errorf("ours  %s\n their %s", body, rec.Body)
 	}
 }
 
 // TestStats compares the shape of the statistics, since the timings differ.
+//
+//tier:long
 func TestStats(t *testing.T) {
 	f := newFixture(t, nil)
+	oracle := newOracle(t, f, nil)
 	for _, param := range []string{"true", "all", "odd"} {
 		c := call{"GET", "query?query=up&time=1200&stats=" + param, ""}
 		rec := httptest.NewRecorder()
-		f.oracle.ServeHTTP(rec, c.request(t))
+		oracle.ServeHTTP(rec, c.request(t))
 		_, body := f.ours(t, c.request(t))
 		ours, theirs := parse(t, body), parse(t, rec.Body.Bytes())
 		for _, m := range []map[string]any{ours, theirs} {
@@ -525,11 +401,94 @@ func TestStats(t *testing.T) {
 	}
 }
 
-func parse(t *testing.T, b []byte) map[string]any {
-	t.Helper()
-	var m map[string]any
-	if err := json.Unmarshal(b, &m); err != nil {
-		t.Fatalf("%v in %s", err, b)
+// TestDeleteAsUpstream compares what administrators ask of upstream's storage: statuses, errors, and
+// what is deleted.
+//
+//tier:long
+func TestDeleteAsUpstream(t *testing.T) {
+	var deleted []string
+	f := newFixture(t, deleting(&deleted))
+	oracle := newOracle(t, f, nil)
+	var list []call
+	for _, params := range []string{
+		"", "match[]=up", "match[]=up&match[]=lat{a!=%22b%22}", "match[]=up{", "match[]=", "match[]=1", "match[]=up[5m]", "match[]=up&start=x", "match[]=up&end=x",
+		"match[]=up{&start=x", "start=x", "match[]=up&start=1000.5&end=1970-01-01T00:20:00Z", "match[]=up&start=2000&end=1000", "match[]=up&start=&end=", "match[]={job=~%22a|b%22}&end=-5",
+		"match[]=up&start=-292273086-05-16T16:47:06Z&end=292277025-08-18T07:12:54.999999999Z",
+	} {
+		for _, method := range []string{"POST", "PUT"} {
+			list = append(list, call{method, "admin/tsdb/delete_series?" + params, ""}, call{method, "admin/tsdb/delete_series", params})
+		}
 	}
-	return m
+	list = append(list, call{"GET", "admin/tsdb/delete_series?match[]=up", ""}, call{"DELETE", "admin/tsdb/delete_series?match[]=up", ""}, call{"GET", "admin/tsdb/snapshot", ""},
+		call{"POST", "admin/tsdb/clean_tombstones", ""}, call{"PUT", "admin/tsdb/clean_tombstones", ""}, call{"POST", "admin/tsdb/snapshot?skip_head=x", ""}, call{"PUT", "admin/tsdb/snapshot", "skip_head=2"})
+	for _, c := range list {
+		rec := httptest.NewRecorder()
+		oracle.ServeHTTP(rec, c.request(t))
+		resp, body := f.ours(t, c.request(t))
+		if resp.StatusCode != rec.Code || string(body) != rec.Body.String() || resp.Header.Get("Content-Type") != rec.Header().Get("Content-Type") {
+			t.Errorf("%s %s %s\n ours  %d %s\n their %d %s", c.method, c.path, c.form, resp.StatusCode, body, rec.Code, rec.Body)
+		}
+	}
+	if !slices.Equal(deleted, oracle.deleted) || len(deleted) < 20 {
+		t.Errorf("deleted were\n%s\nby upstream\n%s", strings.Join(deleted, "\n"), strings.Join(oracle.deleted, "\n"))
+	}
+}
+
+func reads() map[string]*prompb.ReadRequest {
+	query := func(ms ...*prompb.LabelMatcher) *prompb.Query {
+		return &prompb.Query{StartTimestampMs: 1000_000, EndTimestampMs: 1300_000, Matchers: ms}
+	}
+	up, all := where("__name__", "up", prompb.LabelMatcher_EQ), where("__name__", ".+", prompb.LabelMatcher_RE)
+	notOdd := where("__name__", "odd", prompb.LabelMatcher_NEQ) // of which upstream loses -0
+	hinted := query(up)
+	hinted.Hints = &prompb.ReadHints{StartMs: 1100_000, EndMs: 1200_000}
+	return map[string]*prompb.ReadRequest{
+		"one": {Queries: []*prompb.Query{query(up)}}, "all": {Queries: []*prompb.Query{query(all, notOdd)}}, "two": {Queries: []*prompb.Query{query(up), query(where("__name__", "lat|nhcb", prompb.LabelMatcher_RE))}},
+		"none": {Queries: []*prompb.Query{query(where("__name__", "nosuch", prompb.LabelMatcher_EQ))}}, "empty": {}, "hinted": {Queries: []*prompb.Query{hinted}},
+		"external": {Queries: []*prompb.Query{query(all, notOdd, where("cluster", "c1", prompb.LabelMatcher_EQ), where("job", "n.*", prompb.LabelMatcher_NRE))}},
+		"other":    {Queries: []*prompb.Query{query(up, where("cluster", "c2", prompb.LabelMatcher_EQ))}},
+		"badType":  {Queries: []*prompb.Query{query(where("a", "b", 9))}}, "badPattern": {Queries: []*prompb.Query{query(where("a", "(", prompb.LabelMatcher_RE))}},
+		"unknown": {AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{7}},
+	}
+}
+
+// TestRemoteRead compares with upstream's handler, byte for byte after decompression.
+//
+//tier:long
+func TestRemoteRead(t *testing.T) {
+	f := newFixture(t, &api.Options{ExternalLabels: external})
+	oracle := newOracle(t, f, nil)
+	both := func(name string, body []byte) {
+		rec := httptest.NewRecorder()
+		oracle.ServeHTTP(rec, httptest.NewRequest("POST", "/api/v1/read", bytes.NewReader(body)))
+		req, err := http.NewRequest("POST", "http://x/api/v1/read", bytes.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, got := f.ours(t, req)
+		if rec.Code == 500 { // upstream takes a bad matcher for its own fault
+			rec.Code = 400
+		}
+		want := rec.Body.Bytes()
+		if resp.Header.Get("Content-Encoding") == "snappy" {
+			got, want = decompressed(t, got), decompressed(t, want)
+		}
+		if resp.StatusCode != rec.Code || !bytes.Equal(got, want) {
+			t.Errorf("%s: ours %d %.300q\n their %d %.300q", name, resp.StatusCode, got, rec.Code, want)
+		}
+		for _, h := range []string{"Content-Type", "Content-Encoding"} {
+			if rec.Code == 200 && resp.Header.Get(h) != rec.Header().Get(h) {
+				t.Errorf("%s: %s is %q, upstream's %q", name, h, resp.Header.Get(h), rec.Header().Get(h))
+			}
+		}
+	}
+	for name, req := range reads() {
+		both(name, readBody(t, req))
+		if req.AcceptedResponseTypes == nil {
+			req.AcceptedResponseTypes = []prompb.ReadRequest_ResponseType{prompb.ReadRequest_STREAMED_XOR_CHUNKS, prompb.ReadRequest_SAMPLES}
+			both(name+" chunked", readBody(t, req))
+		}
+	}
+	both("no snappy", []byte("\x05abc"))
+	both("no message", snappy.Encode(nil, []byte("xyz")))
 }

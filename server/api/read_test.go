@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"github.com/golang/snappy"
@@ -39,62 +38,6 @@ func decompressed(t *testing.T, body []byte) []byte {
 
 func where(name, value string, kind prompb.LabelMatcher_Type) *prompb.LabelMatcher {
 	return &prompb.LabelMatcher{Type: kind, Name: name, Value: value}
-}
-
-func reads() map[string]*prompb.ReadRequest {
-	query := func(ms ...*prompb.LabelMatcher) *prompb.Query {
-		return &prompb.Query{StartTimestampMs: 1000_000, EndTimestampMs: 1300_000, Matchers: ms}
-	}
-	up, all := where("__name__", "up", prompb.LabelMatcher_EQ), where("__name__", ".+", prompb.LabelMatcher_RE)
-	notOdd := where("__name__", "odd", prompb.LabelMatcher_NEQ) // of which upstream loses -0
-	hinted := query(up)
-	hinted.Hints = &prompb.ReadHints{StartMs: 1100_000, EndMs: 1200_000}
-	return map[string]*prompb.ReadRequest{
-		"one": {Queries: []*prompb.Query{query(up)}}, "all": {Queries: []*prompb.Query{query(all, notOdd)}}, "two": {Queries: []*prompb.Query{query(up), query(where("__name__", "lat|nhcb", prompb.LabelMatcher_RE))}},
-		"none": {Queries: []*prompb.Query{query(where("__name__", "nosuch", prompb.LabelMatcher_EQ))}}, "empty": {}, "hinted": {Queries: []*prompb.Query{hinted}},
-		"external": {Queries: []*prompb.Query{query(all, notOdd, where("cluster", "c1", prompb.LabelMatcher_EQ), where("job", "n.*", prompb.LabelMatcher_NRE))}},
-		"other":    {Queries: []*prompb.Query{query(up, where("cluster", "c2", prompb.LabelMatcher_EQ))}},
-		"badType":  {Queries: []*prompb.Query{query(where("a", "b", 9))}}, "badPattern": {Queries: []*prompb.Query{query(where("a", "(", prompb.LabelMatcher_RE))}},
-		"unknown": {AcceptedResponseTypes: []prompb.ReadRequest_ResponseType{7}},
-	}
-}
-
-// TestRemoteRead compares with upstream's handler, byte for byte after decompression.
-func TestRemoteRead(t *testing.T) {
-	f := newFixture(t, &api.Options{ExternalLabels: external})
-	both := func(name string, body []byte) {
-		rec := httptest.NewRecorder()
-		f.oracle.ServeHTTP(rec, httptest.NewRequest("POST", "/api/v1/read", bytes.NewReader(body)))
-		req, err := http.NewRequest("POST", "http://x/api/v1/read", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, got := f.ours(t, req)
-		if rec.Code == 500 { // upstream takes a bad matcher for its own fault
-			rec.Code = 400
-		}
-		want := rec.Body.Bytes()
-		if resp.Header.Get("Content-Encoding") == "snappy" {
-			got, want = decompressed(t, got), decompressed(t, want)
-		}
-		if resp.StatusCode != rec.Code || !bytes.Equal(got, want) {
-			t.Errorf("%s: ours %d %.300q\n their %d %.300q", name, resp.StatusCode, got, rec.Code, want)
-		}
-		for _, h := range []string{"Content-Type", "Content-Encoding"} {
-			if rec.Code == 200 && resp.Header.Get(h) != rec.Header().Get(h) {
-				t.Errorf("%s: %s is %q, upstream's %q", name, h, resp.Header.Get(h), rec.Header().Get(h))
-			}
-		}
-	}
-	for name, req := range reads() {
-		both(name, readBody(t, req))
-		if req.AcceptedResponseTypes == nil {
-			req.AcceptedResponseTypes = []prompb.ReadRequest_ResponseType{prompb.ReadRequest_STREAMED_XOR_CHUNKS, prompb.ReadRequest_SAMPLES}
-			both(name+" chunked", readBody(t, req))
-		}
-	}
-	both("no snappy", []byte("\x05abc"))
-	both("no message", snappy.Encode(nil, []byte("xyz")))
 }
 
 // TestRemoteReadKeepsBits: each float comes as it is stored.

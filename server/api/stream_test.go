@@ -77,6 +77,7 @@ func serveWithin(t *testing.T, a *api.API, b *budget.Budget, rc *fasthttp.Reques
 	return rc
 }
 
+//tier:long
 func TestLargeResponsesAreStreamed(t *testing.T) {
 	store, b := wideStore(t), budget.New(budget.Options{Bytes: 24 << 20})
 	a, limited := newAPI(t, store, &api.Options{}), newAPI(t, store, &api.Options{MaxResponseBytes: 500_000})
@@ -192,6 +193,7 @@ func TestSeriesLimitReachesTheSelection(t *testing.T) {
 	require.Equal(t, 3, r.selects[0].Limit)
 }
 
+//tier:long
 func TestExportRequestsExemplarsInBatches(t *testing.T) {
 	byName := func(i int) []string { return []string{"__name__", fmt.Sprint("m.", i)} }
 	for name, c := range map[string]struct {

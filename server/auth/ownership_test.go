@@ -45,6 +45,8 @@ func changeOthers(t *testing.T, r *rand.Rand, teams []randomTeam, newName string
 }
 
 // TestOtherTeamsChangeNoResult also edits the rule's group between the changes, and adds rules to it.
+//
+//tier:long
 func TestOtherTeamsChangeNoResult(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -72,6 +74,8 @@ func TestOtherTeamsChangeNoResult(t *testing.T) {
 }
 
 // TestReleasedRulesKeepTheirResults compares with the digests that release bbbf4ce2 computes, one per seed.
+//
+//tier:long
 func TestReleasedRulesKeepTheirResults(t *testing.T) {
 	digests, err := os.ReadFile("testdata/released_results.txt")
 	require.NoError(t, err)

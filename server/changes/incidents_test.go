@@ -168,6 +168,7 @@ func newScene(r *rand.Rand, exporters []recorded, pods *dataset) (_ scene, selec
 	return scene{&cluster{d, r}, during}, span{from, from + length}
 }
 
+//tier:long
 func TestIncidentsAreAmongTheFirstFiveRows(t *testing.T) {
 	t.Parallel()
 	exporters, incidents := readRecording(t), slices.Concat(exporterIncidents(), kubernetesIncidents())

@@ -17,6 +17,9 @@ import (
 	"github.com/strandline-db/strandline/wal/testport"
 )
 
+// These tests link the Kubernetes or cloud libraries, which takes much longer than running them.
+//
+//tier:long
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 type discard struct{}

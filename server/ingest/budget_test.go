@@ -86,6 +86,7 @@ func zstdFrame(windowLog byte, text string) string {
 	return "\x28\xb5\x2f\xfd\x00" + string([]byte{(windowLog - 10) << 3, byte(header), byte(header >> 8), 0}) + text
 }
 
+//tier:long
 func TestExpensiveRequestsAreRejected(t *testing.T) {
 	long := strings.Repeat("m", 500_000)
 	remoteWrite := func(n int, series func(i uint32) writev2.TimeSeries) string {

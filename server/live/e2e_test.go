@@ -238,6 +238,8 @@ func TestEveryUpdateArrives(t *testing.T) {
 
 // TestClientGoesToAnotherNode: told to go, a client resumes elsewhere, with no step
 // missing and none twice.
+//
+//tier:long
 func TestClientGoesToAnotherNode(t *testing.T) {
 	store := querytest.New()
 	nodes := []*fixture{newNode(t, nil, store), newNode(t, nil, store)}

@@ -214,6 +214,8 @@ func TestCloseCutsWhoDoesNotGo(t *testing.T) {
 
 // TestLaggards: those who never read are told of the gap or cut, hold little memory,
 // and hold up nobody.
+//
+//tier:long
 func TestLaggards(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	f := newFixture(t, &Options{WriteTimeout: 2 * time.Second, Writers: 2, Registerer: reg})
@@ -413,6 +415,7 @@ func TestAppliedIsWaitedFor(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestCompression(t *testing.T) {
 	for _, allowed := range []bool{true, false} {
 		f := newFixture(t, &Options{Compression: allowed})
@@ -534,6 +537,8 @@ func (s *steady) Read(p []byte) (int, error) {
 
 // TestSlowButSteady: a client that goes on taking a large frame is not cut, however long
 // that lasts in all.
+//
+//tier:long
 func TestSlowButSteady(t *testing.T) {
 	f := newFixture(t, &Options{WriteTimeout: time.Second, Heartbeat: 100 * time.Millisecond})
 	conn := &steady{}

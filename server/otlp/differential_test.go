@@ -198,6 +198,7 @@ func removeInfiniteBounds(md pmetric.Metrics) {
 	}
 }
 
+//tier:long
 func TestEverySettingTranslatesAsPrometheus(t *testing.T) {
 	c := newComparison(t)
 	for i, settings := range everySetting() {

@@ -42,6 +42,7 @@ func list(n int, format string) string {
 	return strings.Join(items, ",")
 }
 
+//tier:long
 func TestExpensiveRequestsAreRejected(t *testing.T) {
 	deep := ""
 	for range maxDepth {
@@ -78,6 +79,8 @@ func TestExpensiveRequestsAreRejected(t *testing.T) {
 }
 
 // TestReservationCoversMemory repeats the smallest element of every repeated field that is kept.
+//
+//tier:long
 func TestReservationCoversMemory(t *testing.T) {
 	const n = 20_000
 	inUse := func() int64 {

@@ -116,6 +116,8 @@ func TestExponentialDeltasAreAdded(t *testing.T) {
 }
 
 // TestDeltasKeepTheirTotal sends more series than fit in a batch, which relabeling merges or drops.
+//
+//tier:long
 func TestDeltasKeepTheirTotal(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	var points []string

@@ -222,6 +222,8 @@ func truth(events []int, end, width int) (all, first float64) {
 }
 
 // TestIncreaseOfDeltasMatchesEvents draws events, and exports them as real senders do.
+//
+//tier:long
 func TestIncreaseOfDeltasMatchesEvents(t *testing.T) {
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 80))

@@ -174,6 +174,7 @@ func (h *history) recorded(start, end time.Time) []string {
 	})
 }
 
+//tier:long
 func TestBackfillEqualsLiveEvaluation(t *testing.T) {
 	for name, c := range map[string]struct {
 		groups, state string

@@ -1,3 +1,5 @@
+//go:build !basic
+
 package rules
 
 import (
@@ -49,6 +51,8 @@ func upstreamAPI(th *theirs) http.Handler {
 
 // TestAPISameAsUpstream compares our answers with those of upstream's API over upstream's
 // manager, which has seen the same data.
+//
+//tier:long
 func TestAPISameAsUpstream(t *testing.T) {
 	const file = "testdata/oracle.yml"
 	o, th := newOurs(t), newTheirs(t)

@@ -229,6 +229,7 @@ func (s *lateSimulation) checkAlerts(t *testing.T, want *[simulatedTime][]string
 	return checked
 }
 
+//tier:long
 func TestLateSamplesAgainstPrometheus(t *testing.T) {
 	text, err := os.ReadFile(lateRules)
 	require.NoError(t, err)

@@ -18,6 +18,8 @@ import (
 
 // TestTextsTooLong: a text that labels can't hold is a fault of the rule file, and one that
 // a template makes of what is stored says so in its place.
+//
+//tier:long
 func TestTextsTooLong(t *testing.T) {
 	long := strings.Repeat("x", 1<<24)
 	p := parser.NewParser(parser.Options{})

@@ -521,6 +521,7 @@ func TestOutageOfOneNodeDelaysNoResolution(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestAlertsOutlastATakeoverWithoutStoredState(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 2h}]}]", func(p *process, c *testCluster) {
@@ -598,6 +599,7 @@ func TestFiringAlertIsListedThroughoutARestart(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestBuiltInAlertsNeedNoQuorumAndNoStorage(t *testing.T) {
 	inCluster(t, "groups: []", func(p *process, c *testCluster) {
 		p.failing.Store(true)

@@ -72,6 +72,8 @@ const sound = `load 1m
 `
 
 // TestOwnAlerts: each alert fires for its fault and for no other, and none fires without one.
+//
+//tier:long
 func TestOwnAlerts(t *testing.T) {
 	groups, err := Own(parser.NewParser(parser.Options{}), Defaults{Interval: time.Minute})
 	require.NoError(t, err)

@@ -192,6 +192,7 @@ func TestSmallRulesFitAfterLargeOnesHaveArrived(t *testing.T) {
 	})
 }
 
+//tier:long
 func TestLongerExpressionIsNotCopiedToExistingAlerts(t *testing.T) {
 	withLimitedNode(t, false, func(n *limitedNode) {
 		n.run(2*time.Second, alertGroup("a", "300"))

@@ -245,6 +245,8 @@ func (w *viewWorld) checkViewer(v viewer, r viewedRule, want []float64) {
 }
 
 // TestPreviewGraphAndRuleAgree uses random teams, rules, authors and viewers.
+//
+//tier:long
 func TestPreviewGraphAndRuleAgree(t *testing.T) {
 	firing := 0
 	for seed := range uint64(12) {

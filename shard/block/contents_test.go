@@ -169,6 +169,7 @@ func TestSeriesPagesStayPrefixCompressed(t *testing.T) {
 	require.Less(t, int(r.cache.Stats().Bytes)/len(in), 120, "cached bytes per series")
 }
 
+//tier:long
 func TestTieredReadAcrossSegments(t *testing.T) {
 	f := pagePerSeries(t, pagesPerSegment+10)
 	r, bucket := f.open(t, diskCache(1<<30))

@@ -74,6 +74,8 @@ func readAll(t *testing.T, fs vfs.FS, path string, in []sample) (read, verify er
 
 // TestBitFlips turns a bit of each of 500 sampled bytes, and of all bytes of the
 // ends: nothing wrong is ever read, and Verify always finds the damage.
+//
+//tier:long
 func TestBitFlips(t *testing.T) {
 	for level := range 2 {
 		rng := rand.New(rand.NewPCG(11, uint64(level)))

@@ -60,6 +60,7 @@ func TestSpilledLabelIndexGivesTheSameBlock(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestWriterReportsEveryFailureOfItsScratchFiles(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpCreate, vfs.OpWrite, vfs.OpRead} {
 		for failAt := 1; ; failAt += 1 + failAt/4 {

@@ -63,6 +63,7 @@ func verdict(r Record) (causes []Cause, penalties []int) {
 	return causes, penalties
 }
 
+//tier:long
 func TestNamesDoNotAffectBlame(t *testing.T) {
 	seen := map[Cause]bool{}
 	for seed := range uint64(propertySeeds) {

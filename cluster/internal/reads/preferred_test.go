@@ -36,6 +36,7 @@ func randomPlacement(rng *rand.Rand, nodes, shards int, zoned bool) *placement.M
 	return m
 }
 
+//tier:long
 func TestPreferredReplicas(t *testing.T) {
 	for _, c := range []struct {
 		nodes, shards int

@@ -69,6 +69,8 @@ func (s testSchedule) simulate(from, to time.Time, tick time.Duration) (runs []t
 
 // TestEveryRunHappensOnce compares nextRun with a simulated clock around every clock change of
 // several years, both from one run to the next and after a restart at a random time.
+//
+//tier:long
 func TestEveryRunHappensOnce(t *testing.T) {
 	const tick, day = 15 * time.Minute, 24 * time.Hour
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -114,6 +114,8 @@ func TestMetricsThatVariablesOffer(t *testing.T) {
 
 // TestDropEndsScrapedSeries drops a label that the scraper adds. Without a marker, the old series would remain for
 // longer than the test waits.
+//
+//tier:long
 func TestDropEndsScrapedSeries(t *testing.T) {
 	f := startFixture(t)
 	await := func(expr string) { f.await("/api/v1/query?query="+url.QueryEscape(expr), `"value"`) }

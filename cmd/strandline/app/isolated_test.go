@@ -22,6 +22,8 @@ import (
 )
 
 // TestIsolatedServerContactsNothing restarts a server that uses every external system, with the same settings.
+//
+//tier:long
 func TestIsolatedServerContactsNothing(t *testing.T) {
 	t.Run("standalone", func(t *testing.T) { testIsolatedServer(t) })
 	t.Run("cluster", func(t *testing.T) {

@@ -146,6 +146,8 @@ func (m member) ownSilences() string {
 
 // TestIsolationOfChanges requires that each team sees and receives the same as on a server on which the other teams
 // have saved nothing.
+//
+//tier:long
 func TestIsolationOfChanges(t *testing.T) {
 	t.Parallel()
 	for i := range uint64(4) {

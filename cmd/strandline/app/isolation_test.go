@@ -62,6 +62,7 @@ func publicIsolationChecks() isolationChecks {
 	return checks
 }
 
+//tier:long
 func TestIsolation(t *testing.T) { walkRoutes(startIsolation(t, 1)) }
 
 //tier:long

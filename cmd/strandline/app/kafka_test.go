@@ -23,6 +23,7 @@ import (
 	"github.com/strandline-db/strandline/wal/testport"
 )
 
+//tier:long
 func TestDefaultKafkaGroup(t *testing.T) {
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "metrics"))
 	require.NoError(t, err)

@@ -66,6 +66,8 @@ func (virtualAddr) Network() string  { return "virtual" }
 func (a virtualAddr) String() string { return string(a) }
 
 // The addresses in these tests are on loopback, so a client that bypasses the network reaches no other host.
+//
+//tier:long
 func TestNetworkCarriesClusterAndStandby(t *testing.T) {
 	network := &virtualNetwork{}
 	token := filepath.Join(t.TempDir(), "token")

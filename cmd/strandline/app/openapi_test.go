@@ -10,6 +10,8 @@ import (
 )
 
 // TestOpenAPIIsTrue: a server answers what its description says, and by no other method.
+//
+//tier:long
 func TestOpenAPIIsTrue(t *testing.T) {
 	addr, stop := runServer(t, testConfig(t, t.TempDir()))
 	ask := func(method, path string) (int, string) {

@@ -53,6 +53,8 @@ func TestResourceIdentityDependsOnTheStore(t *testing.T) {
 }
 
 // TestClusterAgreesOnResourceIdentity writes to a node that could use the identity, whatever its peer supports.
+//
+//tier:long
 func TestClusterAgreesOnResourceIdentity(t *testing.T) {
 	for peerLevel, sum := range map[string]string{"9": "100", "10": "200"} {
 		t.Run(peerLevel, func(t *testing.T) {

@@ -43,6 +43,8 @@ func TestInvalidRemoteWrite(t *testing.T) {
 }
 
 // TestRemoteWriteLoop checks that a standby receives relabeled samples, and that they do not return from it.
+//
+//tier:long
 func TestRemoteWriteLoop(t *testing.T) {
 	start := func(listen, region, receiver string) *fixture {
 		file := filepath.Join(t.TempDir(), "prometheus.yml")

@@ -111,6 +111,8 @@ func (c *responseChecker) check(f *fixture, request, body string, status int) st
 
 // TestResponsesMatchOpenAPI checks that every JSON response has a schema, and validates at least one
 // real response against each schema.
+//
+//tier:long
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	f := startFixture(t, startFakeAPIServer(t, "0").flags...)
 	f.await("/api/v1/kubernetes/objects", "classy")

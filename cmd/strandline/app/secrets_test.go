@@ -49,6 +49,7 @@ const secretScrapeConfig = `scrape_configs:
   - {target_label: __address__, replacement: "HOST"}
 `
 
+//tier:long
 func TestReadRoleAndLogSeeNoSecrets(t *testing.T) {
 	mock := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

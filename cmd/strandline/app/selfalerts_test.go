@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 )
 
+//tier:long
 func TestExportedSelfAlertsAreNotDoubled(t *testing.T) {
 	exported := string(rules.OwnFile)
 	all := strings.Count(exported, "- alert:")

@@ -520,6 +520,7 @@ func TestStandbyRejectsSnapshotOfFormerPrimary(t *testing.T) {
 	b.awaitCopy(a.start())
 }
 
+//tier:long
 func TestSendersLeaveFormerPrimary(t *testing.T) {
 	t.Parallel()
 	p := newStandbyPair(t)

@@ -31,6 +31,7 @@ func silentAlertmanager(t *testing.T) string {
 	return alertmanager.URL
 }
 
+//tier:long
 func TestDefaultOfSelfAlerts(t *testing.T) {
 	for name, c := range map[string]struct {
 		flags          []string

@@ -68,6 +68,7 @@ func (n *supervisedNode) await(t *testing.T, method, path string, status int, te
 	}
 }
 
+//tier:long
 func TestDegradedReadiness(t *testing.T) {
 	nodes := newSupervisedNodes(t, 3)
 	survivor := nodes[0]
@@ -90,6 +91,7 @@ func TestDegradedReadiness(t *testing.T) {
 	survivor.await(t, http.MethodGet, "/-/ready?degraded=true", http.StatusServiceUnavailable, "has no leader")
 }
 
+//tier:long
 func TestUnlistedNodeJoinsAndIdlesAfterRemoval(t *testing.T) {
 	nodes := newSupervisedNodes(t, 4)
 	joined := nodes[3]

@@ -37,6 +37,7 @@ func TestAlertsOutsideOwnSelectorsFire(t *testing.T) {
 	require.Contains(t, shop.get("/api/v1/slo"), "return 2 series", "a team sees its own errors")
 }
 
+//tier:long
 func TestTeamCannotChangeSharedSeries(t *testing.T) {
 	t.Parallel()
 	c := startCompany(t, definedTeams+token("shop", "admin", "team: shop")+token("platform", "editor", "team: platform")+token("agent", "write", ""))
@@ -86,6 +87,8 @@ func TestTeamCannotChangeSharedSeries(t *testing.T) {
 }
 
 // TestSameRulesInSeveralTeams installs the same chain of rules for two teams and for the operator.
+//
+//tier:long
 func TestSameRulesInSeveralTeams(t *testing.T) {
 	t.Parallel()
 	c := startCompany(t, definedTeams+token("shop", "editor", "team: shop")+token("platform", "editor", "team: platform")+token("root", "editor", ""))
@@ -247,6 +250,7 @@ func TestTenantsDoNotShareLimits(t *testing.T) {
 	admin.expect(204, "POST", "/api/v1/admin/tsdb/delete_series?match[]=m", "")
 }
 
+//tier:long
 func TestNodeWithOtherAccessSettings(t *testing.T) {
 	t.Parallel()
 	const shop = `team: shop, scope: ['{namespace="shop"}']`

@@ -119,8 +119,6 @@ func backUp(t *testing.T, base string, l *ledger) (before []map[string][]int64) 
 
 // TestBackup: a single node is backed up while it is written to. What is restored has all
 // that was acknowledged before, and nothing that was never sent, and becomes a cluster.
-//
-//tier:basic
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	c, l := prepared(t), newLedger()

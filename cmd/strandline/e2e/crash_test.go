@@ -44,7 +44,7 @@ func tinyFlush() []string {
 // TestKillUnderIngest is fault 1: SIGKILL at random moments under full ingest, flush and
 // compaction.
 //
-//tier:basic,soak
+//tier:faults,soak
 func TestKillUnderIngest(t *testing.T) {
 	t.Parallel()
 	const seed = 1
@@ -105,8 +105,6 @@ func writeUntilDown(ctx context.Context, base string, l *ledger, writer int, ms 
 }
 
 // TestCleanStopKeepsAll stops with SIGTERM and wants everything back after a restart.
-//
-//tier:basic
 func TestCleanStopKeepsAll(t *testing.T) {
 	t.Parallel()
 	dir, l := t.TempDir(), newLedger()

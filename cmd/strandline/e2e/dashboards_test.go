@@ -57,8 +57,6 @@ func TestShippedDashboards(t *testing.T) {
 
 // TestDashboardCommand: what is imported from Grafana is listed, exported as it would be written into a
 // file, replaced and deleted.
-//
-//tier:basic
 func TestDashboardCommand(t *testing.T) {
 	t.Parallel()
 	const foreign = "../../../server/dashboards/grafana/testdata/today.json"

@@ -12,8 +12,6 @@ import (
 
 // TestDelete deletes as an operator does: looks first, is asked, and finds what is deleted gone after
 // a crash too, and from a snapshot.
-//
-//tier:basic
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

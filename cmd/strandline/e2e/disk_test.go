@@ -192,7 +192,7 @@ func failpoints(t *testing.T) []string {
 // own tests); those of an installation and a repair need other replicas,
 // and what goes into quarantine in the log was damaged before.
 //
-//tier:basic,soak
+//tier:faults,soak
 func TestFailpoints(t *testing.T) {
 	t.Parallel()
 	if info, err := buildinfo.ReadFile(program); err != nil || !strings.Contains(info.String(), "invariants") {

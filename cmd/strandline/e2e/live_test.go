@@ -41,7 +41,7 @@ var liveQueries = map[string]float64{
 // soon as a sample that corrects closed steps is acknowledged: no step is missing to any client in
 // the end, none came twice in a revision, and each is what the query API says, that correction too.
 //
-//tier:basic,soak
+//tier:faults,soak
 func TestLiveKill(t *testing.T) {
 	t.Parallel()
 	addr, dir := freeAddr(t), t.TempDir()

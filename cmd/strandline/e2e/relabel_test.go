@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-//tier:basic
 func TestRelabeling(t *testing.T) {
 	t.Parallel()
 	const rules = `write-relabel-configs:

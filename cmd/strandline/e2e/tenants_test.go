@@ -58,7 +58,6 @@ func writesOf(t *testing.T, name, label, value string) []call {
 	}
 }
 
-//tier:basic
 func TestScopedWrites(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")

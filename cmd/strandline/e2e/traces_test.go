@@ -79,8 +79,6 @@ func (c *spans) await(t *testing.T, pattern string) {
 
 // TestTraces: a write and a query are traced on at the nodes that are asked for them, whatever part of
 // their own requests these trace, and so is every move.
-//
-//tier:basic
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	got := collectSpans(t)

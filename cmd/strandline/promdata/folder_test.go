@@ -213,6 +213,8 @@ func fixture(t *testing.T, dir string) (left, all samples) {
 }
 
 // TestFolder: the parts of a folder emit what upstream's storage finds in it.
+//
+//tier:long
 func TestFolder(t *testing.T) {
 	dir := t.TempDir()
 	want, _ := fixture(t, dir)
@@ -246,6 +248,8 @@ func TestInUse(t *testing.T) {
 }
 
 // TestDamage: what can be read of damaged files is, and nothing else.
+//
+//tier:long
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	left, all := fixture(t, dir)
@@ -285,6 +289,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestMissingFilesAreReported(t *testing.T) {
 	dir := t.TempDir()
 	fixture(t, dir)

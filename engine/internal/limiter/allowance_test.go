@@ -18,6 +18,7 @@ func podKeys(metric string, from, to int) (keys [][]byte) {
 	return keys
 }
 
+//tier:long
 func TestLargeLimitsApplyToHistory(t *testing.T) {
 	const limit = spareAllowanceSeries + 10
 	l, now := newLimiter(t), time.Unix(0, 0)

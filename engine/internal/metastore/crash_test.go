@@ -189,6 +189,8 @@ func (w *boltTwin) cut() {
 
 // TestBoltRestartThenPowerCut: a commit whose last sync failed, or never was, shows in the next
 // life. All that is built on it survives a power cut at any step.
+//
+//tier:long
 func TestBoltRestartThenPowerCut(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short")

@@ -214,6 +214,8 @@ func FuzzDecodeValue(f *testing.F) {
 }
 
 // Flipped bytes and truncation result in a corruption error or in the stored data, never in a panic.
+//
+//tier:long
 func TestBoltCorruption(t *testing.T) {
 	if testing.Short() {
 		t.Skip("skipped with -short")

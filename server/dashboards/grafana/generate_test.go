@@ -174,6 +174,8 @@ func (g generator) transformations() []dashboards.Transformation {
 }
 
 // TestExportAll: whatever a dashboard has comes back, or a note tells what Grafana does otherwise.
+//
+//tier:long
 func TestExportAll(t *testing.T) {
 	plain := 0
 	for seed := range uint64(100) {

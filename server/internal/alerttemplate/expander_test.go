@@ -76,6 +76,7 @@ func TestSameAsPrometheus(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestLimits(t *testing.T) {
 	const long = `{{ $s := printf "%200000d" 1 }}`
 	for _, test := range [][2]string{

@@ -26,6 +26,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// These tests compile a Kafka broker, and many wait for its rebalances.
+//
+//tier:long
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func eventually(t *testing.T, what string, condition func() bool) {

@@ -147,6 +147,7 @@ func TestOversizedAlertDoesNotBlockOthers(t *testing.T) {
 	require.Equal(t, map[string]bool{"a": true, "annotated": true}, f.firing)
 }
 
+//tier:long
 func TestStateAndBatchLimits(t *testing.T) {
 	f := newFixture(t)
 	var alerts []Observed
@@ -166,6 +167,8 @@ func TestStateAndBatchLimits(t *testing.T) {
 }
 
 // The receiver's state must equal each successful result, despite restarts and failed or ambiguous writes.
+//
+//tier:long
 func TestRandomTransitions(t *testing.T) {
 	for seed := range uint64(5) {
 		f := newFixture(t)

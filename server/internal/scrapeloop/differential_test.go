@@ -413,6 +413,8 @@ func removeOvertakenMarkers(ours, theirs contents, t int64) {
 }
 
 // TestSameAsPrometheus compares the requests, samples, stale markers, exemplars, metadata and errors of both scrapers.
+//
+//tier:long
 func TestSameAsPrometheus(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

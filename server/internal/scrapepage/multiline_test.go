@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
+//tier:long
 func TestNewlineInLabelValue(t *testing.T) {
 	for _, convertHistograms := range []bool{false, true} {
 		for _, value := range []string{"b\nc", "\n\n# b\n", "\\\"\n\\\\", "\n" + strings.Repeat("b", windowBytes)} {

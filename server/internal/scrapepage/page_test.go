@@ -145,6 +145,7 @@ func (e *endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+//tier:long
 func TestExpensiveResponsesFail(t *testing.T) {
 	wide := "a{" + strings.Repeat(`b="c",`, 3000) + "} 1\n"
 	for name, c := range map[string]struct {

@@ -205,6 +205,8 @@ func TestConfinedDiscoveryDoesNotAffectTheNode(t *testing.T) {
 }
 
 // The namespace "fast" is listed immediately, and "slow" only when the test allows it.
+//
+//tier:long
 func TestKubernetesSynchronization(t *testing.T) {
 	const pods = 2000
 	kinds := map[string]string{"pods": "Pod", "nodes": "Node", "services": "Service", "endpoints": "Endpoints", "endpointslices": "EndpointSlice", "ingresses": "Ingress"}

@@ -172,6 +172,7 @@ func TestNodeWithoutLeaseReleasesItsMemory(t *testing.T) {
 	f.awaitHeap(t, 0)
 }
 
+//tier:long
 func TestFailingTargetReleasesItsMemory(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scrapeUntil(t, "")
@@ -188,6 +189,7 @@ func TestFailingTargetReleasesItsMemory(t *testing.T) {
 	f.awaitHeap(t, cacheSize)
 }
 
+//tier:long
 func TestResponseWithoutSeriesReleasesTheCache(t *testing.T) {
 	f := startHeapFixture(t)
 	f.scrapeUntil(t, "")

@@ -129,6 +129,7 @@ func (s *sender) send(rng *rand.Rand, n *node) {
 	}
 }
 
+//tier:long
 func TestConvergesAfterLateSamples(t *testing.T) {
 	for _, x := range []struct {
 		name       string

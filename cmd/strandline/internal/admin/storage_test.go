@@ -80,6 +80,7 @@ func TestPreviewDeleteCountsExactly(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestPreviewDeleteOfASeriesThatExceedsMemory(t *testing.T) {
 	const samples, batch = 2_000_000, 100_000
 	s := newPreviewService(t, 8*samples)

@@ -71,6 +71,7 @@ func moved(before, after map[uint64]unit) (ids []uint64) {
 	return ids
 }
 
+//tier:long
 func TestBalance(t *testing.T) {
 	for name, workload := range map[string]func(*rand.Rand) []float64{
 		"equal": func(*rand.Rand) []float64 { return slices.Repeat([]float64{1}, 103) },

@@ -94,6 +94,8 @@ func TestDeclarationsAreComplete(t *testing.T) {
 
 // TestConditionsReachAlertmanager follows each Problem through the metric and the rule manager. TestOwnAlerts in
 // server/rules does the same for the alerts that read other metrics.
+//
+//tier:long
 func TestConditionsReachAlertmanager(t *testing.T) {
 	var alerts []string
 	for _, g := range builtInGroups(t) {
@@ -150,6 +152,7 @@ func TestConditionsAreRaised(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestStandbyAlerts(t *testing.T) {
 	lagging := func(s *server) { s.set("strandline_standby_lag_seconds", nil, 300) }
 	nodeDown := func(peersConnected float64) func(*server) {

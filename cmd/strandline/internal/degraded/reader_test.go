@@ -54,6 +54,8 @@ func countAlerts(t *testing.T, expr string, interval, delivered, now int64) int 
 }
 
 // None of the conditions holds for the samples that the sender has scraped, but each does for those that it has delivered.
+//
+//tier:long
 func TestStalledSenderCausesNoAlerts(t *testing.T) {
 	const stalled = 1200
 	for _, interval := range []int64{5, 15, 60} {

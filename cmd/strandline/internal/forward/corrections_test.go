@@ -142,6 +142,7 @@ func (f *repairFixture) requireNoReport() {
 	require.Empty(f.t, f.forwarder.Problems())
 }
 
+//tier:long
 func TestRejectedCorrectionsAffectNoOtherSamples(t *testing.T) {
 	for reason, status := range map[string]int{
 		"out of order sample":            http.StatusBadRequest,

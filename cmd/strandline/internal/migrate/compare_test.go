@@ -72,6 +72,8 @@ func compareQueries(t *testing.T, tested, reference string, o CompareOptions) (s
 }
 
 // TestCompare compares the expressions of rules, and those of a dashboard with the values of its variables.
+//
+//tier:long
 func TestCompare(t *testing.T) {
 	result := func(v string) string {
 		return `{"resultType":"matrix","result":[{"metric":{"job":"x"},"values":[[1,"` + v + `"]]}]}`

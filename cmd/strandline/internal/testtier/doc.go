@@ -17,4 +17,10 @@
 //
 // Without a test binary, the command prints the pattern for the flag -skip of go test. `make test` uses that form,
 // because -exec disables the test cache.
+//
+// With -packages, it lists the packages below the working directory that have a test in the tier. The Makefile compiles
+// and links only those.
+//
+// `make test` sets the build tag basic. A test file whose imports are slow to compile has the constraint
+// "//go:build !basic", and its tests must select other tiers.
 package main

@@ -16,27 +16,51 @@ func main() {
 	}
 }
 
+const usage = `usage:
+  testtier TIER TEST_BINARY [ARGUMENT...]
+  testtier TIER
+  testtier -packages TIER`
+
 func run(args []string) error {
 	if len(args) == 0 {
-		return errors.New("usage: testtier TIER [TEST_BINARY [ARGUMENT...]]")
+		return errors.New(usage)
 	}
+	if args[0] == "-packages" {
+		return printPackages(args[1:])
+	}
+
 	tier := args[0]
-	skipped, err := testsOutside(os.DirFS("."), tier)
+	tests, err := selectTests(os.DirFS("."), tier)
 	if err != nil {
 		return err
 	}
 	var pattern string // An empty one skips nothing.
-	if len(skipped) > 0 {
-		pattern = "^(" + strings.Join(skipped, "|") + ")$"
+	if len(tests.skipped) > 0 {
+		pattern = "^(" + strings.Join(tests.skipped, "|") + ")$"
 	}
 	if len(args) == 1 {
 		_, err := fmt.Println(pattern)
 		return err
 	}
+
 	if err := os.Setenv("TEST_TIER", tier); err != nil {
 		return err
 	}
 	// The test binary replaces this process, so that the signals of go test reach it.
 	binary := args[1]
 	return syscall.Exec(binary, slices.Concat([]string{binary, "-test.skip=" + pattern}, args[2:]), os.Environ())
+}
+
+// printPackages prints the packages below the working directory that have a test in the given tier, one per line.
+func printPackages(args []string) error {
+	if len(args) != 1 {
+		return errors.New(usage)
+	}
+	packages, err := packagesInTier(os.DirFS("."), args[0])
+	if err != nil {
+		return err
+	}
+
+	_, err = fmt.Println(strings.Join(packages, "\n"))
+	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"go/ast"
+	"go/build/constraint"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -14,7 +15,9 @@ import (
 const (
 	directive   = "//tier:"
 	defaultTier = "basic"
-	knownTiers  = "basic long race faults browser peers released aged headroom simulation rehearsal soak"
+	knownTiers  = "basic long race faults browser peers released aged headroom simulation rehearsal kubernetes soak"
+	// notBasic is the build constraint of a file that `make test` does not compile.
+	notBasic = "!basic"
 )
 
 func checkTier(tier string) error {
@@ -24,64 +27,124 @@ func checkTier(tier string) error {
 	return nil
 }
 
-// testsOutside returns the sorted names of the tests, fuzz targets and examples of a package that are not in a tier.
-func testsOutside(dir fs.FS, tier string) ([]string, error) {
-	if err := checkTier(tier); err != nil {
-		return nil, err
-	}
-	tiers, err := readPackage(dir)
-	if err != nil {
-		return nil, err
-	}
-	defaults := tiers["TestMain"]
-	if defaults == nil {
-		defaults = []string{defaultTier}
-	}
-	delete(tiers, "TestMain")
-	maps.DeleteFunc(tiers, func(_ string, own []string) bool {
-		if own == nil {
-			return slices.Contains(defaults, tier)
-		}
-		return slices.Contains(own, tier)
-	})
-	return slices.Sorted(maps.Keys(tiers)), nil
+// selection divides the tests, fuzz targets and examples of a package by a tier. The names are sorted.
+type selection struct {
+	selected, skipped []string
 }
 
-// readPackage returns the tiers of each test function, which are nil if it has no directive.
-func readPackage(dir fs.FS) (map[string][]string, error) {
-	names, err := fs.Glob(dir, "*_test.go")
+// selectTests returns which tests of a package are in a tier.
+func selectTests(dir fs.FS, tier string) (selection, error) {
+	if err := checkTier(tier); err != nil {
+		return selection{}, err
+	}
+	tests, err := readPackage(dir)
+	if err != nil {
+		return selection{}, err
+	}
+
+	var s selection
+	for _, name := range slices.Sorted(maps.Keys(tests)) {
+		if slices.Contains(tests[name].tiers, tier) {
+			s.selected = append(s.selected, name)
+		} else {
+			s.skipped = append(s.skipped, name)
+		}
+	}
+	return s, nil
+}
+
+// packagesInTier returns the directories that have a test in a tier. Like the go command, it ignores testdata and
+// hidden directories.
+func packagesInTier(root fs.FS, tier string) ([]string, error) {
+	var packages []string
+	err := fs.WalkDir(root, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return err
+		}
+		hidden := path != "." && strings.HasPrefix(entry.Name(), ".")
+		if hidden || entry.Name() == "testdata" || entry.Name() == "node_modules" {
+			return fs.SkipDir
+		}
+
+		dir, err := fs.Sub(root, path)
+		if err != nil {
+			return err
+		}
+		s, err := selectTests(dir, tier)
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		if len(s.selected) > 0 {
+			packages = append(packages, path)
+		}
+		return nil
+	})
+	return packages, err
+}
+
+// test describes a test function.
+type test struct {
+	tiers []string
+	// omittedFromBasic means that its file has the build constraint notBasic.
+	omittedFromBasic bool
+}
+
+// readPackage returns the tests of a package by name. Those without a directive have the default tiers of the package.
+func readPackage(dir fs.FS) (map[string]*test, error) {
+	files, err := fs.Glob(dir, "*_test.go")
 	if err != nil {
 		return nil, err
 	}
-	tiers := map[string][]string{}
-	for _, name := range names {
-		source, err := fs.ReadFile(dir, name)
+	tests := map[string]*test{}
+	for _, file := range files {
+		source, err := fs.ReadFile(dir, file)
 		if err != nil {
 			return nil, err
 		}
-		if err := readFile(name, source, tiers); err != nil {
+		if err := readFile(file, source, tests); err != nil {
 			return nil, err
 		}
 	}
-	return tiers, nil
+
+	defaults := []string{defaultTier}
+	if main := tests["TestMain"]; main != nil && main.tiers != nil {
+		defaults = main.tiers
+	}
+	delete(tests, "TestMain")
+
+	for name, t := range tests {
+		if t.tiers == nil {
+			t.tiers = defaults
+		}
+		if t.omittedFromBasic && slices.Contains(t.tiers, defaultTier) {
+			return nil, fmt.Errorf("%s is in the tier %s, which cannot run it because its file has the constraint %s; select another tier",
+				name, defaultTier, notBasic)
+		}
+	}
+	return tests, nil
 }
 
-// readFile adds the test functions of one file to tiers.
-func readFile(name string, source []byte, tiers map[string][]string) error {
+// readFile adds the test functions of one file to tests.
+func readFile(name string, source []byte, tests map[string]*test) error {
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, name, source, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
-	documented := map[*ast.CommentGroup]string{} // the name of the test by its doc comment
+
+	omittedFromBasic := hasConstraint(file, notBasic)
+	documented := map[*ast.CommentGroup]*test{}
 	for _, decl := range file.Decls {
-		if fn, ok := decl.(*ast.FuncDecl); ok && isTest(fn) {
-			documented[fn.Doc] = fn.Name.Name
-			if _, seen := tiers[fn.Name.Name]; !seen { // Files for different platforms can have the same test.
-				tiers[fn.Name.Name] = nil
-			}
+		fn, ok := decl.(*ast.FuncDecl)
+		if !ok || !isTest(fn) {
+			continue
 		}
+		if tests[fn.Name.Name] == nil { // Files for different platforms can have the same test.
+			tests[fn.Name.Name] = &test{omittedFromBasic: omittedFromBasic}
+		}
+		documented[fn.Doc] = tests[fn.Name.Name]
 	}
+
 	for _, group := range file.Comments {
 		for _, comment := range group.List {
 			list, ok := strings.CutPrefix(comment.Text, directive)
@@ -89,7 +152,7 @@ func readFile(name string, source []byte, tiers map[string][]string) error {
 				continue
 			}
 			position := positions.Position(comment.Pos())
-			test, ok := documented[group]
+			t, ok := documented[group]
 			if !ok {
 				return fmt.Errorf("%s: %s must be in the doc comment of a test", position, comment.Text)
 			}
@@ -97,11 +160,23 @@ func readFile(name string, source []byte, tiers map[string][]string) error {
 				if err := checkTier(tier); err != nil {
 					return fmt.Errorf("%s: %w", position, err)
 				}
-				tiers[test] = append(tiers[test], tier)
+				t.tiers = append(t.tiers, tier)
 			}
 		}
 	}
 	return nil
+}
+
+// hasConstraint reports whether the build constraint of a file contains a term.
+func hasConstraint(file *ast.File, term string) bool {
+	for _, group := range file.Comments {
+		for _, comment := range group.List {
+			if constraint.IsGoBuild(comment.Text) {
+				return strings.Contains(comment.Text, term)
+			}
+		}
+	}
+	return false
 }
 
 func isTest(fn *ast.FuncDecl) bool {

@@ -36,9 +36,9 @@ func TestSelection(t *testing.T) {
 		{faultsMain, "basic", "Example FuzzPlain TestLong TestPlain"},
 		{faultsMain, "faults", "TestBoth TestLong"},
 	} {
-		skipped, err := testsOutside(packageOf(tests, c.main), c.tier)
+		s, err := selectTests(packageOf(tests, c.main), c.tier)
 		require.NoError(t, err)
-		require.Equal(t, c.skipped, strings.Join(skipped, " "), "tests outside the tier %s with %q", c.tier, c.main)
+		require.Equal(t, c.skipped, strings.Join(s.skipped, " "), "tests outside the tier %s with %q", c.tier, c.main)
 	}
 }
 
@@ -51,9 +51,46 @@ func TestInvalidDirectives(t *testing.T) {
 		"//tier:long\nfunc helper() {}":      "must be in the doc comment of a test",
 		"func TestA() {\n\t//tier:long\n}\n": "must be in the doc comment of a test",
 	} {
-		_, err := testsOutside(packageOf(source), "basic")
+		_, err := selectTests(packageOf(source), "basic")
 		require.ErrorContains(t, err, want, "error for %q", source)
 	}
-	_, err := testsOutside(packageOf(), "lnog")
+	_, err := selectTests(packageOf(), "lnog")
 	require.ErrorContains(t, err, "unknown tier", "error for the selected tier")
+}
+
+// A test must not be in the tier basic if `make test` does not compile its file, because no tier would run it.
+func TestFileThatBasicOmits(t *testing.T) {
+	withDirective := func(directive string) fstest.MapFS {
+		source := "//go:build linux && !basic\n\npackage p\n\n" + directive + "\nfunc TestA() {}"
+		return fstest.MapFS{"a_test.go": {Data: []byte(source)}}
+	}
+	for _, directive := range []string{"", "//tier:basic,race"} {
+		_, err := selectTests(withDirective(directive), "long")
+		require.ErrorContains(t, err, "TestA is in the tier basic", "error for %q", directive)
+	}
+
+	s, err := selectTests(withDirective("//tier:long"), "long")
+	require.NoError(t, err)
+	require.Equal(t, []string{"TestA"}, s.selected)
+}
+
+func TestPackagesInTier(t *testing.T) {
+	root := fstest.MapFS{}
+	for path, source := range map[string]string{
+		"plain/a_test.go":              "func TestA() {}",
+		"plain/mixed/a_test.go":        "func TestA() {}\n//tier:long\nfunc TestB() {}",
+		"slow/a_test.go":               "//tier:long\nfunc TestMain() {}\nfunc TestA() {}",
+		"benchmarks/a_test.go":         "func TestMain() {}\nfunc BenchmarkA() {}",
+		"plain/testdata/a_test.go":     "func TestA() {}",
+		"web/node_modules/x/a_test.go": "func TestA() {}",
+		".cache/source/a_test.go":      "func TestA() {}",
+	} {
+		root[path] = &fstest.MapFile{Data: []byte("package p\n\n" + source)}
+	}
+
+	for tier, want := range map[string][]string{"basic": {"plain", "plain/mixed"}, "long": {"plain/mixed", "slow"}, "race": nil} {
+		packages, err := packagesInTier(root, tier)
+		require.NoError(t, err)
+		require.Equal(t, want, packages, "packages of the tier %s", tier)
+	}
 }

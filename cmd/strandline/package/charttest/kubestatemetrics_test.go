@@ -18,6 +18,9 @@ import (
 // kubeStateMetricsProgram is the name under which the test binary stands in for kube-state-metrics in a pod.
 const kubeStateMetricsProgram = "kube-state-metrics"
 
+// These tests require Helm or a Kubernetes API server.
+//
+//tier:kubernetes
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == kubeStateMetricsProgram {
 		log.Fatal(serveKubeStateMetrics())

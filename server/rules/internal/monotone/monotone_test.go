@@ -151,6 +151,8 @@ func alerts(t *testing.T, engine *promql.Engine, text string, series []storage.S
 }
 
 // TestSubsetsRaiseNoFalseAlerts evaluates random expressions on random subsets of the series.
+//
+//tier:long
 func TestSubsetsRaiseNoFalseAlerts(t *testing.T) {
 	engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e6, Timeout: time.Hour, Parser: parser.NewParser(parser.Options{EnableBinopFillModifiers: true})})
 	firing, falseAlerts := 0, 0 // of accepted and of rejected expressions

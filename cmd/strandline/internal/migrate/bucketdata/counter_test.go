@@ -50,6 +50,7 @@ func summariesOf(t *testing.T, resolution int64, replicas ...[]buckettest.Sample
 	return summaries
 }
 
+//tier:long
 func TestRestartingCountersAreExact(t *testing.T) {
 	for seed := range uint64(300) {
 		for _, resolution := range []int64{fiveMinutes, hour} {
@@ -101,6 +102,7 @@ func TestFailedScrapeDoesNotSwitchReplicas(t *testing.T) {
 	}
 }
 
+//tier:long
 func TestReplicasWithOutages(t *testing.T) {
 	for seed := range uint64(100) {
 		for _, resolution := range []int64{fiveMinutes, hour} {

@@ -89,6 +89,8 @@ func TestCSVSampleFiles(t *testing.T) {
 }
 
 // TestCSVWholeNumbersAreValues checks that ordinary measurements need no flag.
+//
+//tier:long
 func TestCSVWholeNumbersAreValues(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -58,6 +58,7 @@ func TestOverwritesHistograms(t *testing.T) {
 	require.ErrorContains(t, o.Check(), "2 samples were overwritten")
 }
 
+//tier:long
 func TestOverwritesTemporaryFile(t *testing.T) {
 	dir := t.TempDir()
 	for tmp, want := range map[string]string{dir: "1 sample was overwritten", filepath.Join(dir, "missing"): "set TMPDIR"} {

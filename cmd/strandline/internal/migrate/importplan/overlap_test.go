@@ -8,6 +8,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/overlap"
 )
 
+//tier:long
 func TestOverlapWarnsAfterSeriesWereEvicted(t *testing.T) {
 	f := overlapFilter{skip: true, samples: 1, series: 1}
 	for hash := range uint64(2 * overlap.CacheGeneration) {

@@ -22,6 +22,7 @@ func compare(t *testing.T, reference, tested Server) *Comparison {
 
 func at(t int64) time.Time { return time.UnixMilli(t).UTC() }
 
+//tier:long
 func TestCompareNamesDifferencesWithEveryWindowLength(t *testing.T) {
 	all := scrapes(0, 12*hour)
 	changed := slices.Clone(all)
