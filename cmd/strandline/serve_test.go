@@ -73,7 +73,12 @@ func start(t testing.TB, dir string, args ...string) *process {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = p.cmd.Process.Kill() }) // one that has ended is no fault
+	// The server must have exited before the test removes its directory. Both calls fail if it already has.
+	t.Cleanup(func() {
+		_ = p.cmd.Process.Kill()
+		_ = p.cmd.Wait()
+	})
+
 	p.logs = bufio.NewScanner(stderr)
 	p.url = "http://" + listening.FindStringSubmatch(p.waitFor("msg=listening"))[1]
 	p.waitFor("msg=ready")
