@@ -236,13 +236,13 @@ TEST_PROGRESS = { count=0; while IFS= read -r line; do \
 	esac; printf '%s\n' "$$line"; done; }
 
 # Several packages mostly wait for their servers, so one more job keeps the cores busy.
-TEST_JOBS := $$(($(JOBS) + 1))
+TEST_JOBS := --jobs $$(($(JOBS) + 1))
 
 test: $(TESTTIER) ## run the tests to pass before a commit, which need only Go; PACKAGES='wal shard' and RUN=REGEXP select some of them
 	@$(call compile,$(TIER_TAGS),$(addprefix ./,$(PACKAGES)))
 	@$(if $(filter $(BINARY_TESTS),$(addprefix test/,$(PACKAGES))),$(MAKE) --no-print-directory test-binary)
 	@echo "Running the tests. The slowest packages are first."
-	@$(MAKE) $(QUEUE) --jobs $(TEST_JOBS) --assume-old=test-binary test-selected PACKAGES='$(PACKAGES)' | $(TEST_PROGRESS)
+	@$(MAKE) --no-print-directory --keep-going $(TEST_JOBS) --assume-old=test-binary test-selected PACKAGES='$(PACKAGES)' | $(TEST_PROGRESS)
 
 test/%: $(TESTTIER)
 	@skip=$$(cd $* && $(TESTTIER) $(TIER)); $(TIER_TEST) -skip "$$skip" ./$*
@@ -278,7 +278,8 @@ lane/rehearsal: TARGETS := test-rehearsal
 LANES := lane/end-to-end lane/long lane/others
 lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
-lane/long: LANE_FLAGS := TEST_JOBS=1
+# Without its own limit, test-long runs one package at a time, and takes over the job slot of each lane that ends.
+lane/long: LANE_FLAGS := TEST_JOBS=
 lane/others: TARGETS := test-kubernetes test-aged test-peers test-race
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
