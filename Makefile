@@ -366,7 +366,7 @@ RACE_CLUSTER := -race -cpu 1 ./cluster
 # These packages have few dependencies, which the race detector must compile again. `make race` covers the rest.
 test-race: $(TESTTIER) ## run the most concurrent tests with the race detector; requires a C compiler
 	$(RACE) $(GO_TEST) -race ./cluster/rpc
-	$(RACE) $(GO_TEST) -race -short $(filter-out ./cluster,$(call packages,race)) $(call tier,race)
+	$(RACE) $(GO_TEST) -race $(filter-out ./cluster,$(call packages,race)) $(call tier,race)
 	$(RACE) $(GO_TEST) $(RACE_CLUSTER) $(call tier,race) -seeds 5 -move-seeds 2 -recovery-seeds 1
 
 check: ## formatting, dense statements, vet, staticcheck, import direction, API compatibility, other platforms; the web UI if Node is installed, and the workflows if micromamba is

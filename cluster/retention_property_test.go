@@ -281,11 +281,7 @@ func (w *policyWorld) converge(s engine.RetentionSettings) {
 //
 //tier:long
 func TestOnlyAgreedPolicyDeletes(t *testing.T) {
-	seeds := uint64(8)
-	if testing.Short() {
-		seeds = 2
-	}
-	for seed := range seeds {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				w := newPolicyWorld(t, seed)

@@ -124,7 +124,6 @@ func unlimited(key []byte, t int64) []byte {
 //
 //tier:long
 func TestLabelsBeyondReading(t *testing.T) {
-	skipIfShort(t)
 	f := newFixture(t, Options{Shards: 1})
 	feed, err := f.Subscribe(t.Context(), &model.FeedRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}})
 	if err != nil {
@@ -163,7 +162,6 @@ func TestLabelsBeyondReading(t *testing.T) {
 //
 //tier:long
 func TestLargeBatch(t *testing.T) {
-	skipIfShort(t)
 	f := newFixture(t, Options{Shards: 2})
 	at := start.UnixMilli()
 	many := &model.Batch{}

@@ -359,7 +359,6 @@ func TestBackupIncrement(t *testing.T) {
 //
 //tier:long
 func TestBackupPowerCut(t *testing.T) {
-	skipIfShort(t)
 	mem := vfs.NewMem()
 	var states []*vfs.MemFS
 	rng := rand.New(rand.NewPCG(4, 4))
@@ -420,7 +419,6 @@ func backedUp(state *vfs.MemFS, l *ledger, whole *int) error {
 //
 //tier:long
 func TestBackupFaults(t *testing.T) {
-	skipIfShort(t)
 	for at := uint64(1); ; at++ {
 		mem := vfs.NewMem()
 		var base uint64

@@ -19,7 +19,7 @@ import (
 // Shards are split and written at random moments of two backups to another disk.
 func TestBackupDuringSplits(t *testing.T) {
 	grown := 0
-	for seed := range seedCount(6) {
+	for seed := range uint64(6) {
 		fsys, rng := twoDisks{vfs.NewMem()}, rand.New(rand.NewPCG(seed, 33))
 		db, l, write := filled(t, fsys, "data")
 		o, n := backupOptions("backups"), 100

@@ -27,7 +27,6 @@ func pods(metric string, from, to int, at time.Time) *model.Batch {
 //
 //tier:long
 func TestChurn(t *testing.T) {
-	skipIfShort(t)
 	t.Run("alone", func(t *testing.T) { churn(t, 0) })
 	t.Run("beside series of the present, which stay", func(t *testing.T) { churn(t, 1) })
 }

@@ -150,7 +150,6 @@ func wantRejected(t *testing.T, dir string, l layout, o *Options, want error, te
 //
 //tier:long
 func TestWrongDirectories(t *testing.T) {
-	skipIfShort(t)
 	base, a, b := vfs.NewMem(), layoutIn("a"), layoutIn("b")
 	a.create(t, base, 1)
 	b.create(t, base, 2)

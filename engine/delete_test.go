@@ -36,7 +36,7 @@ func (l *ledger) delete(t *testing.T, db *DB, series string, minT, maxT int64) {
 //
 //tier:long
 func TestDeletePowerCut(t *testing.T) {
-	for seed := range seedCount(12) {
+	for seed := range uint64(12) {
 		fsys, rng, l := vfs.NewMem(), rand.New(rand.NewPCG(seed, 23)), newLedger()
 		db, err := Open("data", memOptions(fsys))
 		if err != nil {

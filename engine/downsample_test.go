@@ -83,7 +83,6 @@ func TestDownsamplingGracePeriod(t *testing.T) {
 //
 //tier:long
 func TestDownsamplingOverYears(t *testing.T) {
-	skipIfShort(t)
 	r := rand.New(rand.NewPCG(1, 0))
 	w := newRuleWorld(t, 200*oneDay, downsampleRule("a", -1, 30*oneDay), downsampleRule("b", 365*oneDay, 100*oneDay))
 	var written []int64

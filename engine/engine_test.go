@@ -228,7 +228,7 @@ const aHistogram = 0xfff4 << 48
 //
 //tier:long
 func TestModel(t *testing.T) {
-	for seed := range seedCount(30) {
+	for seed := range uint64(30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 3))
 			// Every other run flushes only when told to, since it also does so in two steps.
@@ -355,7 +355,6 @@ func compare(t *testing.T, got map[string]*model.Columns, want map[string]map[in
 //
 //tier:long
 func TestLaterWins(t *testing.T) {
-	skipIfShort(t)
 	ls := labels.FromStrings("__name__", "m")
 	t0 := start.UnixMilli()
 	float := func(v float64) *model.Batch { return floats(ls, []int64{t0}, []float64{v}) }

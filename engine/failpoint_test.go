@@ -48,7 +48,6 @@ func failpoints(t *testing.T) (names []string) {
 //
 //tier:long
 func TestPowerCutAtFailpoints(t *testing.T) {
-	skipIfShort(t)
 	for _, name := range failpoints(t) {
 		if strings.HasPrefix(name, "install-") || strings.HasPrefix(name, "repair-") || name == "wal-quarantine" {
 			continue

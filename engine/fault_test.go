@@ -161,7 +161,7 @@ func judgeOpened(o *Options, dir string, l *ledger) error {
 //tier:long
 func TestPowerCut(t *testing.T) {
 	states := 0
-	for seed := range seedCount(70) {
+	for seed := range uint64(70) {
 		rng := rand.New(rand.NewPCG(seed, 11))
 		mem := vfs.NewMem()
 		l := newLedger()
@@ -184,7 +184,6 @@ func TestPowerCut(t *testing.T) {
 //
 //tier:long
 func TestFailEveryOperation(t *testing.T) {
-	skipIfShort(t)
 	faults := map[string]error{"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "short": &vfs.ShortWrite{Bytes: 7, Err: syscall.ENOSPC}}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
@@ -226,7 +225,6 @@ func TestFailEveryOperation(t *testing.T) {
 //
 //tier:long
 func TestRestartThenPowerCut(t *testing.T) {
-	skipIfShort(t)
 	for at := uint64(1); at <= 600; at++ {
 		mem, rng, l, fired := vfs.NewMem(), rand.New(rand.NewPCG(5, 6)), newLedger(), false
 		fsys := vfs.NewFault(mem, func(op vfs.Op) error {

@@ -115,7 +115,6 @@ func (h *history) fork() *history {
 //
 //tier:long
 func TestGarbageCollectionCrashes(t *testing.T) {
-	skipIfShort(t)
 	for seed := range *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: gcTestKeep})
 		h.maxShards = int(seed % 8)

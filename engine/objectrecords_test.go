@@ -184,7 +184,6 @@ func TestUnusableBaseOfIncrements(t *testing.T) {
 //
 //tier:long
 func TestIncrementsSurviveGarbageCollection(t *testing.T) {
-	skipIfShort(t)
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: gcTestKeep})
 	var crashes []*history
 	h.must(h.db.Close())

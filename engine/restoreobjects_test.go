@@ -286,7 +286,6 @@ func problemsOf(store objstore.Store) (keys []string, err error) {
 //
 //tier:long
 func TestRestoreResumesAfterPowerCut(t *testing.T) {
-	skipIfShort(t)
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
 	h.work(12)
 	h.write() // so that the shards have entries to replay

@@ -427,7 +427,7 @@ func (m *ruleModel) verify(fsys vfs.FS, dir string) {
 //
 //tier:long
 func TestRulesModel(t *testing.T) {
-	for seed := range seedCount(4) {
+	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newRuleWorld(t, []time.Duration{90 * oneDay, -1}[seed%2], keepRule("a", 730*oneDay))
 			m := &ruleModel{w, rand.New(rand.NewPCG(seed, 29)), map[string]map[int64]uint64{}}
@@ -451,7 +451,6 @@ func TestRulesModel(t *testing.T) {
 //
 //tier:long
 func TestRulesStateIsBounded(t *testing.T) {
-	skipIfShort(t)
 	w := newRuleWorld(t, 90*oneDay, keepRule("a", -1), keepRule("b", 7*oneDay))
 	for day := range 730 {
 		for range 24 {

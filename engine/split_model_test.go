@@ -60,7 +60,7 @@ func TestSplitIsInvisible(t *testing.T) {
 	class := func(c string) []*labels.Matcher {
 		return []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "class", c)}
 	}
-	for seed := range seedCount(6) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 33))
 			o := Options{Shards: 1 + rng.IntN(2), PairLabel: "replica", Retention: 90 * oneDay, RetentionRules: []model.RetentionRule{

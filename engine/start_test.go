@@ -17,7 +17,7 @@ import (
 // TestWritesWhileStarting holds a start where shards are loaded. Writes are acknowledged meanwhile and
 // survive a power cut; they go on through the replay, and all are there when it has ended.
 func TestWritesWhileStarting(t *testing.T) {
-	for seed := range seedCount(10) {
+	for seed := range uint64(10) {
 		rng, mem, l := rand.New(rand.NewPCG(seed, 1)), vfs.NewMem(), newLedger()
 		if _, err := l.work(rng, memOptions(mem), 30, func(int) {}); err != nil {
 			t.Fatal(err)

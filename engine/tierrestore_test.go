@@ -147,7 +147,6 @@ func restoreTier(t *testing.T, store objstore.Store, o TierRestoreOptions, want 
 //
 //tier:long
 func TestRestoreTier(t *testing.T) {
-	skipIfShort(t)
 	for seed := range 3 * *histories {
 		x := newOldSamples(t, seed, 1+int(seed%3))
 		check := func() {

@@ -68,7 +68,7 @@ func (w *pairWorld) unchanged(r *pairReplica, before, now shown) {
 //
 //tier:long
 func TestChanges(t *testing.T) {
-	for seed := range seedCount(6) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newPairWorld(t, 200+seed, 2)
 			had := make([][]shown, len(w.replicas))
@@ -138,7 +138,6 @@ func TestChangesAreNarrow(t *testing.T) {
 
 // TestChangesJoined compares many changes, of any width, with a list of them.
 func TestChangesJoined(t *testing.T) {
-	skipIfShort(t)
 	rng := rand.New(rand.NewPCG(1, 1))
 	c := newChanges()
 	last := map[int64]uint64{} // by time, of marked samples

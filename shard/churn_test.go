@@ -141,9 +141,6 @@ func jobMemory(t *testing.T, seriesPerDay int) map[string]int64 {
 
 //tier:long
 func TestJobMemoryIsIndependentOfEndedSeries(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes half a million series")
-	}
 	small := jobMemory(t, 3_000)
 	for job, large := range jobMemory(t, 30_000) {
 		t.Logf("%s: %d KiB, and %d KiB with ten times as many series", job, small[job]>>10, large>>10)

@@ -89,7 +89,7 @@ func (w *tierWorld) runOverlapping(tiered bool, step func(), check func(r *pairR
 
 //tier:long
 func TestFlushDuringRewriteModel(t *testing.T) {
-	for seed := range seedCount(*overlapSeeds) {
+	for seed := range *overlapSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newTierWorld(newPairWorld(t, 75000+seed, 2))
 			w.runOverlapping(seed%2 == 1, w.mixedStep, w.checkPairs)
@@ -99,7 +99,7 @@ func TestFlushDuringRewriteModel(t *testing.T) {
 
 //tier:long
 func TestFlushDuringDownsamplingModel(t *testing.T) {
-	for seed := range seedCount(*overlapSeeds) {
+	for seed := range *overlapSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := newDownsampleWorld(t, 75000+seed, 2)
 			newTierWorld(d.pairWorld).runOverlapping(seed%2 == 1, d.step, d.check)

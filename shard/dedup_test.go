@@ -433,7 +433,7 @@ func (m pairModel) within(key string, minT, maxT int64) *model.Columns {
 //tier:long
 func TestDedups(t *testing.T) {
 	repairs := 0
-	for seed := range seedCount(12) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newPairWorld(t, seed, 2)
 			for range 60 {

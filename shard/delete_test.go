@@ -62,7 +62,7 @@ func (w *pairWorld) someSeries() []Matchers {
 //
 //tier:long
 func TestDeletes(t *testing.T) {
-	for seed := range seedCount(12) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newPairWorld(t, 5030+seed, 2) // 5038 repairs by blocks that deduplications are forgotten for
 			for range 60 {

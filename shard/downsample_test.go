@@ -317,7 +317,7 @@ func (w *downsampleWorld) check(r *pairReplica, whole bool) {
 //tier:long
 func TestDownsampling(t *testing.T) {
 	estimated := 0
-	for seed := range seedCount(4) {
+	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newDownsampleWorld(t, seed, 2)
 			for range 70 {

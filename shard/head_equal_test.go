@@ -15,7 +15,7 @@ import (
 //
 //tier:long
 func TestReplicasAreEqual(t *testing.T) {
-	for seed := range seedCount(60) {
+	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 21))
 		open := func(disk vfs.FS) *Shard {
 			s, err := Open(Options{Dir: "s", FS: disk})

@@ -47,7 +47,7 @@ func (w *pairWorld) drop(cut, maxT int64) {
 //
 //tier:long
 func TestKeeps(t *testing.T) {
-	for seed := range seedCount(12) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newPairWorld(t, 100+seed, 2)
 			for range 40 {

@@ -31,7 +31,7 @@ func (w *pairWorld) writeSamples(series int, sample func(i int) (labels.Labels, 
 //
 //tier:long
 func TestLabelsMatchSelect(t *testing.T) {
-	for seed := range seedCount(4) {
+	for seed := range uint64(4) {
 		w := newPairWorld(t, seed, 1)
 		r, rng := w.replicas[0], w.rng
 		someTime := func() int64 { return w.now - rng.Int64N(8*pair.Bucket) }

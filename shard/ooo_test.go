@@ -14,7 +14,6 @@ import (
 //
 //tier:long
 func TestBackfill(t *testing.T) {
-	skipIfShort(t)
 	const n = 1_000_000
 	for name, at := range map[string]func(i int64) int64{
 		"ascending":  func(i int64) int64 { return i },
@@ -47,7 +46,7 @@ func TestBackfill(t *testing.T) {
 //
 //tier:long
 func TestOutOfOrderModel(t *testing.T) {
-	for seed := range seedCount(200) {
+	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var h headMem
 		s := newSeries(1, 0)

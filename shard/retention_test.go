@@ -67,7 +67,7 @@ func (w *pairWorld) settle(r *pairReplica) {
 //
 //tier:long
 func TestRetentionRules(t *testing.T) {
-	for seed := range seedCount(8) {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newPairWorld(t, 9000+seed, 2)
 			for range 60 {

@@ -302,7 +302,7 @@ func (w *pairWorld) mixedStep() {
 //tier:long
 func TestTierModel(t *testing.T) {
 	var adopted, resealed, confirmed, inherited int
-	for seed := range seedCount(*tierSeeds) {
+	for seed := range *tierSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newTierWorld(newPairWorld(t, 32000+seed, 3))
 			steps, splits := 0, []int{15 + w.rng.IntN(20), 35 + w.rng.IntN(20)}
@@ -324,7 +324,7 @@ func TestTierModel(t *testing.T) {
 
 //tier:long
 func TestTierModelWithDownsampling(t *testing.T) {
-	for seed := range seedCount(*tierSeeds) {
+	for seed := range *tierSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := newDownsampleWorld(t, 32000+seed, 2)
 			newTierWorld(d.pairWorld).run(50, d.step, d.check)

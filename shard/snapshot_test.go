@@ -21,7 +21,7 @@ import (
 //tier:long
 func TestHeadSnapshotIsConsistent(t *testing.T) {
 	ctx := context.Background()
-	for seed := range seedCount(25) {
+	for seed := range uint64(25) {
 		w := newPairWorld(t, seed, 2)
 		type later struct {
 			hash       func(context.Context) (uint64, uint64, error)

@@ -22,7 +22,6 @@ import (
 //
 //tier:long
 func TestLargeTable(t *testing.T) {
-	skipIfShort(t)
 	fsys := vfs.NewMem()
 	if err := fsys.MkdirAll("d"); err != nil {
 		t.Fatal(err)

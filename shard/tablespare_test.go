@@ -30,7 +30,6 @@ func checkTable(t *testing.T, s *Shard, series int) {
 //
 //tier:long
 func TestOnlyChangesWritten(t *testing.T) {
-	skipIfShort(t)
 	const runs = 12
 	fsys := &meter{FS: vfs.NewMem(), of: ".tbl"}
 	must(t, turnOver(t, openOn(t, fsys), runs*runNumbers))
@@ -93,7 +92,6 @@ func TestLinkedTablesStay(t *testing.T) {
 //
 //tier:long
 func TestSpareCrashes(t *testing.T) {
-	skipIfShort(t)
 	const series = 60
 	rng, filled := rand.New(rand.NewPCG(1, 1)), vfs.NewMem()
 	first := openOn(t, filled)

@@ -37,7 +37,6 @@ func TestWindowsNest(t *testing.T) {
 //
 //tier:long
 func TestSpreadOverCenturies(t *testing.T) {
-	skipIfShort(t)
 	const day = 24 * 3600 * 1000
 	s, err := Open(Options{Dir: "d", FS: vfs.NewMem()})
 	if err != nil {

@@ -14,9 +14,6 @@ import (
 //
 //tier:faults
 func TestNetworkFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-faults runs this test")
-	}
 	n, err := NewNetwork(2)
 	if err != nil && os.Getenv("CI") != "true" {
 		t.Skip("requires root and iproute2: ", err)

@@ -189,9 +189,6 @@ func TestHeapOfKnownQueries(t *testing.T) {
 //
 //tier:long
 func TestSmallBudgetAgainstPrometheus(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it collects garbage continuously")
-	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	r := rand.New(rand.NewPCG(1, 3))
 	c, n := newSmallBudgetComparison(t, r), *expressions/10

@@ -192,9 +192,6 @@ func (w *boltTwin) cut() {
 //
 //tier:long
 func TestBoltRestartThenPowerCut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped with -short")
-	}
 	for _, bad := range []error{syscall.EIO, errKilled} {
 		w := newBoltTwin(t)
 		w.load(vfs.OS{})

@@ -217,9 +217,6 @@ func FuzzDecodeValue(f *testing.F) {
 //
 //tier:long
 func TestBoltCorruption(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped with -short")
-	}
 	dir := t.TempDir()
 	m, err := Open(vfs.OS{}, dir)
 	if err != nil {

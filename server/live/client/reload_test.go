@@ -143,9 +143,6 @@ func TestConvergesAfterLateSamples(t *testing.T) {
 		{name: "outages", outages: true},
 	} {
 		for seed := range uint64(3) {
-			if seed > 0 && testing.Short() {
-				break
-			}
 			t.Run(fmt.Sprint(x.name, "/seed=", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					simulate(t, rand.New(rand.NewPCG(seed, 1)), newNode(t, x.opts, x.feedBuffer), x.outages)

@@ -30,9 +30,6 @@ const (
 //
 //tier:long
 func TestResourcesLevelOff(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates months")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		retention := time.Duration(*days/5) * day
 		baseline := heapBytes()
