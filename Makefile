@@ -1,6 +1,6 @@
 # Strandline. `make help` lists the targets.
-SHELL := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# The options are part of SHELL, because the make of macOS ignores .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 
 CACHE := $(CURDIR)/.cache
@@ -47,7 +47,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -trimpath
 
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
-.PHONY: test test-binary test-selected test-others test-repeat
+.PHONY: test test-binary test-selected test-queue test-others test-repeat
 .PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-headroom test-long test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
@@ -64,7 +64,7 @@ COMPILE_PROGRESS := { count=0; next=10; while IFS= read -r line; do \
 	if ((SECONDS >= next)); then echo "  compiling package $$count after $${SECONDS}s: $$line"; next=$$((SECONDS + 10)); fi; done; }
 
 # Stack traces and profiles do not require the symbol table or DWARF data, which are almost a third of the binary.
-STRIP := $(if $(DEBUG),,-s -w)
+STRIP := $(if $(filter 1,$(DEBUG)),,-s -w)
 
 build: ## build bin/strandline; DEBUG=1 keeps the debug data for Delve, perf and the disassembler of pprof
 	@echo "Building bin/strandline. The first build downloads and compiles over 1,000 packages, which takes several minutes."
@@ -185,7 +185,8 @@ $(TESTTIER): $(filter-out %_test.go,$(wildcard cmd/strandline/internal/testtier/
 
 # $(call tier,long) is the flag of go test that selects a tier, and $(call packages,long) lists the packages that have tests in it.
 tier = -exec '$(TESTTIER) $(1)'
-packages = $(addprefix ./,$(or $(shell $(TESTTIER) -packages $(1)),$(error cannot list the packages of the tier $(1))))
+find-packages = $(or $(shell $(TESTTIER) -packages $(1)),$(error no tests were selected))
+packages = $(addprefix ./,$(call find-packages,$(1)))
 
 E2E := cmd/strandline/e2e
 PACKAGE := cmd/strandline/package
@@ -204,16 +205,18 @@ test-binary:
 
 # These variables select what `make test` runs. RUN is a regular expression for the names of tests.
 TIER := basic
-PACKAGES = $(patsubst ./%,%,$(call packages,$(TIER)))
+PACKAGES :=
 RUN :=
 # COUNT is the number of runs of each test. If it is empty, results can come from the test cache, which does not notice a change of
 # RAPID_SEED.
 COUNT := $(if $(filter true,$(CI))$(filter-out 1,$(RAPID_SEED)),1)
 
+SELECTED = $(call find-packages,-run '$(value RUN)' $(TIER) $(PACKAGES))
+
 # The tag basic omits the test files whose imports are slow to compile. No other file may depend on it.
 TAGS.basic := invariants,basic
 TIER_TAGS = $(or $(TAGS.$(TIER)),invariants)
-TIER_TEST = TEST_TIER=$(TIER) $(LAZY_GC) go test $(addprefix -count=,$(COUNT)) -tags $(TIER_TAGS) $(TEST_FLAGS) $(if $(RUN),-run '$(RUN)')
+TIER_TEST = TEST_TIER=$(TIER) $(LAZY_GC) go test $(addprefix -count=,$(COUNT)) -tags $(TIER_TAGS) $(TEST_FLAGS) -run '$(value RUN)'
 
 # The slowest packages are tested first, so that no core is idle at the end.
 LONGEST := cluster engine cmd/strandline/app cmd/strandline $(E2E) query query/exec server/rules shard server/internal/scraper server/live
@@ -232,17 +235,29 @@ compile = echo "Compiling the tests. The first time, this takes a few minutes.";
 # Adds the number of finished packages and the elapsed time to the result of each package.
 TEST_PROGRESS = { count=0; while IFS= read -r line; do \
 	case $$line in ok\ \ $$'\t'* | FAIL$$'\t'*) \
-		count=$$((count + 1)); line+=" [$$count of $(words $(PACKAGES)) packages, $${SECONDS}s]";; \
+		count=$$((count + 1)); line+=" [$$count of $(words $(SELECTED)) packages, $${SECONDS}s]";; \
 	esac; printf '%s\n' "$$line"; done; }
 
 # Several packages mostly wait for their servers, so one more job keeps the cores busy.
 TEST_JOBS := --jobs $$(($(JOBS) + 1))
 
 test: $(TESTTIER) ## run the tests to pass before a commit, which need only Go; PACKAGES='wal shard' and RUN=REGEXP select some of them
-	@$(call compile,$(TIER_TAGS),$(addprefix ./,$(PACKAGES)))
-	@$(if $(filter $(BINARY_TESTS),$(addprefix test/,$(PACKAGES))),$(MAKE) --no-print-directory test-binary)
+	@$(MAKE) --no-print-directory test-selected SELECTED='$(SELECTED)'
+
+quick: $(TESTTIER) ## run make test without the tests of the binary, so that only changed packages are tested
+	@$(MAKE) --no-print-directory test-selected SELECTED='$(or $(filter-out $(UNCACHED),$(SELECTED)),$(error these packages test the binary; use make test))'
+
+test-selected:
+	@$(call compile,$(TIER_TAGS),$(addprefix ./,$(SELECTED)))
+	@$(if $(filter $(BINARY_TESTS),$(addprefix test/,$(SELECTED))),$(MAKE) --no-print-directory test-binary)
 	@echo "Running the tests. The slowest packages are first."
-	@$(MAKE) --no-print-directory --keep-going $(TEST_JOBS) --assume-old=test-binary test-selected PACKAGES='$(PACKAGES)' | $(TEST_PROGRESS)
+	@$(MAKE) --no-print-directory --keep-going $(TEST_JOBS) --assume-old=test-binary test-queue | $(TEST_PROGRESS)
+
+# Prerequisites are expanded when the Makefile is read, so the other goals must not evaluate these.
+ifeq ($(MAKECMDGOALS),test-queue)
+OTHERS := $(filter-out $(SEPARATE),$(SELECTED))
+test-queue: $(addprefix test/,$(filter $(SELECTED),$(LONGEST))) $(if $(OTHERS),test-others) $(addprefix test/,$(filter $(SELECTED),$(SEPARATE)))
+endif
 
 test/%: $(TESTTIER)
 	@skip=$$(cd $* && $(TESTTIER) $(TIER)); $(TIER_TEST) -skip "$$skip" ./$*
@@ -250,24 +265,14 @@ test/%: $(TESTTIER)
 $(DEFAULT_GC:%=test/%): LAZY_GC :=
 $(UNCACHED:%=test/%): COUNT := 1
 
-# `make test` passes PACKAGES to this target, because its prerequisites must be known when the Makefile is read.
-ifeq ($(MAKECMDGOALS),test-selected)
-OTHERS := $(filter-out $(SEPARATE),$(PACKAGES))
-test-selected: $(addprefix test/,$(filter $(PACKAGES),$(LONGEST))) $(if $(OTHERS),test-others)
-test-selected: $(addprefix test/,$(filter $(PACKAGES),$(SEPARATE)))
-endif
-
 # For most packages, starting the go command takes longer than their tests.
 test-others:
 	@$(TIER_TEST) $(addprefix ./,$(OTHERS))
 
-quick: $(TESTTIER) ## run make test without the tests of the binary, so that only changed packages are tested
-	@$(MAKE) --no-print-directory test PACKAGES='$(filter-out $(UNCACHED),$(PACKAGES))'
-
 # The busy processes end with the shell.
 test-repeat: ## run each test of make test 100 times, or COUNT times; LOAD=1 keeps every core busy meanwhile
 	@trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
-	$(if $(LOAD),for i in $$(seq $(JOBS)); do yes >/dev/null & done;) \
+	$(if $(filter 1,$(LOAD)),for i in $$(seq $(JOBS)); do yes >/dev/null & done;) \
 	$(MAKE) --no-print-directory test COUNT=$(if $(filter command line,$(origin COUNT)),$(COUNT),100) TEST_TIMEOUT=12h
 
 # The rehearsal runs first and alone, because its nodes must keep up with their load in real time.
@@ -398,7 +403,7 @@ race: ## run all tests under the race detector
 	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m $$(go list ./... | grep -v '/cluster$$')
 	CGO_ENABLED=1 go test -count=1 -tags invariants -timeout 3h -parallel 4 $(RACE_CLUSTER)
 
-# A failing input is saved below the package's testdata/fuzz. Commit it: make test runs those inputs.
+# A failing input is saved below the package's testdata/fuzz. Commit it: the tier of the target runs those inputs.
 fuzz: ## fuzz every target with random input for FUZZTIME (default 60s)
 	@$(MAKE) $(QUEUE) $(FUZZED:%=fuzz/%)
 

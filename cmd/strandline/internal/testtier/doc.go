@@ -19,7 +19,7 @@
 // because -exec disables the test cache.
 //
 // With -packages, it lists the packages below the working directory that have a test in the tier. The Makefile compiles
-// and links only those.
+// and links only those. A selection without any test is an error.
 //
 // `make test` sets the build tag basic. A test file whose imports are slow to compile has the constraint
 // "//go:build !basic", and its tests must select other tiers.

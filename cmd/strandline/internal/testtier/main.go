@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -19,7 +20,7 @@ func main() {
 const usage = `usage:
   testtier TIER TEST_BINARY [ARGUMENT...]
   testtier TIER
-  testtier -packages TIER`
+  testtier -packages [-run REGEXP] TIER [DIRECTORY...]`
 
 func run(args []string) error {
 	if len(args) == 0 {
@@ -51,16 +52,24 @@ func run(args []string) error {
 	return syscall.Exec(binary, slices.Concat([]string{binary, "-test.skip=" + pattern}, args[2:]), os.Environ())
 }
 
-// printPackages prints the packages below the working directory that have a test in the given tier, one per line.
+// printPackages prints the packages that have a test in a tier, one per line.
 func printPackages(args []string) error {
-	if len(args) != 1 {
+	var q packageQuery
+	flags := flag.NewFlagSet("packages", flag.ContinueOnError)
+	flags.StringVar(&q.run, "run", "", "regular expression that a test of the package must match, as for go test")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if flags.NArg() == 0 {
 		return errors.New(usage)
 	}
-	packages, err := packagesInTier(os.DirFS("."), args[0])
+	q.tier = flags.Arg(0)
+	q.dirs = flags.Args()[1:]
+
+	packages, err := findPackages(os.DirFS("."), q)
 	if err != nil {
 		return err
 	}
-
 	_, err = fmt.Println(strings.Join(packages, "\n"))
 	return err
 }

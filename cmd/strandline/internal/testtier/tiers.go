@@ -53,35 +53,6 @@ func selectTests(dir fs.FS, tier string) (selection, error) {
 	return s, nil
 }
 
-// packagesInTier returns the directories that have a test in a tier. Like the go command, it ignores testdata and
-// hidden directories.
-func packagesInTier(root fs.FS, tier string) ([]string, error) {
-	var packages []string
-	err := fs.WalkDir(root, ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.IsDir() {
-			return err
-		}
-		hidden := path != "." && strings.HasPrefix(entry.Name(), ".")
-		if hidden || entry.Name() == "testdata" || entry.Name() == "node_modules" {
-			return fs.SkipDir
-		}
-
-		dir, err := fs.Sub(root, path)
-		if err != nil {
-			return err
-		}
-		s, err := selectTests(dir, tier)
-		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		if len(s.selected) > 0 {
-			packages = append(packages, path)
-		}
-		return nil
-	})
-	return packages, err
-}
-
 // test describes a test function.
 type test struct {
 	tiers []string

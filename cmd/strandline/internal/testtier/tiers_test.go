@@ -73,24 +73,3 @@ func TestFileThatBasicOmits(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"TestA"}, s.selected)
 }
-
-func TestPackagesInTier(t *testing.T) {
-	root := fstest.MapFS{}
-	for path, source := range map[string]string{
-		"plain/a_test.go":              "func TestA() {}",
-		"plain/mixed/a_test.go":        "func TestA() {}\n//tier:long\nfunc TestB() {}",
-		"slow/a_test.go":               "//tier:long\nfunc TestMain() {}\nfunc TestA() {}",
-		"benchmarks/a_test.go":         "func TestMain() {}\nfunc BenchmarkA() {}",
-		"plain/testdata/a_test.go":     "func TestA() {}",
-		"web/node_modules/x/a_test.go": "func TestA() {}",
-		".cache/source/a_test.go":      "func TestA() {}",
-	} {
-		root[path] = &fstest.MapFile{Data: []byte("package p\n\n" + source)}
-	}
-
-	for tier, want := range map[string][]string{"basic": {"plain", "plain/mixed"}, "long": {"plain/mixed", "slow"}, "race": nil} {
-		packages, err := packagesInTier(root, tier)
-		require.NoError(t, err)
-		require.Equal(t, want, packages, "packages of the tier %s", tier)
-	}
-}
