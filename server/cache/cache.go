@@ -72,11 +72,16 @@ func New(o *Options) (*Cache, error) {
 	return c, err
 }
 
-// Hit returns the answer that is kept for key, if there is one.
+// Hit returns the cached response for key, if there is one.
 func (c *Cache) Hit(key []byte) ([]byte, bool) {
 	now := c.o.Clock.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.hitLocked(key, now)
+}
+
+// hitLocked implements Hit.
+func (c *Cache) hitLocked(key []byte, now time.Time) ([]byte, bool) {
 	e := c.mu.entries[string(key)]
 	if e == nil || !now.Before(e.expires) {
 		return nil, false
@@ -85,17 +90,23 @@ func (c *Cache) Hit(key []byte) ([]byte, bool) {
 	return e.body, true
 }
 
-// Get returns the answer for key: the one that is kept, or that of a computation
-// which runs or is begun. It returns early, with the cause, when ctx ends; the
-// computation ends too once nobody waits for it.
+// Get returns the cached response for key, or waits for its computation, which it starts unless one is in progress. If
+// ctx ends first, it returns the cause. A computation is canceled when no caller waits for it.
 func (c *Cache) Get(ctx context.Context, key []byte, compute Compute) ([]byte, error) {
-	if b, ok := c.Hit(key); ok {
-		return b, nil
+	now := c.o.Clock.Now()
+
+	// Both lookups share the lock. Otherwise, a computation could finish between them, and would be repeated.
+	c.mu.Lock()
+	if body, ok := c.hitLocked(key, now); ok {
+		c.mu.Unlock()
+		return body, nil
 	}
-	f, err := c.join(key, compute)
+	f, err := c.joinLocked(key, compute)
+	c.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
+
 	select {
 	case <-f.done:
 		return f.body, f.err
@@ -112,9 +123,8 @@ func (c *Cache) Bypass(ctx context.Context, compute Compute) ([]byte, error) {
 	return c.run(ctx, compute)
 }
 
-func (c *Cache) join(key []byte, compute Compute) (*flight, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// joinLocked adds a waiter to the computation for key, which it starts if there is none.
+func (c *Cache) joinLocked(key []byte, compute Compute) (*flight, error) {
 	if c.mu.closed {
 		return nil, model.ErrClosed
 	}
@@ -126,6 +136,7 @@ func (c *Cache) join(key []byte, compute Compute) (*flight, error) {
 	if len(c.mu.flights) >= c.o.MaxFlights {
 		return nil, fmt.Errorf("%w: %d responses are already being computed", model.ErrOverloaded, c.o.MaxFlights)
 	}
+
 	c.metrics.misses.Add(1)
 	f := &flight{key: string(key), waiters: 1, done: make(chan struct{})}
 	c.mu.flights[f.key] = f

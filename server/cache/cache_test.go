@@ -107,7 +107,7 @@ func TestLimitBytes(t *testing.T) {
 }
 
 func TestOneComputationForAll(t *testing.T) {
-	c := open(t, nil)
+	c := open(t, &cache.Options{Life: time.Hour}) // A slow goroutine must not find the response expired.
 	var mu sync.Mutex
 	n, begun, release := 0, make(chan struct{}), make(chan struct{})
 	slow := func(context.Context) ([]byte, error) {
