@@ -24,7 +24,8 @@ func TestBackupDuringSplits(t *testing.T) {
 		db, l, write := filled(t, fsys, "data")
 		o, n := backupOptions("backups"), 100
 		o.Holds = func(int) error { // It is called before and after a shard's files are pinned.
-			if n++; rng.IntN(4) > 0 || len(db.shards()) >= 9 {
+			n++
+			if rng.IntN(4) > 0 || len(db.shards()) >= 9 {
 				return nil
 			}
 			write(n)

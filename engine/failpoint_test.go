@@ -71,7 +71,8 @@ func TestPowerCutAtFailpoints(t *testing.T) {
 					// acknowledged goes first, so that the disk has at least that.
 					l.mu.Lock()
 					defer l.mu.Unlock()
-					if in--; in == 0 {
+					in--
+					if in == 0 {
 						for k, v := range l.acked {
 							then.acked[k] = maps.Clone(v)
 						}

@@ -104,7 +104,8 @@ func TestSpareCrashes(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		mem, left := filled.CrashClone(rng, 100), 1<<30
 		s := openOn(t, vfs.NewFault(mem, func(vfs.Op) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return errors.New("no power")
 			}
 			return nil
