@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/shard/model"
@@ -266,10 +267,13 @@ func testStalledReset(t *testing.T, r *rig, query string, cause func(now int64))
 	for range 30 {
 		step()
 	}
-	if r.gaps.reads.Load() == 0 {
-		t.Error("the storage was not read")
-	}
+
+	// The steps wait only for the other query, so the goroutine of the read may not have run yet.
+	isStalled := func() bool { return r.gaps.reads.Load() > 0 }
+	require.Eventually(t, isStalled, time.Minute, time.Millisecond, "the storage was not read")
+	step()
 	release()
+
 	for range 5 {
 		step()
 		c.until(now)
