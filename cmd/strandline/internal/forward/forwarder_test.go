@@ -243,8 +243,10 @@ func TestNewAndLateSamplesAreSentOnce(t *testing.T) {
 func TestOutageWithCompactionAndRestart(t *testing.T) {
 	for _, status := range []int32{http.StatusServiceUnavailable, http.StatusUnauthorized} {
 		f := newFixture(t)
-		f.receiver.status.Store(status)
-		forwarder := f.start(Options{MemoryBytes: 1}, f.receiver.url)
+		// The receiver that recovers is another one, so that it cannot accept a request that Close has abandoned.
+		failing := newTestReceiver(t)
+		failing.status.Store(status)
+		forwarder := f.start(Options{MemoryBytes: 1}, failing.url)
 		for day := 3; day > 0; day-- {
 			var times []time.Time
 			for hour := range 24 {
@@ -255,13 +257,12 @@ func TestOutageWithCompactionAndRestart(t *testing.T) {
 			require.NoError(t, f.db.Maintain(t.Context()))
 		}
 		f.write(ago(200 * 24 * time.Hour))
-		f.await("a failed request", func() bool { return f.receiver.failed.Load() > 0 })
+		f.await("a failed request", func() bool { return failing.failed.Load() > 0 })
 		forwarder.Close()
 		require.NoError(t, f.db.Flush(t.Context()))
 		require.NoError(t, f.db.Close())
 
 		f.open()
-		f.receiver.status.Store(0)
 		f.start(Options{}, f.receiver.url)
 		f.awaitDelivery()
 		newest := map[string]int64{}
