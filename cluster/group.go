@@ -52,6 +52,7 @@ type group struct {
 	skipsSplit   atomic.Bool                      // the leader has offered a snapshot in place of a split; see awaitChildren
 	floor        atomic.Pointer[raftlog.Position] // see group_votes.go; nil if there is none
 	stuckCount   int                              // how often in a row unstick saw a candidate with a leader; its own
+	turn         chan struct{}                    // capacity 1; see takeTurn
 	handing      struct {
 		sync.Mutex
 		not time.Time // before it leadership is not handed over
@@ -63,7 +64,7 @@ type group struct {
 }
 
 func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
-	g := &group{node: n, id: id, machine: m, inFlight: make(chan *entry, maxEntriesInFlight)}
+	g := &group{node: n, id: id, machine: m, inFlight: make(chan *entry, maxEntriesInFlight), turn: make(chan struct{}, 1)}
 	if n.opts.tap != nil {
 		m = n.opts.tap.machine(id, m)
 		g.machine = m
@@ -194,12 +195,18 @@ func (g *group) unstickCandidate() {
 	}
 }
 
-// transfer hands leadership to a voter. Raft's own transfer asks the goroutine that
-// replicates to the voter to catch up, through a queue of one that it never empties when
-// it gives up. A second request would wait for that goroutine, for ever if leadership is
-// lost meanwhile, and this node would refuse all writes whenever it leads the group again.
-// So after a failure there is none until that goroutine's request has ended too.
+// transfer transfers the leadership to a voter.
+//
+// Raft notifies the goroutine that replicates to the voter through a queue of one element, which it does not empty when the
+// transfer fails. A second transfer would wait for that goroutine, permanently if leadership is lost meanwhile, and this
+// node would reject all writes whenever it leads the group again. After a failure, transfers are therefore rejected until
+// the request of that goroutine has ended too.
 func (g *group) transfer(to raft.Server) error {
+	defer g.takeTurn()()
+	if !slices.Contains(g.voters(), to) {
+		return fmt.Errorf("%w: %s is no longer a voter of %s", model.ErrUnavailable, to.Address, g.name())
+	}
+
 	g.handing.Lock()
 	now := time.Now()
 	refused := now.Before(g.handing.not)
@@ -210,9 +217,11 @@ func (g *group) transfer(to raft.Server) error {
 	if refused {
 		return errTransferred
 	}
+
 	if err := until(g, g.raft.LeadershipTransferToServer(to.ID, to.Address)).Error(); err != nil {
 		return raftError(err)
 	}
+
 	g.handing.Lock()
 	defer g.handing.Unlock()
 	g.handing.not = time.Time{}

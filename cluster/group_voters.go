@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -44,6 +45,8 @@ func (g *group) changeVoters(ctx context.Context, c *wire.GroupChange) error {
 		}
 		return err
 	}
+
+	defer g.takeTurn()()
 	prev := c.Prev
 	for _, i := range order {
 		var f raft.IndexFuture
@@ -58,6 +61,20 @@ func (g *group) changeVoters(ctx context.Context, c *wire.GroupChange) error {
 		prev = f.Index()
 	}
 	return nil
+}
+
+// takeTurn waits until no change of voters or leadership transfer is in progress, and returns the function that lets
+// the next one begin. The first of two changes alters the preferred leader, and a transfer would make the second one fail.
+//
+// The wait is limited, because a change that cannot be committed must not keep a leader from being replaced.
+func (g *group) takeTurn() (end func()) {
+	select {
+	case g.turn <- struct{}{}:
+		return func() { <-g.turn }
+	case <-time.After(peers.AttemptWait):
+	case <-g.ctx.Done():
+	}
+	return func() {}
 }
 
 // probeVoters describes each member for a change to the wanted voters. successors are the other nodes that

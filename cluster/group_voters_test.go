@@ -5,8 +5,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -212,6 +214,36 @@ func TestMetadataVotersChangeInPairs(t *testing.T) {
 		c.join("n6", "n2")
 		c.awaitStatus("five voters", func(*Status) bool { return c.voterZones() == "abbcc" })
 		require.Equal(t, 2, c.countVoterChanges(wire.MetaGroup), "%v", c.commits.configurations(wire.MetaGroup))
+	}, oneShard)
+}
+
+// A leadership transfer between the two changes would leave the group with four voters until the request is repeated.
+func TestTransferWaitsForBothVoterChanges(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		g := c.nodes[c.first().leaders.localName(wire.MetaGroup)].node.groups.meta()
+		followers := slices.DeleteFunc(g.voters(), func(s raft.Server) bool { return s.ID == g.node.raftID })
+		require.Len(t, followers, 4)
+
+		// The first change cannot be committed while the disks of the followers hang.
+		hang := make(chan struct{})
+		release := sync.OnceFunc(func() { close(hang) })
+		defer release()
+		for _, s := range followers {
+			c.nodes[string(s.Address)].hang.Store(&hang)
+		}
+		changed := make(chan error, 1)
+		change := &wire.GroupChange{Voters: []raft.ServerID{g.node.raftID, followers[0].ID, followers[1].ID}}
+		go func() { changed <- g.changeVoters(t.Context(), change) }()
+		require.Eventually(t, func() bool { return len(g.voters()) == 4 }, time.Second, time.Millisecond)
+
+		transferred := make(chan error, 1)
+		go func() { transferred <- g.transfer(followers[0]) }()
+		synctest.Wait()
+		release()
+
+		require.NoError(t, <-changed)
+		require.NoError(t, <-transferred)
 	}, oneShard)
 }
 
