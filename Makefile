@@ -259,7 +259,9 @@ OTHERS := $(filter-out $(SEPARATE),$(SELECTED))
 test-queue: $(addprefix test/,$(filter $(SELECTED),$(LONGEST))) $(if $(OTHERS),test-others) $(addprefix test/,$(filter $(SELECTED),$(SEPARATE)))
 endif
 
+# The first command rejects a selection without tests.
 test/%: $(TESTTIER)
+	@$(TESTTIER) -packages -run '$(value RUN)' $(TIER) $* >/dev/null
 	@skip=$$(cd $* && $(TESTTIER) $(TIER)); $(TIER_TEST) -skip "$$skip" ./$*
 
 $(DEFAULT_GC:%=test/%): LAZY_GC :=
