@@ -27,6 +27,8 @@ var (
 var (
 	// errMoved: a group has another leader than the one that was asked.
 	errMoved = fmt.Errorf("%w: the leader has changed", model.ErrUnavailable)
+	// errSuccessorDemoted means that the target of a leadership transfer lost its vote before the transfer began.
+	errSuccessorDemoted = fmt.Errorf("%w: the intended leader is no longer a voter", model.ErrUnavailable)
 	// errTransferred: see group.transfer.
 	errTransferred = fmt.Errorf("%w: a leadership transfer failed recently", model.ErrUnavailable)
 	// errOtherCluster: a peer has a different cluster ID. Its text is that of ErrIdentity.

@@ -203,8 +203,13 @@ func (g *group) unstickCandidate() {
 // the request of that goroutine has ended too.
 func (g *group) transfer(to raft.Server) error {
 	defer g.takeTurn()()
+
+	// The previous turn may have changed the leader or the voters.
+	if g.raft.State() != raft.Leader {
+		return raftError(raft.ErrNotLeader)
+	}
 	if !slices.Contains(g.voters(), to) {
-		return fmt.Errorf("%w: %s is no longer a voter of %s", model.ErrUnavailable, to.Address, g.name())
+		return errSuccessorDemoted
 	}
 
 	g.handing.Lock()

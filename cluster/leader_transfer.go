@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -94,10 +95,12 @@ func (g *group) tryTransfer(to raft.Server) bool {
 	if !g.acceptsLeadership(string(to.Address)) {
 		return false
 	}
-	if err := g.transfer(to); err != nil {
+
+	err := g.transfer(to)
+	if err != nil {
 		g.node.opts.Logger.Debug("cluster: failed to transfer leadership", "group", g.id, "to", to.ID, "err", err)
 	}
-	return true
+	return !errors.Is(err, errSuccessorDemoted)
 }
 
 // acceptsLeadership reports whether a voter has caught up, and is neither stopping nor out of disk space.
