@@ -75,7 +75,7 @@ type Options struct {
 	Starting func() bool
 	// Outages, if set, keeps alerts active while samples may be missing.
 	Outages *Outages
-	// Arrivals, if set, makes each group without an offset wait for as long as its input has recently been late.
+	// Arrivals, if set, makes each group without an offset wait for input that is steadily late by up to a minute.
 	Arrivals *Arrivals
 	// RepairWindow is the maximum age of the results that Backfills recompute after late samples or missed evaluations. It
 	// requires Arrivals and Store. 0 disables that.

@@ -84,7 +84,7 @@ func TestGroupWaitsForItsOwnInput(t *testing.T) {
 		for _, g := range p.m.list() {
 			waits = append(waits, new(filter).group(g, nil).InputWait)
 		}
-		require.Equal(p.t, []float64{26, 0, 0, 60, 0}, waits)
+		require.Equal(p.t, []float64{26, 0, 0, 26, 0}, waits)
 		require.Equal(p.t, []string{"1"}, p.runs("age"))
 
 		p.until(14 * time.Minute)

@@ -19,12 +19,6 @@ const (
 	retention = 180 * second
 	// mergePeriod is the resolution of Arrival.At for arrivals that affect the same evaluation.
 	mergePeriod = 10 * second
-
-	// A delay of up to usualWait counts for the whole retention. A longer one is more likely the backlog of one incident.
-	// It counts for incidentAge, and for recurringAge if it had also occurred incidentAge before that.
-	usualWait    = 12 * second
-	incidentAge  = 30 * second
-	recurringAge = 65 * second
 )
 
 // Arrival describes samples that a group reads.
@@ -34,7 +28,7 @@ type Arrival struct {
 	First int64 `json:"first"`
 	// Last is the latest time at which a recording rule reads them. It is before First if none does.
 	Last int64 `json:"last,omitempty"`
-	// Wait is how long an evaluation must wait for samples like these.
+	// Wait is how long an evaluation would have to wait for samples like these. It is 0 if they are older than MaxWait.
 	Wait int64 `json:"wait,omitempty"`
 	// Assumed means that the series are unknown, so the group may not read them.
 	Assumed bool `json:"assumed,omitempty"`
@@ -58,6 +52,9 @@ type history struct {
 	input    uint64 // Group.Input
 	arrivals []Arrival
 	upstream map[uint64]Upstream // by the groups whose results it reads
+
+	firstAt int64 // Arrival.At of the first samples of the current input; 0 until they arrive
+	steady  steadyLag
 }
 
 // newHistory returns a history that causes the same wait as like, which may be nil, and no repair.
@@ -68,8 +65,18 @@ func newHistory(id uint64, like *history) *history {
 			h.add(Arrival{At: a.At, First: a.First, Wait: a.Wait})
 		}
 		maps.Copy(h.upstream, like.upstream)
+		h.firstAt = like.firstAt
+		h.steady = like.steady
 	}
 	return h
+}
+
+// setInput records the digest of the group's selectors. If they have changed, the lag of the input is unknown again.
+func (h *history) setInput(input uint64) {
+	if h.input != 0 && h.input != input {
+		h.firstAt = 0
+	}
+	h.input = input
 }
 
 // Upstream describes the results of one group for another that reads them.
@@ -81,8 +88,12 @@ type Upstream struct {
 	sequence uint64 // of the last change; 0 if another node has measured it
 }
 
-// addUpstream keeps the longest recent delay.
+// addUpstream keeps the longest recent delay that a wait can cover.
 func (h *history) addUpstream(group uint64, u Upstream, sequence uint64) {
+	if u.Delay > maxWait {
+		return
+	}
+
 	if old, known := h.upstream[group]; !known || u.Delay >= old.Delay || u.At-old.At > retention/2 {
 		u.sequence = sequence
 		h.upstream[group] = u
@@ -90,6 +101,10 @@ func (h *history) addUpstream(group uint64, u Upstream, sequence uint64) {
 }
 
 func (h *history) add(a Arrival) {
+	if h.firstAt == 0 && !a.Assumed {
+		h.firstAt = a.At
+	}
+
 	for i := len(h.arrivals) - 1; i >= 0 && a.At-h.arrivals[i].At < 2*mergePeriod; i-- {
 		if known := &h.arrivals[i]; known.mergesWith(&a) {
 			known.At = max(known.At, a.At)
@@ -118,23 +133,4 @@ func (h *history) after(sequence uint64) (list []Arrival) {
 		}
 	}
 	return list
-}
-
-// wait returns how long the group must wait.
-func (h *history) wait(now int64) int64 {
-	var wait, recent, earlier int64
-	for _, a := range h.arrivals {
-		switch age := now - a.At; {
-		case age > retention:
-			continue
-		case age < incidentAge:
-			wait = max(wait, a.Wait)
-		case age < recurringAge:
-			recent = max(recent, a.Wait)
-		case age >= recurringAge+incidentAge:
-			earlier = max(earlier, a.Wait)
-		}
-		wait = max(wait, min(a.Wait, usualWait))
-	}
-	return min(max(wait, min(recent, earlier)), maxWait)
 }

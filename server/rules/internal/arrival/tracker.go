@@ -101,7 +101,7 @@ func (t *Tracker) Watch(groups []Group) {
 		}
 		if g.Input != 0 {
 			t.mu.byInput[g.Input] = histories[g.ID]
-			histories[g.ID].input = g.Input
+			histories[g.ID].setInput(g.Input)
 		}
 	}
 	t.mu.Unlock()
@@ -213,9 +213,10 @@ func (w *write) arrivalFor(r reader, samples extent) Arrival {
 	if r.reach > 0 && samples.minT+offset <= w.now {
 		a.Last = samples.maxT + groupOffset + r.reach
 	}
-	if w.Group == 0 && samples.minValueT <= w.now-offset {
-		lag := max(0, w.now-max(samples.minValueT+offset, w.availableSince))
-		a.Wait = lag + lag/4 + min(3*lag, second) // The margins are for the variation of senders and of commits.
+
+	canWait := w.Group == 0 && samples.minValueT >= w.now-maxWait
+	if canWait && samples.minValueT <= w.now-offset {
+		a.Wait = waitFor(max(0, w.now-max(samples.minValueT+offset, w.availableSince)))
 	}
 	return a
 }
@@ -226,7 +227,7 @@ func (w *write) upstreamFor(r reader, a Arrival) Upstream {
 	return Upstream{At: w.now, Delay: w.now - w.Waited.Milliseconds() - a.First + margin}
 }
 
-// Wait returns how long the input of a group has recently been late, up to MaxWait.
+// Wait returns how long a group must wait for its input, which is at most MaxWait.
 func (t *Tracker) Wait(group uint64) time.Duration {
 	now := t.clock.Now().UnixMilli()
 	t.mu.Lock()
@@ -263,12 +264,13 @@ func (t *Tracker) Since(group, cursor uint64) ([]Arrival, uint64) {
 	return nil, cursor
 }
 
-// Expire discards old arrivals. It must be called every few seconds.
+// Expire discards old arrivals, and finds the steady lags among the others. It must be called every few seconds.
 func (t *Tracker) Expire() {
 	now := t.clock.Now().UnixMilli()
 	t.mu.Lock()
 	for _, h := range t.mu.histories {
 		h.expire(now)
+		h.updateSteady(now)
 	}
 	for input, h := range t.mu.byInput {
 		removed := t.mu.histories[h.id] != h

@@ -70,7 +70,7 @@ func TestWait(t *testing.T) {
 	}{
 		"default queues":        {lag: func(int) time.Duration { return 5 * time.Second }, want: 7250 * time.Millisecond},
 		"a recurring delay":     {lag: func(int) time.Duration { return 40 * time.Second }, want: 51 * time.Second},
-		"one backlog":           {lag: func(i int) time.Duration { return time.Duration(i/last) * time.Hour }, want: 12 * time.Second},
+		"one backlog":           {lag: func(i int) time.Duration { return time.Duration(i/last) * time.Hour }},
 		"a clock that is ahead": {lag: func(int) time.Duration { return -time.Minute }},
 		"the same old sample":   {lag: func(i int) time.Duration { return time.Hour + time.Duration(i)*time.Minute }},
 		"stale markers":         {lag: func(int) time.Duration { return 40 * time.Second }, value: math.Float64frombits(value.StaleNaN)},
@@ -85,6 +85,7 @@ func TestWait(t *testing.T) {
 			b.Add(labels.FromStrings("__name__", "up"), now.Now().Add(-c.lag(i)), c.value)
 			receiver.Observe(&b, nil, Source{}, time.Time{})
 			owner.Merge([]Report{receiver.Report(owner.Cursors())})
+			owner.Expire()
 			now.Advance(50 * time.Second)
 		}
 		require.Equal(t, c.want, owner.Wait(1), name)
