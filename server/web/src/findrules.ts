@@ -1,4 +1,5 @@
 import { alertPageLink } from './alerts/alertlink'
+import { holdKeywords, holdOf } from './alerts/hold'
 import type { Group, Rule } from './alerts/rules'
 import { sloKey } from './alerts/state'
 
@@ -11,10 +12,10 @@ const maxAlerts = 1000 // that are searched per rule
 const sloRule = 'slo:objective:ratio'
 
 function activeAlerts({ stored }: Group, { name, alerts }: Rule, now: number): Target[] {
-  return (alerts ?? []).slice(0, maxAlerts).map(({ labels, state, activeAt }) => ({
+  return (alerts ?? []).slice(0, maxAlerts).map(({ labels, state, activeAt, ...fields }) => ({
     kind: 'Active alert',
     name,
-    text: [state, ...Object.entries(labels).flatMap(([label, value]) => label === 'alertname' ? [] : `${label}=${value}`)].join(' '),
+    text: [state, ...holdKeywords(holdOf(fields)), ...Object.entries(labels).flatMap(([label, value]) => label === 'alertname' ? [] : `${label}=${value}`)].join(' '),
     to: alertPageLink(labels, Date.parse(activeAt) / 1000, now, stored?.team ?? ''),
   }))
 }

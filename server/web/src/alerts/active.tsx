@@ -12,6 +12,8 @@ import { viewOfRule } from '../ruleview'
 import { useSession } from '../session'
 import { alertPageLink } from './alertlink'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
+import { explainHold, holdKeywords } from './hold'
+import { HoldBadge } from './holdbadge'
 import { OwnerBadge } from './owner'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
 import { active, alerting, candidatesOf, idOf, own, ruleOf, seriesLabels, states, teamOf, type Alert, type Group, type Groups, type Placed } from './rules'
@@ -30,7 +32,7 @@ function useThen(end: number | null, rules: Map<string, Placed[]>): Alert[] {
     const since = new Map(began.data?.result.map(r => [idOf(r.metric), number(r.value[1])]))
     return (fired.data?.result ?? []).map(({ metric }) => ({
       id: idOf(metric), state: metric.alertstate === 'firing' ? 'firing' : 'pending', labels: own(metric), annotations: {}, value: null, unit: '',
-      began: since.get(idOf(metric)) ?? null, ended: null, from: ruleOf(own(metric), rules),
+      began: since.get(idOf(metric)) ?? null, ended: null, from: ruleOf(own(metric), rules), hold: null,
     }))
   }, [fired.data, began.data, rules])
 }
@@ -40,7 +42,7 @@ function withPast(now: Alert[], history: History, rules: Map<string, Placed[]>):
   const all = new Map(now.map(a => [a.id, a]))
   for (const [id, { labels, list }] of history.periods) {
     if (all.has(id)) continue
-    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, serverNow()), from: ruleOf(own(labels), rules) })
+    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, serverNow()), from: ruleOf(own(labels), rules), hold: null })
   }
   return [...all.values()].sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state) || (b.ended ?? b.began ?? 0) - (a.ended ?? a.began ?? 0) || (a.id < b.id ? -1 : 1))
 }
@@ -60,6 +62,8 @@ function linesOf(alerts: Alert[], group: string, within: string[]): Line[] {
 
 const counts = (alerts: Alert[]): { name: string, count: number }[] => states.map(name => ({ name, count: alerts.filter(a => a.state === name).length }))
 
+const countHeld = (alerts: Alert[]): number => alerts.filter(a => a.hold !== null).length
+
 /** Lists firing and pending alerts, and alerts that resolved within the time range. */
 export function Active({ view, show, silences }: { view: View, show: Show, silences: Polled<Silences> }): JSX.Element {
   const polled = usePolled<Groups>('rules', { type: 'alert' }, view.end === null ? 5000 : 0)
@@ -71,7 +75,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const all = useMemo(() => withPast(view.end === null ? now : then, history, rules), [now, then, view.end, history.periods, rules])
   const found = useMemo(() => {
     const matches = labelFilter(view.search)
-    return all.filter(a => matches(a.labels, ...Object.values(a.annotations)))
+    return all.filter(a => matches(a.labels, ...Object.values(a.annotations), ...holdKeywords(a.hold)))
   }, [all, view.search])
   const { shared, differ } = useMemo(() => compare(all.map(a => a.labels)), [all])
   const { scoped } = useSession()
@@ -79,7 +83,14 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const silencesOf = useMemo(() => silencer(silences.data), [silences.data])
   // Alertmanager reports the current silences, which do not apply to a time in the past.
   const silenced = useMemo(() => new Set(view.end === null ? found.filter(a => a.state !== 'over' && silencesOf(a.labels).by.length > 0) : []), [found, silencesOf, view.end])
-  const shown = found.filter(a => view.state === '' || (view.state === 'silenced' ? silenced.has(a) : a.state === view.state))
+  const hasChosenState = (a: Alert): boolean => {
+    if (view.state === 'silenced') return silenced.has(a)
+    if (view.state === 'held') return a.hold !== null
+    return view.state === '' || a.state === view.state
+  }
+  const shown = found.filter(hasChosenState)
+  const held = { name: 'held', count: countHeld(found) }
+  const offersHeld = held.count > 0 || view.state === 'held'
   const lines = linesOf(shown, view.group, view.within)
   // The labels of a single alert are not listed as common labels, so its row has all of them.
   const names = (all.length === 1 ? shared.map(([name]) => name) : differ).filter(n => n !== 'alertname')
@@ -87,14 +98,22 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const draw = (line: Line, open: boolean): JSX.Element => 'alert' in line
     ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} title="Show details, or silence this alert" onClick={() => show({ open: open ? '' : line.alert.id })}>
         <State is={line.alert.state} />
-        <span class="name">{silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}<b>{line.alert.labels.alertname}</b> <Marks labels={line.alert.labels} names={names} /></span>
+        <span class="name">
+          {silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}
+          <b>{line.alert.labels.alertname}</b>{' '}
+          {line.alert.hold && <HoldBadge hold={line.alert.hold} state={line.alert.state} />}
+          <Marks labels={line.alert.labels} names={names} />
+        </span>
         <span class="value" {...exactProps(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>
         <span class="since"><Since t={line.alert.ended ?? line.alert.began} /></span>
         <Strip history={history} list={history.periods.get(line.alert.id)?.list ?? []} />
       </button>
     : <button class="row group" aria-expanded={view.within.includes(line.group)} onClick={() => show({ within: view.within.includes(line.group) ? view.within.filter(w => w !== line.group) : [...view.within, line.group] })}>
         <span class="name"><b>{line.group || `No ${view.group} label`}</b></span>
-        <span>{counts(line.alerts).filter(c => c.count > 0).map(c => <span key={c.name}><State is={c.name} word={`${c.count.toLocaleString('en')} ${stateName(c.name)}`} /> </span>)}</span>
+        <span>
+          {countHeld(line.alerts) > 0 && <span class="badge held">{countHeld(line.alerts).toLocaleString('en')} held</span>}
+          {counts(line.alerts).filter(c => c.count > 0).map(c => <span key={c.name}><State is={c.name} word={`${c.count.toLocaleString('en')} ${stateName(c.name)}`} /> </span>)}
+        </span>
       </button>
 
   return <>
@@ -105,7 +124,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     {silences.data && managers.length === 0 && [...rules.values()].flat().some(({ rule }) => !rule.webhook) && <p class="note warning">No Alertmanager is configured, so alerts cannot be silenced, and those without a webhook notify nobody. Add one to the <code>alertmanagers</code> setting.</p>}
     {all.length > 0 && <div class="filters">
       <input type="search" aria-label="Search alerts" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
-      <Choice label="State" of={[...counts(found), ...managers.length > 0 ? [{ name: 'silenced', count: silenced.size }] : []]} chosen={view.state} choose={state => show({ state })} />
+      <Choice label="State" of={[...counts(found), ...offersHeld ? [held] : [], ...managers.length > 0 ? [{ name: 'silenced', count: silenced.size }] : []]} chosen={view.state} choose={state => show({ state })} />
       <label>Group by <select value={view.group} onChange={e => show({ group: e.currentTarget.value, within: [] })}>
         <option value="">None</option>
         {[...new Set([...differ, ...view.group === '' ? [] : [view.group]])].map(n => <option key={n} value={n}>{n}</option>)}
@@ -129,12 +148,13 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
-function Details({ alert: { labels, annotations, value, unit, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
+function Details({ alert: { state, labels, annotations, value, unit, began, from, hold }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
+    {hold && <p class="warning">{explainHold(hold, state)}</p>}
     <p><a href={base + alertPageLink(labels, began ?? view.end ?? serverNow(), serverNow(), from && teamOf(from))}>Open the alert's page</a> for its graph, history and delivery.</p>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
-    {value !== null && <p><i>Value:</i> <span {...exactProps(value)}>{detailed(value, unit)}</span></p>}
+    {value !== null && <p><i>{hold ? 'Last value' : 'Value'}:</i> <span {...exactProps(value)}>{detailed(value, unit)}</span></p>}
     {from
       ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} ruleView={viewOfRule(from.group, from.rule.query)} />{' '}
           {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file}) {from.group.stored && <OwnerBadge of={from.group.stored} />}</p>

@@ -16,6 +16,8 @@ import { linkTo, parseView as parseExploreView } from '../view'
 import { parseAlertLabels } from './alertlink'
 import { Delivery } from './delivery'
 import { Strip, useAlertHistory } from './history'
+import { explainHold } from './hold'
+import { HoldBadge } from './holdbadge'
 import { OwnerBadge } from './owner'
 import { LabelList, PairList } from './pairs'
 import { usePastAnnotations } from './pastannotations'
@@ -72,6 +74,7 @@ function Contents({ view, show, silences, labels, name }: Props & { labels: Labe
       {annotations.summary && <p class="summary"><Prose text={annotations.summary} /></p>}
       <LabelList of={labels} />
       <PollStatus on={polled} />
+      {alert?.hold && <p class="warning">{explainHold(alert.hold, alert.state)}</p>}
       {from?.rule.lastError && <p class="error">The rule is failing: {from.rule.lastError}</p>}
       {owners.length > 0 && <p class="note warning">Several teams have a rule named {name}. Show that of{' '}
         {owners.map(owner => <button key={owner} onClick={() => show({ owner })}>{owner === '' ? 'the operator' : `team ${session.teamName(owner)}`}</button>)}
@@ -117,7 +120,8 @@ function Status({ alert, from, isCurrent }: { alert: Alert | undefined, from: Pl
   if (alert) {
     return <>
       <State is={alert.state} />
-      {alert.value !== null && <span>Value <b {...exactProps(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
+      {alert.hold && <HoldBadge hold={alert.hold} state={alert.state} />}
+      {alert.value !== null && <span>{alert.hold ? 'Last value' : 'Value'} <b {...exactProps(alert.value)}>{short(alert.value, alert.unit)}</b></span>}
       <span>Active since <Since t={alert.began} /></span>
     </>
   }

@@ -2,6 +2,7 @@ import { short, time, type Unit } from '../format'
 import { conditions } from '../incident'
 import { keyOf, number, type Labels } from '../result'
 import { unitOf } from '../suggest'
+import { holdOf, type Hold, type HoldFields } from './hold'
 
 /** What /api/v1/rules answers, as Prometheus does. */
 export interface Groups { groups: Group[] }
@@ -42,7 +43,16 @@ export interface Rule {
   keepFiringFor?: number
   annotations?: Labels
   webhook?: { target?: string, queuedMessages?: number, lastError?: string } // empty if the user cannot see its details
-  alerts?: { labels: Labels, annotations: Labels, state: 'firing' | 'pending', activeAt: string, value: string, cannotSilence?: boolean }[]
+  alerts?: RuleAlert[]
+}
+
+interface RuleAlert extends HoldFields {
+  labels: Labels
+  annotations: Labels
+  state: 'firing' | 'pending'
+  activeAt: string
+  value: string
+  cannotSilence?: boolean
 }
 
 /** A rule with the group that it belongs to. */
@@ -66,6 +76,7 @@ export interface Alert {
   ended: number | null
   from: Placed | null // null: the rule is gone
   cannotSilence?: boolean // the user's team does not own it
+  hold: Hold | null // null: it is not held, or is shown for a time in the past
 }
 
 /** The labels of an alert; its series have two more. */
@@ -122,7 +133,7 @@ export function active(groups: Group[]): Alert[] {
     const unit = unitOfRule(rule)
     return rule.alerts.map(a => ({
       id: idOf(a.labels), state: a.state, labels: a.labels, annotations: a.annotations, value: number(a.value), unit,
-      began: Date.parse(a.activeAt) / 1000, ended: null, from: { rule, group }, cannotSilence: a.cannotSilence === true,
+      began: Date.parse(a.activeAt) / 1000, ended: null, from: { rule, group }, cannotSilence: a.cannotSilence === true, hold: holdOf(a),
     }))
   }))
 }

@@ -1,1 +1,0 @@
-import{gr as e,hr as t}from"./index-Dl6zwS3P.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
