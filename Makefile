@@ -19,13 +19,14 @@ ACTIONLINT := 1.7.12
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 # The latest release.
-RELEASED := 24046384
+RELEASED := 6b456646
 # Earlier releases, which only write or reject the data directories in tests. They share no cluster with this version.
+BEFORE_HOLD := 24046384
 BEFORE_JOBS := bbbf4ce2
 BEFORE_HEALTH := 5affd252
 BEFORE_RULES := fcf1f6b6
 BEFORE_ZONES := b1dddc9
-RELEASES := $(addprefix $(CACHE)/released/,$(RELEASED) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
+RELEASES := $(addprefix $(CACHE)/released/,$(RELEASED) $(BEFORE_HOLD) $(BEFORE_JOBS) $(BEFORE_HEALTH) $(BEFORE_RULES) $(BEFORE_ZONES))
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEED := 1
@@ -323,15 +324,16 @@ test-peers: setup $(TESTTIER) ## test with Prometheus, VictoriaMetrics and S3 se
 	$(GO_TEST) $(call packages,peers) $(call tier,peers)
 
 test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the latest release, and the data of earlier ones
-	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-jobs $(word 2,$(RELEASES)) \
-		-before-health $(word 3,$(RELEASES)) -before-rules $(word 4,$(RELEASES)) -before-zones $(word 5,$(RELEASES))
+	$(GO_TEST) $(call packages,released) $(call tier,released) -latest $(word 1,$(RELEASES)) -before-hold $(word 2,$(RELEASES)) \
+		-before-jobs $(word 3,$(RELEASES)) -before-health $(word 4,$(RELEASES)) -before-rules $(word 5,$(RELEASES)) \
+		-before-zones $(word 6,$(RELEASES))
 
 test-aged: $(TESTTIER) ## run every job on a store with years of churn, under a memory limit
 	$(GO_TEST) $(call packages,aged) $(call tier,aged)
 
 # Each of these tests keeps a core busy.
 test-headroom: $(TESTTIER) $(RELEASES) ## compare reads and jobs under a memory limit with earlier releases; not part of test-integration
-	$(GO_TEST) -parallel $(JOBS) $(call packages,headroom) $(call tier,headroom) -before-jobs $(word 2,$(RELEASES)) -before-rules $(word 4,$(RELEASES))
+	$(GO_TEST) -parallel $(JOBS) $(call packages,headroom) $(call tier,headroom) -before-jobs $(word 3,$(RELEASES)) -before-rules $(word 5,$(RELEASES))
 
 # Neither Debian nor conda-forge has the Collector. It is not optimized, because it is slow to compile.
 COLLECTOR := $(CACHE)/otelcol

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReleasedSkippedVersion upgrades one node of a cluster past the latest release. The node reports the remedy, and can
-// follow it. An old node cannot join the upgraded cluster.
+// TestReleasedSkippedVersion upgrades one node of a cluster from 0.5.0 directly to this version. The node reports the remedy,
+// and can follow it. An old node cannot join the upgraded cluster.
 //
 //tier:released
 func TestReleasedSkippedVersion(t *testing.T) {
@@ -50,7 +50,7 @@ func TestReleasedSkippedVersion(t *testing.T) {
 	require.ErrorContains(t, write(0), "503 ")
 	await(t, "a write to the remaining quorum", func() error { return write(1) })
 
-	restart(0, *latest)
+	restart(0, *beforeHold)
 	c.await(t, 0)
 	c.replaceAll(t, program)
 	await(t, "a write after the upgrade", func() error { return write(0) })

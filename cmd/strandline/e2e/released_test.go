@@ -23,6 +23,7 @@ import (
 // cluster with this version.
 var (
 	latest       = flag.String("latest", "", "binary of the latest release")
+	beforeHold   = flag.String("before-hold", "", "binary of a release without the hold after an upgrade and feature level 11")
 	beforeJobs   = flag.String("before-jobs", "", "binary of a release without a memory budget for jobs, team IDs and feature level 10")
 	beforeHealth = flag.String("before-health", "", "binary of a release without health records, forwarding and feature level 9")
 	beforeRules  = flag.String("before-rules", "", "binary of a release without stored rules and the assignment of work")
@@ -116,13 +117,23 @@ func (c *trio) replaceAll(t *testing.T, binary string) {
 	c.form(t)
 }
 
-// holdReleased makes the nodes of the latest release support only a feature level, like a release that lacks the
-// higher ones. Call it after setting c.more.
+// formWithHold bootstraps a cluster with an earlier release, and upgrades it to the latest one. Its feature level is
+// then held, which an upgrade between two versions with the same maximum level does not cause.
+func (c *trio) formWithHold(t *testing.T) {
+	t.Helper()
+	c.programs = [3]string{*beforeHold, *beforeHold, *beforeHold}
+	c.form(t)
+	c.replaceAll(t, *latest)
+}
+
+// holdReleased makes the nodes of the latest release and of its predecessor support only a feature level, like a release
+// that lacks the higher ones. Call it after setting c.more.
 func (c *trio) holdReleased(level int) {
 	more := c.more
 	c.more = func(name string) []string {
 		i := int(name[1] - '1')
-		if i >= len(c.programs) || c.programs[i] != *latest {
+		isReleased := i < len(c.programs) && (c.programs[i] == *latest || c.programs[i] == *beforeHold)
+		if !isReleased {
 			return more(name)
 		}
 		return append(more(name), fmt.Sprint("--max-feature-level=", level))
