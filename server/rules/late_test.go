@@ -73,7 +73,8 @@ func (s *lateSimulation) scrape(second int) {
 		if second < s.downUntil[i] {
 			list[0].v = 0
 		}
-		if s.random.IntN(40) == 0 {
+		// The last instance remains, because a missed evaluation without any current input stays a gap.
+		if s.random.IntN(40) == 0 && i < len(s.counters)-1 {
 			s.goneUntil[i] = second + 150
 			list = []sentSample{{series("up"), now, staleNaN, nil}, {series("requests_total"), now, staleNaN, nil}}
 		}

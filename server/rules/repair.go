@@ -110,11 +110,17 @@ func (r *repairer) repair(ctx context.Context, g *group) {
 	for _, rule := range task.Rules {
 		request.Rules = append(request.Rules, backfill.RepairedRule{Since: time.UnixMilli(rule.Since), Series: rule.Series})
 	}
+	for _, s := range task.Missed {
+		request.Missed = append(request.Missed, backfill.Period{From: time.UnixMilli(s.From), To: time.UnixMilli(s.To)})
+	}
 	res, err := r.service.Repair(r.o.contextOf(ctx, access), request)
 	for i, hashes := range res.Series {
 		l.AddSeries(i, hashes, len(hashes))
 	}
 	l.orderDependent.Store(&res.OrderDependent)
+	if !res.DecidedAt.IsZero() {
+		l.Postpone(repair.Span{From: res.Undecided.From.UnixMilli(), To: res.Undecided.To.UnixMilli()}, res.DecidedAt.UnixMilli())
+	}
 	l.Finish(task, res.Extended, err, r.o.Clock.Now().UnixMilli())
 	g.m.repaired.Add(float64(res.Written))
 	switch span := model.Span(task.From, task.To); {

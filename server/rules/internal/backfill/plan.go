@@ -50,6 +50,8 @@ type plannedRule struct {
 	unfilled  [][]*labels.Matcher // selectors that may read a rule which the backfill cannot evaluate
 	namesakes []namesake
 	probes    []inputProbe
+	// timedInputs has the selectors that follow the evaluation time.
+	timedInputs []ruleInput
 	// back and ahead are how far the query reads before and after its evaluation time.
 	back, ahead time.Duration
 	ranged      bool // a range query gives the same results as instant queries
@@ -211,6 +213,7 @@ func (r *plannedRule) analyze(q *query.Engine, t time.Time) error {
 	if expr, err = promql.PreprocessExpr(expr, t, t, 0); err != nil || len(r.selectors) == 0 {
 		return err
 	}
+	r.timedInputs = r.inputsOf(expr)
 	minT, maxT := promql.FindMinMaxTime(&parser.EvalStmt{Expr: expr, Start: t, End: t, LookbackDelta: q.Options().LookbackDelta})
 	r.back = t.Sub(time.UnixMilli(minT))
 	r.ahead = time.UnixMilli(maxT).Sub(t)

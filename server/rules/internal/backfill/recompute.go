@@ -103,6 +103,11 @@ func (b *batch) selectWrites(ctx context.Context, r *plannedRule, notes Estimate
 		}
 		s.relabeled = s.relabeled || b.StoredKey([]byte(key)) == nil
 		s.rule = r
+		if b.repair != nil && len(b.repair.Missed) > 0 {
+			if err := b.keepGaps(ctx, key, s); err != nil {
+				return err
+			}
+		}
 		s.retain(func(sample promql.Sample) bool { return b.mustWrite(key, s, sample) })
 		if b.recompute.dryRun {
 			b.recompute.replaced += s.replacing
@@ -148,16 +153,23 @@ func (s *batchSeries) retain(keep func(promql.Sample) bool) {
 	s.hist = histograms
 }
 
+// stepAt returns the step of a buffered sample.
+func (b *batch) stepAt(t int64) int {
+	return int(time.UnixMilli(t).Sub(b.start).Round(b.group.spec.Interval) / b.group.spec.Interval)
+}
+
+func isStaleMarker(sample promql.Sample) bool { return sample.H == nil && value.IsStaleNaN(sample.F) }
+
 // mustWrite reports whether a sample of s.rule is to be written, and counts it.
 func (b *batch) mustWrite(key string, s *batchSeries, sample promql.Sample) bool {
-	step := int(time.UnixMilli(sample.T).Sub(b.start).Round(b.group.spec.Interval) / b.group.spec.Interval)
+	step := b.stepAt(sample.T)
 	old := &previousStep{}
 	if s.previous != nil {
 		old = &s.previous[step]
 	}
 	why := b.obstacleAt(s, step)
 	switch {
-	case sample.H == nil && value.IsStaleNaN(sample.F):
+	case isStaleMarker(sample):
 		// A marker must not replace a result. A series normally ends because its input does, so that is no obstacle.
 		return !old.hasResult && !old.hasMarker && (why.reason == noObstacle || why.reason == inputMissing)
 	case !old.nearOthers && b.isStored(old, sample):

@@ -29,6 +29,7 @@ type Repair struct {
 	Group    Group
 	From, To time.Time
 	Rules    []RepairedRule // one per rule of Group
+	Missed   []Period       // sorted; the slots that live evaluation may have missed, also outside From and To
 	Client   string         // in the budget of reads; the default is Client
 	Appender Appender
 }
@@ -47,8 +48,12 @@ type RepairResult struct {
 	Series [][]uint64
 	// OrderDependent reports, by rule, that it reads its own output or that of a later rule, and so was not repaired.
 	OrderDependent []bool
-	// Extended means that a result was added to the last slot.
+	// Extended means that a series was added to the last slot, or ended there.
 	Extended bool
+	// Undecided has missed slots that remain gaps because an input series is overdue. From DecidedAt on, it counts as ended,
+	// and another repair can fill them.
+	Undecided Period
+	DecidedAt time.Time
 }
 
 // repairState is the state of a repair across its batches.
@@ -57,11 +62,19 @@ type repairState struct {
 	RepairResult
 	// own has the hashes of the series that are known to be the group's. The value reports whether the next repair also knows that.
 	own map[uint64]bool
+
+	started    time.Time
+	downtimes  []Period // Missed, joined where a series may have had no sample in between
+	deliveries map[deliveryKey]*delivery
+	targets    map[targetsKey]targetIndex
 }
 
 // Repair recomputes results with the scope of the group and the quotas of ctx. It has no Status.
 func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
-	state := &repairState{Repair: r, own: map[uint64]bool{}}
+	state := &repairState{Repair: r, own: map[uint64]bool{}, started: s.host.Clock.Now()}
+	state.deliveries = map[deliveryKey]*delivery{}
+	state.targets = map[targetsKey]targetIndex{}
+	state.downtimes = joinPeriods(r.Missed, s.Engine.Options().LookbackDelta)
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
 	offset := r.Group.Offset
@@ -103,6 +116,19 @@ func (r *repairState) noteInitial(results promql.Vector) {
 	for i := range results {
 		key = model.AppendKey(key[:0], results[i].Metric)
 		r.own[model.HashKey(key)] = true
+	}
+}
+
+// noteUndecided adds a slot to RepairResult.Undecided.
+func (r *repairState) noteUndecided(slot, decidedAt time.Time) {
+	if r.DecidedAt.IsZero() || slot.Before(r.Undecided.From) {
+		r.Undecided.From = slot
+	}
+	if slot.After(r.Undecided.To) {
+		r.Undecided.To = slot
+	}
+	if decidedAt.After(r.DecidedAt) {
+		r.DecidedAt = decidedAt
 	}
 }
 
@@ -164,7 +190,10 @@ func (b *batch) completeRepair(r *plannedRule) {
 		b.repair.own[hash] = remembered
 		last := b.steps - 1
 		added := s.returned[last] && (s.previous == nil || !s.previous[last].hasResult) && len(s.t)+len(s.hist) > 0
-		b.repair.Extended = b.repair.Extended || added && b.steps == b.group.remaining()
+		ended := !s.returned[last] && slices.Contains(s.t, b.timeOf(last).UnixMilli())
+		if (added || ended) && b.steps == b.group.remaining() {
+			b.repair.Extended = true
+		}
 	}
 }
 

@@ -60,6 +60,11 @@ type Ledger struct {
 		firstMark, lastMark int64 // when outdated was first and last extended
 		notBefore           int64 // for the next repair
 
+		missed []Span // see Record.Missed
+		// postponed becomes outdated at postponedUntil.
+		postponed      Span
+		postponedUntil int64
+
 		unrepaired Unrepaired
 		saved      Record
 		savedAt    int64
@@ -75,7 +80,11 @@ func NewLedger(s arrival.Schedule, window time.Duration, definitions []uint64, s
 	l.mu.unrepaired = saved.Unrepaired
 	l.mu.next = slot
 	l.Define(definitions, slot)
+	for _, s := range saved.Missed {
+		l.addMissedLocked(s, now)
+	}
 	if from := saved.Final; from != 0 {
+		l.addMissedLocked(Span{From: from, To: slot - 1}, now)
 		if oldest := now - l.window; from+maxUnsaved >= oldest { // Older slots have probably been evaluated.
 			from = max(from, oldest)
 		}
@@ -109,6 +118,7 @@ func (l *Ledger) Begin(slot, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if slot > l.mu.next {
+		l.addMissedLocked(Span{From: l.mu.next, To: slot - 1}, now)
 		l.markLocked(Span{From: l.mu.next, To: slot}, now)
 	}
 	l.mu.next = slot
@@ -122,6 +132,7 @@ func (l *Ledger) End(failed bool, now int64) {
 	defer l.mu.Unlock()
 	current := l.mu.evaluations[len(l.mu.evaluations)-1]
 	if failed {
+		l.addMissedLocked(Span{From: current.slot, To: l.schedule.SlotFrom(current.slot+1) - 1}, now)
 		l.markLocked(Span{From: current.slot, To: current.slot}, now)
 	}
 	l.mu.next = l.schedule.SlotFrom(current.slot + 1)
@@ -144,7 +155,7 @@ func (l *Ledger) AddSeries(rule int, hashes []uint64, total int) {
 	}
 }
 
-// Observe marks the evaluations that had begun before their input arrived.
+// Observe marks the evaluations that had begun before their input arrived. It must be called every few seconds.
 func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,6 +164,11 @@ func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
 			a.First = max(a.First, now-l.window)
 		}
 		l.markLocked(Span{From: a.First, To: min(a.Last, l.begunLocked(a.At))}, now)
+	}
+
+	if !l.mu.postponed.Empty() && now >= l.mu.postponedUntil {
+		l.markLocked(l.mu.postponed, now)
+		l.mu.postponed = Span{}
 	}
 }
 
@@ -214,6 +230,7 @@ func (l *Ledger) Due(now int64) bool {
 type Task struct {
 	Span
 	Rules   []Rule // must not be modified
+	Missed  []Span // see Record.Missed
 	started int64
 }
 
@@ -229,10 +246,11 @@ func (l *Ledger) Start(now int64) Task {
 		l.mu.unrepaired.add(Span{From: all.From, To: min(all.To, oldest)}, now)
 		l.mu.running.From = min(oldest, l.mu.running.To)
 	}
-	return Task{Span: l.mu.running, Rules: slices.Clone(l.mu.rules), started: now}
+	return Task{Span: l.mu.running, Rules: slices.Clone(l.mu.rules), Missed: slices.Clone(l.mu.missed), started: now}
 }
 
-// Finish ends a Task. extended means that it has added a result to its last slot, so the next slot may lack a stale marker.
+// Finish ends a Task. extended means that it has changed the series of its last slot. The next slot may then lack a stale
+// marker, or have read a series that has ended.
 func (l *Ledger) Finish(t Task, extended bool, err error, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

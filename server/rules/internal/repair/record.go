@@ -25,6 +25,8 @@ type Record struct {
 	Final      int64      `json:"final"` // earlier slots need no repair
 	Rules      []Rule     `json:"rules"`
 	Unrepaired Unrepaired `json:"unrepaired,omitzero"`
+	// Missed has the slots that may have no live evaluation, in order. That also applies to all slots from Final on.
+	Missed []Span `json:"missed,omitempty"`
 }
 
 // Rule is the state of a recording rule.
@@ -74,7 +76,7 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := Record{Final: min(l.mu.next, now) - finalAge, Unrepaired: l.mu.unrepaired}
-	if s := l.mu.outdated.Union(l.mu.running); !s.Empty() {
+	if s := l.mu.outdated.Union(l.mu.running).Union(l.mu.postponed); !s.Empty() {
 		r.Final = min(r.Final, s.From)
 	}
 	r.Final -= r.Final % savePeriod
@@ -89,6 +91,9 @@ func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	if !advances && r.Final >= saved.Final && r.Unrepaired == saved.Unrepaired && slices.EqualFunc(l.mu.rules, saved.Rules, isSaved) {
 		return Record{}, false
 	}
+
+	l.expireMissedLocked(now)
+	r.Missed = slices.Clone(l.mu.missed)
 	for _, rule := range l.mu.rules {
 		rule.Series = slices.Clone(rule.Series[max(0, len(rule.Series)-share):])
 		r.Rules = append(r.Rules, rule)
