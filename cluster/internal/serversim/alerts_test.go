@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,223 +12,221 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const (
-	// maxLead is the time by which an alert can precede the reference, whose scrapes have another offset.
-	maxLead = interval
-	// maxDelay is the time by which an alert can follow the reference without a fault: the offsets of the scrape and of
-	// the evaluation, and the wait for the sender.
-	maxDelay = 2*interval + maxSenderLag
-
-	// takeoverTime is the time until other nodes do the work of a node that has failed.
-	takeoverTime = 30 * time.Second
-	// catchUpTime is the time after an outage until the alerts are current. A new alert can wait a minute for its
-	// samples, and then for its "for".
-	catchUpTime = time.Minute + longestFor
-	// resendTime is the time until every firing alert is sent again.
-	resendTime = time.Minute + 2*interval
-)
-
-// disturbances returns the periods in which a scene may delay scrapes. Alerts can be late for longer.
-func (s *scene) disturbances() []period {
-	switch s.fault.impact {
-	case takeover:
-		return []period{{s.began, s.began.Add(takeoverTime)}, {s.healed, s.ended.Add(takeoverTime)}}
-	case outage:
-		return []period{{s.began, s.ended.Add(takeoverTime)}}
-	case promotion:
-		return []period{{s.began, s.injected.Add(takeoverTime)}, {s.healed, s.ended.Add(takeoverTime)}}
-	}
-	return nil
-}
-
-// judge compares an alert with the reference.
+// judge compares an alert with the reference. It derives the periods in which the alert must fire, and those in which it may.
 type judge struct {
 	checked period
-	// delays are the periods in which the alert can have any state that the reference has had since their start.
-	delays []period
-	// takeovers are those of the delays that do not include the "for" of an alert.
-	takeovers []period
-	// restores are the periods in which any move of a group can take as long as a takeover.
-	restores signal
-	// lost are the periods in which Alertmanager can lack the alert because it has restarted.
-	lost signal
-	// readsRate is set if the alert can end early while its range has a gap, as it would in Prometheus.
-	readsRate bool
+	// lead and delay are the times by which the alert can precede and follow the reference without a fault.
+	lead, delay time.Duration
+
+	stalls []stall // ascending
+	// moves are the periods in which the target or the group of the alert can move once, which delays any change.
+	moves []shift
+	// holds are the periods in which the alert need not resolve, and a pending timer need not be reset. They are ascending.
+	holds signal
+	// gaps are the periods whose samples the range of the alert lacks permanently, so that it can end early.
+	gaps []shift
+	// unknown are the periods in which the input has been missing for so long that the alert can end. Its timer then restarts.
+	unknown signal
+	// expired are the parts of unknown in which the alert must have ended.
+	expired signal
+	// restarts are the times at which Alertmanager has lost all alerts.
+	restarts []time.Time
+	// outdated are the periods in which a server can send an alert because it cannot know that another one has resolved it.
+	outdated signal
 }
 
-func newJudge(h *history, alertName string) *judge {
-	j := &judge{checked: period{h.start.Add(warmUp), h.end}, readsRate: alertName == "Errors"}
-	for _, s := range h.scenes {
-		for _, p := range s.disturbances() {
-			p.to = p.to.Add(s.fault.impact.alertDelay() - takeoverTime)
-			j.delays = append(j.delays, p)
-		}
-		if s.fault.impact == takeover {
-			j.takeovers = append(j.takeovers, s.disturbances()...)
-		}
-		if s.fault.impact == lateSamples && alertName == "QueueFull" {
-			j.delays = append(j.delays, period{s.began, s.ended.Add(lateSamples.alertDelay())})
-		}
-		if s.fault.blocksHandover {
-			j.restores = append(j.restores, period{s.began, s.healed.Add(maxDelay)})
-		}
-		if s.fault.losesAlerts {
-			j.lost = append(j.lost, period{s.healed, s.healed.Add(resendTime)})
-		}
-	}
-	return j
+// stall is a period in which an alert need not start, and its timer can stand still.
+type stall struct {
+	period
+	// limit is the maximum delay that the stall can cause. Zero means its duration.
+	limit time.Duration
+	// timerRuns is the time for which the last samples keep the timer of an alert running that was already pending.
+	timerRuns time.Duration
 }
 
-// window returns the period of the reference that can explain the state of an alert at a time.
-func (j *judge) window(t time.Time) period {
-	w := period{t.Add(-maxDelay), t.Add(maxLead)}
-	for _, p := range slices.Backward(j.delays) {
-		if p.overlaps(period{w.from, t}) && p.from.Add(-maxDelay).Before(w.from) {
-			w.from = p.from.Add(-maxDelay)
-			if p.to.Sub(p.from) > minPause { // If the fault hides the pause after a spike, the spike counts toward "for".
-				w.to = t.Add(maxLead + spike)
-			}
-		}
-	}
-	if delayed := t.Add(-maxDelay - takeoverTime); j.restores.at(t) && delayed.Before(w.from) {
-		w.from = delayed
-	}
-	return w
+// shift is a period that can shift a change of an alert by a limited time.
+type shift struct {
+	period
+	limit time.Duration
 }
 
-// gapInRange returns the time for which the range of the alert's rate can lack samples.
-func (j *judge) gapInRange(t time.Time) (gap time.Duration) {
-	for _, p := range j.delays {
-		if j.readsRate && p.overlaps(period{t.Add(-rateRange), t}) {
-			gap += p.to.Sub(p.from)
+// moveDelay returns the time by which a move during a period can delay the alert.
+func (j *judge) moveDelay(p period) (delay time.Duration) {
+	for _, m := range j.moves {
+		if m.overlaps(period{p.from.Add(-j.lead), p.to}) {
+			delay = max(delay, m.limit)
 		}
 	}
-	return min(gap, rateRange)
+	return delay
 }
 
-// required returns the period in which the reference must fire for an alert to be required at a time.
-func (j *judge) required(t time.Time) period {
-	w := j.window(t)
-	w.to = w.to.Add(j.gapInRange(t))
-	// A takeover also delays an alert that was pending, even if that is due only after the takeover has ended.
-	pending := period{t.Add(-maxDelay - longestFor), t}
-	delayed := t.Add(-maxDelay - takeoverTime)
-	if slices.ContainsFunc(j.takeovers, pending.overlaps) && delayed.Before(w.from) {
-		w.from = delayed
+// fireDeadline returns the time by which the alert must fire if its expression is true from start on.
+func (j *judge) fireDeadline(start time.Time, forDuration time.Duration) time.Time {
+	due := start.Add(forDuration + j.delay)
+	due = due.Add(j.moveDelay(period{start, due}))
+
+	for _, s := range j.stalls {
+		firesOnLastSamples := start.Add(interval).Before(s.from) && due.Before(s.from.Add(s.timerRuns))
+		if firesOnLastSamples || !s.overlaps(period{start, due}) {
+			continue
+		}
+
+		delay := s.to.Sub(later(s.from, start))
+		if s.limit > 0 {
+			delay = min(delay, s.limit)
+		}
+		due = due.Add(delay)
 	}
-	return w
+	return due
 }
 
-// check returns the first difference between an alert and its reference that neither timing nor a fault explains.
-func (j *judge) check(got, want signal) error {
-	for t := j.checked.from; t.Before(j.checked.to); t = t.Add(time.Second) {
-		w := j.window(t)
-		switch active := got.at(t); {
-		case active && !slices.ContainsFunc(want, w.overlaps):
-			return fmt.Errorf("fires at %s, but not in Prometheus during %v", clockTime(t), w)
-		case !active && want.covers(j.required(t)) && !j.lost.at(t):
-			return fmt.Errorf("is missing at %s, but fires in Prometheus during %v", clockTime(t), w)
+// resolveDeadline returns the time by which the alert must resolve if its expression is false from end on.
+func (j *judge) resolveDeadline(end time.Time) time.Time {
+	due := end.Add(j.delay)
+	due = due.Add(j.moveDelay(period{end, due}))
+
+	for _, hold := range j.holds {
+		if !hold.from.After(due) {
+			due = later(due, hold.to.Add(j.delay))
 		}
 	}
+	return due
+}
+
+// earliestEnd returns the time from which the alert can resolve if its expression is false from end on.
+func (j *judge) earliestEnd(end time.Time) time.Time {
+	// If a gap has the last samples that make a range true, only the samples before the gap count.
+	lastCause := end.Add(-rateRange)
+	for _, gap := range j.gaps {
+		if gap.contains(lastCause) {
+			end = later(end.Add(-gap.limit), earlier(end, gap.from.Add(rateRange-interval)))
+		}
+	}
+	return end.Add(-j.lead)
+}
+
+// allowed returns the periods in which the alert may fire.
+func (j *judge) allowed(want referenceAlert) (s signal) {
+	var elapsed time.Duration // the part of "for" that earlier episodes can have satisfied
+	var heldUntil time.Time
+
+	for _, episode := range want.condition {
+		start := episode.from.Add(-j.lead)
+		if start.After(heldUntil) {
+			elapsed = 0
+		}
+		heldUntil = j.resolveDeadline(episode.to)
+
+		earliest := start.Add(max(0, want.forDuration-elapsed))
+		if earliest.Before(episode.to) {
+			s = append(s, period{earliest, heldUntil})
+		}
+		elapsed += episode.duration()
+	}
+	return s.without(j.expired)
+}
+
+// required returns the periods in which the alert must fire.
+func (j *judge) required(want referenceAlert) (s signal) {
+	for _, episode := range want.condition.without(j.unknown) {
+		s = s.with(period{j.fireDeadline(episode.from, want.forDuration), j.earliestEnd(episode.to)})
+	}
+	return s
+}
+
+// unresolvable returns the periods in which the alert must not resolve, even if it need not have fired yet.
+func (j *judge) unresolvable(want referenceAlert) (s signal) {
+	var previousEnd time.Time
+	for _, episode := range want.condition.without(j.unknown) {
+		s = s.with(period{later(episode.from, previousEnd), j.earliestEnd(episode.to)})
+		previousEnd = j.resolveDeadline(episode.to)
+	}
+	return s
+}
+
+// endsInRestart reports whether a restart of Alertmanager has ended a period of the alert.
+func (j *judge) endsInRestart(p period) bool { return slices.ContainsFunc(j.restarts, p.to.Equal) }
+
+// episodes returns the periods in which Strandline has had the alert firing. An episode continues across a restart of
+// Alertmanager if the alert is sent again in time.
+func (j *judge) episodes(got signal) (s signal) {
+	for i, p := range got {
+		resent := i > 0 && j.endsInRestart(got[i-1]) && p.from.Sub(got[i-1].to) <= resendTime
+		if resent {
+			s[len(s)-1].to = p.to
+		} else {
+			s = append(s, p)
+		}
+	}
+	return s
+}
+
+// firesAgain reports whether an alert that has resolved fires again without a cause.
+func (j *judge) firesAgain(previous, next period, want referenceAlert) bool {
+	pause := period{previous.to, next.from}.extended(j.lead)
+	return !j.outdated.at(next.from) && !slices.ContainsFunc(want.condition, pause.overlaps)
+}
+
+// check returns the differences between an alert and its reference that neither timing nor a fault explains.
+func (j *judge) check(got signal, want referenceAlert) error {
+	var errs []error
+
+	required := j.required(want).within(j.checked)
+	unresolvable := j.unresolvable(want).within(j.checked)
+	for _, p := range got {
+		if j.endsInRestart(p) {
+			required = required.without(signal{{p.to, p.to.Add(resendTime)}})
+		} else if unresolvable.at(p.to) {
+			errs = append(errs, fmt.Errorf("it resolves at %s, but its condition still holds", clockTime(p.to)))
+		}
+	}
+
 	for i := 1; i < len(got); i++ {
-		gap := period{got[i-1].to, got[i].from}
-		// Even during a delay, an alert that has fired must not be resolved unless the reference is.
-		since := period{got[i-1].from.Add(maxLead + spike), gap.to.Add(maxLead)}
-		if want.covers(since) && !j.lost.at(gap.from) {
-			return fmt.Errorf("is resolved during %v, but keeps firing in Prometheus", gap)
+		if j.firesAgain(got[i-1], got[i], want) {
+			errs = append(errs, fmt.Errorf("it fires again at %s, but its condition has not returned", clockTime(got[i].from)))
 		}
 	}
-	return nil
-}
 
-// covers reports whether a condition holds during a whole period.
-func (s signal) covers(p period) bool {
-	return slices.ContainsFunc(s, func(on period) bool { return !on.from.After(p.from) && !on.to.Before(p.to) })
+	if missing := required.without(got); len(missing) > 0 {
+		errs = append(errs, fmt.Errorf("it is missing during %v", missing))
+	}
+	if excess := got.within(j.checked).without(j.allowed(want)); len(excess) > 0 {
+		errs = append(errs, fmt.Errorf("it must not fire during %v", excess))
+	}
+	return errors.Join(errs...)
 }
 
 func isBuiltIn(a *alertHistory) bool {
 	return strings.HasPrefix(a.labels.Get("alertname"), "Strandline")
 }
 
-// checkUserAlerts compares each alert of the rule file with Prometheus.
-func checkUserAlerts(t *testing.T, h *history, file string) {
-	reference := referenceAlerts(t, h.truth, file, h.end.Add(maxLead))
+// checkUserAlerts compares each alert of the rule file with Prometheus. It also tests the judge with mutations of the
+// alerts that pass.
+func checkUserAlerts(t *testing.T, h *history) (score mutationScore) {
+	reference := referenceAlerts(t, h)
 	require.NotEmpty(t, reference)
-	all := maps.Clone(reference)
-	maps.Copy(all, h.alerts)
-	periodsOf := func(a *alertHistory) signal {
-		if a == nil {
-			return nil
+	for key, a := range h.alerts {
+		if _, found := reference[key]; !found && !isBuiltIn(a) {
+			reference[key] = referenceAlert{labels: a.labels}
 		}
-		return a.active
 	}
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		if isBuiltIn(all[key]) {
+
+	inputs := ruleInputs()
+	for _, key := range slices.Sorted(maps.Keys(reference)) {
+		want := reference[key]
+		var got signal
+		if a := h.alerts[key]; a != nil {
+			got = a.active
+		}
+
+		name := want.labels.Get("alertname")
+		require.Contains(t, inputs, name)
+		j := newJudge(h, want.labels, inputs[name])
+		if err := j.check(got, want); err != nil {
+			t.Errorf("the alert %s differs:\n%v\nStrandline: %v\nPrometheus: %v", key, err, got, want.firing())
 			continue
 		}
-		got := periodsOf(h.alerts[key])
-		want := periodsOf(reference[key])
-		if err := newJudge(h, all[key].labels.Get("alertname")).check(got, want); err != nil {
-			t.Errorf("the alert %s %v\nStrandline: %v\nPrometheus: %v", key, err, got, want)
-		}
+		score.add(mutate(t, j, got, want))
 	}
-}
-
-func TestJudge(t *testing.T) {
-	// Each character is a minute, in which # is an active alert.
-	parse := func(timeline string) signal {
-		var a alertHistory
-		for i, c := range timeline {
-			minute := time.Unix(int64(60*i), 0)
-			if c == '#' {
-				a.setEnd(minute, minute.Add(time.Hour))
-			} else {
-				a.setEnd(minute, minute)
-			}
-		}
-		return a.active
-	}
-	const reference = "..######...."
-	for _, c := range []struct{ got, delay, err string }{
-		{got: "..######...."},
-		{got: "....####....", err: "is missing"},
-		{got: "..#######...", err: "fires at"},
-		{got: ".#######....", err: "fires at"},
-		{got: "....####....", delay: ".###........"},
-		{got: "...#####....", delay: ".#.........."},
-		{got: "....####....", delay: ".#..........", err: "is missing"},
-		{got: "..########..", delay: ".......###.."},
-		{got: ".#######....", delay: "####........", err: "fires at"},
-		{got: "..###.##....", delay: "....###.....", err: "is missing"},
-		{got: "..##.###....", delay: ".#####......", err: "is resolved"},
-	} {
-		j := &judge{checked: period{time.Unix(0, 0), time.Unix(60*int64(len(reference)), 0)}, delays: parse(c.delay)}
-		j.takeovers = j.delays
-		err := j.check(parse(c.got), parse(reference))
-		if c.err == "" {
-			require.NoError(t, err, "%+v", c)
-		} else {
-			require.ErrorContains(t, err, c.err, "%+v", c)
-		}
-	}
-}
-
-func TestJudgeOfAlertThatIsRestored(t *testing.T) {
-	seconds := func(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
-	j := &judge{checked: seconds(0, 900)}
-	reference := signal{seconds(200, 400)}
-	require.ErrorContains(t, j.check(signal{seconds(200, 460)}, reference), "fires at")
-	j.restores = signal{seconds(100, 800)}
-	require.NoError(t, j.check(signal{seconds(200, 460)}, reference))
-	require.ErrorContains(t, j.check(signal{seconds(200, 480)}, reference), "fires at")
-	require.ErrorContains(t, j.check(signal{seconds(280, 400)}, reference), "is missing")
-}
-
-func TestJudgeOfAlertThatIncludesASpike(t *testing.T) {
-	seconds := func(from, to int64) period { return period{time.Unix(from, 0), time.Unix(to, 0)} }
-	j := &judge{checked: seconds(0, 900), delays: []period{seconds(100, 400)}}
-	reference := signal{seconds(200, 600)}
-	require.NoError(t, j.check(signal{seconds(171, 600)}, reference))
-	require.ErrorContains(t, j.check(signal{seconds(169, 600)}, reference), "fires at")
-	require.ErrorContains(t, j.check(signal{seconds(171, 250), seconds(300, 600)}, reference), "is resolved")
+	return score
 }

@@ -50,20 +50,22 @@ type deployment struct {
 	network *simnet.Network
 	nodes   []*server
 	standby *server
+	starts  []time.Time // when a server has become ready or was promoted
 
 	services     *simnet.Process
 	client       *http.Client
 	targets      *targetServer
 	alertmanager *alertmanager
-	sender       *sender
+	queueSender  *sender // nil before startSenders
+	pausingAgent *sender // nil before startSenders
 
 	ctx        context.Context // of the services
 	cancel     context.CancelFunc
 	background sync.WaitGroup // the services, and the goroutines of all servers that have been started
 }
 
-// deploy starts everything, and waits until the servers are ready. It stores the data in dir.
-func deploy(t *testing.T, rng *rand.Rand, tr *truth, dir, logs string) *deployment {
+// deploy starts everything except the senders, and waits until the servers are ready. It stores the data in dir.
+func deploy(t *testing.T, rng *rand.Rand, tr *truth, rules, dir, logs string) *deployment {
 	d := &deployment{t: t, network: simnet.New(rand.New(rand.NewPCG(rng.Uint64(), 0)), nil)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.services = d.network.NewProcess(servicesHost + ":1")
@@ -72,14 +74,12 @@ func deploy(t *testing.T, rng *rand.Rand, tr *truth, dir, logs string) *deployme
 	}}
 	d.targets = newTargetServer(tr)
 	d.alertmanager = newAlertmanager(createLog(t, logs, "alertmanager"))
-	d.sender = &sender{t: t, truth: tr, client: d.client, rng: rng}
-	d.configure(dir, logs)
+	d.configure(rules, dir, logs)
 
 	d.serve(targetsAddr, d.targets)
 	d.serve(alertmanagerAddr, d.alertmanager)
 	d.serve(clusterAddr, d.newBalancer("/-/ready", d.nodes))
 	d.serve(primaryAddr, d.newBalancer("/-/primary", d.servers()))
-	d.background.Go(func() { d.sender.run(d.ctx) })
 	d.start(d.servers()...)
 	return d
 }
@@ -94,9 +94,9 @@ func createLog(t *testing.T, dir, name string) io.Writer {
 func rulesFile(dir string) string { return filepath.Join(dir, "rules.yml") }
 
 // configure writes the configuration files, and creates the servers. Their intervals and timeouts have the defaults.
-func (d *deployment) configure(dir, logs string) {
+func (d *deployment) configure(rules, dir, logs string) {
 	prometheusFile := filepath.Join(dir, "prometheus.yml")
-	require.NoError(d.t, os.WriteFile(rulesFile(dir), []byte(userRules()), 0o600))
+	require.NoError(d.t, os.WriteFile(rulesFile(dir), []byte(rules), 0o600))
 	require.NoError(d.t, os.WriteFile(prometheusFile, fmt.Appendf(nil, `
 global: {scrape_interval: %v, evaluation_interval: %[1]v}
 rule_files: [%q]

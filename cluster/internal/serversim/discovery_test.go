@@ -24,7 +24,7 @@ func TestWaitForDiscoveryDoesNotCountTowardFor(t *testing.T) {
 		tr := &truth{start: time.Now()}
 		killed := tr.start.Add(warmUp)
 		discovered := killed.Add(slowDiscovery)
-		end := discovered.Add(3 * longestFor)
+		end := discovered.Add(3 * time.Minute)
 		for i := range tr.targets {
 			// The shorter spikes can be scraped, but not evaluated, before the restart.
 			first := period{killed.Add(-spike - time.Duration(i)*time.Second), killed.Add(time.Second)}
@@ -33,7 +33,7 @@ func TestWaitForDiscoveryDoesNotCountTowardFor(t *testing.T) {
 		}
 		tr.targets[0].saturated = signal{{killed.Add(-spike), end}}
 
-		d := deploy(t, rand.New(rand.NewPCG(1, 2)), tr, dir, logs)
+		d := deploy(t, rand.New(rand.NewPCG(1, 2)), tr, userRules(), dir, logs)
 		defer d.shutDown()
 		time.Sleep(time.Until(killed))
 		restart := restartWithSlowDiscovery(d, d.nodes)

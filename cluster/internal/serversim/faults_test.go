@@ -14,23 +14,29 @@ type impact int
 const (
 	// takeover allows a delay until other nodes have taken over the work of the victims.
 	takeover impact = iota + 1
-	// lateSamples delays the alerts on the samples of the sender.
+	// lateSamples delays the alerts on the samples of the sender without up.
 	lateSamples
+	// agentCutOff delays the samples of one agent, and holds the alerts on them.
+	agentCutOff
+	// agentDown does the same, but the samples are lost.
+	agentDown
 	// outage allows a delay until the servers have recovered.
 	outage
 	// promotion allows an outage until the standby has been promoted, and another while the cluster takes over again.
 	promotion
 )
 
-// alertDelay returns the time after the end of a fault until the alerts must be current.
+func (i impact) pausesAgent() bool { return i == agentCutOff || i == agentDown }
+
+// catchUpTime is the time after an outage or a pause until an alert with a "for" of one minute is current.
+const catchUpTime = recoveryTime + time.Minute
+
+// alertDelay returns the time after the end of a fault until such an alert is current.
 func (i impact) alertDelay() time.Duration {
-	switch i {
-	case takeover:
+	if i == 0 || i == takeover {
 		return takeoverTime
-	case lateSamples, outage, promotion:
-		return catchUpTime
 	}
-	return 0
+	return catchUpTime
 }
 
 // fault is a kind of fault.
@@ -39,6 +45,7 @@ type fault struct {
 	inject      func(d *deployment, victims []*server) (heal func())
 	victims     int // the number of nodes
 	minDuration time.Duration
+	maxDuration time.Duration // zero means twice the minimum
 	impact      impact
 	// pages are built-in alerts of which the fault must raise at least one. It may also raise those in mayPage, but no other.
 	pages, mayPage []page
@@ -66,6 +73,10 @@ func faults() []fault {
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
+		{name: "agent-cut-off", inject: cutOffAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentCutOff},
+		{name: "agent-down", inject: stopAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentDown},
+		{name: "agent-dead", inject: stopAgent, minDuration: maxHold + time.Minute, maxDuration: maxHold + 2*time.Minute, impact: agentDown},
+		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "crash", inject: killNodes, victims: 1, minDuration: brief, impact: takeover},
 		{name: "power-off", inject: powerOffNode, victims: 1, minDuration: lasting, impact: takeover, pages: down},
 		{name: "isolation", inject: isolateNode, victims: 1, minDuration: lasting, impact: takeover, pages: down, mayPage: noLeader, losesAlerts: true},
@@ -81,7 +92,6 @@ func faults() []fault {
 		{name: "two-nodes", inject: killNodes, victims: 2, minDuration: lasting, impact: outage, pages: slices.Concat(down, noLeader), mayPage: noPrimary},
 		{name: "no-quorum", inject: killNodes, victims: nodeCount - 1, minDuration: 3 * time.Minute, impact: outage, pages: noLeader, mayPage: noPrimary},
 		{name: "blackout", inject: killNodes, victims: nodeCount, minDuration: 45 * time.Second, impact: outage, mayPage: down},
-		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover},
 		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: slices.Concat(down, behind)},
 		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: behind},
@@ -187,8 +197,18 @@ func restartWithSlowDiscovery(d *deployment, victims []*server) (heal func()) {
 }
 
 func stallSender(d *deployment, _ []*server) (heal func()) {
-	d.sender.stalled.Store(true)
-	return func() { d.sender.stalled.Store(false) }
+	d.queueSender.stalled.Store(true)
+	return func() { d.queueSender.stalled.Store(false) }
+}
+
+func cutOffAgent(d *deployment, _ []*server) (heal func()) {
+	d.pausingAgent.stalled.Store(true)
+	return func() { d.pausingAgent.stalled.Store(false) }
+}
+
+func stopAgent(d *deployment, _ []*server) (heal func()) {
+	d.pausingAgent.down.Store(true)
+	return func() { d.pausingAgent.down.Store(false) }
 }
 
 // switchOver promotes the standby while the cluster is running.

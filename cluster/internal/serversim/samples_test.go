@@ -26,9 +26,9 @@ func (d *deployment) readSamples(start, end time.Time) map[string]storedSamples 
 	stores := map[string]storedSamples{}
 	for _, s := range d.servers() {
 		stores[s.name] = storedSamples{}
-		for _, name := range []string{"up", "requests_total", "messages_total", "messages:sum"} {
+		for _, name := range []string{"up", "requests_total", "messages_total", "messages:sum", "services:available"} {
 			params := url.Values{
-				"query": {fmt.Sprintf(`%s{job!="strandline"}[%v]`, name, model.Duration(end.Sub(start)))},
+				"query": {fmt.Sprintf(`%s{job!="strandline", cluster=""}[%v]`, name, model.Duration(end.Sub(start)))},
 				"time":  {strconv.FormatInt(end.Add(-settleTime).Unix(), 10)},
 			}
 			var data struct{ Result model.Matrix }
@@ -54,6 +54,7 @@ func checkSamples(t *testing.T, h *history) {
 	}{
 		{"messages_total", queueCount, checkSent},
 		{"messages:sum", 1, checkRecorded},
+		{"services:available", 1, checkAvailable},
 		{"requests_total", targetCount, checkCounter},
 		{"up", targetCount, checkScrapes},
 	} {
@@ -90,6 +91,20 @@ func checkRecorded(h *history, s *model.SampleStream) error {
 		}
 	}
 	return checkGaps(h, s, nil)
+}
+
+// checkAvailable checks that a rule has not recorded an outage of Strandline as one of the targets. Some are always up.
+func checkAvailable(h *history, s *model.SampleStream) error {
+	var zeros []string
+	for _, p := range s.Values {
+		if at := p.Timestamp.Time(); p.Value == 0 && at.After(h.start.Add(warmUp)) {
+			zeros = append(zeros, clockTime(at))
+		}
+	}
+	if len(zeros) > 0 {
+		return fmt.Errorf("the value is 0 at %v, but targets were up", zeros)
+	}
+	return nil
 }
 
 // checkCounter checks that each sample has the value of its time. The counter then never decreases.

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -59,8 +60,8 @@ func (s *schedule) next() plan {
 	return plan{
 		fault:    f,
 		nodes:    s.rng.Perm(nodeCount),
-		duration: between(s.rng, f.minDuration, 2*f.minDuration),
-		pause:    max(f.impact.alertDelay(), takeoverTime) + maxDelay + between(s.rng, 50*time.Second, 110*time.Second),
+		duration: between(s.rng, f.minDuration, cmp.Or(f.maxDuration, 2*f.minDuration)),
+		pause:    f.impact.alertDelay() + maxDelay + between(s.rng, 65*time.Second, 125*time.Second),
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"sync/atomic"
 	"testing"
@@ -16,40 +15,62 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// maxSenderLag is the maximum time that the sender takes to fill a batch, unless it is stalled.
+// maxSenderLag is the maximum time that the sender of the queues takes to fill a batch, unless it is stalled.
 const maxSenderLag = 10 * time.Second
 
-// sender sends the samples of the queues by remote write. Like Prometheus, it lags, keeps their order, and retries.
+// sender sends samples by remote write. Like Prometheus, it lags, keeps their order, and retries.
 type sender struct {
 	t       *testing.T
-	truth   *truth
 	client  *http.Client
-	rng     *rand.Rand
-	stalled atomic.Bool
+	stalled atomic.Bool // it keeps its samples, and sends them later
+	down    atomic.Bool // its samples are lost
 }
 
-// run sends a sample of each series for every interval since the start of the simulation.
-func (s *sender) run(ctx context.Context) {
-	for at := s.truth.start; sleep(ctx, time.Until(at.Add(between(s.rng, 0, maxSenderLag)))); at = at.Add(interval) {
-		body := s.request(at)
-		for s.stalled.Load() || !s.send(ctx, body) {
-			if !sleep(ctx, time.Second) {
-				return
+// sample is the value of a series at the time of a scrape.
+type sample struct {
+	labels labels.Labels
+	value  float64
+}
+
+// appendSamples appends a sample of each metric with the given labels.
+func appendSamples(list []sample, others map[string]string, metrics map[string]float64) []sample {
+	for name, v := range metrics {
+		list = append(list, sample{labels.NewBuilder(labels.FromMap(others)).Set("__name__", name).Labels(), v})
+	}
+	return list
+}
+
+// startSender starts a sender that sends the samples of every interval from first on, each time after a lag.
+func (d *deployment) startSender(first time.Time, samples func(time.Time) []sample, lag func() time.Duration) *sender {
+	s := &sender{t: d.t, client: d.client}
+	d.background.Go(func() {
+		for at := first; sleep(d.ctx, time.Until(at.Add(lag()))); at = at.Add(interval) {
+			if !s.down.Load() {
+				s.deliver(d.ctx, s.request(at, samples(at)))
 			}
 		}
+	})
+	return s
+}
+
+// deliver retries a request until it succeeds or ctx ends.
+func (s *sender) deliver(ctx context.Context, body []byte) {
+	for s.stalled.Load() || !s.send(ctx, body) {
+		if !sleep(ctx, time.Second) {
+			return
+		}
 	}
 }
 
-func (s *sender) request(at time.Time) []byte {
+func (s *sender) request(at time.Time, samples []sample) []byte {
 	var req prompb.WriteRequest
-	for i := range queueCount {
-		for name, v := range s.truth.queue(i, at) {
-			req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
-				Labels:  prompb.FromLabels(seriesLabels(name, queueLabels(i)), nil),
-				Samples: []prompb.Sample{{Timestamp: at.UnixMilli(), Value: v}},
-			})
-		}
+	for _, sample := range samples {
+		req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
+			Labels:  prompb.FromLabels(sample.labels, nil),
+			Samples: []prompb.Sample{{Timestamp: at.UnixMilli(), Value: sample.value}},
+		})
 	}
+
 	data, err := req.Marshal()
 	assert.NoError(s.t, err)
 	return snappy.Encode(nil, data)
@@ -73,8 +94,4 @@ func (s *sender) send(ctx context.Context, body []byte) bool {
 		s.t.Errorf("%s a valid write was rejected permanently: %s: %s", clockTime(time.Now()), res.Status, text)
 	}
 	return res.StatusCode/100 != 5
-}
-
-func seriesLabels(name string, others map[string]string) labels.Labels {
-	return labels.NewBuilder(labels.FromMap(others)).Set("__name__", name).Labels()
 }

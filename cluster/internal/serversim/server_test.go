@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -63,6 +64,7 @@ func (d *deployment) start(servers ...*server) {
 	}
 	for _, s := range servers {
 		d.await(fmt.Sprint("the readiness of ", s), func() error { return d.call(http.MethodGet, s, "/-/ready", nil) })
+		d.starts = append(d.starts, time.Now())
 	}
 }
 
@@ -116,6 +118,7 @@ func copyDir(from, to string) error {
 func (d *deployment) promote(s *server) {
 	d.logf("promoting %v", s)
 	d.await(fmt.Sprint("the promotion of ", s), func() error { return d.call(http.MethodPost, s, "/api/v1/admin/standby/promote", nil) })
+	d.starts = append(d.starts, time.Now())
 }
 
 // awaitStandby waits until the side of a server is the standby, and is ready for a promotion.
