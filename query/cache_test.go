@@ -269,7 +269,9 @@ func TestCachedPanels(t *testing.T) {
 		w.check(p)
 		s := w.cached.CacheStats()
 		hits, misses := s.Hits-before.Hits, s.Misses-before.Misses
-		if i < never && hits < 8*misses || i > never && hits > 0 {
+
+		// A scrape of an HA pair invalidates up to 13 minutes, which are 53 of the 402 steps.
+		if i < never && hits < 6*misses || i > never && hits > 0 {
 			t.Errorf("%s: %d steps were known, %d not", expr, hits, misses)
 		}
 	}

@@ -69,7 +69,7 @@ func (h *churnHistory) stored() (st churntest.Storage) {
 	}
 	for _, replicas := range pairs {
 		s := promql.Series{Metric: replicas[0].labels}
-		for _, x := range mergePair(replicas...) {
+		for _, x := range mergePair(h.dedupedTo, replicas...) {
 			s.Floats = append(s.Floats, promql.FPoint{T: x.t, F: x.v})
 		}
 		st = append(st, s)

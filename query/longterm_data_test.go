@@ -220,11 +220,11 @@ func scrapeAll(r *rand.Rand, from, to int64) (all []*rawSeries) {
 }
 
 // newRawStorage returns the stored samples, with each HA pair merged into one series.
-func newRawStorage(all []*rawSeries) (st churntest.Storage) {
+func newRawStorage(all []*rawSeries, dedupedTo int64) (st churntest.Storage) {
 	for i := 0; i < len(all); i++ {
 		samples := all[i].stored
 		if all[i].labels.Has(replicaLabel) {
-			samples = mergePair(all[i], all[i+1])
+			samples = mergePair(dedupedTo, all[i], all[i+1])
 			i++
 		}
 		s := promql.Series{Metric: labels.NewBuilder(all[i].labels).Del(replicaLabel).Labels()}
@@ -241,7 +241,8 @@ func newRawStorage(all []*rawSeries) (st churntest.Storage) {
 	return st
 }
 
-func mergePair(replicas ...*rawSeries) (samples []rawSample) {
+// mergePair returns what a query reads of an HA pair that is deduplicated on disk before a time.
+func mergePair(dedupedTo int64, replicas ...*rawSeries) (samples []rawSample) {
 	var parts []*model.Columns
 	for _, s := range replicas {
 		c := &model.Columns{}
@@ -250,10 +251,18 @@ func mergePair(replicas ...*rawSeries) (samples []rawSample) {
 		}
 		parts = append(parts, c)
 	}
-	var merged model.Columns
-	new(pair.Chooser).Merge(&merged, parts)
-	for i, t := range merged.T {
-		samples = append(samples, rawSample{t: t, v: merged.V[i]})
+
+	var kept, recent model.Columns
+	new(pair.Chooser).Merge(&kept, parts)
+	new(pair.Chooser).MergeRange(&recent, parts, dedupedTo, math.MaxInt64)
+
+	for i, t := range kept.T {
+		if t < dedupedTo {
+			samples = append(samples, rawSample{t: t, v: kept.V[i]})
+		}
+	}
+	for i, t := range recent.T {
+		samples = append(samples, rawSample{t: t, v: recent.V[i]})
 	}
 	return samples
 }

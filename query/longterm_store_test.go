@@ -33,6 +33,7 @@ type history struct {
 	series     []*rawSeries
 	dbs        []*engine.DB
 	delayed    []func() // writes of late samples
+	dedupedTo  int64    // the time before which the first database has deduplicated HA pairs on disk
 }
 
 // newHistory writes more than two months of samples in several rounds, so that blocks move through
@@ -77,6 +78,12 @@ func (h *history) flush() {
 func (h *history) maintain() {
 	for _, db := range h.dbs {
 		h.must(db.Maintain(h.t.Context()))
+	}
+
+	if h.dbs[0].PairLabel() != "" {
+		const week = 7 * dayMs // the default age and window of warm blocks
+		now := h.clock.ms.Load()
+		h.dedupedTo = now - now%week - week
 	}
 }
 

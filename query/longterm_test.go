@@ -81,7 +81,7 @@ type reference struct {
 
 func (h *history) reference(e *query.Engine) reference {
 	return reference{promql.NewEngine(promql.EngineOpts{MaxSamples: math.MaxInt32, Timeout: time.Hour, LookbackDelta: 5 * time.Minute,
-		EnableAtModifier: true, EnableNegativeOffset: true, Parser: e.Parser()}), newRawStorage(h.series)}
+		EnableAtModifier: true, EnableNegativeOffset: true, Parser: e.Parser()}), newRawStorage(h.series, h.dedupedTo)}
 }
 
 // want returns the correct result of a query.

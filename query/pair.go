@@ -59,14 +59,35 @@ func (p *PairReader) over(r model.Reader) *PairReader { return &PairReader{r, p.
 // raw reports whether a request, which may be nil, selects the series as they are stored.
 func (p *PairReader) raw(req *model.SelectRequest) bool { return req != nil && req.Names(p.label) }
 
-// widen extends a time range to whole buckets, for which the choice is made.
-func widen(minT, maxT int64) (int64, int64) {
-	const far = math.MaxInt64 - pair.Bucket
-	if minT > -far {
-		minT -= ((minT % pair.Bucket) + pair.Bucket) % pair.Bucket
+// farTime keeps the ends of an unbounded range from overflowing.
+const farTime = math.MaxInt64 - 2*pair.Bucket
+
+// choiceInput returns the range of the samples on which the choice in a range depends.
+func choiceInput(minT, maxT int64) (int64, int64) {
+	if minT > -farTime {
+		start := pair.Floor(minT)
+		if minT-start < pair.Margin {
+			start -= pair.Margin
+		}
+		minT = start
 	}
-	if maxT < far {
-		maxT += pair.Bucket - 1 - ((maxT%pair.Bucket)+pair.Bucket)%pair.Bucket
+	if maxT < farTime {
+		maxT = pair.Floor(maxT) + pair.Bucket + pair.Margin - 1
+	}
+	return minT, maxT
+}
+
+// choiceAffected returns the range in which the samples of a range can change the choice.
+func choiceAffected(minT, maxT int64) (int64, int64) {
+	if minT > -farTime {
+		minT = pair.Floor(minT - pair.Margin)
+	}
+	if maxT < farTime {
+		end := pair.Floor(maxT) + pair.Bucket
+		if end-maxT <= pair.Margin {
+			end += pair.Margin
+		}
+		maxT = end - 1
 	}
 	return minT, maxT
 }
@@ -90,7 +111,7 @@ func (p *PairReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest)
 	return sels, nil
 }
 
-// anyPaired tells whether one of the series has the label of the senders.
+// anyPaired reports whether one of the series has the label of the senders.
 func (p *PairReader) anyPaired(list []model.Series) bool {
 	return slices.ContainsFunc(list, func(s model.Series) bool {
 		if k, ok := s.(model.KeyedSeries); ok { // it need not decode its labels
@@ -159,15 +180,15 @@ func (p *PairReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequ
 }
 
 // Changes implements model.ChangesReader. For an HA pair, one sample can change which replica is
-// chosen for its entire time bucket.
+// chosen for its entire time bucket, and for an adjacent one.
 func (p *PairReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
 	whole := *req
-	whole.Within.MinT, whole.Within.MaxT = widen(req.Within.MinT, req.Within.MaxT)
+	whole.Within.MinT, whole.Within.MaxT = choiceInput(req.Within.MinT, req.Within.MaxT)
 	whole.Label = p.label
 	c := model.ChangesOf(ctx, p.Reader, &whole)
 	if c != nil && c.Labelled {
 		for i, t := range c.Times {
-			c.Times[i].MinT, c.Times[i].MaxT = widen(t.MinT, t.MaxT)
+			c.Times[i].MinT, c.Times[i].MaxT = choiceAffected(t.MinT, t.MaxT)
 		}
 	}
 	return c
@@ -199,7 +220,7 @@ func look[S interface{ Close() }](ctx context.Context, p *PairReader, reqs []*mo
 		found := false // a pair may come from one look to the next
 		for k, x := range sels {
 			if !paired[k] && !p.raw(reqs[k]) && has(x) {
-				ask[k].MinT, ask[k].MaxT = widen(reqs[k].MinT, reqs[k].MaxT)
+				ask[k].MinT, ask[k].MaxT = choiceInput(reqs[k].MinT, reqs[k].MaxT)
 				paired[k], found = true, true
 			}
 		}
@@ -233,7 +254,7 @@ func (p *PairReader) join(sel *model.Selection, req *model.SelectRequest) *model
 }
 
 // joinShards is join for the other form. Shards whose series are of one pair become one: that
-// is so in a data folder which does not place series without the label.
+// is so in a data directory which does not place series without the label.
 func (p *PairReader) joinShards(sel *model.ShardedSelection, req *model.SelectRequest) {
 	of := map[string]int{} // the shard of a series without the label
 	var key []byte
@@ -341,7 +362,7 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	if len(s.of) > 1 {
 		merged = &x.merged
 		merged.Reset()
-		o := x.chooser.Merge(merged, x.parts[:len(s.of)])
+		o := x.chooser.MergeRange(merged, x.parts[:len(s.of)], s.minT, s.maxT)
 		s.p.shared.dropped.Add(uint64(o.Dropped))
 		s.p.shared.switches.Add(uint64(o.Switches))
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 // memDB is an engine in memory whose clock stands at a time.
-func memDB(t *testing.T, at time.Time, retention time.Duration) (*storage.DB, *clock.Manual) {
+func memDB(t testing.TB, at time.Time, retention time.Duration) (*storage.DB, *clock.Manual) {
 	t.Helper()
 	c := clock.NewManual(at)
 	db, err := storage.Open("data", &storage.Options{FS: vfs.NewMem(), Clock: c, Shards: 2, Retention: retention, MinFreeBytes: -1, SegmentBytes: 1 << 16})

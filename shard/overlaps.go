@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/internal/reduce"
@@ -27,7 +28,7 @@ type sampleRun struct {
 	rank   int // at equal timestamps, the higher rank wins
 	t      []int64
 	v      []float64
-	next   int // the samples before it have been flushed
+	next   int // the samples before it have been flushed, and remain only because they affect the choice among senders
 }
 
 func (o *overlaps) reset(senders int) {
@@ -58,11 +59,12 @@ func (o *overlaps) add(sender, rank int, t []int64, v []float64) {
 // any reports whether a sender has samples in one time range, or other senders have samples in another.
 func (o *overlaps) any(sender int, own, others model.TimeRange) bool {
 	for _, r := range o.runs {
-		in, t := others, r.t[r.next:]
+		in, t := others, r.t
 		if r.sender == sender {
 			in = own
+			t = t[r.next:]
 		}
-		if t[0] > in.MaxT {
+		if len(t) == 0 || t[0] > in.MaxT {
 			continue
 		}
 		if i, _ := slices.BinarySearch(t, in.MinT); i < len(t) && t[i] <= in.MaxT {
@@ -72,28 +74,16 @@ func (o *overlaps) any(sender int, own, others model.TimeRange) bool {
 	return false
 }
 
-// flush merges the samples up to maxT and passes them on.
+// flush merges the samples up to maxT and passes them on. All samples that affect the choice among them must have been added.
 func (o *overlaps) flush(dst *reduce.Reducer, maxT int64) error {
-	if !slices.ContainsFunc(o.runs, func(r *sampleRun) bool { return r.t[r.next] <= maxT }) {
+	minT, found := o.first()
+	if !found || minT > maxT {
 		return nil
 	}
-	for _, m := range o.senders[:len(o.parts)] {
-		m.reset()
-	}
-	o.runs = slices.DeleteFunc(o.runs, func(r *sampleRun) bool {
-		n, found := slices.BinarySearch(r.t, maxT)
-		if found {
-			n++
-		}
-		if c := o.parts[r.sender]; n > r.next {
-			c.T, c.V, r.next = append(c.T, r.t[r.next:n]...), append(c.V, r.v[r.next:n]...), n
-		}
-		if r.next < len(r.t) {
-			return false
-		}
-		o.free = append(o.free, r)
-		return true
-	})
+
+	o.gather(o.choiceStart(minT), o.choiceEnd(maxT))
+	o.advance(maxT)
+
 	var out *model.Columns
 	active := 0
 	for _, m := range o.senders[:len(o.parts)] {
@@ -104,9 +94,68 @@ func (o *overlaps) flush(dst *reduce.Reducer, maxT int64) error {
 	if active > 1 {
 		out = &o.chosen
 		out.Reset()
-		n := o.chooser.Merge(out, o.parts)
+		n := o.chooser.MergeRange(out, o.parts, minT, maxT)
 		o.outcome.Dropped += n.Dropped
 		o.outcome.Switches += n.Switches
 	}
-	return dst.Add(out.T, out.V, nil)
+
+	from, _ := slices.BinarySearch(out.T, minT)
+	to := countUpTo(out.T, maxT)
+	return dst.Add(out.T[from:to], out.V[from:to], nil)
+}
+
+// first returns the time of the first sample that has not been flushed.
+func (o *overlaps) first() (t int64, found bool) {
+	t = math.MaxInt64
+	for _, r := range o.runs {
+		if r.next < len(r.t) {
+			t = min(t, r.t[r.next])
+			found = true
+		}
+	}
+	return t, found
+}
+
+// choiceStart returns the time of the first sample that can affect the choice from t on.
+func (o *overlaps) choiceStart(t int64) int64 {
+	if len(o.parts) == 1 || t < math.MinInt64+2*pair.Bucket {
+		return t
+	}
+	return pair.Floor(t) - pair.Margin
+}
+
+// choiceEnd returns the time of the last sample that can affect the choice up to t.
+func (o *overlaps) choiceEnd(t int64) int64 {
+	if len(o.parts) == 1 || t > math.MaxInt64-2*pair.Bucket {
+		return t
+	}
+	return pair.Floor(t) + pair.Bucket + pair.Margin - 1
+}
+
+// gather sets o.parts to the samples between two times, both inclusive.
+func (o *overlaps) gather(minT, maxT int64) {
+	for _, m := range o.senders[:len(o.parts)] {
+		m.reset()
+	}
+
+	for _, r := range o.runs {
+		from, _ := slices.BinarySearch(r.t, minT)
+		to := countUpTo(r.t, maxT)
+		c := o.parts[r.sender]
+		c.T = append(c.T, r.t[from:to]...)
+		c.V = append(c.V, r.v[from:to]...)
+	}
+}
+
+// advance marks the samples up to maxT as flushed, and frees the runs that are no longer needed.
+func (o *overlaps) advance(maxT int64) {
+	needed := o.choiceStart(min(maxT, math.MaxInt64-1) + 1)
+	o.runs = slices.DeleteFunc(o.runs, func(r *sampleRun) bool {
+		r.next = max(r.next, countUpTo(r.t, maxT))
+		if r.t[len(r.t)-1] >= needed {
+			return false
+		}
+		o.free = append(o.free, r)
+		return true
+	})
 }

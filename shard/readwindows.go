@@ -190,12 +190,19 @@ func (r *windowReader) read(w *model.Windows) error {
 	return r.reducer.Finish()
 }
 
-// widen returns the time range in which other senders affect the samples of a time range.
+// widen returns the time range in which the samples of other senders affect those of a time range, or are affected by them.
 func (r *windowReader) widen(minT, maxT int64) (int64, int64) {
 	if len(r.senders) == 1 {
 		return minT, maxT
 	}
+
 	t := wholeBuckets(minT, maxT)
+	if t.MinT > math.MinInt64+2*pair.Bucket {
+		t.MinT = min(t.MinT-pair.Margin, pair.Floor(minT-pair.Margin))
+	}
+	if t.MaxT < math.MaxInt64-pair.Margin {
+		t.MaxT += pair.Margin
+	}
 	return t.MinT, t.MaxT
 }
 
@@ -268,8 +275,8 @@ func (r *windowReader) readChunk(rest []chunkRef) error {
 	p, m := &r.parts[rest[0].part], &r.s.metas[rest[0].meta]
 	alone := !r.overlapped(rest)
 	complete := m.MinT // no later chunk affects the samples before it
-	if !alone && len(r.senders) > 1 && complete > math.MinInt64+pair.Bucket {
-		complete = pair.Floor(complete)
+	if !alone && len(r.senders) > 1 && complete > math.MinInt64+2*pair.Bucket {
+		complete = pair.Floor(complete - pair.Margin)
 	}
 	if complete > math.MinInt64 {
 		if err := r.pending.flush(&r.reducer, complete-1); err != nil {

@@ -101,7 +101,7 @@ func (w *pairWorld) compareWindows(r *pairReplica, win model.Windows) (total mod
 	w.t.Helper()
 	last := win.First + int64(win.Count-1)*win.Step
 	in := wholeBuckets(win.First-win.Width+1, last)
-	sel, err := r.Select(w.t.Context(), &model.SelectRequest{MinT: in.MinT, MaxT: in.MaxT})
+	sel, err := r.Select(w.t.Context(), &model.SelectRequest{MinT: in.MinT - pair.Margin, MaxT: in.MaxT + pair.Margin})
 	w.must(err)
 	defer func() { w.must(sel.Close()) }()
 	byKind := map[string][]model.Series{}
@@ -116,7 +116,7 @@ func (w *pairWorld) compareWindows(r *pairReplica, win model.Windows) (total mod
 			parts[i] = &model.Columns{}
 			w.must(s.Read(parts[i]))
 		}
-		(&pair.Chooser{}).Merge(&want, parts)
+		(&pair.Chooser{}).MergeRange(&want, parts, in.MinT, in.MaxT)
 		merged, err := senders[0].(model.MergeableSeries).ReadMerged(&got, &win, senders)
 		if w.must(err); !merged.OK {
 			w.t.Fatalf("%+v: the series was not read in windows", win)
@@ -167,6 +167,34 @@ func TestReadWindowsMatchesRead(t *testing.T) {
 	for _, need := range needs[1:] {
 		if rolledUp[need] == 0 || summarized[need] == 0 && need != model.NeedLastTwo {
 			t.Errorf("need %d read %d samples from rollups and %d from statistics", need, rolledUp[need], summarized[need])
+		}
+	}
+}
+
+// The senders write in short episodes, which leaves open buckets, and chunks that end near the edges of buckets.
+//
+//tier:long
+func TestReadWindowsMatchesReadInOpenBuckets(t *testing.T) {
+	for seed := range uint64(4) {
+		w, r := newDaysWorld(t, seed)
+		for w.now = 0; w.now < 8*hourMillis; {
+			for kind := range 30 {
+				for _, sender := range []string{"a", "b"} {
+					if w.rng.IntN(3) == 0 {
+						continue
+					}
+					from := w.now + w.rng.Int64N(60_000)
+					w.writeEvery(sender, fmt.Sprint(kind), from, w.now+180_000+w.rng.Int64N(90_000), 30_000)
+				}
+			}
+			w.must2(r.Flush(t.Context()))
+			w.now += 270_000 + w.rng.Int64N(2)*w.rng.Int64N(2*pair.Bucket)
+		}
+
+		for range 20 {
+			step := []int64{15_000, 7 * 60_000, 50 * 60_000}[w.rng.IntN(3)]
+			first := w.rng.Int64N(4 * hourMillis)
+			w.compareWindows(r, model.Windows{Need: model.NeedAll, First: first, Step: step, Count: int(4 * hourMillis / step), Width: 90_000})
 		}
 	}
 }

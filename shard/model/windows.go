@@ -58,7 +58,8 @@ type MergeableSeries interface {
 	WindowedSeries
 	// ReadMerged is ReadWindows for the samples that package pair selects from senders. These are in
 	// the order of the replica label and include the receiver. If the result is not OK, dst is
-	// unchanged, and the caller must read and merge the series.
+	// unchanged, and the caller must read and merge the series. The selection must include the whole
+	// buckets of the windows, and the samples around them that pair.Margin describes.
 	ReadMerged(dst *Columns, w *Windows, senders []Series) (Merged, error)
 }
 

@@ -11,9 +11,29 @@
 //
 // All replicas must use the same scrape interval, which must be at most half a bucket.
 //
+// # Open buckets
+//
+// While samples arrive, the replica with the most samples changes with each scrape. If the replicas disagree, for
+// example because one cannot reach a target, a query at the present would alternate between them. Reads therefore use
+// [Chooser.MergeRange], which has different rules for an open bucket:
+//
+//  1. A replica is current unless a stale marker has ended its series, or its last sample is more than an interval and
+//     a minute older than another replica's. A bucket is open while a current replica has yet to deliver a scrape in it.
+//  2. The leader is the current replica that has missed the fewest scrapes of the bucket, and the first of those. If the
+//     interval divides the bucket, that is the replica that will win. It need not have a sample in the bucket yet.
+//  3. The leader's gaps are filled as usual. After its last sample, other replicas are used only from an interval and 10
+//     seconds later on, so a rule that waits for a late leader never sees them.
+//
+// These rules apply only if the samples of the replicas overlap, and the interval is at most [Margin].
+//
+// A series that ends in all replicas without stale markers cannot be distinguished from one whose samples are still
+// arriving. Its last bucket can remain open, and reads can then switch to another replica's samples once it is
+// deduplicated on disk. In all other buckets, reads return the samples that [Chooser.Keep] leaves.
+//
 // # Properties
 //
-// The choice depends only on the timestamps and stale markers within one bucket. Therefore:
+// The choice depends only on the timestamps and stale markers within one bucket and, for reads, within Margin of
+// it. Therefore:
 //
 //   - It is the same on every replica of a shard, however the reads are split.
 //   - It is idempotent, so the samples that were not chosen can be deleted.

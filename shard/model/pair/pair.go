@@ -3,6 +3,7 @@ package pair
 import (
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/prometheus/prometheus/model/value"
 
@@ -26,6 +27,8 @@ const (
 type Chooser struct {
 	lines  [][]at // by sender: all its samples in order of time
 	window [][]at // by sender: those of the bucket at hand
+	nearby [][]at // by sender: the window, and the samples within Margin that affect it
+	next   []int  // by sender: the index in lines of the first sample after the window
 	others []at   // those of all senders but the winner
 	chosen []at
 	spare  []at
@@ -48,17 +51,37 @@ type at struct {
 }
 
 // Merge appends the chosen samples to dst, in order of time, and counts. parts are the senders'
-// samples, in order of the replica label's value, each in order of time.
+// samples, in order of the replica label's value, each in order of time. It treats each bucket
+// as complete, and chooses the same samples as Keep.
 //
 // If parts have estimates, Merge may remove samples from them.
 func (c *Chooser) Merge(dst *model.Columns, parts []*model.Columns) Outcome {
+	return c.merge(dst, parts, allComplete)
+}
+
+// MergeRange is Merge for reads, whose samples may still be arriving. It stays with one sender in
+// an open bucket. It appends the samples of the whole buckets that overlap the range from minT to
+// maxT, in milliseconds. parts must also have the samples around these buckets; see [Margin].
+func (c *Chooser) MergeRange(dst *model.Columns, parts []*model.Columns, minT, maxT int64) Outcome {
+	return c.merge(dst, parts, buckets{minT: minT, maxT: maxT, mayBeOpen: true})
+}
+
+// buckets specifies the buckets in which samples are chosen: those that overlap a range.
+type buckets struct {
+	minT, maxT int64
+	mayBeOpen  bool
+}
+
+var allComplete = buckets{minT: math.MinInt64, maxT: math.MaxInt64}
+
+func (c *Chooser) merge(dst *model.Columns, parts []*model.Columns, within buckets) Outcome {
 	var out Outcome
 	for _, p := range parts {
 		out.Dropped += len(p.T) + len(p.Hist)
 	}
 	dst.Estimates = append(dst.Estimates, resolveEstimates(parts)...)
 	last := -1
-	c.choose(parts, func(x at) {
+	outside := c.choose(parts, within, func(x at) {
 		p := parts[x.sender]
 		out.Dropped--
 		if last >= 0 && last != x.sender {
@@ -79,13 +102,14 @@ func (c *Chooser) Merge(dst *model.Columns, parts []*model.Columns) Outcome {
 		}
 		dst.T, dst.V = append(dst.T, p.T[x.i]), append(dst.V, p.V[x.i])
 	})
+	out.Dropped -= outside
 	return out
 }
 
 // Keep drops from each part the samples that are not chosen.
 func (c *Chooser) Keep(parts []*model.Columns) {
 	floats, hists := make([]int, len(parts)), make([]int, len(parts))
-	c.choose(parts, func(x at) { // chosen ones come in order, so that each moves down or stays
+	c.choose(parts, allComplete, func(x at) { // chosen ones come in order, so that each moves down or stays
 		p := parts[x.sender]
 		if x.hist {
 			k := hists[x.sender]
@@ -111,38 +135,65 @@ func (c *Chooser) Keep(parts []*model.Columns) {
 	}
 }
 
-// choose calls emit for each chosen sample, in order of time.
-func (c *Chooser) choose(parts []*model.Columns, emit func(at)) {
-	c.lines = c.lines[:0]
+// choose calls emit for each chosen sample, in order of time. It returns the number of samples in other buckets.
+func (c *Chooser) choose(parts []*model.Columns, within buckets, emit func(at)) (outside int) {
+	c.lines = slices.Grow(c.lines[:0], len(parts))[:len(parts)]
+	c.next = c.next[:0]
 	for s, p := range parts {
-		c.lines = append(c.lines, line(s, p))
+		c.lines[s] = appendLine(c.lines[s][:0], s, p)
+		c.next = append(c.next, 0)
+		outside += len(c.lines[s])
 	}
+
 	for {
-		first := int64(math.MaxInt64)
-		for _, l := range c.lines {
-			if len(l) > 0 {
-				first = min(first, l[0].t)
-			}
+		start, found := c.nextBucket()
+		if !found || start > within.maxT {
+			return outside
 		}
-		if first == math.MaxInt64 {
-			return
+		if start+Bucket <= within.minT {
+			continue
 		}
-		start := Floor(first)
-		c.window = c.window[:0]
-		for s, l := range c.lines {
-			n, _ := slices.BinarySearchFunc(l, start+Bucket, func(x at, t int64) int { return compare(x.t, t) })
-			c.window = append(c.window, l[:n])
-			c.lines[s] = l[n:]
+
+		for _, w := range c.window {
+			outside -= len(w)
 		}
-		for _, x := range c.chooseBucket(start) {
+		for _, x := range c.chooseBucket(start, within.mayBeOpen) {
 			emit(x)
 		}
 	}
 }
 
-// line puts a sender's floats and histograms into one order of time.
-func line(s int, p *model.Columns) []at {
-	out := make([]at, 0, len(p.T)+len(p.Hist))
+// nextBucket moves c.window to the next bucket that has samples, and returns its start.
+func (c *Chooser) nextBucket() (start int64, found bool) {
+	first := int64(math.MaxInt64)
+	for s, l := range c.lines {
+		if c.next[s] < len(l) {
+			first = min(first, l[c.next[s]].t)
+		}
+	}
+	if first == math.MaxInt64 {
+		return 0, false
+	}
+
+	start = Floor(first)
+	c.window = c.window[:0]
+	for s, l := range c.lines {
+		rest := l[c.next[s]:]
+		n := search(rest, start+Bucket)
+		c.window = append(c.window, rest[:n])
+		c.next[s] += n
+	}
+	return start, true
+}
+
+// search returns the index of the first sample at or after t.
+func search(samples []at, t int64) int {
+	return sort.Search(len(samples), func(i int) bool { return samples[i].t >= t })
+}
+
+// appendLine appends a sender's floats and histograms in one order of time.
+func appendLine(out []at, s int, p *model.Columns) []at {
+	out = slices.Grow(out, len(p.T)+len(p.Hist))
 	i, k := 0, 0
 	for i < len(p.T) || k < len(p.Hist) {
 		if k == len(p.Hist) || i < len(p.T) && p.T[i] < p.Hist[k].T {
@@ -164,7 +215,15 @@ func staleHistogram(h *model.HistogramSample) bool {
 }
 
 // chooseBucket returns the bucket's chosen samples, valid until the next call.
-func (c *Chooser) chooseBucket(start int64) []at {
+func (c *Chooser) chooseBucket(start int64, mayBeOpen bool) []at {
+	if mayBeOpen {
+		if open, isOpen := c.chooseOpen(start); isOpen {
+			c.collectOthers(open.leader)
+			c.others = slices.DeleteFunc(c.others, open.awaits)
+			return c.fillFromOthers(c.window[open.leader], start, open.interval)
+		}
+	}
+
 	winner, most := 0, -1
 	for s, w := range c.window {
 		if n := live(w); n > most && len(w) > 0 {
@@ -176,19 +235,30 @@ func (c *Chooser) chooseBucket(start int64) []at {
 	if !gappy(chosen, start, interval) {
 		return chosen
 	}
+
+	c.collectOthers(winner)
+	return c.fillFromOthers(chosen, start, interval)
+}
+
+// collectOthers sets c.others to the samples that the senders other than the winner have in the bucket.
+func (c *Chooser) collectOthers(winner int) {
 	c.others = c.others[:0]
 	for s, w := range c.window {
 		if s != winner {
 			c.others = append(c.others, w...)
 		}
 	}
+}
+
+// fillFromOthers returns the winner's samples, and those of c.others that fill its gaps.
+func (c *Chooser) fillFromOthers(chosen []at, start, interval int64) []at {
 	slices.SortStableFunc(c.others, func(a, b at) int { return compare(a.t, b.t) })
 	c.chosen = append(c.chosen[:0], chosen...)
 	c.fill(c.others, start, interval)
 	return c.chosen
 }
 
-// gappy tells whether there is anything to fill.
+// gappy reports whether there is anything to fill.
 func gappy(w []at, start, interval int64) bool {
 	prev := start - interval/2
 	for _, x := range w {
@@ -266,8 +336,8 @@ func compare[T int | int64](a, b T) int {
 	return 0
 }
 
-// mod is the remainder that is never negative.
 // Floor returns the start of the bucket that holds t.
 func Floor(t int64) int64 { return t - mod(t, Bucket) }
 
+// mod is the remainder that is never negative.
 func mod(t, n int64) int64 { return ((t % n) + n) % n }
