@@ -89,6 +89,9 @@ func (g *GroupSpec) schedule() arrival.Schedule {
 	return arrival.Schedule{Slot: Slot(g.File, g.Name, g.Interval, anyTime), Interval: g.Interval, Offset: g.Offset}
 }
 
+// hasOffset reports whether an offset replaces the group's wait for its input.
+func (g *GroupSpec) hasOffset() bool { return g.Offset != 0 || g.explicitOffset }
+
 // trackedGroup saves parsing the rules of a group that has not changed.
 type trackedGroup struct {
 	spec  GroupSpec
@@ -174,7 +177,7 @@ func (m *Manager) watchInputs(specs []GroupSpec, previous map[uint64]trackedGrou
 }
 
 func (a *Arrivals) inputOf(g *GroupSpec, access *auth.Access) arrival.Group {
-	out := arrival.Group{ID: g.id(), Schedule: g.schedule()}
+	out := arrival.Group{ID: g.id(), Schedule: g.schedule(), NoWait: g.hasOffset()}
 	for i := range g.Rules {
 		r := &g.Rules[i]
 		within := access.For(r.Query).Reads

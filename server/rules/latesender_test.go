@@ -127,3 +127,16 @@ func TestLateSenderDoesNotDelayOtherAlerts(t *testing.T) {
 		})
 	}
 }
+
+func TestReaderOfGroupWithOffsetDoesNotWait(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		p.set(`groups:
+- {name: a, query_offset: 0s, rules: [{alert: Down, expr: up == 0}]}
+- {name: b, rules: [{alert: SomethingFires, expr: 'ALERTS{alertname="Down"}'}]}`)
+		for now := time.Duration(0); now < 3*time.Minute; now += 5 * time.Second {
+			p.until(now)
+			p.deliver(labels.FromStrings("__name__", "up", "instance", "a"), 0, now-45*time.Second, now-45*time.Second)
+		}
+		require.LessOrEqual(t, p.m.list()[1].inputWait(), time.Second)
+	})
+}

@@ -20,7 +20,7 @@ const (
 
 // waitsForInput reports whether the group adapts to the lateness of its input. An explicit offset replaces that.
 func (g *group) waitsForInput() bool {
-	return g.o.Arrivals != nil && g.spec.Offset == 0 && !g.spec.explicitOffset
+	return g.o.Arrivals != nil && !g.spec.hasOffset()
 }
 
 // inputWait returns how long after a slot the group currently evaluates it. It is safe for concurrent use.

@@ -50,6 +50,7 @@ func (a *Arrival) mergesWith(b *Arrival) bool {
 type history struct {
 	id       uint64
 	input    uint64 // Group.Input
+	noWait   bool   // Group.NoWait
 	arrivals []Arrival
 	upstream map[uint64]Upstream // by the groups whose results it reads
 

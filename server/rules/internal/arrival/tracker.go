@@ -19,6 +19,7 @@ type Group struct {
 	Schedule  Schedule
 	Selectors []Selector
 	Input     uint64 // if not 0, a digest that is equal only for groups with the same selectors
+	NoWait    bool   // an explicit offset replaces its wait
 }
 
 // Schedule has the times at which a group is evaluated.
@@ -99,6 +100,7 @@ func (t *Tracker) Watch(groups []Group) {
 			histories[g.ID] = newHistory(g.ID, t.mu.byInput[g.Input])
 			added = append(added, g)
 		}
+		histories[g.ID].noWait = g.NoWait
 		if g.Input != 0 {
 			t.mu.byInput[g.Input] = histories[g.ID]
 			histories[g.ID].setInput(g.Input)
@@ -242,7 +244,7 @@ const catchUpTime = 3 * second
 func (t *Tracker) waitLocked(group uint64, now int64, visited map[uint64]int64) int64 {
 	wait, known := visited[group]
 	h := t.mu.histories[group]
-	if known || h == nil {
+	if known || h == nil || h.noWait {
 		return wait
 	}
 	wait = h.wait(now)
