@@ -68,8 +68,7 @@ func NewBackfills(c *Catalog, o BackfillOptions) *Backfills {
 	ctx, cancel := context.WithCancel(context.Background())
 	b.stopRepair = cancel
 	if live.Arrivals != nil && live.Store != nil && live.RepairWindow > 0 {
-		r := &repairer{catalog: c, o: live, service: b.service}
-		b.repairing.Go(func() { r.run(ctx) })
+		b.repairing.Go(func() { c.m.repairResults(ctx, b.service) })
 	}
 	return b
 }

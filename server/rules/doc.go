@@ -16,7 +16,7 @@
 //  3. An outage of the storage does not resolve alerts or let them expire (outage.go, gaps.go, missing.go, renew.go).
 //  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
 //  5. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
-//     and missed evaluations (repair.go).
+//     and missed evaluations (repair.go, internal/repairer).
 //  6. A pending alert whose "for" is shorter than the grace period continues after a restart.
 //
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of

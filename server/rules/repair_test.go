@@ -158,8 +158,8 @@ func TestWhatIsRepaired(t *testing.T) {
 		window    time.Duration
 		halfway   func(*process)
 		deliver   func(*process)
-		unchanged int // results, of which there are 120
-		notified  bool
+		unchanged int    // results, of which there are 120
+		command   string // the end of the one in the notification
 	}{
 		"a backlog": {window: time.Hour, deliver: receive},
 		"a crash after it": {window: time.Hour, deliver: func(p *process) {
@@ -173,22 +173,22 @@ func TestWhatIsRepaired(t *testing.T) {
 			p.set(recording)
 		}},
 		"disabled":          {deliver: receive, unchanged: 120},
-		"beyond the window": {window: backlog / 2, deliver: receive, unchanged: 60, notified: true},
+		"beyond the window": {window: backlog / 2, deliver: receive, unchanged: 60, command: "00:11:00Z`"},
 		"an import": {window: time.Hour, unchanged: 120, deliver: func(p *process) {
 			p.receive(model.WithHistory(p.t.Context()), "b", 0, backlog)
 		}},
-		"an edit": {window: time.Hour, deliver: receive, unchanged: 60, halfway: func(p *process) {
+		"an edit": {window: time.Hour, deliver: receive, unchanged: 60, command: "00:10:08Z`", halfway: func(p *process) {
 			p.set(strings.Replace(recording, "count", "sum", 1))
 		}},
 		"an edit of another rule": {window: time.Hour, deliver: receive, halfway: func(p *process) {
 			p.set(recording + "  - {record: m, expr: up}\n")
 		}},
-		"a pause": {window: time.Hour, deliver: receive, unchanged: 60, halfway: func(p *process) {
+		"a pause": {window: time.Hour, deliver: receive, halfway: func(p *process) {
 			p.set("groups: []")
 			p.until(backlog/2+5*time.Second, "a=1")
 			p.set(recording)
 		}},
-		"deleted input":   {window: time.Hour, deliver: deleteFirstHalf("up"), unchanged: 90},
+		"deleted input":   {window: time.Hour, deliver: deleteFirstHalf("up"), unchanged: 90, command: "00:14:59Z --ignore-deletions`"},
 		"deleted results": {window: time.Hour, deliver: deleteFirstHalf("n"), unchanged: 60},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -200,14 +200,14 @@ func TestWhatIsRepaired(t *testing.T) {
 				}
 				p.until(backlog, "a=1")
 				c.deliver(p)
-				p.until(backlog+time.Minute, "a=1")
+				p.until(backlog+90*time.Second, "a=1")
 				_, values := p.series("n")
 				require.Equal(p.t, c.unchanged, slices.Index(values, "2"))
 				require.NotContains(p.t, values[c.unchanged:], "1")
 				require.Zero(p.t, p.m.list()[0].repairFrom())
-				if list := p.backfills.Notifications(); c.notified {
+				if list := p.backfills.Notifications(); c.command != "" {
 					require.Len(p.t, list, 1)
-					require.Contains(p.t, list[0].Text, "--file 'f.yml' --group 'g' --team '' --start 2000-01-01T00:00:08Z --end 2000-01-01T00:11:00Z")
+					require.Contains(p.t, list[0].Text, "--file 'f.yml' --group 'g' --team '' --start 2000-01-01T00:00:08Z --end 2000-01-01T"+c.command)
 				} else {
 					require.Empty(p.t, list)
 				}

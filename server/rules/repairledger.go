@@ -11,27 +11,16 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/repair"
+	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/recordtable"
 )
 
 // This file records the live evaluations of a group for its repair.
 
-// repairPrefix starts the key of each group's repair.Record. Its value is part of the storage format.
-const repairPrefix = "rules/repair/1/"
-
-var repairTable = recordtable.Raw[[]byte](repairPrefix)
-
-func (g *GroupSpec) repairKey() string { return fmt.Sprintf("%s%016x", repairPrefix, g.id()) }
-
-// groupLedger is the repair.Ledger of a running group.
+// groupLedger is the state of the repair of a running group.
 type groupLedger struct {
-	*repair.Ledger
-	ctx    context.Context             // ends when the group stops
+	*repairer.Run
 	access atomic.Pointer[auth.Access] // of the last evaluation; nil while the group is suspended
-	cursor uint64                      // in the Arrivals; only the repairer uses it
-	// orderDependent is from the last backfill.RepairResult.
-	orderDependent atomic.Pointer[[]bool]
 }
 
 // access returns what the group can read and write now, or why it is suspended.
@@ -53,12 +42,11 @@ func (g *group) openLedger(ctx context.Context) {
 	if g.o.Arrivals == nil || g.o.Store == nil || g.o.RepairWindow == 0 || len(definitions) == 0 {
 		return
 	}
-	var saved repair.Record
-	for _, r := range g.o.Store.Records(g.spec.repairKey()) {
-		saved = repair.DecodeRecord(r.Value)
-	}
-	l := &groupLedger{ctx: ctx}
-	l.Ledger = repair.NewLedger(g.spec.schedule(), g.o.RepairWindow, definitions, saved, g.next.UnixMilli(), g.o.Clock.Now().UnixMilli())
+
+	saved := repairer.Load(g.o.Store, g.spec.id())
+	ledger := repair.NewLedger(g.spec.schedule(), g.o.RepairWindow, definitions, saved, g.next.UnixMilli(), g.o.Clock.Now().UnixMilli())
+	l := &groupLedger{}
+	l.Run = repairer.NewRun(ctx, ledger, repairedRules{spec: g.spec, o: g.o, access: &l.access}, g.log)
 	l.access.Store(access)
 	g.ledger.Store(l)
 }
@@ -71,13 +59,17 @@ func describeAccess(access *auth.Access) string {
 	return fmt.Sprintf("%q %q %q", access.Reads, access.Owns, access.ResultLabel())
 }
 
-// definitions returns a digest of each recording rule.
-func (g *GroupSpec) definitions(access *auth.Access) (list []uint64) {
+// definitions identifies each recording rule.
+func (g *GroupSpec) definitions(access *auth.Access) (list []repair.Definition) {
 	group := fmt.Sprintf("%d %d %d %s", g.Interval, g.Offset, g.Limit, describeAccess(access))
 	for _, r := range g.Rules {
-		if !r.Alerting {
-			list = append(list, xxhash.Sum64(fmt.Appendf(nil, "%s %q %q %q %s", group, r.Name, r.Query, r.withOwnResults, r.Labels)))
+		if r.Alerting {
+			continue
 		}
+
+		digest := fmt.Appendf(nil, "%s %q %q %q %s", group, r.Name, r.Query, r.withOwnResults, r.Labels)
+		metric := fmt.Appendf(nil, "%q %q %q", g.party(), r.Name, r.Labels.Get("slo")) // All SLOs record the same metrics.
+		list = append(list, repair.Definition{Digest: xxhash.Sum64(digest), Metric: xxhash.Sum64(metric)})
 	}
 	return list
 }
@@ -89,7 +81,7 @@ func (g *group) beginIteration(ts time.Time, access *auth.Access) {
 		return
 	}
 	if describeAccess(l.access.Load()) != describeAccess(access) {
-		l.Define(g.spec.definitions(access), ts.UnixMilli())
+		l.Define(g.spec.definitions(access), ts.UnixMilli(), g.o.Clock.Now().UnixMilli())
 	}
 	l.access.Store(access)
 	l.Begin(ts.UnixMilli(), g.o.Clock.Now().UnixMilli())
@@ -137,10 +129,7 @@ const unrepairableNote = "The results of this rule are not repaired after late s
 // repairWarnings returns a warning if the last repair has skipped a rule.
 func (g *group) repairWarnings(r *rule) []string {
 	l := g.ledger.Load()
-	if l == nil || r.alerts != nil {
-		return nil
-	}
-	if skipped := l.orderDependent.Load(); skipped != nil && r.recordingIndex < len(*skipped) && (*skipped)[r.recordingIndex] {
+	if l != nil && r.alerts == nil && l.IsOrderDependent(r.recordingIndex) {
 		return []string{unrepairableNote}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,17 +8,20 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/rules/internal/repair"
+	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 )
 
 // maxListedCommands limits the commands in the notification about unrepaired results.
 const maxListedCommands = 5
 
-// Notifications reports the results that were too old to be repaired, until they have been recomputed or a day has passed.
+// Notifications reports the results that could not be repaired, until they have been recomputed or a day has passed.
 func (b *Backfills) Notifications() []api.Notification {
 	var commands []string
 	var latest int64
 	for _, u := range b.catalog.m.unrepairedGroups() {
-		if request := u.spec.recomputation(u.Span); !b.service.Recomputed(request, time.UnixMilli(u.At)) {
+		request := u.spec.recomputation(u.Span)
+		request.IgnoreDeletions = u.Deleted
+		if !b.service.Recomputed(request, time.UnixMilli(u.At)) {
 			commands = append(commands, commandFor(request))
 			latest = max(latest, u.At)
 		}
@@ -28,7 +30,8 @@ func (b *Backfills) Notifications() []api.Notification {
 		return nil
 	}
 	listed := commands[:min(len(commands), maxListedCommands)]
-	text := "Some recorded results can be wrong or missing, because late samples or missed evaluations were older than rule-repair-window. " +
+	text := "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations. " +
+		"That happens if they are older than rule-repair-window, or if their rule was changed or its input deleted in the meantime. " +
 		"To recompute them, run " + strings.Join(listed, ", then ") + "."
 	if more := len(commands) - len(listed); more > 0 {
 		text += fmt.Sprintf(" The commands for %d more groups appear here afterwards.", more)
@@ -36,10 +39,10 @@ func (b *Backfills) Notifications() []api.Notification {
 	return []api.Notification{{Text: text, Date: time.UnixMilli(latest).UTC(), Active: true}}
 }
 
-// unrepairedGroup is a group that has, or reads, results that were too old to be repaired.
+// unrepairedGroup is a group that has, or reads, results that could not be repaired.
 type unrepairedGroup struct {
 	spec *GroupSpec
-	repair.Unrepaired
+	repairer.Report
 }
 
 // unrepairedGroups returns each such group after the ones that it reads.
@@ -47,15 +50,8 @@ func (m *Manager) unrepairedGroups() []*unrepairedGroup {
 	if m.o.Store == nil {
 		return nil
 	}
-	w := unrepairedWalk{stored: map[string]repair.Unrepaired{}, recorders: map[string][]*GroupSpec{}, visited: map[*GroupSpec]*unrepairedGroup{}}
-	for _, record := range m.o.Store.Records(repairPrefix) {
-		if !bytes.Contains(record.Value, []byte(`"unrepaired"`)) { // It saves decoding the others.
-			continue
-		}
-		if u := repair.DecodeRecord(record.Value).Unrepaired; u.Reported(m.o.Clock.Now().UnixMilli()) {
-			w.stored[record.Key] = u
-		}
-	}
+	w := unrepairedWalk{recorders: map[string][]*GroupSpec{}, visited: map[*GroupSpec]*unrepairedGroup{}}
+	w.stored = repairer.Reports(m.o.Store, m.o.Clock.Now())
 	if len(w.stored) == 0 {
 		return nil
 	}
@@ -72,8 +68,8 @@ func (m *Manager) unrepairedGroups() []*unrepairedGroup {
 }
 
 type unrepairedWalk struct {
-	stored    map[string]repair.Unrepaired // by record key
-	recorders map[string][]*GroupSpec      // by rule name
+	stored    map[uint64]repairer.Report // by GroupSpec.id
+	recorders map[string][]*GroupSpec    // by rule name
 	visited   map[*GroupSpec]*unrepairedGroup
 	list      []*unrepairedGroup
 }
@@ -82,7 +78,7 @@ func (w *unrepairedWalk) visit(g *GroupSpec) *unrepairedGroup {
 	if known := w.visited[g]; known != nil {
 		return known
 	}
-	found := &unrepairedGroup{spec: g, Unrepaired: w.stored[g.repairKey()]}
+	found := &unrepairedGroup{spec: g, Report: w.stored[g.id()]}
 	w.visited[g] = found
 	for _, r := range g.Rules {
 		if r.Alerting {
@@ -125,6 +121,10 @@ func (g *GroupSpec) recomputation(slots repair.Span) BackfillRequest {
 // commandFor returns the command for a recomputation. Teams choose the names, so they are quoted for a shell.
 func commandFor(r BackfillRequest) string {
 	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-	return fmt.Sprintf("`strandline backfill --recompute --file %s --group %s --team %s --start %s --end %s`",
+	command := fmt.Sprintf("strandline backfill --recompute --file %s --group %s --team %s --start %s --end %s",
 		quote(r.File), quote(r.Group), quote(*r.Team), r.Start.Format(time.RFC3339), r.End.Format(time.RFC3339))
+	if r.IgnoreDeletions {
+		command += " --ignore-deletions"
+	}
+	return "`" + command + "`"
 }

@@ -456,7 +456,7 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: "Some recorded results can be wrong or missing, because late samples or missed evaluations were older than rule-repair-window."
+      summary: "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations."
       description: "Run the `strandline backfill` commands that the notifications in the web UI show. The alert resolves after 24 hours at the latest."
   - alert: StrandlineRulesFail
     expr: >-

@@ -78,7 +78,7 @@ var (
 		wait:        15 * time.Minute,
 		scope:       perCluster,
 		primaryOnly: true,
-		summary:     "Some recorded results can be wrong or missing, because late samples or missed evaluations were older than rule-repair-window.",
+		summary:     "Some recorded results can be wrong or missing, because they could not be repaired after late samples or missed evaluations.",
 		remedy:      "Run the `strandline backfill` commands that the notifications in the web UI show. The alert resolves after 24 hours at the latest.",
 	})
 

@@ -1,7 +1,9 @@
 package arrival
 
 import (
+	"cmp"
 	"crypto/rand"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +69,7 @@ type Tracker struct {
 		sync.Mutex
 		histories map[uint64]*history
 		byInput   map[uint64]*history // includes removed groups until their arrivals expire
+		removed   map[uint64]*history // by ID, until their arrivals expire
 		sequence  uint64
 		peers     Cursors
 		// unattributed covers the samples of the previous process, and those before the first call of Watch.
@@ -80,6 +83,7 @@ func New(dir string, c clock.Clock) *Tracker {
 	t := &Tracker{clock: c, id: rand.Text(), journal: openJournal(dir)}
 	t.scans.New = func() any { return &scan{} }
 	t.mu.byInput = map[uint64]*history{}
+	t.mu.removed = map[uint64]*history{}
 	t.mu.unattributed = t.journal.saved
 	return t
 }
@@ -111,6 +115,11 @@ func (t *Tracker) Watch(groups []Group) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for id, h := range t.mu.histories {
+		if histories[id] == nil {
+			t.mu.removed[id] = h
+		}
+	}
 	t.mu.histories = histories
 	if t.index.Swap(x) == nil {
 		t.mu.watchedSince = now
@@ -257,10 +266,11 @@ func (t *Tracker) waitLocked(group uint64, now int64, visited map[uint64]int64) 
 }
 
 // Since returns the arrivals of a group that are new or have changed since a cursor, and the next cursor. The first cursor is 0.
+// A removed group keeps its arrivals, for the group that continues its rules.
 func (t *Tracker) Since(group, cursor uint64) ([]Arrival, uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h := t.mu.histories[group]; h != nil {
+	if h := cmp.Or(t.mu.histories[group], t.mu.removed[group]); h != nil {
 		return h.after(cursor), t.mu.sequence
 	}
 	return nil, cursor
@@ -274,6 +284,10 @@ func (t *Tracker) Expire() {
 		h.expire(now)
 		h.updateSteady(now)
 	}
+	maps.DeleteFunc(t.mu.removed, func(_ uint64, h *history) bool {
+		h.expire(now)
+		return len(h.arrivals) == 0
+	})
 	for input, h := range t.mu.byInput {
 		removed := t.mu.histories[h.id] != h
 		if removed {

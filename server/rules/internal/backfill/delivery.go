@@ -25,8 +25,17 @@ import (
 //
 // The series "up" records each scrape. While a target has it, its other series are current even if they have no samples.
 
-// Period is a range of slots, both ends inclusive.
+// Period is a range of slots, both ends inclusive. The zero value is empty.
 type Period struct{ From, To time.Time }
+
+func (p *Period) extend(slot time.Time) {
+	if p.From.IsZero() || slot.Before(p.From) {
+		p.From = slot
+	}
+	if slot.After(p.To) {
+		p.To = slot
+	}
+}
 
 // ruleInput is a selector of a rule.
 type ruleInput struct {
@@ -94,9 +103,8 @@ func joinPeriods(periods []Period, distance time.Duration) (joined []Period) {
 	return joined
 }
 
-// indexOf returns the index of the period that has a slot, or -1. Periods are rounded down to milliseconds.
+// indexOf returns the index of the period that has a slot, or -1.
 func indexOf(periods []Period, slot time.Time) int {
-	slot = slot.Truncate(time.Millisecond)
 	return slices.IndexFunc(periods, func(p Period) bool { return !slot.Before(p.From) && !slot.After(p.To) })
 }
 

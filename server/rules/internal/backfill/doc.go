@@ -13,7 +13,7 @@
 // A recomputation is a backfill that overwrites stored results instead of comparing them (recompute.go). It keeps those
 // that it cannot reproduce (obstacles.go), and reports them (skipped.go). Neither ever deletes a sample.
 //
-// A repair is a recomputation that package rules starts after late samples or missed evaluations (repair.go). It fills
+// A repair is a recomputation that package repairer starts after late samples or missed evaluations (repair.go). It fills
 // a missed slot only where the input was delivered (delivery.go, cadence.go, partition.go).
 //
 // A backfill runs on the node that received the request. Each batch is charged to the budget of reads. A Service is safe

@@ -26,6 +26,7 @@ const (
 	otherTimestamps
 	resultDownsampled
 	resultDropped
+	evaluationFailed
 	reasonCount
 )
 
@@ -55,6 +56,8 @@ func (o obstacle) String() string {
 		return "the stored results are downsampled"
 	case resultDropped:
 		return "the metric or one of its labels is dropped"
+	case evaluationFailed:
+		return "the rule fails with the current input"
 	}
 	return ""
 }

@@ -249,6 +249,9 @@ func (b *batch) countKept() {
 			why := b.obstacleAt(s, step)
 			if why.reason == noObstacle {
 				why.reason = notReturned
+				if b.repair != nil && b.failedSteps[ruleStep{s.rule, step}] {
+					why.reason = evaluationFailed
+				}
 			}
 			b.recompute.skipped.add(skipped{obstacle: why, kept: 1, key: key, first: t.UnixMilli(), last: t.UnixMilli()})
 		}

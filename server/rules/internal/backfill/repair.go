@@ -26,7 +26,8 @@ const (
 
 // Repair selects the slots of a group to recompute. Live evaluation must have finished them.
 type Repair struct {
-	Group    Group
+	Group    Group     // its Live is not used
+	Slot     time.Time // any of the slots, which can be those of an earlier group with the same rules
 	From, To time.Time
 	Rules    []RepairedRule // one per rule of Group
 	Missed   []Period       // sorted; the slots that live evaluation may have missed, also outside From and To
@@ -36,9 +37,26 @@ type Repair struct {
 
 // RepairedRule is what live evaluation knows about a rule.
 type RepairedRule struct {
-	Since  time.Time // the first slot with the current definition
+	Since  time.Time // the first slot with the current definition; zero if the rule is not repaired
 	Series []uint64  // model.HashKey of some series that it has written
+	// OtherSlots has one slot of each other group that has evaluated the same definition.
+	OtherSlots []time.Time
 }
+
+// finishedSlots is the LiveGroup of a Repair.
+type finishedSlots struct{ *Repair }
+
+// Slot implements LiveGroup.
+func (s finishedSlots) Slot(t time.Time) time.Time {
+	interval := s.Group.Interval
+	return t.Add(-(t.Sub(s.Repair.Slot)%interval + interval) % interval)
+}
+
+// NextSlot implements LiveGroup.
+func (s finishedSlots) NextSlot(context.Context) time.Time { return s.To.Add(s.Group.Interval) }
+
+// Changed implements LiveGroup. A repair is canceled instead.
+func (finishedSlots) Changed() bool { return false }
 
 // RepairResult is valid even if the repair has failed.
 type RepairResult struct {
@@ -50,6 +68,10 @@ type RepairResult struct {
 	OrderDependent []bool
 	// Extended means that a series was added to the last slot, or ended there.
 	Extended bool
+	// Blocked covers the results that differ from a new evaluation, and were not replaced. Deleted means that a deletion is
+	// among the reasons.
+	Blocked Period
+	Deleted bool
 	// Undecided has missed slots that remain gaps because an input series is overdue. From DecidedAt on, it counts as ended,
 	// and another repair can fill them.
 	Undecided Period
@@ -78,11 +100,14 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	state.Series = make([][]uint64, len(r.Rules))
 	state.OrderDependent = make([]bool, len(r.Rules))
 	offset := r.Group.Offset
-	g := newPlannedGroup(&r.Group, r.From.Add(-offset))
-	g.live = r.To.Add(r.Group.Interval)
+	group := r.Group
+	group.Live = finishedSlots{r}
+	g := newPlannedGroup(&group, r.From.Add(-offset))
 	p := &planner{engine: s.Engine, start: r.From, candidates: g.rules, only: g.rules}
 	for i, rule := range g.rules {
-		if since := r.Rules[i].Since; since.After(r.From) {
+		if since := r.Rules[i].Since; since.IsZero() {
+			rule.from = r.To.Add(2*r.Group.Interval - offset) // after the last batch
+		} else if since.After(r.From) {
 			rule.from = since.Add(-offset)
 		}
 		for _, hash := range r.Rules[i].Series {
@@ -99,7 +124,39 @@ func (s *Service) Repair(ctx context.Context, r *Repair) (RepairResult, error) {
 	j.skipped[notReturned] = skipped{} // Those of other writers remain.
 	j.skipped[orderDependent] = skipped{}
 	state.Warnings = append(j.mu.status.Warnings, j.skipped.warnings()...)
+	state.noteBlocked(&j.skipped)
 	return state.RepairResult, err
+}
+
+// noteBlocked sets RepairResult.Blocked.
+func (r *repairState) noteBlocked(all *skippedResults) {
+	for _, x := range all {
+		neverStored := x.obstacle.reason == resultDropped && x.kept == 0
+		if x.kept+x.omitted == 0 || neverStored {
+			continue
+		}
+
+		r.Blocked.extend(time.UnixMilli(x.first).Add(r.Group.Offset))
+		r.Blocked.extend(time.UnixMilli(x.last).Add(r.Group.Offset))
+		r.Deleted = r.Deleted || x.obstacle.reason == inputDeleted
+	}
+}
+
+// withoutOtherSlots removes the stored samples between two steps that the rule has written in another group or with another
+// definition. They are no sign of another writer. Their times are relative to step -1.
+func (b *batch) withoutOtherSlots(r *plannedRule, samples []promql.FPoint) []promql.FPoint {
+	known := b.repair.Rules[r.index]
+	interval := b.group.spec.Interval.Milliseconds()
+	origin := b.timeOf(-1).Add(b.group.spec.Offset).UnixMilli()
+	return slices.DeleteFunc(samples, func(p promql.FPoint) bool {
+		if p.T%interval == 0 {
+			return false
+		}
+
+		slot := origin + p.T
+		isSlotOf := func(other time.Time) bool { return (slot-other.UnixMilli())%interval == 0 }
+		return slot < known.Since.UnixMilli() || slices.ContainsFunc(known.OtherSlots, isSlotOf)
+	})
 }
 
 // client returns the name of the batch in the budget of reads.
@@ -121,12 +178,7 @@ func (r *repairState) noteInitial(results promql.Vector) {
 
 // noteUndecided adds a slot to RepairResult.Undecided.
 func (r *repairState) noteUndecided(slot, decidedAt time.Time) {
-	if r.DecidedAt.IsZero() || slot.Before(r.Undecided.From) {
-		r.Undecided.From = slot
-	}
-	if slot.After(r.Undecided.To) {
-		r.Undecided.To = slot
-	}
+	r.Undecided.extend(slot)
 	if decidedAt.After(r.DecidedAt) {
 		r.DecidedAt = decidedAt
 	}

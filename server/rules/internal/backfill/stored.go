@@ -130,6 +130,9 @@ func (b *batch) addStored(r *plannedRule, ls labels.Labels, samples []promql.FPo
 		if r.owns(ls) {
 			s.rule = r
 		}
+		if b.repair != nil {
+			samples = b.withoutOtherSlots(r, samples)
+		}
 		return b.addPrevious(s, samples, c)
 	}
 	interval, lookback := b.group.spec.Interval.Milliseconds(), b.Engine.Options().LookbackDelta.Milliseconds()

@@ -65,51 +65,60 @@ type Ledger struct {
 		postponed      Span
 		postponedUntil int64
 
+		lateness Lateness
+		// backlog is a part of outdated, and runningBacklog of running.
+		backlog, runningBacklog Backlog
+		// observed is Record.Observed. An earlier Ledger has handled the arrivals until inherited.
+		observed, inherited int64
+
 		unrepaired Unrepaired
+		blocked    Blocked
 		saved      Record
 		savedAt    int64
 	}
 }
 
-// NewLedger returns the Ledger of a group that starts at a slot. definitions are as for Define, and saved is the group's last
-// Record, or the zero value. Results that are older than window are not repaired.
-func NewLedger(s arrival.Schedule, window time.Duration, definitions []uint64, saved Record, slot, now int64) *Ledger {
+// NewLedger returns the Ledger of a group that starts at a slot. saved is the group's last Record, or the zero value. Results
+// that are older than window are not repaired.
+func NewLedger(s arrival.Schedule, window time.Duration, definitions []Definition, saved Record, slot, now int64) *Ledger {
 	l := &Ledger{schedule: s, window: window.Milliseconds()}
 	l.mu.saved = saved
 	l.mu.rules = saved.Rules
-	l.mu.unrepaired = saved.Unrepaired
 	l.mu.next = slot
-	l.Define(definitions, slot)
+	l.mu.lateness = saved.Lateness
+	if saved.Lateness.Start != 0 && now-saved.Lateness.Start > latenessPeriod { // The rest of that period is unknown.
+		l.mu.lateness.Start = now
+	}
+
+	l.Define(definitions, slot, now)
+	l.resumeLocked(saved, slot-1, now)
+	return l
+}
+
+// resumeLocked takes over the work that is left in the Record of a group that was evaluated until end at the latest.
+func (l *Ledger) resumeLocked(saved Record, end, now int64) {
+	if saved.Unrepaired.Reported(now) {
+		l.mu.unrepaired.Span = l.mu.unrepaired.Union(saved.Unrepaired.Span)
+		l.mu.unrepaired.At = max(l.mu.unrepaired.At, saved.Unrepaired.At)
+	}
+	l.mu.blocked.add(saved.Blocked, now)
+
+	l.mu.inherited = max(l.mu.inherited, saved.Observed)
+	l.mu.observed = max(l.mu.observed, saved.Observed)
+	if saved.Backlog.From != 0 {
+		l.mu.backlog = l.mu.backlog.union(saved.Backlog)
+		l.reportEditedLocked(Span{From: saved.Backlog.From, To: end}, saved.Backlog.Lag, now)
+	}
+
 	for _, s := range saved.Missed {
 		l.addMissedLocked(s, now)
 	}
 	if from := saved.Final; from != 0 {
-		l.addMissedLocked(Span{From: from, To: slot - 1}, now)
+		l.addMissedLocked(Span{From: from, To: end}, now)
 		if oldest := now - l.window; from+maxUnsaved >= oldest { // Older slots have probably been evaluated.
 			from = max(from, oldest)
 		}
-		l.markLocked(Span{From: from, To: slot}, now)
-	}
-	return l
-}
-
-// Define sets a digest of each recording rule, which covers everything that determines its results. A rule with a new digest is
-// not repaired before slot.
-func (l *Ledger) Define(definitions []uint64, slot int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	known := map[uint64]Rule{}
-	for _, r := range l.mu.rules {
-		known[r.Definition] = r
-	}
-	l.mu.rules = make([]Rule, len(definitions))
-	for i, definition := range definitions {
-		r, ok := known[definition]
-		if !ok {
-			r = Rule{Definition: definition, Since: slot}
-		}
-		r.Series = slices.Clone(r.Series)
-		l.mu.rules[i] = r
+		l.markLocked(Span{From: from, To: max(l.mu.next, end)}, now)
 	}
 }
 
@@ -163,8 +172,15 @@ func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
 		if a.Assumed {
 			a.First = max(a.First, now-l.window)
 		}
-		l.markLocked(Span{From: a.First, To: min(a.Last, l.begunLocked(a.At))}, now)
+		// A group that waits for its input can start before the last slot of the one that it continues.
+		begun := max(l.begunLocked(a.At), min(a.At, l.movedUntilLocked()))
+		slots := Span{From: a.First, To: min(a.Last, begun)}
+		l.markLocked(slots, now)
+		if slots.From <= slots.To && !a.Assumed {
+			l.observeLagLocked(slots, a.At, now)
+		}
 	}
+	l.advanceLatenessLocked(now)
 
 	if !l.mu.postponed.Empty() && now >= l.mu.postponedUntil {
 		l.markLocked(l.mu.postponed, now)
@@ -191,7 +207,7 @@ func (l *Ledger) markLocked(s Span, now int64) {
 	}
 	since := s.To + 1
 	for _, r := range l.mu.rules {
-		since = min(since, r.Since)
+		since = min(since, r.firstRepairable())
 	}
 	s.From = l.schedule.SlotFrom(max(s.From, since))
 	if oldest := l.schedule.SlotFrom(now - l.window); s.From < oldest && s.From <= s.To {
@@ -229,6 +245,7 @@ func (l *Ledger) Due(now int64) bool {
 // Task is one repair.
 type Task struct {
 	Span
+	Parts   []Part // must be repaired in this order
 	Rules   []Rule // must not be modified
 	Missed  []Span // see Record.Missed
 	started int64
@@ -238,29 +255,68 @@ type Task struct {
 func (l *Ledger) Start(now int64) Task {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	all := l.mu.outdated
 	l.mu.running = Span{From: all.From, To: min(all.To, l.mu.next-1)}
+	l.mu.runningBacklog = l.mu.backlog
 	l.mu.outdated = Span{}
+	l.mu.backlog = Backlog{}
 	l.markLocked(Span{From: l.mu.next, To: all.To}, now)
 	if oldest := now - l.window - evaluationHistory; all.From < oldest { // The repair was delayed.
 		l.mu.unrepaired.add(Span{From: all.From, To: min(all.To, oldest)}, now)
 		l.mu.running.From = min(oldest, l.mu.running.To)
 	}
-	return Task{Span: l.mu.running, Rules: slices.Clone(l.mu.rules), Missed: slices.Clone(l.mu.missed), started: now}
+
+	return Task{
+		Span:    l.mu.running,
+		Parts:   l.partsLocked(Span{From: l.mu.running.From, To: all.To}),
+		Rules:   slices.Clone(l.mu.rules),
+		Missed:  slices.Clone(l.mu.missed),
+		started: now,
+	}
 }
 
-// Finish ends a Task. extended means that it has changed the series of its last slot. The next slot may then lack a stale
-// marker, or have read a series that has ended.
-func (l *Ledger) Finish(t Task, extended bool, err error, now int64) {
+// Outcome is the result of a Task.
+type Outcome struct {
+	Failed bool
+	// Extended means that it has changed the series of its last slot. The next slot may then lack a stale marker, or have
+	// read a series that has ended.
+	Extended bool
+	// Blocked has the slots that differ, but could not be overwritten. Deleted means that a deletion is among the reasons.
+	Blocked Span
+	Deleted bool
+	// Postponed has the slots that must be repaired again at PostponedUntil.
+	Postponed      Span
+	PostponedUntil int64
+}
+
+// Finish ends a Task.
+func (l *Ledger) Finish(t Task, o Outcome, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	backlog := l.mu.runningBacklog
 	l.mu.running = Span{}
+	l.mu.runningBacklog = Backlog{}
 	l.mu.notBefore = now + max(minPause, now-t.started) // A group spends at most half of its time on repairs.
-	if err != nil {
+	if o.Failed {
 		l.mu.notBefore += failurePause
+		l.mu.backlog = l.mu.backlog.union(backlog)
 		l.markLocked(t.Span, now)
-	} else if extended {
+		return
+	}
+
+	if o.Extended {
 		next := l.schedule.SlotFrom(t.To + 1)
 		l.markLocked(Span{From: next, To: next}, now)
+	}
+	if !o.Postponed.Empty() {
+		l.mu.postponed = l.mu.postponed.Union(o.Postponed)
+		l.mu.postponedUntil = max(l.mu.postponedUntil, o.PostponedUntil)
+	}
+
+	// Other slots also differ if they were complete, and some of their input has been deleted since.
+	if backlog.From != 0 && o.Blocked.To >= backlog.From {
+		l.blockLocked(Span{From: max(o.Blocked.From, backlog.From), To: o.Blocked.To + second}, backlog.Lag, o.Deleted, now)
 	}
 }

@@ -48,11 +48,3 @@ func (l *Ledger) expireMissedLocked(now int64) {
 		l.mu.missed[i].From = max(l.mu.missed[i].From, oldest)
 	}
 }
-
-// Postpone makes some slots outdated at a later time.
-func (l *Ledger) Postpone(s Span, until int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.postponed = l.mu.postponed.Union(s)
-	l.mu.postponedUntil = max(l.mu.postponedUntil, until)
-}

@@ -27,16 +27,14 @@ type Record struct {
 	Unrepaired Unrepaired `json:"unrepaired,omitzero"`
 	// Missed has the slots that may have no live evaluation, in order. That also applies to all slots from Final on.
 	Missed []Span `json:"missed,omitempty"`
-}
 
-// Rule is the state of a recording rule.
-type Rule struct {
-	Definition uint64 `json:"id"`
-	Since      int64  `json:"since"` // the first slot with this definition
-	// Series has the hashes of the series that the rule has most recently begun to write. Another writer can use the
-	// same metric and timestamps, so only these are known to be the rule's own if it no longer returns them.
-	Series []uint64 `json:"series,omitempty"`
-	peak   int      // the largest number of results
+	Lateness Lateness `json:"lateness,omitzero"`
+	Backlog  Backlog  `json:"backlog,omitzero"`
+	Observed int64    `json:"observed,omitempty"` // the last arrival of a backlog
+	Blocked  Blocked  `json:"blocked,omitzero"`
+
+	// Removed is when the rules were removed from their group, or 0. Such a Record exists only for Ledger.Adopt.
+	Removed int64 `json:"removed,omitempty"`
 }
 
 // Unrepaired has the outdated slots that were too old to be repaired.
@@ -71,34 +69,71 @@ func (r Record) Encode() []byte {
 	return value
 }
 
+// Reported returns the slots about which an operator must be notified, and whether a deletion has prevented the repair of some.
+func (r Record) Reported(now int64) (u Unrepaired, deleted bool) {
+	if r.Unrepaired.Reported(now) {
+		u = r.Unrepaired
+	}
+	if r.Blocked.Reported(now) {
+		u = Unrepaired{Span: u.Union(r.Blocked.Span), At: max(u.At, r.Blocked.At)}
+		deleted = r.Blocked.Deleted
+	}
+	return u, deleted
+}
+
 // Unsaved returns the current Record if it must be saved. The caller then calls Saved.
 func (l *Ledger) Unsaved(now int64) (_ Record, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := Record{Final: min(l.mu.next, now) - finalAge, Unrepaired: l.mu.unrepaired}
+
+	r := Record{
+		Final:      min(l.mu.next, now) - finalAge,
+		Unrepaired: l.mu.unrepaired,
+		Lateness:   l.mu.lateness,
+		Backlog:    l.pendingBacklogLocked(),
+		Observed:   l.mu.observed,
+		Blocked:    l.mu.blocked,
+	}
 	if s := l.mu.outdated.Union(l.mu.running).Union(l.mu.postponed); !s.Empty() {
 		r.Final = min(r.Final, s.From)
 	}
 	r.Final -= r.Final % savePeriod
+
 	share := maxSavedSeries / max(1, len(l.mu.rules))
-	saved := &l.mu.saved
-	isSaved := func(current, stored Rule) bool {
-		hasNewSeries := len(current.Series) <= share && len(current.Series) != len(stored.Series)
-		return current.Definition == stored.Definition && current.Since == stored.Since &&
-			(!hasNewSeries || now-l.mu.savedAt < seriesSavePeriod)
-	}
-	advances := r.Final > saved.Final && now-l.mu.savedAt >= finalAge
-	if !advances && r.Final >= saved.Final && r.Unrepaired == saved.Unrepaired && slices.EqualFunc(l.mu.rules, saved.Rules, isSaved) {
+	if !l.progressChangedLocked(r, now) && !l.rulesChangedLocked(share, now) {
 		return Record{}, false
 	}
 
 	l.expireMissedLocked(now)
 	r.Missed = slices.Clone(l.mu.missed)
-	for _, rule := range l.mu.rules {
+	for i := range l.mu.rules {
+		rule := l.mu.rules[i]
 		rule.Series = slices.Clone(rule.Series[max(0, len(rule.Series)-share):])
 		r.Rules = append(r.Rules, rule)
 	}
 	return r, true
+}
+
+// progressChangedLocked reports whether the next owner of the group needs r instead of the saved Record.
+func (l *Ledger) progressChangedLocked(r Record, now int64) bool {
+	saved := &l.mu.saved
+	advances := r.Final > saved.Final && now-l.mu.savedAt >= finalAge
+	reportChanged := r.Unrepaired != saved.Unrepaired || r.Blocked != saved.Blocked
+	latenessChanged := r.Backlog.From != saved.Backlog.From || r.Lateness.Start != saved.Lateness.Start
+	return advances || r.Final < saved.Final || reportChanged || latenessChanged
+}
+
+// rulesChangedLocked reports whether the rules must be saved. A Record has at most share series of each.
+func (l *Ledger) rulesChangedLocked(share int, now int64) bool {
+	return !slices.EqualFunc(l.mu.rules, l.mu.saved.Rules, func(current, stored Rule) bool {
+		hasNewSeries := len(current.Series) <= share && len(current.Series) != len(stored.Series)
+		if hasNewSeries && now-l.mu.savedAt >= seriesSavePeriod {
+			return false
+		}
+
+		sameHistory := current.Edited == stored.Edited && slices.Equal(current.Moved, stored.Moved)
+		return current.Definition == stored.Definition && current.Since == stored.Since && sameHistory
+	})
 }
 
 // Saved records that a result of Unsaved is stored.
