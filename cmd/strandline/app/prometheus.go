@@ -28,10 +28,11 @@ func (f *prometheusFeature) start(s *services) error {
 		return s.rules.previews.InView(ctx, p)
 	}
 	o.Delete = func(ctx context.Context, d *api.Deletion) error {
+		deleted := narrowToStored(ctx, s.store.reader(), d)
 		if err := s.standby.Delete(ctx, d, s.admin.Delete); err != nil {
 			return err
 		}
-		if err := s.rules.backfills.RecordDeletion(context.WithoutCancel(ctx), d.Selectors, d.MinT, d.MaxT); err != nil {
+		if err := s.rules.backfills.RecordDeletion(context.WithoutCancel(ctx), deleted, d.MinT, d.MaxT); err != nil {
 			s.env.log.Warn("failed to record a deletion; recomputing the history of rules will use the remaining samples", "err", err)
 		}
 		return nil
