@@ -1,0 +1,136 @@
+package alertstate
+
+import (
+	"cmp"
+	"time"
+)
+
+// keepResolved is how long a resolved alert is kept and resent, in case a notification is lost.
+const keepResolved = 15 * time.Minute
+
+// Rule has the settings of an alerting rule that affect the state.
+type Rule struct{ For, KeepFiringFor time.Duration }
+
+// Result is what an evaluation has shown about the condition of one alert.
+type Result uint8
+
+// The results.
+const (
+	False   Result = iota
+	True           // the expression has returned the alert
+	Unknown        // samples that could change the result are missing
+)
+
+// Observation describes one evaluation for one alert.
+type Observation struct {
+	At     time.Time
+	Result Result
+
+	// Cause names the source of the missing samples, and must be set if the result is Unknown.
+	Cause string
+	// Limit is the duration of unknown results after which they count as false. Zero means no limit.
+	Limit time.Duration
+
+	// Downtime is the part of the time since the previous evaluation that does not count toward "for".
+	Downtime time.Duration
+	// Postponed keeps a pending alert from firing, although its timer runs.
+	Postponed bool
+	// WasFalse means that the preceding unknown results are now known to have been false.
+	WasFalse bool
+}
+
+// Next returns the state of an alert after an evaluation, or false if there is no alert any more. It does not change the
+// labels, the annotations or the value.
+func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
+	e.Rewind(o.At, rule)
+	if e.HasTimer() {
+		e.Pause(standstill(&e, o))
+	}
+	e.EvaluatedAt = o.At
+	e.HeldBy = ""
+
+	isLive := e.HasTimer() || e.State == Firing
+	if o.Result == Unknown && isLive {
+		e.UnknownSince = cmp.Or(e.UnknownSince, o.At)
+		if o.Limit == 0 || o.At.Sub(e.UnknownSince) < o.Limit {
+			e.HeldBy = o.Cause
+			return e, true
+		}
+		// UnknownSince remains, so that an alert with keep_firing_for is not held a second time.
+		return whenFalse(e, o.At, rule)
+	}
+
+	wasHeld := !e.UnknownSince.IsZero()
+	e.UnknownSince = time.Time{}
+	if o.Result != True {
+		return whenFalse(e, o.At, rule)
+	}
+
+	if !isLive || e.HasTimer() && wasHeld && o.WasFalse {
+		e = Entry{Alert: Alert{Labels: e.Labels, Annotations: e.Annotations, Value: e.Value, ActiveAt: o.At}, EvaluatedAt: o.At}
+	}
+	return whenTrue(e, o, rule), true
+}
+
+// standstill returns the time that does not count toward "for". That of a hold is added when it ends, so that the state
+// does not change with each evaluation.
+func standstill(e *Entry, o Observation) time.Duration {
+	switch {
+	case e.UnknownSince.IsZero():
+		return o.Downtime
+	case o.Result == True:
+		return o.At.Sub(e.UnknownSince)
+	}
+	return 0
+}
+
+func whenTrue(e Entry, o Observation, rule Rule) Entry {
+	e.Unconfirmed = false
+	e.KeepFiringSince = time.Time{}
+
+	switch elapsed := o.At.Sub(e.ActiveAt) >= rule.For; {
+	case e.State == Firing && elapsed:
+	case e.State == Firing:
+		return pendingAgain(e)
+	case elapsed && !o.Postponed:
+		e.State = Firing
+		e.FiredAt = o.At
+	default:
+		e.State = Pending
+	}
+	return e
+}
+
+func whenFalse(e Entry, now time.Time, rule Rule) (_ Entry, exists bool) {
+	if e.State == Inactive {
+		e.Unconfirmed = false
+		return e, now.Sub(e.ResolvedAt) <= keepResolved
+	}
+	if e.State != Firing {
+		return Entry{}, false
+	}
+
+	if rule.KeepFiringFor > 0 {
+		e.KeepFiringSince = cmp.Or(e.KeepFiringSince, now)
+	}
+	isKept := rule.KeepFiringFor > 0 && now.Sub(e.KeepFiringSince) < rule.KeepFiringFor
+	switch {
+	case !isKept:
+		e.State = Inactive
+		e.ResolvedAt = now
+		e.UnknownSince = time.Time{}
+		e.Unconfirmed = false
+	case now.Sub(e.ActiveAt) < rule.For:
+		e = pendingAgain(e)
+	}
+	return e, true
+}
+
+// pendingAgain returns the state of a firing alert after the "for" duration of its rule was extended.
+func pendingAgain(e Entry) Entry {
+	e.State = Pending
+	e.FiredAt = time.Time{}
+	e.LastSentAt = time.Time{}
+	e.KeepFiringSince = time.Time{}
+	return e
+}
