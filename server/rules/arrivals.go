@@ -15,6 +15,8 @@ import (
 )
 
 const (
+	// maxWait is the longest time by which waiting for samples delays an evaluation.
+	maxWait = arrival.MaxWait
 	// arrivalsInterval is how often a node fetches the arrivals of the others, and discards old ones.
 	arrivalsInterval = 4 * time.Second
 	// indexPause is the minimum time between two updates of the tracked groups.
@@ -76,7 +78,7 @@ func (a observingAppender) isImport(ctx context.Context, b *model.Batch) bool {
 func (a observingAppender) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	res, err := a.next.Append(ctx, b)
 	if err == nil && b != nil && !a.isImport(ctx, b) {
-		a.arrivals.tracker.Observe(b, res.Rejected, a.from, a.arrivals.outages.Load().recoveredAt(a.arrivals.clock.Now()))
+		a.arrivals.tracker.Observe(b, res.Rejected, a.from, a.arrivals.outages.Load().history().RecoveredAt(a.arrivals.clock.Now()))
 	}
 	return res, err
 }
@@ -183,9 +185,9 @@ func (a *Arrivals) inputOf(g *GroupSpec, access *auth.Access) arrival.Group {
 		within := access.For(r.Query).Reads
 		out.Input += xxhash.Sum64String(within.String() + r.Query)
 		for _, in := range r.inputs() {
-			s := arrival.Selector{Matchers: in.matchers, Scope: within, Offset: max(in.offset, 0)}
+			s := arrival.Selector{Matchers: in.Matchers, Scope: within, Offset: max(in.Offset, 0)}
 			if !r.Alerting {
-				s.Reach = s.Offset + in.window + a.lookback
+				s.Reach = s.Offset + in.Window + a.lookback
 			}
 			out.Selectors = append(out.Selectors, s)
 		}

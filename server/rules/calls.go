@@ -60,7 +60,7 @@ func (a *API) Calls() []httpjson.CallHandler {
 			return a.m.localNextSlot(key), nil
 		}),
 		callAvailable.Handle(func(context.Context, httpjson.NoQuery) (time.Duration, error) {
-			return a.m.o.Outages.availableFor(), nil
+			return a.m.o.Outages.log().AvailableFor(), nil
 		}),
 		callArrivals.Handle(func(_ context.Context, known arrival.Cursors) (arrival.Report, error) {
 			if a.m.o.Arrivals == nil {

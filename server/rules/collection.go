@@ -336,7 +336,7 @@ func (c *Collection) Delete(id, version string) error {
 	}
 	c.c.mu.Unlock()
 	for _, g := range d.Groups {
-		related = append(related, model.Change{Key: g.sentKey(), Delete: true})
+		related = append(related, model.Change{Key: g.checkpointKey(), Delete: true})
 	}
 	return c.change(d.setID(), version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, d.setID(), rev, related...) })
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 )
 
@@ -13,7 +12,7 @@ func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 	const file = `groups:
 - {name: firing, rules: [{alert: Firing, expr: 'last_over_time(up[30s]) == 0'}]}
 - {name: pending, rules: [{alert: Pending, expr: 'last_over_time(up[30s]) == 0', for: 20m}]}
-- {name: inactive, rules: [{alert: New, expr: 'absent_over_time(up[30s])'}]}`
+- {name: inactive, rules: [{alert: New, expr: 'absent_over_time(up[30s])'}, {alert: Other, expr: 'absent(other)'}]}`
 	inBubble(t, func(p *process) {
 		p.until(10*time.Second, "a=0")
 		p.set(file)
@@ -22,10 +21,11 @@ func TestAlertsWaitForDiscoveryAfterRestart(t *testing.T) {
 		p.restart(file)
 
 		p.until(7 * time.Minute)
-		require.Equal(t, []string{"Firing a", "New other"}, p.firing())
+		require.Equal(t, []string{"Firing a", "Other other"}, p.firing())
 		p.starting.Store(false)
 		p.until(23*time.Minute, "a=0") // the time without evaluations does not count
-		require.Equal(t, []string{"Firing a", "Pending a"}, p.firing())
+		require.Equal(t, []string{"Firing a", "Other other", "Pending a"}, p.firing())
+		require.NotContains(t, p.mu.ends, "New other")
 	})
 }
 
@@ -40,13 +40,11 @@ func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
 				p.set(file)
 			}
 			p.until(75*time.Second, "spike=0", "lasting=0")
-			p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "spike"), labels.FromStrings("instance", "lasting")})
 			p.starting.Store(true)
 			p.restart(file)
 			p.until(185 * time.Second)
 
 			p.starting.Store(false)
-			p.skipped.Store(&[]labels.Labels{})
 			p.until(195*time.Second, "spike=0", "lasting=0")
 			p.until(260*time.Second, "spike=1", "lasting=0")
 			require.Equal(t, []string{"Down lasting"}, p.firing())
@@ -55,21 +53,19 @@ func TestSpikesAroundDiscoveryDoNotFire(t *testing.T) {
 	}
 }
 
-// No label of the alerts shows that they depend on a skipped target, and a reload replaces the group that has waited.
+// No label of the alerts shows that they depend on an undiscovered target, and a reload replaces the group that has waited.
 func TestWaitForDiscoveryDelaysAlertsWithOtherLabels(t *testing.T) {
 	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 40s, labels: {instance: 'host-{{ $labels.instance }}'}}]}]`
 	inBubble(t, func(p *process) {
 		p.until(time.Minute, "spike=1", "lasting=1")
 		p.set(file)
 		p.until(75*time.Second, "spike=0", "lasting=0")
-		p.skipped.Store(&[]labels.Labels{labels.FromStrings("instance", "spike"), labels.FromStrings("instance", "lasting")})
 		p.starting.Store(true)
 		p.restart(file)
 		p.until(185 * time.Second)
 
 		p.set(strings.Replace(file, "for:", "annotations: {summary: changed}, for:", 1))
 		p.starting.Store(false)
-		p.skipped.Store(&[]labels.Labels{})
 		p.until(195*time.Second, "spike=0", "lasting=0")
 		p.until(260*time.Second, "spike=1", "lasting=0")
 		require.Equal(t, []string{"Down host-lasting"}, p.firing())
@@ -78,7 +74,7 @@ func TestWaitForDiscoveryDelaysAlertsWithOtherLabels(t *testing.T) {
 }
 
 // Other nodes scrape the targets, or no scrape becomes overdue.
-func TestWaitForDiscoveryDelaysNoTimerUnlessTargetsAreSkipped(t *testing.T) {
+func TestWaitForDiscoveryDelaysNoTimerOfCurrentTargets(t *testing.T) {
 	const file = `groups: [{name: g, interval: 1m, rules: [{alert: Down, expr: up == 0, for: 5m}]}]`
 	inBubble(t, func(p *process) {
 		p.until(10*time.Second, "a=0")
@@ -91,15 +87,4 @@ func TestWaitForDiscoveryDelaysNoTimerUnlessTargetsAreSkipped(t *testing.T) {
 		p.until(370*time.Second, "a=0")
 		require.Equal(t, []string{"Down a"}, p.firing())
 	})
-}
-
-func TestUndiscoveredTime(t *testing.T) {
-	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
-	o := &Outages{}
-	require.Zero(t, o.undiscovered(at(90), at(200)), "nothing is recorded")
-	o.recordDiscovery(period{start: at(100), end: at(150)})
-	require.Equal(t, time.Minute, o.undiscovered(at(90), at(200)))
-	require.Equal(t, 30*time.Second, o.undiscovered(at(90), at(120)))
-	require.Zero(t, o.undiscovered(at(110), at(120)), "the alert was evaluated during the wait")
-	require.Zero(t, o.undiscovered(at(80), at(90)), "the clock was set back")
 }

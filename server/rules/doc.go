@@ -4,20 +4,17 @@
 //
 // Files are parsed by Prometheus' rulefmt and evaluated by a query engine, and samples are written to
 // an Appender. The package serves /api/v1/rules,
-// /api/v1/alerts and /api/v1/alertmanagers. Expressions, alert states and restarts behave as in the
+// /api/v1/alerts and /api/v1/alertmanagers. Expressions and alert states behave as in the
 // Prometheus rule manager, which the tests use as the reference, with these deliberate differences:
 //
-//  1. Alerts that were sent to the notifier are persisted in the Store, in one record per group.
-//     After a restart or failover, an alert that still fires keeps its start time and is not resent
-//     before the resend delay, and an alert that ended in the meantime is sent as resolved.
-//     Prometheus resends the former and never sends the latter.
+//  1. The state of alerts is persisted in the Store, in one checkpoint per group (restore.go). After a restart or
+//     failover, they continue with the first evaluation, without a grace period. An alert that still fires is not
+//     resent before the resend delay, and one that has ended in the meantime is sent as resolved.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
-//  3. An outage of the storage does not resolve alerts or let them expire (outage.go, gaps.go, missing.go, renew.go).
-//  4. A rule without state to restore writes ALERTS from its first evaluation, and not from its third.
-//  5. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
+//  3. A silent sender or an outage of the storage does not resolve alerts or let them expire (missingsamples.go, renew.go).
+//  4. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
 //     and missed evaluations (repair.go, internal/repairer).
-//  6. A pending alert whose "for" is shorter than the grace period continues after a restart.
 //
 // A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of
 // their teams (origin.go). A Ruler edits them through Mimir's ruler API.
@@ -32,8 +29,6 @@
 // its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
 // API merges the groups of all nodes (reports.go). Every node evaluates the built-in alerts about its own state,
 // without storage (local.go, localalerts.go).
-//
-// The saved state of an alert has one type (savedalert.go), and one function decides how it resumes (resume.go).
 //
 // In a cluster, rule queries use the read consistency "leader", so each rule sees all previously
 // acknowledged writes.

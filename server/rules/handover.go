@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/server/rules/internal/checkpoint"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -149,56 +149,72 @@ type groupState struct {
 	Took     time.Duration
 	Waited   time.Duration `json:",omitempty"` // see group.waited
 	Stale    []labels.Labels
-	Sent     []byte // group.sentRecord
+	Sent     []byte // the stored checkpoint
 	Rules    []ruleState
 }
 
 type ruleState struct {
-	Spec            Spec
-	Series          []labels.Labels
-	Health          Health
-	Err             string
-	At              time.Time
-	Took            time.Duration
-	RestoreStep     int
-	Silent, Skipped bool
-	Invalid         bool            `json:",omitempty"`
-	Active, Prior   []handoverAlert // Prior has the unconfirmed alerts
+	Spec    Spec
+	Series  []labels.Labels
+	Health  Health
+	Err     string
+	At      time.Time
+	Took    time.Duration
+	Invalid bool `json:",omitempty"`
+	checkpoint.Handover
 }
 
 // state returns the state of a group that has stopped.
 func (g *group) state() *groupState {
-	s := &groupState{Next: g.next, Waited: g.waited, Stale: g.stale, Sent: g.sentRecord}
+	s := &groupState{Next: g.next, Waited: g.waited, Stale: g.stale, Sent: g.checkpoints.Stored}
 	s.Took, s.At = g.timing()
+
 	for _, r := range g.rules {
 		o := r.outcome()
-		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took,
-			RestoreStep: r.restoreStep, Skipped: r.skipped, Invalid: o.invalid}
+		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took, Invalid: o.invalid}
 		if r.alerts != nil {
-			rs.Silent = r.alerts.isSilent()
-			for a := range r.alerts.saved() {
-				if a.unconfirmed {
-					rs.Prior = append(rs.Prior, encodeHandover(a))
-				} else {
-					rs.Active = append(rs.Active, encodeHandover(a))
-				}
-			}
+			rs.Handover = checkpoint.NewHandover(r.alerts.entries(), !r.lacksStartTimes)
 		}
 		s.Rules = append(s.Rules, rs)
 	}
 	return s
 }
 
-// sentAlerts returns the alerts that the group's record would have.
-func (s *groupState) sentAlerts() (list []sentAlert) {
-	for _, r := range s.Rules {
-		for _, a := range slices.Concat(decodeHandover(r.Active, false), decodeHandover(r.Prior, true)) {
-			if a.wasSent() {
-				list = append(list, encodeSent(r.Spec.Name, a))
-			}
-		}
+// group returns a group that has the state, and cannot run.
+func (s *groupState) group() *group {
+	g := &group{stale: slices.Clone(s.Stale), waited: s.Waited}
+	g.checkpoints.Stored = s.Sent
+	g.mu.took = s.Took
+	g.mu.at = s.At
+
+	specs := make([]Spec, len(s.Rules))
+	for i := range s.Rules {
+		specs[i] = s.Rules[i].Spec
 	}
-	return list
+	for i, id := range ruleIDs(specs) {
+		r := s.Rules[i].rule()
+		r.id = id
+		g.rules = append(g.rules, r)
+	}
+	return g
+}
+
+func (s *ruleState) rule() *rule {
+	r := newRule(&s.Spec, nil)
+	r.wrote.add(s.Series)
+
+	o := outcome{health: s.Health, at: s.At, took: s.Took, invalid: s.Invalid}
+	if s.Err != "" {
+		o.err = errors.New(s.Err)
+	}
+	r.setOutcome(o)
+
+	if r.alerts != nil {
+		alerts, complete := s.Alerts(s.Spec.timing())
+		r.alerts.put(alerts...)
+		r.lacksStartTimes = !complete
+	}
+	return r
 }
 
 // releasedState returns the state of a group that this node no longer evaluates, or nil. It waits for the
@@ -218,68 +234,49 @@ func (m *Manager) releasedState(key string) *groupState {
 	return g.state()
 }
 
-// takeOver continues a group from the most recent state that any node has. It returns false if there is none,
-// as for a new group or after its owner has failed, or if that state is too old.
-func (m *Manager) takeOver(ctx context.Context, g *group) bool {
-	latest := &groupState{}
+// takeOver continues a group from the state of its previous owner. It uses the stored checkpoint if there is no such state,
+// as for a new group or after that owner has failed.
+func (m *Manager) takeOver(ctx context.Context, g *group) {
 	m.mu.Lock()
 	own := m.mu.released[g.spec.Key()]
 	m.mu.Unlock()
+
+	latest := &groupState{}
 	if own != nil {
 		latest = own.state()
 	}
-	states, _, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // the state of a node that fails is restored from the storage
+	states, _, _ := callState.OnPeers(ctx, m.o.Cluster, g.spec.Key()) // The checkpoint replaces the state of a node that fails.
 	for _, s := range states {
 		if s != nil && s.Next.After(latest.Next) {
 			latest = s
 		}
 	}
-	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
-	if ctx.Err() != nil || age >= g.spec.Interval && g.sentSince(latest) {
-		return false
+	if ctx.Err() != nil {
+		return
 	}
-	if age > handoverTime+g.spec.Interval {
-		g.unrecorded = latest.sentAlerts()
-		return false
-	}
-	g.resume(latest)
-	if own != nil {
-		own.discard() // or each edit would keep and charge another copy
-	}
-	return true
-}
 
-// sentSince reports whether a later owner, which has failed, has sent alerts after a state was released.
-func (g *group) sentSince(s *groupState) bool {
-	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.spec.sentKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
+	stored := g.loadCheckpoint()
+	age := m.o.Clock.Now().Sub(latest.Next) - latest.Waited
+	hasLaterOwner := age >= g.spec.Interval && !bytes.Equal(g.checkpoints.Stored, latest.Sent)
+	switch {
+	case latest.Next.IsZero() || hasLaterOwner:
+		g.restore(stored)
+	case age > handoverTime+g.spec.Interval: // It has the changes that its node could not store without a quorum.
+		c := latest.group().checkpoint()
+		c.Complete = false
+		g.restore(*c)
+	default:
+		g.resume(latest)
+		if own != nil {
+			own.discard() // Otherwise, each edit would keep and charge another copy.
+		}
+	}
 }
 
 // resume applies the state of a group, whose rules may differ as after a reload.
 func (g *group) resume(s *groupState) {
-	old := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent, waited: s.Waited}
-	old.mu.took = s.Took
-	old.mu.at = s.At
-	states := map[*rule]ruleState{}
-	for _, rs := range s.Rules {
-		r := newRule(&rs.Spec, nil)
-		r.wrote.add(rs.Series)
-		old.rules = append(old.rules, r)
-		states[r] = rs
-	}
-	for r, was := range g.inherit(old) {
-		rs := states[was]
-		o := outcome{health: rs.Health, at: rs.At, took: rs.Took, invalid: rs.Invalid}
-		if rs.Err != "" {
-			o.err = errors.New(rs.Err)
-		}
-		r.setOutcome(o)
-		if r.alerts != nil {
-			r.restoreStep = rs.RestoreStep
-			r.skipped = rs.Skipped
-			r.alerts.setSilent(rs.Silent)
-			r.alerts.resume(decodeHandover(rs.Active, false), resumption{mode: resumeUnchanged})
-			r.alerts.resume(decodeHandover(rs.Prior, true), resumption{mode: resumeUnchanged})
-		}
+	for r, was := range g.inherit(s.group()) {
+		r.setOutcome(was.outcome())
 	}
 	g.next = s.Next
 }

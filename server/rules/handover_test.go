@@ -270,7 +270,7 @@ func TestFailbackIgnoresStateFromBeforeTheDemotion(t *testing.T) {
 			c.setStandby(true)
 			c.assign("g", nextOwner)
 			// The other side has no such alert, and its record replaces that of this side.
-			deletion := model.Change{Key: c.nodes[0].api.m.wantedGroups()[0].sentKey(), Delete: true}
+			deletion := model.Change{Key: c.nodes[0].api.m.wantedGroups()[0].checkpointKey(), Delete: true}
 			require.NoError(t, p.store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{deletion}}))
 			p.until(2*time.Minute+25*time.Second, "a=1")
 

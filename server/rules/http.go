@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -130,6 +131,9 @@ type alertJSON struct {
 	ActiveAt        time.Time     `json:"activeAt"`
 	KeepFiringSince time.Time     `json:"keepFiringSince,omitzero"`
 	Value           string        `json:"value"`
+	// HeldSince is set while missing samples keep the alert in its state. HeldBy has the labels of their sender, or "Strandline".
+	HeldSince time.Time `json:"heldSince,omitzero"`
+	HeldBy    string    `json:"heldBy,omitempty"`
 	// CannotSilence is set for a client with a scope that can see the alert, but does not own it.
 	CannotSilence bool `json:"cannotSilence,omitempty"`
 }
@@ -216,11 +220,16 @@ type recordingJSON struct {
 	Type           string        `json:"type"`
 }
 
-func alertsJSON(list []Alert) []alertJSON {
-	out := make([]alertJSON, 0, len(list))
-	for _, a := range list {
-		out = append(out, alertJSON{Labels: a.Labels, Annotations: a.Annotations, State: a.State.String(), ActiveAt: a.ActiveAt,
-			KeepFiringSince: a.KeepFiringSince, Value: strconv.FormatFloat(a.Value, 'e', -1, 64)})
+// alertsJSON returns the active alerts of a rule, sorted by labels.
+func alertsJSON(alerts *Alerts) []alertJSON {
+	active := alerts.sortedEntries((*alertstate.Entry).IsActive)
+	out := make([]alertJSON, len(active))
+	for i, e := range active {
+		out[i] = alertJSON{Labels: e.Labels, Annotations: e.Annotations, State: e.State.String(), ActiveAt: e.ActiveAt,
+			KeepFiringSince: e.KeepFiringSince, Value: strconv.FormatFloat(e.Value, 'e', -1, 64), HeldBy: e.HeldBy}
+		if e.HeldBy != "" {
+			out[i].HeldSince = e.UnknownSince
+		}
 	}
 	return out
 }
@@ -406,7 +415,7 @@ func (f *filter) alertingRule(r *rule, o outcome, suspended bool) alertingJSON {
 		KeepFiringFor: r.spec.KeepFiringFor.Seconds(), Labels: r.spec.Labels, Annotations: r.spec.Annotations, Health: o.health,
 		LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
 	if !f.bare {
-		j.Alerts = alertsJSON(r.alerts.listed())
+		j.Alerts = alertsJSON(r.alerts)
 	}
 	if suspended { // Its alerts expire in Alertmanager.
 		j.State = Unknown.String()

@@ -72,9 +72,6 @@ func TestAPISameAsUpstream(t *testing.T) {
 			if i > 0 {
 				s.evaluate(ts)
 			}
-			if i == 2 {
-				s.restore(ts)
-			}
 		}
 		if i == 0 || i == 17 || i == 29 {
 			compareAPIs(t, o, upstreamAPI(th))

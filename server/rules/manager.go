@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 )
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
@@ -19,7 +21,8 @@ type Manager struct {
 	metrics       *metrics
 	pool          *statePool // nil: no limit
 	slots         *ruleSlots
-	teamMetrics   teamMetrics // set by the Catalog
+	monitor       *evidence.Monitor // nil without Options.Outages
+	teamMetrics   teamMetrics       // set by the Catalog
 	ctx           context.Context
 	cancel        context.CancelFunc
 	done          sync.WaitGroup
@@ -67,11 +70,17 @@ func New(o *Options) (*Manager, error) {
 	}
 	m.mu.groups = map[string]*running{}
 	m.mu.released = map[string]*group{}
-	opts.Outages.resume(opts.StateDir)
+	if opts.Registerer != nil {
+		if err := opts.Registerer.Register(newHeldCollector(m.list)); err != nil {
+			return nil, err
+		}
+	}
+
+	opts.Outages.log().Resume(opts.StateDir)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.monitor = m.startMonitor()
 	m.done.Go(m.control)
 	m.done.Go(m.renew)
-	m.done.Go(m.watchDiscovery)
 	if opts.Cluster != nil {
 		m.done.Go(m.maintain)
 	}
@@ -220,6 +229,7 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	metrics.add(s)
 	r := &running{group: newGroup(s, o, metrics)}
 	r.slots = m.slots
+	r.monitor = m.monitor
 	r.allGroups = m.wantedGroups
 	r.teamMetrics = &m.teamMetrics
 	r.limitState(m.pool)
@@ -227,25 +237,30 @@ func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	if grant == 0 {
 		return r
 	}
+
+	isReload := was != nil && was.grant == grant
 	if s.local {
-		r.local = newLocalAlerts(m.o)
-		r.loadLocalAlerts()
+		r.makeLocal(m.o)
 	}
-	if was != nil && was.grant == grant {
+	if isReload {
 		r.inherit(was.group)
 	}
+	isRestart := m.first || s.Late && was == nil
+	if isRestart && !isReload && !s.local && o.Cluster == nil && s.subscription == nil {
+		r.restore(r.loadCheckpoint())
+	}
+
 	ctx, cancel := context.WithCancel(m.ctx)
 	done := make(chan struct{})
-	restore := !s.local && s.subscription == nil && (m.first || s.Late && was == nil || was != nil && was.isRestoring())
 	go func() {
 		defer close(done)
 		if o.Cluster != nil {
-			restore = !m.takeOver(ctx, r.group)
+			m.takeOver(ctx, r.group)
 		}
 		if r.waitsForInput() && !m.o.Arrivals.tracker.Watches(s.id()) {
 			m.awaitTracking(ctx)
 		}
-		r.run(ctx, restore)
+		r.run(ctx)
 	}()
 	r.stop = func() {
 		cancel()

@@ -13,6 +13,9 @@ import (
 	"github.com/strandline-db/strandline/server/alertmanager"
 )
 
+// validPeriods is the number of resend delays or intervals for which a notification is valid.
+const validPeriods = 4
+
 // minClusterValidity is the minimum time for which an alert from a cluster is valid, so that it outlasts the
 // detection of a failed node and the transfer of its groups.
 const minClusterValidity = 80 * time.Second
@@ -117,4 +120,11 @@ func seriesParam(alert, rule labels.Labels) string {
 		return ""
 	}
 	return "&series=" + url.QueryEscape(string(text))
+}
+
+// Told returns an alert's labels with those external labels that it does not have itself.
+func Told(ls, external labels.Labels) labels.Labels {
+	all := labels.NewBuilder(external)
+	ls.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
+	return all.Labels()
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/outbox"
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
+	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 )
 
 // maxHeaderText is the maximum size of a rule's expression and of its link in a webhook message. Longer ones are omitted.
@@ -42,14 +44,15 @@ func (g *group) refreshOutbox(r *rule, ts time.Time) error {
 }
 
 // notifyWebhook passes the alerts of a successful evaluation to the rule's outbox, if it has one.
-func (g *group) notifyWebhook(ctx context.Context, r *rule, ts time.Time) error {
+func (g *group) notifyWebhook(ctx context.Context, r *rule, check *evidence.Check) error {
 	if r.outbox == nil {
 		return nil
 	}
-	// The result can lack alerts during the first evaluations after a restart, during an outage, and at the memory limit.
-	restoring := r.restoreStep == 1 || r.restoreStep == 2
-	e := &outbox.Evaluation{At: ts, Alerts: r.alerts.observed(), ExternalLabels: g.o.ExternalLabels(),
-		Complete: !restoring && !r.missing.incomplete() && r.alerts.omitted == 0}
+
+	// The outbox can have a firing alert that the checkpoint has lacked, and that the query cannot return yet.
+	mayLackAlerts := r.lacksStartTimes || check.Partial || check.FollowsOutage() || r.alerts.omitted > 0
+	e := &outbox.Evaluation{At: check.At, Alerts: r.alerts.observed(), ExternalLabels: g.o.ExternalLabels(), Complete: !mayLackAlerts}
+
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	err := r.outbox.Commit(ctx, e)
@@ -59,20 +62,19 @@ func (g *group) notifyWebhook(ctx context.Context, r *rule, ts time.Time) error 
 	return err
 }
 
-// observed returns the alerts for an outbox. A firing alert of an earlier run counts as pending until it has been restored or
-// resolved, so that it is neither resolved nor sent without its value.
+// observed returns the alerts for an outbox. A restored alert counts as pending until an evaluation has returned or
+// resolved it, so that it is neither resolved nor sent without evidence.
 func (r *Alerts) observed() []outbox.Observed {
-	all := r.All()
-	r.mu.Lock()
-	for key, p := range r.mu.prior {
-		if p.State == Firing && r.mu.active[key] == nil {
-			all = append(all, Alert{State: Pending, Labels: p.Labels})
+	entries := r.sortedEntries(func(*alertstate.Entry) bool { return true })
+	list := make([]outbox.Observed, len(entries))
+	for i, e := range entries {
+		a := outbox.Alert{State: outbox.Pending, Labels: e.Labels, Value: outbox.Number(e.Value), ActiveAt: e.ActiveAt, FiredAt: e.FiredAt}
+		if e.State == Inactive {
+			a.State = outbox.Resolved
+		} else if e.State == Firing && !e.Unconfirmed {
+			a.State = outbox.Firing
 		}
-	}
-	r.mu.Unlock()
-	list := make([]outbox.Observed, len(all))
-	for i, a := range all {
-		list[i] = outbox.Observed{Alert: encodeOutbox(savedAlert{Alert: a}), Annotations: a.Annotations, ResolvedAt: a.ResolvedAt}
+		list[i] = outbox.Observed{Alert: a, Annotations: e.Annotations, ResolvedAt: e.ResolvedAt}
 	}
 	return list
 }

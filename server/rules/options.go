@@ -54,10 +54,10 @@ type Cluster interface {
 // Options of a Manager. Nil and zero values mean the defaults named here.
 type Options struct {
 	Query     QueryFunc         // required
-	Queryable storage.Queryable // required: where ALERTS_FOR_STATE is looked up
+	Queryable storage.Queryable // required: the storage of Query
 	Appender  Appender          // required
 	Notifier  Notifier          // nil: alerts are not sent
-	Store     Store             // nil: notification state is lost at a restart
+	Store     Store             // nil: only the start times of alerts outlast a restart
 	// Budget, if set, is charged for the output of a rule until it is stored. It must be the budget of Query.
 	Budget *budget.Budget
 	// StateBytes limits the memory that stored groups and those of ParseUntrusted keep between evaluations. 0: no limit.
@@ -70,10 +70,10 @@ type Options struct {
 	// Leased reports whether this node is in contact with the leader that assigns the groups of Cluster. While it
 	// is not, possibly no node evaluates them, so it renews their firing alerts. Nil means always.
 	Leased func() bool
-	// Starting reports whether the process has just started, and is still discovering its scrape targets. Groups
-	// with active alerts are not evaluated meanwhile, so it must become false in a bounded time. Nil means never.
+	// Starting reports whether the process has just started, and is still discovering its scrape targets. New alerts
+	// on targets without current samples wait meanwhile, so it must become false in a bounded time. Nil means never.
 	Starting func() bool
-	// Outages, if set, keeps alerts active while samples may be missing.
+	// Outages, if set, keeps alerts active while samples are missing because of an outage or a silent sender.
 	Outages *Outages
 	// Arrivals, if set, makes each group without an offset wait for input that is steadily late by up to a minute.
 	Arrivals *Arrivals
@@ -113,10 +113,12 @@ type Options struct {
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// ResendDelay is how long to wait before resending a firing alert. Default 1m.
 	ResendDelay time.Duration
-	// OutageTolerance is the maximum age of ALERTS_FOR_STATE at a restart, and the maximum duration for which firing
+	// OutageTolerance is the maximum age of the state of alerts at a restart, and the maximum duration for which firing
 	// alerts are resent while their rule cannot be evaluated. Default 1h.
 	OutageTolerance time.Duration
-	// ForGracePeriod is the least wait before a restored alert fires. Default 10m.
+	// ForGracePeriod has no effect. A restored alert waits for current samples instead of a fixed time.
+	//
+	// Deprecated: Use Outages.Grace.
 	ForGracePeriod time.Duration
 	Clock          clock.Clock           // nil: the machine's
 	Logger         *slog.Logger          // nil: discard

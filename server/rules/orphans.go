@@ -25,7 +25,7 @@ func (m *Manager) renewOrphaned() {
 		}
 		g := newGroup(spec, m.o, m.metrics)
 		g.limitState(m.pool)
-		g.recall()
+		g.restore(g.loadCheckpoint())
 		g.resend(g.overdue, withdrawnFunc(func() bool { return !isOrphaned(m.o.problem(spec)) }), true)
 	}
 }

@@ -3,7 +3,6 @@ package rules
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -420,12 +419,11 @@ func TestAlertOnARecordedRateOutlastsARestart(t *testing.T) {
 		p.until(330 * time.Second)
 		p.restart(file)
 		p.until(350 * time.Second)
+		p.until(370*time.Second, "a=1")
 		require.Equal(p.t, []string{waitingNote}, p.m.list()[1].rules[0].outcome().warnings)
 		p.until(9*time.Minute, "a=1")
 		require.Equal(p.t, []string{"Busy other"}, p.firing())
 		require.Empty(p.t, p.m.list()[1].rules[0].outcome().warnings)
-		p.until(10 * time.Minute)
-		require.Empty(p.t, p.firing(), "a later gap is not Strandline's")
 	})
 }
 
@@ -466,7 +464,7 @@ func TestAlertsOutlastTheLossOfTheMetadataQuorum(t *testing.T) {
 		c.assign("g", 0)
 		c.assign("h", 1)
 		p.until(2*time.Minute, "a=0")
-		omit := model.Change{Key: (&GroupSpec{Name: "g", File: "f.yml"}).sentKey(), Delete: true} // as if the record were full
+		omit := model.Change{Key: (&GroupSpec{Name: "g", File: "f.yml"}).checkpointKey(), Delete: true} // as if the record were full
 		require.NoError(p.t, p.store.ChangeRecords(p.t.Context(), &model.RecordChange{Changes: []model.Change{omit}}))
 		c.nodes[1].fail()
 		c.nodes[0].unleased.Store(true)
@@ -733,18 +731,5 @@ func TestBuiltInAlertOnARateOutlastsARestart(t *testing.T) {
 		restart(0)
 		p.until(16 * time.Minute)
 		require.Empty(p.t, p.firing())
-	})
-}
-
-func FuzzLoadLocalAlerts(f *testing.F) {
-	f.Add(`[{"rule":"A","labels":{"alertname":"A"},"fired":"2026-01-01T00:00:00Z","seen":"2999-01-01T00:00:00Z"}]`)
-	f.Fuzz(func(t *testing.T, text string) {
-		o := &Options{StateDir: t.TempDir()}
-		o.EnsureDefaults()
-		g := newGroup(&GroupSpec{Rules: []Spec{{Name: "A", Alerting: true}}}, o, nil)
-		g.local = newLocalAlerts(o)
-		require.NoError(t, os.WriteFile(g.local.file, []byte(text), 0o600))
-		g.loadLocalAlerts()
-		g.saveLocalAlerts()
 	})
 }

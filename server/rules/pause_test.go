@@ -46,7 +46,7 @@ func TestPauseChangesNoAlert(t *testing.T) {
 		require.Equal(p.t, []string{"Down a"}, p.firing())
 		require.Len(p.t, p.mu.ends, 1, "no other alert was ever sent")
 		p.until(6 * time.Minute)
-		require.Equal(p.t, []string{"Absent other"}, p.firing(), "the gap has ended")
+		require.Equal(p.t, []string{"Absent other", "Down a"}, p.firing(), "a later gap delays no new alert")
 	}
 	t.Run("standalone", func(t *testing.T) {
 		inBubble(t, func(p *process) {
@@ -101,18 +101,18 @@ func TestSuspensionIsAnOutageBeforeTheNextCheck(t *testing.T) {
 		o := &Outages{Tolerance: time.Hour, Grace: 10 * time.Minute}
 		go o.Watch(p.t.Context(), n, func(context.Context) error { return nil })
 		p.until(time.Minute)
-		require.Equal(p.t, 55*time.Second, o.availableFor())
-		require.Empty(p.t, o.periods())
+		require.Equal(p.t, 55*time.Second, o.log().AvailableFor())
+		require.Empty(p.t, o.history())
 
 		n.offset.Store(int64(20 * time.Minute))
-		require.Zero(p.t, o.availableFor())
-		require.True(p.t, o.ongoing())
+		require.Zero(p.t, o.log().AvailableFor())
+		require.True(p.t, o.history().Ongoing())
 		p.until(2 * time.Minute)
-		require.Equal(p.t, 20*time.Minute+probeInterval, o.downtime(p.start, n.Now()))
+		require.Equal(p.t, 20*time.Minute+5*time.Second, o.history().Downtime(p.start, n.Now()))
 
 		n.offset.Store(0)
 		p.until(4 * time.Minute)
-		require.Equal(p.t, time.Minute+probeInterval, o.downtime(p.start, n.Now()), "the clock was wrong for only a minute")
+		require.Equal(p.t, time.Minute+5*time.Second, o.history().Downtime(p.start, n.Now()), "the clock was wrong for only a minute")
 	})
 }
 
@@ -124,7 +124,7 @@ func TestRecordedOutageIncludesAShorterOne(t *testing.T) {
 		p.until(9 * time.Minute)
 		p.m.o.Outages.Record(p.start, time.Now())
 		p.until(17 * time.Minute)
-		require.Len(p.t, p.m.o.Outages.periods(), 1)
-		require.Equal(p.t, 9*time.Minute, p.m.o.Outages.downtime(p.start, time.Now()))
+		require.Len(p.t, p.m.o.Outages.history(), 1)
+		require.Equal(p.t, 9*time.Minute, p.m.o.Outages.history().Downtime(p.start, time.Now()))
 	})
 }

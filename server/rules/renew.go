@@ -51,12 +51,12 @@ func (m *Manager) renewUnassigned() {
 	}
 }
 
-// recalled returns a group that does not run, and has the alerts of its record.
+// recalled returns a group that does not run, and has the alerts of its checkpoint.
 func (m *Manager) recalled(s *GroupSpec) *group {
 	g := newGroup(s, m.o, m.metrics)
 	g.limitState(m.pool)
 	if !s.local && m.o.problem(s) == nil {
-		g.recall()
+		g.restore(g.loadCheckpoint())
 	}
 	return g
 }
@@ -84,21 +84,21 @@ func (g *group) resend(selected func(*Alert, time.Time) bool, source alertmanage
 			continue
 		}
 		var certain, uncertain []Alert
-		for saved := range r.alerts.saved() {
-			a := saved.Alert
-			if a.LastSentAt.IsZero() || saved.unconfirmed && a.State != Firing {
+		for _, e := range r.alerts.entries() {
+			isOutdated := e.LastSentAt.IsZero() || now.Sub(e.LastSentAt) > g.o.OutageTolerance
+			mayHaveFiredAgain := e.Unconfirmed && e.State != Firing
+			if isOutdated || mayHaveFiredAgain || !selected(&e.Alert, now) {
 				continue
 			}
-			if !selected(&a, now) || now.Sub(a.LastSentAt) > g.o.OutageTolerance {
-				continue
-			}
-			// An alert of an earlier run that has expired must not fire again before it is evaluated.
-			renewal := unassigned || saved.unconfirmed && !now.Before(a.ValidUntil)
+
+			renewal := unassigned || e.MayHaveExpired(now)
+			e.Rewind(now, r.spec.timing())
+			a := e.Alert
+			a.ValidUntil = now.Add(g.validity())
 			if !unassigned {
 				a.LastSentAt = time.Time{} // see alertmanager.Alert.LastSent
 			}
-			a.rewind(now, r.spec.For)
-			a.ValidUntil = now.Add(g.validity())
+
 			if renewal {
 				uncertain = append(uncertain, a)
 			} else {

@@ -50,9 +50,9 @@ func (o *Options) repairState() repairer.State {
 	switch {
 	case !o.leads():
 		return repairer.Inactive
-	case o.Outages.ongoing():
+	case o.Outages.history().Ongoing():
 		return repairer.Unavailable
-	case now.Sub(o.Outages.recoveredAt(now)) < reconnectTime:
+	case now.Sub(o.Outages.history().RecoveredAt(now)) < reconnectTime:
 		return repairer.Recovering
 	}
 	return repairer.Available

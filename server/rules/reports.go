@@ -47,7 +47,7 @@ func (g *group) report(path string, f *filter) groupReport {
 	if path == pathAlerts {
 		for _, rule := range g.rules {
 			if rule.alerts != nil && r.problem == nil {
-				r.Alerts = append(r.Alerts, alertsJSON(rule.alerts.listed())...)
+				r.Alerts = append(r.Alerts, alertsJSON(rule.alerts)...)
 			}
 		}
 	} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {
@@ -57,7 +57,7 @@ func (g *group) report(path string, f *filter) groupReport {
 }
 
 // reports returns the groups of the whole cluster, sorted by file and name. A group that no node reports
-// as running is listed if this node has it, with only the alerts that were last sent as firing.
+// as running is listed if this node has it, with the alerts of its checkpoint.
 func (a *API) reports(path string, f *filter, query string) (list []groupReport, warnings []string) {
 	list = a.localReports(path, f)
 	if !a.m.o.leads() {

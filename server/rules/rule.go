@@ -25,30 +25,29 @@ const (
 	HealthBad     Health = "err"
 )
 
-// rule is one rule of a running group. Its group evaluates it, anyone may look.
+// rule is one rule of a running group. Only its group changes it, but other goroutines can read its outcome and alerts.
 type rule struct {
-	spec   *Spec
-	alerts *Alerts      // nil: a recording rule
-	wrote  outputs      // by the last evaluation; the group's alone
-	charge *stateCharge // for alerts and wrote; nil: no limit
-	// restoreStep is the number of the next successful evaluation since the alerts began to be restored, or 0 if they never were.
-	restoreStep   int
-	skipped       bool            // another node or process may have evaluated the alerts after the state that this one has
-	adopted       []labels.Labels // series of a failed node, until the first successful evaluation
-	evaluated     bool            // the query of the alerts has succeeded since the last call of advanceRestore
-	queriedAt     time.Time       // the last iteration; zero if that query has failed in it
-	missing       missingData     // what the last successful query may have lacked
-	recoveredFrom time.Time       // the end of the latest outage after which the input has been complete
-	wasQuick      bool            // the last evaluation; see ruleSlots
-	continued     bool            // a subscription has restored its alerts from outbox
-	outbox        *outbox.Outbox  // nil: the rule has no webhook
-	mu            struct {
+	spec     *Spec
+	wrote    outputs       // by the last evaluation
+	charge   *stateCharge  // for alerts and wrote; nil means no limit
+	reserve  model.Reserve // for the series that it creates beyond the series limits
+	wasQuick bool          // the last evaluation; see ruleSlots
+
+	recordingIndex int // among the recording rules of its group
+
+	// These are for an alerting rule.
+	alerts    *Alerts        // nil for a recording rule
+	id        string         // in the checkpoint
+	queriedAt time.Time      // the slot of the last iteration; zero if its query has failed
+	outbox    *outbox.Outbox // nil if the rule has no webhook
+	continued bool           // a subscription has restored its alerts from outbox
+	// lacksStartTimes means that the restored alerts must still be completed from ALERTS_FOR_STATE.
+	lacksStartTimes bool
+
+	mu struct {
 		sync.Mutex
 		last outcome
 	}
-
-	recordingIndex int           // among the recording rules of its group
-	reserve        model.Reserve // for the series that it creates beyond the series limits
 }
 
 // outcome is what is known of a rule's last evaluation.
@@ -90,11 +89,8 @@ func (r *rule) setOutcome(o outcome) {
 }
 
 func (r *rule) state() State {
-	if r.alerts.recallsFiring() {
-		return Firing
-	}
 	s := r.alerts.state()
-	if s != Firing && r.outcome().at.IsZero() {
+	if s == Inactive && r.outcome().at.IsZero() {
 		return Unknown
 	}
 	return s

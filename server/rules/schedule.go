@@ -70,10 +70,10 @@ func (g *group) awaitSlot(ctx context.Context) bool {
 		now := g.o.Clock.Now()
 		late := now.Sub(g.next)
 		wait := g.inputWait()
-		if !g.o.Outages.ongoing() {
-			wait = min(max(wait, g.o.Outages.recoveredAt(now).Add(reconnectTime).Sub(g.next)), maxWait)
+		if !g.o.Outages.history().Ongoing() {
+			wait = min(max(wait, g.o.Outages.history().RecoveredAt(now).Add(reconnectTime).Sub(g.next)), maxWait)
 		}
-		if restarted := g.o.Outages.restartedAt(); !restarted.IsZero() { // Otherwise, a server in a crash loop might never evaluate.
+		if restarted := g.o.Outages.log().RestartedAt(); !restarted.IsZero() { // Otherwise, a server in a crash loop might never evaluate.
 			wait = min(wait, reconnectTime+max(0, g.next.Sub(restarted)/2))
 		}
 		// When the wait becomes shorter, the group evaluates the slots in between instead of missing them.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -57,12 +58,19 @@ func (a *API) restrict(request context.Context, reports []groupReport, warnings 
 		}
 		r.Group.Rules = visible
 		r.Alerts = restrictAlerts(s, r.Alerts)
-		markUnsilenceable(silences, r.Alerts)
+		lists := [][]alertJSON{r.Alerts}
 		for _, rule := range visible {
 			if alerting, ok := rule.(alertingJSON); ok {
-				markUnsilenceable(silences, alerting.Alerts)
+				lists = append(lists, alerting.Alerts)
 			}
 		}
+		for _, list := range lists {
+			markUnsilenceable(silences, list)
+			if v != Visible {
+				a.hideSenders(list)
+			}
+		}
+
 		if len(visible)+len(r.Alerts) > 0 {
 			kept = append(kept, r)
 		}
@@ -78,6 +86,23 @@ func restrictAlerts(s *scope.Scope, list []alertJSON) []alertJSON {
 	return slices.DeleteFunc(list, func(a alertJSON) bool {
 		return !s.Matches(labels.NewBuilder(a.Labels).Set(commonmodel.MetricNameLabel, alertsMetric).Set(stateLabel, a.State).Labels())
 	})
+}
+
+// hideSenders removes HeldBy unless the alert has the same labels. The sender can be that of series outside the scope.
+func (a *API) hideSenders(list []alertJSON) {
+	for i := range list {
+		alert := &list[i]
+		if alert.HeldBy == "" || alert.HeldBy == evidence.Self {
+			continue
+		}
+
+		sender, err := a.parser.ParseMetric(alert.HeldBy)
+		isVisible := err == nil
+		sender.Range(func(l labels.Label) { isVisible = isVisible && alert.Labels.Get(l.Name) == l.Value })
+		if !isVisible {
+			alert.HeldBy = ""
+		}
+	}
 }
 
 // markUnsilenceable sets CannotSilence for the alerts whose labels do not keep a silence within s.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestSkippedScrapesNeitherEndNorCauseAlerts(t *testing.T) {
-	for _, targets := range []int{1, maxMatchedTargets + 1} {
+	for _, targets := range []int{1, 1000} {
 		skipped := []labels.Labels{labels.FromStrings("instance", "a")}
 		for i := 1; i < targets; i++ {
 			skipped = append(skipped, labels.FromStrings("instance", fmt.Sprint("unread-", i)))
@@ -55,30 +55,4 @@ func TestSkippedScrapesWithholdNoAlertOfOtherTargets(t *testing.T) {
 		p.until(130*time.Second, "b=0")
 		require.Equal(t, []string{"Any other", "Recorded other"}, p.firing())
 	})
-}
-
-func TestCostOfManySkippedTargetsIsShared(t *testing.T) {
-	var targets []labels.Labels
-	for i := range 10_000 {
-		targets = append(targets, labels.FromStrings("instance", fmt.Sprint(i)))
-	}
-	lists := 0
-	list := func() []labels.Labels {
-		lists++
-		return targets
-	}
-	o := &Outages{Tolerance: time.Hour}
-	start := time.Unix(1e9, 0)
-	require.Len(t, o.noteSkipped(start, list), len(targets))
-
-	skipped := o.noteSkipped(start.Add(skippedRefresh/2), list)
-	require.Len(t, skipped, len(targets))
-	require.Equal(t, 1, lists)
-	matchers, err := skipped.matchers()
-	require.NoError(t, err)
-	require.Empty(t, matchers)
-
-	targets = targets[:1]
-	require.Equal(t, skippedTargets{{instance: "0"}: start}, o.noteSkipped(start.Add(skippedRefresh), list))
-	require.Empty(t, o.noteSkipped(start.Add(2*time.Hour), list))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -30,6 +31,11 @@ type Spec struct {
 
 // identity is what makes a rule the same one after a reload.
 func (s *Spec) identity() string { return s.Name + s.Labels.String() }
+
+// timing returns the settings that affect the state of an alert.
+func (s *Spec) timing() alertstate.Rule {
+	return alertstate.Rule{For: s.For, KeepFiringFor: s.KeepFiringFor}
+}
 
 func (s *Spec) equal(o *Spec) bool {
 	return s.Name == o.Name && s.Alerting == o.Alerting && s.Query == o.Query && s.For == o.For &&

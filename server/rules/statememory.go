@@ -81,7 +81,7 @@ func (g *group) chargeLinks(r *rule) {
 	}
 	r.alerts.mu.Lock()
 	defer r.alerts.mu.Unlock()
-	if n := len(g.link(r.spec.Query)); r.charge.grow(int64(n * (len(r.alerts.mu.active) + len(r.alerts.mu.prior)))) {
+	if n := len(g.link(r.spec.Query)); r.charge.grow(int64(n * len(r.alerts.mu.entries))) {
 		r.alerts.linkBytes = n
 	}
 }
@@ -181,9 +181,9 @@ func (r *rule) updateCharge() {
 	var alerts int64
 	if r.alerts != nil {
 		r.alerts.mu.Lock()
-		if len(r.alerts.mu.active) > r.alerts.exempt {
-			for _, a := range r.alerts.mu.active {
-				alerts += r.alerts.bytes(a)
+		if len(r.alerts.mu.entries) > r.alerts.exempt {
+			for _, e := range r.alerts.mu.entries {
+				alerts += r.alerts.bytes(&e.Alert)
 			}
 		}
 		r.alerts.mu.Unlock()
@@ -207,9 +207,9 @@ func (m *Manager) alertBytes() (n int64) {
 func seriesBytes(ls labels.Labels) int64 { return 96 + 2*int64(ls.ByteSize()) }
 
 // bytes estimates the memory of an alert, its two series, its queued notification and its JSON encoding. It
-// returns 0 for nil, and if the rule has no limit.
+// returns 0 if the rule has no limit.
 func (r *Alerts) bytes(a *Alert) int64 {
-	if a == nil || r.charge == nil {
+	if r.charge == nil {
 		return 0
 	}
 	return int64(800 + r.linkBytes + 10*jsonBytes(a.Labels) + 3*jsonBytes(a.Annotations) + 4*r.templateBytes(a))

@@ -92,7 +92,7 @@ func TestStateIsLimited(t *testing.T) {
 		generation.Add(1)
 		time.Sleep(2 * time.Minute)
 		require.ErrorIs(t, churn.outcome().err, errStateMemory, "resolved alerts are charged")
-		time.Sleep(keepResolved + 2*time.Minute)
+		time.Sleep(15*time.Minute + 2*time.Minute)
 		require.NoError(t, churn.outcome().err)
 		require.Len(t, churn.alerts.Active(), 400)
 	})

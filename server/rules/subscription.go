@@ -7,6 +7,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/internal/outbox"
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 )
 
 // subscriptionFile is the GroupSpec.File of subscriptions. Their evaluation times depend on it.
@@ -69,13 +70,18 @@ func subscriptionOptions(shared *Options, s *Subscription) *Options {
 	return &o
 }
 
-// continueSubscription replaces the alerts of a subscription with the stored ones, before its first evaluation. The rule
-// produces no series afterwards.
+// continueSubscription replaces the alerts of a subscription with the stored ones, before its first evaluation.
 func (r *rule) continueSubscription(stored []outbox.Alert) {
+	list := make([]Alert, len(stored))
+	for i, a := range stored {
+		list[i] = Alert{State: Pending, Labels: a.Labels, Value: float64(a.Value), ActiveAt: a.ActiveAt, FiredAt: a.FiredAt}
+		if a.State == outbox.Firing {
+			list[i].State = Firing
+		}
+	}
+
 	r.alerts.exempt = exemptAlerts
-	r.alerts.setSilent(true)
-	r.alerts.Replace(nil)
-	r.alerts.resume(decodeOutbox(stored), resumption{mode: resumeUnchanged})
+	r.alerts.Replace(list)
 	r.continued = true
 	r.updateCharge()
 }
@@ -84,5 +90,5 @@ func (r *rule) continueSubscription(stored []outbox.Alert) {
 func (r *Alerts) forgetResolved() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.mu.active, func(_ string, a *Alert) bool { return a.State == Inactive })
+	maps.DeleteFunc(r.mu.entries, func(_ string, e *alertstate.Entry) bool { return e.State == Inactive })
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
 )
@@ -95,13 +96,13 @@ func (w *unrepairedWalk) visit(g *GroupSpec) *unrepairedGroup {
 }
 
 // addInput adds the slots at which a selector reads unrepaired results of other groups.
-func (w *unrepairedWalk) addInput(reader *unrepairedGroup, in input) {
-	for _, other := range w.recorders[in.metric()] {
-		if other == reader.spec || !reader.spec.mayReadResultsOf(other) || !slices.ContainsFunc(other.Rules, func(s Spec) bool { return s.mayRecord(in.matchers) }) {
+func (w *unrepairedWalk) addInput(reader *unrepairedGroup, in inputs.Selector) {
+	for _, other := range w.recorders[in.Metric()] {
+		if other == reader.spec || !reader.spec.mayReadResultsOf(other) || !slices.ContainsFunc(other.Rules, func(s Spec) bool { return s.mayRecord(in.Matchers) }) {
 			continue
 		}
 		if u := w.visit(other); !u.Empty() {
-			reach := reader.spec.Offset + in.offset + in.window + other.Interval
+			reach := reader.spec.Offset + in.Offset + in.Window + other.Interval
 			reader.Span = reader.Union(repair.Span{From: u.From, To: min(u.To+reach.Milliseconds(), u.At)})
 			reader.At = max(reader.At, u.At)
 		}

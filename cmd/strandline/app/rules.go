@@ -112,7 +112,7 @@ func (r *ruleFeature) start(s *services) (err error) {
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(s.documents()), Store: s.documents(), Notifier: r.sender,
 		Budget: env.budget, StateBytes: env.memory().ruleState, AccessOf: front.server.AccessOf, Quotas: front.server.Quotas(),
 		TeamDiffers: func(team string) bool { return env.accessDiffers(auth.TeamSetting(team), false) },
-		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
+		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance,
 		Outages:  s.outages,
 		Arrivals: front.arrivals, RepairWindow: c.RuleRepairWindow,
 		StateDir: c.Data,

@@ -186,6 +186,14 @@ groups:
   interval: 10s
   query_offset: 0s
   rules:
+  - alert: StrandlineAlertsHeld
+    expr: >-
+      max without (instance, node) (strandline_rule_alerts_held) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "Samples of the sender {{ $labels.sender }} are missing, so its alerts cannot resolve and may be outdated."
+      description: "Check that the sender is running and can reach Strandline. The web UI marks the held alerts under Alerts. They end after alert-grace-period."
   - alert: StrandlineAlertsNotSent
     expr: >-
       (rate(strandline_alertmanager_errors_total[5m]) > 0 or rate(strandline_alertmanager_dropped_total[5m]) > 0)

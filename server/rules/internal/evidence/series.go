@@ -1,0 +1,123 @@
+package evidence
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
+	"github.com/strandline-db/strandline/server/rules/internal/outage"
+	"github.com/strandline-db/strandline/server/rules/internal/targets"
+)
+
+// This file decides what one input series lacks. It performs no I/O.
+
+// recoveryScrapes is the number of intervals that a target gets after discovery. A rate requires two scrapes.
+const recoveryScrapes = 2
+
+// inspect returns what a series lacks.
+func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) (m missing) {
+	target, silence := table.SilenceOf(series, c.queryOf(d))
+	if target != nil && silence.LastSample.Sub(timeline.Last) < seriesHistory {
+		m.addHold(hold{startedBy: silence.Since.Add(d.Lag), limit: silence.Limit, target: target, series: series})
+	}
+
+	// The gap of an outage also affects series without a target. Once a series has resumed, its sender is the cause.
+	hasSenderPaused := c.outage != nil && target != nil && !c.outage.Ongoing() && silence.LastSample.After(c.outage.End)
+	if c.isInterrupted(timeline) && !hasSenderPaused {
+		m.add(c.outageGap(d, timeline))
+	}
+
+	if c.isUnscraped(d, series, timeline) {
+		m.unscraped = true
+		m.unobserved = c.sinceLastSample(timeline)
+		m.addHold(hold{startedBy: timeline.Due().Add(d.Lag)})
+	} else if !c.discoveryEnd.IsZero() && !d.Recorded && !m.unstorable {
+		m.unobserved = c.discoveryGap(timeline)
+	}
+	return m
+}
+
+// isInterrupted reports whether a series was receiving samples when a recent outage began, or has begun since.
+func (c *Check) isInterrupted(timeline *targets.Timeline) bool {
+	return c.outage != nil && c.outage.Start.Sub(timeline.Due()) <= outage.CatchUpTime
+}
+
+// outageGap returns what the recent outage has left missing in a series.
+func (c *Check) outageGap(d *inputs.Dependency, timeline *targets.Timeline) (m missing) {
+	due := timeline.Due()
+	if !c.outage.Ongoing() && timeline.Last.After(c.outage.End) { // It has resumed, so only a backlog counts.
+		due = due.Add(outage.CatchUpTime)
+	}
+	isOverdue := d.At.After(due) && d.At.After(c.outage.Start)
+	if !isOverdue && !isTruncated(d, timeline, c.outage.Start) {
+		return missing{}
+	}
+
+	m.addHold(hold{startedBy: c.outage.Latest.Add(d.Lag)})
+	m.behind = isOverdue && c.isCatchUpTime()
+	m.unstorable = isOverdue && c.isLastingOutage()
+	if m.unstorable {
+		m.unobserved = c.sinceLastSample(timeline)
+	}
+	return m
+}
+
+func (c *Check) isLastingOutage() bool {
+	return c.outage.Ongoing() && c.queryAt.Sub(c.outage.Start) > outage.Brief
+}
+
+// isTruncated reports whether a range of a dependency begins in a gap that has ended after a time.
+func isTruncated(d *inputs.Dependency, timeline *targets.Timeline, after time.Time) bool {
+	return slices.ContainsFunc(timeline.Gaps, func(gap targets.Gap) bool {
+		return gap.To.After(after) && slices.ContainsFunc(d.Windows, func(window time.Duration) bool {
+			_, truncated := gap.Truncation(d.At, window)
+			return truncated
+		})
+	})
+}
+
+// isUnscraped reports whether a series lacks samples because Strandline does not scrape its target.
+func (c *Check) isUnscraped(d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) bool {
+	address := targets.AddressOf(series)
+	isOverdue := d.At.After(timeline.Due())
+	if c.skipped[address] {
+		return (isOverdue || isTruncated(d, timeline, time.Time{})) && d.At.Sub(timeline.Last) <= c.monitor.o.Tolerance
+	}
+
+	// The targets are not known before discovery, so every target that has not resumed may be one of them.
+	if c.discoveryEnd.IsZero() || address.Instance == "" || !c.isInterrupted(timeline) {
+		return false
+	}
+	hasResumed := !c.outage.Ongoing() && timeline.Last.After(c.outage.End)
+	return isOverdue && !hasResumed && d.At.Sub(c.discoveryEnd) < recoveryScrapes*timeline.Interval
+}
+
+// sinceLastSample returns the time from the first missing sample of a series to the evaluation.
+func (c *Check) sinceLastSample(timeline *targets.Timeline) outage.Period {
+	return outage.Period{Start: timeline.Last.Add(timeline.Interval + c.Offset), End: c.At}
+}
+
+// discoveryGap returns the time for which a series has waited for discovery before it resumed, or the zero value.
+func (c *Check) discoveryGap(timeline *targets.Timeline) outage.Period {
+	for _, gap := range timeline.Gaps {
+		if gap.From.Before(c.outage.End) && gap.To.Sub(c.outage.End) > outage.Brief {
+			return outage.Period{Start: gap.From.Add(timeline.Interval + c.Offset), End: gap.To.Add(c.Offset)}
+		}
+	}
+	return outage.Period{}
+}
+
+// assumeMissing returns what the input is assumed to lack if it cannot be read.
+func (c *Check) assumeMissing(d *inputs.Dependency) (m missing) {
+	if c.outage == nil {
+		m.addHold(hold{startedBy: c.At, limit: c.monitor.o.Grace})
+		return m
+	}
+
+	m.addHold(hold{startedBy: c.outage.Latest.Add(d.Lag)})
+	m.behind = c.isCatchUpTime()
+	m.unstorable = c.isLastingOutage()
+	return m
+}

@@ -1,0 +1,91 @@
+package rules
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
+	"github.com/strandline-db/strandline/server/rules/internal/targets"
+)
+
+// This file connects the groups to package evidence.
+
+// waitingNote is the warning of a rule whose last evaluation has held or postponed an alert.
+const waitingNote = "Some alerts are waiting for samples, because a sender is silent, or after an outage or skipped scrapes."
+
+// negligibleWait lets a group with an interval of maxWait postpone an alert once, unless its input is late too.
+const negligibleWait = 2 * time.Second
+
+// startMonitor returns nil without Options.Outages. Its goroutines end with the Manager.
+func (m *Manager) startMonitor() *evidence.Monitor {
+	o := m.o
+	if o.Outages == nil {
+		return nil
+	}
+
+	tracker := targets.New(targets.Options{Select: o.selector(fair.Party{}, "silent targets"), Grace: o.Outages.Grace, Clock: o.Clock, Logger: o.Logger})
+	monitor := evidence.NewMonitor(evidence.Options{
+		Outages: o.Outages.log(), Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace,
+		// The table is shared, so it must not be read with the scope of a rule.
+		Targets: func() *targets.Table { return tracker.Current(m.ctx) },
+		Skipped: o.SkippedTargets, Discovering: o.Starting, Clock: o.Clock,
+	})
+
+	m.done.Go(func() { tracker.Run(m.ctx, m.hasAlertingRules) })
+	m.done.Go(func() { monitor.WatchDiscovery(m.ctx) })
+	return monitor
+}
+
+// hasAlertingRules reports whether this node evaluates, or could take over, an alerting rule that reads the storage.
+func (m *Manager) hasAlertingRules() bool {
+	readsStorage := func(s Spec) bool { return s.Alerting && !s.constant }
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.mu.subscriptions) > 0 ||
+		slices.ContainsFunc(m.mu.wanted, func(g GroupSpec) bool { return !g.local && slices.ContainsFunc(g.Rules, readsStorage) })
+}
+
+// selector returns a function that reads series with the same priority in the budget as an evaluation of the owner's rules.
+func (o *Options) selector(owner fair.Party, name string) targets.SelectFunc {
+	return func(ctx context.Context, matchers []*labels.Matcher, from, to time.Time, f func(storage.Series) error) error {
+		ctx, read := owner.Hold(ctx, o.Budget, "rules: "+name, "state of alerts")
+		defer read.Close()
+
+		q, err := o.Queryable.Querier(from.UnixMilli(), to.UnixMilli())
+		if err != nil {
+			return err
+		}
+		defer q.Close()
+
+		set := q.Select(ctx, false, nil, matchers...)
+		for set.Next() {
+			if err := f(set.At()); err != nil {
+				return err
+			}
+		}
+		return set.Err()
+	}
+}
+
+// beginCheck must be called before the query of an alerting rule.
+func (g *group) beginCheck(ctx context.Context, r *rule, ts time.Time, partial bool) *evidence.Check {
+	e := evidence.Evaluation{At: ts, Offset: g.spec.Offset, For: r.spec.For, Previous: r.queriedAt, Partial: partial}
+	if g.local != nil {
+		return g.local.check(r, e)
+	}
+	if r.spec.constant {
+		return &evidence.Check{Evaluation: e}
+	}
+
+	e.Next = ts.Add(g.spec.Interval + g.inputWait().Truncate(negligibleWait))
+	e.Dependencies = func() []*inputs.Dependency { return g.dependencies(ctx, r.spec, ts) }
+	e.Select = g.o.selector(g.spec.party(), r.spec.Name)
+	return g.monitor.Begin(ctx, e)
+}

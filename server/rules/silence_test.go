@@ -1,0 +1,273 @@
+package rules
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+const agentInterval = 15 * time.Second
+
+// agent scrapes a service and kube-state-metrics, and sends their samples in order.
+type agent struct {
+	cluster   string // its external label
+	pod       string // of the service; the default is "app"
+	lag       time.Duration
+	cut, down bool
+	faulty    bool
+
+	errors float64
+	queue  []sentSample
+}
+
+func (a *agent) scrape(now time.Time) {
+	add := func(v float64, name string, others ...string) {
+		ls := labels.FromStrings(append(others, "__name__", name, "cluster", a.cluster)...)
+		a.queue = append(a.queue, sentSample{labels: ls, t: now.UnixMilli(), v: v})
+	}
+	fault := 0.0
+	if a.faulty {
+		fault = 1
+	}
+
+	app := []string{"job", "app", "instance", "app" + a.pod}
+	add(1, "up", app...)
+	add(a.errors, "errors_total", app...)
+	add(1, "up", "job", "ksm", "instance", "ksm", "namespace", "monitoring", "pod", "ksm-0")
+	add(fault, "crashing", "job", "ksm", "instance", "ksm", "namespace", "shop", "pod", "cart-0")
+	add(fault, "pushed")
+}
+
+// runAgents lets time go on to d after the start.
+func (p *process) runAgents(d time.Duration, receiver *Manager, agents ...*agent) {
+	for time.Since(p.start) < d {
+		b := &model.Batch{}
+		for _, a := range agents {
+			if a.faulty {
+				a.errors++
+			}
+			if !a.down && time.Since(p.start)%agentInterval == 0 {
+				a.scrape(time.Now())
+			}
+			for !a.cut && len(a.queue) > 0 && time.Since(time.UnixMilli(a.queue[0].t)) >= a.lag {
+				addFloat(b, a.queue[0].labels, a.queue[0].t, a.queue[0].v)
+				a.queue = a.queue[1:]
+			}
+		}
+
+		_, err := receiver.o.Arrivals.Observing(p.data).Append(p.t.Context(), b)
+		require.NoError(p.t, err)
+		p.until(time.Since(p.start) + time.Second)
+	}
+}
+
+// Each alert has the cluster as its instance label, by which the process records notifications.
+const silenceRules = `groups:
+- name: recorded
+  interval: 15s
+  rules:
+  - {record: 'cluster:errors:rate2m', expr: 'sum by (cluster) (rate(errors_total[2m]))'}
+- name: g
+  interval: 15s
+  labels: {instance: '{{ $labels.cluster }}'}
+  rules:
+  - {alert: Crashing, expr: 'max_over_time(crashing[1m]) == 1', for: 1m}
+  - {alert: Rate, expr: 'sum by (cluster) (rate(errors_total[5m])) > 0.95'}
+  - {alert: Recorded, expr: 'cluster:errors:rate2m > 0.95'}
+  - {alert: Joined, expr: 'errors_total > 0 and on (cluster) last_over_time(crashing[1m]) == 1'}
+`
+
+func silenceAlerts(cluster string) []string {
+	return []string{"Crashing " + cluster, "Joined " + cluster, "Rate " + cluster, "Recorded " + cluster}
+}
+
+// heldAlerts returns the names and the causes of the held alerts that a scope can see.
+func heldAlerts(p *process, m *Manager, within ...string) (list []string) {
+	var rc fasthttp.RequestCtx
+	if len(within) > 0 {
+		s, err := scope.Parse(within)
+		require.NoError(p.t, err)
+		rc.SetUserValue(scope.Key{}, s)
+	}
+
+	data, _, err := NewAPI(m, p.engine.Parser(), nil).alerts(&rc, nil)
+	require.NoError(p.t, err)
+	for _, a := range data.(activeAlertsJSON).Alerts {
+		if !a.HeldSince.IsZero() {
+			list = append(list, a.Labels.Get(labels.AlertName)+" "+a.HeldBy)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+//tier:long
+func TestPausedSenderResolvesNoAlert(t *testing.T) {
+	for _, minutes := range []time.Duration{2, 4, 6} {
+		for _, down := range []bool{false, true} {
+			t.Run(fmt.Sprintf("minutes=%d,down=%t", minutes, down), func(t *testing.T) {
+				withRepair(t, time.Hour, func(p *process) {
+					paused := &agent{cluster: "a", lag: 3 * time.Second, faulty: true}
+					p.set(silenceRules)
+					p.runAgents(6*time.Minute, p.m, paused)
+					require.Equal(p.t, silenceAlerts("a"), p.firing())
+
+					paused.cut = !down
+					paused.down = down
+					p.runAgents((6+minutes)*time.Minute, p.m, paused)
+					paused.cut = false
+					paused.down = false
+					p.runAgents(20*time.Minute, p.m, paused)
+					require.Equal(p.t, silenceAlerts("a"), p.firing())
+
+					paused.faulty = false
+					p.runAgents(21*time.Minute+30*time.Second, p.m, paused)
+					require.Empty(p.t, p.firing())
+				})
+			})
+		}
+	}
+}
+
+func TestDeadSenderHoldsOnlyItsOwnAlertsForTheGracePeriod(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		dead := &agent{cluster: "a", faulty: true}
+		healthy := &agent{cluster: "b", faulty: true}
+		p.set(silenceRules + `  - {alert: Absent, expr: 'absent_over_time(up{cluster="a"}[1m])'}` + "\n")
+		p.runAgents(6*time.Minute, p.m, dead, healthy)
+
+		dead.down = true
+		p.runAgents(7*time.Minute, p.m, dead, healthy)
+		require.Contains(p.t, p.firing(), "Absent a")
+
+		healthy.faulty = false
+		p.runAgents(8*time.Minute+15*time.Second, p.m, dead, healthy)
+		require.Equal(p.t, append([]string{"Absent a"}, silenceAlerts("a")...), p.firing())
+		require.Equal(p.t, []string{`Crashing {cluster="a"}`, `Joined {cluster="a"}`, `Rate {cluster="a"}`, `Recorded {cluster="a"}`}, heldAlerts(p, p.m))
+		require.Equal(p.t, 4.0, p.gauge("strandline_rule_alerts_held"))
+
+		p.runAgents(15*time.Minute+45*time.Second, p.m, dead, healthy)
+		require.Len(p.t, p.firing(), 5)
+		p.runAgents(16*time.Minute+30*time.Second, p.m, dead, healthy)
+		require.Equal(p.t, []string{"Absent a"}, p.firing())
+	})
+}
+
+func TestTimerStandsStillWhileItsSenderIsSilent(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		a := &agent{cluster: "a", faulty: true}
+		p.set(`groups: [{name: g, rules: [{alert: Slow, expr: 'last_over_time(crashing[1m]) == 1', for: 5m}]}]`)
+		p.runAgents(2*time.Minute, p.m, a)
+		a.cut = true
+		p.runAgents(6*time.Minute, p.m, a)
+		a.cut = false
+
+		// The expression has been true for 45 seconds of the pause.
+		p.runAgents(8*time.Minute, p.m, a)
+		require.Empty(p.t, p.firing())
+		p.runAgents(8*time.Minute+45*time.Second, p.m, a)
+		require.Equal(p.t, []string{"Slow ksm"}, p.firing())
+	})
+}
+
+func TestDataWithoutATargetBehavesAsInPrometheus(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		a := &agent{cluster: "a", faulty: true}
+		p.set(`groups: [{name: g, rules: [{alert: Pushed, expr: 'last_over_time(pushed[1m]) == 1'}]}]`)
+		p.runAgents(time.Minute, p.m, a)
+		require.Len(p.t, p.firing(), 1)
+		a.down = true
+		p.runAgents(2*time.Minute, p.m, a)
+		require.Empty(p.t, p.firing())
+	})
+}
+
+func TestSenderThatIsAlwaysLateIsNotSilent(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		prompt := &agent{cluster: "a", faulty: true}
+		late := &agent{cluster: "b", lag: 5 * time.Minute}
+		p.set(`groups: [{name: g, rules: [{alert: Any, expr: 'sum(max_over_time(crashing[10s]) or crashing) > 0'}]}]`)
+		p.runAgents(8*time.Minute, p.m, prompt, late)
+		require.Len(p.t, p.firing(), 1)
+		prompt.faulty = false
+		p.runAgents(8*time.Minute+10*time.Second, p.m, prompt, late)
+		require.Empty(p.t, p.firing())
+	})
+}
+
+//tier:long
+func TestReplacedAgentsHoldAnAlertForAtMostTheGracePeriod(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		p.set(`groups: [{name: g, rules: [{alert: Errors, expr: 'sum(rate(errors_total[1m])) > 0'}]}]`)
+		for minute := range time.Duration(16) {
+			p.runAgents((minute+1)*time.Minute, p.m, &agent{cluster: "a", pod: fmt.Sprint(minute), faulty: minute < 5})
+			if minute == 4 {
+				require.Len(p.t, p.firing(), 1)
+			}
+		}
+		require.Empty(p.t, p.firing())
+	})
+}
+
+func TestHoldOutlastsARestartAndAFailover(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Any, expr: 'sum(last_over_time(crashing[1m])) > 0'}]}]`
+	check := func(p *process, manager func() *Manager, disturb func()) {
+		a := &agent{cluster: "a", faulty: true}
+		p.runAgents(time.Minute, manager(), a)
+		p.until(4 * time.Minute)
+		disturb()
+		p.until(10*time.Minute + 45*time.Second)
+		require.Equal(p.t, []string{"Any other"}, p.firing())
+		require.Equal(p.t, []string{`Any {cluster="a"}`}, heldAlerts(p, manager()))
+		p.until(11*time.Minute + 15*time.Second)
+		require.Empty(p.t, p.firing())
+	}
+
+	withRepair(t, 0, func(p *process) {
+		p.set(file)
+		check(p, func() *Manager { return p.m }, func() { p.restart(file) })
+	})
+	withRepair(t, 0, func(p *process) {
+		p.runCluster(file, func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			check(p, func() *Manager { return c.nodes[2].api.m }, func() {
+				c.nodes[0].fail()
+				c.assign("g", 1)
+			})
+		})
+	})
+}
+
+func TestStaleMarkerIsEvidence(t *testing.T) {
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]`)
+		p.until(time.Minute, "a=0")
+		b := &model.Batch{}
+		addFloat(b, labels.FromStrings("__name__", "up", "instance", "a"), time.Now().UnixMilli(), math.Float64frombits(0x7ff0000000000002))
+		_, err := p.data.Append(t.Context(), b)
+		require.NoError(p.t, err)
+		p.until(70 * time.Second)
+		require.Empty(p.t, p.firing())
+	})
+}
+
+func TestScopeDoesNotSeeTheSenderOfOtherSeries(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		p.set(strings.ReplaceAll(`groups: [{name: g, labels: {team: shop}, rules: [
+			{alert: Each, expr: 'sum by (cluster) (CRASHING) > 0'}, {alert: Total, expr: 'sum(CRASHING) > 0'}]}]`, "CRASHING", "last_over_time(crashing[1m])"))
+		p.runAgents(time.Minute, p.m, &agent{cluster: "a", faulty: true})
+		p.until(3 * time.Minute)
+		require.Equal(p.t, []string{`Each {cluster="a"}`, `Total {cluster="a"}`}, heldAlerts(p, p.m))
+		require.Equal(p.t, []string{`Each {cluster="a"}`, "Total "}, heldAlerts(p, p.m, `{team="shop"}`))
+	})
+}
