@@ -6,7 +6,7 @@
 //   - An index of the endpoints of all jobs (endpoints.go). It keeps built-in jobs from scraping an endpoint of a
 //     Kubernetes object, and finds other duplicates (duplicates.go) and jobs without targets (jobstatus.go).
 //   - The write of each scrape (transaction.go, term.go, write.go). A scrape that this node cannot perform or store writes
-//     neither up nor stale markers (skipped.go). Targets also count as skipped while a restart waits for discovery (interrupted.go).
+//     neither up nor stale markers (skipped.go).
 //   - Rounds, in which small scrapes share a confirmation and a write (rounds.go).
 //   - A limit on the memory of all targets (memory.go), which removed targets release (release.go).
 //   - Stale markers for removed targets (term.go).

@@ -248,9 +248,7 @@ func (s *Scraper) start() (err error) {
 	}
 	s.ctx = ctx
 	latest := make(chan map[string][]*targetgroup.Group, 1)
-	interrupted := newInterruptions(s)
 	var wg sync.WaitGroup
-	wg.Go(func() { interrupted.watch(ctx) })
 	wg.Go(func() { _ = s.discovery.Run() }) // returns the error of ctx
 	wg.Go(func() { s.assign(ctx, latest) })
 	wg.Go(func() { s.forwardTargets(ctx, latest) })

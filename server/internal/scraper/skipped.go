@@ -87,8 +87,6 @@ type skip struct {
 type skipLedger struct {
 	total   *prometheus.CounterVec
 	ofPeers atomic.Pointer[[]labels.Labels]
-	// interrupted has the identities of the targets that wait for discovery after a restart; see interrupted.go.
-	interrupted atomic.Pointer[[]labels.Labels]
 
 	mu struct {
 		sync.Mutex
@@ -101,7 +99,6 @@ func newSkipLedger(reg prometheus.Registerer) *skipLedger {
 		Help: "Total number of scrapes that this node could not perform or store. They write neither up nor stale markers."}, []string{"reason"})}
 	l.mu.targets = map[*scrapeloop.Target]skip{}
 	l.ofPeers.Store(new([]labels.Labels))
-	l.interrupted.Store(new([]labels.Labels))
 	reg.MustRegister(l.total)
 	l.total.WithLabelValues(string(skipMoved))
 	l.total.WithLabelValues(string(skipSlowTarget))
@@ -214,7 +211,7 @@ func (l *skipLedger) identities() (list []labels.Labels) {
 			list = append(list, k.identity)
 		}
 	}
-	return append(list, *l.interrupted.Load()...)
+	return list
 }
 
 // SkippedTargets implements collect.Collector.SkippedTargets.
