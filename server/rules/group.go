@@ -139,7 +139,7 @@ func (g *group) run(ctx context.Context) {
 	}
 	defer g.holdState()()
 
-	g.next = g.firstSlot()
+	g.moveToFirstSlot()
 	g.openLedger(ctx)
 	g.mu.Lock()
 	g.mu.started = true

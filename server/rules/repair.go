@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
+	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 )
 
 // repairResults repairs the results of the groups that this node evaluates, until ctx ends.
@@ -52,7 +53,7 @@ func (o *Options) repairState() repairer.State {
 		return repairer.Inactive
 	case o.Outages.history().Ongoing():
 		return repairer.Unavailable
-	case now.Sub(o.Outages.history().RecoveredAt(now)) < reconnectTime:
+	case now.Sub(o.Outages.history().RecoveredAt(now)) < schedule.ReconnectTime:
 		return repairer.Recovering
 	}
 	return repairer.Available

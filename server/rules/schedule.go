@@ -4,19 +4,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline-db/strandline/server/rules/internal/schedule"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// This file decides when a group evaluates which slot. Waiting for input delays an evaluation, but does not change its timestamp.
+// This file makes a group sleep until the times that package schedule determines.
 
-const (
-	// minClusterWait covers the separate commits of the shards of one write, and the differences between clocks.
-	minClusterWait = time.Second
-	// reconnectTime is how long senders get after an outage to begin to deliver their backlog. Prometheus retries every 5 seconds.
-	reconnectTime = 10 * time.Second
-	// waitCheckInterval is how often a waiting group checks whether its wait has become shorter.
-	waitCheckInterval = 2 * time.Second
-)
+// minClusterWait covers the separate commits of the shards of one write, and the differences between clocks.
+const minClusterWait = time.Second
 
 // waitsForInput reports whether the group adapts to the lateness of its input. An explicit offset replaces that.
 func (g *group) waitsForInput() bool {
@@ -35,27 +30,25 @@ func (g *group) inputWait() time.Duration {
 	return wait
 }
 
-// slotAt returns the group's last slot at or before t.
-func (g *group) slotAt(t time.Time) time.Time {
-	return Slot(g.spec.File, g.spec.Name, g.spec.Interval, t)
+func (g *group) slotTimes() schedule.Slots {
+	return schedule.Slots{Origin: g.spec.schedule().Slot, Interval: g.spec.Interval}
 }
 
-// firstSlot returns the slot with which the group starts. After a handover, that is the one that is due, unless the
-// previous owner has evaluated it.
-func (g *group) firstSlot() time.Time {
-	now := g.o.Clock.Now()
-	g.waited = max(g.waited, g.inputWait())
+func (g *group) position() schedule.Position {
+	return schedule.Position{Next: g.next, Waited: g.waited}
+}
+
+func (g *group) setPosition(p schedule.Position) {
+	g.next = p.Next
+	g.waited = p.Waited
+}
+
+// moveToFirstSlot sets the slot with which the group starts.
+func (g *group) moveToFirstSlot() {
 	if !g.waitsForInput() {
 		g.waited = 0
 	}
-	slot := g.slotAt(now.Add(-g.waited))
-	if g.next.IsZero() {
-		return slot.Add(g.spec.Interval)
-	}
-	for slot.Before(g.next) && !slot.After(now) {
-		slot = slot.Add(g.spec.Interval)
-	}
-	return slot
+	g.setPosition(g.slotTimes().First(g.position(), g.inputWait(), g.o.Clock.Now()))
 }
 
 // awaitSlot publishes the next slot, and waits for it and for its input. It returns false if ctx ends.
@@ -63,42 +56,39 @@ func (g *group) awaitSlot(ctx context.Context) bool {
 	g.mu.Lock()
 	g.mu.next = g.next
 	g.mu.Unlock()
+
 	if !g.wait(ctx, g.next) {
 		return false
 	}
+
 	for g.waitsForInput() {
 		now := g.o.Clock.Now()
-		late := now.Sub(g.next)
-		wait := g.inputWait()
-		if !g.o.Outages.history().Ongoing() {
-			wait = min(max(wait, g.o.Outages.history().RecoveredAt(now).Add(reconnectTime).Sub(g.next)), maxWait)
-		}
-		if restarted := g.o.Outages.log().RestartedAt(); !restarted.IsZero() { // Otherwise, a server in a crash loop might never evaluate.
-			wait = min(wait, reconnectTime+max(0, g.next.Sub(restarted)/2))
-		}
-		// When the wait becomes shorter, the group evaluates the slots in between instead of missing them.
-		g.waited = max(wait, min(g.waited, late))
-		if late >= wait || late < -maxWait { // The latter means that the clock was set back.
+		p, sleep := schedule.Await(g.position(), g.waitConditions(now), now)
+		g.setPosition(p)
+		if sleep == 0 {
 			break
 		}
-		if !clock.Sleep(ctx, g.o.Clock, min(wait-late, waitCheckInterval)) {
+		if !clock.Sleep(ctx, g.o.Clock, sleep) {
 			return false
 		}
 	}
 	return true
 }
 
-// advance moves to the next slot after an iteration. It skips the slots for which the iteration has left no time.
+func (g *group) waitConditions(now time.Time) schedule.Conditions {
+	c := schedule.Conditions{InputWait: g.inputWait(), RestartedAt: g.o.Outages.log().RestartedAt()}
+	if outages := g.o.Outages.history(); !outages.Ongoing() {
+		c.RecoveredAt = outages.RecoveredAt(now)
+	}
+	return c
+}
+
+// advance moves to the next slot after an iteration, and counts the slots that it has missed.
 func (g *group) advance() {
-	now := g.o.Clock.Now()
-	g.next = g.next.Add(g.spec.Interval)
-	if now.Sub(g.next)-g.waited >= g.spec.Interval {
-		g.waited = min(g.waited, g.inputWait())
-		missed := (now.Sub(g.next) - g.waited) / g.spec.Interval
-		g.m.missed(g.spec.Key(), int(missed))
-		g.next = g.next.Add(missed * g.spec.Interval)
-	} else if now.Sub(g.next) < -2*g.spec.Interval { // the clock was set back
-		g.next = g.slotAt(now).Add(g.spec.Interval)
+	p, missed := g.slotTimes().Advance(g.position(), g.inputWait(), g.o.Clock.Now())
+	g.setPosition(p)
+	if missed > 0 {
+		g.m.missed(g.spec.Key(), missed)
 	}
 }
 
