@@ -13,6 +13,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 )
 
 // State is the stage of an alert.
@@ -44,7 +46,7 @@ type Alerts struct {
 	env  *Environment
 
 	// charge limits the alerts, unless there are at most exempt of them.
-	charge *stateCharge
+	charge *statepool.Charge
 	exempt int
 	// linkBytes is the length of their generator URL, or 0 until chargeLinks succeeds.
 	linkBytes int
@@ -156,7 +158,7 @@ func (r *Alerts) subjects(returned map[string]*Alert) []evidence.Subject {
 		s.Labels = a.Labels
 		s.Value = a.Value
 
-		if len(returned) <= r.exempt || r.charge.grow(growth) {
+		if len(returned) <= r.exempt || r.charge.Grow(growth) {
 			s.Annotations = a.Annotations
 			list = append(list, s)
 			continue
@@ -205,7 +207,7 @@ func (r *Alerts) Due(ts time.Time, resend, interval time.Duration) []Alert {
 	for _, e := range r.mu.entries {
 		if e.IsDue(ts, resend) {
 			e.LastSentAt = ts
-			e.ValidUntil = ts.Add(validPeriods * max(interval, resend))
+			e.ValidUntil = ts.Add(notification.ValidPeriods * max(interval, resend))
 			due = append(due, e.Alert)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -39,7 +40,7 @@ func (r *Alerts) instances(ctx context.Context, env *Environment, res promql.Vec
 		}
 		list[i] = &Alert{Labels: lb.Labels(), Value: s.F}
 		// The alert, its notification and its two series.
-		if err := memory.Add(3*(sampleBytes(promql.Sample{})+labelBytes(list[i].Labels)) + 8*r.templateBytes(list[i])); err != nil {
+		if err := memory.Add(3*(output.SampleBytes(promql.Sample{})+output.LabelBytes(list[i].Labels)) + 8*r.templateBytes(list[i])); err != nil {
 			return nil, err
 		}
 		key := labelKey(list[i].Labels)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules/internal/backfill"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
 )
 
 // liveGroup implements backfill.LiveGroup.
@@ -80,21 +81,21 @@ func (r backfillRecorder) Record(ctx context.Context, run backfill.QueryFunc, t 
 	if err != nil {
 		return nil, err
 	}
-	return v.labeled(), nil
+	return v.Labeled(), nil
 }
 
 // Store implements backfill.Recorder.
 func (r backfillRecorder) Store(ctx context.Context, to backfill.Appender, results promql.Vector, t time.Time) error {
-	_, err := r.rule.store(ctx, to, r.rule.wrote.matchLabeled(results), t.UnixMilli(), new(writtenSeries))
+	_, err := r.rule.store(ctx, to, r.rule.wrote.MatchLabeled(results), t.UnixMilli(), new(output.Written))
 	return err
 }
 
 // AssumeStored implements backfill.Recorder.
 func (r backfillRecorder) AssumeStored(results promql.Vector) {
-	r.rule.wrote.replace(r.rule.wrote.matchLabeled(results), nil)
+	r.rule.wrote.Replace(r.rule.wrote.MatchLabeled(results), nil)
 }
 
 // Clone implements backfill.Recorder.
 func (r backfillRecorder) Clone() backfill.Recorder {
-	return backfillRecorder{rule: &rule{spec: r.rule.spec, wrote: r.rule.wrote.clone()}, limit: r.limit}
+	return backfillRecorder{rule: &rule{spec: r.rule.spec, wrote: r.rule.wrote.Clone()}, limit: r.limit}
 }

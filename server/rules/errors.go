@@ -1,6 +1,10 @@
 package rules
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/strandline-db/strandline/server/rules/internal/output"
+)
 
 // Errors of this package.
 var (
@@ -16,10 +20,10 @@ var (
 	ErrLimit = errors.New("exceeded limit")
 	// ErrResult: a rule's expression gave neither a vector nor a scalar.
 	ErrResult = errors.New("rule result is not a vector or scalar")
-	// ErrRejected: the storage refused a sample of a rule's result.
-	ErrRejected = errors.New("failed to store rule result")
+	// ErrRejected means that the storage has rejected a sample of a rule's result.
+	ErrRejected = output.ErrRejected
 
-	// errStateMemory means that a result does not fit in the statePool.
+	// errStateMemory means that a result does not fit in the memory for the state of rules.
 	errStateMemory = errors.New("the rule exceeds its share of the memory for stored and Kubernetes rules")
 	// errNoDocument means that a Collection does not have an ID. Grafana and mimirtool look for the text. 404.
 	errNoDocument = errors.New("group does not exist")

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
-
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -23,7 +22,7 @@ type iteration struct {
 	access   *auth.Access
 	denied   error // why the group is suspended
 	unsynced error // why a query may not see all earlier writes
-	written  writtenSeries
+	written  output.Written
 	samples  int
 }
 
@@ -145,7 +144,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 		check = g.beginCheck(ctx, r, it.ts, partial)
 	}
 
-	v := &results{}
+	v := &output.Results{}
 	t := it.ts.Add(-g.spec.Offset)
 	start := g.o.Clock.Now()
 	evaluation := fair.Evaluation{Rule: "rules: " + r.spec.Name, Expr: r.spec.Query, Interval: g.spec.Interval}
@@ -164,7 +163,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 		r.queriedAt = it.ts
 		if !isSubscription {
 			g.notify(r, it.ts)
-			v = r.wrote.matchLabeled(r.alerts.samples(t.UnixMilli()))
+			v = r.wrote.MatchLabeled(r.alerts.samples(t.UnixMilli()))
 		}
 	}
 	took := g.o.Clock.Now().Sub(start)
@@ -187,11 +186,11 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, it *iteration, partia
 	if webhookErr != nil {
 		err = errors.Join(err, webhookErr)
 	}
-	return len(v.samples), applied, err
+	return v.Len(), applied, err
 }
 
 // storeResults writes the series of the evaluation at ts, and returns the log entries that store them.
-func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.Time, partial bool, written *writtenSeries) (model.Applied, error) {
+func (g *group) storeResults(ctx context.Context, r *rule, v *output.Results, ts time.Time, partial bool, written *output.Written) (model.Applied, error) {
 	to := g.o.Appender
 	if r.alerts == nil { // Without their series, alerts would lose their state in a failover.
 		to = limitedAppender{to}
@@ -210,18 +209,12 @@ func (g *group) storeResults(ctx context.Context, r *rule, v *results, ts time.T
 	return applied, err
 }
 
-// markGone writes stale markers for series of rules that are no more.
-func (g *group) markGone(ctx context.Context, ts time.Time, written writtenSeries) {
-	var gone []labels.Labels
-	for _, ls := range g.stale {
-		if !written.has(seriesKey(ls)) {
-			gone = append(gone, ls)
-		}
-	}
-	if err := mark(ctx, g.o.Appender, gone, ts.Add(-g.spec.Offset).UnixMilli()); err != nil {
+// markGone writes stale markers for the series of removed rules.
+func (g *group) markGone(ctx context.Context, ts time.Time, written output.Written) {
+	if err := output.MarkStale(ctx, g.o.Appender, written.Omit(g.stale), ts.Add(-g.spec.Offset).UnixMilli()); err != nil {
 		g.log.Warn("failed to store stale markers for removed rules", "err", err)
 		return
 	}
 	g.stale = nil
-	g.staleCharge.set(0)
+	g.staleCharge.Set(0)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/rules/internal/checkpoint"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 )
 
 // group is a running group of rules. Only run changes it, but other goroutines can read its state.
@@ -28,12 +30,11 @@ type group struct {
 	allGroups func() []GroupSpec
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
-	staleCharge *stateCharge
+	staleCharge *statepool.Charge
 	// retired is set when a group of a cluster stops. It ends when its state is no longer needed.
 	retired context.Context
 	discard context.CancelFunc
-	// sending orders notifications, so that the renewal of an alert cannot follow its resolution.
-	sending sync.Mutex
+	sender  *notification.Sender
 	// ledger is nil unless the group runs, and has results that can be repaired.
 	ledger atomic.Pointer[groupLedger]
 
@@ -56,6 +57,7 @@ type group struct {
 
 func newGroup(s *GroupSpec, o *Options, m *metrics) *group {
 	g := &group{spec: s, o: o, m: m, log: o.Logger.With("file", s.File, "group", s.Name)}
+	g.sender = newSender(s, o)
 	g.checkpoints = newCheckpointWriter(s, o.Store)
 	env := &Environment{Query: o.Query, ExternalURL: o.ExternalURL, ExternalLabels: o.ExternalLabels, Logger: g.log, untrusted: s.untrusted}
 	if o.Partial != nil {
@@ -106,7 +108,7 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 		}
 		was := left[id][0]
 		left[id] = left[id][1:]
-		r.wrote = was.wrote.clone()
+		r.wrote = was.wrote.Clone()
 		predecessors[r] = was
 		if r.alerts != nil && was.alerts != nil {
 			r.alerts.Replace(nil)
@@ -117,19 +119,10 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 	g.stale = old.stale
 	for _, rest := range left {
 		for _, r := range rest {
-			g.stale = append(g.stale, r.series()...)
+			g.stale = append(g.stale, r.wrote.Labels()...)
 		}
 	}
 	return predecessors
-}
-
-// series returns what the rule wrote last.
-func (r *rule) series() []labels.Labels {
-	list := make([]labels.Labels, 0, len(r.wrote.list))
-	for _, s := range r.wrote.list {
-		list = append(list, s.labels())
-	}
-	return list
 }
 
 // run is the life of a group, which evaluates each slot until ctx or its grant ends. The group already has its previous state.

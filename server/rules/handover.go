@@ -171,7 +171,7 @@ func (g *group) state() *groupState {
 
 	for _, r := range g.rules {
 		o := r.outcome()
-		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took, Invalid: o.invalid}
+		rs := ruleState{Spec: *r.spec, Series: r.wrote.Labels(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took, Invalid: o.invalid}
 		if r.alerts != nil {
 			rs.Handover = checkpoint.NewHandover(r.alerts.entries(), !r.lacksStartTimes)
 		}
@@ -201,7 +201,7 @@ func (s *groupState) group() *group {
 
 func (s *ruleState) rule() *rule {
 	r := newRule(&s.Spec, nil)
-	r.wrote.add(s.Series)
+	r.wrote.Add(s.Series)
 
 	o := outcome{health: s.Health, at: s.At, took: s.Took, invalid: s.Invalid}
 	if s.Err != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/server/rules/internal/checkpoint"
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
 )
 
 // localAlertsFile is a file in Options.StateDir; see FORMAT.md.
@@ -33,7 +34,7 @@ type localAlerts struct {
 
 // makeLocal gives a new group the behavior of a local one, and restores its alerts. shared has the options of the other groups.
 func (g *group) makeLocal(shared *Options) {
-	g.local = &localAlerts{validity: validPeriods * max(shared.ResendDelay, time.Minute), startedAt: g.o.Clock.Now()}
+	g.local = &localAlerts{validity: notification.ValidPeriods * max(shared.ResendDelay, time.Minute), startedAt: g.o.Clock.Now()}
 	if shared.StateDir != "" {
 		g.checkpoints.Store = checkpoint.File(filepath.Join(shared.StateDir, localAlertsFile))
 	}

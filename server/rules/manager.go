@@ -13,13 +13,15 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 )
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
 type Manager struct {
 	o             *Options
 	metrics       *metrics
-	pool          *statePool // nil: no limit
+	pool          *statepool.Pool // nil: no limit
 	slots         *ruleSlots
 	monitor       *evidence.Monitor // nil without Options.Outages
 	teamMetrics   teamMetrics       // set by the Catalog
@@ -66,7 +68,7 @@ func New(o *Options) (*Manager, error) {
 		return nil, err
 	}
 	if opts.StateBytes > 0 {
-		m.pool = newStatePool(opts.StateBytes)
+		m.pool = statepool.New(opts.StateBytes)
 	}
 	m.mu.groups = map[string]*running{}
 	m.mu.released = map[string]*group{}
@@ -297,7 +299,7 @@ func (m *Manager) retire(gone []*running) {
 func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
 	series := slices.Clone(g.stale)
 	for _, r := range g.rules {
-		series = append(series, r.series()...)
+		series = append(series, r.wrote.Labels()...)
 	}
 	if len(series) == 0 || !g.wait(ctx, end.Add(2*g.spec.Interval+g.waited)) {
 		return
@@ -309,7 +311,7 @@ func (m *Manager) markRemoved(ctx context.Context, g *group, end time.Time) {
 	}
 	t := end.Add(-g.spec.Offset).UnixMilli()
 	series = slices.DeleteFunc(series, func(ls labels.Labels) bool { return m.writtenSince(ls, t) })
-	if err := mark(m.ctx, m.o.Appender, series, t); err != nil {
+	if err := output.MarkStale(m.ctx, m.o.Appender, series, t); err != nil {
 		g.log.Warn("failed to store stale markers for a removed rule group", "err", err)
 	}
 }

@@ -1,79 +1,51 @@
 package rules
 
 import (
-	"cmp"
 	"fmt"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/util/strutil"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
 )
 
-// validPeriods is the number of resend delays or intervals for which a notification is valid.
-const validPeriods = 4
+// This file connects the groups to package notification.
 
-// minClusterValidity is the minimum time for which an alert from a cluster is valid, so that it outlasts the
-// detection of a failed node and the transfer of its groups.
-const minClusterValidity = 80 * time.Second
-
-// validity returns the time after which Alertmanager resolves an alert of the group that it does not receive again.
-func (g *group) validity() time.Duration {
-	validity := validPeriods * max(g.spec.Interval, g.o.ResendDelay)
-	if g.o.Cluster != nil {
-		return max(validity, minClusterValidity)
+func newSender(s *GroupSpec, o *Options) *notification.Sender {
+	return &notification.Sender{
+		Queue: o.Notifier, Clock: o.Clock, ExternalLabels: o.ExternalLabels,
+		Interval: s.Interval, ResendDelay: o.ResendDelay, Tolerance: o.OutageTolerance, Clustered: o.Cluster != nil,
 	}
-	return validity
 }
 
-// notify passes the alerts that are due after the evaluation at ts to the notifier, which does not block.
+// notify sends the alerts of a rule that are due after its evaluation at ts.
 func (g *group) notify(r *rule, ts time.Time) {
-	if now := g.o.Clock.Now().Add(-g.waited); now.Sub(ts) > g.spec.Interval { // after a slow evaluation, they would arrive expired
-		ts = now
-	}
-	g.sending.Lock()
-	defer g.sending.Unlock()
-	due := r.alerts.Due(ts, g.o.ResendDelay, (g.validity()+g.waited)/validPeriods)
-	g.send(r, g.local.outgoing(due), g.source(), false)
+	g.sender.SendDue(notifyingRule{g, r}, ts, g.waited, g.source())
 }
 
-// send passes alerts to the notifier. The caller holds g.sending.
-func (g *group) send(r *rule, alerts []Alert, source alertmanager.Source, renewal bool) {
-	if len(alerts) == 0 {
-		return
-	}
-	expr := r.spec.Query
-	owner := ""
-	if r.charge != nil {
-		owner = r.charge.owner.Key()
-		if !r.alerts.linksCharged() {
-			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, r.spec.Name)
+// renew calls notification.Sender.Renew for all rules.
+func (g *group) renew(source alertmanager.Source, isOwner bool) {
+	for _, r := range g.rules {
+		// A rule without selectors is typically a watchdog, which must expire if no node evaluates rules.
+		if r.isRenewable() && (isOwner || !r.spec.constant) {
+			g.sender.Renew(notifyingRule{g, r}, source, isOwner)
 		}
 	}
-	link := g.teamLink(expr)
-	out := make([]alertmanager.Alert, 0, len(alerts))
-	external := g.o.ExternalLabels()
-	for _, a := range alerts {
-		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil,
-			Owner: owner, Source: source, Renewal: renewal, LastSent: a.LastSentAt}
-		// The web UI opens the page of the alert around the time when it started firing. Other tools read g0.expr.
-		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + alertParam(a.Labels, r.spec.Labels) + seriesParam(a.Labels, r.spec.Labels)
-		if !a.ResolvedAt.IsZero() {
-			n.EndsAt = a.ResolvedAt
-		}
-		out = append(out, n)
-	}
-	g.o.Notifier.Send(out)
 }
 
-// withdrawnFunc implements alertmanager.Source.
-type withdrawnFunc func() bool
+// announce calls notification.Sender.Announce for all rules.
+func (g *group) announce() {
+	for _, r := range g.rules {
+		if r.isRenewable() {
+			g.sender.Announce(notifyingRule{g, r}, g.source())
+		}
+	}
+}
 
-// Withdrawn implements alertmanager.Source.
-func (f withdrawnFunc) Withdrawn() bool { return f() }
+// isRenewable reports whether the rule has alerts that must not expire.
+func (r *rule) isRenewable() bool { return r.alerts != nil && !r.outcome().invalid }
 
 // source withdraws the queued alerts of the group when its grant ends, or when this side of a standby pair stops being
 // the primary. They could otherwise replace the more recent state that the next owner sends.
@@ -82,49 +54,47 @@ func (g *group) source() alertmanager.Source {
 	o := g.o
 	unit := g.spec.unit()
 	grant := g.grant
-	return withdrawnFunc(func() bool { return !o.leads() || o.Cluster != nil && o.Cluster.Grant(unit) != grant })
+	return notification.Withdrawn(func() bool { return !o.leads() || o.Cluster != nil && o.Cluster.Grant(unit) != grant })
 }
 
 // link returns the URL of an expression in the web UI.
 func (g *group) link(expr string) string {
-	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(expr)
+	team := ""
+	if g.spec.Origin != nil {
+		team = g.spec.Origin.Team
+	}
+	return notification.Link(g.o.ExternalURL, expr, team)
 }
 
-// teamLink is link with the team of the group, for a user who is in several teams.
-func (g *group) teamLink(expr string) string {
-	if origin := g.spec.Origin; origin != nil && origin.Team != "" {
-		return g.link(expr) + "&team=" + url.QueryEscape(origin.Team)
-	}
-	return g.link(expr)
+// notifyingRule implements notification.Rule.
+type notifyingRule struct {
+	group *group
+	rule  *rule
 }
 
-// alertParam returns the URL parameter with the labels that seriesParam omits. Together, they identify the alert.
-func alertParam(alert, rule labels.Labels) string {
-	names := []string{labels.AlertName}
-	rule.Range(func(l labels.Label) { names = append(names, l.Name) })
-	text, err := labels.NewBuilder(alert).Keep(names...).Labels().MarshalJSON()
-	if err != nil {
-		return ""
-	}
-	return "&alert=" + url.QueryEscape(string(text))
+// Due implements notification.Rule.
+func (n notifyingRule) Due(ts time.Time, validity time.Duration) []Alert {
+	return n.group.local.outgoing(n.rule.alerts.Due(ts, n.group.o.ResendDelay, validity/notification.ValidPeriods))
 }
 
-// seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
-// the labels that the rule added, because the series does not have them.
-func seriesParam(alert, rule labels.Labels) string {
-	b := labels.NewBuilder(alert).Del(labels.AlertName)
-	rule.Range(func(l labels.Label) { b.Del(l.Name) })
-	own := b.Labels()
-	text, err := own.MarshalJSON()
-	if err != nil || own.IsEmpty() {
-		return ""
+// Entries implements notification.Rule.
+func (n notifyingRule) Entries() []alertstate.Entry { return n.rule.alerts.entries() }
+
+// Header implements notification.Rule.
+func (n notifyingRule) Header() notification.Header {
+	spec := n.rule.spec
+	header := notification.Header{Labels: spec.Labels, Timing: spec.timing()}
+
+	expr := spec.Query
+	if n.rule.charge != nil {
+		header.Owner = n.group.spec.memoryParty().Key()
+		if !n.rule.alerts.linksCharged() {
+			expr = fmt.Sprintf("%s{%s=%q}", alertsMetric, labels.AlertName, spec.Name)
+		}
 	}
-	return "&series=" + url.QueryEscape(string(text))
+	header.Link = n.group.link(expr)
+	return header
 }
 
 // Told returns an alert's labels with those external labels that it does not have itself.
-func Told(ls, external labels.Labels) labels.Labels {
-	all := labels.NewBuilder(external)
-	ls.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
-	return all.Labels()
-}
+func Told(ls, external labels.Labels) labels.Labels { return notification.WithExternal(ls, external) }

@@ -24,7 +24,7 @@ func (g *group) newOutbox(s *Spec) *outbox.Outbox {
 	if len(s.Query) <= maxHeaderText {
 		header.Condition = s.Query
 	}
-	if link := g.teamLink(s.Query); len(link) <= maxHeaderText && g.o.ExternalURL != nil {
+	if link := g.link(s.Query); len(link) <= maxHeaderText && g.o.ExternalURL != nil {
 		header.GeneratorURL = link
 	}
 	return outbox.New(outbox.Options{Store: g.o.Store, Header: header, Dropped: g.m.webhookDropped})

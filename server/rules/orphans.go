@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/notification"
 )
 
 // A reload cannot drop a team that has rules, but a restart can. That is probably a mistake, so the firing alerts of its
@@ -26,6 +27,6 @@ func (m *Manager) renewOrphaned() {
 		g := newGroup(spec, m.o, m.metrics)
 		g.limitState(m.pool)
 		g.restore(g.loadCheckpoint())
-		g.resend(g.overdue, withdrawnFunc(func() bool { return !isOrphaned(m.o.problem(spec)) }), true)
+		g.renew(notification.Withdrawn(func() bool { return !isOrphaned(m.o.problem(spec)) }), false)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -72,11 +73,11 @@ func TestOutputsAgainstModel(t *testing.T) {
 		case 7:
 			tenant = tenants[rng.IntN(len(tenants))]
 		case 8:
-			r = &rule{spec: spec, wrote: r.wrote.clone()}
+			r = &rule{spec: spec, wrote: r.wrote.Clone()}
 		case 9:
-			series := r.series()
+			series := r.wrote.Labels()
 			r = newRule(spec, nil)
-			r.wrote.add(series)
+			r.wrote.Add(series)
 		}
 		to := &faultyAppender{reject: float64(rng.IntN(100))}
 		if rng.IntN(10) == 0 {
@@ -87,9 +88,9 @@ func TestOutputsAgainstModel(t *testing.T) {
 		accepted := map[string]bool{}
 		for i, input := range inputs {
 			v = append(v, promql.Sample{Metric: input, F: float64(i)})
-			output := labels.NewBuilder(input).Set("__name__", "out").Set("kind", "recorded").Set("tenant", tenant).Labels().String()
-			want = append(want, fmt.Sprint(output, " ", i))
-			accepted[output] = float64(i) != to.reject
+			name := labels.NewBuilder(input).Set("__name__", "out").Set("kind", "recorded").Set("tenant", tenant).Labels().String()
+			want = append(want, fmt.Sprint(name, " ", i))
+			accepted[name] = float64(i) != to.reject
 		}
 		matched, err := r.record(accesses[tenant].Context(t.Context()), constantQuery(v), time.UnixMilli(1), 0)
 		if len(accepted) < len(inputs) {
@@ -103,34 +104,13 @@ func TestOutputsAgainstModel(t *testing.T) {
 				want = append(want, output+" stale")
 			}
 		}
-		_, err = r.store(t.Context(), to, matched, 1, new(writtenSeries))
+		_, err = r.store(t.Context(), to, matched, 1, new(output.Written))
 		require.ElementsMatch(t, want, to.batch, "round %d: the batch", round)
 		require.Equal(t, len(want) > 0 && to.err != nil || int(to.reject) < len(inputs), err != nil, "round %d: whether storing fails: %v", round, err)
 		if to.err == nil {
 			maps.DeleteFunc(accepted, func(_ string, ok bool) bool { return !ok })
 			wrote = accepted
 		}
-		require.Len(t, r.wrote.byKey, len(wrote), "round %d: the index of the written series", round)
+		require.Len(t, r.wrote.Labels(), len(wrote), "round %d: the written series", round)
 	}
-}
-
-func TestOnlyChangedResultsAreRelabeled(t *testing.T) {
-	var o outputs
-	relabeled := func(pods string) (all string) {
-		var v promql.Vector
-		for _, pod := range pods {
-			v = append(v, promql.Sample{Metric: labels.FromStrings("pod", string(pod))})
-		}
-		r, err := o.match(v, &auth.Access{}, func(ls labels.Labels) (labels.Labels, error) {
-			all += ls.Get("pod")
-			return ls, nil
-		})
-		require.NoError(t, err)
-		o.replace(r, nil)
-		return all
-	}
-	require.Equal(t, "abdefg", relabeled("abdefg"), "relabeled at first")
-	require.Empty(t, relabeled("abdefg"), "relabeled without a change")
-	require.Equal(t, "c", relabeled("abcdefg"), "relabeled after a result was added")
-	require.Equal(t, "e", relabeled("abcefg"), "relabeled after a result was removed")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
 	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -103,19 +104,20 @@ func TestOneOwnerCannotStarveOthers(t *testing.T) {
 func TestAlertStormLeavesStateMemoryForOthers(t *testing.T) {
 	const size, alert = 64 << 20, 2 << 10
 	for name, tenants := range map[string]int{"one tenant": 1, "many tenants": 500} {
-		pool := newStatePool(size)
+		pool := statepool.New(size)
 		for i := range 5000 {
-			storm := &stateCharge{pool: pool, owner: fair.Of("shop", fmt.Sprint(i%tenants))}
-			for storm.bytes.Load() < smallState-alert && storm.grow(alert) {
+			storm := pool.NewCharge(fair.Of("shop", fmt.Sprint(i%tenants)))
+			for storm.Bytes() < statepool.SmallState-alert && storm.Grow(alert) {
 			}
 		}
-		require.Less(t, pool.free, int64(size/3), "%s must have filled the pool", name)
+		used, _ := pool.Usage()
+		require.Less(t, size-used, int64(size/3), "%s must have filled the pool", name)
 		others := []fair.Party{fair.Of("bank", ""), fair.Of("", "a"), (&GroupSpec{}).memoryParty()}
 		if tenants == 1 {
 			others = append(others, fair.Of("shop", "quiet"))
 		}
 		for _, p := range others {
-			require.True(t, (&stateCharge{pool: pool, owner: p}).grow(100*alert), "%v after a storm of %s", p, name)
+			require.True(t, pool.NewCharge(p).Grow(100*alert), "%v after a storm of %s", p, name)
 		}
 	}
 }

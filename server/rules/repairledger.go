@@ -10,9 +10,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/server/rules/internal/repair"
 	"github.com/strandline-db/strandline/server/rules/internal/repairer"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // This file records the live evaluations of a group for its repair.
@@ -98,18 +98,12 @@ func (g *group) endIteration() {
 }
 
 // noteNewSeries records the series that a recording rule is about to write, and has not written last time.
-func (g *group) noteNewSeries(r *rule, v *results) {
+func (g *group) noteNewSeries(r *rule, v *output.Results) {
 	l := g.ledger.Load()
 	if l == nil {
 		return
 	}
-	var hashes []uint64
-	for _, s := range v.series {
-		if s.position == unlisted && r.wrote.byKey[s.Key()] == nil {
-			hashes = append(hashes, model.HashKey(model.KeyBytes(s.Key())))
-		}
-	}
-	l.AddSeries(r.recordingIndex, hashes, len(v.series))
+	l.AddSeries(r.recordingIndex, r.wrote.NewHashes(v), v.Len())
 }
 
 // repairFrom returns the time of the first result that awaits its repair, or the zero time.

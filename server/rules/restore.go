@@ -124,7 +124,7 @@ func (g *group) restore(c checkpoint.Checkpoint) {
 		for _, s := range r.alerts.samples(0) {
 			series = append(series, s.Metric)
 		}
-		r.wrote.add(series)
+		r.wrote.Add(series)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
+	"github.com/strandline-db/strandline/server/rules/internal/output"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -28,10 +30,10 @@ const (
 // rule is one rule of a running group. Only its group changes it, but other goroutines can read its outcome and alerts.
 type rule struct {
 	spec     *Spec
-	wrote    outputs       // by the last evaluation
-	charge   *stateCharge  // for alerts and wrote; nil means no limit
-	reserve  model.Reserve // for the series that it creates beyond the series limits
-	wasQuick bool          // the last evaluation; see ruleSlots
+	wrote    output.Set        // by the last evaluation
+	charge   *statepool.Charge // for alerts and wrote; nil means no limit
+	reserve  model.Reserve     // for the series that it creates beyond the series limits
+	wasQuick bool              // the last evaluation; see ruleSlots
 
 	recordingIndex int // among the recording rules of its group
 
@@ -97,7 +99,7 @@ func (r *rule) state() State {
 }
 
 // record evaluates a recording rule at t.
-func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit int) (*results, error) {
+func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit int) (*output.Results, error) {
 	v, err := query(context.WithValue(ctx, nameKey{}, r.spec.Name), r.spec.expression(ctx), t)
 	if err != nil {
 		return nil, err
@@ -105,13 +107,13 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 	memory := budget.Meter{Read: budget.Of(ctx)}
 	for i := range v {
 		v[i].T = t.UnixMilli()
-		if err := memory.Add(sampleBytes(v[i])); err != nil {
+		if err := memory.Add(output.SampleBytes(v[i])); err != nil {
 			return nil, err
 		}
 	}
 	lb := labels.NewBuilder(labels.EmptyLabels())
 	access := auth.AccessIn(ctx)
-	matched, err := r.wrote.match(v, access, func(input labels.Labels) (labels.Labels, error) {
+	matched, err := r.wrote.Match(v, access, func(input labels.Labels) (labels.Labels, error) {
 		lb.Reset(input)
 		lb.Set(commonmodel.MetricNameLabel, r.spec.Name)
 		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, l.Value) })
@@ -119,18 +121,18 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 			return labels.EmptyLabels(), err
 		}
 		ls := lb.Labels()
-		return ls, memory.Add(max(labelBytes(ls), labelBytes(input)))
+		return ls, memory.Add(max(output.LabelBytes(ls), output.LabelBytes(input)))
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(matched.duplicates) > 0 {
+	if matched.HasDuplicates() {
 		return nil, ErrDuplicate
 	}
 	if limit > 0 && len(v) > limit {
 		return nil, fmt.Errorf("%w of %d with %d series", ErrLimit, limit, len(v))
 	}
-	if r.charge != nil && !r.charge.grow(outputsBytes(matched.series)-r.charge.bytes.Load()) {
+	if r.charge != nil && !r.charge.Grow(matched.Bytes()-r.charge.Bytes()) {
 		return nil, fmt.Errorf("%w, so none of its %d series were stored; aggregate the result", errStateMemory, len(v))
 	}
 	return matched, nil
@@ -141,13 +143,15 @@ func (r *rule) sharedResults(access *auth.Access) []string {
 	if !access.MayWarn() || r.spec.Labels.Has(auth.TeamLabel) {
 		return nil
 	}
-	var first, warning string // by the order of the keys, so that the example is stable
-	for _, s := range r.wrote.list {
-		if warning != "" && s.Key() > first {
+
+	var first labels.Labels // in sorted order, so that the example is stable
+	var warning string
+	for _, ls := range r.wrote.Labels() {
+		if warning != "" && labels.Compare(ls, first) > 0 {
 			continue
 		}
-		if text := access.Warning(s.labels()); text != "" {
-			first = s.Key()
+		if text := access.Warning(ls); text != "" {
+			first = ls
 			warning = text
 		}
 	}

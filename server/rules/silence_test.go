@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -253,7 +252,7 @@ func TestStaleMarkerIsEvidence(t *testing.T) {
 		p.set(`groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]`)
 		p.until(time.Minute, "a=0")
 		b := &model.Batch{}
-		addFloat(b, labels.FromStrings("__name__", "up", "instance", "a"), time.Now().UnixMilli(), math.Float64frombits(0x7ff0000000000002))
+		addFloat(b, labels.FromStrings("__name__", "up", "instance", "a"), time.Now().UnixMilli(), staleNaN)
 		_, err := p.data.Append(t.Context(), b)
 		require.NoError(p.t, err)
 		p.until(70 * time.Second)

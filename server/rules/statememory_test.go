@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/rules/internal/statepool"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -52,16 +53,15 @@ func TestStateIsLimited(t *testing.T) {
 			m.Set(nil)
 			time.Sleep(3 * time.Minute)
 			synctest.Wait()
-			require.EqualValues(t, limit, m.pool.free)
-			require.Empty(t, m.pool.owners)
+			require.Zero(t, m.StateBytes())
 		}
 		alert := func(expr string) Spec { return Spec{Name: "A", Alerting: true, Query: expr} }
 
 		require.NoError(t, add("file", false, alert("2000")).outcome().err)
 		removeAll()
 		require.ErrorIs(t, add("a/x", true, Spec{Name: "r", Query: "5000"}).outcome().err, errStateMemory)
-		require.Len(t, add("a/x", true, Spec{Name: "r", Query: "1000"}).wrote.list, 1000)
-		require.Less(t, m.pool.free, int64(limit-100_000))
+		require.Len(t, add("a/x", true, Spec{Name: "r", Query: "1000"}).wrote.Labels(), 1000)
+		require.Greater(t, m.StateBytes(), int64(100_000))
 		require.ErrorIs(t, add("a/x", true, alert("10 #"+strings.Repeat("x", 100<<10))).outcome().err, errStateMemory, "each notification has the expression")
 		removeAll()
 
@@ -74,7 +74,7 @@ func TestStateIsLimited(t *testing.T) {
 		add("a/x", true, alert("60"), alert("60"), alert("60"), alert("60"), alert("60"), alert("60"))
 		require.ErrorIs(t, add("a/x", true, alert("10")).outcome().err, errStateMemory)
 		require.NoError(t, add("b/x", true, alert("10")).outcome().err, "an owner leaves space for the others")
-		require.Positive(t, m.pool.free)
+		require.Less(t, m.StateBytes(), int64(limit))
 		for uri, status := range map[string]int{"alerts": 422, "rules": 422, "rules?exclude_alerts=true": 200} {
 			ctx, read := budget.New(budget.Options{Bytes: limit / 2}).Hold(t.Context(), budget.Request{})
 			var rc fasthttp.RequestCtx
@@ -151,11 +151,7 @@ func (n *limitedNode) run(d time.Duration, groups ...GroupSpec) (first []*rule) 
 	return first
 }
 
-func (n *limitedNode) charged() int64 {
-	n.m.pool.mu.Lock()
-	defer n.m.pool.mu.Unlock()
-	return testStateBytes - n.m.pool.free
-}
+func (n *limitedNode) charged() int64 { return n.m.StateBytes() }
 
 // alertGroup returns a group with one alerting rule. The name is also its owner.
 func alertGroup(name, expr string) GroupSpec {
@@ -184,11 +180,11 @@ func TestClusterChargesStateOnceUntilItIsDiscarded(t *testing.T) {
 func TestSmallRulesFitAfterLargeOnesHaveArrived(t *testing.T) {
 	withLimitedNode(t, false, func(n *limitedNode) {
 		for range 3 { // as from a node that has stopped
-			(&stateCharge{pool: n.m.pool, owner: fair.Of("a", "")}).set(testStateBytes / 2)
+			n.m.pool.NewCharge(fair.Of("a", "")).Set(testStateBytes / 2)
 		}
 		rules := n.run(2*time.Second, alertGroup("b", "10"), alertGroup("c", "1000"))
 		require.Len(n.t, rules[0].alerts.Active(), 10)
-		require.LessOrEqual(n.t, rules[1].charge.bytes.Load(), int64(smallState))
+		require.LessOrEqual(n.t, rules[1].charge.Bytes(), int64(statepool.SmallState))
 	})
 }
 
@@ -235,7 +231,7 @@ func TestRestartAtTheLimitResolvesNoAlert(t *testing.T) {
 		g := alertGroup("a", "2000")
 		before := n.run(5*time.Second, g)[0].alerts.Active()
 		n.reopen(n.m.o)
-		(&stateCharge{pool: n.m.pool, owner: fair.Of("b", "")}).set(testStateBytes / 2) // another rule was faster
+		n.m.pool.NewCharge(fair.Of("b", "")).Set(testStateBytes / 2) // another rule was faster
 		after := n.run(10*time.Second, g)[0].alerts.Active()
 		require.NotContains(n.t, strings.Join(n.sent(), ","), "resolved")
 		require.Len(n.t, after, len(before))

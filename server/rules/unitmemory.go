@@ -14,18 +14,14 @@ func (m *Manager) UnitMemory() (sizes map[uint64]int64, capacity int64) {
 			sizes[g.spec.unit()] += g.chargedBytes()
 		}
 	}
-	m.pool.mu.Lock()
-	defer m.pool.mu.Unlock()
-	return sizes, m.pool.size / 8 * 7
+	_, size := m.pool.Usage()
+	return sizes, size / 8 * 7
 }
 
-// chargedBytes returns the memory of the group in the statePool.
+// chargedBytes returns the memory of the group in the pool.
 func (g *group) chargedBytes() (bytes int64) {
-	if g.staleCharge == nil {
-		return 0
-	}
 	for _, r := range g.rules {
-		bytes += r.charge.bytes.Load()
+		bytes += r.charge.Bytes()
 	}
-	return bytes + g.staleCharge.bytes.Load()
+	return bytes + g.staleCharge.Bytes()
 }

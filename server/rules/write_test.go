@@ -2,12 +2,14 @@ package rules
 
 import (
 	"context"
+	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
@@ -64,7 +66,16 @@ func noSeries() storage.Queryable {
 	return storage.QueryableFunc(func(int64, int64) (storage.Querier, error) { return storage.NoopQuerier(), nil })
 }
 
-func addSample(b *model.Batch, s promql.Sample) { appendSample(b, seriesKey(s.Metric), s) }
+var staleNaN = math.Float64frombits(value.StaleNaN)
+
+func addSample(b *model.Batch, s promql.Sample) {
+	if s.H == nil {
+		b.Add(s.Metric, time.UnixMilli(s.T), s.F)
+		return
+	}
+	b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, s.Metric), From: len(b.T), To: len(b.T), HFrom: len(b.Hist), HTo: len(b.Hist) + 1})
+	b.Hist = append(b.Hist, model.HistogramSample{T: s.T, FH: s.H})
+}
 
 func addFloat(b *model.Batch, ls labels.Labels, t int64, v float64) {
 	addSample(b, promql.Sample{Metric: ls, T: t, F: v})

@@ -1,4 +1,4 @@
-package rules
+package notification
 
 import (
 	"net/url"
