@@ -14,12 +14,13 @@ import (
 	"strings"
 	"sync"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
+	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/recordtable"
@@ -255,7 +256,7 @@ func (c *Catalog) refreshLocked(changed bool) {
 	}
 	groups := slices.Clone(c.mu.configured)
 	recorded := recordedNames(documents)
-	c.m.teamMetrics.set(documents)
+	c.m.teamMetrics.Set(teamMetricNames(documents))
 	for _, d := range documents {
 		for _, g := range d.Groups {
 			groups = append(groups, g.withOwnResults(recorded[d.Team]))
@@ -340,7 +341,7 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 	}
 	file, parsed, err := kind.Groups(d, p)
 	for i := 0; err == nil && i < len(parsed); i++ {
-		err = validateGroup(&parsed[i], p)
+		err = rulefile.ValidateUntrusted(&parsed[i], p)
 	}
 	if err != nil {
 		return nil, err
@@ -353,25 +354,13 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 		groups[i].Origin = &d.Origin
 		groups[i].untrusted = true
 		if d.Team != "" {
-			groups[i].findSelectors(p)
+			for j, r := range groups[i].Rules {
+				groups[i].Rules[j].selectors = teamresults.FindSelectors(r.Query, p)
+			}
 		}
 		if len(d.webhooks) > 0 {
 			groups[i].setWebhooks(decodeStored(d))
 		}
 	}
 	return groups, nil
-}
-
-// validateGroup returns the first error in a stored group.
-func validateGroup(g *rulefmt.RuleGroup, p parser.Parser) error {
-	if err := checkGroupCost(g); err != nil {
-		return err
-	}
-	for i, r := range g.Rules {
-		r.Labels = mergeMaps(g.Labels, r.Labels)
-		if errs := r.Validate(rulefmt.RuleNode{}, commonmodel.UTF8Validation, p); len(errs) > 0 {
-			return fmt.Errorf("rule %d, %.100q: %.1000s", i+1, r.Alert+r.Record, errs[0].Unwrap())
-		}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/strandline-db/strandline/server/rules/internal/output"
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
 // Errors of this package.
@@ -11,7 +12,7 @@ var (
 	// ErrBadOptions: an option can't be used.
 	ErrBadOptions = errors.New("invalid rules options")
 	// ErrBadRules: a rule file can't be used; the message names file and line.
-	ErrBadRules = errors.New("invalid rule file")
+	ErrBadRules = rulefile.ErrInvalid
 	// ErrDuplicate: a recording rule's result has two series that its labels make one.
 	ErrDuplicate = errors.New("vector contains metrics with the same labelset after applying rule labels")
 	// ErrDuplicateAlert: an alerting rule's labels make two of its alerts one.

@@ -81,7 +81,7 @@ func (g *group) runRule(ctx context.Context, r *rule, it *iteration) (o outcome)
 	if partial {
 		o.warnings = append(o.warnings, partialNote)
 	} else if err == nil && n == 0 && g.spec.subscription == nil {
-		o.warnings = append(o.warnings, g.hiddenInput(ctx, r, access, it.ts)...)
+		o.warnings = append(o.warnings, g.o.hiddenInput(ctx, g.teamMetrics, g.spec, r.spec, access, it.ts)...)
 	}
 	if err == nil {
 		o.warnings = slices.Concat(o.warnings, r.sharedResults(it.access), g.repairWarnings(r))

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/notification"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
+	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 )
 
 // group is a running group of rules. Only run changes it, but other goroutines can read its state.
@@ -22,10 +23,10 @@ type group struct {
 	m           *metrics
 	rules       []*rule
 	log         *slog.Logger
-	teamMetrics *teamMetrics      // of the Manager
-	local       *localAlerts      // nil unless the group is local
-	slots       *ruleSlots        // of the Manager; the operator's groups do not use it
-	monitor     *evidence.Monitor // of the Manager; can be nil
+	teamMetrics *teamresults.Metrics // of the Manager
+	local       *localAlerts         // nil unless the group is local
+	slots       *ruleSlots           // of the Manager; the operator's groups do not use it
+	monitor     *evidence.Monitor    // of the Manager; can be nil
 	// allGroups returns a copy of the Manager's groups, including those that other nodes evaluate.
 	allGroups func() []GroupSpec
 	// stale are series of rules that a reload took away, not yet marked.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
 // InactiveGroups returns the rules of stored groups that Groups omits, because they are paused or this node cannot
@@ -42,7 +43,7 @@ func textOf(d *Document, selected func(*storedRule) bool) GroupSpec {
 	for _, r := range stored.Rules {
 		if selected(&r) {
 			g.Rules = append(g.Rules, Spec{Name: string(r.Record + r.Alert), Alerting: r.Alert != "", Query: string(r.Expr),
-				Labels: merge(stored.Labels.plain(), r.Labels.plain()), Annotations: labels.FromMap(r.Annotations.plain())})
+				Labels: rulefile.MergeLabels(stored.Labels.plain(), r.Labels.plain()), Annotations: labels.FromMap(r.Annotations.plain())})
 		}
 	}
 	return g

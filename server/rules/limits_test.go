@@ -14,6 +14,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
 // TestTextsTooLong: a text that labels can't hold is a fault of the rule file, and one that
@@ -63,7 +65,7 @@ func TestExpensiveTemplates(t *testing.T) {
 // TestOnlyUntrustedRulesHaveLimits uses files that the previous release loads.
 func TestOnlyUntrustedRulesHaveLimits(t *testing.T) {
 	var keys string
-	for i := range maxKeys + 1 {
+	for i := range rulefile.MaxKeys + 1 {
 		keys += fmt.Sprintf("k%d: v, ", i)
 	}
 	large, p := strings.Repeat("x", 100<<10), parser.NewParser(parser.Options{})

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/output"
 	"github.com/strandline-db/strandline/server/rules/internal/statepool"
+	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 )
 
 // Manager evaluates groups of rules. It is safe for concurrent use.
@@ -23,8 +24,8 @@ type Manager struct {
 	metrics       *metrics
 	pool          *statepool.Pool // nil: no limit
 	slots         *ruleSlots
-	monitor       *evidence.Monitor // nil without Options.Outages
-	teamMetrics   teamMetrics       // set by the Catalog
+	monitor       *evidence.Monitor   // nil without Options.Outages
+	teamMetrics   teamresults.Metrics // set by the Catalog
 	ctx           context.Context
 	cancel        context.CancelFunc
 	done          sync.WaitGroup

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
-	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"go.uber.org/goleak"
 
@@ -450,98 +447,4 @@ func TestOnlyTheLeaderEvaluates(t *testing.T) {
 		times, _ = p.series("n")
 		p.expect("samples", len(times), 6)
 	})
-}
-
-// TestManifests: a rule file as Kubernetes users have it is read as one, with its own lines in faults.
-func TestManifests(t *testing.T) {
-	p := parser.NewParser(parser.Options{})
-	const head = "apiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: x\n"
-	for _, text := range []string{
-		head + "spec:\n  groups:\n  - name: g\n    partial_response_strategy: warn\n    rules:\n    - record: n\n      expr: |\n        count(up)\n\n",
-		"spec:\n    groups:\n    - name: g\n      rules:\n      - {record: n, expr: count(up)}\n# more\n" + head,
-		head + "spec:\n  groups:\n  - partial_response_strategy: warn\n    name: g\n    rules: [{record: n, expr: count(up)}]\n",
-		head + "spec: {groups: [{name: g, rules: [{record: n, expr: count(up)}]}]}\n",
-	} {
-		groups, err := Parse("f", []byte(text), p, Defaults{Interval: time.Minute})
-		if err != nil || len(groups) != 1 || len(groups[0].Rules) != 1 || groups[0].Rules[0].Query != "count(up)" {
-			t.Errorf("%s\ngot %+v %v", text, groups, err)
-		}
-	}
-	_, err := Parse("f", []byte(head+"spec:\n  groups:\n  - name: g\n    rules:\n    - record: n\n      expr: count(\n"), p, Defaults{})
-	if err == nil || !strings.Contains(err.Error(), "f:10:") {
-		t.Errorf("got %v", err)
-	}
-}
-
-func TestDuplicates(t *testing.T) {
-	groups, err := Parse("f", []byte("groups:\n- name: g\n  rules:\n  - {record: a, expr: up}\n  - {record: a, expr: up, labels: {b: c}}\n- name: h\n  rules:\n  - {record: a, expr: '1'}\n  - {record: a, expr: '2'}\n"), parser.NewParser(parser.Options{}), Defaults{})
-	if got := Duplicates(groups); err != nil || !slices.Equal(got, []string{"a {}"}) {
-		t.Errorf("got %q %v", got, err)
-	}
-}
-
-// TestFaultsWithoutPlace: those get one too for which rulefmt has none.
-func TestFaultsWithoutPlace(t *testing.T) {
-	const good = "groups:\n- name: g\n  rules:\n  - alert: A\n    expr: up\n"
-	for text, want := range map[string]string{
-		good + "  - alert: B": `f:6: group "g", rule 2, "B": field 'expr'`,
-		good + "  - expr: up": `f:6: group "g", rule 2, "": one of`,
-		good + "  - {alert: line 9, expr: up, labels: {a: '{{'}}":          `f:6: group "g", rule 2, "line 9"`,
-		good + "  labels: {__name__: x}":                                   `f:6: group "g": invalid label name`,
-		good + "    for: 5\n- name: h\n  rules: 3":                         `f:6: group "g", rule 1, "A": not a valid duration`,
-		good + "    labels: *x":                                            "f:6: yaml: unknown anchor",
-		good + "- rules: []":                                               "f:6: Groupname",
-		"kind: PrometheusRule\n\nspec: {groups: [{name: g, interval: 5}]}": `f:3: group "g"`,
-	} {
-		if _, err := Parse("f", []byte(text), parser.NewParser(parser.Options{}), Defaults{}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s\ngot %v", text, err)
-		}
-	}
-}
-
-func TestFaultsNameFileAndLine(t *testing.T) {
-	dir := t.TempDir()
-	write := func(name, text string) {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("a.yml", recording)
-	write("b.yml", "groups:\n- name: g\n  rules:\n  - record: x\n    expr: sum(\n  - alert: y\n    expr: up\n    labels: {a: '{{ $x }}'}\n  - alert: z\n    expr: up\n    annotations:\n      a-b: x\n- name: g\n")
-	write("c.yml", "groups:\n- nam: g\n")
-	write("d.yml", "groups:\n- name: g\n  rules:\n  - record: x\n    expr: up\n  - alert: Down\n    expr: up\n    for: 5\n")
-	write("e.yml", "groups:\n- name: g\n  interval: 5\n  rules: []\n")
-	write("f.yml", "groups:\n- name: g\n  rules:\n  - alert: Down\n    expr: up\n    labels: [a]\n")
-	write("g.yml", recording+"---\n"+recording)
-	p := parser.NewParser(parser.Options{})
-	_, err := Load([]string{filepath.Join(dir, "*.yml"), filepath.Join(dir, "none.yml"), filepath.Join(dir, "none-*.yml")}, p, Defaults{Interval: time.Minute})
-	for _, want := range []string{"b.yml:5:11: ", "b.yml:6: ", "b.yml:13: groupname", "c.yml:2: ", "none.yml",
-		`d.yml:8: group "g", rule 2, "Down": not a valid duration`, `e.yml:3: group "g": not a valid duration`, `f.yml:6: group "g", rule 1, "Down": yaml`,
-		"g.yml: line 7: a second YAML document"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is missing in %v", want, err)
-		}
-	}
-	if n := strings.Count(err.Error(), "d.yml"); n != 1 {
-		t.Errorf("an error is reported %d times", n)
-	}
-	if strings.Contains(err.Error(), "a.yml") || strings.Contains(err.Error(), "none-") {
-		t.Errorf("got %v", err)
-	}
-	groups, err := Load([]string{filepath.Join(dir, "a*.yml"), filepath.Join(dir, "a.yml")}, p, Defaults{Interval: time.Minute, Offset: time.Second})
-	if err != nil || len(groups) != 1 || groups[0].Interval != time.Minute || groups[0].Offset != time.Second {
-		t.Errorf("got %+v, %v", groups, err)
-	}
-}
-
-// TestRuleKeepsMeaning checks that loading normalises a rule only if that preserves its meaning.
-func TestRuleKeepsMeaning(t *testing.T) {
-	file := "groups:\n- name: g\n  rules:\n  - {record: a, expr: up*1001ms}\n  - {record: b, expr: up*1000ms}\n"
-	groups, err := Parse("f", []byte(file), parser.NewParser(parser.Options{}), Defaults{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a, b := groups[0].Rules[0].Query, groups[0].Rules[1].Query; a != "up*1001ms" || b != "up * 1s" {
-		t.Errorf("got %q and %q", a, b)
-	}
 }

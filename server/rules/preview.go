@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/coverage"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -104,8 +105,8 @@ func decodeTemplates(text string) (t alertTemplates, _ error) {
 		return t, err
 	}
 	for _, templates := range []map[string]string{t.Labels, t.Annotations} {
-		if len(templates) > maxKeys {
-			return t, fmt.Errorf("a rule cannot have more than %d labels or annotations", maxKeys)
+		if len(templates) > rulefile.MaxKeys {
+			return t, fmt.Errorf("a rule cannot have more than %d labels or annotations", rulefile.MaxKeys)
 		}
 		for _, template := range templates {
 			if err := alerttemplate.Check(template); err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/internal/alerttemplate"
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 )
 
 func FuzzPreviewTemplates(f *testing.F) {
@@ -19,7 +20,7 @@ func FuzzPreviewTemplates(f *testing.F) {
 			return
 		}
 		for _, templates := range []map[string]string{decoded.Labels, decoded.Annotations} {
-			require.LessOrEqual(t, len(templates), maxKeys)
+			require.LessOrEqual(t, len(templates), rulefile.MaxKeys)
 			for _, template := range templates {
 				require.NoError(t, alerttemplate.Check(template))
 			}

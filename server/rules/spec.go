@@ -1,12 +1,12 @@
 package rules
 
 import (
-	"maps"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
+	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -23,8 +23,8 @@ type Spec struct {
 	// toleratesMissing means that the alert can be evaluated on some of the series; see Partial.
 	toleratesMissing bool
 	// selectors and withOwnResults are set for the stored rules of teams; see ownresults.go.
-	selectors      *namedSelectors
-	withOwnResults string
+	selectors      *teamresults.Selectors
+	withOwnResults teamresults.Template
 	// webhook is set for a stored rule that notifies a webhook. It has no URL and no secret.
 	webhook storedWebhook
 }
@@ -98,18 +98,4 @@ func Slot(file, name string, interval time.Duration, now time.Time) time.Time {
 	offset := int64(h % uint64(interval))
 	t := now.UnixNano() - offset
 	return time.Unix(0, t-t%int64(interval)+offset).UTC()
-}
-
-// merge returns the labels of both; the second's go before the first's.
-func merge(group, rule map[string]string) labels.Labels {
-	return labels.FromMap(mergeMaps(group, rule))
-}
-
-func mergeMaps(group, rule map[string]string) map[string]string {
-	all := maps.Clone(group)
-	if all == nil {
-		all = map[string]string{}
-	}
-	maps.Copy(all, rule)
-	return all
 }

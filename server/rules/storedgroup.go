@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -113,7 +114,7 @@ func checkName(what, name string) error {
 func decodeGroup(body []byte) (*storedGroup, error) {
 	if len(body) > maxDocumentSize {
 		return nil, errTooLarge()
-	} else if err := checkShape(body); err != nil {
+	} else if err := rulefile.CheckShape(body); err != nil {
 		return nil, err
 	}
 	g, d := &storedGroup{}, yaml.NewDecoder(bytes.NewReader(body))
@@ -188,7 +189,7 @@ func groupsOf(id string, text []byte, p parser.Parser) (namespace string, _ []ru
 		}
 	}
 	if err == nil && len(active) < len(out.Rules) {
-		err = validateGroup(&out, p)
+		err = rulefile.ValidateUntrusted(&out, p)
 	}
 	if out.Rules = active; err != nil || len(active) == 0 {
 		return namespace, nil, err

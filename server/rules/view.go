@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -157,9 +158,7 @@ func (c *Catalog) Expression(ctx context.Context, expr string) string {
 	if len(recorded) == 0 {
 		return expr
 	}
-	g := GroupSpec{Rules: []Spec{{Query: expr}}}
-	g.findSelectors(p)
-	return g.withOwnResults(recorded).Rules[0].expression(ctx)
+	return teamresults.FindSelectors(expr, p).Rewrite(recorded).For(auth.AccessIn(ctx), expr)
 }
 
 // InView returns the context and the expression with which the rule in the parameter rule_view would evaluate the parameter
@@ -184,10 +183,10 @@ func (p *Previews) InView(ctx context.Context, params routing.Params) (_ context
 		if isPartial && p.combinesSeries(expr) {
 			warnings = []string{partialViewWarning}
 		}
-		ignored = p.m.teamMetrics.ignoredBy(access, expr)
+		ignored = p.m.teamMetrics.IgnoredBy(access, expr)
 		expr = p.Catalog.Expression(inView, expr)
 	})
-	hidden := hiddenInputWarnings(ignored, func(check string) (promql.Vector, error) {
+	hidden := teamresults.HiddenInputWarnings(ignored, func(check string) (promql.Vector, error) {
 		return engineQuery(p.q, query.QueryOptions{Client: quota.Client(params.Request)})(ctx, check, p.m.o.Clock.Now())
 	})
 	return inView, expr, append(warnings, hidden...), err

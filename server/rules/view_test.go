@@ -217,7 +217,8 @@ func (w *viewWorld) viewers() []viewer {
 func (r viewedRule) ignoredInputWarnings() []string {
 	for _, metric := range []string{"all_requests", "instance_cpus"} {
 		if r.team == "" && strings.Contains(r.expr, metric) && !strings.Contains(r.expr, auth.TeamLabel) {
-			return []string{fmt.Sprintf(hiddenInputFormat, metric, auth.TeamLabel)}
+			const format = `at least one series of %s exists only as the results of a team, which this rule ignores; to include them, select %[1]s{%s=~".*"}`
+			return []string{fmt.Sprintf(format, metric, auth.TeamLabel)}
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package rules
+package teamresults
 
 import (
 	"strings"
@@ -30,9 +30,8 @@ func TestExpressionsReadOwnResults(t *testing.T) {
 		`load + m{strandline_team="other"}`:      ``,
 		`{__name__=~"m|n"} + rate(load[5m]) - 1`: ``,
 	} {
-		g := GroupSpec{Rules: []Spec{{Query: expr}}}
-		g.findSelectors(p)
-		got := strings.ReplaceAll(g.withOwnResults(map[string]bool{"m": true, "a.b": true}).Rules[0].withOwnResults, labelPlaceholder, `"t"`)
+		template := FindSelectors(expr, p).Rewrite(map[string]bool{"m": true, "a.b": true})
+		got := strings.ReplaceAll(string(template), labelPlaceholder, `"t"`)
 		require.Equal(t, want, got, "the evaluated form of %s", expr)
 		if got != "" {
 			_, err := p.ParseExpr(got)

@@ -1,4 +1,4 @@
-package rules
+package rulefile
 
 import (
 	"strings"
@@ -47,12 +47,13 @@ func TestList(t *testing.T) {
 		`{"kind": "PrometheusRuleList", "items": [` + item + `]}`: {"f#x;g up"},
 		"kind: List\nitems: []":                                   nil,
 	} {
-		groups, err := Parse("f", []byte(text), parser.NewParser(parser.Options{}), Defaults{})
-		require.NoError(t, err, text)
 		var got []string
-		for _, g := range groups {
-			for _, r := range g.Rules {
-				got = append(got, g.Key()+" "+r.Query)
+		for _, part := range Parse("f", []byte(text), parser.NewParser(parser.Options{})) {
+			require.NoError(t, part.Err, text)
+			for _, g := range part.Groups {
+				for _, r := range g.Rules {
+					got = append(got, part.Name+";"+g.Name+" "+strings.TrimSpace(r.Expr))
+				}
 			}
 		}
 		require.Equal(t, want, got)
@@ -66,10 +67,31 @@ func TestListErrors(t *testing.T) {
 		{[]string{"kind: PrometheusRule", "kind: Service"}, []string{"f:3: the item is not a PrometheusRule", "f:16: "}},
 		{[]string{"items:", "item:"}, []string{"f:1: items must be a list"}},
 	} {
-		_, err := Parse("f", []byte(strings.NewReplacer(test.replace...).Replace(kubectlList)), parser.NewParser(parser.Options{}), Defaults{})
-		require.ErrorIs(t, err, ErrBadRules)
+		_, err := parse(strings.NewReplacer(test.replace...).Replace(kubectlList))
+		require.ErrorIs(t, err, ErrInvalid)
 		for _, want := range test.want {
 			require.ErrorContains(t, err, want)
 		}
+	}
+}
+
+// TestManifests checks that a manifest is parsed as a rule file, and that errors have the line numbers of the manifest.
+func TestManifests(t *testing.T) {
+	const head = "apiVersion: monitoring.coreos.com/v1\nkind: PrometheusRule\nmetadata:\n  name: x\n"
+	for _, text := range []string{
+		head + "spec:\n  groups:\n  - name: g\n    partial_response_strategy: warn\n    rules:\n    - record: n\n      expr: |\n        count(up)\n\n",
+		"spec:\n    groups:\n    - name: g\n      rules:\n      - {record: n, expr: count(up)}\n# more\n" + head,
+		head + "spec:\n  groups:\n  - partial_response_strategy: warn\n    name: g\n    rules: [{record: n, expr: count(up)}]\n",
+		head + "spec: {groups: [{name: g, rules: [{record: n, expr: count(up)}]}]}\n",
+	} {
+		groups, err := parse(text)
+		if err != nil || len(groups) != 1 || len(groups[0].Rules) != 1 || strings.TrimSpace(groups[0].Rules[0].Expr) != "count(up)" {
+			t.Errorf("%s\ngot %+v %v", text, groups, err)
+		}
+	}
+
+	_, err := parse(head + "spec:\n  groups:\n  - name: g\n    rules:\n    - record: n\n      expr: count(\n")
+	if err == nil || !strings.Contains(err.Error(), "f:10:") {
+		t.Errorf("got %v", err)
 	}
 }

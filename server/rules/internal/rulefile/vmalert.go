@@ -1,4 +1,4 @@
-package rules
+package rulefile
 
 import (
 	"errors"
@@ -40,13 +40,15 @@ func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) 
 	if !ok {
 		return parsed, errs
 	}
+
 	var keyErrs []error
 	fromVMAlert := false
 	for _, text := range typeErr.Errors {
 		m := unknownKey.FindStringSubmatch(text)
 		if m == nil {
-			continue // the second pass reports it
+			continue // The second pass reports it.
 		}
+
 		remedy, known := vmalertKeys[m[2]]
 		fromVMAlert = fromVMAlert || known
 		if !known {
@@ -58,6 +60,7 @@ func parseRuleFile(data []byte, p parser.Parser) (*rulefmt.RuleGroups, []error) 
 	if !fromVMAlert {
 		return parsed, errs
 	}
+
 	parsed, errs = rulefmt.Parse(data, true, model.UTF8Validation, p, logger)
 	return parsed, append(keyErrs, errs...)
 }

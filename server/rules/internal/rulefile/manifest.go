@@ -1,23 +1,19 @@
-package rules
+package rulefile
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"math"
 	"path"
 	"regexp"
-	"strings"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
 )
 
-// manifestKind is that of the objects in which Kubernetes keeps rules, for the operator of
-// Prometheus: a rule file lies under spec.
+// manifestKind is the kind of the Prometheus Operator's objects whose spec is a rule file.
 const manifestKind = "PrometheusRule"
 
-// thanosOnly is a key of groups in manifests that says how another program evaluates them.
+// thanosOnly matches a key of groups in manifests that only Thanos uses.
 var thanosOnly = regexp.MustCompile(`(?m)^([ \t]*(?:- +)?)partial_response_strategy:.*$`)
 
 // field returns the value of a key in a mapping, or an empty node. next is the line of the following key, or
@@ -44,66 +40,68 @@ func unwrap(data []byte, object *yaml.Node, end int) (_ []byte, ok bool) {
 	if kind.Value != manifestKind || spec.Kind != yaml.MappingNode {
 		return nil, false
 	}
+
 	if spec.Style&yaml.FlowStyle != 0 {
-		return flow(spec), true
+		return extractFlow(spec), true
 	}
-	return thanosOnly.ReplaceAll(shifted(data, spec, end), []byte("$1")), true
+	return thanosOnly.ReplaceAll(extractBlock(data, spec, end), []byte("$1")), true
 }
 
-// parseList reads the items of a List, as kubectl prints it. Different objects can use the same group name,
-// so GroupSpec.File is FILE#NAMESPACE/NAME.
-func parseList(file string, data []byte, list *yaml.Node, p parser.Parser, d Defaults) (groups []GroupSpec, _ error) {
+// parseList parses the items of a List, as kubectl prints it.
+func parseList(file string, data []byte, list *yaml.Node, p parser.Parser) []Part {
 	items, listEnd := field(list, "items", math.MaxInt)
 	if items.Kind != yaml.SequenceNode {
-		return nil, fmt.Errorf("%w: %s:%d: items must be a list of %s objects", ErrBadRules, file, list.Line, manifestKind)
+		return []Part{invalidPart("%s:%d: items must be a list of %s objects", file, list.Line, manifestKind)}
 	}
-	var errs []error
+
+	var parts []Part
 	seen := map[string]bool{}
 	for i, item := range items.Content {
 		end := listEnd
 		if i+1 < len(items.Content) {
 			end = items.Content[i+1].Line
 		}
+
 		var object struct {
 			Metadata struct{ Namespace, Name string }
 		}
 		text, ok := unwrap(data, item, end)
 		if !ok || item.Decode(&object) != nil {
-			errs = append(errs, fmt.Errorf("%w: %s:%d: the item is not a %s with a spec", ErrBadRules, file, item.Line, manifestKind))
+			parts = append(parts, invalidPart("%s:%d: the item is not a %s with a spec", file, item.Line, manifestKind))
 			continue
 		}
+
 		name := path.Join(object.Metadata.Namespace, object.Metadata.Name)
 		if seen[name] {
-			errs = append(errs, fmt.Errorf("%w: %s:%d: the list contains %q more than once", ErrBadRules, file, item.Line, name))
+			parts = append(parts, invalidPart("%s:%d: the list contains %q more than once", file, item.Line, name))
 		}
 		seen[name] = true
-		more, err := parseGroups(file, text, p, d)
-		for k := range more {
-			more[k].File += "#" + name
-		}
-		groups, errs = append(groups, more...), append(errs, err)
+
+		parts = append(parts, parseGroups(file, file+"#"+name, text, p))
 	}
-	return groups, errors.Join(errs...)
+	return parts
 }
 
-// shifted returns the lines of a block to the left edge, and nothing in the place of others.
-func shifted(data []byte, block *yaml.Node, end int) []byte {
-	indent := strings.Repeat(" ", block.Column-1)
+// extractBlock returns the lines of a block without its indentation. All other lines of data become empty.
+func extractBlock(data []byte, block *yaml.Node, end int) []byte {
+	indent := bytes.Repeat([]byte(" "), block.Column-1)
+
 	var out bytes.Buffer
-	n := 0
+	number := 0
 	for line := range bytes.Lines(data) {
-		n++
-		if rest, inside := bytes.CutPrefix(line, []byte(indent)); n >= block.Line && n < end && inside {
+		number++
+		rest, isIndented := bytes.CutPrefix(line, indent)
+		if isIndented && block.Line <= number && number < end {
 			out.Write(rest)
-			continue
+		} else {
+			out.WriteByte('\n')
 		}
-		out.WriteByte('\n')
 	}
 	return out.Bytes()
 }
 
-// flow returns a block that is written in braces, all on the line where it begins.
-func flow(spec *yaml.Node) []byte {
+// extractFlow returns a mapping in flow style as one line, which has the number of its first line.
+func extractFlow(spec *yaml.Node) []byte {
 	out, err := yaml.Marshal(spec)
 	if err != nil {
 		return nil

@@ -1,4 +1,4 @@
-package rules
+package rulefile
 
 import (
 	"testing"
@@ -10,10 +10,10 @@ import (
 
 func TestVMAlertKeysWithoutEffectAreIgnored(t *testing.T) {
 	const file = "groups: [{name: g, concurrency: 4, rules: [{record: r, expr: up, debug: true}]}]"
-	groups, err := Parse("f.yml", []byte(file), query.NewParser(&query.Options{}), Defaults{})
+	groups, err := flatten(Parse("f.yml", []byte(file), query.NewParser(&query.Options{})))
 	require.NoError(t, err)
 	require.Len(t, groups, 1)
-	require.Equal(t, "up", groups[0].Rules[0].Query)
+	require.Equal(t, "up", groups[0].Rules[0].Expr)
 }
 
 func TestVMAlertErrorsAreReportedIndividually(t *testing.T) {
@@ -27,8 +27,8 @@ func TestVMAlertErrorsAreReportedIndividually(t *testing.T) {
   - {record: valid, expr: up}
   - {record: second, expr: a default b}
 `
-	_, err := Parse("f.yml", []byte(file), query.NewParser(&query.Options{}), Defaults{})
-	require.ErrorIs(t, err, ErrBadRules)
+	_, err := flatten(Parse("f.yml", []byte(file), query.NewParser(&query.Options{})))
+	require.ErrorIs(t, err, ErrInvalid)
 	for _, want := range []string{"f.yml:4: ", "eval_delay: use query_offset", "field intervall not found", `"first"`, `"second"`, "MetricsQL"} {
 		require.ErrorContains(t, err, want)
 	}
