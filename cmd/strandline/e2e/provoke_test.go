@@ -51,7 +51,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"TeamUnscoped": omitScopeOfTeam, "NoAlertmanager": discoverNoAlertmanager, "RuleResultsOutdated": sendTooLateForRepair,
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,
-		"StandbyIncomplete": rejectSamplesOnStandby,
+		"StandbyIncomplete": rejectSamplesOnStandby, "AlertsHeld": pauseSender,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

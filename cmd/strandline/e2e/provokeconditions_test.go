@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -159,6 +160,28 @@ func sendTooLateForRepair(t *testing.T, d *drill) {
 	writeResults(t, s, resultsAt("raw", 2, began.Add(time.Second)))
 	d.fires(t)
 	reloadWith(t, s, file, "groups: []")
+}
+
+func pauseSender(t *testing.T, d *drill) {
+	file := filepath.Join(t.TempDir(), "rules.yml")
+	write(t, file, `groups: [{name: g, interval: 1s, rules: [{alert: Down, expr: 'up{job="agent"} == 0'}]}]`)
+	d.excused = append(d.excused, "Down")
+	s := d.single(t, t.TempDir(), "--rule-files", file)
+	sendUp := func(value int) (stop func()) {
+		return repeat(t, func(ctx context.Context) {
+			line := fmt.Sprintf(`up{job="agent"} %d`, value)
+			req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.base+"/api/v1/import", strings.NewReader(line))
+			if res, err := http.DefaultClient.Do(req); err == nil {
+				res.Body.Close()
+			}
+		})
+	}
+
+	stop := sendUp(0)
+	d.sees(t, `strandline_rule_group_last_evaluation_samples{rule_group=~".*rules.yml;g"} > 0`)
+	stop()
+	d.fires(t)
+	sendUp(1)
 }
 
 func renameFailingDestination(t *testing.T, d *drill) {
