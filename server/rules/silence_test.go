@@ -204,6 +204,22 @@ func TestSenderThatIsAlwaysLateIsNotSilent(t *testing.T) {
 	})
 }
 
+func TestSenderThatIsAlwaysLateHoldsNoAlertAfterARestart(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Any, expr: 'max(crashing) > 0'}]}]`
+	withRepair(t, 0, func(p *process) {
+		prompt := &agent{cluster: "a", faulty: true}
+		late := &agent{cluster: "b", lag: 5 * time.Minute}
+		p.set(file)
+		p.runAgents(6*time.Minute, p.m, prompt, late)
+		p.restart(file)
+		p.runAgents(11*time.Minute, p.m, prompt, late)
+		require.Len(p.t, p.firing(), 1)
+		prompt.faulty = false
+		p.runAgents(11*time.Minute+10*time.Second, p.m, prompt, late)
+		require.Empty(p.t, p.firing())
+	})
+}
+
 //tier:long
 func TestReplacedAgentsHoldAnAlertForAtMostTheGracePeriod(t *testing.T) {
 	withRepair(t, 0, func(p *process) {

@@ -18,15 +18,16 @@ const recoveryScrapes = 2
 
 // inspect returns what a series lacks.
 func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) (m missing) {
-	target, silence := table.SilenceOf(series, c.queryOf(d))
-	if target != nil && silence.LastSample.Sub(timeline.Last) < seriesHistory {
-		m.addHold(hold{startedBy: silence.Since.Add(d.Lag), limit: silence.Limit, target: target, series: series})
+	status := table.StatusOf(series, c.queryOf(d))
+	silence := status.Silence
+	if status.Silent != nil && silence.LastSample.Sub(timeline.Last) < seriesHistory {
+		m.addHold(hold{startedBy: silence.Since.Add(d.Lag), limit: silence.Limit, target: status.Silent, series: series})
 	}
 
 	// The gap of an outage also affects series without a target. Once a series has resumed, its sender is the cause.
-	hasSenderPaused := c.outage != nil && target != nil && !c.outage.Ongoing() && silence.LastSample.After(c.outage.End)
-	if c.isInterrupted(timeline) && !hasSenderPaused {
-		m.add(c.outageGap(d, timeline))
+	hasSenderPaused := c.outage != nil && !c.outage.Ongoing() && silence.LastSample.After(c.outage.End)
+	if due := timeline.Due().Add(status.Lag); c.isInterrupted(due) && !hasSenderPaused {
+		m.add(c.outageGap(d, timeline, due))
 	}
 
 	if c.isUnscraped(d, series, timeline) {
@@ -40,13 +41,13 @@ func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series label
 }
 
 // isInterrupted reports whether a series was receiving samples when a recent outage began, or has begun since.
-func (c *Check) isInterrupted(timeline *targets.Timeline) bool {
-	return c.outage != nil && c.outage.Start.Sub(timeline.Due()) <= outage.CatchUpTime
+// due is when its next sample is overdue.
+func (c *Check) isInterrupted(due time.Time) bool {
+	return c.outage != nil && c.outage.Start.Sub(due) <= outage.CatchUpTime
 }
 
 // outageGap returns what the recent outage has left missing in a series.
-func (c *Check) outageGap(d *inputs.Dependency, timeline *targets.Timeline) (m missing) {
-	due := timeline.Due()
+func (c *Check) outageGap(d *inputs.Dependency, timeline *targets.Timeline, due time.Time) (m missing) {
 	if !c.outage.Ongoing() && timeline.Last.After(c.outage.End) { // It has resumed, so only a backlog counts.
 		due = due.Add(outage.CatchUpTime)
 	}
@@ -87,7 +88,7 @@ func (c *Check) isUnscraped(d *inputs.Dependency, series labels.Labels, timeline
 	}
 
 	// The targets are not known before discovery, so every target that has not resumed may be one of them.
-	if c.discoveryEnd.IsZero() || address.Instance == "" || !c.isInterrupted(timeline) {
+	if c.discoveryEnd.IsZero() || address.Instance == "" || !c.isInterrupted(timeline.Due()) {
 		return false
 	}
 	hasResumed := !c.outage.Ongoing() && timeline.Last.After(c.outage.End)

@@ -20,7 +20,7 @@ func AddressOf(ls labels.Labels) Address {
 type Table struct {
 	readAt    time.Time
 	byHash    map[uint64]*Target    // by the hash of the labels
-	byAddress map[Address][]*Target // only the addresses of irregular targets
+	byAddress map[Address][]*Target // only the addresses of irregular or late targets
 	// labelUses counts the targets that have each label.
 	labelUses func() map[labels.Label]uses
 }
@@ -32,7 +32,7 @@ func newTable(readAt time.Time, byHash map[uint64]*Target) *Table {
 	t.labelUses = sync.OnceValue(t.countLabels)
 
 	for _, target := range byHash {
-		if target.isIrregular() {
+		if target.isIrregular() || target.isLate() {
 			t.byAddress[AddressOf(target.labels)] = nil
 		}
 	}
@@ -83,48 +83,66 @@ func (t *Table) Silent(q Query) (addresses []Address, earliest time.Time) {
 	return addresses, earliest
 }
 
-// IsRegular reports whether no target is silent for any query.
+// IsRegular reports whether all targets are current, so that none is silent for any query.
 func (t *Table) IsRegular() bool { return len(t.byAddress) == 0 }
 
-// SilenceOf returns the target of a series if it is silent for a query, and otherwise nil.
+// targetsOf returns the targets from which a series can be, unless all targets with its address are current.
 //
 // A series has the address of its target, but honor_labels lets it replace the other labels. Those of kube-state-metrics
-// have the namespace and the pod that they describe. So its target is the one with which it has the most labels in
-// common. If several are equally similar, one has probably replaced the others, and all of them must be silent.
-func (t *Table) SilenceOf(series labels.Labels, q Query) (found *Target, silence Silence) {
+// have the namespace and the pod that they describe. So its target is the one with which it has the most labels in common.
+func (t *Table) targetsOf(series labels.Labels) []*Target {
+	list := t.byAddress[AddressOf(series)]
+	if len(list) <= 1 {
+		return list
+	}
+
+	var found []*Target
 	var best similarity
-	allSilent := false
-	for i, target := range t.byAddress[AddressOf(series)] {
+	for _, target := range list {
 		score := similarityOf(target.labels, series)
-		if i > 0 && score.less(best) {
-			continue
-		}
-		if i == 0 || best.less(score) {
+		if found == nil || best.less(score) {
 			best = score
-			found = nil
-			allSilent = true
+			found = append(found[:0], target)
+		} else if score == best {
+			found = append(found, target)
 		}
+	}
+	return found
+}
+
+// Status is what the target of a series shows about it.
+type Status struct {
+	// Silent is the target if it is silent, and otherwise nil.
+	Silent  *Target
+	Silence Silence
+	// Lag is the maximum by which the samples are later than their interval while their sender is always late, or 0.
+	Lag time.Duration
+}
+
+// StatusOf returns the status of a series for a query. If several targets are equally similar to it, one has probably
+// replaced the others, so all of them must be silent.
+func (t *Table) StatusOf(series labels.Labels, q Query) (status Status) {
+	allSilent := true
+	for _, target := range t.targetsOf(series) {
 		if target.timeline.Ended {
 			continue
+		}
+		if target.isLate() {
+			status.Lag = max(status.Lag, target.lag.usual+target.slack())
 		}
 
 		s, ok := target.Silence(q)
 		allSilent = allSilent && (ok || target.isGone())
-		if ok && (found == nil || s.Since.After(silence.Since)) {
-			found = target
-			silence = s
+		if ok && (status.Silent == nil || s.Since.After(status.Silence.Since)) {
+			status.Silent = target
+			status.Silence = s
 		}
 	}
 
 	if !allSilent {
-		return nil, Silence{}
+		return Status{Lag: status.Lag}
 	}
-	return found, silence
-}
-
-// isGone reports whether the target has been silent for the grace period.
-func (t *Target) isGone() bool {
-	return t.readAt.Sub(t.timeline.Due())-t.lag.usual > t.grace-t.timeline.Interval
+	return status
 }
 
 // similarity counts the labels of a target that a series has with the same value, and those that it does not.

@@ -145,3 +145,11 @@ func (t *Target) isIrregular() bool {
 	hasPaused := t.readAt.Sub(t.pause.seenAt) < t.grace
 	return !t.timeline.Ended && (isOverdue || hasPaused || len(t.timeline.Gaps) > 0)
 }
+
+// isLate reports whether the sender is always late.
+func (t *Target) isLate() bool { return t.lag.usual > t.slack() }
+
+// isGone reports whether the target has been silent for the grace period.
+func (t *Target) isGone() bool {
+	return t.readAt.Sub(t.timeline.Due())-t.lag.usual > t.grace-t.timeline.Interval
+}

@@ -131,10 +131,10 @@ func TestSilence(t *testing.T) {
 		for range c.want {
 			table := w.runUntil(w.now() + 30*time.Second)
 			q := Query{At: w.clock.Now().Add(-c.delay), Windows: []time.Duration{c.window}, Delay: c.delay}
-			switch target, silence := table.SilenceOf(labels.EmptyLabels(), q); {
-			case target == nil:
+			switch status := table.StatusOf(labels.EmptyLabels(), q); {
+			case status.Silent == nil:
 				got.WriteByte('.')
-			case silence.Limit < grace:
+			case status.Silence.Limit < grace:
 				got.WriteByte('?')
 			default:
 				got.WriteByte('#')
@@ -170,7 +170,7 @@ func TestTargetOfASeries(t *testing.T) {
 		"cluster b job db instance d pod of-some-other": "",
 	} {
 		got := ""
-		if target, _ := table.SilenceOf(parse(series), Query{At: w.clock.Now()}); target != nil {
+		if target := table.StatusOf(parse(series), Query{At: w.clock.Now()}).Silent; target != nil {
 			got = fmt.Sprint(table.Sender(target, parse(series)))
 		}
 		require.Equal(t, want, got, series)
