@@ -93,16 +93,15 @@ func (t *Tracker) refresh(ctx context.Context, interval time.Duration) {
 	if now.Sub(t.attempted).Abs() < max(interval, t.rest) {
 		return
 	}
-	t.attempted = now
-	t.rest = 0
 
 	table, err := t.read(ctx, now.Round(0))
+	t.attempted = now
+	t.rest = min(restFactor*t.o.Clock.Now().Sub(now), maxRest)
 	if err != nil {
 		t.noteFailure(err)
 		return
 	}
 	t.table.Store(table)
-	t.rest = min(restFactor*t.o.Clock.Now().Sub(now), maxRest)
 	t.failures = 0
 }
 
