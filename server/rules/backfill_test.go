@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -307,10 +308,13 @@ func TestBackfillDoesNotWriteBetweenSamplesOfAnotherSource(t *testing.T) {
 // storeRules saves the rules as the stored group g.
 func (h *history) storeRules(rules string) {
 	h.catalog.SetDefaults(h.engine.Parser(), Defaults{Interval: 10 * time.Second})
-	c, err := h.catalog.For(&fasthttp.RequestCtx{}, groupKind)
-	require.NoError(h.t, err)
-	_, _, err = saveGroup(c, "ns", "", []byte("{name: g, rules: "+rules+"}"))
-	require.NoError(h.t, err)
+
+	rc := &fasthttp.RequestCtx{}
+	rc.Request.Header.SetMethod("POST")
+	rc.Request.SetRequestURI("/api/v1/rule_groups?namespace=ns")
+	rc.Request.SetBodyString("{name: g, rules: " + rules + "}")
+	require.True(h.t, routing.Handle(rc, Ruler{h.catalog}.Routes()))
+	require.Equal(h.t, fasthttp.StatusAccepted, rc.Response.StatusCode(), string(rc.Response.Body()))
 }
 
 func TestBackfillOfChangedRuleIsPartial(t *testing.T) {

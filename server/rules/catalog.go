@@ -1,17 +1,11 @@
 package rules
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/prometheus/prometheus/model/rulefmt"
@@ -19,23 +13,13 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
+	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/model/recordtable"
 	"github.com/strandline-db/strandline/shard/model/scope"
-)
-
-// The prefixes of the keys of documents and of their earlier versions. See FORMAT.md.
-const (
-	documentPrefix = "stored/"
-	historyPrefix  = "stored-versions/"
-)
-
-var (
-	documentTable = recordtable.Raw[[]byte](documentPrefix)
-	historyTable  = recordtable.Raw[[]byte](historyPrefix)
 )
 
 // Kind is a type of stored document that becomes rule groups.
@@ -58,13 +42,32 @@ type Document struct {
 	Groups  []GroupSpec
 	Err     error // why it has no groups on this node
 
-	webhooks []storedWebhook // of its rules, including the paused ones
+	record   *document.Record      // from which it was decoded; nil in the result of Collection.Save
+	webhooks []storedgroup.Webhook // of its rules, including the paused ones
 }
 
-// documentHeader is the first line of a record's text.
-type documentHeader struct {
-	Owner   *auth.Owner `json:"owner,omitempty"`
-	SavedBy string      `json:"savedBy,omitempty"`
+// documentOf returns the document in a record, without its groups.
+func documentOf(r *document.Record) *Document {
+	d := &Document{
+		Origin:  Origin{Kind: r.Kind, Team: r.Team, Tenant: r.Tenant, ID: r.ID, Owner: r.Owner, tenant: r.EffectiveTenant},
+		Version: r.Version,
+		Saved:   r.Saved,
+		SavedBy: r.SavedBy,
+		Text:    r.Text,
+		Err:     r.Err,
+		record:  r,
+	}
+	d.webhooks = webhooksOf(d)
+	return d
+}
+
+// usage returns what the document counts towards the quota of its owner.
+func (d *Document) usage() document.Usage {
+	u := document.Usage{Name: d.name(), EffectiveTenant: d.tenant, Bytes: len(d.Text), Webhooks: len(d.webhooks)}
+	for _, g := range d.Groups {
+		u.Rules += len(g.Rules)
+	}
+	return u
 }
 
 // CatalogOptions configure a Catalog. Only Store is required.
@@ -91,8 +94,11 @@ type CatalogOptions struct {
 // groups in its own copy of the records, so a node that lags behind is never assigned a group that it lacks.
 // It is safe for concurrent use.
 type Catalog struct {
-	o  CatalogOptions
-	m  *Manager
+	o CatalogOptions
+	m *Manager
+	// evaluation has the options of the Manager, which determine the access of each owner.
+	evaluation *Options
+
 	mu struct {
 		sync.Mutex
 		parser     parser.Parser
@@ -108,7 +114,7 @@ type Catalog struct {
 // NewCatalog returns a Catalog. Call SetDefaults and then SetConfigured before it serves requests.
 func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
-		return groupsOf(d.ID, d.Text, p)
+		return storedgroup.Parse(d.ID, d.Text, p)
 	}})
 	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease, &o.EnableWebhooks} {
 		if *f == nil {
@@ -118,7 +124,7 @@ func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
 	if o.Audit == nil {
 		o.Audit = slog.New(slog.DiscardHandler)
 	}
-	return &Catalog{o: o, m: m}
+	return &Catalog{o: o, m: m, evaluation: m.options()}
 }
 
 // SetDefaults sets how documents are parsed from the next call of SetConfigured on.
@@ -139,7 +145,7 @@ func (c *Catalog) SetConfigured(groups []GroupSpec) {
 
 // Run applies the changes of the records until ctx ends.
 func (c *Catalog) Run(ctx context.Context) {
-	changed, stop := documentTable.Watch(c.o.Store)
+	changed, stop := c.store().Watch()
 	defer stop()
 	for {
 		c.current()
@@ -166,14 +172,12 @@ func (c *Catalog) Invalid() []*Document {
 // Groups returns all valid groups that the Manager has.
 func (c *Catalog) Groups() []GroupSpec {
 	c.current()
-	c.m.mu.Lock()
-	defer c.m.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.m.mu.wanted), func(g GroupSpec) bool { return g.invalid != nil })
+	return slices.DeleteFunc(c.m.wantedGroups(), func(g GroupSpec) bool { return g.invalid != nil })
 }
 
 // AccessOf returns what the groups of a document can do now, or an error if they are suspended. A nil Origin is
 // unrestricted.
-func (c *Catalog) AccessOf(o *Origin) (*auth.Access, error) { return c.m.o.accessOf(o) }
+func (c *Catalog) AccessOf(o *Origin) (*auth.Access, error) { return c.evaluation.accessOf(o) }
 
 // ScopeOf returns the Scope of AccessOf.
 func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) {
@@ -186,12 +190,12 @@ func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) {
 
 // Context returns a context with the scope and the limits of a result of AccessOf.
 func (c *Catalog) Context(ctx context.Context, a *auth.Access) context.Context {
-	return c.m.o.contextOf(ctx, a)
+	return c.evaluation.contextOf(ctx, a)
 }
 
 // Visibility returns what a request can see of the groups of a document, or of configured groups if o is nil.
 func (c *Catalog) Visibility(request context.Context, o *Origin) Visibility {
-	return c.m.o.visibility(request, o)
+	return c.evaluation.visibility(request, o)
 }
 
 // Problem returns why this node does not evaluate the rules of a document that are not paused, or nil.
@@ -224,28 +228,17 @@ func (c *Catalog) current() []*Document {
 func (c *Catalog) refreshLocked(changed bool) {
 	var documents []*Document
 	byKey := map[string]*Document{}
-	for _, r := range c.o.Store.Records(documentPrefix) {
+	for _, r := range c.o.Store.Records(document.Prefix) {
 		d := c.mu.byKey[r.Key]
 		if d == nil || d.Version != versioned.Version(&r) {
-			d = c.decodeDocument(r.Key, versioned.Version(&r), r.Value)
-			if d.Err == nil {
-				d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
-			}
-			if conflict := c.kind(d).Conflict; d.Err == nil && conflict != nil {
-				d.Err = conflict(d, c.mu.configured)
-				if d.Err != nil {
-					d.Groups = nil
-				}
-			}
-			if d.Err != nil {
-				c.m.o.Logger.Error("failed to load stored rules", "key", r.Key, "err", d.Err)
-			}
+			d = c.loadLocked(&r)
 		}
 		documents = append(documents, d)
 		byKey[r.Key] = d
 	}
 	c.mu.byKey = byKey
-	documents = slices.DeleteFunc(documents, func(d *Document) bool { return isNewer(c.twinLocked(d), d) })
+
+	documents = slices.DeleteFunc(documents, func(d *Document) bool { return d.record.IsSuperseded(c.recordLocked) })
 	if !changed && slices.Equal(documents, c.mu.documents) {
 		return
 	}
@@ -254,9 +247,9 @@ func (c *Catalog) refreshLocked(changed bool) {
 	if c.o.SetOwners != nil {
 		c.o.SetOwners(ownersOf(documents))
 	}
+
 	groups := slices.Clone(c.mu.configured)
 	recorded := recordedNames(documents)
-	c.m.teamMetrics.Set(teamMetricNames(documents))
 	for _, d := range documents {
 		for _, g := range d.Groups {
 			groups = append(groups, g.withOwnResults(recorded[d.Team]))
@@ -265,7 +258,25 @@ func (c *Catalog) refreshLocked(changed bool) {
 			groups = append(groups, invalidGroup(d, c.mu.defaults))
 		}
 	}
+	c.m.setTeamMetrics(teamMetricNames(documents))
 	c.m.Set(groups)
+}
+
+// loadLocked returns the document in a record with its groups, or with the reason why it has none.
+func (c *Catalog) loadLocked(r *model.Record) *Document {
+	d := documentOf(c.store().Decode(r.Key, versioned.Version(r), r.Value))
+	if d.Err == nil {
+		d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
+	}
+	if conflict := c.kind(d).Conflict; d.Err == nil && conflict != nil {
+		d.Err = conflict(d, c.mu.configured)
+	}
+
+	if d.Err != nil {
+		d.Groups = nil
+		c.evaluation.Logger.Error("failed to load stored rules", "key", r.Key, "err", d.Err)
+	}
+	return d
 }
 
 // ownersOf returns the owners of the documents that are not the operator's.
@@ -278,51 +289,16 @@ func ownersOf(documents []*Document) (owners []*auth.Owner) {
 	return owners
 }
 
-// twinLocked returns the document with the same ID and tenant as d, but another key, or nil. A release that ignores
-// the tenant in a credential's scope creates one if it saves the document again.
-func (c *Catalog) twinLocked(d *Document) *Document { return twinIn(c.mu.byKey, d) }
-
-// twinIn is Catalog.twinLocked for any documents by their keys.
-func twinIn(byKey map[string]*Document, d *Document) *Document {
-	if d.tenant == "" {
-		return nil
-	}
-	other := d.Origin
-	other.Tenant = ""
-	if d.Tenant == "" {
-		other.Tenant = d.tenant
-	}
-	if twin := byKey[other.key()]; twin != nil && twin.tenant == d.tenant {
-		return twin
+// recordLocked implements document.Lookup for the loaded documents, including the superseded ones.
+func (c *Catalog) recordLocked(key string) *document.Record {
+	if d := c.mu.byKey[key]; d != nil {
+		return d.record
 	}
 	return nil
 }
 
-// isNewer reports whether a, which may be nil, was saved after b. Versions are decimal numbers.
-func isNewer(a, b *Document) bool {
-	return a != nil && cmp.Or(len(a.Version)-len(b.Version), strings.Compare(a.Version, b.Version)) > 0
-}
-
-// decodeDocument returns the document in a record, without its groups.
-func (c *Catalog) decodeDocument(key, version string, value []byte) *Document {
-	d := &Document{Version: version, Saved: versioned.SavedAt(value)}
-	parts := strings.SplitN(strings.TrimPrefix(key, documentPrefix), "/", 4)
-	if len(parts) < 4 {
-		d.Err = errors.New("the key is incomplete")
-		return d
-	}
-	team, teamErr := url.PathUnescape(parts[1])
-	tenant, tenantErr := url.PathUnescape(parts[2])
-	text, err := versioned.Unpack(value)
-	line, text, _ := bytes.Cut(text, []byte("\n"))
-	var h documentHeader
-	d.Err = errors.Join(teamErr, tenantErr, err, json.Unmarshal(line, &h))
-	d.Origin = Origin{Kind: parts[0], Team: team, Tenant: tenant, ID: parts[3], Owner: h.Owner}
-	d.tenant = cmp.Or(tenant, d.SavedAccess().Scope.Fixed().Get(c.o.TenantLabel))
-	d.SavedBy = h.SavedBy
-	d.Text = text
-	d.webhooks = webhooksOf(d)
-	return d
+func (c *Catalog) store() document.Store {
+	return document.Store{Records: c.o.Store, TenantLabel: c.o.TenantLabel}
 }
 
 // kind returns the zero value for an unknown kind.
@@ -359,7 +335,7 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 			}
 		}
 		if len(d.webhooks) > 0 {
-			groups[i].setWebhooks(decodeStored(d))
+			groups[i].setWebhooks(storedgroup.Unmarshal(d.ID, d.Text))
 		}
 	}
 	return groups, nil

@@ -16,10 +16,10 @@
 //  4. A group waits for late input (arrivals.go, schedule.go), and its recorded results are repaired after late samples
 //     and missed evaluations (repair.go, internal/repairer).
 //
-// A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope and the limits of
-// their teams (origin.go). A Ruler edits them through Mimir's ruler API.
+// A Catalog adds the groups of documents in the metadata store (internal/document, FORMAT.md), which run with the scope and
+// the limits of their teams (origin.go). A Ruler edits them through Mimir's ruler API (internal/ruler).
 //
-// A stored rule can also notify a webhook (storedwebhook.go), through the durable queue of package outbox (notifywebhook.go). The
+// A stored rule can also notify a webhook (internal/storedgroup), through the durable queue of package outbox (notifywebhook.go). The
 // Manager evaluates alert subscriptions as unlisted groups that have only this notifier (subscription.go).
 //
 // Backfills evaluates recording rules over stored history. The package internal/backfill does that with the code of live

@@ -26,12 +26,4 @@ var (
 
 	// errStateMemory means that a result does not fit in the memory for the state of rules.
 	errStateMemory = errors.New("the rule exceeds its share of the memory for stored and Kubernetes rules")
-	// errNoDocument means that a Collection does not have an ID. Grafana and mimirtool look for the text. 404.
-	errNoDocument = errors.New("group does not exist")
-	// errNoGroups means that a namespace is empty. Grafana looks for the text. 404.
-	errNoGroups = errors.New("no rule groups found")
-	// errChanged means that a document does not have the expected version. 409.
-	errChanged = errors.New("these rules were changed by someone else after you opened them; reload them and repeat your change")
-	// errOtherTenant means that a request names a tenant that its scope does not select. 403.
-	errOtherTenant = errors.New("the parameter tenant can only select existing rules within the scope of the request; to create rules for a tenant, set the X-Scope-OrgID header")
 )

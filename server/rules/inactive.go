@@ -2,23 +2,21 @@ package rules
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
+	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
 )
 
 // InactiveGroups returns the rules of stored groups that Groups omits, because they are paused or this node cannot
 // load them. Only the name and the origin of a group and the text of its rules are set.
 func (c *Catalog) InactiveGroups() (groups []GroupSpec) {
 	for _, d := range c.Documents(groupKind) {
-		groups = append(groups, textOf(d, func(r *storedRule) bool { return r.Paused != nil || d.Err != nil }))
+		groups = append(groups, textOf(d, func(r *storedgroup.Rule) bool { return r.Paused != nil || d.Err != nil }))
 	}
 	return groups
 }
@@ -26,8 +24,8 @@ func (c *Catalog) InactiveGroups() (groups []GroupSpec) {
 // invalidGroup returns a group that stands for a document which this node cannot load, so that its rules are listed
 // with the error.
 func invalidGroup(d *Document, defaults Defaults) GroupSpec {
-	g := textOf(d, func(r *storedRule) bool { return r.Paused == nil })
-	namespace, _, _ := splitGroupID(d.ID) // d.Err has the error
+	g := textOf(d, func(r *storedgroup.Rule) bool { return r.Paused == nil })
+	namespace, _, _ := storedgroup.SplitID(d.ID) // d.Err has the error
 	g.File = namespace
 	g.Interval = cmp.Or(defaults.Interval, time.Minute)
 	g.invalid = fmt.Errorf("%w because the group is invalid with the current settings: %w", auth.ErrSuspended, d.Err)
@@ -36,14 +34,18 @@ func invalidGroup(d *Document, defaults Defaults) GroupSpec {
 }
 
 // textOf returns the selected rules of a stored group, without validating them.
-func textOf(d *Document, selected func(*storedRule) bool) GroupSpec {
-	var stored storedGroup
-	_ = json.Unmarshal(d.Text, &stored) // The error is in d.Err.
+func textOf(d *Document, selected func(*storedgroup.Rule) bool) GroupSpec {
+	stored := storedgroup.Unmarshal("", d.Text) // A corrupt group has no name.
 	g := GroupSpec{Name: stored.Name, Origin: &d.Origin}
 	for _, r := range stored.Rules {
 		if selected(&r) {
-			g.Rules = append(g.Rules, Spec{Name: string(r.Record + r.Alert), Alerting: r.Alert != "", Query: string(r.Expr),
-				Labels: rulefile.MergeLabels(stored.Labels.plain(), r.Labels.plain()), Annotations: labels.FromMap(r.Annotations.plain())})
+			g.Rules = append(g.Rules, Spec{
+				Name:        r.Name(),
+				Alerting:    r.Alert != "",
+				Query:       string(r.Expr),
+				Labels:      stored.LabelsOf(&r),
+				Annotations: labels.FromMap(r.Annotations.Plain()),
+			})
 		}
 	}
 	return g
@@ -54,7 +56,7 @@ func ruleNames(d *Document) (names []string) {
 	if d == nil {
 		return nil
 	}
-	for _, g := range append(slices.Clip(d.Groups), textOf(d, func(*storedRule) bool { return true })) {
+	for _, g := range append(slices.Clip(d.Groups), textOf(d, func(*storedgroup.Rule) bool { return true })) {
 		for _, r := range g.Rules {
 			names = append(names, r.Name)
 		}
@@ -69,24 +71,16 @@ func unchangedRules(d, previous *Document) []string {
 	if previous == nil {
 		return nil
 	}
+	if d.Kind == groupKind {
+		return storedgroup.Unmarshal(d.ID, d.Text).UnchangedRules(storedgroup.Unmarshal(previous.ID, previous.Text))
+	}
+
 	names := ruleNames(d)
-	if d.Kind != groupKind {
-		if !slices.Equal(names, ruleNames(previous)) || len(names) == 0 || !labels.Equal(d.Groups[0].Rules[0].Labels, previous.Groups[0].Rules[0].Labels) {
-			return nil
-		}
-		return names
+	if len(names) == 0 || !slices.Equal(names, ruleNames(previous)) {
+		return nil
 	}
-	all := func(*storedRule) bool { return true }
-	signature := func(r Spec) string {
-		return fmt.Sprintf("%t %q %q", r.Alerting, r.identity(), strings.Join(strings.Fields(r.Query), ""))
+	if !labels.Equal(d.Groups[0].Rules[0].Labels, previous.Groups[0].Rules[0].Labels) {
+		return nil
 	}
-	existed := map[string]bool{}
-	for _, r := range textOf(previous, all).Rules {
-		existed[signature(r)] = true
-	}
-	changed := map[string]bool{}
-	for _, r := range textOf(d, all).Rules {
-		changed[r.Name] = changed[r.Name] || !existed[signature(r)]
-	}
-	return slices.DeleteFunc(names, func(name string) bool { return changed[name] })
+	return names
 }

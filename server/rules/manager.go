@@ -114,6 +114,21 @@ func (m *Manager) wantedGroups() []GroupSpec {
 	return slices.Clone(m.mu.wanted)
 }
 
+// listedSpecs returns the groups that the status API lists, in its order.
+func (m *Manager) listedSpecs() []*GroupSpec {
+	var specs []*GroupSpec
+	for _, g := range m.list() {
+		specs = append(specs, g.spec)
+	}
+	return specs
+}
+
+// setTeamMetrics sets the names of the metrics that the rules and SLOs of teams record.
+func (m *Manager) setTeamMetrics(names map[string]bool) { m.teamMetrics.Set(names) }
+
+// options returns the options with their defaults. The caller must not modify them.
+func (m *Manager) options() *Options { return m.o }
+
 // rearrange makes control call arrange, and updates the tracked inputs.
 func (m *Manager) rearrange() {
 	m.retrack()

@@ -3,7 +3,6 @@ package rules
 import (
 	"cmp"
 	"context"
-	"net/url"
 	"path"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/fair"
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 )
 
 // Origin identifies a stored document and its owner. It is immutable.
@@ -25,10 +25,12 @@ type Origin struct {
 	tenant string
 }
 
-// key returns the key of the document's record.
-func (o *Origin) key() string {
-	return documentPrefix + o.Kind + "/" + url.PathEscape(o.Team) + "/" + url.PathEscape(o.Tenant) + "/" + o.ID
+func (o *Origin) name() document.Name {
+	return document.Name{Kind: o.Kind, Team: o.Team, Tenant: o.Tenant, ID: o.ID}
 }
+
+// key returns the key of the document's record.
+func (o *Origin) key() string { return o.name().Key() }
 
 // owner returns the zero value for a group of the operator, including one without an Origin.
 func (o *Origin) owner() auth.Owner {

@@ -122,22 +122,6 @@ func TestAlertStormLeavesStateMemoryForOthers(t *testing.T) {
 	}
 }
 
-func TestTenantAtItsLimitBlocksNobodyElse(t *testing.T) {
-	document := func(team, tenant, id string, rules int) *Document {
-		return &Document{Origin: Origin{Team: team, Tenant: tenant, tenant: tenant, ID: id}, Groups: []GroupSpec{{Rules: make([]Spec, rules)}}}
-	}
-	for _, team := range []string{"", "shop"} {
-		c := &Collection{c: &Catalog{}}
-		c.c.mu.documents = []*Document{document(team, "a", "full", maxTeamRules), document(team, "b", "g", 10)}
-		require.ErrorContains(t, c.checkLimits(document(team, "a", "more", 1)), "limit of stored rules")
-		require.NoError(t, c.checkLimits(document(team, "a", "full", maxTeamRules)), "a change that adds nothing")
-		for _, tenant := range []string{"", "b", "c"} {
-			require.NoError(t, c.checkLimits(document(team, tenant, "new", 5000)), "team %q, tenant %q", team, tenant)
-		}
-		require.Error(t, c.checkLimits(document(team, "c", "new", maxTeamRules)), "all tenants together are limited")
-	}
-}
-
 func TestGroupThatWasSavedTwiceForOneTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(t, "groups: []", &query.Options{})

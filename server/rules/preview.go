@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/coverage"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/rules/internal/rulefile"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -98,8 +99,8 @@ type alertPreview struct {
 }
 
 func decodeTemplates(text string) (t alertTemplates, _ error) {
-	if len(text) > maxDocumentSize {
-		return t, fmt.Errorf("the maximum size is %d KiB", maxDocumentSize>>10)
+	if len(text) > document.MaxSize {
+		return t, fmt.Errorf("the maximum size is %d KiB", document.MaxSize>>10)
 	}
 	if err := json.Unmarshal([]byte(text), &t); err != nil {
 		return t, err

@@ -3,9 +3,9 @@ package rules
 import (
 	_ "embed"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/rules/internal/ruler"
 )
 
 //go:embed openapi.yaml
@@ -41,72 +41,7 @@ func (a *API) Routes() []routing.Route {
 
 // Routes returns the routes of Mimir's ruler API, and the additions that the web UI uses. See [server.Feature].
 func (r Ruler) Routes() []routing.Route {
-	return routing.Declare(routing.Alerts, definitions, []routing.Route{
-		{
-			Methods: []string{"GET"}, Path: api.RulerPrefix, AllowTrailingSlash: true,
-			Summary: "Get the stored rule groups by namespace, as in Mimir",
-			Role:    auth.Read, Scoped: true, Group: "ruler", Admission: routing.QueuedSeparately,
-			Params:  "team tenant",
-			Content: routing.YAML,
-			Handler: r.handler(selectByPath, writeGroups),
-		},
-		{
-			Methods: []string{"GET"}, Path: api.RulerPrefix + "/{namespace}",
-			Summary: "Get the rule groups of a namespace. Append /GROUP to get one group, which can be any that /api/v1/rules lists",
-			Role:    auth.Read, Scoped: true, Group: "ruler", Admission: routing.QueuedSeparately,
-			Params:  "team tenant",
-			Content: routing.YAML,
-			Handler: r.handler(selectByPath, writeGroups),
-		},
-		{
-			Methods: []string{"POST"}, Path: api.RulerPrefix + "/{namespace}",
-			Summary: "Create or replace a rule group",
-			Role:    auth.Editor, Scoped: true, Group: "ruler",
-			Params: "version team tenant", Body: routing.YAML,
-			Status: 202, Response: routing.Schema{Name: "ChangedRuleGroup", Value: changedGroup{}},
-			Handler: r.handler(selectByPath, saveSelection),
-		},
-		{
-			Methods: []string{"DELETE"}, Path: api.RulerPrefix + "/{namespace}",
-			Summary: "Delete the rule groups of a namespace. Append /GROUP to delete one group",
-			Role:    auth.Editor, Scoped: true, Group: "ruler",
-			Params: "version team tenant",
-			Status: 202, Response: routing.Schema{Name: "ChangedRuleGroup", Value: changedGroup{}},
-			Handler: r.handler(selectByPath, deleteSelection),
-		},
-		{
-			Methods: []string{"POST"}, Path: pathStoredGroups,
-			Summary: "Create or replace a rule group, with the namespace as a parameter",
-			Role:    auth.Editor, Scoped: true, Group: "ruler",
-			Params: "namespace! version team tenant", Body: routing.YAML,
-			Status: 202, Response: routing.Schema{Name: "ChangedRuleGroup", Value: changedGroup{}},
-			Handler: r.handler(selectByParams, saveSelection),
-		},
-		{
-			Methods: []string{"DELETE"}, Path: pathStoredGroups,
-			Summary: "Delete a rule group, or all groups of a namespace, with the names as parameters",
-			Role:    auth.Editor, Scoped: true, Group: "ruler",
-			Params: "namespace! group version team tenant",
-			Status: 202, Response: routing.Schema{Name: "ChangedRuleGroup", Value: changedGroup{}},
-			Handler: r.handler(selectByParams, deleteSelection),
-		},
-		{
-			Methods: []string{"GET"}, Path: pathStoredGroups,
-			Summary: "List the stored rule groups with their versions, authors and paused rules",
-			Role:    auth.Read, Scoped: true, Group: "ruler", Admission: routing.QueuedSeparately,
-			Params:   "team tenant",
-			Response: routing.Schema{Name: "StoredRuleGroups", Value: storedGroupList{}},
-			Handler:  r.handler(selectAll, r.writeList),
-		},
-		{
-			Methods: []string{"GET"}, Path: "/api/v1/rule_group_versions",
-			Summary: "List the earlier versions of a rule group, get one of them, or list deleted groups",
-			Role:    auth.Read, Scoped: true, Group: "ruler", Admission: routing.QueuedSeparately,
-			Params:   "id version team tenant",
-			Response: routing.Schema{Name: "StoredRuleGroupVersions", Value: groupVersionList{}},
-			Handler:  r.handler(selectAll, r.writeVersions),
-		},
-	})
+	return routing.Declare(routing.Alerts, definitions, ruler.Routes(r.open, Fail))
 }
 
 // Routes returns the routes of backfills. See [server.Feature].

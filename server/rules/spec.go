@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
+	"github.com/strandline-db/strandline/server/rules/internal/storedgroup"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -26,7 +27,7 @@ type Spec struct {
 	selectors      *teamresults.Selectors
 	withOwnResults teamresults.Template
 	// webhook is set for a stored rule that notifies a webhook. It has no URL and no secret.
-	webhook storedWebhook
+	webhook storedgroup.Webhook
 }
 
 // identity is what makes a rule the same one after a reload.

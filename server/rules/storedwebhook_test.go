@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/outbox"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -274,9 +275,9 @@ func TestInvalidWebhooks(t *testing.T) {
 		} {
 			require.Contains(t, f.save(400, "{"+rule+"}"), want)
 		}
-		many := strings.Repeat(`{alert: A, expr: up, paused: true, `+hookField+`},`, maxTeamWebhooks+1)
+		many := strings.Repeat(`{alert: A, expr: up, paused: true, `+hookField+`},`, document.MaxWebhooks+1)
 		require.Contains(t, f.save(422, many), "limit of rules with a webhook reached")
-		require.Empty(t, f.store.Records(documentPrefix))
+		require.Empty(t, f.store.Records(document.Prefix))
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/rules/internal/document"
 	"github.com/strandline-db/strandline/server/rules/internal/teamresults"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -48,8 +49,8 @@ type ruleView struct {
 }
 
 func decodeView(text string) (v ruleView, _ error) {
-	if len(text) > maxDocumentSize {
-		return v, fmt.Errorf("the maximum size is %d KiB", maxDocumentSize>>10)
+	if len(text) > document.MaxSize {
+		return v, fmt.Errorf("the maximum size is %d KiB", document.MaxSize>>10)
 	}
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
