@@ -90,12 +90,12 @@ func (c *kubeCluster) samples(t time.Time) (list []sample) {
 
 // startSenders starts the sender of the queues and the agents.
 func (d *deployment) startSenders(rng *rand.Rand, tr *truth) {
-	d.queueSender = d.startSender(tr.start, tr.queueSamples, func() time.Duration { return between(rng, 0, maxSenderLag) })
+	d.queueSender = d.startSender("queues", tr.start, tr.queueSamples, func() time.Duration { return between(rng, 0, maxSenderLag) })
 
 	for _, c := range tr.clusters {
 		// The late agent has been late since before the start.
 		first := tr.start.Add(-c.lag.Truncate(interval))
-		agent := d.startSender(first, c.samples, func() time.Duration { return c.lag })
+		agent := d.startSender(c.name, first, c.samples, func() time.Duration { return c.lag })
 		if c.name == pausingCluster {
 			d.pausingAgent = agent
 		}

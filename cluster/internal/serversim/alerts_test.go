@@ -23,6 +23,10 @@ type judge struct {
 	moves []shift
 	// holds are the periods in which the alert need not resolve, and a pending timer need not be reset. They are ascending.
 	holds signal
+	// silent are the periods in which no sample of the alert arrives, so that nothing can show the end of an earlier episode.
+	silent signal
+	// unheld are the pauses in which the alert can start on old samples. It is then not held, and can resolve in that pause.
+	unheld signal
 	// gaps are the periods whose samples the range of the alert lacks permanently, so that it can end early.
 	gaps []shift
 	// unknown are the periods in which the input has been missing for so long that the alert can end. Its timer then restarts.
@@ -40,8 +44,8 @@ type stall struct {
 	period
 	// limit is the maximum delay that the stall can cause. Zero means its duration.
 	limit time.Duration
-	// timerRuns is the time for which the last samples keep the timer of an alert running that was already pending.
-	timerRuns time.Duration
+	// timerRuns is the period in which the last samples keep a timer running that has started before it.
+	timerRuns period
 }
 
 // shift is a period that can shift a change of an alert by a limited time.
@@ -66,7 +70,7 @@ func (j *judge) fireDeadline(start time.Time, forDuration time.Duration) time.Ti
 	due = due.Add(j.moveDelay(period{start, due}))
 
 	for _, s := range j.stalls {
-		firesOnLastSamples := start.Add(interval).Before(s.from) && due.Before(s.from.Add(s.timerRuns))
+		firesOnLastSamples := start.Before(s.timerRuns.from) && due.Before(s.timerRuns.to)
 		if firesOnLastSamples || !s.overlaps(period{start, due}) {
 			continue
 		}
@@ -140,6 +144,10 @@ func (j *judge) unresolvable(want referenceAlert) (s signal) {
 	for _, episode := range want.condition.without(j.unknown) {
 		s = s.with(period{later(episode.from, previousEnd), j.earliestEnd(episode.to)})
 		previousEnd = j.resolveDeadline(episode.to)
+
+		for _, p := range j.silent {
+			s = append(s, signal{episode}.within(p)...)
+		}
 	}
 	return s
 }
@@ -176,7 +184,7 @@ func (j *judge) check(got signal, want referenceAlert) error {
 	for _, p := range got {
 		if j.endsInRestart(p) {
 			required = required.without(signal{{p.to, p.to.Add(resendTime)}})
-		} else if unresolvable.at(p.to) {
+		} else if unresolvable.at(p.to) && !j.unheld.covers(period{p.from.Add(-want.forDuration), p.to}) {
 			errs = append(errs, fmt.Errorf("it resolves at %s, but its condition still holds", clockTime(p.to)))
 		}
 	}

@@ -10,17 +10,19 @@ import (
 // This file translates the promises of the product into the allowances of a judge.
 
 const (
-	// maxExtraWait is the time by which other senders and earlier backlogs can delay an evaluation.
+	// maxExtraWait is the time by which other senders can delay an evaluation.
 	maxExtraWait = 10 * time.Second
+	// maxWait is the time until a group has been evaluated. It waits up to 12 seconds in the minutes after a backlog.
+	maxWait = 13 * time.Second
 	// maxDelay is the maximum time by which any alert can follow the reference without a fault.
-	maxDelay = interval + maxExtraWait
+	maxDelay = interval + maxWait
 
 	// takeoverTime is the time until other nodes do the work of a node that has failed.
 	takeoverTime = 30 * time.Second
 	// recoveryTime is the time after an outage by which the timer of a new alert must have started.
 	recoveryTime = time.Minute
 	// resendTime is the time until every firing alert is sent again.
-	resendTime = time.Minute + interval + maxExtraWait
+	resendTime = time.Minute + maxDelay
 
 	// silenceTail is the time for which a target remains silent after it has caught up.
 	silenceTail = 30 * time.Second
@@ -49,7 +51,7 @@ func (s *scene) disturbances() []period {
 func newJudge(h *history, alert labels.Labels, in input) *judge {
 	j := &judge{checked: period{h.start.Add(warmUp), h.end}}
 	j.allowTiming(in)
-	j.stalls = []stall{{period: period{h.start, h.start.Add(recoveryTime)}}}
+	j.stalls = []stall{{period: period{h.start, h.start.Add(takeoverTime)}}}
 
 	readsPausingAgent := in.source == oneAgent && alert.Get("cluster") == pausingCluster
 	for _, s := range h.scenes {
@@ -120,9 +122,10 @@ func (in input) holdTime(lost bool) time.Duration {
 	return silenceTail + in.recordingDelay()
 }
 
-// allowServerFault adds the allowances for a fault of Strandline. Scrapes are lost in it, but senders retry.
+// allowServerFault adds the allowances for a fault of Strandline.
 func (j *judge) allowServerFault(s *scene, in input) {
-	lost := in.source == scrapes
+	// Senders retry, but a promoted standby lacks the last samples that the primary has acknowledged.
+	lost := in.source == scrapes || s.fault.impact == promotion
 	for _, p := range s.disturbances() {
 		delayed := stall{period: p.extended(recoveryTime - takeoverTime - j.delay)}
 		gap := shift{p, rateRange}
@@ -139,7 +142,7 @@ func (j *judge) allowServerFault(s *scene, in input) {
 	}
 
 	// A target that moves can miss one scrape; see scrapeMissedInMove.
-	if lost && s.fault.impact == 0 {
+	if in.source == scrapes && s.fault.impact == 0 {
 		j.moves = append(j.moves, shift{period{s.began, s.ended.Add(takeoverTime)}, interval})
 	}
 	if s.fault.blocksHandover {
@@ -178,8 +181,15 @@ func (j *judge) allowAgentPause(s *scene, in input) {
 		period: pause.extended(interval + in.recordingDelay()),
 		limit:  pause.duration() + maxResumeDelay - j.delay,
 	}
-	if !in.ranged {
-		delayed.timerRuns = lookback - interval
+	delayed.timerRuns = period{pause.from, pause.from.Add(lookback - interval)}
+	if in.ranged {
+		delayed.timerRuns.to = pause.from.Add(rateRange / 2)
+	}
+
+	// Without new samples, a rate near its threshold can cross it in both directions.
+	if in.extrapolated {
+		delayed.timerRuns.from = pause.from.Add(-interval)
+		j.unheld = j.unheld.with(period{s.began, s.healed})
 	}
 
 	// Without a backlog, Prometheus also needs new samples first.
@@ -188,11 +198,14 @@ func (j *judge) allowAgentPause(s *scene, in input) {
 		delayed.limit += in.refillTime()
 		if in.ranged {
 			j.gaps = append(j.gaps, shift{delayed.period, rateRange})
-			j.lead = interval // A rate is extrapolated from fewer samples.
+		}
+		if in.extrapolated { // Fewer samples can make the rate reach its threshold earlier.
+			j.lead = interval
 		}
 	}
 	j.stalls = append(j.stalls, delayed)
 
+	j.silent = j.silent.with(period{s.began.Add(interval + j.delay + in.recordingDelay()), s.healed})
 	j.unknown = j.unknown.with(period{pause.from.Add(gracePeriod), s.healed})
 	j.expired = j.expired.with(period{s.began.Add(maxHold), s.healed})
 }

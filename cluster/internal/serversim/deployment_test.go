@@ -47,6 +47,7 @@ const (
 // deployment is a cluster, its standby, and the services around them. Only the test's goroutine may use it.
 type deployment struct {
 	t       *testing.T
+	logs    string // the directory
 	network *simnet.Network
 	nodes   []*server
 	standby *server
@@ -66,7 +67,7 @@ type deployment struct {
 
 // deploy starts everything except the senders, and waits until the servers are ready. It stores the data in dir.
 func deploy(t *testing.T, rng *rand.Rand, tr *truth, rules, dir, logs string) *deployment {
-	d := &deployment{t: t, network: simnet.New(rand.New(rand.NewPCG(rng.Uint64(), 0)), nil)}
+	d := &deployment{t: t, logs: logs, network: simnet.New(rand.New(rand.NewPCG(rng.Uint64(), 0)), nil)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.services = d.network.NewProcess(servicesHost + ":1")
 	d.client = &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -56,12 +57,18 @@ type fault struct {
 }
 
 // page describes a built-in alert.
-type page struct{ name, cause string }
+type page struct{ name, cause, sender string }
+
+// heldPage returns the warning that names the paused agent.
+func heldPage() page {
+	return page{name: "StrandlineAlertsHeld", sender: fmt.Sprintf("{cluster=%q}", pausingCluster)}
+}
 
 func faults() []fault {
 	const (
 		brief   = 5 * time.Second
 		lasting = 2 * time.Minute // long enough for the built-in alert
+		dead    = maxHold + time.Minute
 		// promoted is long enough for the judge to require current alerts from the standby.
 		promoted = catchUpTime + maxDelay + time.Minute
 	)
@@ -70,12 +77,13 @@ func faults() []fault {
 	noPeer := []page{{name: "StrandlinePeerUnreachable"}}
 	noPrimary := []page{{name: "StrandlinePrimaryUnreachable"}}
 	behind := []page{{name: "StrandlineRemoteWriteBehind"}} // from a promoted standby, while the former primary is unreachable
+	held := []page{heldPage()}
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
-		{name: "agent-cut-off", inject: cutOffAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentCutOff},
-		{name: "agent-down", inject: stopAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentDown},
-		{name: "agent-dead", inject: stopAgent, minDuration: maxHold + time.Minute, maxDuration: maxHold + 2*time.Minute, impact: agentDown},
+		{name: "agent-cut-off", inject: cutOffAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentCutOff, mayPage: held},
+		{name: "agent-down", inject: stopAgent, minDuration: lasting, maxDuration: 6 * time.Minute, impact: agentDown, mayPage: held},
+		{name: "agent-dead", inject: stopAgent, minDuration: dead, maxDuration: dead + time.Minute, impact: agentDown, pages: held},
 		{name: "backlog", inject: stallSender, minDuration: 90 * time.Second, impact: lateSamples},
 		{name: "crash", inject: killNodes, victims: 1, minDuration: brief, impact: takeover},
 		{name: "power-off", inject: powerOffNode, victims: 1, minDuration: lasting, impact: takeover, pages: down},

@@ -52,22 +52,22 @@ func TestJudge(t *testing.T) {
 	}{
 		{name: "no fault", alert: "Saturated", condition: seconds(940, 1300, 1500, 1515), outcomes: []outcome{
 			{got: seconds(985, 1285)},
-			{got: seconds(1025, 1325)},
+			{got: seconds(1028, 1328)},
 			{got: seconds(984, 1300), err: excess},
-			{got: seconds(1026, 1300), err: missing},
+			{got: seconds(1029, 1300), err: missing},
 			{got: seconds(1000, 1284), err: resolves},
-			{got: seconds(1000, 1326), err: excess},
+			{got: seconds(1000, 1329), err: excess},
 			{got: seconds(1000, 1300, 1510, 1515), err: excess},
 		}},
 		{name: "takeover", alert: "Saturated", fault: "kill", healed: 1200, condition: seconds(990, 1500), outcomes: []outcome{
-			{got: seconds(1105, 1500)},
-			{got: seconds(1106, 1500), err: missing},
+			{got: seconds(1108, 1500)},
+			{got: seconds(1109, 1500), err: missing},
 			{got: seconds(1050, 1060, 1070, 1500), err: resolves},
 		}},
 		{name: "move across a cut link", alert: "Saturated", fault: "link", healed: 1600, condition: seconds(1100, 1400), outcomes: []outcome{
-			{got: seconds(1215, 1455)},
-			{got: seconds(1216, 1400), err: missing},
-			{got: seconds(1160, 1456), err: excess},
+			{got: seconds(1218, 1458)},
+			{got: seconds(1219, 1400), err: missing},
+			{got: seconds(1160, 1459), err: excess},
 		}},
 		{name: "outage after a spike", alert: "Saturated", fault: "no-quorum", healed: 1200, condition: seconds(985, 1000, 1190, 1500), outcomes: []outcome{
 			{got: seconds(1220, 1500)},
@@ -76,20 +76,21 @@ func TestJudge(t *testing.T) {
 			{got: seconds(1321, 1500), err: missing},
 		}},
 		{name: "end during an outage", alert: "Saturated", fault: "no-quorum", healed: 1200, condition: seconds(500, 1100), outcomes: []outcome{
-			{got: seconds(560, 1285)},
-			{got: seconds(560, 1286), err: excess},
+			{got: seconds(560, 1288)},
+			{got: seconds(560, 1289), err: excess},
 			{got: seconds(560, 1050), err: resolves},
 			{got: seconds(560, 1210, 1220, 1230), err: again},
 		}},
 		{name: "restart of Alertmanager", alert: "Saturated", fault: "isolation", healed: 1200, condition: seconds(500, 1500), outcomes: []outcome{
-			{got: seconds(560, 1200, 1285, 1500)},
-			{got: seconds(560, 1200, 1286, 1500), err: missing},
+			{got: seconds(560, 1200, 1288, 1500)},
+			{got: seconds(560, 1200, 1289, 1500), err: missing},
 			{got: seconds(560, 1200, 1210, 1220, 1230, 1500), err: resolves},
 		}},
-		{name: "pending in a pause", alert: "HostErrors", cluster: eu, fault: "agent-cut-off", healed: 1240, condition: seconds(970, 1800), outcomes: []outcome{
-			{got: seconds(1305, 1800)},
-			{got: seconds(1306, 1800), err: missing},
-			{got: seconds(1035, 1110, 1250, 1800), err: resolves},
+		{name: "pending in a pause", alert: "HostErrors", cluster: eu, fault: "agent-cut-off", healed: 1240, condition: seconds(985, 1800), outcomes: []outcome{
+			{got: seconds(1320, 1800)},
+			{got: seconds(1321, 1800), err: missing},
+			{got: seconds(1050, 1110, 1250, 1800), err: resolves},
+			{got: seconds(1090, 1110, 1250, 1800)},
 		}},
 		{name: "another agent pauses", alert: "HostErrors", cluster: us, fault: "agent-cut-off", healed: 1240, condition: seconds(970, 1200), outcomes: []outcome{
 			{got: seconds(1046, 1216)},
@@ -101,6 +102,10 @@ func TestJudge(t *testing.T) {
 			{got: seconds(560, 1300, 1870, 2400), err: resolves},
 			{got: seconds(560, 1661, 1870, 2400), err: excess},
 			{got: seconds(560, 1620), err: missing},
+		}},
+		{name: "two episodes", alert: "HostOverloaded", cluster: eu, fault: "agent-down", healed: 1300, condition: seconds(500, 1050, 1170, 1800), outcomes: []outcome{
+			{got: seconds(560, 1800)},
+			{got: seconds(560, 1200, 1380, 1800), err: resolves},
 		}},
 		{name: "absent", alert: "ClusterAbsent", cluster: eu, fault: "agent-dead", healed: 1800, condition: seconds(1240, 1815), outcomes: []outcome{
 			{got: seconds(1316, 1831)},

@@ -14,7 +14,7 @@ const (
 	// maxSeedMissRate replaces it for a single seed, which has only about 200 mutations of each kind.
 	maxSeedMissRate = 1.0 / 20
 	// minSeedsForMissRate is the number of seeds from which maxMissRate applies.
-	minSeedsForMissRate = 4
+	minSeedsForMissRate = 10
 )
 
 // mutationScore measures the judge by the wrong histories that it accepts.

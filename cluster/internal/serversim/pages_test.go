@@ -47,7 +47,7 @@ func blamed(a *alertHistory) string {
 }
 
 func pageOf(a *alertHistory) page {
-	return page{name: a.labels.Get("alertname"), cause: a.labels.Get("cause")}
+	return page{name: a.labels.Get("alertname"), cause: a.labels.Get("cause"), sender: a.labels.Get("sender")}
 }
 
 // explains reports whether a scene can cause a built-in alert during a period. wait is the "for" of the alert.
@@ -58,12 +58,22 @@ func (s *scene) explains(a *alertHistory, active period, wait time.Duration) boo
 	if node := blamed(a); node != "" && !slices.Contains(s.victims, node) {
 		return false
 	}
-	return signal{{s.began.Add(wait), s.ended.Add(pageEndDelay)}}.covers(active)
+
+	allowed := period{s.began.Add(wait), s.ended.Add(pageEndDelay)}
+	if s.fault.impact.pausesAgent() {
+		longest := input{ranged: true, recorded: true}
+		allowed = allowed.extended(longest.holdTime(s.fault.impact == agentDown))
+	}
+	return signal{allowed}.covers(active)
 }
 
 // isPagedBy reports whether an alert is one that a scene requires, and has fired in time and until the healing.
 func (s *scene) isPagedBy(a *alertHistory, wait time.Duration) bool {
-	return slices.Contains(s.fault.pages, pageOf(a)) && a.active.covers(period{s.began.Add(wait + pageDelay), s.healed})
+	required := period{s.began.Add(wait + pageDelay), s.healed}
+	if pageOf(a) == heldPage() { // Alerts are held only from when their last samples are too old, and until the grace period ends.
+		required = period{required.from.Add(lookback), s.began.Add(gracePeriod - interval)}
+	}
+	return slices.Contains(s.fault.pages, pageOf(a)) && a.active.covers(required)
 }
 
 // checkBuiltInAlerts checks that each lasting fault has raised its alert, and that each alert had a cause.

@@ -81,6 +81,8 @@ type input struct {
 	source   source
 	ranged   bool // through a range selector
 	recorded bool // through a recording rule
+	// extrapolated is set if the expression compares a rate with a positive threshold, so that a missing sample can change it.
+	extrapolated bool
 }
 
 // ruleInputs returns the input of each alerting rule in userRules.
@@ -95,7 +97,7 @@ func ruleInputs() map[string]input {
 		"QueueFull":       {source: queueSender},
 		"QueueDrops":      {source: queueSender, ranged: true},
 		"HostOverloaded":  {source: oneAgent},
-		"HostErrors":      {source: oneAgent, ranged: true},
+		"HostErrors":      {source: oneAgent, ranged: true, extrapolated: true},
 		"HostsDraining":   {source: allAgents},
 		"ClusterRejects":  {source: oneAgent, ranged: true},
 		"ClusterTimeouts": {source: oneAgent, ranged: true, recorded: true},

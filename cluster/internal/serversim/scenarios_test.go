@@ -35,7 +35,7 @@ groups:
 
 		d := deploy(t, rand.New(rand.NewPCG(1, 2)), tr, rules, dir, logs)
 		defer d.shutDown()
-		d.startSender(tr.start, samples, func() time.Duration { return agentLag })
+		d.startSender("workers", tr.start, samples, func() time.Duration { return agentLag })
 
 		// In Prometheus, the alert fires with the first increase, and resolves when the last one has left the range.
 		expected := period{failing.from.Add(interval), failing.to.Add(rateRange - 2*interval)}

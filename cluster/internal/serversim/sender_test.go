@@ -3,6 +3,7 @@ package serversim
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -22,6 +23,7 @@ const maxSenderLag = 10 * time.Second
 type sender struct {
 	t       *testing.T
 	client  *http.Client
+	log     io.Writer   // receives each delivery that has taken long
 	stalled atomic.Bool // it keeps its samples, and sends them later
 	down    atomic.Bool // its samples are lost
 }
@@ -41,8 +43,8 @@ func appendSamples(list []sample, others map[string]string, metrics map[string]f
 }
 
 // startSender starts a sender that sends the samples of every interval from first on, each time after a lag.
-func (d *deployment) startSender(first time.Time, samples func(time.Time) []sample, lag func() time.Duration) *sender {
-	s := &sender{t: d.t, client: d.client}
+func (d *deployment) startSender(name string, first time.Time, samples func(time.Time) []sample, lag func() time.Duration) *sender {
+	s := &sender{t: d.t, client: d.client, log: createLog(d.t, d.logs, "sender-"+name)}
 	d.background.Go(func() {
 		for at := first; sleep(d.ctx, time.Until(at.Add(lag()))); at = at.Add(interval) {
 			if !s.down.Load() {
@@ -55,10 +57,15 @@ func (d *deployment) startSender(first time.Time, samples func(time.Time) []samp
 
 // deliver retries a request until it succeeds or ctx ends.
 func (s *sender) deliver(ctx context.Context, body []byte) {
+	began := time.Now()
 	for s.stalled.Load() || !s.send(ctx, body) {
 		if !sleep(ctx, time.Second) {
 			return
 		}
+	}
+
+	if time.Since(began) > time.Second {
+		fmt.Fprintln(s.log, "a delivery has lasted", period{began, time.Now()})
 	}
 }
 
