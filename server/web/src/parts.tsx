@@ -5,7 +5,7 @@ import { duration, time } from './format'
 import type { Labels } from './result'
 import { linkTo, parseView } from './view'
 
-const signs: Record<string, string> = { firing: '▲', page: '▲', error: '⚠', failing: '⚠', pending: '◔', ticket: '△', inactive: '–', unknown: '–', no_data: '–', over: '✓', silenced: '⊘', ok: '✓', up: '✓', down: '▼', dropped: '⊘' }
+const signs: Record<string, string> = { firing: '▲', page: '▲', error: '⚠', failing: '⚠', pending: '◔', ticket: '△', inactive: '–', unknown: '–', no_data: '–', over: '✓', held: '‖', silenced: '⊘', ok: '✓', up: '✓', down: '▼', dropped: '⊘' }
 
 /** Returns the display name of a state. URLs identify resolved alerts as "over". */
 export const stateName = (state: string): string => state === 'over' ? 'resolved' : state
