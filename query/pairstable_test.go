@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -45,14 +46,11 @@ func TestPairWithUnreachableTarget(t *testing.T) {
 	)
 	type replica struct{ offset, lag int }
 
-	for name, c := range map[string]struct {
-		a, b replica
-		wait int
-	}{
-		"a scrapes first":      {a: replica{2, 0}, b: replica{9, 0}},
-		"b scrapes first":      {a: replica{9, 0}, b: replica{2, 0}},
-		"a delivers later":     {a: replica{13, 5}, b: replica{14, 0}},
-		"a is 45 seconds late": {a: replica{9, 45}, b: replica{2, 1}, wait: 57},
+	for name, c := range map[string]struct{ a, b replica }{
+		"a scrapes first":                {a: replica{2, 0}, b: replica{9, 0}},
+		"b scrapes first":                {a: replica{9, 0}, b: replica{2, 0}},
+		"a delivers later":               {a: replica{13, 5}, b: replica{14, 0}},
+		"a times out and then is queued": {a: replica{2, 15}, b: replica{14, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db, clock := memDB(t, pairStart, -1)
@@ -74,23 +72,133 @@ func TestPairWithUnreachableTarget(t *testing.T) {
 				_, err := db.Append(t.Context(), &b)
 				require.NoError(t, err)
 
-				at := now - c.wait
 				conditions := []string{"load"}
-				if at > failsAt+2*interval+10 {
-					conditions = append(conditions, "up == 0", "max_over_time(up[21s]) == 0")
+				if now > failsAt+2*interval+10 {
+					conditions = append(conditions, "up == 0", "max_over_time(up[31s]) == 0")
 				}
 				for _, expr := range conditions {
-					if at < failsAt-interval {
+					if now < failsAt-interval {
 						break
 					}
-					res, err := engine.Instant(t.Context(), expr, second(at), query.QueryOptions{})
+					res, err := engine.Instant(t.Context(), expr, second(now), query.QueryOptions{})
 					require.NoError(t, err)
-					require.Len(t, res.Value.(promql.Vector), 1, "%s at %d s", expr, at)
+					require.Len(t, res.Value.(promql.Vector), 1, "%s at %d s", expr, now)
 					res.Close()
 				}
 			}
 		})
 	}
+}
+
+// The leader stops without stale markers, in the middle of a bucket and around its end. A range of two intervals has no sample to
+// spare, so it shows every hole. The baseline treats each bucket as complete, and therefore withholds nothing.
+//
+//tier:long
+func TestPairRateWhileLeaderStops(t *testing.T) {
+	const maxLag = 15_000
+
+	for _, interval := range []int64{15_000, 30_000, 60_000} {
+		// After this delay, the twin has always shown that the leader is overdue.
+		longestWait := interval + maxLag
+
+		for _, delay := range []int64{0, 10_000, longestWait} {
+			var total emptyRates
+			for _, stop := range []int64{pair.Bucket / 2, pair.Bucket - interval, pair.Bucket, pair.Bucket + interval} {
+				total.count(t, interval, pairStart.UnixMilli()+stop, delay)
+			}
+			t.Logf("interval %d ms, delay %d ms: %+v", interval, delay, total)
+
+			if total.longestWait >= longestWait {
+				t.Errorf("interval %d ms, delay %d ms: a result is withheld %d ms after the scrape was due", interval, delay, total.longestWait)
+			}
+			if delay == longestWait && total.empty > total.baseline {
+				t.Errorf("interval %d ms: %d results remain empty, but only %d in the baseline", interval, total.empty, total.baseline)
+			}
+		}
+	}
+}
+
+// emptyRates counts the empty results of a rate over two intervals.
+type emptyRates struct {
+	evaluations int
+	empty       int
+	baseline    int   // the empty results with Chooser.Merge
+	longestWait int64 // from the leader's missing scrape to the last evaluation that is empty although the baseline is not
+}
+
+// count evaluates the rate, with a delay, while the samples arrive. There is one series for each phase of the twin. The leader's
+// first missing scrape is about half an interval after stop. All times are in milliseconds.
+func (e *emptyRates) count(t *testing.T, interval, stop, delay int64) {
+	const phases = 15
+	step := interval / phases
+	leaderOffset := phases / 2 * step
+	due := stop + leaderOffset
+	start := stop - 5*interval
+
+	db, clock := memDB(t, time.UnixMilli(start), -1)
+	engine := newPairEngine(t, query.NewPairReader(db, "replica"))
+	expr := fmt.Sprintf("rate(x[%dms])", 2*interval)
+	var arrived [phases][2]model.Columns
+
+	for now := start; now < stop+4*interval+delay; now += step {
+		var b model.Batch
+		for phase := range arrived {
+			for replica, offset := range []int64{leaderOffset, int64(phase) * step} {
+				hasStopped := replica == 0 && now >= due
+				if now%interval != offset || hasStopped {
+					continue
+				}
+
+				series := labels.FromStrings("__name__", "x", "phase", fmt.Sprint(phase), "replica", fmt.Sprint(replica))
+				b.Add(series, time.UnixMilli(now), float64(now))
+				c := &arrived[phase][replica]
+				c.T = append(c.T, now)
+				c.V = append(c.V, float64(now))
+			}
+		}
+		clock.Advance(time.Duration(step) * time.Millisecond)
+		_, err := db.Append(t.Context(), &b)
+		require.NoError(t, err)
+
+		at := now - delay
+		if at < stop {
+			continue
+		}
+
+		res, err := engine.Instant(t.Context(), expr, time.UnixMilli(at), query.QueryOptions{})
+		require.NoError(t, err)
+		hasResult := map[string]bool{}
+		for _, s := range res.Value.(promql.Vector) {
+			hasResult[s.Metric.Get("phase")] = true
+		}
+		res.Close()
+
+		for phase := range arrived {
+			isEmpty := !hasResult[fmt.Sprint(phase)]
+			isBaselineEmpty := countMerged(&arrived[phase], at-2*interval, at) < 2
+
+			e.evaluations++
+			if isEmpty {
+				e.empty++
+			}
+			if isBaselineEmpty {
+				e.baseline++
+			}
+			if isEmpty && !isBaselineEmpty {
+				e.longestWait = max(e.longestWait, now-due)
+			}
+		}
+	}
+}
+
+// countMerged returns the number of samples that Chooser.Merge selects in a range, which excludes its start.
+func countMerged(replicas *[2]model.Columns, start, end int64) int {
+	var merged model.Columns
+	new(pair.Chooser).Merge(&merged, []*model.Columns{&replicas[0], &replicas[1]})
+
+	from, _ := slices.BinarySearch(merged.T, start+1)
+	to, _ := slices.BinarySearch(merged.T, end+1)
+	return to - from
 }
 
 // The replicas pause at random, so that many buckets remain open. The chosen samples must not depend on the range that is read, and

@@ -17,18 +17,27 @@
 // example because one cannot reach a target, a query at the present would alternate between them. Reads therefore use
 // [Chooser.MergeRange], which has different rules for an open bucket:
 //
-//  1. A replica is current unless a stale marker has ended its series, or its last sample is more than an interval and
-//     a minute older than another replica's. A bucket is open while a current replica has yet to deliver a scrape in it.
+//  1. A replica is current unless a stale marker has ended its series, or it is overdue: another replica has a sample more
+//     than an interval and 15 seconds after its last one. A bucket is open while a current replica has yet to deliver a
+//     scrape in it.
 //  2. The leader is the current replica that has missed the fewest scrapes of the bucket, and the first of those. If the
 //     interval divides the bucket, that is the replica that will win. It need not have a sample in the bucket yet.
-//  3. The leader's gaps are filled as usual. After its last sample, other replicas are used only from an interval and 10
-//     seconds later on, so a rule that waits for a late leader never sees them.
+//  3. The leader's gaps are filled as usual. The samples of other replicas after its last one are withheld.
 //
-// These rules apply only if the samples of the replicas overlap, and the interval is at most [Margin].
+// These rules apply only if the samples of the replicas overlap, and an interval and 15 seconds fit in [Margin].
 //
-// A series that ends in all replicas without stale markers cannot be distinguished from one whose samples are still
-// arriving. Its last bucket can remain open, and reads can then switch to another replica's samples once it is
-// deduplicated on disk. In all other buckets, reads return the samples that [Chooser.Keep] leaves.
+// If the leader stops without stale markers, another replica shows that it is overdue at most an interval and 15 seconds
+// after the missing scrape was due. That replica then leads the bucket, including the samples that were withheld.
+//
+// Samples do not show whether a replica has stopped or has yet to deliver its next scrape. This has three consequences:
+//
+//   - A replica that delivers more than 15 seconds later than another can be overdue before each of its scrapes arrives.
+//     Reads can then alternate between the two.
+//   - If a series ends in all replicas without stale markers, its last bucket can remain open. Reads can then switch to
+//     another replica's samples once it is deduplicated on disk. In all other buckets, reads return the samples that
+//     [Chooser.Keep] leaves.
+//   - Only samples after a bucket can show that the leader has missed its last scrape in it. They can therefore change the
+//     choice for that whole bucket.
 //
 // # Properties
 //

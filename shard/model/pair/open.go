@@ -11,14 +11,10 @@ import (
 // bucket show whether it is still open. Those before it matter only if all of its samples are within Margin of its start.
 const Margin = 3 * 60 * 1000
 
-// These are in milliseconds, and are added to the scrape interval. They are compared with the time between the last sample of a
-// replica and a later sample of another.
-const (
-	// overdueLag covers the default queues of Prometheus. Beyond it, the samples of other replicas follow those of the leader.
-	overdueLag = 10 * 1000
-	// maxLag is the longest time for which rules wait for a sender. Beyond it, a replica is no longer current.
-	maxLag = 60 * 1000
-)
+// maxLag is how much later than another replica, in milliseconds, a current replica can deliver a scrape. With the defaults of
+// Prometheus, an unreachable target delays its up sample by the scrape_timeout of 10 seconds, and the queue adds the
+// batch_send_deadline of 5 seconds. A larger value would withhold the newest samples for longer when the leader stops.
+const maxLag = 15 * 1000
 
 // openChoice is the choice for an open bucket.
 type openChoice struct {
@@ -28,7 +24,7 @@ type openChoice struct {
 }
 
 // awaits reports whether a sample of another replica is omitted because the leader's next one can still arrive.
-func (o openChoice) awaits(x at) bool { return x.t > o.last && x.t-o.last <= o.interval+overdueLag }
+func (o openChoice) awaits(x at) bool { return x.t > o.last }
 
 // findNearby sets c.nearby for the bucket that c.window has.
 func (c *Chooser) findNearby(start int64) {
@@ -54,7 +50,6 @@ func (c *Chooser) chooseOpen(start int64) (_ openChoice, isOpen bool) {
 
 	var longest []at
 	newest := int64(math.MinInt64)
-	newestEnd := int64(math.MinInt64) // of a replica whose last sample is a stale marker
 	replicas := 0
 	unfinished := false
 	for _, l := range c.nearby {
@@ -65,9 +60,6 @@ func (c *Chooser) chooseOpen(start int64) (_ openChoice, isOpen bool) {
 		replicas++
 		unfinished = unfinished || last.t < end
 		newest = max(newest, last.t)
-		if last.stale {
-			newestEnd = max(newestEnd, last.t)
-		}
 		if len(l) > len(longest) {
 			longest = l
 		}
@@ -77,7 +69,7 @@ func (c *Chooser) chooseOpen(start int64) (_ openChoice, isOpen bool) {
 	}
 
 	interval := c.interval(longest)
-	if interval <= 0 || interval > Margin {
+	if interval <= 0 || interval+maxLag > Margin {
 		return openChoice{}, false
 	}
 
@@ -89,8 +81,8 @@ func (c *Chooser) chooseOpen(start int64) (_ openChoice, isOpen bool) {
 		}
 
 		last := l[len(l)-1]
-		hasEnded := last.stale || newestEnd > last.t+interval+overdueLag
-		if hasEnded || newest-last.t > min(interval+maxLag, Margin) {
+		isOverdue := newest > last.t+interval+maxLag
+		if last.stale || isOverdue {
 			continue
 		}
 

@@ -43,8 +43,7 @@ func randomReplicas(random *rand.Rand, interval, until int64) []*model.Columns {
 	return replicas
 }
 
-// While all replicas are current, a reader sees only the first one. That holds at the present if their lags differ by up to 10
-// seconds, and for a rule that waits if they differ by up to a minute.
+// While the lags of the replicas differ by at most 15 seconds, a reader sees only the first one.
 //
 //tier:long
 func TestReadsStayWithOneReplica(t *testing.T) {
@@ -54,12 +53,7 @@ func TestReadsStayWithOneReplica(t *testing.T) {
 		interval := randomInterval(random)
 		replicas := randomReplicas(random, interval, until)
 
-		var wait int64
-		longestLag := int64(9 * second)
-		if seed%2 == 1 && interval <= 60*second {
-			wait = 59 * second
-			longestLag = wait
-		}
+		const longestLag = 15*second - 50 // allows for the jitter
 		lags := make([]int64, len(replicas))
 		for s := range lags {
 			lags[s] = random.Int64N(longestLag)
@@ -71,7 +65,7 @@ func TestReadsStayWithOneReplica(t *testing.T) {
 				arrived = append(arrived, upTo(r, now-lags[s]))
 			}
 			what := fmt.Sprintf("seed %d, interval %d, lags %v, at %d", seed, interval, lags, now)
-			same(t, what, upTo(read(arrived...), now-wait), upTo(arrived[0], now-wait))
+			same(t, what, read(arrived...), arrived[0])
 		}
 	}
 }
@@ -96,7 +90,7 @@ func TestReadsContinueWhenTheLeaderStops(t *testing.T) {
 		b := scrape(1, 2*second, interval, 2*Bucket, nil)
 		for now := stop; now < stop+200*second; now += 3 * second {
 			got := read(a, upTo(b, now))
-			if age := now - got.T[len(got.T)-1]; age > 2*interval+overdueLag {
+			if age := now - got.T[len(got.T)-1]; age > 2*interval+maxLag {
 				t.Fatalf("the first replica stops at %d: at %d, the last sample is %d ms old", stop, now, age)
 			}
 		}
