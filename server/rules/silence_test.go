@@ -47,7 +47,7 @@ func (a *agent) scrape(now time.Time) {
 	add(fault, "pushed")
 }
 
-// runAgents lets time go on to d after the start.
+// runAgents runs the agents until d after the start.
 func (p *process) runAgents(d time.Duration, receiver *Manager, agents ...*agent) {
 	for time.Since(p.start) < d {
 		b := &model.Batch{}
