@@ -2,7 +2,6 @@ package inprocess
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -11,11 +10,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
-	"time"
 )
-
-// eventWriteTimeout is the time that a client has to receive each part of an event stream.
-const eventWriteTimeout = 30 * time.Second
 
 // Handler returns a handler that passes the requests below a path prefix to the server of l, without that prefix.
 func (l *Listener) Handler(prefix string, log *slog.Logger) http.Handler {
@@ -28,6 +23,7 @@ type handler struct {
 	listener *Listener
 	prefix   string // without a trailing slash
 	log      *slog.Logger
+	hosts    hostServers
 }
 
 // ServeHTTP serves a request whose prefix has been removed.
@@ -44,28 +40,37 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// proxy passes one request to the server, and its response to the client.
 func (h *handler) proxy(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	x := &exchange{client: w, cancel: cancel, hostShutdown: h.hosts.shutdownOf(r)}
+	defer x.finish(ctx)
+
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return h.listener.dial(ctx, clientAddress(r))
 	}
 	proxy := httputil.ReverseProxy{
 		Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true, DisableCompression: true},
-		Rewrite:   rewrite,
+		Rewrite: func(p *httputil.ProxyRequest) {
+			rewrite(p)
+			if p.Out.Body != nil {
+				p.Out.Body = &requestBody{ReadCloser: p.Out.Body, responded: &x.responded, finished: ctx}
+			}
+		},
 		ModifyResponse: func(res *http.Response) error {
 			h.prefixLocation(res.Header)
-			if strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
-				res.Body = eventStream{res.Body, http.NewResponseController(w)}
-			}
-			return nil
+			return x.beginResponse(res)
 		},
 		ErrorHandler: h.fail,
 		ErrorLog:     slog.NewLogLogger(h.log.Handler(), slog.LevelDebug),
 	}
+
 	// The proxy removes the headers that Connection names, which would let a client remove a tenant or a label policy
 	// that the host's middleware has set. This value has an effect only if the request has an Upgrade header.
-	r = r.Clone(r.Context())
-	r.Header.Set("Connection", "Upgrade")
-	proxy.ServeHTTP(w, r)
+	cloned := r.Clone(ctx)
+	cloned.Header.Set("Connection", "Upgrade")
+	proxy.ServeHTTP(w, cloned)
 }
 
 // rewrite keeps the Host header, which the server compares with the origin of a request.
@@ -106,17 +111,4 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
 		h.log.Warn("failed to pass a request to the embedded server", "path", r.URL.Path, "err", err)
 		http.Error(w, "failed to pass the request to the embedded Strandline server: "+err.Error(), http.StatusBadGateway)
 	}
-}
-
-// eventStream replaces the host's WriteTimeout, which would end the stream, with a timeout for each write.
-type eventStream struct {
-	io.ReadCloser
-	response *http.ResponseController
-}
-
-func (s eventStream) Read(b []byte) (int, error) {
-	_ = s.response.SetWriteDeadline(time.Time{}) // Without support for deadlines, the host's timeout applies.
-	n, err := s.ReadCloser.Read(b)
-	_ = s.response.SetWriteDeadline(time.Now().Add(eventWriteTimeout))
-	return n, err
 }
