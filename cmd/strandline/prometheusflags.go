@@ -43,7 +43,7 @@ func prometheusFlags() map[string]string {
 		"query.max-concurrency":                    "use --query-max-concurrent",
 		"query.max-samples":                        "use --query-max-samples",
 		"rules.alert.for-outage-tolerance":         "use --alert-outage-tolerance",
-		"rules.alert.for-grace-period":             "use --alert-grace-period",
+		"rules.alert.for-grace-period":             "remove it, because a restored alert waits for current samples instead of a fixed time",
 		"rules.alert.resend-delay":                 "use --alert-resend-delay",
 		"alertmanager.notification-queue-capacity": "remove it, because the queue never drops a firing alert",
 		"auto-gomemlimit.ratio":                    "use --auto-gomemlimit-ratio",
