@@ -87,7 +87,7 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 
 // evaluate queries the expression, and moves each alert to its next state.
 func (r *Alerts) evaluate(ctx context.Context, check *evidence.Check, limit int) error {
-	returned, err := r.query(ctx, check, limit)
+	returned, err := r.queryAfterInspection(ctx, check, limit)
 	if err != nil {
 		return err
 	}
@@ -104,6 +104,25 @@ func (r *Alerts) evaluate(ctx context.Context, check *evidence.Check, limit int)
 		return fmt.Errorf("%w of %d with %d alerts", ErrLimit, limit, active)
 	}
 	return nil
+}
+
+// queryAfterInspection is query, but follows evidence.Check.InspectEarly if the result changes any alert. That is expensive,
+// and most rules have no alerts or only firing ones.
+func (r *Alerts) queryAfterInspection(ctx context.Context, check *evidence.Check, limit int) (map[string]*Alert, error) {
+	if !check.FollowsOutage() {
+		return r.query(ctx, check, limit)
+	}
+
+	isChanging := func(e alertstate.Entry) bool { return e.HasTimer() || e.HeldBy != "" }
+	if !slices.ContainsFunc(r.entries(), isChanging) {
+		returned, err := r.query(ctx, check, limit)
+		if err != nil || r.areFiring(returned) {
+			return returned, err
+		}
+	}
+
+	check.InspectEarly(ctx)
+	return r.query(ctx, check, limit)
 }
 
 // query returns the alerts that the expression returns, by labelKey.
@@ -130,6 +149,24 @@ func (r *Alerts) query(ctx context.Context, check *evidence.Check, limit int) (m
 		}
 	}
 	return returned, err
+}
+
+// areFiring reports whether the returned alerts are exactly the firing ones.
+func (r *Alerts) areFiring(returned map[string]*Alert) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	firing := 0
+	for key, e := range r.mu.entries {
+		if e.State != Firing {
+			continue
+		}
+		if returned[key] == nil {
+			return false
+		}
+		firing++
+	}
+	return firing == len(returned)
 }
 
 // subjects returns the known alerts and the returned ones, with the current values and annotations. At the memory limit,

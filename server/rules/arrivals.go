@@ -187,7 +187,7 @@ func (a *Arrivals) inputOf(g *GroupSpec, access *auth.Access) arrival.Group {
 		for _, in := range r.inputs() {
 			s := arrival.Selector{Matchers: in.Matchers, Scope: within, Offset: max(in.Offset, 0)}
 			if !r.Alerting {
-				s.Reach = s.Offset + in.Window + a.lookback
+				s.Reach = s.Offset + in.Range.Length + a.lookback
 			}
 			out.Selectors = append(out.Selectors, s)
 		}

@@ -239,6 +239,34 @@ func TestCheckpointIsNotWrittenForEachEvaluation(t *testing.T) {
 	}
 }
 
+func TestPendingAlertsThatChangeOftenAreRestoredFromTheirSeries(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 6m}]}]`
+	inBubble(t, func(p *process) {
+		store := &countingStore{Store: p.store}
+		p.m.o.Store = store
+		p.set(file)
+		for step := range time.Duration(30) {
+			p.until((step+1)*10*time.Second, "lasting=0", fmt.Sprintf("flapping=%d", step%2))
+		}
+		require.Less(p.t, store.changes.Load(), int64(5), "30 evaluations")
+
+		p.restart(file)
+		p.until(6*time.Minute+10*time.Second, "lasting=0", "flapping=1")
+		require.Equal(p.t, []string{"Down lasting"}, p.firing())
+	})
+}
+
+func TestRuleThatMovesDuringARestartKeepsItsStartTime(t *testing.T) {
+	const moved, other = `{alert: Moved, expr: up == 0, for: 5m}`, `{alert: Other, expr: up == 0}`
+	inBubble(t, func(p *process) {
+		p.set(`groups: [{name: g, rules: [` + moved + `]}, {name: h, rules: [` + other + `]}]`)
+		p.until(6*time.Minute, "a=0")
+		p.restart(`groups: [{name: h, rules: [` + other + `, ` + moved + `]}]`)
+		p.until(12*time.Minute, "a=0")
+		require.Equal(p.t, []string{"Moved a", "Other a"}, p.firing())
+	})
+}
+
 func TestRulesWithTheSameNameRestoreOnlyTheirOwnAlerts(t *testing.T) {
 	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0}, {alert: Down, expr: up == 2}]}]`
 	inBubble(t, func(p *process) {

@@ -8,7 +8,7 @@
 // Prometheus rule manager, which the tests use as the reference, with these deliberate differences:
 //
 //  1. The state of alerts is persisted in the Store, in one checkpoint per group (restore.go). After a restart or
-//     failover, they continue with the first evaluation, without a grace period. An alert that still fires is not
+//     failover, they continue with the first evaluation, without a fixed wait. An alert that still fires is not
 //     resent before the resend delay, and one that has ended in the meantime is sent as resolved.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.

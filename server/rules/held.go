@@ -46,12 +46,13 @@ func (c heldCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// countHeld adds the held alerts to the counts of their causes.
+// countHeld adds the held alerts to the counts of their causes. It omits those that only one evaluation has held, because a
+// group with a long interval does not notice that a slow scrape has arrived.
 func (r *Alerts) countHeld(counts map[string]int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.mu.entries {
-		if e.IsActive() && e.HeldBy != "" {
+		if e.IsActive() && e.HeldBy != "" && e.EvaluatedAt.After(e.UnknownSince) {
 			counts[e.HeldBy]++
 		}
 	}

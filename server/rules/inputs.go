@@ -42,34 +42,32 @@ func (s *Spec) mayRecord(selector []*labels.Matcher) bool {
 // dependencies returns the selectors on which the evaluation of an alerting rule at ts depends. Their bindings apply to the
 // labels of its alerts.
 func (g *group) dependencies(ctx context.Context, s *Spec, ts time.Time) []*inputs.Dependency {
-	groups := slices.DeleteFunc(g.allGroups(), func(other GroupSpec) bool { return !g.spec.mayReadResultsOf(&other) })
-	recorders := func(selector []*labels.Matcher, at time.Time) (list []inputs.Evaluation) {
-		for i := range groups {
-			other := &groups[i]
-			for k := range other.Rules {
-				if other.Rules[k].mayRecord(selector) {
-					list = append(list, other.evaluation(&other.Rules[k], Slot(other.File, other.Name, other.Interval, at.Add(other.Offset))))
-				}
-			}
-		}
-		return list
-	}
-
-	// An alert also gets labels that its rule does not list.
+	// The access of a rule can add labels to its results.
 	added := []string{labels.AlertName, auth.TeamLabel, commonmodel.ExportedLabelPrefix + auth.TeamLabel}
 	access := auth.AccessIn(ctx)
 	for _, fixed := range []labels.Labels{access.Scope.Fixed(), access.Owns.Fixed()} {
 		fixed.Range(func(l labels.Label) { added = append(added, l.Name) })
 	}
 
-	list := inputs.Resolve(g.spec.evaluation(s, ts), recorders)
-	for _, d := range list {
-		d.Binding = d.Binding.Without(added...)
+	groups := slices.DeleteFunc(g.allGroups(), func(other GroupSpec) bool { return !g.spec.mayReadResultsOf(&other) })
+	recorders := func(selector []*labels.Matcher, at time.Time) (list []inputs.Evaluation) {
+		for i := range groups {
+			other := &groups[i]
+			for k := range other.Rules {
+				if recorder := &other.Rules[k]; recorder.mayRecord(selector) {
+					slot := Slot(other.File, other.Name, other.Interval, at.Add(other.Offset))
+					list = append(list, other.evaluation(recorder, slot, added))
+				}
+			}
+		}
+		return list
 	}
-	return list
+	return inputs.Resolve(g.spec.evaluation(s, ts, added), recorders)
 }
 
-// evaluation describes the evaluation of one of the group's rules at a slot.
-func (g *GroupSpec) evaluation(s *Spec, slot time.Time) inputs.Evaluation {
-	return inputs.Evaluation{Query: s.Query, At: slot.Add(-g.Offset), Labels: s.Labels, Lag: g.Interval + g.Offset}
+// evaluation describes the evaluation of one of the group's rules at a slot. Its results can get the added labels too.
+func (g *GroupSpec) evaluation(s *Spec, slot time.Time, added []string) inputs.Evaluation {
+	e := inputs.Evaluation{Query: s.Query, At: slot.Add(-g.Offset), Sets: slices.Clone(added), Lag: g.Interval + g.Offset}
+	s.Labels.Range(func(l labels.Label) { e.Sets = append(e.Sets, l.Name) })
+	return e
 }

@@ -34,7 +34,7 @@ func (m *Manager) startMonitor() *evidence.Monitor {
 		Outages: o.Outages.log(), Tolerance: o.Outages.Tolerance, Grace: o.Outages.Grace,
 		// The table is shared, so it must not be read with the scope of a rule.
 		Targets: func() *targets.Table { return tracker.Current(m.ctx) },
-		Skipped: o.SkippedTargets, Discovering: o.Starting, Clock: o.Clock,
+		Skipped: o.SkippedTargets, Discovering: o.Starting, Clock: o.Clock, Logger: o.Logger,
 	})
 
 	m.done.Go(func() { tracker.Run(m.ctx, m.hasAlertingRules) })
@@ -76,7 +76,7 @@ func (o *Options) selector(owner fair.Party, name string) targets.SelectFunc {
 
 // beginCheck must be called before the query of an alerting rule.
 func (g *group) beginCheck(ctx context.Context, r *rule, ts time.Time, partial bool) *evidence.Check {
-	e := evidence.Evaluation{At: ts, Offset: g.spec.Offset, For: r.spec.For, Previous: r.queriedAt, Partial: partial}
+	e := evidence.Evaluation{Rule: r.spec.Name, At: ts, Offset: g.spec.Offset, For: r.spec.For, Previous: r.queriedAt, Partial: partial}
 	if g.local != nil {
 		return g.local.check(r, e)
 	}
@@ -87,5 +87,5 @@ func (g *group) beginCheck(ctx context.Context, r *rule, ts time.Time, partial b
 	e.Next = ts.Add(g.spec.Interval + g.inputWait().Truncate(negligibleWait))
 	e.Dependencies = func() []*inputs.Dependency { return g.dependencies(ctx, r.spec, ts) }
 	e.Select = g.o.selector(g.spec.party(), r.spec.Name)
-	return g.monitor.Begin(ctx, e)
+	return g.monitor.Begin(e)
 }

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
@@ -424,6 +426,32 @@ func TestAlertOnARecordedRateOutlastsARestart(t *testing.T) {
 		p.until(9*time.Minute, "a=1")
 		require.Equal(p.t, []string{"Busy other"}, p.firing())
 		require.Empty(p.t, p.m.list()[1].rules[0].outcome().warnings)
+	})
+}
+
+func TestRuleWithoutChangesReadsNoInputAfterARestart(t *testing.T) {
+	const file = `groups: [{name: g, rules: [{alert: Down, expr: up == 0}, {alert: Never, expr: up == 2}]}]`
+	inBubble(t, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "a=0")
+		p.m.Close()
+		p.until(2 * time.Minute)
+		p.open()
+
+		var reads atomic.Int64
+		p.m.o.Queryable = storage.QueryableFunc(func(minT, maxT int64) (storage.Querier, error) {
+			if time.UnixMilli(maxT).Equal(Slot("f.yml", "g", 10*time.Second, time.Now()).Truncate(time.Millisecond)) {
+				reads.Add(1)
+			}
+			return p.Querier(minT, maxT)
+		})
+		p.set(file)
+		p.until(130*time.Second, "a=0") // It restores the start times.
+		reads.Store(0)
+		p.until(150*time.Second, "a=0")
+		require.Zero(p.t, reads.Load())
+		p.until(160*time.Second, "a=1")
+		require.Positive(p.t, reads.Load())
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/prometheus/prometheus/model/labels"
@@ -101,7 +102,7 @@ func (g *group) loadCheckpoint() checkpoint.Checkpoint {
 
 // restore continues the alerts of a checkpoint. Their series count as the last results, so that they get stale markers.
 func (g *group) restore(c checkpoint.Checkpoint) {
-	circumstances := g.circumstances()
+	circumstances := g.circumstances(checkpoint.RefreshInterval(g.spec.Interval))
 	for _, saved := range c.Rules {
 		for _, e := range saved.Alerts {
 			r := g.ruleOf(&saved, e.Labels)
@@ -118,7 +119,8 @@ func (g *group) restore(c checkpoint.Checkpoint) {
 		if r.alerts == nil {
 			continue
 		}
-		r.lacksStartTimes = !c.Complete && g.local == nil
+		mayBeNew := len(r.alerts.entries()) == 0 // It can have moved here from another group.
+		r.lacksStartTimes = g.local == nil && (!c.Complete || mayBeNew)
 
 		var series []labels.Labels
 		for _, s := range r.alerts.samples(0) {
@@ -128,14 +130,14 @@ func (g *group) restore(c checkpoint.Checkpoint) {
 	}
 }
 
-// circumstances returns the argument for checkpoint.Resume.
-func (g *group) circumstances() checkpoint.Circumstances {
+// circumstances returns the argument for checkpoint.Resume, for a state that is written at an interval.
+func (g *group) circumstances(writeInterval time.Duration) checkpoint.Circumstances {
 	now := g.o.Clock.Now()
 	if g.local != nil {
 		return checkpoint.Circumstances{Now: now, Tolerance: g.local.validity, ExpectedAge: g.local.validity}
 	}
 
-	age := checkpoint.RefreshInterval(g.spec.Interval) + 2*g.spec.Interval + g.spec.Offset + maxWait
+	age := writeInterval + 2*g.spec.Interval + g.spec.Offset + maxWait
 	if recent, ok := g.o.Outages.recent(now); ok {
 		age += now.Sub(g.o.Outages.log().UnevaluatedSince(recent))
 	}
@@ -177,7 +179,7 @@ func (g *group) readStartTimes(ctx context.Context, r *rule) {
 	}
 
 	r.lacksStartTimes = false
-	circumstances := g.circumstances()
+	circumstances := g.circumstances(g.spec.Interval)
 	r.alerts.mu.Lock()
 	defer r.alerts.mu.Unlock()
 	for _, e := range found {

@@ -1,16 +1,19 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -19,11 +22,13 @@ const agentInterval = 15 * time.Second
 
 // agent scrapes a service and kube-state-metrics, and sends their samples in order.
 type agent struct {
-	cluster   string // its external label
-	pod       string // of the service; the default is "app"
-	lag       time.Duration
-	cut, down bool
-	faulty    bool
+	cluster string // its external label
+	pod     string // of the service; the default is "app"
+	lag     time.Duration
+	// interval replaces agentInterval unless it is 0. The scrapes follow its multiples by phase.
+	interval, phase time.Duration
+	cut, down       bool
+	faulty          bool
 
 	errors float64
 	queue  []sentSample
@@ -55,7 +60,7 @@ func (p *process) runAgents(d time.Duration, receiver *Manager, agents ...*agent
 			if a.faulty {
 				a.errors++
 			}
-			if !a.down && time.Since(p.start)%agentInterval == 0 {
+			if !a.down && time.Since(p.start)%cmp.Or(a.interval, agentInterval) == a.phase {
 				a.scrape(time.Now())
 			}
 			for !a.cut && len(a.queue) > 0 && time.Since(time.UnixMilli(a.queue[0].t)) >= a.lag {
@@ -138,6 +143,102 @@ func TestPausedSenderResolvesNoAlert(t *testing.T) {
 	}
 }
 
+// A range of two intervals has no rate as soon as one sample is missing.
+//
+//tier:long
+func TestFirstMissingSampleResolvesNoAlert(t *testing.T) {
+	for _, offset := range []string{"", "query_offset: 0s,"} {
+		for phase := time.Duration(0); phase < 30*time.Second; phase += 2 * time.Second {
+			withRepair(t, 0, func(p *process) {
+				a := &agent{cluster: "a", lag: 2 * time.Second, interval: 30 * time.Second, phase: phase, faulty: true}
+				p.set(`groups: [{name: g, ` + offset + ` rules: [{alert: Errors, expr: 'rate(errors_total[65s]) > 0'}]}]`)
+				p.runAgents(4*time.Minute, p.m, a)
+				a.cut = true
+				p.runAgents(6*time.Minute, p.m, a)
+				a.cut = false
+				p.runAgents(7*time.Minute, p.m, a)
+				require.Equal(p.t, []string{"Errors app"}, p.firing(), "%s phase %v", offset, phase)
+			})
+		}
+	}
+}
+
+//tier:long
+func TestStoppedReplicaResolvesNoAlert(t *testing.T) {
+	for phase := time.Second; phase < 30*time.Second; phase += 4 * time.Second {
+		withRepair(t, 0, func(p *process) {
+			p.m.Close()
+			var err error
+			p.engine, err = query.New(query.NewPairReader(p.data, "cluster"), nil)
+			require.NoError(p.t, err)
+			p.open()
+
+			leader := &agent{cluster: "a", lag: 2 * time.Second, interval: 30 * time.Second, faulty: true}
+			twin := &agent{cluster: "b", lag: 2 * time.Second, interval: 30 * time.Second, phase: phase, faulty: true}
+			p.set(`groups: [{name: g, rules: [{alert: Errors, expr: 'rate(errors_total[65s]) > 0'}]}]`)
+			p.runAgents(4*time.Minute, p.m, leader, twin)
+			p.runAgents(7*time.Minute, p.m, twin)
+			require.Equal(p.t, []string{"Errors app"}, p.firing(), "phase %v", phase)
+		})
+	}
+}
+
+//tier:long
+func TestGapHoldsAnAlertUntilItsRangeIsRefilled(t *testing.T) {
+	withRepair(t, time.Hour, func(p *process) {
+		a := &agent{cluster: "a", faulty: true}
+		p.set(`groups: [{name: g, interval: 15s, rules: [
+			{record: errors, expr: 'sum(rate(errors_total[2m]))'},
+			{alert: Sum, expr: 'sum(sum_over_time(crashing[10m])) > 30'},
+			{alert: Long, expr: 'sum(increase(errors_total[15m])) > 800'},
+			{alert: Recorded, expr: 'min_over_time(errors[5m]) > 0.5'}]}]`)
+		p.runAgents(16*time.Minute, p.m, a)
+		a.down = true
+		p.runAgents(20*time.Minute, p.m, a)
+		a.down = false
+		p.runAgents(37*time.Minute, p.m, a)
+		require.Equal(p.t, []string{"Long other", "Recorded other", "Sum other"}, p.firing())
+	})
+}
+
+//tier:long
+func TestMissedScrapesOfManyTargetsDoNotExtendAHold(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		agents := []*agent{{cluster: "faulty", faulty: true}}
+		for i := range 20 {
+			agents = append(agents, &agent{cluster: fmt.Sprint(i)})
+		}
+		p.set(`groups: [{name: g, rules: [{alert: Errors, expr: 'sum(rate(errors_total[2m])) > 0.5'}]}]`)
+		p.runAgents(2*time.Minute, p.m, agents...)
+		require.Len(p.t, p.firing(), 1)
+
+		// The expression becomes false at five minutes.
+		for i, restarted := range agents[1:17] {
+			agents[0].faulty = i < 8
+			restarted.down = true
+			p.runAgents(time.Since(p.start)+agentInterval, p.m, agents...)
+			restarted.down = false
+		}
+		require.Empty(p.t, p.firing())
+	})
+}
+
+//tier:long
+func TestSpikesDoNotAddUpWhileAnotherAgentIsSilent(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		spiky := &agent{cluster: "a"}
+		p.set(`groups: [{name: g, rules: [{alert: Errors, expr: 'sum(rate(errors_total[1m])) > 0', for: 2m}]}]`)
+		for minute := range time.Duration(20) {
+			replaced := &agent{cluster: "b", pod: fmt.Sprint(minute)}
+			spiky.faulty = minute%3 == 1
+			p.runAgents(minute*time.Minute+10*time.Second, p.m, spiky, replaced)
+			spiky.faulty = false
+			p.runAgents((minute+1)*time.Minute, p.m, spiky, replaced)
+		}
+		require.Empty(p.t, p.sent())
+	})
+}
+
 func TestDeadSenderHoldsOnlyItsOwnAlertsForTheGracePeriod(t *testing.T) {
 	withRepair(t, 0, func(p *process) {
 		dead := &agent{cluster: "a", faulty: true}
@@ -196,7 +297,8 @@ func TestSenderThatIsAlwaysLateIsNotSilent(t *testing.T) {
 		prompt := &agent{cluster: "a", faulty: true}
 		late := &agent{cluster: "b", lag: 5 * time.Minute}
 		p.set(`groups: [{name: g, rules: [{alert: Any, expr: 'sum(max_over_time(crashing[10s]) or crashing) > 0'}]}]`)
-		p.runAgents(8*time.Minute, p.m, prompt, late)
+		p.runAgents(150*time.Second, p.m, prompt, late)
+		p.runAgents(8*time.Minute, p.m, prompt, late, &agent{cluster: "new", lag: late.lag})
 		require.Len(p.t, p.firing(), 1)
 		prompt.faulty = false
 		p.runAgents(8*time.Minute+10*time.Second, p.m, prompt, late)
@@ -241,6 +343,7 @@ func TestHoldOutlastsARestartAndAFailover(t *testing.T) {
 		p.runAgents(time.Minute, manager(), a)
 		p.until(4 * time.Minute)
 		disturb()
+		require.Equal(p.t, []string{`Any {cluster="a"}`}, heldAlerts(p, manager()), "before the first evaluation")
 		p.until(10*time.Minute + 45*time.Second)
 		require.Equal(p.t, []string{"Any other"}, p.firing())
 		require.Equal(p.t, []string{`Any {cluster="a"}`}, heldAlerts(p, manager()))
@@ -250,7 +353,10 @@ func TestHoldOutlastsARestartAndAFailover(t *testing.T) {
 
 	withRepair(t, 0, func(p *process) {
 		p.set(file)
-		check(p, func() *Manager { return p.m }, func() { p.restart(file) })
+		check(p, func() *Manager { return p.m }, func() {
+			p.restart(file)
+			synctest.Wait()
+		})
 	})
 	withRepair(t, 0, func(p *process) {
 		p.runCluster(file, func(p *process, c *testCluster) {

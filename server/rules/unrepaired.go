@@ -102,7 +102,7 @@ func (w *unrepairedWalk) addInput(reader *unrepairedGroup, in inputs.Selector) {
 			continue
 		}
 		if u := w.visit(other); !u.Empty() {
-			reach := reader.spec.Offset + in.Offset + in.Window + other.Interval
+			reach := reader.spec.Offset + in.Offset + in.Range.Length + other.Interval
 			reader.Span = reader.Union(repair.Span{From: u.From, To: min(u.To+reach.Milliseconds(), u.At)})
 			reader.At = max(reader.At, u.At)
 		}

@@ -47,6 +47,9 @@ type Entry struct {
 	Paused time.Duration
 	// UnknownSince is the first of the consecutive evaluations with an unknown result, or zero.
 	UnknownSince time.Time
+	// ReturnedAt is set while the expression of a firing alert has been true for less than "for", after its unknown results
+	// have turned out to be false. UnknownSince remains meanwhile, so that spikes cannot extend a hold. It is not stored.
+	ReturnedAt time.Time
 	// HeldBy is the Observation.Cause that keeps the alert in its state, or empty.
 	HeldBy string
 	// Unconfirmed means that the alert was restored, and no evaluation has returned or resolved it since.

@@ -52,6 +52,7 @@ func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
 	isLive := e.HasTimer() || e.State == Firing
 	if o.Result == Unknown && isLive {
 		e.UnknownSince = cmp.Or(e.UnknownSince, o.At)
+		e.ReturnedAt = time.Time{}
 		if o.Limit == 0 || o.At.Sub(e.UnknownSince) < o.Limit {
 			e.HeldBy = o.Cause
 			return e, true
@@ -60,14 +61,22 @@ func Next(e Entry, o Observation, rule Rule) (_ Entry, exists bool) {
 		return whenFalse(e, o.At, rule)
 	}
 
-	wasHeld := !e.UnknownSince.IsZero()
-	e.UnknownSince = time.Time{}
 	if o.Result != True {
+		e.UnknownSince = time.Time{}
+		e.ReturnedAt = time.Time{}
 		return whenFalse(e, o.At, rule)
 	}
 
-	if !isLive || e.HasTimer() && wasHeld && o.WasFalse {
+	wasFalse := o.WasFalse && !e.UnknownSince.IsZero()
+	switch {
+	case !isLive || e.HasTimer() && wasFalse:
 		e = Entry{Alert: Alert{Labels: e.Labels, Annotations: e.Annotations, Value: e.Value, ActiveAt: o.At}, EvaluatedAt: o.At}
+	case wasFalse:
+		e.ReturnedAt = o.At
+	}
+	if e.ReturnedAt.IsZero() || o.At.Sub(e.ReturnedAt) >= rule.For {
+		e.UnknownSince = time.Time{}
+		e.ReturnedAt = time.Time{}
 	}
 	return whenTrue(e, o, rule), true
 }

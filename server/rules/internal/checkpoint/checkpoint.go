@@ -45,6 +45,7 @@ type element struct {
 	EvaluatedAt  time.Time     `json:"seen,omitzero"`
 	Paused       time.Duration `json:"paused,omitempty"`
 	UnknownSince time.Time     `json:"unknown,omitzero"`
+	HeldBy       string        `json:"held,omitempty"`
 	// Omitted is set only in a last element without other fields.
 	Omitted int `json:"omitted,omitempty"`
 }
@@ -54,7 +55,7 @@ func newElement(rule *Rule, e *alertstate.Entry) element {
 		Rule: rule.Name, RuleID: rule.ID, Labels: e.Labels, Value: strconv.FormatFloat(e.Value, 'g', -1, 64),
 		ActiveAt: e.ActiveAt, FiredAt: e.FiredAt, ResolvedAt: e.ResolvedAt, KeptSince: e.KeepFiringSince,
 		LastSentAt: e.LastSentAt, ValidUntil: e.ValidUntil,
-		EvaluatedAt: e.EvaluatedAt, Paused: e.Paused, UnknownSince: e.UnknownSince,
+		EvaluatedAt: e.EvaluatedAt, Paused: e.Paused, UnknownSince: e.UnknownSince, HeldBy: e.HeldBy,
 	}
 	if e.State != alertstate.Pending { // It cannot be sent before an evaluation has set them again.
 		encoded.Annotations = e.Annotations
@@ -75,7 +76,7 @@ func (e *element) entry() alertstate.Entry {
 	if !e.ResolvedAt.IsZero() {
 		alert.State = alertstate.Inactive
 	}
-	return alertstate.Entry{Alert: alert, EvaluatedAt: e.EvaluatedAt, Paused: e.Paused, UnknownSince: e.UnknownSince}
+	return alertstate.Entry{Alert: alert, EvaluatedAt: e.EvaluatedAt, Paused: e.Paused, UnknownSince: e.UnknownSince, HeldBy: e.HeldBy}
 }
 
 // Encode returns at most maxBytes, or nil if there are no alerts. If they do not fit, the rules take turns, so that one with

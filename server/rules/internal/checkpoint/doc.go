@@ -5,7 +5,8 @@
 // which of its alerts continue. A handover between running nodes has the same state in an older encoding (handover.go).
 //
 // The series ALERTS_FOR_STATE (forstate.go) supplies the start times that a checkpoint lacks, because an earlier release
-// has written it, or because the group has more alerts than fit in a record. server/rules/FORMAT.md describes the encodings.
+// has written it, or because the group has too many alerts, or too many changes of pending ones.
+// server/rules/FORMAT.md describes the encodings.
 //
 // A Writer is not safe for concurrent use. The other values are plain data.
 package checkpoint

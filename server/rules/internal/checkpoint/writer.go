@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -88,13 +89,18 @@ func RefreshInterval(groupInterval time.Duration) time.Duration {
 
 // Writer stores the checkpoints of one group.
 type Writer struct {
-	Store   Store // nil discards them
+	Store Store // nil discards them
+	// Refresh is the result of RefreshInterval. If it is 0, each checkpoint with pending alerts is written.
 	Refresh time.Duration
 	// Stored is the encoding that the Store is known to have.
 	Stored []byte
 
 	digest    uint64 // of the last checkpoint that was written
 	writtenAt time.Time
+
+	pendingDigest  uint64       // of the pending alerts in the last call of Write
+	pendingChanges [3]time.Time // when that has last changed, newest first
+	omitsPending   bool
 }
 
 // Load returns the stored checkpoint.
@@ -113,8 +119,14 @@ func (w *Writer) Load() (_ Checkpoint, err error) {
 // Write stores a checkpoint, unless only values and annotations have changed. If it has written one, it returns the number
 // of alerts that did not fit.
 func (w *Writer) Write(ctx context.Context, c *Checkpoint, now time.Time) (written bool, omitted int, err error) {
-	digest, hasPending := c.digest()
-	needsRefresh := hasPending && now.Sub(w.writtenAt).Abs() >= w.Refresh
+	digest, pendingDigest := c.digest()
+	if w.notePending(pendingDigest, now) {
+		c = c.withoutPending()
+		digest -= pendingDigest
+		pendingDigest = 0
+	}
+
+	needsRefresh := pendingDigest != 0 && now.Sub(w.writtenAt).Abs() >= w.Refresh
 	isCurrent := digest == w.digest && (digest != 0 || w.Stored == nil)
 	if w.Store == nil || isCurrent && !needsRefresh {
 		return false, 0, nil
@@ -130,8 +142,34 @@ func (w *Writer) Write(ctx context.Context, c *Checkpoint, now time.Time) (writt
 	return true, omitted, nil
 }
 
-// digest returns a hash of the state that an evaluation cannot restore. It is 0 if there are no alerts.
-func (c *Checkpoint) digest() (sum uint64, hasPending bool) {
+// notePending reports whether pending alerts start or end so often that storing them would require a write per evaluation.
+// ALERTS_FOR_STATE then has to supply them, until they have been stable for a while.
+func (w *Writer) notePending(digest uint64, now time.Time) (omit bool) {
+	changes := &w.pendingChanges
+	if digest != w.pendingDigest {
+		w.pendingDigest = digest
+		copy(changes[1:], changes[:])
+		changes[0] = now
+	}
+
+	isFrequent := now.Sub(changes[len(changes)-1]).Abs() <= w.Refresh
+	isStable := now.Sub(changes[0]).Abs() >= w.Refresh
+	w.omitsPending = !isStable && (w.omitsPending || isFrequent)
+	return w.omitsPending
+}
+
+func (c *Checkpoint) withoutPending() *Checkpoint {
+	reduced := &Checkpoint{}
+	for _, r := range c.Rules {
+		r.Alerts = slices.DeleteFunc(slices.Clone(r.Alerts), func(e alertstate.Entry) bool { return e.State == alertstate.Pending })
+		reduced.Rules = append(reduced.Rules, r)
+	}
+	return reduced
+}
+
+// digest returns a hash of the state that an evaluation cannot restore, and the part that the pending alerts contribute.
+// Each is 0 if there are no such alerts.
+func (c *Checkpoint) digest() (all, pending uint64) {
 	var buffer []byte
 	for _, r := range c.Rules {
 		for i := range r.Alerts {
@@ -142,9 +180,12 @@ func (c *Checkpoint) digest() (sum uint64, hasPending bool) {
 				buffer = binary.AppendVarint(buffer, t.UnixMilli())
 			}
 
-			sum += xxhash.Sum64(buffer)
-			hasPending = hasPending || e.State == alertstate.Pending
+			hash := xxhash.Sum64(buffer)
+			all += hash
+			if e.State == alertstate.Pending {
+				pending += hash
+			}
 		}
 	}
-	return sum, hasPending
+	return all, pending
 }

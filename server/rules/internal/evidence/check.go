@@ -18,6 +18,7 @@ const Self = "Strandline"
 
 // Evaluation describes one evaluation of an alerting rule.
 type Evaluation struct {
+	Rule   string    // its name
 	At     time.Time // the slot
 	Offset time.Duration
 	For    time.Duration
@@ -65,7 +66,7 @@ type Check struct {
 }
 
 // Begin must be called before the query. A nil Monitor assumes that no samples are missing, except in a partial evaluation.
-func (m *Monitor) Begin(ctx context.Context, e Evaluation) *Check {
+func (m *Monitor) Begin(e Evaluation) *Check {
 	c := &Check{Evaluation: e, monitor: m, queryAt: e.At.Add(-e.Offset)}
 	if m == nil {
 		return c
@@ -86,12 +87,15 @@ func (m *Monitor) Begin(ctx context.Context, e Evaluation) *Check {
 			c.discoveryEnd = end
 		}
 	}
+	return c
+}
 
-	// A backlog can arrive during the query, and would hide that the query has lacked it.
-	if c.FollowsOutage() {
+// InspectEarly reads the input before the query, which is necessary if the evaluation follows an outage. A backlog can
+// arrive at any moment then, and would hide that the query has lacked it.
+func (c *Check) InspectEarly(ctx context.Context) {
+	if c.found == nil {
 		c.found = c.scan(ctx, nil)
 	}
-	return c
 }
 
 // Assume returns a Check for input that cannot be read. It holds all alerts that have started by a time.
@@ -127,7 +131,43 @@ func (c *Check) Observe(ctx context.Context, alerts []Subject) []alertstate.Obse
 	for i := range alerts {
 		list[i] = c.observe(ctx, &alerts[i])
 	}
+	c.reviewHolds(ctx, alerts, list)
 	return list
+}
+
+// reviewHolds sets WasFalse for the alerts that have returned although the targets that held them have not. Their
+// expression does not need those targets, so it has been false in between. Otherwise, separate spikes would add up.
+func (c *Check) reviewHolds(ctx context.Context, alerts []Subject, observations []alertstate.Observation) {
+	hasReturned := func(s Subject) bool { return s.Returned && s.HeldBy != "" && s.HeldBy != Self }
+	if c.monitor == nil || c.Partial || c.Previous.IsZero() || !slices.ContainsFunc(alerts, hasReturned) {
+		return
+	}
+
+	returned := slices.DeleteFunc(slices.Clone(alerts), func(s Subject) bool { return !hasReturned(s) })
+	found := c.previous().scan(ctx, returned)
+	for i, s := range alerts {
+		if hasReturned(s) {
+			lacking := found.of(s.Labels)
+			observations[i].WasFalse = lacking.isStillSilent(&s.Entry)
+		}
+	}
+}
+
+// previous returns a Check that inspects the input of the preceding evaluation with the current knowledge.
+func (c *Check) previous() *Check {
+	shift := c.Previous.Sub(c.At)
+	var shifted []*inputs.Dependency
+	for _, d := range c.Dependencies() {
+		earlier := *d
+		earlier.At = d.At.Add(shift)
+		shifted = append(shifted, &earlier)
+	}
+
+	previous := *c
+	previous.At = c.Previous
+	previous.queryAt = c.queryAt.Add(shift)
+	previous.Dependencies = func() []*inputs.Dependency { return shifted }
+	return &previous
 }
 
 // undecided returns the alerts whose result can be unknown, apart from the time after an outage.
@@ -167,8 +207,8 @@ func (c *Check) observe(ctx context.Context, s *Subject) alertstate.Observation 
 
 // observeAbsent makes the result unknown if missing samples can be the reason why the query has not returned an alert.
 func (c *Check) observeAbsent(o *alertstate.Observation, s *Subject) {
-	missing := c.found.of(s.Labels)
-	h, ok := missing.holdFor(s.StartedAt())
+	lacking := c.found.of(s.Labels)
+	h, ok := lacking.holdFor(&s.Entry)
 	if !ok {
 		return
 	}
@@ -179,29 +219,29 @@ func (c *Check) observeAbsent(o *alertstate.Observation, s *Subject) {
 	if h.target != nil {
 		o.Cause = c.found.table.Sender(h.target, h.series).String()
 	}
-	o.Downtime = max(o.Downtime, missing.unobservedSince(s.EvaluatedAt, c.At))
+	o.Downtime = max(o.Downtime, lacking.unobservedSince(s.EvaluatedAt, c.At))
 }
 
 // observeReturned delays an alert that may have been returned only because Strandline has failed to store samples.
 func (c *Check) observeReturned(ctx context.Context, o *alertstate.Observation, s *Subject) {
-	missing := c.found.of(s.Labels)
+	lacking := c.found.of(s.Labels)
 
 	// Scrapes can be skipped for a long time, during which the other targets must be able to raise an alert.
-	isUnscraped := missing.unscraped && !c.hasScrapedInput(ctx, s.Labels)
-	if missing.unstorable || isUnscraped {
+	isUnscraped := lacking.unscraped && !c.hasScrapedInput(ctx, s.Labels)
+	if lacking.unstorable || isUnscraped {
 		o.Result = alertstate.Unknown
 		o.Cause = Self
 	}
-	if o.Result == alertstate.Unknown || !missing.unscraped {
-		o.Downtime = max(o.Downtime, missing.unobservedSince(s.EvaluatedAt, c.At))
+	if o.Result == alertstate.Unknown || !lacking.unscraped {
+		o.Downtime = max(o.Downtime, lacking.unobservedSince(s.EvaluatedAt, c.At))
 	}
 
-	due := c.At.Add(c.For)
+	firesAt := c.At.Add(c.For)
 	if s.HasTimer() {
-		due = s.ActiveAt.Add(o.Downtime + c.For)
+		firesAt = s.ActiveAt.Add(o.Downtime + c.For)
 	}
 	if s.HasTimer() && !s.UnknownSince.IsZero() {
-		due = s.ActiveAt.Add(c.At.Sub(s.UnknownSince) + c.For)
+		firesAt = s.ActiveAt.Add(c.At.Sub(s.UnknownSince) + c.For)
 	}
-	o.Postponed = missing.behind && c.Next.Sub(due) <= outage.CatchUpTime
+	o.Postponed = lacking.behind && c.Next.Sub(firesAt) <= outage.CatchUpTime
 }

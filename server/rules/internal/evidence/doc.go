@@ -6,7 +6,7 @@
 //
 // A [Monitor] has the facts that all rules share. [Monitor.Begin] returns a [Check] for one evaluation, whose observations
 // are the input of package alertstate. It reads the input series of a rule (scan.go) only if an alert is about to change
-// while samples are missing somewhere, or shortly after an outage.
+// while samples are missing somewhere. The tests of package rules cover it, together with the evaluation.
 //
 // A Monitor is safe for concurrent use. A Check is not.
 package evidence

@@ -7,6 +7,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
 	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/server/rules/internal/outage"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
@@ -41,7 +42,11 @@ type hold struct {
 	// startedBy is the latest start of an alert that it holds. A later one evidently does not need the missing samples,
 	// or is even caused by their absence.
 	startedBy time.Time
-	limit     time.Duration // see alertstate.Observation.Limit
+	// begunBy, unless it is zero, is the earliest start of a hold that it continues. Otherwise, the slow or missed scrapes of
+	// many targets would take turns in holding an alert.
+	begunBy time.Time
+	limit   time.Duration // see alertstate.Observation.Limit
+	resumed bool          // see targets.Silence
 
 	target *targets.Target // nil if Strandline is the cause
 	series labels.Labels   // one of that target
@@ -62,17 +67,37 @@ func (m *missing) add(other missing) {
 // addHold omits a hold that repeats one of the latest, as those of the series of one target usually do.
 func (m *missing) addHold(h hold) {
 	for _, known := range m.holds[max(0, len(m.holds)-2):] {
-		if known.target == h.target && known.limit == h.limit && !known.startedBy.Before(h.startedBy) {
+		if known.target == h.target && known.limit == h.limit && known.begunBy.Equal(h.begunBy) && !known.startedBy.Before(h.startedBy) {
 			return
 		}
 	}
 	m.holds = append(m.holds, h)
 }
 
-// holdFor returns the longest hold for an alert. Of equal ones, it returns the oldest, so that the cause is stable.
-func (m *missing) holdFor(started time.Time) (found hold, ok bool) {
+// appliesTo reports whether the hold can explain that the query has not returned an alert.
+func (h hold) appliesTo(e *alertstate.Entry) bool {
+	isTooRecent := !e.UnknownSince.IsZero() && h.begunBy.After(e.UnknownSince)
+	return !isTooRecent && !e.StartedAt().After(h.startedBy)
+}
+
+// isStillSilent reports whether targets have held an alert, and none of them has resumed.
+func (m *missing) isStillSilent(e *alertstate.Entry) (silent bool) {
 	for _, h := range m.holds {
-		if started.After(h.startedBy) {
+		if !h.appliesTo(e) {
+			continue
+		}
+		if h.target == nil || h.resumed {
+			return false
+		}
+		silent = true
+	}
+	return silent
+}
+
+// holdFor returns the longest hold for an alert. Of equal ones, it returns the oldest, so that the cause is stable.
+func (m *missing) holdFor(e *alertstate.Entry) (found hold, ok bool) {
+	for _, h := range m.holds {
+		if !h.appliesTo(e) {
 			continue
 		}
 		if !ok || h.outlasts(found) || h.limit == found.limit && h.startedBy.Before(found.startedBy) {

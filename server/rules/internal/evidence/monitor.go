@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ type Options struct {
 	// Discovering reports whether the process has just started, and is still discovering its scrape targets.
 	Discovering func() bool
 	Clock       clock.Clock
+	Logger      *slog.Logger
 }
 
 // Monitor knows which samples are missing, and why.

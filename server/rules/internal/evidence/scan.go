@@ -26,10 +26,6 @@ const (
 // scan reads the input on which some alerts depend, or all input if they are nil.
 func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 	f := &findings{table: c.monitor.o.Targets(), byKey: map[*inputs.Dependency]map[uint64]*missing{}}
-	if f.table.IsRegular() && c.outage == nil && len(c.skipped) == 0 {
-		return f
-	}
-
 	for _, d := range c.Dependencies() {
 		narrowed, from, ok := c.affectedSeries(f.table, d)
 		if !ok {
@@ -42,11 +38,18 @@ func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 			f.record(d, series, c.inspect(f.table, d, series, timeline))
 		})
 		if err != nil {
+			c.logFailure(ctx, err)
 			f.unreadable = c.assumeMissing(d)
 			break
 		}
 	}
 	return f
+}
+
+func (c *Check) logFailure(ctx context.Context, err error) {
+	if ctx.Err() == nil {
+		c.monitor.o.Logger.Warn("failed to check the input of an alerting rule for missing samples, so its alerts are held", "alert", c.Rule, "err", err)
+	}
 }
 
 func (f *findings) record(d *inputs.Dependency, series labels.Labels, m missing) {
@@ -76,7 +79,7 @@ func (c *Check) affectedSeries(table *targets.Table, d *inputs.Dependency) (matc
 }
 
 func (c *Check) queryOf(d *inputs.Dependency) targets.Query {
-	return targets.Query{At: d.At, Windows: d.Windows, Delay: c.delay}
+	return targets.Query{At: d.At, Range: d.Range, Delay: c.delay + d.Offset}
 }
 
 // readTimelines calls f for each series that no stale marker has ended.

@@ -20,24 +20,39 @@ const recoveryScrapes = 2
 func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) (m missing) {
 	status := table.StatusOf(series, c.queryOf(d))
 	silence := status.Silence
-	if status.Silent != nil && silence.LastSample.Sub(timeline.Last) < seriesHistory {
-		m.addHold(hold{startedBy: silence.Since.Add(d.Lag), limit: silence.Limit, target: status.Silent, series: series})
+	if status.Silent != nil && lacksSamples(timeline, silence) {
+		m.addHold(senderHold(d, status, series))
 	}
 
 	// The gap of an outage also affects series without a target. Once a series has resumed, its sender is the cause.
 	hasSenderPaused := c.outage != nil && !c.outage.Ongoing() && silence.LastSample.After(c.outage.End)
-	if due := timeline.Due().Add(status.Lag); c.isInterrupted(due) && !hasSenderPaused {
+	if due := timeline.Deadline().Add(status.Lag); c.isInterrupted(due) && !hasSenderPaused {
 		m.add(c.outageGap(d, timeline, due))
 	}
 
 	if c.isUnscraped(d, series, timeline) {
 		m.unscraped = true
 		m.unobserved = c.sinceLastSample(timeline)
-		m.addHold(hold{startedBy: timeline.Due().Add(d.Lag)})
+		m.addHold(hold{startedBy: timeline.Deadline().Add(d.Lag)})
 	} else if !c.discoveryEnd.IsZero() && !d.Recorded && !m.unstorable {
 		m.unobserved = c.discoveryGap(timeline)
 	}
 	return m
+}
+
+// lacksSamples reports whether a silence affects a series of its target. The series is more recent than the table of targets.
+func lacksSamples(timeline *targets.Timeline, s targets.Silence) bool {
+	hasArrived := s.Kind == targets.Due && timeline.Last.After(s.LastSample)
+	return !hasArrived && s.LastSample.Sub(timeline.Last) < seriesHistory
+}
+
+func senderHold(d *inputs.Dependency, status targets.Status, series labels.Labels) hold {
+	s := status.Silence
+	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, resumed: s.Resumed, target: status.Silent, series: series}
+	if s.Kind != targets.Paused {
+		h.begunBy = s.Since
+	}
+	return h
 }
 
 // isInterrupted reports whether a series was receiving samples when a recent outage began, or has begun since.
@@ -52,7 +67,7 @@ func (c *Check) outageGap(d *inputs.Dependency, timeline *targets.Timeline, due 
 		due = due.Add(outage.CatchUpTime)
 	}
 	isOverdue := d.At.After(due) && d.At.After(c.outage.Start)
-	if !isOverdue && !isTruncated(d, timeline, c.outage.Start) {
+	if !isOverdue && !hasGapInRange(d, timeline, c.outage.Start) {
 		return missing{}
 	}
 
@@ -69,26 +84,25 @@ func (c *Check) isLastingOutage() bool {
 	return c.outage.Ongoing() && c.queryAt.Sub(c.outage.Start) > outage.Brief
 }
 
-// isTruncated reports whether a range of a dependency begins in a gap that has ended after a time.
-func isTruncated(d *inputs.Dependency, timeline *targets.Timeline, after time.Time) bool {
+// hasGapInRange reports whether a gap that has ended after a time affects the range of a dependency.
+func hasGapInRange(d *inputs.Dependency, timeline *targets.Timeline, after time.Time) bool {
 	return slices.ContainsFunc(timeline.Gaps, func(gap targets.Gap) bool {
-		return gap.To.After(after) && slices.ContainsFunc(d.Windows, func(window time.Duration) bool {
-			_, truncated := gap.Truncation(d.At, window)
-			return truncated
-		})
+		_, affects := gap.Affects(d.At, d.Range)
+		lacksASample := gap.Excess > timeline.Interval/2 // Series without a target can be irregular.
+		return affects && lacksASample && gap.To.After(after)
 	})
 }
 
 // isUnscraped reports whether a series lacks samples because Strandline does not scrape its target.
 func (c *Check) isUnscraped(d *inputs.Dependency, series labels.Labels, timeline *targets.Timeline) bool {
 	address := targets.AddressOf(series)
-	isOverdue := d.At.After(timeline.Due())
+	isOverdue := d.At.After(timeline.Deadline())
 	if c.skipped[address] {
-		return (isOverdue || isTruncated(d, timeline, time.Time{})) && d.At.Sub(timeline.Last) <= c.monitor.o.Tolerance
+		return (isOverdue || hasGapInRange(d, timeline, time.Time{})) && d.At.Sub(timeline.Last) <= c.monitor.o.Tolerance
 	}
 
 	// The targets are not known before discovery, so every target that has not resumed may be one of them.
-	if c.discoveryEnd.IsZero() || address.Instance == "" || !c.isInterrupted(timeline.Due()) {
+	if c.discoveryEnd.IsZero() || address.Instance == "" || !c.isInterrupted(timeline.Deadline()) {
 		return false
 	}
 	hasResumed := !c.outage.Ongoing() && timeline.Last.After(c.outage.End)

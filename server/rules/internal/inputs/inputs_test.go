@@ -117,7 +117,9 @@ func TestResultDependsOnlyOnBoundSeries(t *testing.T) {
 
 func TestTimesOfSelectors(t *testing.T) {
 	s := Parse(`max_over_time(rate(a[2m] offset 1h)[10m:] offset 1m)`)[0]
-	require.Equal(t, 12*time.Minute, s.Window)
+	require.Equal(t, Range{Length: 12 * time.Minute, Cumulative: true}, s.Range)
+	require.True(t, Parse(`changes(a[1h])`)[0].Range.Cumulative)
+	require.False(t, Parse(`increase(a[1h])`)[0].Range.Cumulative)
 	require.Equal(t, 61*time.Minute, s.Offset)
 	require.Empty(t, Parse("sum("))
 }
@@ -128,14 +130,25 @@ func TestResolveFollowsRecordingRules(t *testing.T) {
 		if (Selector{Matchers: selector}).Metric() != "r" {
 			return nil
 		}
-		return []Evaluation{{Query: `sum by (i, j) (rate(a[5m]))`, At: at.Add(-10 * time.Second), Labels: labels.FromStrings("j", "x"), Lag: time.Minute}}
+		return []Evaluation{{Query: `sum by (i, j) (rate(a[5m]))`, At: at.Add(-10 * time.Second), Sets: []string{"j"}, Lag: time.Minute}}
 	}
 
 	var got []string
-	for _, d := range Resolve(Evaluation{Query: `r > 1`, At: at, Lag: time.Second}, recorders) {
-		got = append(got, fmt.Sprint(describe(d.Matchers, d.Binding), " ", at.Sub(d.At), " ", d.Windows, " ", d.Lag, " ", d.Recorded))
+	for _, d := range Resolve(Evaluation{Query: `min_over_time(r[1m]) > 1`, At: at, Lag: time.Second}, recorders) {
+		got = append(got, fmt.Sprint(describe(d.Matchers, d.Binding), " ", at.Sub(d.At), " ", d.Range, " ", d.Lag, " ", d.Recorded))
 	}
-	require.Equal(t, []string{"r:ijk 0s [0s] 1s true", "a:i 10s [5m0s] 1m1s false"}, got)
+	require.Equal(t, []string{"r:ijk 0s {1m0s false} 1s true", "a:i 10s {6m0s true} 1m1s false"}, got)
+}
+
+func TestResolvePassesMatchersToTheInputOfARecordingRule(t *testing.T) {
+	recorders := func(selector []*labels.Matcher, _ time.Time) []Evaluation {
+		if (Selector{Matchers: selector}).Metric() != "r" {
+			return nil
+		}
+		return []Evaluation{{Query: `sum by (i, j) (a)`, Sets: []string{"j"}}}
+	}
+	list := Resolve(Evaluation{Query: `sum(r{i="1",j="2",k="3"})`}, recorders)
+	require.Equal(t, `[__name__="a" i="1"]`, fmt.Sprint(list[1].Matchers))
 }
 
 func TestResolveEndsInACycle(t *testing.T) {

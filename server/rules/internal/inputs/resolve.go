@@ -2,8 +2,11 @@ package inputs
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 )
 
@@ -14,8 +17,8 @@ const maxFollowedRules = 64
 type Evaluation struct {
 	Query string
 	At    time.Time // of the query
-	// Labels are the labels that the rule sets on its results.
-	Labels labels.Labels
+	// Sets has the names of the labels that the results can get after the query.
+	Sets []string
 	// Lag is the maximum time from a sample to the first evaluation that reads it.
 	Lag time.Duration
 }
@@ -27,8 +30,10 @@ type Recorders func(selector []*labels.Matcher, at time.Time) []Evaluation
 type Dependency struct {
 	Matchers []*labels.Matcher
 	Binding  Binding
-	At       time.Time       // the end of the times that it reads
-	Windows  []time.Duration // see Selector.Window
+	At       time.Time // the end of the times that it reads
+	Range    Range     // includes the ranges in which other rules read its results
+	// Offset is the sum of the offsets of the selectors through which it is read.
+	Offset time.Duration
 	// Lag is the maximum time from a sample to the first evaluation whose result it can change.
 	Lag time.Duration
 	// Recorded means that it selects the results of a rule.
@@ -37,7 +42,7 @@ type Dependency struct {
 
 // Resolve returns the distinct selectors on which an evaluation depends.
 func Resolve(e Evaluation, recorders Recorders) []*Dependency {
-	r := resolver{recorders: recorders, known: map[string]*Dependency{}}
+	r := resolver{recorders: recorders, known: map[string]bool{}}
 	r.addRule(e, &Dependency{Binding: allLabels()})
 	return r.list
 }
@@ -45,26 +50,40 @@ func Resolve(e Evaluation, recorders Recorders) []*Dependency {
 type resolver struct {
 	recorders Recorders
 	followed  int
-	known     map[string]*Dependency
+	known     map[string]bool
 	list      []*Dependency
 }
 
 // addRule adds the selectors of an evaluation whose results a reader selects.
 func (r *resolver) addRule(e Evaluation, reader *Dependency) {
-	results := reader.Binding
-	e.Labels.Range(func(l labels.Label) { results = results.Without(l.Name) })
-
 	for _, s := range Parse(e.Query) {
+		binding := s.Binding.Without(e.Sets...)
 		offset := max(s.Offset, 0)
-		d := &Dependency{Matchers: s.Matchers, Binding: results.intersect(s.Binding), At: e.At.Add(-offset), Lag: reader.Lag + e.Lag + offset}
-		key := fmt.Sprint(d.Matchers, d.Binding, d.At.UnixMilli())
-		if r.known[key] == nil {
-			r.known[key] = d
+		d := &Dependency{
+			Matchers: slices.Concat(s.Matchers, inheritedMatchers(reader.Matchers, binding)),
+			Binding:  reader.Binding.intersect(binding),
+			At:       e.At.Add(-offset),
+			Offset:   reader.Offset + offset,
+			Lag:      reader.Lag + e.Lag + offset,
+		}
+		d.Range.Length = s.Range.Length + reader.Range.Length
+		d.Range.Cumulative = s.Range.Cumulative || reader.Range.Length > 0 // Each recorded result has its own range.
+
+		key := fmt.Sprint(d.Matchers, d.Binding, d.At.UnixMilli(), d.Range)
+		if !r.known[key] {
+			r.known[key] = true
 			r.list = append(r.list, d)
 			r.addRecorders(d)
 		}
-		r.known[key].Windows = append(r.known[key].Windows, s.Window)
 	}
+}
+
+// inheritedMatchers returns those matchers for the results of a rule that also apply to its input. The results of a team
+// can have renamed labels.
+func inheritedMatchers(matchers []*labels.Matcher, binding Binding) []*labels.Matcher {
+	return slices.DeleteFunc(slices.Clone(matchers), func(m *labels.Matcher) bool {
+		return !binding.Has(m.Name) || strings.HasPrefix(m.Name, commonmodel.ExportedLabelPrefix)
+	})
 }
 
 func (r *resolver) addRecorders(d *Dependency) {

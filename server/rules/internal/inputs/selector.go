@@ -11,11 +11,18 @@ import (
 	"github.com/strandline-db/strandline/query"
 )
 
+// Range describes the samples before the query time that a result uses.
+type Range struct {
+	Length time.Duration // 0 for an instant selector
+	// Cumulative means that the result needs all of those samples. A rate, in contrast, needs only the first and the last.
+	Cumulative bool
+}
+
 // Selector is a selector of an expression, with the times that it reads.
 type Selector struct {
 	Matchers []*labels.Matcher
 	Offset   time.Duration // of the selector and its subqueries
-	Window   time.Duration // the sum of its range and those of its subqueries; 0 for an instant selector
+	Range    Range         // the sum of its range and those of its subqueries
 	Binding  Binding       // between its series and the results of the expression
 }
 
@@ -65,14 +72,16 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 		list.visit(n.RHS, right)
 		return
 	case *parser.MatrixSelector:
-		outer.Window += n.Range
+		outer.Range.Length += n.Range
 	case *parser.SubqueryExpr:
-		outer.Window += n.Range
+		outer.Range.Length += n.Range
+		outer.Range.Cumulative = true // Each step has its own range.
 		outer.Offset += n.OriginalOffset
 	case *parser.AggregateExpr:
 		outer.Binding = aggregationBinding(n, outer.Binding)
 	case *parser.Call:
 		outer.Binding = argumentBinding(n, outer.Binding)
+		outer.Range.Cumulative = outer.Range.Cumulative || isCumulative(n.Func.Name)
 		if n.Func.Name == "info" {
 			implicit := outer
 			implicit.Matchers = []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "target_info"}}
@@ -83,6 +92,14 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 	for _, child := range parser.Children(node) {
 		list.visit(child, outer)
 	}
+}
+
+func isCumulative(function string) bool {
+	switch function {
+	case "sum_over_time", "count_over_time", "changes", "resets":
+		return true
+	}
+	return false
 }
 
 // operandBindings returns the bindings of the operands, given that of the result.

@@ -19,28 +19,21 @@ func AddressOf(ls labels.Labels) Address {
 // Table has the targets of one read. It is safe for concurrent use.
 type Table struct {
 	readAt    time.Time
-	byHash    map[uint64]*Target    // by the hash of the labels
-	byAddress map[Address][]*Target // only the addresses of irregular or late targets
+	byHash    map[uint64]*Target // by the hash of the labels
+	byAddress map[Address][]*Target
 	// labelUses counts the targets that have each label.
 	labelUses func() map[labels.Label]uses
 }
 
-type uses struct{ all, irregular int }
+type uses struct{ all, overdue, irregular int }
 
 func newTable(readAt time.Time, byHash map[uint64]*Target) *Table {
 	t := &Table{readAt: readAt, byHash: byHash, byAddress: map[Address][]*Target{}}
 	t.labelUses = sync.OnceValue(t.countLabels)
 
 	for _, target := range byHash {
-		if target.isIrregular() || target.isLate() {
-			t.byAddress[AddressOf(target.labels)] = nil
-		}
-	}
-	for _, target := range byHash {
 		address := AddressOf(target.labels)
-		if list, ok := t.byAddress[address]; ok {
-			t.byAddress[address] = append(list, target)
-		}
+		t.byAddress[address] = append(t.byAddress[address], target)
 	}
 	return t
 }
@@ -55,6 +48,9 @@ func (t *Table) countLabels() map[labels.Label]uses {
 		target.labels.Range(func(l labels.Label) {
 			count := counts[l]
 			count.all++
+			if target.isOverdue() {
+				count.overdue++
+			}
 			if isIrregular {
 				count.irregular++
 			}
@@ -83,10 +79,7 @@ func (t *Table) Silent(q Query) (addresses []Address, earliest time.Time) {
 	return addresses, earliest
 }
 
-// IsRegular reports whether all targets are current, so that none is silent for any query.
-func (t *Table) IsRegular() bool { return len(t.byAddress) == 0 }
-
-// targetsOf returns the targets from which a series can be, unless all targets with its address are current.
+// targetsOf returns the targets from which a series can be.
 //
 // A series has the address of its target, but honor_labels lets it replace the other labels. Those of kube-state-metrics
 // have the namespace and the pod that they describe. So its target is the one with which it has the most labels in common.
@@ -169,11 +162,19 @@ func (s similarity) less(other similarity) bool {
 // are the labels that cover the most targets without covering a regular one. The result only has labels of the given
 // series, because the reader of that series may not be allowed to see the others.
 func (t *Table) Sender(target *Target, series labels.Labels) labels.Labels {
+	hasStopped := target.isOverdue() && target.timeline.Last.Equal(target.pause.lastSample)
+	isExclusive := func(count uses) bool {
+		if hasStopped { // After an outage, all targets are irregular.
+			return count.overdue == count.all
+		}
+		return count.irregular == count.all
+	}
+
 	var name []labels.Label
 	most := 0
 	target.labels.Range(func(l labels.Label) {
 		count := t.labelUses()[l]
-		if l.Name == commonmodel.MetricNameLabel || series.Get(l.Name) != l.Value || count.irregular < count.all || count.all < most {
+		if l.Name == commonmodel.MetricNameLabel || series.Get(l.Name) != l.Value || !isExclusive(count) || count.all < most {
 			return
 		}
 		if count.all > most {

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -118,7 +119,7 @@ func TestSilence(t *testing.T) {
 		"dead before the start":   {target: simulatedTarget{deliver: paused(m, never, never)}, start: 9 * m, want: "###..."},
 		"late from now on": {
 			target: simulatedTarget{deliver: func(at time.Duration) time.Duration { return at + min(at/(3*m), 1)*2*m }},
-			want:   "......###################..........",
+			want:   "......###################???.......",
 		},
 		"always late, and then cut off": {
 			target: simulatedTarget{deliver: func(at time.Duration) time.Duration { return paused(9*m, 11*m, 11*m)(at + 5*m) }},
@@ -130,11 +131,11 @@ func TestSilence(t *testing.T) {
 		var got strings.Builder
 		for range c.want {
 			table := w.runUntil(w.now() + 30*time.Second)
-			q := Query{At: w.clock.Now().Add(-c.delay), Windows: []time.Duration{c.window}, Delay: c.delay}
+			q := Query{At: w.clock.Now().Add(-c.delay), Range: inputs.Range{Length: c.window}, Delay: c.delay}
 			switch status := table.StatusOf(labels.EmptyLabels(), q); {
 			case status.Silent == nil:
 				got.WriteByte('.')
-			case status.Silence.Limit < grace:
+			case status.Silence.Kind == Due:
 				got.WriteByte('?')
 			default:
 				got.WriteByte('#')
@@ -177,10 +178,20 @@ func TestTargetOfASeries(t *testing.T) {
 	}
 }
 
+func TestSenderIsNamedAfterAGapInAllTargets(t *testing.T) {
+	dead := labels.FromStrings("cluster", "a", "namespace", "shop")
+	w := newWorld(0,
+		simulatedTarget{labels: dead, deliver: paused(time.Minute, never, never)},
+		simulatedTarget{labels: labels.FromStrings("cluster", "b", "namespace", "shop"), deliver: paused(2*time.Minute, 3*time.Minute, never)},
+	)
+	table := w.runUntil(4 * time.Minute)
+	require.Equal(t, `{cluster="a"}`, table.Sender(table.StatusOf(dead, Query{At: w.clock.Now()}).Silent, dead).String())
+}
+
 func TestFailedReadKeepsThePreviousTable(t *testing.T) {
 	w := newWorld(0, simulatedTarget{deliver: paused(time.Minute, never, never)})
 	before := w.runUntil(2 * time.Minute)
 	w.err = errors.New("no quorum")
 	require.Same(t, before, w.runUntil(3*time.Minute))
-	require.False(t, before.IsRegular())
+	require.NotNil(t, before.StatusOf(labels.EmptyLabels(), Query{At: w.clock.Now()}).Silent)
 }

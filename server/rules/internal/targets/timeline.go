@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 )
 
 const (
@@ -24,25 +26,41 @@ type Timeline struct {
 	Ended    bool // the last sample is a stale marker, or there is none
 	Gaps     []Gap
 
+	samples  int
 	measured bool // Interval is not assumed
 }
 
-// Gap is a time between two samples in which at least one sample is missing.
-type Gap struct{ From, To time.Time }
+// Gap is a time between two samples that exceeds the interval. It can be shorter than two, as when an HA pair changes its replica.
+type Gap struct {
+	From, To time.Time
+	Excess   time.Duration // over the interval
+}
 
-// Due returns the time after which the next sample is overdue. As in rate, an interval can be 10% longer.
-func (t *Timeline) Due() time.Time { return t.Last.Add(t.Interval * 11 / 10) }
+// maxStep returns the longest regular time between two samples. As in rate, it is 10% longer than the interval.
+func (t *Timeline) maxStep() time.Duration { return t.Interval * 11 / 10 }
 
-// Truncation returns since when a gap has truncated a range that ends at a time, because the range begins in that gap.
-// A rate is then too low, or missing. A gap in the middle of its range does not change it.
-func (g Gap) Truncation(at time.Time, window time.Duration) (since time.Time, ok bool) {
-	if start := at.Add(-window); start.Before(g.From) || !start.Before(g.To) {
+// Deadline returns the time after which the next sample is overdue.
+func (t *Timeline) Deadline() time.Time { return t.Last.Add(t.maxStep()) }
+
+// minCumulativeShare is the inverse of the part of a cumulative range that a gap must cover to affect it.
+const minCumulativeShare = 10
+
+// Affects returns since when a gap has changed the result of a range that ends at a time. A rate is too low, or missing, only
+// while its range begins in the gap.
+func (g Gap) Affects(at time.Time, r inputs.Range) (since time.Time, ok bool) {
+	start := at.Add(-r.Length)
+	length := g.To.Sub(g.From)
+	switch {
+	case !start.Before(g.To) || !at.After(g.From):
 		return time.Time{}, false
-	}
-	if window <= g.To.Sub(g.From) {
+	case r.Cumulative && g.Excess >= r.Length/minCumulativeShare:
+		return g.From, true
+	case start.Before(g.From):
+		return time.Time{}, false
+	case r.Length <= length:
 		return g.From, true
 	}
-	return g.From.Add(window), true
+	return g.From.Add(r.Length), true
 }
 
 // TimelineReader reuses its memory for many series. The zero value is ready for use.
@@ -64,7 +82,6 @@ func (r *TimelineReader) Read(s storage.Series) (Timeline, error) {
 	r.steps = r.steps[:0]
 
 	var last int64
-	samples := 0
 	for kind := r.iterator.Next(); kind != chunkenc.ValNone; kind = r.iterator.Next() {
 		isMarker := r.isStaleMarker(kind)
 		if !t.Ended && !isMarker {
@@ -72,9 +89,9 @@ func (r *TimelineReader) Read(s storage.Series) (Timeline, error) {
 		}
 		last = r.iterator.AtT()
 		t.Ended = isMarker
-		samples++
+		t.samples++
 	}
-	if samples > 0 {
+	if t.samples > 0 {
 		t.Last = time.UnixMilli(last)
 	}
 
@@ -83,8 +100,8 @@ func (r *TimelineReader) Read(s storage.Series) (Timeline, error) {
 		t.measured = true
 	}
 	for _, s := range r.steps {
-		if s.length() > t.Interval*3/2 {
-			t.Gaps = append(t.Gaps, Gap{From: time.UnixMilli(s.from), To: time.UnixMilli(s.to)})
+		if s.length() > t.maxStep() {
+			t.Gaps = append(t.Gaps, Gap{From: time.UnixMilli(s.from), To: time.UnixMilli(s.to), Excess: s.length() - t.Interval})
 		}
 	}
 	return t, r.iterator.Err()

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// readInterval is the time between two periodic reads. It does not divide the usual scrape intervals, so that some
-	// read closely follows the arrival of a sample.
-	readInterval = 4300 * time.Millisecond
+	// readInterval is the time between two periodic reads. The usual scrape intervals are far from its multiples, so that
+	// some read closely follows the arrival of a sample.
+	readInterval = 4140 * time.Millisecond
 	// maxAge is the age up to which Tracker.Current returns the previous Table.
 	maxAge = time.Second
 	// A read is followed by a pause of restFactor times its duration, up to maxRest. That limits the cost of many targets.
@@ -123,7 +123,8 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 	var timelines TimelineReader
 	byHash := make(map[uint64]*Target, len(previous.byHash))
 	up := []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "up"}}
-	err := t.o.Select(ctx, up, now.Add(-t.o.Grace-maxLag), now, func(s storage.Series) error {
+	from := now.Add(-t.o.Grace - maxLag).Truncate(time.Millisecond)
+	err := t.o.Select(ctx, up, from, now, func(s storage.Series) error {
 		if len(byHash) >= maxTargets {
 			return fmt.Errorf("there are more than %d targets", maxTargets)
 		}
@@ -136,10 +137,11 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 		target := &Target{timeline: timeline, readAt: now, grace: t.o.Grace}
 		if known := previous.byHash[hash]; known != nil {
 			target.labels = known.labels
+			target.continueFrom(known, from)
 		} else {
 			target.labels = s.Labels().Copy()
+			target.begin()
 		}
-		target.continueFrom(previous.byHash[hash])
 		byHash[hash] = target
 		return nil
 	})
