@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -41,7 +42,7 @@ func (p *Period) extend(slot time.Time) {
 type ruleInput struct {
 	matchers       []*labels.Matcher
 	offset, window int64 // milliseconds; window is 0 for an instant selector
-	partition      partition
+	binding        inputs.Binding
 }
 
 // inputsOf returns the selectors of a preprocessed expression, except for those that read a fixed time.
@@ -49,25 +50,11 @@ func (r *plannedRule) inputsOf(expr parser.Expr) (list []ruleInput) {
 	added := []string{auth.TeamLabel}
 	r.outputLabels().Range(func(l labels.Label) { added = append(added, l.Name) })
 
-	parser.Inspect(expr, func(node parser.Node, path []parser.Node) error {
-		selector, ok := node.(*parser.VectorSelector)
-		if !ok || selector.Timestamp != nil || isInfoFilter(selector, path) {
-			return nil
+	for _, s := range inputs.Of(expr) {
+		if !s.Fixed && !s.Filter {
+			list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset.Milliseconds(), window: s.Range.Length.Milliseconds(), binding: s.Binding.Without(added...)})
 		}
-
-		in := ruleInput{matchers: selector.LabelMatchers, offset: selector.OriginalOffset.Milliseconds()}
-		in.partition = partitionOf(path).without(added...)
-		for _, ancestor := range path {
-			switch n := ancestor.(type) {
-			case *parser.MatrixSelector:
-				in.window = n.Range.Milliseconds()
-			case *parser.SubqueryExpr:
-				in.offset += n.OriginalOffset.Milliseconds()
-			}
-		}
-		list = append(list, in)
-		return nil
-	})
+	}
 	return list
 }
 
@@ -82,7 +69,7 @@ type delivery struct {
 type inputDelivery struct {
 	ruleInput
 	current        intervals
-	holes, overdue map[uint64]intervals // by partition.key
+	holes, overdue map[uint64]intervals // by inputs.Binding.Key
 }
 
 // deliveryKey identifies a delivery by its rule and its index in repairState.downtimes.
@@ -149,7 +136,7 @@ func (in *inputDelivery) affects(byKey map[uint64]intervals, result labels.Label
 	if len(byKey) == 0 {
 		return false
 	}
-	return byKey[in.partition.key(result)].contains(t) || byKey[in.partition.key(unexported(result))].contains(t)
+	return slices.ContainsFunc(inputs.Variants(result), func(ls labels.Labels) bool { return byKey[in.binding.Key(ls)].contains(t) })
 }
 
 // deliveryOf reads the input of a rule around one downtime, once per repair.
@@ -198,7 +185,7 @@ func (b *batch) readDelivery(ctx context.Context, in ruleInput, times interval) 
 
 		d.current.addAll(c.current)
 		if len(c.holes)+len(c.overdue) > 0 {
-			key := in.partition.key(ls)
+			key := in.binding.Key(ls)
 			addTo(d.holes, key, c.holes)
 			addTo(d.overdue, key, c.overdue)
 		}

@@ -1,10 +1,8 @@
 package evidence
 
 import (
-	"strings"
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/rules/internal/alertstate"
@@ -123,7 +121,7 @@ func (m *missing) unobservedSince(evaluatedAt, now time.Time) time.Duration {
 // of returns what the series on which an alert depends lack.
 func (f *findings) of(alert labels.Labels) (all missing) {
 	all.add(f.unreadable)
-	for _, variant := range variantsOf(alert) {
+	for _, variant := range inputs.Variants(alert) {
 		for d, byKey := range f.byKey {
 			if m := byKey[d.Binding.Key(variant)]; m != nil {
 				all.add(*m)
@@ -131,25 +129,4 @@ func (f *findings) of(alert labels.Labels) (all missing) {
 		}
 	}
 	return all
-}
-
-// variantsOf returns the labels that the query may have returned for an alert. The labels of a team's alert get the prefix
-// exported_ if they would route it to another team.
-func variantsOf(alert labels.Labels) []labels.Labels {
-	var original *labels.Builder
-	alert.Range(func(l labels.Label) {
-		name, isExported := strings.CutPrefix(l.Name, commonmodel.ExportedLabelPrefix)
-		if !isExported {
-			return
-		}
-		if original == nil {
-			original = labels.NewBuilder(alert)
-		}
-		original.Del(l.Name).Set(name, l.Value)
-	})
-
-	if original == nil {
-		return []labels.Labels{alert}
-	}
-	return []labels.Labels{alert, original.Labels()}
 }

@@ -102,7 +102,7 @@ func (c *Check) hasScrapedInput(ctx context.Context, alert labels.Labels) bool {
 
 	for d, keys := range c.found.scraped {
 		hasKey := func(variant labels.Labels) bool { return keys[d.Binding.Key(variant)] }
-		if keys == nil || slices.ContainsFunc(variantsOf(alert), hasKey) {
+		if keys == nil || slices.ContainsFunc(inputs.Variants(alert), hasKey) {
 			return true
 		}
 	}
@@ -141,7 +141,7 @@ func sharedLabels(alerts []Subject, binding inputs.Binding) (matchers []*labels.
 
 	var variants []labels.Labels
 	for i := range alerts {
-		variants = append(variants, variantsOf(alerts[i].Labels)...)
+		variants = append(variants, inputs.Variants(alerts[i].Labels)...)
 	}
 	variants[0].Range(func(l labels.Label) {
 		differs := func(other labels.Labels) bool { return other.Get(l.Name) != l.Value }

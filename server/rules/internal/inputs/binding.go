@@ -3,6 +3,7 @@ package inputs
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -74,4 +75,25 @@ func (b Binding) String() string {
 func sortedSet(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// Variants returns the labels that the query may have returned for a result or an alert. The labels of a team's results get the prefix
+// exported_ if they would attribute them to another team.
+func Variants(result labels.Labels) []labels.Labels {
+	var original *labels.Builder
+	result.Range(func(l labels.Label) {
+		name, isExported := strings.CutPrefix(l.Name, commonmodel.ExportedLabelPrefix)
+		if !isExported {
+			return
+		}
+		if original == nil {
+			original = labels.NewBuilder(result)
+		}
+		original.Del(l.Name).Set(name, l.Value)
+	})
+
+	if original == nil {
+		return []labels.Labels{result}
+	}
+	return []labels.Labels{result, original.Labels()}
 }

@@ -121,6 +121,8 @@ func TestTimesOfSelectors(t *testing.T) {
 	require.True(t, Parse(`changes(a[1h])`)[0].Range.Cumulative)
 	require.False(t, Parse(`increase(a[1h])`)[0].Range.Cumulative)
 	require.Equal(t, 61*time.Minute, s.Offset)
+	require.True(t, Parse(`a @ 1`)[0].Fixed)
+	require.True(t, Parse(`info(a, {b="c"})`)[2].Filter)
 	require.Empty(t, Parse("sum("))
 }
 

@@ -24,6 +24,10 @@ type Selector struct {
 	Offset   time.Duration // of the selector and its subqueries
 	Range    Range         // the sum of its range and those of its subqueries
 	Binding  Binding       // between its series and the results of the expression
+	// Fixed means that an @ modifier determines the time that it reads.
+	Fixed bool
+	// Filter means that it is the second argument of info, which also matches the series of other metrics.
+	Filter bool
 }
 
 // Metric returns the metric that the selector requires, or "".
@@ -49,7 +53,11 @@ func Parse(text string) []Selector {
 	if err != nil {
 		return nil
 	}
+	return Of(expr)
+}
 
+// Of returns the selectors of a preprocessed expression.
+func Of(expr parser.Expr) []Selector {
 	var found selectors
 	found.visit(expr, Selector{Binding: allLabels()})
 	return found
@@ -62,6 +70,7 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 	switch n := node.(type) {
 	case *parser.VectorSelector:
 		outer.Matchers = n.LabelMatchers
+		outer.Fixed = outer.Fixed || n.Timestamp != nil
 		outer.Offset += n.OriginalOffset
 		*list = append(*list, outer)
 		return
@@ -75,6 +84,7 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 		outer.Range.Length += n.Range
 	case *parser.SubqueryExpr:
 		outer.Range.Length += n.Range
+		outer.Fixed = outer.Fixed || n.Timestamp != nil
 		outer.Range.Cumulative = true // Each step has its own range.
 		outer.Offset += n.OriginalOffset
 	case *parser.AggregateExpr:
@@ -83,14 +93,25 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 		outer.Binding = argumentBinding(n, outer.Binding)
 		outer.Range.Cumulative = outer.Range.Cumulative || isCumulative(n.Func.Name)
 		if n.Func.Name == "info" {
-			implicit := outer
-			implicit.Matchers = []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "target_info"}}
-			*list = append(*list, implicit)
+			list.visitInfo(n, outer)
+			return
 		}
 	}
 
 	for _, child := range parser.Children(node) {
 		list.visit(child, outer)
+	}
+}
+
+// visitInfo also adds the metric that info selects by default.
+func (list *selectors) visitInfo(n *parser.Call, outer Selector) {
+	implicit := outer
+	implicit.Matchers = []*labels.Matcher{{Type: labels.MatchEqual, Name: commonmodel.MetricNameLabel, Value: "target_info"}}
+	*list = append(*list, implicit)
+
+	for i, arg := range n.Args {
+		outer.Filter = i > 0
+		list.visit(arg, outer)
 	}
 }
 
