@@ -52,7 +52,7 @@ func (r *plannedRule) inputsOf(expr parser.Expr) (list []ruleInput) {
 
 	for _, s := range inputs.Of(expr) {
 		if !s.Fixed && !s.Filter {
-			list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset.Milliseconds(), window: s.Range.Length.Milliseconds(), binding: s.Binding.Without(added...)})
+			list = append(list, ruleInput{matchers: s.Matchers, offset: s.Offset.Milliseconds(), window: s.Window.Milliseconds(), binding: s.Binding.Without(added...)})
 		}
 	}
 	return list

@@ -1,5 +1,5 @@
 // Package document stores the documents from which rule groups are generated, such as stored groups and SLOs, together with
-// their earlier versions. server/rules/FORMAT.md in server/rules describes the records.
+// their earlier versions. server/rules/FORMAT.md describes the records.
 //
 // A document is a text with a [Name] and an owner. The package does not interpret the text. A [Store] converts between the
 // records of the metadata store and [Record] values, changes them, and reads their history. [ClientOf] determines the team and

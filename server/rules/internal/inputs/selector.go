@@ -22,6 +22,7 @@ type Range struct {
 type Selector struct {
 	Matchers []*labels.Matcher
 	Offset   time.Duration // of the selector and its subqueries
+	Window   time.Duration // its own range; 0 for an instant selector
 	Range    Range         // the sum of its range and those of its subqueries
 	Binding  Binding       // between its series and the results of the expression
 	// Fixed means that an @ modifier determines the time that it reads.
@@ -81,6 +82,7 @@ func (list *selectors) visit(node parser.Node, outer Selector) {
 		list.visit(n.RHS, right)
 		return
 	case *parser.MatrixSelector:
+		outer.Window = n.Range
 		outer.Range.Length += n.Range
 	case *parser.SubqueryExpr:
 		outer.Range.Length += n.Range
