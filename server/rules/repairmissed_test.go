@@ -162,3 +162,17 @@ func TestEndedSeriesOnlyDelaysTheRepair(t *testing.T) {
 		require.Len(t, p.resultsInDowntime("n"), downtimeSlots)
 	})
 }
+
+// Instance a is scraped by the server, and b by a sender.
+func TestDowntimeThatBeganBeforeTheWindow(t *testing.T) {
+	const end = 30 * time.Minute
+	withRepair(t, 5*time.Minute, func(p *process) {
+		p.set(recording)
+		p.until(downtimeStart, "a=1", "b=1")
+		p.m.Close()
+		p.until(end, "b=1")
+		p.restart(recording)
+		p.until(end+time.Minute, "a=1", "b=1")
+		require.Equal(t, []string{"2"}, p.runs("n"))
+	})
+}

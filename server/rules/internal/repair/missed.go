@@ -5,8 +5,12 @@ import (
 	"slices"
 )
 
-// maxMissedSpans limits Record.Missed. Above it, the evaluated slots between the two closest spans also count as missed.
-const maxMissedSpans = 16
+const (
+	// maxMissedSpans limits Record.Missed. Above it, the evaluated slots between the two closest spans also count as missed.
+	maxMissedSpans = 16
+	// maxMissedLead is how long before the window a span can start. Only the samples before it show which series it has interrupted.
+	maxMissedLead = 24 * 3600 * second
+)
 
 // addMissedLocked records slots that may have no live evaluation.
 func (l *Ledger) addMissedLocked(added Span, now int64) {
@@ -40,11 +44,11 @@ func closestPair(sorted []Span) (closest int) {
 	return closest
 }
 
-// expireMissedLocked discards the missed slots that no repair can reach.
+// expireMissedLocked discards the spans that no repair can reach.
 func (l *Ledger) expireMissedLocked(now int64) {
 	oldest := now - l.window - evaluationHistory
 	l.mu.missed = slices.DeleteFunc(l.mu.missed, func(s Span) bool { return s.To < oldest })
 	for i := range l.mu.missed {
-		l.mu.missed[i].From = max(l.mu.missed[i].From, oldest)
+		l.mu.missed[i].From = max(l.mu.missed[i].From, oldest-maxMissedLead)
 	}
 }

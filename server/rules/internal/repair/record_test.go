@@ -28,3 +28,27 @@ func FuzzRecord(f *testing.F) {
 		}
 	})
 }
+
+func TestRecordOfRelease070(t *testing.T) {
+	const now = 1_700_000_000_000
+	const value = `{"final":1699999800000,"rules":[{"id":1,"since":1699990000500,"series":[2]}],"unrepaired":{"from":1,"to":2,"at":1699999000000}}`
+	saved := DecodeRecord([]byte(value))
+	require.JSONEq(t, value, string(saved.Encode()))
+
+	open := func(digest uint64, saved Record) *Ledger {
+		schedule := arrival.Schedule{Slot: time.Unix(0, 0), Interval: time.Second}
+		return NewLedger(schedule, time.Hour, []Definition{{Digest: digest, Metric: 7}}, saved, now, now)
+	}
+	ruleOf := func(l *Ledger) Rule {
+		r, _ := l.Unsaved(now)
+		return r.Rules[0]
+	}
+
+	require.EqualValues(t, 1699990000500, ruleOf(open(1, saved)).Since, "the same rule")
+	require.Equal(t, Span{From: 1699990000500, To: now}, ruleOf(open(3, saved)).Edited, "an edited rule")
+	require.False(t, open(3, Record{}).Adopt(saved, now), "another rule in another group")
+
+	renamed := open(1, Record{})
+	require.True(t, renamed.Adopt(saved, now))
+	require.Equal(t, []Span{{From: 1699990000500, To: now - 1}}, ruleOf(renamed).Moved)
+}
