@@ -27,6 +27,7 @@
 //	go run ./bench copy [--series N]                    copy with verification: CPU time and memory, also with ten times the history
 //	go run ./bench embed [--only writes]                the engine as a library, compared with prometheus/tsdb
 //	go run ./bench changes [--nodes N]                  latency and memory of "What else changed?" on 100,000 series, with a scope
+//	go run ./bench late-sender [--duration D]           CPU time of 2,000 rules with and without a sender that is always late
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
 //	go run ./bench flood                                one user's latency while another overloads the server
 //	go run ./bench import                               migration of a Prometheus data directory, compared with vmctl

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -323,5 +324,58 @@ func TestNotificationListsTheReadersOfUnrepairedResults(t *testing.T) {
 		text := p.backfills.Notifications()[0].Text
 		require.Regexp(p.t, "--group 'b'.*--group 'a'", text)
 		require.NotContains(p.t, text, "--group 'c'")
+	})
+}
+
+// repairs returns the number of repairs in the debug log of a manager.
+func repairs(log *strings.Builder) int {
+	synctest.Wait()
+	return strings.Count(log.String(), "repaired rule results")
+}
+
+func TestConstantLagIsRepairedLessOften(t *testing.T) {
+	const lag = 5 * time.Minute
+	withRepair(t, time.Hour, func(p *process) {
+		synctest.Wait()
+		var log strings.Builder
+		p.m.o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		p.set(recording + "- {name: reader, rules: [{record: both, expr: max(n) + count(up)}]}")
+		sendUntil := func(end time.Duration) {
+			for at := time.Since(p.start); at < end; at += 5 * time.Second {
+				p.receive(t.Context(), "late", at-lag, at-lag)
+				p.until(at+5*time.Second, "a=1")
+			}
+		}
+
+		sendUntil(10 * time.Minute)
+		before := repairs(&log)
+		sendUntil(20 * time.Minute)
+		require.InDelta(t, 2*4, repairs(&log)-before, 2)
+		_, values := p.series("n")
+		require.Equal(t, []string{"2"}, slices.Compact(values[:12*6]), "the first 12 minutes are complete")
+
+		for i, backlog := range []time.Duration{2 * time.Minute, 20 * time.Minute} {
+			now := time.Since(p.start)
+			p.receive(t.Context(), fmt.Sprint(i), now-backlog, now-time.Minute)
+			sendUntil(now + 25*time.Second)
+			_, values = p.series("n")
+			require.Equal(t, "3", values[(now-backlog)/(10*time.Second)+1], "a backlog of %v is repaired immediately", backlog)
+			sendUntil(now + 6*time.Minute)
+		}
+	})
+}
+
+func TestSlowCatchUpIsRepairedAtItsEnd(t *testing.T) {
+	withRepair(t, time.Hour, func(p *process) {
+		p.set(recording)
+		p.until(20*time.Minute, "a=1")
+
+		// The sender delivers five seconds of samples per second.
+		for at := time.Duration(0); at <= 25*time.Minute; at += 25 * time.Second {
+			p.receive(t.Context(), "b", at, at+20*time.Second)
+			p.until(20*time.Minute+at/5+5*time.Second, "a=1")
+		}
+		p.until(25*time.Minute+30*time.Second, "a=1", "b=1")
+		require.Equal(t, []string{"2"}, p.runs("n"))
 	})
 }

@@ -49,7 +49,9 @@ func (b *batch) findStored(ctx context.Context) error {
 				return nil
 			}
 			kind := labels.MatchEqual
-			if !kept[i].Has(l.Name) || l.Name != commonmodel.MetricNameLabel && !b.group.spec.SLO { // A drop can have removed it.
+			// A drop can have removed the label. Unless it still does, a repair ignores those results, and they are slow to find.
+			mayHaveBeenDropped := b.repair == nil && l.Name != commonmodel.MetricNameLabel && !b.group.spec.SLO
+			if !kept[i].Has(l.Name) || mayHaveBeenDropped {
 				kind = labels.MatchRegexp
 				l.Value = regexp.QuoteMeta(l.Value) + "|"
 			}

@@ -59,6 +59,7 @@ type Ledger struct {
 		outdated, running   Span
 		firstMark, lastMark int64 // when outdated was first and last extended
 		notBefore           int64 // for the next repair
+		pace                pace
 
 		missed []Span // see Record.Missed
 		// postponed becomes outdated at postponedUntil.
@@ -177,6 +178,7 @@ func (l *Ledger) Observe(arrivals []arrival.Arrival, now int64) {
 		slots := Span{From: a.First, To: min(a.Last, begun)}
 		l.markLocked(slots, now)
 		if slots.From <= slots.To && !a.Assumed {
+			l.mu.pace.observe(a)
 			l.observeLagLocked(slots, a.At, now)
 		}
 	}
@@ -238,8 +240,11 @@ func (l *Ledger) Pending() int64 {
 func (l *Ledger) Due(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.mu.outdated.Empty() && l.mu.outdated.From < l.mu.next && l.mu.running.Empty() && !l.mu.overloaded &&
-		now >= l.mu.notBefore && (now-l.mu.lastMark >= quietTime || now-l.mu.firstMark >= maxDeferral)
+
+	evaluated := !l.mu.outdated.Empty() && l.mu.outdated.From < l.mu.next
+	idle := l.mu.running.Empty() && !l.mu.overloaded && now >= max(l.mu.notBefore, l.mu.pace.notBefore)
+	settled := now-l.mu.lastMark >= quietTime || now-l.mu.firstMark >= maxDeferral
+	return evaluated && idle && settled
 }
 
 // Task is one repair.
@@ -261,6 +266,7 @@ func (l *Ledger) Start(now int64) Task {
 	l.mu.runningBacklog = l.mu.backlog
 	l.mu.outdated = Span{}
 	l.mu.backlog = Backlog{}
+	l.mu.pace.start(now)
 	l.markLocked(Span{From: l.mu.next, To: all.To}, now)
 	if oldest := now - l.window - evaluationHistory; all.From < oldest { // The repair was delayed.
 		l.mu.unrepaired.add(Span{From: all.From, To: min(all.To, oldest)}, now)
