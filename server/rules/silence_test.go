@@ -258,7 +258,7 @@ func TestDeadSenderHoldsOnlyItsOwnAlertsForTheGracePeriod(t *testing.T) {
 
 		p.runAgents(15*time.Minute+45*time.Second, p.m, dead, healthy)
 		require.Len(p.t, p.firing(), 5)
-		p.runAgents(16*time.Minute+30*time.Second, p.m, dead, healthy)
+		p.runAgents(16*time.Minute+16*time.Second, p.m, dead, healthy)
 		require.Equal(p.t, []string{"Absent a"}, p.firing())
 	})
 }

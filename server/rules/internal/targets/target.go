@@ -134,7 +134,7 @@ func (t *Target) Silence(q Query) (_ Silence, ok bool) {
 
 	if t.isPaused(q) {
 		since := t.pause.lastSample.Add(t.timeline.Interval + max(0, t.lag.usual-q.Delay))
-		if q.At.Sub(since) < t.grace {
+		if !t.hasExpired(since, q) {
 			resumed := t.timeline.Last.After(t.pause.lastSample)
 			return Silence{Kind: Paused, LastSample: t.pause.lastSample, Since: since, Limit: t.grace, Resumed: resumed}, true
 		}
@@ -147,10 +147,16 @@ func (t *Target) Silence(q Query) (_ Silence, ok bool) {
 	// A range of two intervals has no rate as soon as one sample is missing. A query always lacks those of a late sender.
 	since := t.timeline.Last.Add(t.timeline.Interval)
 	isExpected := !t.isLate() || t.lag.usual <= q.Delay
-	if isExpected && q.At.After(since) && q.At.Sub(since) < t.grace {
+	if isExpected && q.At.After(since) && !t.hasExpired(since, q) {
 		return Silence{Kind: Due, LastSample: t.timeline.Last, Since: since, Limit: t.grace}, true
 	}
 	return Silence{}, false
+}
+
+// hasExpired reports whether samples have been missing for the grace period. It also considers the time of the read, because
+// the query can be the earlier one of a recording rule.
+func (t *Target) hasExpired(since time.Time, q Query) bool {
+	return max(q.At.Sub(since), t.readAt.Sub(since)-q.Delay) >= t.grace
 }
 
 // isPaused reports whether a pause affects a query, or has done so within settleTime.
