@@ -280,6 +280,23 @@ func TestTimerStandsStillWhileItsSenderIsSilent(t *testing.T) {
 	})
 }
 
+// The other series of a target can resume before its up.
+func TestTimerContinuesIfItsInputResumesFirst(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		a := &agent{cluster: "a", faulty: true}
+		p.set(`groups: [{name: g, rules: [{alert: Slow, expr: 'last_over_time(crashing[1m]) == 1', for: 3m}]}]`)
+		p.runAgents(2*time.Minute, p.m, a)
+		a.cut = true
+		p.runAgents(6*time.Minute, p.m, a)
+
+		a.queue = slices.DeleteFunc(a.queue, func(s sentSample) bool { return s.labels.Get("__name__") == "up" })
+		a.cut = false
+		a.down = true // It sends only that backlog.
+		p.runAgents(7*time.Minute, p.m, a)
+		require.Equal(p.t, []string{"Slow ksm"}, p.firing())
+	})
+}
+
 func TestDataWithoutATargetBehavesAsInPrometheus(t *testing.T) {
 	withRepair(t, 0, func(p *process) {
 		a := &agent{cluster: "a", faulty: true}

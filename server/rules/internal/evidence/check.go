@@ -53,6 +53,8 @@ type Check struct {
 	monitor *Monitor
 	queryAt time.Time
 	delay   time.Duration // from queryAt to the evaluation
+	// hindsight is how far beyond the query the input is read.
+	hindsight time.Duration
 
 	history outage.History
 	// evaluatesInOutage means that an outage is ongoing, but has not prevented this evaluation or the previous one.
@@ -165,6 +167,7 @@ func (c *Check) previous() *Check {
 
 	previous := *c
 	previous.At = c.Previous
+	previous.hindsight = -shift
 	previous.queryAt = c.queryAt.Add(shift)
 	previous.Dependencies = func() []*inputs.Dependency { return shifted }
 	return &previous

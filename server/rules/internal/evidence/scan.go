@@ -34,7 +34,7 @@ func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 
 		f.byKey[d] = map[uint64]*missing{}
 		matchers := slices.Concat(d.Matchers, narrowed, sharedLabels(alerts, d.Binding))
-		err := c.readTimelines(ctx, matchers, from, d.At, func(series labels.Labels, timeline *targets.Timeline) {
+		err := c.readTimelines(ctx, matchers, from, d.At.Add(c.hindsight), func(series labels.Labels, timeline *targets.Timeline) {
 			f.record(d, series, c.inspect(f.table, d, series, timeline))
 		})
 		if err != nil {

@@ -21,7 +21,7 @@ func (c *Check) inspect(table *targets.Table, d *inputs.Dependency, series label
 	status := table.StatusOf(series, c.queryOf(d))
 	silence := status.Silence
 	if status.Silent != nil && lacksSamples(timeline, silence) {
-		m.addHold(senderHold(d, status, series))
+		m.addHold(senderHold(d, status, series, timeline))
 	}
 
 	// The gap of an outage also affects series without a target. Once a series has resumed, its sender is the cause.
@@ -46,9 +46,10 @@ func lacksSamples(timeline *targets.Timeline, s targets.Silence) bool {
 	return !hasArrived && s.LastSample.Sub(timeline.Last) < seriesHistory
 }
 
-func senderHold(d *inputs.Dependency, status targets.Status, series labels.Labels) hold {
+func senderHold(d *inputs.Dependency, status targets.Status, series labels.Labels, timeline *targets.Timeline) hold {
 	s := status.Silence
-	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, resumed: s.Resumed, target: status.Silent, series: series}
+	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, target: status.Silent, series: series}
+	h.resumed = s.Resumed || timeline.Last.After(s.LastSample) // The series can arrive before up, or after the table was read.
 	if s.Kind != targets.Paused {
 		h.begunBy = s.Since
 	}
