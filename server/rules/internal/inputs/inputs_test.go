@@ -157,5 +157,5 @@ func TestResolveEndsInACycle(t *testing.T) {
 	recorders := func(_ []*labels.Matcher, at time.Time) []Evaluation {
 		return []Evaluation{{Query: `r offset 1m`, At: at}}
 	}
-	require.Len(t, Resolve(Evaluation{Query: `r`, At: time.Unix(0, 0)}, recorders), maxFollowedRules+1)
+	require.Len(t, Resolve(Evaluation{Query: `r`, At: time.Unix(0, 0)}, recorders), 2)
 }

@@ -50,12 +50,16 @@ func Resolve(e Evaluation, recorders Recorders) []*Dependency {
 type resolver struct {
 	recorders Recorders
 	followed  int
+	path      []string // the queries that are being added
 	known     map[string]bool
 	list      []*Dependency
 }
 
 // addRule adds the selectors of an evaluation whose results a reader selects.
 func (r *resolver) addRule(e Evaluation, reader *Dependency) {
+	r.path = append(r.path, e.Query)
+	defer func() { r.path = r.path[:len(r.path)-1] }()
+
 	for _, s := range Parse(e.Query) {
 		binding := s.Binding.Without(e.Sets...)
 		offset := max(s.Offset, 0)
@@ -89,7 +93,8 @@ func inheritedMatchers(matchers []*labels.Matcher, binding Binding) []*labels.Ma
 func (r *resolver) addRecorders(d *Dependency) {
 	for _, e := range r.recorders(d.Matchers, d.At) {
 		d.Recorded = true
-		if r.followed < maxFollowedRules {
+		isCycle := slices.Contains(r.path, e.Query)
+		if !isCycle && r.followed < maxFollowedRules {
 			r.followed++
 			r.addRule(e, d)
 		}
