@@ -297,6 +297,41 @@ func TestTimerContinuesIfItsInputResumesFirst(t *testing.T) {
 	})
 }
 
+// The range begins in the gap soon after the pause has ended.
+//
+//tier:long
+func TestSenderThatIsDownForAlmostARangeResolvesNoAlert(t *testing.T) {
+	for _, downtime := range []time.Duration{210 * time.Second, 240 * time.Second, 270 * time.Second} {
+		for start := 8 * time.Minute; start < 9*time.Minute; start += agentInterval {
+			withRepair(t, 0, func(p *process) {
+				a := &agent{cluster: "a", faulty: true}
+				p.set(`groups: [{name: g, interval: 1m, rules: [{alert: Errors, expr: 'rate(errors_total[5m]) > 0.8'}]}]`)
+				p.runAgents(start, p.m, a)
+				a.down = true
+				p.runAgents(start+downtime, p.m, a)
+				a.down = false
+				p.runAgents(20*time.Minute, p.m, a)
+				require.Equal(p.t, []string{"Errors app"}, p.firing(), "down for %v from %v", downtime, start)
+			})
+		}
+	}
+}
+
+// The group does not wait, so each evaluation lacks the latest sample of some target.
+func TestOrdinaryLagDoesNotBridgeFalseResults(t *testing.T) {
+	withRepair(t, 0, func(p *process) {
+		flapping := &agent{cluster: "a"}
+		first := &agent{cluster: "b", lag: 10 * time.Second}
+		second := &agent{cluster: "c", lag: 10 * time.Second, phase: 7 * time.Second}
+		p.set(`groups: [{name: g, interval: 1m, query_offset: 0s, rules: [{alert: Any, expr: 'sum(crashing) > 0', for: 3m}]}]`)
+		for minute := range time.Duration(12) {
+			flapping.faulty = minute%2 == 0
+			p.runAgents((minute+1)*time.Minute, p.m, flapping, first, second)
+		}
+		require.Empty(p.t, p.sent())
+	})
+}
+
 func TestDataWithoutATargetBehavesAsInPrometheus(t *testing.T) {
 	withRepair(t, 0, func(p *process) {
 		a := &agent{cluster: "a", faulty: true}

@@ -137,8 +137,8 @@ func (c *Check) Observe(ctx context.Context, alerts []Subject) []alertstate.Obse
 	return list
 }
 
-// reviewHolds sets WasFalse for the alerts that have returned although the targets that held them have not. Their
-// expression does not need those targets, so it has been false in between. Otherwise, separate spikes would add up.
+// reviewHolds sets WasFalse for the held alerts that have returned, unless a target that they depend on has resumed after a
+// pause or a gap. Their expression has been false in between. Otherwise, separate spikes would add up.
 func (c *Check) reviewHolds(ctx context.Context, alerts []Subject, observations []alertstate.Observation) {
 	hasReturned := func(s Subject) bool { return s.Returned && s.HeldBy != "" && s.HeldBy != Self }
 	if c.monitor == nil || c.Partial || c.Previous.IsZero() || !slices.ContainsFunc(alerts, hasReturned) {
@@ -150,7 +150,7 @@ func (c *Check) reviewHolds(ctx context.Context, alerts []Subject, observations 
 	for i, s := range alerts {
 		if hasReturned(s) {
 			lacking := found.of(s.Labels)
-			observations[i].WasFalse = lacking.isStillSilent(&s.Entry)
+			observations[i].WasFalse = !lacking.explainsReturn(&s.Entry)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -78,18 +79,9 @@ func (h hold) appliesTo(e *alertstate.Entry) bool {
 	return !isTooRecent && !e.StartedAt().After(h.startedBy)
 }
 
-// isStillSilent reports whether targets have held an alert, and none of them has resumed.
-func (m *missing) isStillSilent(e *alertstate.Entry) (silent bool) {
-	for _, h := range m.holds {
-		if !h.appliesTo(e) {
-			continue
-		}
-		if h.target == nil || h.resumed {
-			return false
-		}
-		silent = true
-	}
-	return silent
+// explainsReturn reports whether something that has held an alert has ended since.
+func (m *missing) explainsReturn(e *alertstate.Entry) bool {
+	return slices.ContainsFunc(m.holds, func(h hold) bool { return h.appliesTo(e) && (h.target == nil || h.resumed) })
 }
 
 // holdFor returns the longest hold for an alert. Of equal ones, it returns the oldest, so that the cause is stable.

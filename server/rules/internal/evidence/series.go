@@ -51,7 +51,7 @@ func senderHold(d *inputs.Dependency, status targets.Status, series labels.Label
 	h := hold{startedBy: s.Since.Add(d.Lag), limit: s.Limit, target: status.Silent, series: series}
 	h.resumed = s.Resumed || timeline.Last.After(s.LastSample) // The series can arrive before up, or after the table was read.
 	if s.Kind != targets.Paused {
-		h.begunBy = s.Since
+		h.begunBy = s.Cause
 	}
 	return h
 }

@@ -119,6 +119,8 @@ type Silence struct {
 	LastSample time.Time
 	// Since is the earliest query time whose result can lack them.
 	Since time.Time
+	// Cause is the earliest query time whose result the same event can have affected. A pause precedes the gap that it leaves.
+	Cause time.Time
 	// Limit is how long an alert may wait for them.
 	Limit time.Duration
 	// Resumed means that the target has become current since.
@@ -136,7 +138,7 @@ func (t *Target) Silence(q Query) (_ Silence, ok bool) {
 		since := t.pause.lastSample.Add(t.timeline.Interval + max(0, t.lag.usual-q.Delay))
 		if !t.hasExpired(since, q) {
 			resumed := t.timeline.Last.After(t.pause.lastSample)
-			return Silence{Kind: Paused, LastSample: t.pause.lastSample, Since: since, Limit: t.grace, Resumed: resumed}, true
+			return Silence{Kind: Paused, LastSample: t.pause.lastSample, Since: since, Cause: since, Limit: t.grace, Resumed: resumed}, true
 		}
 	}
 
@@ -148,7 +150,7 @@ func (t *Target) Silence(q Query) (_ Silence, ok bool) {
 	since := t.timeline.Last.Add(t.timeline.Interval)
 	isExpected := !t.isLate() || t.lag.usual <= q.Delay
 	if isExpected && q.At.After(since) && !t.hasExpired(since, q) {
-		return Silence{Kind: Due, LastSample: t.timeline.Last, Since: since, Limit: t.grace}, true
+		return Silence{Kind: Due, LastSample: t.timeline.Last, Since: since, Cause: since, Limit: t.grace}, true
 	}
 	return Silence{}, false
 }
@@ -175,6 +177,10 @@ func (t *Target) unfilledGap(q Query) (found Silence, ok bool) {
 		isTolerated := gap.To.Sub(gap.From) <= t.grace+t.timeline.Interval
 		if affects && isTolerated && (!ok || since.Before(found.Since)) {
 			found = Silence{Kind: Unfilled, LastSample: gap.From, Since: since, Limit: t.grace + min(q.Range.Length, t.grace), Resumed: true}
+			found.Cause = since
+			if gap.To.Sub(gap.From) > t.timeline.maxStep()+t.slack() {
+				found.Cause = gap.From
+			}
 			ok = true
 		}
 	}
