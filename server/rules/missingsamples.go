@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/evidence"
 	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // This file connects the groups to package evidence.
@@ -86,6 +87,15 @@ func (g *group) beginCheck(ctx context.Context, r *rule, ts time.Time, partial b
 
 	e.Next = ts.Add(g.spec.Interval + g.inputWait().Truncate(negligibleWait))
 	e.Dependencies = func() []*inputs.Dependency { return g.dependencies(ctx, r.spec, ts) }
-	e.Select = g.o.selector(g.spec.party(), r.spec.Name)
+	e.Select = func(reads *scope.Scope) targets.SelectFunc { return g.inputSelector(r.spec, reads) }
 	return g.monitor.Begin(e)
+}
+
+// inputSelector returns a function that reads the direct or indirect input of a rule. The scope replaces that of the rule,
+// because the recording rules that it reads can have a wider one. The series must not reach the rule's owner.
+func (g *group) inputSelector(s *Spec, reads *scope.Scope) targets.SelectFunc {
+	selectSeries := g.o.selector(g.spec.party(), s.Name)
+	return func(ctx context.Context, matchers []*labels.Matcher, from, to time.Time, f func(storage.Series) error) error {
+		return selectSeries(context.WithValue(ctx, scope.Key{}, reads), matchers, from, to, f)
+	}
 }

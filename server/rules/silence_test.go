@@ -444,3 +444,51 @@ func TestScopeDoesNotSeeTheSenderOfOtherSeries(t *testing.T) {
 		require.Equal(p.t, []string{`Each {cluster="a"}`, "Total "}, heldAlerts(p, p.m, `{team="shop"}`))
 	})
 }
+
+// confinedGroups returns the groups of a file that can read and write only the series with a label.
+func confinedGroups(p *process, file string, label labels.Label) []GroupSpec {
+	groups, err := Parse(label.Value+"/f.yml", []byte(file), p.engine.Parser(), Defaults{Interval: agentInterval})
+	require.NoError(p.t, err)
+	Confine(groups, label)
+	return groups
+}
+
+func TestHoldThroughRecordingRuleWithAnotherScope(t *testing.T) {
+	const (
+		// The input of these results lacks the label team.
+		recordForTeams = `groups: [{name: r, rules: [{record: 'errors:rate1m',
+			expr: 'label_replace(sum by (cluster) (rate(errors_total[1m])), "team", "$1", "cluster", "(.*)")'}]}]`
+		alertOfTeam = `groups: [{name: g, rules: [{alert: Errors, expr: 'sum(errors:rate1m) > 0.9', labels: {instance: NAME}}]}]`
+
+		recordOfTeam  = `groups: [{name: r, rules: [{record: 'errors:rate1m', expr: 'sum(rate(errors_total[1m]))'}]}]`
+		alertForTeams = `groups: [{name: g, rules: [{alert: Errors, expr: 'errors:rate1m > 0.9', labels: {instance: '{{ $labels.cluster }}'}}]}]`
+	)
+
+	for _, c := range []struct{ name, operator, team, label string }{
+		{name: "operator records", operator: recordForTeams, team: alertOfTeam, label: "team"},
+		{name: "teams record", operator: alertForTeams, team: recordOfTeam, label: "cluster"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withRepair(t, 0, func(p *process) {
+				groups, err := Parse("f.yml", []byte(c.operator), p.engine.Parser(), Defaults{Interval: agentInterval})
+				require.NoError(p.t, err)
+				for _, name := range []string{"a", "b"} {
+					file := strings.ReplaceAll(c.team, "NAME", name)
+					groups = append(groups, confinedGroups(p, file, labels.Label{Name: c.label, Value: name})...)
+				}
+				p.m.Set(groups)
+
+				paused := &agent{cluster: "a", faulty: true}
+				healthy := &agent{cluster: "b", faulty: true}
+				p.runAgents(3*time.Minute, p.m, paused, healthy)
+				require.Equal(p.t, []string{"Errors a", "Errors b"}, p.firing())
+
+				paused.cut = true
+				p.runAgents(4*time.Minute, p.m, paused, healthy)
+				healthy.faulty = false
+				p.runAgents(6*time.Minute, p.m, paused, healthy)
+				require.Equal(p.t, []string{"Errors a"}, p.firing())
+			})
+		})
+	}
+}

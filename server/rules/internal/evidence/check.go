@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules/internal/inputs"
 	"github.com/strandline-db/strandline/server/rules/internal/outage"
 	"github.com/strandline-db/strandline/server/rules/internal/targets"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Self is the alertstate.Observation.Cause if Strandline has failed to store or read samples. Any other cause has the
@@ -31,8 +32,8 @@ type Evaluation struct {
 
 	// Dependencies returns the input of the rule. It is called at most once.
 	Dependencies func() []*inputs.Dependency
-	// Select reads with the scope of the rule.
-	Select targets.SelectFunc
+	// Select returns a function that reads with the scope of a dependency.
+	Select func(*scope.Scope) targets.SelectFunc
 }
 
 // Subject is an alert that the rule has, or that its query has returned.

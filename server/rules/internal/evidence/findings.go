@@ -115,7 +115,7 @@ func (f *findings) of(alert labels.Labels) (all missing) {
 	all.add(f.unreadable)
 	for _, variant := range inputs.Variants(alert) {
 		for d, byKey := range f.byKey {
-			if m := byKey[d.Binding.Key(variant)]; m != nil {
+			if m := byKey[d.Binding.Key(variant)]; m != nil && d.Affects(variant) {
 				all.add(*m)
 			}
 		}

@@ -33,8 +33,8 @@ func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 		}
 
 		f.byKey[d] = map[uint64]*missing{}
-		matchers := slices.Concat(d.Matchers, narrowed, sharedLabels(alerts, d.Binding))
-		err := c.readTimelines(ctx, matchers, from, d.At.Add(c.hindsight), func(series labels.Labels, timeline *targets.Timeline) {
+		narrowed = slices.Concat(narrowed, sharedLabels(alerts, d.Binding))
+		err := c.readTimelines(ctx, d, narrowed, from, d.At.Add(c.hindsight), func(series labels.Labels, timeline *targets.Timeline) {
 			f.record(d, series, c.inspect(f.table, d, series, timeline))
 		})
 		if err != nil {
@@ -82,10 +82,14 @@ func (c *Check) queryOf(d *inputs.Dependency) targets.Query {
 	return targets.Query{At: d.At, Range: d.Range, Delay: c.delay + d.Offset}
 }
 
-// readTimelines calls f for each series that no stale marker has ended.
-func (c *Check) readTimelines(ctx context.Context, matchers []*labels.Matcher, from, to time.Time, f func(labels.Labels, *targets.Timeline)) error {
+// readTimelines calls f for each series of a dependency that also has some matchers, and that no stale marker has ended.
+func (c *Check) readTimelines(ctx context.Context, d *inputs.Dependency, matchers []*labels.Matcher, from, to time.Time, f func(labels.Labels, *targets.Timeline)) error {
 	var reader targets.TimelineReader
-	return c.Select(ctx, matchers, from, to, func(s storage.Series) error {
+	return c.Select(d.Reads)(ctx, slices.Concat(d.Matchers, matchers), from, to, func(s storage.Series) error {
+		if !d.Includes(s.Labels()) {
+			return nil
+		}
+
 		timeline, err := reader.Read(s)
 		if err == nil && !timeline.Ended {
 			f(s.Labels(), &timeline)
@@ -101,7 +105,7 @@ func (c *Check) hasScrapedInput(ctx context.Context, alert labels.Labels) bool {
 	}
 
 	for d, keys := range c.found.scraped {
-		hasKey := func(variant labels.Labels) bool { return keys[d.Binding.Key(variant)] }
+		hasKey := func(variant labels.Labels) bool { return keys[d.Binding.Key(variant)] && d.Affects(variant) }
 		if keys == nil || slices.ContainsFunc(inputs.Variants(alert), hasKey) {
 			return true
 		}
@@ -118,7 +122,7 @@ func (c *Check) scanScraped(ctx context.Context) map[*inputs.Dependency]map[uint
 		}
 
 		keys := map[uint64]bool{}
-		err := c.readTimelines(ctx, d.Matchers, d.At.Add(-seriesHistory), d.At, func(series labels.Labels, timeline *targets.Timeline) {
+		err := c.readTimelines(ctx, d, nil, d.At.Add(-seriesHistory), d.At, func(series labels.Labels, timeline *targets.Timeline) {
 			key := d.Binding.Key(series)
 			if c.found.byKey[d][key] != nil && c.isUnscraped(d, series, timeline) {
 				return

@@ -128,11 +128,11 @@ func TestTimesOfSelectors(t *testing.T) {
 
 func TestResolveFollowsRecordingRules(t *testing.T) {
 	at := time.Unix(3600, 0)
-	recorders := func(selector []*labels.Matcher, at time.Time) []Evaluation {
-		if (Selector{Matchers: selector}).Metric() != "r" {
+	recorders := func(d *Dependency) []Evaluation {
+		if (Selector{Matchers: d.Matchers}).Metric() != "r" {
 			return nil
 		}
-		return []Evaluation{{Query: `sum by (i, j) (rate(a[5m]))`, At: at.Add(-10 * time.Second), Sets: []string{"j"}, Lag: time.Minute}}
+		return []Evaluation{{Query: `sum by (i, j) (rate(a[5m]))`, At: d.At.Add(-10 * time.Second), Sets: []string{"j"}, Lag: time.Minute}}
 	}
 
 	var got []string
@@ -143,8 +143,8 @@ func TestResolveFollowsRecordingRules(t *testing.T) {
 }
 
 func TestResolvePassesMatchersToTheInputOfARecordingRule(t *testing.T) {
-	recorders := func(selector []*labels.Matcher, _ time.Time) []Evaluation {
-		if (Selector{Matchers: selector}).Metric() != "r" {
+	recorders := func(d *Dependency) []Evaluation {
+		if (Selector{Matchers: d.Matchers}).Metric() != "r" {
 			return nil
 		}
 		return []Evaluation{{Query: `sum by (i, j) (a)`, Sets: []string{"j"}}}
@@ -154,8 +154,8 @@ func TestResolvePassesMatchersToTheInputOfARecordingRule(t *testing.T) {
 }
 
 func TestResolveEndsInACycle(t *testing.T) {
-	recorders := func(_ []*labels.Matcher, at time.Time) []Evaluation {
-		return []Evaluation{{Query: `r offset 1m`, At: at}}
+	recorders := func(d *Dependency) []Evaluation {
+		return []Evaluation{{Query: `r offset 1m`, At: d.At}}
 	}
 	require.Len(t, Resolve(Evaluation{Query: `r`, At: time.Unix(0, 0)}, recorders), 2)
 }

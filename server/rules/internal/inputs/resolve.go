@@ -8,6 +8,8 @@ import (
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // maxFollowedRules limits the recording rules whose inputs count as those of one rule.
@@ -21,14 +23,19 @@ type Evaluation struct {
 	Sets []string
 	// Lag is the maximum time from a sample to the first evaluation that reads it.
 	Lag time.Duration
+	// Reads has the series that the rule can read.
+	Reads *scope.Scope
+	// Results is set for a recording rule whose reader has another scope. It has those of its series that the reader selects.
+	Results []labels.Labels
 }
 
-// Recorders returns the latest evaluations, as of a time, of the recording rules whose results a selector can match.
-type Recorders func(selector []*labels.Matcher, at time.Time) []Evaluation
+// Recorders returns the latest evaluations of the recording rules whose results a dependency can select.
+type Recorders func(*Dependency) []Evaluation
 
 // Dependency is a selector on which an evaluation depends, directly or through recording rules.
 type Dependency struct {
 	Matchers []*labels.Matcher
+	Reads    *scope.Scope // of the rule that has the selector
 	Binding  Binding
 	At       time.Time // the end of the times that it reads
 	Range    Range     // includes the ranges in which other rules read its results
@@ -38,6 +45,8 @@ type Dependency struct {
 	Lag time.Duration
 	// Recorded means that it selects the results of a rule.
 	Recorded bool
+
+	crossing *crossing // the last one on the way from the evaluation; nil if there is none
 }
 
 // Resolve returns the distinct selectors on which an evaluation depends.
@@ -60,21 +69,28 @@ func (r *resolver) addRule(e Evaluation, reader *Dependency) {
 	r.path = append(r.path, e.Query)
 	defer func() { r.path = r.path[:len(r.path)-1] }()
 
+	crossing := reader.crossing
+	if e.Results != nil {
+		crossing = newCrossing(e.Results, reader.Binding)
+	}
+
 	for _, s := range Parse(e.Query) {
 		binding := s.Binding.Without(e.Sets...)
 		offset := max(s.Offset, 0)
 		d := &Dependency{
 			Matchers: slices.Concat(s.Matchers, inheritedMatchers(reader.Matchers, binding)),
+			Reads:    e.Reads,
 			Binding:  reader.Binding.intersect(binding),
 			At:       e.At.Add(-offset),
 			Offset:   reader.Offset + offset,
 			Lag:      reader.Lag + e.Lag + offset,
+			crossing: crossing.following(binding),
 		}
 		d.Range.Length = s.Range.Length + reader.Range.Length
 		d.Range.Cumulative = s.Range.Cumulative || reader.Range.Length > 0 // Each recorded result has its own range.
 
-		key := fmt.Sprint(d.Matchers, d.Binding, d.At.UnixMilli(), d.Range)
-		if !r.known[key] {
+		key := fmt.Sprint(d.Matchers, d.Reads, d.Binding, d.At.UnixMilli(), d.Range)
+		if d.crossing != nil || !r.known[key] { // Each crossing has its own results.
 			r.known[key] = true
 			r.list = append(r.list, d)
 			r.addRecorders(d)
@@ -91,7 +107,7 @@ func inheritedMatchers(matchers []*labels.Matcher, binding Binding) []*labels.Ma
 }
 
 func (r *resolver) addRecorders(d *Dependency) {
-	for _, e := range r.recorders(d.Matchers, d.At) {
+	for _, e := range r.recorders(d) {
 		d.Recorded = true
 		isCycle := slices.Contains(r.path, e.Query)
 		if !isCycle && r.followed < maxFollowedRules {
