@@ -227,3 +227,25 @@ func TestRenewalDoesNotRestoreAlertThatEndedBeforeRestart(t *testing.T) {
 		require.Equal(t, []string{"firing"}, renew(), "the renewals after Alertmanager has restarted")
 	})
 }
+
+func TestRenewalDoesNotRestoreAlertThatEndedAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// Another node has resent the alert since the restart.
+		l := &link{started: time.Now().Add(-time.Second), active: []alertmanager.Alert{named("a", 4*time.Minute)}}
+		s := open(t, nil)
+		s.Set([]alertmanager.Group{l.group()})
+		lastSent := time.Now().Add(-time.Minute)
+		renew := func() []string {
+			a := named("a", 4*time.Minute)
+			a.Renewal = true
+			a.LastSent = lastSent
+			s.Send([]alertmanager.Alert{a})
+			return l.take()
+		}
+		require.Empty(t, renew())
+
+		l.active = []alertmanager.Alert{}
+		time.Sleep(30 * time.Second)
+		require.Empty(t, renew(), "the renewals after the other node has resolved the alert")
+	})
+}

@@ -13,8 +13,15 @@ import (
 // activeAlertsAge is how long a list of active alerts is reused, so that one round of renewals requests it once.
 const activeAlertsAge = time.Second
 
-// endedAlertsAge is how long an ended alert is remembered after its last renewal was skipped.
-const endedAlertsAge = time.Hour
+// sightingAge is how long the state of an alert in the Alertmanager is remembered after its last renewal.
+const sightingAge = time.Hour
+
+// sighting is the last known state of an alert in an Alertmanager.
+type sighting struct {
+	at      time.Time
+	ended   bool
+	started time.Time // of the Alertmanager, unless the alert has ended
+}
 
 // activeAlerts are the alerts that fire in an Alertmanager.
 type activeAlerts struct {
@@ -36,10 +43,14 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 		t.active.ends = t.fetchEnds(ctx)
 		t.active.started = t.fetchStart(ctx)
 		t.active.fetched = time.Now()
-		maps.DeleteFunc(t.ended, func(_ uint64, checked time.Time) bool { return now.Sub(checked) > endedAlertsAge })
+		maps.DeleteFunc(t.sightings, func(_ uint64, s sighting) bool { return now.Sub(s.at) > sightingAge })
 	}
 	if t.active.ends == nil {
 		return batch
+	}
+
+	if t.sightings == nil {
+		t.sightings = map[uint64]sighting{}
 	}
 	return slices.DeleteFunc(batch, func(a Alert) bool {
 		if !a.Renewal {
@@ -47,7 +58,7 @@ func (t *target) withoutNeedlessRenewals(ctx context.Context, batch []Alert) []A
 		}
 		hash := a.Labels.Hash()
 		if end, active := t.active.ends[hash]; active {
-			delete(t.ended, hash)
+			t.sightings[hash] = sighting{at: now, started: t.active.started}
 			return end.Sub(now)-t.lead() > a.EndsAt.Sub(now)/2
 		}
 		return t.hasEnded(hash, a.LastSent, now)
@@ -60,13 +71,16 @@ func (t *target) hasEnded(hash uint64, lastSent, now time.Time) bool {
 	if lastSent.IsZero() || t.active.started.IsZero() {
 		return true
 	}
-	if t.active.started.After(lastSent) && !t.ended[hash].After(lastSent) {
+
+	isLost := t.active.started.After(lastSent)
+	if last := t.sightings[hash]; last.at.After(lastSent) {
+		isLost = !last.ended && !last.started.Equal(t.active.started)
+	}
+	if isLost {
 		return false
 	}
-	if t.ended == nil {
-		t.ended = map[uint64]time.Time{}
-	}
-	t.ended[hash] = now
+
+	t.sightings[hash] = sighting{at: now, ended: true}
 	return true
 }
 

@@ -217,9 +217,9 @@ type target struct {
 	work      chan struct{}
 	closing   chan struct{} // closed when the target is removed or the Sender is closed
 	health    health
-	clockLead atomic.Int64         // see lead
-	active    activeAlerts         // used only by run
-	ended     map[uint64]time.Time // see hasEnded; used only by run
+	clockLead atomic.Int64        // see lead
+	active    activeAlerts        // used only by run
+	sightings map[uint64]sighting // by the hash of the labels; used only by run
 	mu        struct {
 		sync.Mutex
 		queue     []string
