@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline-db/strandline/server/auth"
-	"github.com/strandline-db/strandline/server/tracing"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -72,7 +72,7 @@ type Options struct {
 	Registerer    prometheus.Registerer
 	Logger, Audit *slog.Logger // nil: discard
 	// Tracer records request traces for a collector. If it is nil, tracing is disabled.
-	Tracer   *tracing.Tracer
+	Tracer   *reqtrace.Tracer
 	MaxBody  int // bytes; default 32 MiB
 	MaxConns int // default 4096
 	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
-	"github.com/strandline-db/strandline/server/tracing"
 )
 
 // This file is the path of a request. Each stage is implemented in the file that its comment names. The stages do
@@ -55,7 +55,7 @@ func (s *Server) acceptsBody(h *fasthttp.RequestHeader, n int) bool {
 func (s *Server) handle(rc *fasthttp.RequestCtx) {
 	path := string(rc.Path())
 	m := s.findRoute(string(rc.Method()), rc.URI())
-	requestID := tracing.Identify(rc)
+	requestID := reqtrace.Identify(rc)
 	defer s.o.Tracer.Start(rc, m.Group)()
 	defer func() {
 		if p := recover(); p != nil {
@@ -172,7 +172,7 @@ func (s *Server) finish(rc *fasthttp.RequestCtx, r *routing.Route, requestID str
 	if r.Finish != nil {
 		r.Finish(rc)
 	}
-	rc.Response.Header.Set(tracing.HeaderRequest, requestID)
+	rc.Response.Header.Set(reqtrace.HeaderRequest, requestID)
 	if rc.Response.StatusCode() == fasthttp.StatusServiceUnavailable && (s.o.Degraded != nil && s.o.Degraded() || s.checkPrimary() != nil) {
 		rc.SetConnectionClose() // The retry needs a new connection to reach another server.
 	}
@@ -194,7 +194,7 @@ func (s *Server) handleHeaderError(rc *fasthttp.RequestCtx, err error) {
 		c.mute.Store(true)
 		return
 	}
-	rc.Response.Header.Set(tracing.HeaderRequest, tracing.Identify(rc))
+	rc.Response.Header.Set(reqtrace.HeaderRequest, reqtrace.Identify(rc))
 	s.rejectUnreadable(rc, err)
 	dropBuffers(rc, false)
 }

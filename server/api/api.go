@@ -12,10 +12,10 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/admission"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -114,7 +114,7 @@ func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
 }
 
 func withRequestValues(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
-	return quota.Context(tracing.Context(ctx, rc), rc)
+	return quota.Context(reqtrace.Context(ctx, rc), rc)
 }
 
 func (a *API) serve(rc *fasthttp.RequestCtx, rt *Route) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/internal/routing"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -58,7 +58,7 @@ func statusOf(k query.Kind) int {
 func (a *API) respondError(rc *fasthttp.RequestCtx, e *encoder, err *query.Error, text bool) {
 	e.fail(rc, err)
 	if text {
-		e.buf = append(e.buf[:0], tracing.ErrorText(rc, err.Error())...)
+		e.buf = append(e.buf[:0], reqtrace.ErrorText(rc, err.Error())...)
 		rc.SetContentType("text/plain; charset=utf-8")
 		rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/selector"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -117,7 +117,7 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 // fresh waits as long as a computation may take. The context does not have the request's read, because
 // a computation that other requests share can outlive it.
 func (d *Dash) fresh(rc *fasthttp.RequestCtx) (synced context.Context, asked bool, err error) {
-	ctx, cancel := context.WithTimeout(quota.Context(tracing.Context(context.Background(), rc), rc), d.o.Timeout)
+	ctx, cancel := context.WithTimeout(quota.Context(reqtrace.Context(context.Background(), rc), rc), d.o.Timeout)
 	defer cancel()
 	return d.o.Fresh(ctx, rc)
 }

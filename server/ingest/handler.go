@@ -19,8 +19,8 @@ import (
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/textfile"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -221,7 +221,7 @@ func (h *Handler) answer(ctx *fasthttp.RequestCtx, p protocol, code int, text st
 	if text != "" {
 		h.failures.Log(ctx, code, text)
 		ctx.SetContentType("text/plain; charset=utf-8")
-		ctx.SetBodyString(tracing.ErrorText(ctx, text))
+		ctx.SetBodyString(reqtrace.ErrorText(ctx, text))
 	}
 }
 

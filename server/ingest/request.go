@@ -11,9 +11,9 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -79,7 +79,7 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 			return err
 		}
 	}
-	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
+	ctx, cancel := context.WithCancel(quota.Context(reqtrace.Context(context.Background(), rc), rc))
 	defer cancel()
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
 	leave, err := h.admission.enter(ctx, admittedBytes(rc.PostBody()), h.o.MaxWait)

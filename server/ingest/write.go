@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/server/internal/relabeler"
-	"github.com/strandline-db/strandline/server/tracing"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/temporality"
 )
@@ -41,7 +41,7 @@ func (r *Request) append(b *model.Batch) (res model.AppendResult, err error) {
 
 	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
 	defer cancel()
-	ctx, endSpan := tracing.Span(ctx, "store")
+	ctx, endSpan := reqtrace.Span(ctx, "store")
 	defer func() { endSpan(err) }()
 
 	// 4. Relabeling rules and drops (drops.go, package relabeler).

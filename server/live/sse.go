@@ -14,8 +14,8 @@ import (
 	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/live/frame"
-	"github.com/strandline-db/strandline/server/tracing"
 )
 
 // retryAfter is after how many milliseconds a browser connects again.
@@ -53,7 +53,7 @@ func (s *Server) events(rc *fasthttp.RequestCtx) {
 	}
 	defer c.abandon(making) // unless it is hijacked
 	t := &sseTransport{c: c, from: wanted}
-	t.head(tracing.RequestOf(rc), string(rc.Request.Header.Peek("Origin")))
+	t.head(reqtrace.RequestOf(rc), string(rc.Request.Header.Peek("Origin")))
 	var failed error
 	ctx, cancel := context.WithTimeout(s.ctx, s.opts.SyncTimeout) // for all together
 	defer cancel()
@@ -93,7 +93,7 @@ func statusOf(err error) int {
 // head gathers the head of the answer.
 func (t *sseTransport) head(request, origin string) {
 	h := "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\nCache-Control: no-store\r\n" +
-		"X-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n" + tracing.HeaderRequest + ": " + request + "\r\n"
+		"X-Accel-Buffering: no\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n" + reqtrace.HeaderRequest + ": " + request + "\r\n"
 	if origin != "" { // admitted, and so without line breaks
 		h += "Access-Control-Allow-Origin: " + origin + "\r\nVary: Origin\r\n"
 	}

@@ -18,8 +18,8 @@ import (
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/live/frame"
-	"github.com/strandline-db/strandline/server/tracing"
 )
 
 const (
@@ -77,7 +77,7 @@ func (s *Server) webSocket(rc *fasthttp.RequestCtx, simple bool) {
 			httpjson.Error(rc, code, "bad_data", reason.Error())
 		},
 	}
-	ws, err := u.Upgrade(upgrading{&c.out}, req, http.Header{tracing.HeaderRequest: {tracing.RequestOf(rc)}})
+	ws, err := u.Upgrade(upgrading{&c.out}, req, http.Header{reqtrace.HeaderRequest: {reqtrace.RequestOf(rc)}})
 	if err != nil { // it is answered
 		return
 	}

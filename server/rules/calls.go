@@ -9,8 +9,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/rules/internal/arrival"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -96,7 +96,7 @@ func (a *API) forward(rc *fasthttp.RequestCtx, call httpjson.Call[string, []byte
 	}
 	query := string(rc.URI().QueryString())
 	body, err := httpjson.Share(&a.forwarded, call.Path+"?"+query, func() ([]byte, error) {
-		return call.OnLeader(tracing.Context(context.Background(), rc), a.Leader, query)
+		return call.OnLeader(reqtrace.Context(context.Background(), rc), a.Leader, query)
 	})
 	if rejected, ok := errors.AsType[*httpjson.StatusError](err); ok {
 		rc.SetStatusCode(rejected.Status)

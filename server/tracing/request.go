@@ -3,75 +3,36 @@ package tracing
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
-	"strconv"
 
 	"github.com/valyala/fasthttp"
-	"go.opentelemetry.io/otel/trace"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 )
 
-// HeaderRequest names the header with a request's id, in requests and in answers.
-const HeaderRequest = "X-Request-Id"
+// Tracer records the spans of requests. A nil Tracer records none. It is safe for concurrent use.
+type Tracer = reqtrace.Tracer
 
-// Identify gives a request an id, by which its answer and what the log says of it are found: the one
-// that the caller gave it, or a new one.
-func Identify(rc *fasthttp.RequestCtx) string {
-	id := string(rc.Request.Header.Peek(HeaderRequest))
-	if !visible(id) {
-		id = strconv.FormatUint(rand.Uint64(), 16)
-	}
-	rc.SetUserValue(model.RequestKey{}, id)
-	return id
-}
+// HeaderRequest is the header that has the ID of a request, in requests and responses.
+const HeaderRequest = reqtrace.HeaderRequest
 
-// RequestOf returns the id that Identify gave a request.
-func RequestOf(rc *fasthttp.RequestCtx) string { return model.RequestOf(rc) }
+// Identify assigns an ID to a request and returns it. It uses the client's ID if that is valid.
+func Identify(rc *fasthttp.RequestCtx) string { return reqtrace.Identify(rc) }
 
-// ErrorText is the line that tells of an error where answers are plain text. The request's id comes
-// first, since senders log only the beginning of an answer, and none of its headers.
-func ErrorText(rc *fasthttp.RequestCtx, msg string) string {
-	if id := RequestOf(rc); id != "" {
-		msg = "request " + id + ": " + msg
-	}
-	return msg + "\n"
-}
+// RequestOf returns the ID that Identify has assigned to a request.
+func RequestOf(rc *fasthttp.RequestCtx) string { return reqtrace.RequestOf(rc) }
 
-func visible(id string) bool {
-	for i := range len(id) {
-		if id[i] <= ' ' || id[i] > '~' {
-			return false
-		}
-	}
-	return id != "" && len(id) <= model.MaxRequestID
-}
+// ErrorText returns the body of a plain text error response, which starts with the ID of the request.
+func ErrorText(rc *fasthttp.RequestCtx, msg string) string { return reqtrace.ErrorText(rc, msg) }
 
-// Context returns a context with the id of a request, and with its span if it has one.
+// Context returns a context with the ID of a request, and with its span if it has one.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
-	ctx = context.WithValue(ctx, model.RequestKey{}, rc.UserValue(model.RequestKey{}))
-	if span, ok := rc.UserValue(spanKey{}).(trace.Span); ok {
-		ctx = trace.ContextWithSpan(ctx, span)
-	}
-	return ctx
+	return reqtrace.Context(ctx, rc)
 }
 
-// Logs adds the request's id to what is logged with its context.
-func Logs(h slog.Handler) slog.Handler { return logs{h} }
+// Logs adds the ID of a request to the records that are logged with its context.
+func Logs(h slog.Handler) slog.Handler { return reqtrace.Logs(h) }
 
-type logs struct{ slog.Handler }
-
-// Handle implements slog.Handler.
-func (l logs) Handle(ctx context.Context, r slog.Record) error {
-	if id := model.RequestOf(ctx); id != "" {
-		r = r.Clone()
-		r.AddAttrs(slog.String("request", id))
-	}
-	return l.Handler.Handle(ctx, r)
+// Span starts a child of the span in ctx, if there is one. The caller must call end with the result.
+func Span(ctx context.Context, name string) (_ context.Context, end func(error)) {
+	return reqtrace.Span(ctx, name)
 }
-
-// WithAttrs implements slog.Handler.
-func (l logs) WithAttrs(attrs []slog.Attr) slog.Handler { return logs{l.Handler.WithAttrs(attrs)} }
-
-// WithGroup implements slog.Handler.
-func (l logs) WithGroup(name string) slog.Handler { return logs{l.Handler.WithGroup(name)} }

@@ -12,18 +12,16 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/server/internal/reqtrace"
 )
 
 // Options say where spans go, and whose they are.
@@ -33,12 +31,6 @@ type Options struct {
 	// Version, Instance and Node tell this server from others.
 	Version, Instance, Node string
 	Logger                  *slog.Logger // told when the collector takes no spans; nil: discard
-}
-
-// Tracer records the spans of requests. Nil records none. Safe for concurrent use.
-type Tracer struct {
-	provider *sdktrace.TracerProvider
-	tracer   trace.Tracer
 }
 
 // New returns a Tracer that sends in the background, and drops what the collector doesn't take.
@@ -55,7 +47,7 @@ func New(ctx context.Context, o *Options) (*Tracer, error) {
 	out := &sender{SpanExporter: exporter, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), told: rate.Sometimes{Interval: time.Minute}}
 	p := sdktrace.NewTracerProvider(sdktrace.WithBatcher(out), sdktrace.WithResource(resource.NewSchemaless(attributes...)),
 		sdktrace.WithSampler(sdktrace.ParentBased(someRequests{sdktrace.TraceIDRatioBased(o.Ratio)})))
-	return &Tracer{provider: p, tracer: p.Tracer("strandline")}, nil
+	return reqtrace.NewTracer(p), nil
 }
 
 // sender tells the server's log of spans that are lost. OpenTelemetry would print that beside it.
@@ -85,54 +77,4 @@ func (s someRequests) ShouldSample(p sdktrace.SamplingParameters) sdktrace.Sampl
 		return sdktrace.AlwaysSample().ShouldSample(p)
 	}
 	return s.Sampler.ShouldSample(p)
-}
-
-// For returns what a part of the server begins spans with where there is no request; nil if t is.
-func (t *Tracer) For(part string) trace.Tracer {
-	if t == nil {
-		return nil
-	}
-	return t.provider.Tracer("strandline/" + part)
-}
-
-// Close sends what is left, until ctx ends.
-func (t *Tracer) Close(ctx context.Context) error {
-	if t == nil {
-		return nil
-	}
-	return t.provider.Shutdown(ctx)
-}
-
-// headers are those of a request, for the propagator.
-type headers struct{ *fasthttp.RequestHeader }
-
-func (h headers) Get(key string) string { return string(h.Peek(key)) }
-func (h headers) Set(key, value string) { h.RequestHeader.Set(key, value) }
-func (h headers) Keys() []string        { return nil } // TraceContext asks for none
-
-// text makes UTF-8 of what a client has sent: with anything else a whole batch of spans can't be encoded.
-func text(b []byte) string { return strings.ToValidUTF8(string(b), "?") }
-
-// spanKey is the user value of a request that holds its span.
-type spanKey struct{}
-
-// Start begins the span of a request; end is called when it has been answered.
-func (t *Tracer) Start(rc *fasthttp.RequestCtx, route string) (end func()) {
-	if t == nil {
-		return func() {}
-	}
-	method := text(rc.Method())
-	ctx := propagation.TraceContext{}.Extract(context.Background(), headers{&rc.Request.Header})
-	_, span := t.tracer.Start(ctx, method+" "+route, trace.WithSpanKind(trace.SpanKindServer), trace.WithTimestamp(rc.Time()),
-		trace.WithAttributes(attribute.String("http.request.method", method), attribute.String("url.path", text(rc.Path())),
-			attribute.Int("http.request.body.size", rc.Request.Header.ContentLength()), attribute.String("strandline.request", RequestOf(rc))))
-	rc.SetUserValue(spanKey{}, span)
-	return func() {
-		code := rc.Response.StatusCode()
-		span.SetAttributes(attribute.Int("http.response.status_code", code))
-		if code >= 500 {
-			span.SetStatus(codes.Error, "")
-		}
-		span.End()
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/valyala/fasthttp"
-	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -59,7 +58,7 @@ func ConvertError(rc *fasthttp.RequestCtx) {
 	status := struct {
 		Code    int    `json:"code"`
 		Message string `json:"message"`
-	}{int(rpcCode(res.StatusCode())), strings.ToValidUTF8(strings.TrimSpace(message), "?")}
+	}{rpcCode(res.StatusCode()), strings.ToValidUTF8(strings.TrimSpace(message), "?")}
 	respond(rc, status, numberAndText(status.Code, status.Message))
 }
 
@@ -80,20 +79,31 @@ func respond(rc *fasthttp.RequestCtx, v any, wire []byte) {
 	rc.SetBody(body)
 }
 
-func rpcCode(httpStatus int) code.Code {
+// The values of google.rpc.Code. They are not imported, so that the server needs no module of gRPC.
+const (
+	codeInvalidArgument   = 3
+	codePermissionDenied  = 7
+	codeResourceExhausted = 8
+	codeUnimplemented     = 12
+	codeInternal          = 13
+	codeUnavailable       = 14
+	codeUnauthenticated   = 16
+)
+
+func rpcCode(httpStatus int) int {
 	switch httpStatus {
 	case fasthttp.StatusUnauthorized:
-		return code.Code_UNAUTHENTICATED
+		return codeUnauthenticated
 	case fasthttp.StatusForbidden, fasthttp.StatusMisdirectedRequest:
-		return code.Code_PERMISSION_DENIED
+		return codePermissionDenied
 	case fasthttp.StatusNotFound, fasthttp.StatusMethodNotAllowed:
-		return code.Code_UNIMPLEMENTED
+		return codeUnimplemented
 	case fasthttp.StatusRequestEntityTooLarge:
-		return code.Code_RESOURCE_EXHAUSTED
+		return codeResourceExhausted
 	case fasthttp.StatusInternalServerError:
-		return code.Code_INTERNAL
+		return codeInternal
 	case fasthttp.StatusServiceUnavailable:
-		return code.Code_UNAVAILABLE
+		return codeUnavailable
 	}
-	return code.Code_INVALID_ARGUMENT
+	return codeInvalidArgument
 }
