@@ -17,7 +17,7 @@ import (
 const (
 	// initialBodyBytes is the size of the first buffer for a body. The buffer doubles whenever it is full.
 	initialBodyBytes = 64 << 10
-	maxParameters    = 10_000  // of a form, or of a long URL
+	maxParameters    = 10_000  // of a form or a URL, and the number of headers and cookies
 	smallBody        = 8 << 10 // such as that of a usual query
 	// keptBuffer is the largest response buffer that is reused. See also dropBuffers.
 	keptBuffer = 64 << 10
@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	// errBodyMemory is returned when request bodies and long URLs have used up Options.Memory.
+	// errBodyMemory is returned when request bodies and long heads have used up Options.Memory.
 	errBodyMemory = errors.New("memory limit for in-flight request bodies reached; retry later")
 	// errTruncated is returned when the connection is closed before the end of the body.
 	errTruncated = errors.New("the connection was closed before the end of the request body; nothing was processed")
@@ -37,9 +37,6 @@ var (
 // readBody reads the body of an authorized request into memory, and returns the number of bytes that it has charged
 // until releaseBody. It allocates at most twice as much as has arrived, whatever length the client declares.
 func (s *Server) readBody(ctx *fasthttp.RequestCtx, r *routing.Route) (held int, err error) {
-	if err := restoreLongQuery(ctx); err != nil {
-		return 0, err
-	}
 	stream, length := ctx.RequestBodyStream(), ctx.Request.Header.ContentLength()
 	if skipped := ctx.Request.Header.Peek(headerSkippedLength); len(skipped) > 0 {
 		n, err := strconv.Atoi(string(skipped))
@@ -93,7 +90,7 @@ func (s *Server) readBody(ctx *fasthttp.RequestCtx, r *routing.Route) (held int,
 		}
 	}
 	// fasthttp returns io.EOF both after the last chunk and when the connection ends between chunks.
-	if l := lineOf(ctx.Conn()); l != nil && l.eof || errors.Is(err, io.EOF) && len(body) < length {
+	if head := headReaderOf(ctx.Conn()); head != nil && head.eof || errors.Is(err, io.EOF) && len(body) < length {
 		return held, errTruncated
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -143,7 +140,6 @@ func (s *Server) recycleBody(ctx *fasthttp.RequestCtx) {
 // releaseBody frees a body, which fasthttp would keep until the response is sent. It also frees the parameters of a
 // large form, which fasthttp would keep until the connection is closed.
 func (s *Server) releaseBody(ctx *fasthttp.RequestCtx, held int) {
-	releaseLongQuery(ctx)
 	if held > 0 {
 		ctx.Request.ResetBody()
 		s.recycleBody(ctx)

@@ -48,7 +48,7 @@ func linger(ctx *fasthttp.RequestCtx) {
 // resets the connection, which discards a response that the peer has not read yet.
 type conn struct {
 	net.Conn
-	first   firstLine
+	head    headReader
 	lingers atomic.Bool
 	mute    atomic.Bool // nothing more is sent
 	// writes limits how long Write waits, until a caller sets a write deadline of its own. That
@@ -58,9 +58,9 @@ type conn struct {
 }
 
 // Read implements net.Conn.
-func (c *conn) Read(b []byte) (int, error) { return c.first.read(c.Conn, b) }
+func (c *conn) Read(b []byte) (int, error) { return c.head.read(c.Conn, b) }
 
-func (c *conn) line() *firstLine { return &c.first }
+func (c *conn) headReader() *headReader { return &c.head }
 
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {

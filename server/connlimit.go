@@ -37,7 +37,8 @@ func (l *connLimiter) report(action string, c net.Conn) {
 
 // setState implements fasthttp.Server.ConnState.
 func (l *connLimiter) setState(c net.Conn, state fasthttp.ConnState) {
-	if turn(c, state); state == fasthttp.StateActive { // The headers may never be completed; see begin.
+	updateHeadReader(c, state)
+	if state == fasthttp.StateActive { // The headers may never be completed; see begin.
 		return
 	}
 	var oldest net.Conn

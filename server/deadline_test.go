@@ -67,7 +67,7 @@ func TestResponseDeadline(t *testing.T) {
 	accepted, err := ln.Accept()
 	require.NoError(t, err)
 	defer accepted.Close()
-	c := newRetryListener(ln, &Options{}).wrap(accepted).(*conn)
+	c := newRetryListener(ln, &Options{}, nil).wrap(accepted).(*conn)
 
 	// Each write gets a new deadline, however long the response has been running.
 	require.NoError(t, accepted.SetWriteDeadline(time.Unix(1, 0)))

@@ -7,8 +7,8 @@
 // Each [Feature] declares its routes, and the server collects them into one table, which gives a request its
 // required role and its handler. request.go lists the stages of a request: host and origin, identity, role, scope,
 // quota, body, budget and handler. A request is authorized from its headers before its body is read. All request
-// bodies share one memory limit, which also covers long URLs: the connection buffers most of a long
-// query string (firstLine) before fasthttp reads the headers.
+// bodies share one memory limit, which also covers URLs and headers that do not fit into a
+// connection's read buffer (head.go).
 //
 // Requests other than writes and public routes run within the budget of reads (reads.go), until their
 // response has been sent.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -31,6 +32,8 @@ func TestBearerJWTs(t *testing.T) {
 		"valid":             {p.jwt("first", nil), 200, "served"},
 		"several audiences": {p.jwt("first", claims{"aud": []string{"x", "metrics"}}), 200, "served"},
 		"one group":         {p.jwt("first", claims{"groups": "staff"}), 200, "served"},
+		"many groups":       {p.jwt("first", claims{"groups": slices.Repeat([]string{"staff"}, 5000)}), 200, "served"},
+		"too large":         {p.jwt("first", claims{"groups": slices.Repeat([]string{"staff"}, 10_000)}), 401, "larger than 65536 bytes"},
 		"expired":           {p.jwt("first", claims{"exp": now - 1}), 401, "expired"},
 		"without expiry":    {p.jwt("first", claims{"exp": nil}), 401, "expired"},
 		"not yet valid":     {p.jwt("first", claims{"nbf": now + 600}), 401, "not before"},

@@ -14,17 +14,17 @@ import (
 )
 
 // retryListener retries after temporary system errors, such as too many open files, because fasthttp
-// stops serving after any error from Accept. Its connections accept long URLs.
+// stops serving after any error from Accept. Its connections accept long URLs and headers.
 type retryListener struct {
 	net.Listener
 	tls      *tls.Config // nil: none
-	line     firstLine   // the initial state for each connection
+	heads    *longHeads
 	log      *slog.Logger
 	warnings *rate.Limiter
 }
 
-func newRetryListener(ln net.Listener, o *Options) *retryListener {
-	l := &retryListener{Listener: ln, line: firstLine{memory: o.Memory, reserve: o.WriteReserve}, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
+func newRetryListener(ln net.Listener, o *Options, heads *longHeads) *retryListener {
+	l := &retryListener{Listener: ln, heads: heads, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
 	if _, inProcess := ln.(interface{ InProcess() }); !inProcess { // Those connections never leave the process.
 		l.tls = o.TLS
 	}
@@ -50,21 +50,23 @@ func (l *retryListener) Accept() (net.Conn, error) {
 }
 
 func (l *retryListener) wrap(accepted net.Conn) net.Conn {
-	c := &conn{Conn: accepted, first: l.line, writes: idleDeadline{timeout: writeTimeout}}
-	if l.tls == nil {
-		return c
+	c := &conn{Conn: accepted, writes: idleDeadline{timeout: writeTimeout}}
+	head := headReader{heads: l.heads, isAtHead: true}
+	if l.tls != nil {
+		return &secured{Conn: tls.Server(c, l.tls), head: head}
 	}
-	c.first = firstLine{part: lineOver}
-	return &secured{Conn: tls.Server(c, l.tls), first: l.line}
+
+	c.head = head
+	return c
 }
 
 // secured is a connection with TLS.
 type secured struct {
 	*tls.Conn
-	first firstLine
+	head headReader
 }
 
 // Read implements net.Conn.
-func (c *secured) Read(b []byte) (int, error) { return c.first.read(c.Conn, b) }
+func (c *secured) Read(b []byte) (int, error) { return c.head.read(c.Conn, b) }
 
-func (c *secured) line() *firstLine { return &c.first }
+func (c *secured) headReader() *headReader { return &c.head }

@@ -28,7 +28,7 @@ func (s *short) Accept() (net.Conn, error) {
 func TestListenerOutlivesShortage(t *testing.T) {
 	for _, last := range []error{nil, net.ErrClosed, errors.New("another")} {
 		s := &short{left: 3, last: last}
-		if _, err := newRetryListener(s, &Options{Logger: slog.New(slog.DiscardHandler)}).Accept(); !errors.Is(err, last) || s.left != -1 {
+		if _, err := newRetryListener(s, &Options{Logger: slog.New(slog.DiscardHandler)}, nil).Accept(); !errors.Is(err, last) || s.left != -1 {
 			t.Errorf("got %v, %d", err, s.left)
 		}
 	}

@@ -77,7 +77,7 @@ type Options struct {
 	MaxConns int // default 4096
 	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.
 	Memory *semaphore.Weighted
-	// WriteReserve is the part of Memory, in bytes, that long URLs and large bodies of reads must leave free.
+	// WriteReserve is the part of Memory, in bytes, that long URLs, large headers and large bodies of reads must leave free.
 	WriteReserve int64
 	// SlowBodyBytes is the part of Memory that bodies which arrive slowly can hold together. It must exceed
 	// MaxBody. Default: no limit.

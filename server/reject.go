@@ -61,19 +61,27 @@ func (s *Server) rejectUnreadable(rc *fasthttp.RequestCtx, err error) {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		httpjson.Error(rc, fasthttp.StatusRequestEntityTooLarge, "bad_data", fmt.Sprintf("request body is larger than %d bytes: send less data or raise max-body-bytes", s.o.MaxBody))
 	case errors.As(err, &headers):
-		httpjson.Error(rc, fasthttp.StatusRequestHeaderFieldsTooLarge, "bad_data", fmt.Sprintf("request path and headers are larger than %d bytes", headBuffer))
+		httpjson.Error(rc, fasthttp.StatusRequestHeaderFieldsTooLarge, "bad_data", fmt.Sprintf("the URL and headers of a pipelined request are larger than %d bytes", headBuffer))
+	case errors.Is(err, errLargeHeaders):
+		httpjson.Error(rc, fasthttp.StatusRequestHeaderFieldsTooLarge, "bad_data", errLargeHeaders.Error())
+	case errors.Is(err, errManyHeaders):
+		httpjson.Error(rc, fasthttp.StatusRequestHeaderFieldsTooLarge, "bad_data", errManyHeaders.Error())
+	case errors.Is(err, errLongPath):
+		httpjson.Error(rc, fasthttp.StatusRequestURITooLong, "bad_data", errLongPath.Error())
 	case errors.Is(err, errLongURL):
 		httpjson.Error(rc, fasthttp.StatusRequestURITooLong, "bad_data", errLongURL.Error())
-	case errors.Is(err, errBodyMemory): // For a long URL, fasthttp adds text of its own.
+	case errors.Is(err, errBodyMemory): // For a long head, fasthttp adds text of its own.
 		retryLater(rc, errBodyMemory.Error())
 	case errors.Is(err, errReloaded):
 		retryLater(rc, errReloaded.Error())
 	case errors.As(err, &netErr) && netErr.Timeout():
 		retryLater(rc, "timed out reading the request")
-	case errors.Is(err, errParameters), errors.Is(err, errForm), errors.Is(err, errTruncated):
+	case errors.Is(err, errParameters):
+		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", errParameters.Error())
+	case errors.Is(err, errForm), errors.Is(err, errTruncated):
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 	default:
-		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "malformed HTTP/1.1 request")
+		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", errMalformedHead.Error())
 	}
 	linger(rc)
 }

@@ -28,6 +28,7 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 			skipBody(h)
 		}
 	}()
+	s.longHeads.restore(h)
 	s.normalizeTarget(h)
 	if n := h.ContentLength(); (n > 0 || n == -1) && !s.acceptsBody(h, n) {
 		skipBody(h)
@@ -53,6 +54,8 @@ func (s *Server) acceptsBody(h *fasthttp.RequestHeader, n int) bool {
 
 // handle finds the route of a request, serves it, and completes the response.
 func (s *Server) handle(rc *fasthttp.RequestCtx) {
+	defer releaseLongHead(rc)
+
 	path := string(rc.Path())
 	m := s.findRoute(string(rc.Method()), rc.URI())
 	requestID := reqtrace.Identify(rc)
@@ -189,6 +192,8 @@ func (s *Server) logPanic(ctx context.Context, path string, p any) {
 // handleHeaderError responds to a request whose headers could not be read. It sends nothing on a connection that has
 // been silent: clients keep spare connections, and would mistake that for the response to their next request.
 func (s *Server) handleHeaderError(rc *fasthttp.RequestCtx, err error) {
+	defer releaseLongHead(rc)
+
 	c, ours := socket.Bottom(rc.Conn()).(*conn)
 	if netErr, ok := err.(net.Error); ok && ours && netErr.Timeout() { // After partial headers, the error is wrapped.
 		c.mute.Store(true)

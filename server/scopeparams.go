@@ -86,6 +86,10 @@ func paramScope(rc *fasthttp.RequestCtx, r *routing.Route) (s *scope.Scope, err 
 
 // headerScope returns the scope that the tenant headers of Mimir and Thanos and the label policies specify.
 func (s *Server) headerScope(rc *fasthttp.RequestCtx, r *routing.Route) (*scope.Scope, error) {
+	if err := checkScopeHeaders(&rc.Request.Header); err != nil {
+		return nil, err
+	}
+
 	tenants, err := s.tenantsOf(rc, r)
 	if err != nil {
 		return nil, err
@@ -116,6 +120,20 @@ func (s *Server) headerScope(rc *fasthttp.RequestCtx, r *routing.Route) (*scope.
 		return nil, fmt.Errorf("invalid header %s: it has a policy for a tenant that the request does not specify", headerLabelPolicy)
 	}
 	return scope.New(selectors[0], selectors[1:]...), nil
+}
+
+// checkScopeHeaders limits the size of the headers that specify a scope, before they are split into lists.
+func checkScopeHeaders(h *fasthttp.RequestHeader) error {
+	for _, name := range []string{headerOrgID, headerThanosTenant, headerLabelPolicy} {
+		size := 0
+		for _, value := range h.PeekAll(name) {
+			size += len(value)
+		}
+		if size > maxScopeText {
+			return fmt.Errorf("invalid header %s: it must have at most %d bytes", name, maxScopeText)
+		}
+	}
+	return nil
 }
 
 // tenantsOf returns the distinct tenants in the headers of a request, or nil if there is no tenant label.

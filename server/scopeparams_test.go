@@ -58,6 +58,7 @@ func TestRequestScope(t *testing.T) {
 		{read + "extra_filters=" + strings.Repeat("m", maxScopeText+1), "", "at most 32768 bytes"},
 		{read, "X-Scope-OrgID:", "invalid tenant header"},
 		{read, "X-Scope-OrgID: a|", "invalid tenant header"},
+		{read, "X-Scope-OrgID: a" + strings.Repeat("|a", maxScopeText), "at most 32768 bytes"},
 		{read, "X-Scope-OrgID: a/b", "invalid tenant header"},
 		{read, "X-Scope-OrgID: a\nX-Scope-OrgID: b", "conflicting values"},
 		{write, "X-Scope-OrgID: a|b", "a write requires one tenant"},

@@ -38,6 +38,7 @@ type Server struct {
 	page        *web.Page
 	pathPrefix  string // path of ExternalURL without a trailing slash
 	bodyBuffers bodypool.Pool
+	longHeads   *longHeads
 	early       atomic.Pointer[early] // nil: requests get 503 until the server is mounted
 	mounted     atomic.Pointer[handlers]
 	auth        atomic.Pointer[auth.Authenticator] // nil: everyone is admin
@@ -71,6 +72,7 @@ func New(o *Options) (*Server, error) {
 	}
 	s.rejectedWrites = rejectlog.New(s.o.Logger)
 	s.slowBodies = semaphore.NewWeighted(s.o.SlowBodyBytes)
+	s.longHeads = &longHeads{memory: s.o.Memory, reserve: s.o.WriteReserve}
 	var err error
 	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget, providerMetrics{&s.auth}); err != nil {
 		return nil, err
@@ -158,7 +160,7 @@ func (s *Server) Serve(ln net.Listener) error {
 	if err := s.Permit(ln.Addr()); err != nil {
 		return err
 	}
-	return s.http.Serve(newRetryListener(ln, &s.o))
+	return s.http.Serve(newRetryListener(ln, &s.o, s.longHeads))
 }
 
 // Shutdown closes the listener and waits for in-flight requests until ctx is canceled. It does not affect a call of

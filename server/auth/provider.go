@@ -12,6 +12,9 @@ import (
 	"github.com/strandline-db/strandline/server/internal/openid"
 )
 
+// maxJWTBytes limits the claims that are parsed before their signature is verified.
+const maxJWTBytes = 64 << 10
+
 // maxClaim is the maximum length of a subject in OpenID Connect, in bytes. It also applies to names.
 const maxClaim = 255
 
@@ -81,6 +84,10 @@ func (a *Authenticator) HasSingleSignOn() bool { return a.signIn != nil }
 // jwt returns the caller for a bearer JWT. It caches successes until the end of the minute, because a
 // signature check would cost as much as a small write.
 func (a *Authenticator) jwt(text string) (Identity, error) {
+	if len(text) > maxJWTBytes {
+		return Identity{}, fmt.Errorf("%w: the bearer token is larger than %d bytes", ErrDenied, maxJWTBytes)
+	}
+
 	sum := a.keyed(fmt.Append(nil, a.clock.Now().Unix()/60, " ", text))
 	a.mu.Lock()
 	id, cached := a.mu.jwts[sum]
