@@ -23,7 +23,6 @@ type handler struct {
 	listener *Listener
 	prefix   string // without a trailing slash
 	log      *slog.Logger
-	hosts    hostServers
 }
 
 // ServeHTTP serves a request whose prefix has been removed.
@@ -44,7 +43,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *handler) proxy(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	x := &exchange{client: w, cancel: cancel, hostShutdown: h.hosts.shutdownOf(r)}
+	x := &exchange{client: w, cancel: cancel, hostShutdown: h.listener.hosts.shutdownOf(r)}
 	defer x.finish(ctx)
 
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -14,6 +14,8 @@ type Listener struct {
 	conns     chan net.Conn
 	closed    chan struct{}
 	closeOnce sync.Once
+	// hosts is shared by all handlers, because a program may create one per request.
+	hosts hostServers
 }
 
 // Listen returns a Listener.
