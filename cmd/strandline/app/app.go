@@ -14,12 +14,10 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
-
-// drainTimeout is how long in-flight requests may take to finish during shutdown.
-const drainTimeout = 10 * time.Second
 
 // readyPollInterval is how often a server that has started checks whether it is ready.
 const readyPollInterval = 100 * time.Millisecond
@@ -106,7 +104,7 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	if c.OwnsProcess {
 		limitPooledBuffers()
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
-		defer background(func(ctx context.Context) { tuneGC(ctx, opened) })()
+		defer wiring.Background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}
 	env.createPool()
 	if err := env.startTracing(); err != nil {
@@ -116,21 +114,21 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 
 	// 2. Listen. Endpoints that need the storage respond with 503 until they are mounted.
 	requests := make(lifecycleRequests)
-	all := &services{env: env}
-	front, err := listen(env, requests, all.httpFeatures())
-	if err != nil {
+	all := newServices(env, coreOptions(env))
+	front := all.front
+	if err := front.listen(env, requests); err != nil {
 		return err
 	}
 	defer front.closeAuditLog()
-	defer background(env.certificates.run)()
+	defer wiring.Background(env.certificates.run)()
 	if env.cfg.ClusterIdleWhenRemoved && cluster.WasRemoved(vfs.OS{}, env.cfg.Data) && !c.embedded {
 		return idle(ctx, env, front, requests)
 	}
 
 	// 3. Start the storage engine, and accept writes while it replays the WAL.
-	starting, err := startEngine(env)
+	starting, err := startEngine(env, all.Core)
 	if err != nil {
-		return errors.Join(err, front.shutdown())
+		return errors.Join(err, front.ShutdownServer())
 	}
 	defer s3.CloseIdleConnections(starting.objects)
 	in := &instance{config: c, env: env, front: front, settings: initial, files: files, requests: requests, failed: starting.failed,
@@ -140,12 +138,12 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	// 4. Finish opening the storage and start the services. This can take minutes, so it runs in
 	// the background while the main loop handles reloads and shutdown.
 	in.startup = startInBackground(func(ctx context.Context) (*services, error) {
-		store, err := starting.open(ctx, env, front.addr, initial)
+		store, err := starting.open(ctx, env, front.Addr, initial)
 		if err != nil {
 			return nil, err
 		}
 		defer close(opened)
-		if err := all.start(front, store); err != nil {
+		if err := all.start(store); err != nil {
 			return nil, err
 		}
 		return all, nil
@@ -153,7 +151,6 @@ func run(ctx context.Context, c Config, onStarted func(*services)) error {
 	if mountErr != nil {
 		return errors.Join(mountErr, in.abort())
 	}
-	defer background(func(ctx context.Context) { front.watchDrops(ctx, starting.engine) })()
 	return in.serve(ctx)
 }
 
@@ -188,12 +185,12 @@ func (in *instance) serve(ctx context.Context) error {
 			started = nil
 			pollReady = in.reportReady()
 			in.onStarted(in.services)
-			defer background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
+			defer wiring.Background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
 			store := in.services.store
 			var stopWatch func()
 			defaultsChanged, stopWatch = store.watchDefaults()
 			defer stopWatch()
-			defer background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
+			defer wiring.Background(func(ctx context.Context) { defaultsKnown <- store.awaitDefaults(ctx) })()
 		case err := <-defaultsKnown:
 			if err != nil {
 				continue
@@ -206,7 +203,7 @@ func (in *instance) serve(ctx context.Context) error {
 			return in.stop("removed from the cluster")
 		case <-pollReady:
 			pollReady = in.reportReady()
-		case err := <-in.front.served:
+		case err := <-in.front.Served:
 			return errors.Join(err, in.abort())
 		case err := <-in.failed:
 			in.env.log.Error("stopping", "err", err)
@@ -242,7 +239,7 @@ func (in *instance) finishStartup() error {
 	in.updateSettings(in.settings)
 	in.services.reportConditions()
 	in.services.compareAccess()
-	if err := in.front.server.MountFeatures(in.services.api.API); err != nil {
+	if err := in.services.Mount(); err != nil {
 		return err
 	}
 	if err := in.env.health.ready(); err != nil {
@@ -258,7 +255,7 @@ func (in *instance) retireIfRemoved(ctx context.Context, retired chan<- struct{}
 	if node == nil || node.AwaitRemoval(ctx) != nil {
 		return
 	}
-	in.front.server.Unmount()
+	in.front.HTTP.Unmount()
 	if err := node.Retire(ctx); err != nil && ctx.Err() == nil {
 		in.env.log.Warn("failed to mark the data directory as removed", "err", err)
 	}
@@ -271,8 +268,8 @@ func (in *instance) reportReady() <-chan time.Time {
 		return time.After(readyPollInterval)
 	}
 	in.env.health.wasReady.Store(true)
-	in.env.log.Info("ready", "addr", cmp.Or(in.front.addr, embeddedInstance))
-	in.config.OnReady(in.front.addr)
+	in.env.log.Info("ready", "addr", in.front.Instance())
+	in.config.OnReady(in.front.Addr)
 	return nil
 }
 
@@ -289,7 +286,7 @@ func (in *instance) stop(reason string) error {
 
 // abort stops the server without a flush, because the storage has failed or is not open yet.
 func (in *instance) abort() error {
-	err := in.front.shutdown()
+	err := in.front.ShutdownServer()
 	if in.config.OwnsProcess {
 		return err
 	}

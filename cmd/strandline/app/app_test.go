@@ -13,7 +13,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -114,13 +113,12 @@ func newTestInstance(t *testing.T, log io.Writer) *instance {
 		t.Fatal(err)
 	}
 	env := newEnvironment(s.Config, c)
-	return &instance{config: c, env: env, settings: s, front: &frontend{}, startup: &startup{}}
+	return &instance{config: c, env: env, settings: s, front: newServices(env, coreOptions(env)).front, startup: &startup{}}
 }
 
 func TestStorageFailureEndsRun(t *testing.T) {
 	in := newTestInstance(t, t.Output())
-	var err error
-	if in.front, err = listen(in.env, nil, nil); err != nil {
+	if err := in.front.listen(in.env, nil); err != nil {
 		t.Fatal(err)
 	}
 	cause, failed := errors.New("disk is gone"), make(chan error, 1)
@@ -141,18 +139,5 @@ func TestReadyIsLoggedOnlyWhenReady(t *testing.T) {
 	in.env.health.stopping.Store(false)
 	if in.reportReady() != nil || !strings.Contains(out.String(), "msg=ready") {
 		t.Errorf("ready, but logged %q", out.String())
-	}
-}
-
-func TestAPIWritesToTheServerLog(t *testing.T) {
-	var out bytes.Buffer
-	db, err := engine.Open(t.TempDir(), &engine.Options{Shards: 1, MinFreeBytes: -1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	o := apiOptions(newTestInstance(t, &out).env, &storage{db: db})
-	if o.Logger.Error("request failed"); !strings.Contains(out.String(), "request failed") {
-		t.Errorf("logged %q", out.String())
 	}
 }

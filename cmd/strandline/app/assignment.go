@@ -10,6 +10,8 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
+	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -24,14 +26,23 @@ func newAssignment(env *environment, node *cluster.Node) *assign.Member {
 // assignmentFeature takes part in distributing targets and rule groups.
 type assignmentFeature struct{ featureDefaults }
 
+// start begins to serve the requests of other nodes, because all other features have started.
+func (assignmentFeature) start(s *services) error {
+	if s.store.cluster != nil {
+		calls := append(s.assignment.Calls(), s.Calls()...)
+		s.store.cluster.Answer(httpjson.NewCallMux(calls).Serve)
+	}
+	return nil
+}
+
 func (assignmentFeature) startTasks(s *services) (stop func()) {
 	if s.assignment == nil {
 		return func() {}
 	}
-	stopMember := background(func(ctx context.Context) { s.assignment.Run(ctx, startupState{s.collector, s.standby.Service}) })
-	stopReports := background(func(ctx context.Context) {
+	stopMember := wiring.Background(func(ctx context.Context) { s.assignment.Run(ctx, startupState{s.collector, s.standby.Service}) })
+	stopReports := wiring.Background(func(ctx context.Context) {
 		for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), ruleMemoryInterval)) {
-			s.assignment.Work(assign.RuleGroups).SetMemory(s.rules.manager.UnitMemory())
+			s.assignment.Work(assign.RuleGroups).SetMemory(s.Rules.Manager.UnitMemory())
 		}
 	})
 	return func() {

@@ -9,12 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 var backfillID = regexp.MustCompile(`"id":"(\w{26})"`)
@@ -38,19 +33,6 @@ func TestBackfillAppliesDrops(t *testing.T) {
 	require.Contains(t, backfill(100*time.Minute, 80*time.Minute), `"samplesWritten":0,"samplesKept":20`)
 	w.expect("", 200, "POST", "/api/v1/admin/drops?metric=one", "")
 	require.Contains(t, backfill(4*time.Hour, 3*time.Hour), `"state":"partial","warnings":["the results of one are not stored because the metric is dropped`)
-}
-
-func TestExpiredBefore(t *testing.T) {
-	parse := func(selector string) []*labels.Matcher {
-		ms, err := parser.NewParser(parser.Options{}).ParseMetricSelector(selector)
-		require.NoError(t, err)
-		return ms
-	}
-	s := engine.RetentionSettings{Retention: 30 * time.Second, Rules: []model.RetentionRule{
-		{Matchers: parse("kept"), Keep: 90 * time.Second}, {Matchers: parse(`{env="dev"}`), Keep: 10 * time.Second}}}
-	for selector, want := range map[string]int64{"kept": 20_000, "other": 90_000, `other{env="prod"}`: 70_000} {
-		require.Equal(t, want, expiredBefore(s, 20_000, parse(selector), time.Unix(100, 0)), selector)
-	}
 }
 
 // checkBackfills requires that a backfill reads with the scope of the rule, and that only its team sees it.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -52,7 +53,7 @@ func (backupFeature) startTasks(all *services) (stop func()) {
 		bytes:     gauge("last_bytes", "Size of the last verified scheduled backup in bytes, including files shared with other backups."),
 	}
 	s.succeeded.Set(1)
-	return background(s.run)
+	return wiring.Background(s.run)
 }
 
 func (s *schedule) run(ctx context.Context) {

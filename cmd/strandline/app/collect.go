@@ -19,13 +19,13 @@ func (s *services) startCollector() (err error) {
 	env := s.env
 	o := collect.Options{
 		Settings:          env.cfg,
-		Ingest:            s.front.ingest,
+		Ingest:            s.Ingest,
 		OTLP:              s.front.otlp,
-		Storage:           s.query.Queryable(),
-		Appender:          s.front.arrivals.Observing(s.store.db),
+		Storage:           s.Query.Queryable(),
+		Appender:          s.Arrivals.Observing(s.store.db),
 		Paused:            func() bool { return !s.standby.Active() },
-		SetRules:          func(groups []rules.GroupSpec) { s.rules.catalog.SetConfigured(groups) },
-		SetAlertmanagers:  func(groups []alertmanager.Group) { s.rules.sender.Set(groups) },
+		SetRules:          func(groups []rules.GroupSpec) { s.Rules.Catalog.SetConfigured(groups) },
+		SetAlertmanagers:  func(groups []alertmanager.Group) { s.Rules.Sender.Set(groups) },
 		ScrapeMemoryBytes: env.memory().scrape,
 		KafkaMemoryBytes:  env.memory().kafka,
 		KafkaIdentity:     s.kafkaIdentity,
@@ -56,7 +56,7 @@ func (f *collectFeature) start(s *services) error {
 	return nil
 }
 
-// Problems implements feature.
+// Problems implements wiring.Service.
 func (f *collectFeature) Problems() []condition.Problem {
 	return collectorProblems(f.Collector.Problems())
 }

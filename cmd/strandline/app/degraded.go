@@ -16,19 +16,18 @@ import (
 
 // partialRules returns the access of alerts to the available shards of a cluster. It has its own query engine without a
 // cache, so that no other query can reuse a partial result.
-func partialRules(env *environment, node *cluster.Node, appender rules.Appender) (*rules.Partial, error) {
+func partialRules(s *services, node *cluster.Node, appender rules.Appender) (*rules.Partial, error) {
 	var reader model.Reader = degraded.Reader{Reader: node.Reader(), Unavailable: node.UnavailableSeries}
-	if label := env.cfg.ReplicaLabel; label != "" {
+	if label := s.env.cfg.ReplicaLabel; label != "" {
 		reader = query.NewPairReader(reader, label)
 	}
-	o := queryOptions(env.cfg, env.log)
-	o.Budget = env.budget
+	o := queryOptions(s.env.cfg)
 	o.CacheBytes = 0
-	engine, err := query.New(reader, o)
+	engine, err := s.NewQueryEngine(reader, o)
 	if err != nil {
 		return nil, err
 	}
-	run := ruleQuery(engine, "rules")
+	run := ruleQuery(rules.EngineQuery(engine, "rules"))
 	return &rules.Partial{
 		Active:   func() bool { return node.UnavailableSeries() != nil },
 		Appender: ingest.PartialAppender{Next: appender, Unavailable: node.UnavailableSeries},

@@ -4,6 +4,10 @@ import (
 	"runtime/debug"
 	"strconv"
 
+	"github.com/alecthomas/units"
+	commonmodel "github.com/prometheus/common/model"
+
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -35,6 +39,18 @@ func derivedValues(c *config.Config, limit int64, files uint64, maxSeries int) m
 		if s.actual != s.configured {
 			values[s.name] = strconv.FormatInt(s.actual, 10)
 		}
+	}
+	return values
+}
+
+// withRecordedRetention replaces the defaults of absent retention settings in values by the recorded policy.
+func withRecordedRetention(values map[string]string, c *config.Config, recorded engine.RetentionSettings) map[string]string {
+	given := c.RetentionSettings()
+	if given.Retention == nil {
+		values["retention"] = commonmodel.Duration(max(0, recorded.Retention)).String()
+	}
+	if given.Bytes == nil && recorded.Bytes > 0 {
+		values["retention-bytes"] = units.Base2Bytes(recorded.Bytes).String()
 	}
 	return values
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/testport"
 )
@@ -85,7 +86,7 @@ func startClusterFixture(t *testing.T) *fixture {
 	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
 	for _, name := range []string{"n2", "n3"} {
 		c := testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "replica-label", "replica")
-		t.Cleanup(background(func(ctx context.Context) {
+		t.Cleanup(wiring.Background(func(ctx context.Context) {
 			if err := Run(ctx, c); err != nil {
 				t.Logf("%s: %v", name, err)
 			}

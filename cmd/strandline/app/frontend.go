@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -9,13 +8,8 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/valyala/fasthttp/fasthttpadaptor"
-	"golang.org/x/sync/semaphore"
-
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/inprocess"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
@@ -23,81 +17,62 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/otlp"
-	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/tracing"
 )
 
-// frontend is the HTTP server and the write endpoints. It runs before the storage is open.
+// frontend adds the listener, authentication and OTLP to the HTTP server of the Core. It runs before the storage is open.
 type frontend struct {
-	server     *server.Server
-	addr       string              // "" without a network listener
-	inProcess  *inprocess.Listener // for Server.Handler; nil unless the server is embedded
-	listeners  []net.Listener
-	served     chan error          // receives the result of Serve for each listener
-	cert       *server.Certificate // nil without TLS
-	auth       *auth.Authenticator // nil without authentication; only the goroutine that reloads may use it
-	bodies     *semaphore.Weighted // memory for request bodies, compressed and decompressed
-	log, audit *slog.Logger
-	auditFile  *os.File // nil if audit events go to the server log
-	ingest     *ingest.Handler
-	arrivals   *rules.Arrivals
-	otlp       *otlp.Handler
-	drops      *waste.DropWatcher
-	loops      forward.LoopGuard
-	gate       writeGate
+	*wiring.Core
+	cert      *server.Certificate // nil without TLS
+	auth      *auth.Authenticator // nil without authentication; only the goroutine that reloads may use it
+	log       *slog.Logger
+	auditFile *os.File // nil if audit events go to the server log
+	otlp      *otlp.Handler
+	loops     forward.LoopGuard
+	gate      writeGate
 
 	identityDefault *identityDefault
 }
 
 // listen creates the HTTP server and starts serving.
-func listen(env *environment, requests lifecycleRequests, features []server.Feature) (_ *frontend, err error) {
-	f := &frontend{log: env.log, served: make(chan error, 2), bodies: semaphore.NewWeighted(env.memory().bodies)}
+func (f *frontend) listen(env *environment, requests lifecycleRequests) (err error) {
+	f.log = env.log
 	defer func() {
 		if err != nil {
 			f.closeAuditLog()
 		}
 	}()
-	if err := f.newServer(env, requests, features); err != nil {
-		return nil, err
+	if err := f.newServer(env, requests); err != nil {
+		return err
 	}
+
 	ln, err := env.openListener()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if ln != nil {
-		if err := f.server.Permit(ln.Addr()); err != nil {
-			return nil, errors.Join(err, ln.Close())
+		if err := f.HTTP.Permit(ln.Addr()); err != nil {
+			return errors.Join(err, ln.Close())
 		}
-		f.addr = ln.Addr().String()
-		env.log.Info("listening", "addr", f.addr, "version", env.version, "data", env.cfg.Data)
-		f.serve(ln)
+		env.log.Info("listening", "addr", ln.Addr().String(), "version", env.version, "data", env.cfg.Data)
+		f.Serve(ln)
 	}
 	if env.host.embedded {
-		f.inProcess = inprocess.Listen()
-		f.serve(f.inProcess)
+		f.ServeInProcess()
 	}
-	return f, nil
+	return nil
 }
 
-func (f *frontend) serve(ln net.Listener) {
-	f.listeners = append(f.listeners, ln)
-	go func() { f.served <- f.server.Serve(ln) }()
-}
-
-func (f *frontend) newServer(env *environment, requests lifecycleRequests, features []server.Feature) (err error) {
+func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err error) {
 	c := env.cfg
 	f.gate.hasPeer = c.Standby.At != "" || c.Standby.Of != ""
 	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
-		Features: f.withFeatures(features),
-		Memory:   f.bodies, WriteReserve: env.memory().bodies / 2, SlowBodyBytes: env.memory().bodies / 4 * 3,
-		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
-		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers, Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
+		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts,
+		TenantLabel: c.TenantLabel, AccessDiffers: env.accessDiffers,
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
-		Budget: env.budget, QueueTimeout: c.QueryTimeout,
 		Ready: env.health.ready, Degraded: env.health.degraded, Primary: f.gate.checkPrimary,
 		Waits: env.health.waitingFor, ReadyBeforeMount: env.health.converting.Load, Reload: requests.reload, Quit: requests.quit,
-		Metrics: fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(env.reg, promhttp.HandlerOpts{EnableOpenMetrics: true})),
 	}
 	if o.MaxConns < conns {
 		env.log.Warn("connections are limited to fewer than max-connections because half of the open file limit is reserved for storage; raise ulimit -n",
@@ -126,27 +101,21 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests, featu
 		}
 		o.Audit = slog.New(tracing.Logs(slog.NewJSONHandler(f.auditFile, nil)))
 	}
-	f.audit = o.Audit
-	if f.server, err = server.New(o); err != nil {
+	if err := f.NewServer(o); err != nil {
 		return err
 	}
-	f.server.SetOrigins(allowedOrigins(c, c))
-	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
+	f.HTTP.SetOrigins(allowedOrigins(c, c))
+	f.HTTP.Quotas().SetTenantLimits(tenantSampleLimits(c))
 	return nil
 }
 
-// Routes implements server.Feature for the write endpoints.
-func (f *frontend) Routes() []api.Route { return append(f.ingest.Routes(), f.otlp.Routes()...) }
-
-// withFeatures returns the write endpoints and the other features.
-func (f *frontend) withFeatures(others []server.Feature) []server.Feature {
-	return append([]server.Feature{f}, others...)
-}
+// Routes implements server.Feature for wiring.Extensions.Writes.
+func (f *frontend) Routes() []api.Route { return f.otlp.Routes() }
 
 // Routes returns the route table of the server that [Run] starts, for documentation and tests. The handlers must not
 // be called.
 func Routes() ([]api.Route, error) {
-	s, err := server.New(&server.Options{Features: new(frontend).withFeatures(new(services).httpFeatures())})
+	s, err := server.New(&server.Options{Features: newServices(nil, wiring.Options{}).HTTPFeatures()})
 	if err != nil {
 		return nil, err
 	}
@@ -154,29 +123,27 @@ func Routes() ([]api.Route, error) {
 }
 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
-func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
-	f.drops = &waste.DropWatcher{Set: func(d ingest.Drops) { f.ingest.SetDrops(d) }}
-	if env.cfg.ClusterNode != "" {
-		f.drops.Sync = env.syncMetadata
-	}
-	f.arrivals = rules.NewArrivals(env.cfg.Data, env.cfg.QueryLookbackDelta, env.clock())
-	f.ingest, err = ingest.New(f.arrivals.Observing(db), &ingest.Options{
-		ImportAppender: f.arrivals.ObservingCurrent(db),
-		MaxBodyBytes:   int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: spareMemory{env.pool, env.memory().bodies},
-		Logger: env.log, Registerer: env.reg, AwaitDrops: true, DropConfirmer: f.drops, Clock: env.clock(),
-		ForwardChecker: &f.loops, Gate: &f.gate, RecordTemporality: true,
+func (f *frontend) mountWrites(env *environment, db *engine.Starting) error {
+	err := f.StartIngest(db, &ingest.Options{
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), SpareMemory: spareMemory{env.pool, env.memory().bodies},
+		ForwardChecker: &f.loops, Gate: &f.gate,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
 	}
-	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
-	f.ingest.ReserveTeamLabel(f.server.Authenticator().HasTeams())
-	f.drops.Require(requiredLabels(env.cfg, env.cfg))
-	f.otlp = otlp.New(f.ingest, nil)
+
+	f.Ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
+	f.Ingest.ReserveTeamLabel(f.HTTP.Authenticator().HasTeams())
+	if env.cfg.ClusterNode != "" {
+		f.Drops.Sync = env.syncMetadata
+	}
+	f.Drops.Require(requiredLabels(env.cfg, env.cfg))
+
+	f.otlp = otlp.New(f.Ingest, nil)
 	f.identityDefault = &identityDefault{db: db, clustered: env.cfg.ClusterNode != ""}
 	f.configureOTLP(env.cfg)
-	return f.server.MountWriteFeatures(f)
+	return f.MountWrites(db)
 }
 
 // apply applies reloaded settings. If it fails, authentication, relabeling, hosts and origins are unchanged.
@@ -193,31 +160,17 @@ func (f *frontend) apply(c, initial *config.Config) error {
 			return err
 		}
 	}
-	if err := f.server.SetAuth(a); err != nil {
+	if err := f.HTTP.SetAuth(a); err != nil {
 		return err
 	}
 	f.auth = a
-	f.ingest.ReserveTeamLabel(a.HasTeams())
-	f.drops.Require(requiredLabels(c, initial))
-	f.ingest.SetRelabeling(c.WriteRelabelConfigs, boundMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
+	f.Ingest.ReserveTeamLabel(a.HasTeams())
+	f.Drops.Require(requiredLabels(c, initial))
+	f.Ingest.SetRelabeling(c.WriteRelabelConfigs, boundMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.configureOTLP(c)
-	f.server.SetHosts(c.Hosts)
-	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
-	f.server.SetOrigins(allowedOrigins(c, initial))
-	return nil
-}
-
-// shutdown closes the listener and waits up to drainTimeout for in-flight requests.
-func (f *frontend) shutdown() error {
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	for _, ln := range f.listeners {
-		defer ln.Close() // Shutdown misses it if Serve has not started yet
-	}
-	f.server.Unmount()
-	if err := f.server.Shutdown(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
+	f.HTTP.SetHosts(c.Hosts)
+	f.HTTP.Quotas().SetTenantLimits(tenantSampleLimits(c))
+	f.HTTP.SetOrigins(allowedOrigins(c, initial))
 	return nil
 }
 

@@ -15,13 +15,13 @@ func idle(ctx context.Context, env *environment, front *frontend, requests lifec
 	for {
 		select {
 		case <-ctx.Done():
-			return front.shutdown()
-		case err := <-front.served:
+			return front.ShutdownServer()
+		case err := <-front.Served:
 			return err
 		case r := <-requests:
 			if r.quit {
 				r.done <- nil
-				return front.shutdown()
+				return front.ShutdownServer()
 			}
 			r.done <- errIdle
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 )
 
 // isolationQueries have results that do not depend on the order in which nodes add floats.
@@ -177,7 +179,7 @@ func checkActiveQueries(w *isolation) {
 	req, err := http.NewRequestWithContext(w.t.Context(), "GET", w.url+"/api/v1/query?query="+url.QueryEscape(slow), nil)
 	require.NoError(w.t, err)
 	req.Header.Set("Authorization", "Bearer "+w.clients[0].token)
-	w.t.Cleanup(background(func(ctx context.Context) {
+	w.t.Cleanup(wiring.Background(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			if res, err := http.DefaultClient.Do(req); err == nil {
 				res.Body.Close()

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/testport"
@@ -186,7 +187,7 @@ func (w *isolation) startShared(common []string) {
 	for i := 1; i < w.nodes; i++ {
 		c := configOf(i)
 		c.OnReady = func(addr string) { ready <- addr }
-		w.t.Cleanup(background(func(ctx context.Context) {
+		w.t.Cleanup(wiring.Background(func(ctx context.Context) {
 			if err := Run(ctx, c); err != nil {
 				w.t.Logf("n%d: %v", i, err)
 				ready <- "" // requests to it fail

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/mempool"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -111,20 +112,20 @@ func (memoryFeature) startTasks(s *services) (stop func()) {
 			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
 		},
 		SetSeriesLimit: db.LimitSeriesBytes,
-		Writes:         func() int64 { return s.front.ingest.ReservedBytes() + scrapes.WriteBytes() },
+		Writes:         func() int64 { return s.Ingest.ReservedBytes() + scrapes.WriteBytes() },
 		Jobs:           s.env.jobs,
 		Degraded:       s.store.degraded,
 		State: []mempool.Consumer{
 			{Name: "scrape_targets", Floor: m.limit / 32, Max: scrapes.MaxTargetBytes(), Used: scrapes.TargetBytes, SetLimit: scrapes.LimitTargetBytes},
-			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.rules.manager.StateBytes, SetLimit: s.rules.manager.LimitStateBytes},
+			{Name: "rule_state", Floor: m.limit / 16, Max: m.ruleState, Used: s.Rules.Manager.StateBytes, SetLimit: s.Rules.Manager.LimitStateBytes},
 		},
 		Caches: []mempool.Consumer{
 			{Name: "index_cache", Max: m.indexCache / 2 * 3, Used: func() int64 { return db.MemoryUsage().Caches }, SetLimit: db.LimitCacheBytes},
-			{Name: "query_cache", Max: m.queryCache, Used: func() int64 { return s.query.CacheStats().Bytes }, SetLimit: s.query.LimitCacheBytes},
-			{Name: "dashboard_cache", Max: m.dashboardCache, Used: s.values.CacheBytes, SetLimit: s.values.LimitCacheBytes},
+			{Name: "query_cache", Max: m.queryCache, Used: func() int64 { return s.Query.CacheStats().Bytes }, SetLimit: s.Query.LimitCacheBytes},
+			{Name: "dashboard_cache", Max: m.dashboardCache, Used: s.Values.CacheBytes, SetLimit: s.Values.LimitCacheBytes},
 		},
 	})
-	stopPool, stopSaving := background(s.env.pool.Run), background(s.env.saveReserve)
+	stopPool, stopSaving := wiring.Background(s.env.pool.Run), wiring.Background(s.env.saveReserve)
 	return func() {
 		stopSaving()
 		stopPool()

@@ -7,10 +7,6 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 )
 
-// embeddedInstance is the instance label of a server that has no address. It is not the host name, which can change
-// with each restart of a container.
-const embeddedInstance = "embedded"
-
 // dialFunc opens an outgoing connection. A nil value leaves each client its own dialer.
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 

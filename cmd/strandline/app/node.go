@@ -21,13 +21,13 @@ type nodeFeature struct {
 
 func (f *nodeFeature) start(s *services) error {
 	f.env = s.env
-	f.server = s.front.server
+	f.server = s.HTTP
 	f.front = s.front
 	f.store = s.store
 	return nil
 }
 
-// Problems implements feature.
+// Problems implements wiring.Service.
 func (f *nodeFeature) Problems() []condition.Problem {
 	_, loaded := f.env.reloads.last()
 	db := f.store.db
@@ -36,11 +36,8 @@ func (f *nodeFeature) Problems() []condition.Problem {
 		configurationProblems(f.env),
 		tokenProblems(f.env.reloads.current().Tokens, time.Now()),
 		healthProblems(f.store.cluster),
-		diskProblems(&stats),
 		tierProblems(&stats.Tier),
-		retentionProblems(db, &stats),
 		backupProblems(db.ObjectStatus()),
-		seriesLimitProblems(db),
 		teamProblems(f.server.Authenticator(), loaded),
 		condition.TenantHeaderIgnored.From(f.server.Notifications()),
 		f.front.otlpProblems(),

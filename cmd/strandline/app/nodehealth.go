@@ -24,7 +24,7 @@ func (s *services) reportConditions() {
 // conditions returns the problems of this node's services. Discovery counts only until every provider has synchronized
 // or failed. A failure is a problem of the job, which must neither keep the node unready nor stop a rollout.
 func (s *services) conditions() cluster.Conditions {
-	c := cluster.Conditions{Alertmanager: s.rules.sender.Problem(), Discovering: s.collector.Starting()}
+	c := cluster.Conditions{Alertmanager: s.Rules.Sender.Problem(), Discovering: s.collector.Starting()}
 	if c.Discovering {
 		c.Discovery = s.collector.DiscoveryProblem()
 	}
@@ -32,14 +32,6 @@ func (s *services) conditions() cluster.Conditions {
 		c.Targets = english.Plural(n, "target", "") + "; its server log has the addresses"
 	}
 	return c
-}
-
-// deliveryProblems reports that this node reaches no Alertmanager. Its health record omits that if no node does.
-func deliveryProblems(cause string) []condition.Problem {
-	if cause == "" {
-		return nil
-	}
-	return []condition.Problem{condition.AlertsNotSent.WithRemedy(fmt.Sprintf("This server cannot deliver alerts: %s.", cause), time.Now())}
 }
 
 // healthProblems reports each problem of each member, and a shard that full disks have made read-only. node is nil in

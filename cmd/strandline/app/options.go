@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/admin"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/quota"
@@ -27,22 +28,32 @@ func orNegative[T int | int64 | time.Duration](v T) T {
 	return v
 }
 
+// coreOptions returns the options that several components share. The budget must exist.
+func coreOptions(env *environment) wiring.Options {
+	c := env.cfg
+	return wiring.Options{
+		Dir: c.Data, Version: env.version, Files: env.host.Files,
+		Gatherer: env.host.Gatherer, StoreOwnMetrics: true, ScrapeInterval: c.SelfScrapeInterval,
+		Lookback: c.QueryLookbackDelta, QueryTimeout: c.QueryTimeout, QueryMaxSeries: c.QueryMaxSeries,
+		ReplicaLabel: c.ReplicaLabel, BodyBytes: env.memory().bodies, ExternalLabels: env.externalLabels,
+		OutageTolerance: c.AlertOutageTolerance, GracePeriod: c.AlertGracePeriod, RepairWindow: c.RuleRepairWindow,
+		Log: env.log, Registry: env.reg, Clock: env.clock(), Budget: env.budget, Jobs: env.jobs,
+	}
+}
+
 func engineOptions(env *environment) *engine.Options {
 	c, memory := env.cfg, env.memory()
 	policy := admin.RetentionSettings(c.RetentionSettings())
 	o := &engine.Options{
-		Logger: env.log, Registerer: env.reg,
-		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
+		Shards: c.Shards, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: env.pool.Short, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
 		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, BackupRate: c.BackupRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
-		MaxLevel:        c.MaxFeatureLevel,
-		MaxOpenFiles:    blockFilesWithin(maxOpenFiles()),
-		LongRunning:     !env.host.embedded,
-		ReplicateEarly:  true,
-		RecordCreation:  true,
-		ReadTemporality: true,
+		MaxLevel:       c.MaxFeatureLevel,
+		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
+		LongRunning:    !env.host.embedded,
+		ReplicateEarly: true,
 	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
 		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner

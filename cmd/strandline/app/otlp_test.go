@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/wal/testport"
 )
 
@@ -64,7 +65,7 @@ func TestClusterAgreesOnResourceIdentity(t *testing.T) {
 				return testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "shards", "1", "max-feature-level", level)
 			}
 			for _, c := range []Config{node("n2", "10"), node("n3", peerLevel)} {
-				t.Cleanup(background(func(ctx context.Context) { _ = Run(ctx, c) }))
+				t.Cleanup(wiring.Background(func(ctx context.Context) { _ = Run(ctx, c) }))
 			}
 			addr, _ := runServer(t, node("n1", "10"))
 			f := &fixture{t: t, url: "http://" + addr}

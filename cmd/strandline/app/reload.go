@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
@@ -45,13 +46,14 @@ func loadSettings(host *Config) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	hostGroups, err := loadHostRules(host.Files, c)
+	parser, defaults := ruleDefaults(c)
+	hostGroups, err := wiring.LoadRules(host.Files, parser, defaults)
 	if err != nil {
 		return nil, err
 	}
 	loaded := &settings{Config: c, groups: append(groups, hostGroups...), collection: collection}
 	if c.LacksSelfAlerts() {
-		if loaded.defaultSelfAlerts, err = rules.Own(ruleDefaults(c)); err != nil {
+		if loaded.defaultSelfAlerts, err = rules.Own(parser, defaults); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/forward"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/collect"
 	"github.com/strandline-db/strandline/server/rules"
@@ -31,7 +32,7 @@ func (f *remoteWriteFeature) start(s *services) error {
 	o.QueuedDeletions = s.standby.QueuedDeletions
 	o.Sync = s.standby.Sync
 	// The rules start later, but before the first reload adds a destination.
-	recorded := &recordedNames{groups: func() []rules.GroupSpec { return s.rules.catalog.Groups() }}
+	recorded := &recordedNames{groups: func() []rules.GroupSpec { return s.Rules.Catalog.Groups() }}
 	o.Recorded = recorded.get
 	if store.cluster != nil {
 		o.Now = store.cluster.Now
@@ -41,14 +42,14 @@ func (f *remoteWriteFeature) start(s *services) error {
 		}
 	}
 	if env.cfg.SelfScrapeInterval > 0 {
-		o.OwnTarget = newSelfScrape(env, s.front, store, s.query).Target()
+		o.OwnTarget = s.Target()
 	}
 	f.forwarder = forward.New(o)
 	return nil
 }
 
 func (f *remoteWriteFeature) startTasks(*services) (stop func()) {
-	return background(f.forwarder.RemoveUnused)
+	return wiring.Background(f.forwarder.RemoveUnused)
 }
 
 func (f *remoteWriteFeature) reload(s *services, c *settings) {
@@ -106,11 +107,11 @@ func checkDestinationNames(c *collect.Config) error {
 // Routes implements server.Feature.
 func (f *remoteWriteFeature) Routes() []api.Route { return f.forwarder.Routes() }
 
-// Problems implements feature.
+// Problems implements wiring.Service.
 func (f *remoteWriteFeature) Problems() []condition.Problem { return f.forwarder.Problems() }
 
-// close follows the last write, so a standalone server has sent everything unless a receiver is down.
-func (f *remoteWriteFeature) close() error {
+// Stop follows the last write, so a standalone server has sent everything unless a receiver is down.
+func (f *remoteWriteFeature) Stop() error {
 	f.forwarder.Close()
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -27,7 +28,7 @@ func TestReadsOfRulesAreMarked(t *testing.T) {
 	require.NoError(t, err)
 	_, err = q.Instant(t.Context(), "sum(up)", time.Unix(1, 0), query.QueryOptions{})
 	require.ErrorContains(t, err, "rule: false")
-	_, err = ruleQuery(q, "rules")(t.Context(), "sum(up)", time.Unix(1, 0))
+	_, err = ruleQuery(rules.EngineQuery(q, "rules"))(t.Context(), "sum(up)", time.Unix(1, 0))
 	require.ErrorContains(t, err, "rule: true")
 
 	querier, err := ruleQueryable{q.Queryable()}.Querier(0, 1)

@@ -64,10 +64,10 @@ func launch(ctx context.Context, c Config) *Server {
 func (s *Server) DB() *engine.DB { return s.services.store.db }
 
 // Query returns the PromQL engine of the HTTP API. It reads all shards, with HA deduplication.
-func (s *Server) Query() *query.Engine { return s.services.query }
+func (s *Server) Query() *query.Engine { return s.services.Query }
 
 // Live returns the hub of live queries, which the server closes.
-func (s *Server) Live() *live.Hub { return s.services.live.hub }
+func (s *Server) Live() *live.Hub { return s.services.Live.Hub }
 
 // Handler returns the HTTP API and the web UI for the paths below prefix, such as "/metrics/ui". It removes the prefix
 // itself; use "" if the router has already done so. After the server has stopped, it responds with 503.
@@ -76,7 +76,7 @@ func (s *Server) Live() *live.Hub { return s.services.live.hub }
 // authentication. WebSockets and server-sent events require that middleware which wraps the http.ResponseWriter has an
 // Unwrap method; see [http.ResponseController].
 func (s *Server) Handler(prefix string) http.Handler {
-	return s.services.front.inProcess.Handler(prefix, s.services.env.log)
+	return s.services.Handler(prefix)
 }
 
 // Wait blocks until Close is called, an administrator requests POST /-/quit or removes the node from its cluster, or

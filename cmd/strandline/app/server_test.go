@@ -25,6 +25,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/config"
@@ -309,7 +310,7 @@ func TestHandlerCancelsRequestOfDisconnectedClient(t *testing.T) {
 	running := func() bool {
 		return strings.Contains(serveRequest(h, "GET", "/debug/pprof/goroutine?debug=1", "").Body.String(), "profiling.writeDelta")
 	}
-	disconnect := background(func(ctx context.Context) {
+	disconnect := wiring.Background(func(ctx context.Context) {
 		h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/debug/pprof/mutex?seconds=3600", nil))
 	})
 	defer disconnect()

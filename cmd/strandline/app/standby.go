@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/standby"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/api"
@@ -21,7 +22,6 @@ import (
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -42,7 +42,7 @@ type standbyFeature struct {
 }
 
 func (f *standbyFeature) startTasks(s *services) (stop func()) {
-	return background(f.Run, func(ctx context.Context) { f.followRetention(ctx, s) })
+	return wiring.Background(f.Run, func(ctx context.Context) { f.followRetention(ctx, s) })
 }
 
 func (f *standbyFeature) reload(s *services, c *settings) {
@@ -75,7 +75,7 @@ func (f *standbyFeature) setSettingsLocked(s *services) {
 // callActive returns the result of standby.Service.Active on a node.
 var callActive = httpjson.Call[httpjson.NoQuery, bool]{Path: "/standby/active", Timeout: time.Second}
 
-// Calls implements feature.
+// Calls implements wiring.Service.
 func (f *standbyFeature) Calls() []httpjson.CallHandler {
 	return []httpjson.CallHandler{callActive.Handle(func(context.Context, httpjson.NoQuery) (bool, error) { return f.Active(), nil })}
 }
@@ -96,20 +96,20 @@ func (s *services) startStandby() (err error) {
 		DB:           s.store.db,
 		Reader:       s.store.reader(),
 		Budget:       env.budget,
-		Ingest:       s.front.ingest,
+		Ingest:       s.Ingest,
 		Dial:         env.dial,
 		Leads:        func() bool { return true },
 		OthersActive: s.store.othersActive,
 		Sync:         func(context.Context) error { return nil },
-		Observing:    func(next ingest.Appender) ingest.Appender { return s.front.arrivals.Observing(next) },
+		Observing:    func(next ingest.Appender) ingest.Appender { return s.Arrivals.Observing(next) },
 		Targets:      s.scrapedTargets,
-		RuleGroups:   func() []rules.GroupSpec { return s.rules.catalog.Groups() },
-		Promoted:     func(missingSince time.Time) { s.outages.Record(missingSince, env.clock().Now()) },
+		RuleGroups:   func() []rules.GroupSpec { return s.Rules.Catalog.Groups() },
+		Promoted:     func(missingSince time.Time) { s.Outages.Record(missingSince, env.clock().Now()) },
 		Now:          env.clock().Now,
 		Logger:       env.log,
 		Registerer:   env.reg,
 		BasicSettings: func() map[string]string {
-			return map[string]string{"retention": retention(s.store.db.Retention()), "replica-label": env.cfg.ReplicaLabel, "tenant-label": env.cfg.TenantLabel}
+			return map[string]string{"retention": wiring.FormatRetention(s.store.db.Retention()), "replica-label": env.cfg.ReplicaLabel, "tenant-label": env.cfg.TenantLabel}
 		},
 	}
 	if node := s.store.cluster; node != nil {
@@ -133,7 +133,7 @@ func (s *services) scrapedTargets(ctx context.Context) (list []labels.Labels, _ 
 		list = append(list, target.Labels)
 	}
 	if s.env.cfg.SelfScrapeInterval > 0 { // Both sides can listen on the same address.
-		list = append(list, newSelfScrape(s.env, s.front, s.store, s.query).Target())
+		list = append(list, s.Target())
 	}
 	return list, nil
 }
@@ -161,39 +161,6 @@ func (g *writeGate) checkPrimary() error {
 		return standby.ErrStarting
 	}
 	return g.CheckWrite()
-}
-
-// documentStore is the storage for the features whose records a standby receives, and must not change.
-type documentStore struct {
-	*engine.DB
-	role        *standby.Service
-	remoteWrite *remoteWriteFeature
-}
-
-func (s *services) documents() documentStore {
-	return documentStore{s.store.db, s.standby.Service, &s.remoteWrite}
-}
-
-// ChangeRecords implements model.RecordStore.
-func (d documentStore) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
-	if err := d.role.CheckWrite(); err != nil {
-		return err
-	}
-	return d.DB.ChangeRecords(ctx, c)
-}
-
-// Append implements rules.Appender. It rejects the work that is in progress during a demotion, and the results of a
-// backfill that would be forwarded to another kind of system.
-func (d documentStore) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
-	if err := d.role.CheckWrite(); err != nil {
-		return model.AppendResult{}, err
-	}
-	if model.IsHistory(ctx) {
-		if err := d.remoteWrite.forwarder.ImportLimit().CheckBackfill(b); err != nil {
-			return model.AppendResult{}, err
-		}
-	}
-	return d.DB.Append(ctx, b)
 }
 
 // activeRole is the rules.Leadership of a server that evaluates rules unless it is a standby.

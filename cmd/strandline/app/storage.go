@@ -2,11 +2,11 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model"
@@ -33,7 +33,7 @@ type startedNode struct {
 }
 
 // startEngine begins to open the data directory. The caller must call open on the result.
-func startEngine(env *environment) (*startingStorage, error) {
+func startEngine(env *environment, core *wiring.Core) (*startingStorage, error) {
 	s := &startingStorage{failed: make(chan error, 1), replicas: make(chan *engine.Replicas), resume: make(chan startedNode)}
 	o := engineOptions(env)
 	o.InitialSeriesBytes = env.restoreReserve()
@@ -43,16 +43,14 @@ func startEngine(env *environment) (*startingStorage, error) {
 	}
 	s.objects = o.Objects.Store
 	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup
-	o.Jobs = env.jobs
-	o.PostponeCrashingJobs = true
-	o.Budget, o.OnFailure = env.budget, func(err error) { s.failed <- err }
+	o.OnFailure = func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode
 	} else if err := checkStandalone(env.cfg.Data); err != nil {
 		return nil, err
 	}
 	env.log.Info("series limits in effect", "max_series", max(0, o.MaxSeries), "max_series_bytes", o.SeriesBytes)
-	s.engine = engine.Start(env.cfg.Data, o)
+	s.engine = core.StartEngine(o)
 	return s, nil
 }
 
@@ -124,20 +122,9 @@ func (s *storage) drain() {
 	if s.cluster == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wiring.DrainTimeout)
 	defer cancel()
 	s.cluster.Drain(ctx)
-}
-
-// flush spares the next start the WAL replay. Without a quorum or disk space it is skipped,
-// because the WAL has all samples.
-func (s *storage) flush(log *slog.Logger) error {
-	err := s.db.Flush(context.Background())
-	if errors.Is(err, model.ErrUnavailable) {
-		log.Info("stopping without a flush", "err", err)
-		return nil
-	}
-	return err
 }
 
 // checkStandalone prevents a standalone server from modifying a cluster node's data directory.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/wal/testport"
 )
 
@@ -44,7 +45,7 @@ func newSupervisedNodes(t *testing.T, count int) (nodes []*supervisedNode) {
 
 func (n *supervisedNode) start(t *testing.T) {
 	exited := make(chan error, 1)
-	n.exited, n.stop = exited, background(func(ctx context.Context) { exited <- Run(ctx, n.config) })
+	n.exited, n.stop = exited, wiring.Background(func(ctx context.Context) { exited <- Run(ctx, n.config) })
 	t.Cleanup(n.stop)
 }
 

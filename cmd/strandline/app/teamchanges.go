@@ -28,7 +28,7 @@ func (s *services) prepareTeamChange(next *config.Config) error {
 		return err
 	}
 	s.updateOwners(context.Background())
-	missing := a.MissingTeams(s.front.server.Authenticator())
+	missing := a.MissingTeams(s.HTTP.Authenticator())
 	if len(missing) == 0 {
 		return nil
 	}
@@ -46,13 +46,13 @@ func (s *services) prepareTeamChange(next *config.Config) error {
 // teamsWithStoredWork returns the IDs of the teams that have rules, SLOs, subscriptions or dashboards.
 func (s *services) teamsWithStoredWork() map[string]bool {
 	owning := map[string]bool{}
-	for _, g := range append(s.rules.catalog.Groups(), s.rules.catalog.InactiveGroups()...) {
+	for _, g := range append(s.Rules.Catalog.Groups(), s.Rules.Catalog.InactiveGroups()...) {
 		if g.Origin != nil {
 			owning[g.Origin.Team] = true
 		}
 	}
-	s.rules.alerts.EachQuery(func(team, _, _, _ string) { owning[team] = true })
-	_ = s.dashboards.Each(func(team, _ string, _ []byte) { owning[team] = true }) // An unreadable dashboard must not block reloads.
+	s.Rules.Alerts.EachQuery(func(team, _, _, _ string) { owning[team] = true })
+	_ = s.Dashboards.Each(func(team, _ string, _ []byte) { owning[team] = true }) // An unreadable dashboard must not block reloads.
 	return owning
 }
 
@@ -66,13 +66,13 @@ func (s *services) updateOwnersPeriodically(ctx context.Context) {
 // updateOwners records what the current settings mean for stored work whose record lacks that. The records are
 // permanent, so a node whose teams differ from those of most nodes leaves this to the others.
 func (s *services) updateOwners(ctx context.Context) {
-	a := s.front.server.Authenticator()
+	a := s.HTTP.Authenticator()
 	if !a.HasTeams() || s.standby.CheckWrite() != nil || s.store.cluster != nil && !s.agreesOnTeams(a) {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, ownerUpdateTimeout)
 	defer cancel()
-	err := errors.Join(s.rules.catalog.UpdateOwners(limited, a.UpdatedOwner), s.rules.alerts.UpdateOwners(limited, a.UpdatedOwner))
+	err := errors.Join(s.Rules.Catalog.UpdateOwners(limited, a.UpdatedOwner), s.Rules.Alerts.UpdateOwners(limited, a.UpdatedOwner))
 	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) {
 		s.env.log.Warn("failed to record the ownership of stored rules; will retry", "err", err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/testport"
 )
@@ -147,7 +148,7 @@ func startCompany(t *testing.T, files ...string) *company {
 			c.urls[i] = "http://" + addr
 			ready()
 		}
-		t.Cleanup(background(func(ctx context.Context) {
+		t.Cleanup(wiring.Background(func(ctx context.Context) {
 			defer ready()
 			if err := Run(ctx, node); err != nil {
 				t.Errorf("n%d: %v", i, err)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/tenants"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -16,24 +17,24 @@ type tenantFeature struct {
 }
 
 func (f *tenantFeature) start(s *services) error {
-	f.Service = &tenants.Service{Label: s.env.cfg.TenantLabel, Storage: s.store.db, Quotas: s.front.server.Quotas(), Logger: s.env.log}
+	f.Service = &tenants.Service{Label: s.env.cfg.TenantLabel, Storage: s.store.db, Quotas: s.HTTP.Quotas(), Logger: s.env.log}
 	if s.store.cluster != nil {
 		f.Cluster = s.store.cluster
 	}
-	f.SetTeams(teamsOf(s.front.server.Authenticator()))
+	f.SetTeams(teamsOf(s.HTTP.Authenticator()))
 	s.env.reg.MustRegister(f.Service)
 	return nil
 }
 
 func (f *tenantFeature) startTasks(s *services) (stop func()) {
 	if s.store.cluster == nil {
-		return background(f.Measure)
+		return wiring.Background(f.Measure)
 	}
-	return background(f.Measure, f.ShareRates)
+	return wiring.Background(f.Measure, f.ShareRates)
 }
 
 func (f *tenantFeature) reload(s *services, _ *settings) {
-	f.SetTeams(teamsOf(s.front.server.Authenticator()))
+	f.SetTeams(teamsOf(s.HTTP.Authenticator()))
 }
 
 // teamsOf returns the selectors of each team's series. a may be nil.

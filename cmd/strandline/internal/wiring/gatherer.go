@@ -1,4 +1,4 @@
-package app
+package wiring
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// gatherTimeout limits a call of Config.Gatherer. It equals the default scrape timeout of Prometheus.
+// gatherTimeout limits a call of Options.Gatherer. It equals the default scrape timeout of Prometheus.
 const gatherTimeout = 10 * time.Second
 
-var errGatherTimeout = fmt.Errorf("Config.Gatherer has not returned within %v; look for a blocked collector in the goroutine profile", gatherTimeout)
+var errGatherTimeout = fmt.Errorf("the Gatherer option has not returned within %v; look for a blocked collector in the goroutine profile", gatherTimeout)
 
 // timedGatherer fails instead of waiting for a blocked collector, so that the scrape stores an up sample of 0, and the server
 // can stop. It is not safe for concurrent use.

@@ -1,4 +1,4 @@
-package app
+package wiring
 
 import (
 	"errors"
@@ -16,7 +16,6 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -46,8 +45,8 @@ func releaseOf(module string) string {
 	return fmt.Sprintf("%d.%d.%d", max(2, minor/100), minor%100, patch)
 }
 
-// retention formats the retention limits like Prometheus: "15d or 10GiB".
-func retention(s engine.RetentionSettings) string {
+// FormatRetention formats the retention limits like Prometheus: "15d or 10GiB".
+func FormatRetention(s engine.RetentionSettings) string {
 	var bounds []string
 	if s.Retention > 0 {
 		bounds = append(bounds, commonmodel.Duration(s.Retention).String())
@@ -59,8 +58,8 @@ func retention(s engine.RetentionSettings) string {
 }
 
 // blocks lists the blocks of all shards. Manifests are replaced atomically, so no lock is needed.
-func (s *storage) blocks() ([]api.Block, error) {
-	dirs, err := filepath.Glob(filepath.Join(s.cfg.Data, "shards", "*"))
+func (c *Core) blocks() ([]api.Block, error) {
+	dirs, err := filepath.Glob(filepath.Join(c.o.Dir, "shards", "*"))
 	if err != nil {
 		return nil, err
 	}
@@ -83,16 +82,4 @@ func (s *storage) blocks() ([]api.Block, error) {
 		}
 	}
 	return list, nil
-}
-
-// withRecordedRetention replaces the defaults of absent retention settings in values by the recorded policy.
-func withRecordedRetention(values map[string]string, c *config.Config, recorded engine.RetentionSettings) map[string]string {
-	given := c.RetentionSettings()
-	if given.Retention == nil {
-		values["retention"] = commonmodel.Duration(max(0, recorded.Retention)).String()
-	}
-	if given.Bytes == nil && recorded.Bytes > 0 {
-		values["retention-bytes"] = units.Base2Bytes(recorded.Bytes).String()
-	}
-	return values
 }

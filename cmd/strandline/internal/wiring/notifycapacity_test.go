@@ -1,10 +1,11 @@
-package app
+package wiring
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -18,4 +19,11 @@ func TestCapacityNotifications(t *testing.T) {
 	got := texts(new(29.0), new(12.5))
 	require.Len(t, got, 1)
 	require.Contains(t, got[0], "A disk will be full in about 12.5 days")
+}
+
+func problemTexts(problems []condition.Problem) (texts []string) {
+	for _, p := range problems {
+		texts = append(texts, p.Text())
+	}
+	return texts
 }

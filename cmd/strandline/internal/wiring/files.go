@@ -1,4 +1,4 @@
-package app
+package wiring
 
 import (
 	"errors"
@@ -7,17 +7,18 @@ import (
 	"path"
 	"slices"
 
-	"github.com/strandline-db/strandline/server/config"
+	"github.com/prometheus/prometheus/promql/parser"
+
 	"github.com/strandline-db/strandline/server/rules"
 )
 
-// The directories of Config.Files.
+// The directories of Options.Files.
 const (
 	rulesDir      = "rules"
 	dashboardsDir = "dashboards"
 )
 
-var errNoFiles = errors.New("Config.Files has neither a rules nor a dashboards directory at its root; use fs.Sub to select their parent directory")
+var errNoFiles = errors.New("the Files option has neither a rules nor a dashboards directory at its root; use fs.Sub to select their parent directory")
 
 // hasDir reports whether files, which may be nil, has a directory. Other errors are left to the caller that reads it.
 func hasDir(files fs.FS, name string) bool {
@@ -28,15 +29,14 @@ func hasDir(files fs.FS, name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// loadHostRules returns the rule groups of Config.Files, or the errors of all its rule files.
-func loadHostRules(files fs.FS, c *config.Config) (groups []rules.GroupSpec, _ error) {
+// LoadRules returns the rule groups of Options.Files, or the errors of all its rule files.
+func LoadRules(files fs.FS, p parser.Parser, defaults rules.Defaults) (groups []rules.GroupSpec, _ error) {
 	if !hasDir(files, rulesDir) {
 		if files != nil && !hasDir(files, dashboardsDir) {
 			return nil, errNoFiles
 		}
 		return nil, nil
 	}
-	parser, defaults := ruleDefaults(c)
 	var invalid []error
 	err := fs.WalkDir(files, rulesDir, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || !slices.Contains([]string{".yml", ".yaml", ".rules"}, path.Ext(name)) {
@@ -47,18 +47,18 @@ func loadHostRules(files fs.FS, c *config.Config) (groups []rules.GroupSpec, _ e
 			return err
 		}
 		// The prefix keeps the groups distinct from those of a file in rule-files that has the same path.
-		parsed, err := rules.Parse("embedded:"+name, text, parser, defaults)
+		parsed, err := rules.Parse("embedded:"+name, text, p, defaults)
 		groups = append(groups, parsed...)
 		invalid = append(invalid, err)
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("Config.Files: %w", err)
+		return nil, fmt.Errorf("reading the rules of the Files option: %w", err)
 	}
 	return groups, errors.Join(invalid...)
 }
 
-// hostDashboards returns the dashboards directory of Config.Files, or nil if there is none.
+// hostDashboards returns the dashboards directory of Options.Files, or nil if there is none.
 func hostDashboards(files fs.FS) (fs.FS, error) {
 	if !hasDir(files, dashboardsDir) {
 		return nil, nil

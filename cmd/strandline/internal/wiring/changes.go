@@ -1,14 +1,14 @@
-package app
+package wiring
 
 import "github.com/strandline-db/strandline/server/changes"
 
 // changesFeature finds the metrics whose behavior changed during a time range.
 type changesFeature struct {
-	featureDefaults
+	FeatureDefaults
 	*changes.Finder
 }
 
-func (f *changesFeature) start(s *services) error {
-	f.Finder = changes.New(s.reader, s.query.Parser(), s.env.cfg.QueryTimeout, s.env.cfg.QueryMaxSeries)
+func (f *changesFeature) Start(c *Core) error {
+	f.Finder = changes.New(c.Reader, c.Query.Parser(), c.o.QueryTimeout, c.o.QueryMaxSeries)
 	return nil
 }

@@ -1,0 +1,148 @@
+package wiring
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Core has the components of one server. Its life cycle methods must not be called concurrently, except that
+// ShutdownServer may overlap StartQueries and Start. Each exported field is set by one step, and does not change afterwards.
+type Core struct {
+	o   Options
+	ext Extensions
+
+	frontend
+
+	// StartQueries sets these. All features share them.
+	DB      *engine.DB
+	Reader  model.Reader // of all shards, with HA deduplication
+	Query   *query.Engine
+	Outages *rules.Outages
+	stored  model.Reader          // of all shards, without HA deduplication
+	tracker *querytracker.Tracker // nil if its file could not be created
+
+	// Start starts these.
+	API        prometheusFeature
+	Values     valuesFeature
+	Dashboards dashboardFeature
+	Rules      ruleFeature
+	SLO        sloFeature
+	Live       liveFeature
+	storage    storageFeature
+	waste      wasteFeature
+	changes    changesFeature
+	silences   silenceFeature
+
+	started []Feature
+	tasks   []func() // each stops the tasks of a feature and waits for them
+}
+
+// New returns a Core of which nothing is running yet.
+func New(o Options, e Extensions) *Core {
+	e.ensureDefaults()
+	return &Core{o: o, ext: e}
+}
+
+// features lists the features in the order in which they start. They stop in reverse order. A feature must
+// follow those that its Start uses. The comments give the other constraints.
+func (c *Core) features() []Feature {
+	longestRunning := []Feature{
+		sessionFeature{},    // so that users can log in while other tasks take time to stop
+		selfScrapeFeature{}, // so that it records the shutdown of the others
+	}
+	main := []Feature{
+		pushFeature{},
+		&c.storage,
+		&c.API,
+		&c.waste,
+		&c.Values,
+		&c.changes,
+		&c.Dashboards,
+		&c.Rules,
+		&c.SLO,
+		&c.silences,
+		&c.Live,
+		manualFeature{},
+	}
+	return slices.Concat(c.ext.First, longestRunning, c.ext.Early, main, c.ext.Last)
+}
+
+// Start starts all features, and then their tasks. If it fails, the caller must call Close.
+func (c *Core) Start() error {
+	for _, f := range c.features() {
+		if err := f.Start(c); err != nil {
+			return err
+		}
+		c.started = append(c.started, f)
+	}
+
+	c.o.Registry.MustRegister(condition.NewCollector(c.problems))
+	for _, f := range c.started {
+		c.tasks = append(c.tasks, f.StartTasks(c))
+	}
+	return nil
+}
+
+// Mount installs the handlers of all features, which makes the server ready.
+func (c *Core) Mount() error { return c.HTTP.MountFeatures(c.API.API) }
+
+// Calls returns the handlers of all features for the requests of other nodes.
+func (c *Core) Calls() (calls []httpjson.CallHandler) {
+	for _, f := range c.features() {
+		calls = append(calls, f.Calls()...)
+	}
+	return calls
+}
+
+// Shutdown stops the server gracefully, and closes the storage. Each step needs what the later ones end.
+func (c *Core) Shutdown() error {
+	// 1. Stop the background work, while its last writes can be committed.
+	c.stopTasks()
+	c.ext.TasksStopped()
+
+	// 2. End the long-running work, and wait for the remaining requests.
+	err := errors.Join(c.drainFeatures(), c.ShutdownServer())
+
+	// 3. Stop the features, which have now seen the last write, and close the storage.
+	start := time.Now()
+	err = errors.Join(err, c.stopFeatures(), c.flush(), c.DB.Close())
+	if err == nil {
+		c.o.Log.Info("stopped", "flush_took", time.Since(start))
+	}
+	return err
+}
+
+// Close stops the features that have started, and closes the storage without a flush. It requires StartQueries.
+func (c *Core) Close() error {
+	c.stopTasks()
+	return errors.Join(c.drainFeatures(), c.stopFeatures(), c.DB.Close())
+}
+
+func (c *Core) stopTasks() {
+	for _, stop := range slices.Backward(c.tasks) {
+		stop()
+	}
+}
+
+func (c *Core) drainFeatures() (err error) {
+	for _, f := range slices.Backward(c.started) {
+		err = errors.Join(err, f.Drain())
+	}
+	return err
+}
+
+func (c *Core) stopFeatures() (err error) {
+	for _, f := range slices.Backward(c.started) {
+		err = errors.Join(err, f.Stop())
+	}
+	return errors.Join(err, c.tracker.Close())
+}
