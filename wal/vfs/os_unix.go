@@ -36,11 +36,29 @@ func (OS) Lock(name string) (io.Closer, error) {
 
 // Free implements FS.
 func (OS) Free(dir string) (uint64, error) {
+	s, err := readSpace(dir)
+	return s.free, err
+}
+
+// Capacity returns the size in bytes of the file system that holds dir.
+func (OS) Capacity(dir string) (uint64, error) {
+	s, err := readSpace(dir)
+	return s.capacity, err
+}
+
+// space has the sizes of a file system in bytes.
+type space struct{ free, capacity uint64 }
+
+func readSpace(dir string) (space, error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
+		return space{}, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	return uint64(st.Bavail) * uint64(st.Bsize), nil
+	return spaceOf(&st), nil
+}
+
+func spaceOf(st *syscall.Statfs_t) space {
+	return space{free: uint64(st.Bavail) * blockSize(st), capacity: st.Blocks * blockSize(st)}
 }
 
 // Linked tells whether a file on a real disk has other names too, which would see what is written to it.

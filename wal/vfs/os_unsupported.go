@@ -20,5 +20,8 @@ func (OS) Lock(name string) (io.Closer, error) { return nil, checkPlatform(name)
 // Free implements FS. It always fails with errors.ErrUnsupported.
 func (OS) Free(dir string) (uint64, error) { return 0, checkPlatform(dir) }
 
+// Capacity always fails with errors.ErrUnsupported.
+func (OS) Capacity(dir string) (uint64, error) { return 0, checkPlatform(dir) }
+
 // Linked always reports false, because the number of links is unknown on this operating system.
 func Linked(FS, string) bool { return false }
