@@ -21,6 +21,9 @@ import (
 // uploadSuffix marks a file that Dir is still writing.
 const uploadSuffix = ".strandline-upload"
 
+// lostAndFound is a directory at the root of many file systems. It has no objects, and only root can read it.
+const lostAndFound = "lost+found"
+
 // Dir is a Store in a directory, such as a network mount, with one file per object.
 //
 // A volume that is not mounted must not be mistaken for an empty store. All methods therefore fail
@@ -192,7 +195,7 @@ func (d *Dir) walk(ctx context.Context, dir, prefix string, fn func(Info) error)
 	for _, name := range names {
 		key := path.Join(dir, name)
 		matches := strings.HasPrefix(key, prefix)
-		if !matches && !strings.HasPrefix(prefix, key+"/") {
+		if name == lostAndFound || !matches && !strings.HasPrefix(prefix, key+"/") {
 			continue
 		}
 		switch info, err := d.fs.Stat(path.Join(d.root, key)); {

@@ -37,6 +37,27 @@ func TestMissingDirIsNotAnEmptyStore(t *testing.T) {
 	require.NoDirExists(t, root)
 }
 
+func TestDirAtMountPoint(t *testing.T) {
+	mem := vfs.NewMem()
+	require.NoError(t, mem.MkdirAll("volume/lost+found"))
+	unprivileged := vfs.NewFault(mem, func(op vfs.Op) error {
+		if op.Kind == vfs.OpList && op.Path == "volume/lost+found" {
+			return os.ErrPermission
+		}
+		return nil
+	})
+	d := objstore.NewDir(unprivileged, "volume")
+	require.NoError(t, d.Put(t.Context(), "s/a", strings.NewReader("x"), 1))
+
+	var keys []string
+	require.NoError(t, d.List(t.Context(), "", func(info objstore.Info) error {
+		keys = append(keys, info.Key)
+		return nil
+	}))
+	require.Equal(t, []string{"s/a"}, keys)
+	require.NoError(t, d.AbortUploads(t.Context(), "", time.Now()))
+}
+
 // unmount leaves an empty directory in place of root, and returns the new path of its contents.
 func unmount(t *testing.T, root string) string {
 	volume := filepath.Join(t.TempDir(), "volume")
