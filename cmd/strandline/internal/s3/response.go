@@ -26,9 +26,7 @@ func checkResponse(r *http.Request, response *http.Response) error {
 	}
 	success := status/100 == 2
 	if success && r.URL.RawQuery == "" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
-		// Objects are uploaded as application/octet-stream, but a copy of the bucket can have other types.
-		isObject := contentType == "" || strings.Contains(contentType, "octet-stream") || response.Header.Get("X-Amz-Request-Id") != ""
-		if !isObject || strings.Contains(contentType, "html") || response.Header.Get("Last-Modified") == "" {
+		if !isObject(response.Header) {
 			return unexpected()
 		}
 		return nil
@@ -50,6 +48,19 @@ func checkResponse(r *http.Request, response *http.Response) error {
 		return unexpected()
 	}
 	return nil
+}
+
+// isObject reports whether the headers of a 2xx response are those of an object.
+func isObject(h http.Header) bool {
+	contentType := h.Get("Content-Type")
+	if strings.Contains(contentType, "html") || h.Get("Last-Modified") == "" {
+		return false
+	}
+
+	// Other programs store objects with any type. Every provider sends an ETag for those, but a gateway to a file system
+	// can omit it for a file that was not uploaded through it.
+	isBinary := contentType == "" || strings.Contains(contentType, "octet-stream")
+	return h.Get("ETag") != "" || isBinary || h.Get("X-Amz-Request-Id") != ""
 }
 
 // isResult reports whether a 2xx response is the result of a request that does not read an object.

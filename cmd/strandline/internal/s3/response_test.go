@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -41,6 +42,12 @@ func TestForeignResponses(t *testing.T) {
 					w.Header().Set("ETag", `"1"`)
 					w.Header().Set("Last-Modified", "Thu, 01 Jan 1970 00:00:01 GMT")
 				}
+
+				// With an ETag, only a web page can be distinguished from an object.
+				readsObject := r.URL.RawQuery == "" && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+				if readsObject && page.contentType != "text/html" {
+					w.Header().Del("ETag")
+				}
 				w.WriteHeader(page.status)
 				fmt.Fprint(w, page.body)
 			})
@@ -58,6 +65,25 @@ func TestForeignResponses(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestObjectsOfGoogleCloudStorage reads the meta.json of a Thanos block, which has a text type and no Amazon request ID.
+func TestObjectsOfGoogleCloudStorage(t *testing.T) {
+	const meta = `{"version": 1}`
+	withFake(t, Options{Region: "r"}, func(t *testing.T, f *fakeS3, s *store) {
+		f.setProxy(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+			w.Header().Set("ETag", `"0f343b0931126a20f133d67c2b018a3b"`)
+			w.Header().Set("X-Guploader-Uploadid", "upload")
+			http.ServeContent(w, r, "", time.Unix(1, 0), strings.NewReader(meta))
+		})
+
+		info, err := s.Stat(t.Context(), "block/meta.json")
+		require.NoError(t, err)
+		text := make([]byte, info.Size)
+		require.NoError(t, objstore.ReadAt(t.Context(), s, "block/meta.json", text, 0))
+		require.Equal(t, meta, string(text))
+	})
 }
 
 func TestWebPageIsNotCachedAsTheRegion(t *testing.T) {
