@@ -1,6 +1,16 @@
-// Package engine is Strandline's storage engine, for the server and for Go programs that embed it. It runs on
-// Linux and macOS, also on 32-bit systems. It compiles for Windows, where opening a directory on disk fails with
-// [errors.ErrUnsupported].
+// Package engine stores time series in a local directory. It is the storage engine of the Strandline server, and a
+// library for Go programs. A write is durable when it returns.
+//
+//	db, err := engine.Open("data", &engine.Options{Retention: 30 * 24 * time.Hour})
+//	if err != nil {
+//		return err
+//	}
+//	defer db.Close()
+//
+//	err = db.Write(ctx, labels.FromStrings("__name__", "temperature", "room", "attic"), time.Now(), 21.5)
+//
+// The engine runs on Linux and macOS, also on 32-bit systems. It compiles for Windows, where opening a directory on disk
+// fails with [errors.ErrUnsupported].
 //
 // # Embedding
 //
@@ -41,40 +51,4 @@
 //
 // A call whose context is canceled returns the cause of the cancellation, which is normally context.Canceled. A write
 // may still take effect then. After Close, every method that returns an error returns [ErrClosed].
-//
-// # Renamed and removed names
-//
-// The module's Go API is stable since feature level 2. These earlier names still work, but are deprecated:
-//
-//	Deprecated                Replacement
-//	package engine/live       engine/feed
-//	package bench/live        bench/liveload
-//	shard.Cut                 shard.FrozenHead
-//	shard.Choice              shard.Dedup
-//	shard.AppendChooseOp      shard.AppendDedupOp
-//	shard.Shard.DueChoice     shard.Shard.DueDedup
-//	block.Reader.HasName      block.Reader.MayHave or block.Reader.Names
-//	wal.Log.Aside             wal.Log.Quarantined
-//	wal.Log.DropAside         wal.Log.DropQuarantined
-//	wal.Log.Streams           Track the stream IDs that you assign.
-//
-// Types such as cluster.Network and cluster.Plan are aliases of types in cluster/rpc and
-// cluster/placement. Both names work.
-//
-// A program that was written for a release below level 2 may need these edits:
-//
-//   - Remove api.Options.TSDB, and with it api.TSDBStatus, api.TSDBStat and api.HeadStats. The handler
-//     computes /api/v1/status/tsdb from the storage.
-//   - Instead of ingest.Options.MaxInFlightBytes, set Memory to semaphore.NewWeighted(bytes).
-//   - Rename wal.Options.PutAside to Quarantine, shard.BlockRef.Chosen to DedupedBy,
-//     shard.BlockRef.ChosenT to DedupedTo, and shard.Manifest.Choices to Dedups.
-//   - The elements of shard.Selection.Series are model.KeyedSeries, which embeds model.Series. Copy
-//     them if you need a []model.Series.
-//   - Change shard.Offer.CopyTo(ctx, dir, reserve) to CopyTo(ctx, dir, nil, reserve).
-//   - Change block.Reader.Chunk(meta, buf) to Chunk(meta). The result is shared, so copy it before you
-//     modify it.
-//   - Change block.Reader.Select(ctx, matchers) to Select(matchers).
-//   - index.Mem.Add and peers.VictoriaMetrics are variadic. Calls are unaffected, but a function value
-//     needs a wrapper.
-//   - server.SelfScrape values cannot be compared with ==. Compare pointers or individual fields.
 package engine

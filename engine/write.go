@@ -17,8 +17,7 @@ import (
 // error, so calls with time.Now cannot count events. Increment a counter in memory, and write its total periodically.
 //
 // Like Append, Write accepts any non-empty label set: only the server's protocols require a metric
-// name. Timestamps may be arbitrarily far in the future unless Options.MaxFuture is set, as it is
-// in the server.
+// name. Timestamps may be arbitrarily far in the future unless Options.MaxFuture is set.
 func (db *DB) Write(ctx context.Context, ls labels.Labels, t time.Time, v float64) error {
 	var b model.Batch
 	b.Add(ls, t, v)

@@ -1,7 +1,14 @@
-// Package config defines the table of settings and parses the YAML configuration file. The flags,
-// the YAML keys and the manual's list of settings are all generated from the table. The package does
-// no I/O: [Load] takes bytes and flag values and returns a Config, which is immutable.
+// Package config loads the settings of a Strandline server, for a program that embeds one with package app.
 //
+//	cfg, err := config.Load(nil, map[string]string{"data": "/var/lib/shop/metrics", "retention": "30d"})
+//
+// [Load] accepts the contents of a YAML configuration file, values by flag name, or both. Flags take precedence over the
+// file, and all other settings have their defaults. Names and values are those of "strandline serve": [Settings] and
+// "strandline manual configuration" list them. Always create a [Config] with Load, and do not modify it. The package does no I/O.
+//
+// # Adding a setting
+//
+// The flags, the YAML keys and the manual's list of settings are all generated from one table.
 // To add a setting:
 //
 //  1. Add it to the table in settings.go, live.go, dashboard.go, alerting.go or objectstore.go.
