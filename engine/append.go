@@ -158,7 +158,7 @@ func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *s
 			for i := range a.commits {
 				a.commits[i].Retry = retry
 			}
-			if err := db.commitOps(ctx, a.commits); err != nil {
+			if err := db.commitWithinDisk(ctx, a.commits, int64(size)); err != nil {
 				return err
 			}
 		}

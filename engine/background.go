@@ -74,8 +74,13 @@ func (db *DB) background(ctx context.Context) {
 	})
 	started := db.opts.Clock.Now()
 	flushed := slices.Repeat([]time.Time{started}, len(db.shards()))
+	var growth walGrowth
 	db.eachWhileActive(ctx, tick, func(ctx context.Context) error {
 		db.disk.Update(db.bucket)
+		if db.caps.local != nil && growth.crowdsDisk(db.log.Stats(), db.opts.SegmentBytes, db.disk.Spare()) {
+			clear(flushed) // Each shard stays due until it has been flushed.
+			db.flushedEarly.Store(new(db.opts.Clock.Now()))
+		}
 		for len(flushed) < len(db.shards()) { // the split has flushed it
 			flushed = append(flushed, db.opts.Clock.Now())
 		}

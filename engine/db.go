@@ -130,6 +130,7 @@ func Open(dir string, o *Options) (*DB, error) {
 
 // newDB returns a DB without open files. The options must have their defaults.
 func newDB(dir string, o Options) *DB {
+	o.ensureDiskDefaults(dir)
 	if o.Jobs == nil {
 		o.Jobs = budget.NewJobs(budget.JobOptions{Reads: o.Budget, Clock: o.Clock, Logger: o.Logger})
 	}

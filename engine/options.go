@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/diskspace"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -121,12 +122,13 @@ type Options struct {
 	// MaxFuture is how far in the future a sample's timestamp may be. 0: no limit.
 	MaxFuture time.Duration
 	// MinFreeBytes is the minimum free disk space. Below it, writes are rejected with
-	// model.ErrReadOnly until space is freed. Default: 256 MiB. Negative: no minimum.
+	// model.ErrReadOnly until space is freed. Default: 256 MiB, or an eighth of a file system smaller
+	// than 2 GiB, but at least 4 MiB. Negative: no minimum.
 	MinFreeBytes int64
 	// ScrubRate is the rate, in bytes per second, at which blocks are read in the background to
 	// verify their checksums. 0 disables scrubbing.
 	ScrubRate int64
-	// SegmentBytes is the size of a WAL segment. Default: that of package wal.
+	// SegmentBytes is the size of a WAL segment. Default: 64 MiB, or less on a file system smaller than 2 GiB.
 	SegmentBytes int64
 	// PostponeCrashingJobs records the running jobs in the data directory, and delays a job during which the
 	// process has died repeatedly. See budget.Jobs.TrackCrashes.
@@ -154,7 +156,8 @@ type Options struct {
 	Failpoint func(name string)
 }
 
-// EnsureDefaults sets zero fields to their defaults, except for the retention settings.
+// EnsureDefaults sets zero fields to their defaults, except for the retention settings and for MinFreeBytes and
+// SegmentBytes, which depend on the file system of the data directory.
 func (o *Options) EnsureDefaults() {
 	o.FS = orOS(o.FS)
 	if o.Clock == nil {
@@ -173,9 +176,15 @@ func (o *Options) EnsureDefaults() {
 	def(&o.IndexCacheBytes, 32<<20)
 	def(&o.MaxOpenFiles, 512)
 	def(&o.PieceSeries, 8192)
-	def(&o.MinFreeBytes, 256<<20)
 	def(&o.Objects.CacheBytes, 1<<30)
 	def(&o.Objects.BackupMemoryBytes, 2*replicator.MaxKeptBytes)
+}
+
+// ensureDiskDefaults sets the defaults that depend on the size of the file system that holds dir.
+func (o *Options) ensureDiskDefaults(dir string) {
+	minFree := diskspace.DefaultMinFree(o.FS, dir)
+	def(&o.MinFreeBytes, minFree)
+	def(&o.SegmentBytes, diskspace.DefaultSegmentBytes(minFree))
 }
 
 // orOS returns fsys, or the operating system's file system if it is nil.

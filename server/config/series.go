@@ -47,3 +47,11 @@ func shards(c *Config, s string) error {
 	}
 	return count(func(c *Config) *int { return &c.Shards }, 1, 1024)(c, s)
 }
+
+func minFreeBytes(c *Config, s string) error {
+	c.MinFreeAuto = s == "auto"
+	if c.MinFreeAuto {
+		s = "256MiB"
+	}
+	return size(func(c *Config) *int64 { return &c.MinFreeBytes }, 0)(c, s)
+}

@@ -149,7 +149,7 @@ func storing() []Setting {
 		{Name: "max-future", Type: "duration", Default: "0s", Help: "Maximum time by which a sample's timestamp may be ahead of the server's clock. 0 means no limit.", set: duration(func(c *Config) *time.Duration { return &c.MaxFuture }, true)},
 		{Name: "shards", Type: "int|auto", Default: "auto", Help: "Number of shards (hash partitions) in a new data directory. `auto` is 8, or at least four per node in a new cluster of more than three nodes. It has no effect on an existing directory; use `strandline cluster split` to add shards.", set: shards},
 		{Name: "scrub-rate", Type: "size", Default: "1MiB", Help: "Rate, in bytes per second, at which blocks are read in the background to detect corruption. A cluster reads the same amount again to compare replicas. 0 disables scrubbing.", set: size(func(c *Config) *int64 { return &c.ScrubRate }, 0)},
-		{Name: "min-free-bytes", Type: "size", Default: "256MiB", Help: "Free disk space below which writes are rejected. 0 disables the check.", set: size(func(c *Config) *int64 { return &c.MinFreeBytes }, 0)},
+		{Name: "min-free-bytes", Type: "size|auto", Default: "auto", Help: "Free disk space below which writes are rejected. `auto` is 256MiB, or an eighth of a file system smaller than 2GiB. 0 disables the check.", set: minFreeBytes},
 	}
 }
 

@@ -55,6 +55,9 @@ func engineOptions(env *environment) *engine.Options {
 		LongRunning:    !env.host.embedded,
 		ReplicateEarly: true,
 	}
+	if c.MinFreeAuto {
+		o.MinFreeBytes = 0
+	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
 		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner
 		o.Clock = failpoint.Clock()

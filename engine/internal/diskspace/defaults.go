@@ -1,0 +1,46 @@
+package diskspace
+
+import (
+	"path"
+
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+const (
+	// The default of MinFreeBytes is a fraction of the file system, within these limits. The lower one leaves enough
+	// headroom for the manifests of a small store.
+	lowestMinFree  = 4 << 20
+	highestMinFree = 256 << 20
+	minFreeDivisor = 8
+)
+
+// sizedFS is a file system that reports its capacity, like vfs.OS.
+type sizedFS interface {
+	Capacity(dir string) (uint64, error)
+}
+
+// DefaultMinFree returns the default of MinFreeBytes for a data directory, which need not exist yet. It depends on the
+// capacity instead of the free space, so that it is the same after a restart on a full disk.
+func DefaultMinFree(fsys vfs.FS, dir string) int64 {
+	sized, ok := fsys.(sizedFS)
+	if !ok {
+		return highestMinFree
+	}
+
+	capacity, err := sized.Capacity(dir)
+	for err != nil && dir != path.Dir(dir) {
+		dir = path.Dir(dir)
+		capacity, err = sized.Capacity(dir)
+	}
+	if err != nil || capacity == 0 { // Some network and FUSE file systems report no capacity.
+		return highestMinFree
+	}
+
+	const mebibyte = 1 << 20
+	fraction := capacity / minFreeDivisor / mebibyte * mebibyte
+	return int64(min(max(fraction, lowestMinFree), highestMinFree))
+}
+
+// DefaultSegmentBytes returns the size of WAL segments that suits a default from DefaultMinFree. Segments are
+// preallocated and deleted as a whole, so one must be small compared with the reserve.
+func DefaultSegmentBytes(minFree int64) int64 { return minFree / 4 }
