@@ -73,17 +73,6 @@ func (g *group) others() []raft.Server {
 	return slices.DeleteFunc(slices.Clone(f.Configuration().Servers), func(s raft.Server) bool { return s.ID == g.node.raftID })
 }
 
-// next returns the voter that comes after the named node.
-func (g *group) next(name string) raft.ServerID {
-	voters := g.voters()
-	for i, s := range voters {
-		if string(s.Address) == name {
-			return voters[(i+1)%len(voters)].ID
-		}
-	}
-	return ""
-}
-
 // suffrageIn returns what a member of a configuration is; nil if it is none.
 func suffrageIn(c *raft.Configuration, id raft.ServerID) *replicaState {
 	for _, s := range c.Servers {

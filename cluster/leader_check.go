@@ -8,21 +8,6 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 )
 
-// onPeerGone is called when a node's connection has ended and its host says that nobody listens
-// there any more. The process has died, and that is known long before a heartbeat would be missed.
-//
-// One follower of each group that the node led stands for election without waiting. It is the next
-// voter in order, so that two do not split the votes. The others, and this one if it loses, go by
-// the heartbeat.
-func (n *Node) onPeerGone(name string) {
-	for _, g := range n.groups.running() {
-		if leader, _ := g.raft.LeaderWithID(); string(leader) == name && g.next(name) == n.raftID {
-			n.opts.Logger.Info("cluster: starting an election because the leader is unreachable", "group", g.name(), "leader", name)
-			g.trans.Campaign()
-		}
-	}
-}
-
 // checkLeaders makes each follower's Raft notice a silent leader within one period of the heartbeats. Raft's own timer
 // fires after one to two heartbeat timeouts, and takes as long again if it was slightly early. A follower that has
 // noticed does not get the vote of one that has not, so with many groups, some election took seconds.

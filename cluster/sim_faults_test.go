@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -24,7 +25,7 @@ var simFaultKinds = []struct {
 	name string
 	do   func(s *sim, name string) (mend func())
 }{
-	{"kill", func(s *sim, name string) func() { s.stop(name, true); return func() { s.revive(name) } }},
+	{"kill", (*sim).kill},
 	{"power cut", func(s *sim, name string) func() { s.stop(name, false); return func() { s.revive(name) } }},
 	{"power cut everywhere", (*sim).powerCutAll},
 	{"alone", func(s *sim, name string) func() { return s.cutAll(name, true, true) }},
@@ -44,6 +45,53 @@ func (s *sim) revive(name string) {
 	if s.run(name) == nil {
 		s.start(name)
 	}
+}
+
+// kill ends a node's process. Half of the time, the first successor in one of its groups lacks the last entry.
+func (s *sim) kill(name string) func() {
+	if r := s.run(name); r != nil && r.up.Load() && s.variants.IntN(2) == 0 {
+		groups := r.node.groups.running()
+		i := slices.IndexFunc(groups, func(g *group) bool { return g.leads() && len(g.voters()) == 3 })
+		if i >= 0 && s.killBeforeSuccessorCatchesUp(groups[i]) {
+			s.counts["lagging successor"]++
+		}
+	}
+
+	s.stop(name, true)
+	return func() { s.revive(name) }
+}
+
+// killBeforeSuccessorCatchesUp kills the leader of a group after an entry that its first successor does not receive. It
+// reports whether that entry was committed.
+func (s *sim) killBeforeSuccessorCatchesUp(g *group) (committed bool) {
+	leader := g.node.name
+	successor, _ := successorsOf(g)
+	restore := s.net.Cut(simnet.Link{From: leader, To: successor})
+	defer restore()
+
+	last := g.raft.LastIndex()
+	g.raft.Apply(g.join(nil, nil), time.Second)
+	time.Sleep(50 * time.Millisecond)
+	committed = g.raft.CommitIndex() > last
+
+	r := s.run(leader)
+	r.ghost.Store(true)
+	r.proc.Abort() // The cut would only delay the entry.
+	s.stop(leader, true)
+	return committed
+}
+
+// successorsOf returns the voter that starts the first election when the node of a replica dies, and the other one.
+func successorsOf(g *group) (first, second string) {
+	for _, v := range g.voters() {
+		switch name := string(v.Address); {
+		case v.ID == g.voterAfter(g.node.name):
+			first = name
+		case name != g.node.name:
+			second = name
+		}
+	}
+	return first, second
 }
 
 func (s *sim) powerCutAll(string) func() {

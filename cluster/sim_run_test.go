@@ -60,12 +60,15 @@ type sim struct {
 	rng *rand.Rand
 	// copies draws whether a disk is put back, apart from rng: what seeds have found stays theirs.
 	copies *rand.Rand
-	net    *simnet.Network
-	trace  *simTrace
-	peers  map[string]string
-	ctx    context.Context // of the clients
-	wg     sync.WaitGroup  // runs that end
-	mu     struct {
+	// variants draws the variants of faults, separately from rng for the same reason.
+	variants *rand.Rand
+
+	net   *simnet.Network
+	trace *simTrace
+	peers map[string]string
+	ctx   context.Context // of the clients
+	wg    sync.WaitGroup  // runs that end
+	mu    struct {
 		sync.Mutex
 		runs map[string]*simRun // those that are up, or coming up
 	}
@@ -143,6 +146,7 @@ func (r *simRun) setHang(on bool) {
 
 func newSim(t *testing.T, seed uint64, writeTimeout time.Duration) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), copies: rand.New(rand.NewPCG(seed, 5)), trace: &simTrace{began: time.Now()}, disks: map[string]*vfs.MemFS{}, counts: map[string]int{}}
+	s.variants = rand.New(rand.NewPCG(seed, 6))
 	s.writeTimeout = writeTimeout
 	s.net = simnet.New(rand.New(rand.NewPCG(seed, 3)), s.trace.delivered)
 	s.peers = map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"}

@@ -24,6 +24,9 @@ const (
 // livenessTimeout is for how long another node may give no sign of life.
 func (o *Options) livenessTimeout() time.Duration { return max(2*o.Heartbeat, time.Second) }
 
+// takeoverTurn is the time that one voter has for its election before the next one starts; see takeoverDelay.
+func (o *Options) takeoverTurn() time.Duration { return o.Heartbeat / 10 }
+
 // announceWait is how long a commit waits for an entry that carries it, before it is announced separately.
 const announceWait = 10 * time.Millisecond
 

@@ -151,6 +151,9 @@ func (c *conn) take(b []byte, cut bool) (n int, retryAt time.Time, err error) {
 func (c *conn) shut(notify bool) {
 	c.closeOnce.Do(func() {
 		close(c.closed)
+		if c.noLinger.Load() {
+			c.peer.discardInFlight()
+		}
 		if notify {
 			c.peer.enqueue(segment{err: io.EOF})
 		}
@@ -159,9 +162,6 @@ func (c *conn) shut(notify bool) {
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
-	if c.noLinger.Load() && !c.isClosed() {
-		c.peer.discardInFlight()
-	}
 	c.shut(true)
 	return nil
 }

@@ -37,6 +37,17 @@ func (p *Process) Elapsed() time.Duration { return time.Since(p.network.created)
 // Kill disconnects the process permanently. Its host resets the connections, and refuses new ones.
 func (p *Process) Kill() { p.end(true) }
 
+// Abort is like Kill, but the data that the process has sent and that has not arrived yet is lost.
+func (p *Process) Abort() {
+	p.mu.Lock()
+	for _, c := range p.mu.conns {
+		c.noLinger.Store(true)
+	}
+	p.mu.Unlock()
+
+	p.end(true)
+}
+
 // PowerOff disconnects the process permanently, without notifying its peers. Its host does not respond until another
 // process listens there.
 func (p *Process) PowerOff() { p.end(false) }

@@ -57,6 +57,8 @@ type Replica interface {
 	MayVoteFor(end raftlog.Position) bool
 	// AdmitCandidate may modify a vote request before Raft receives it.
 	AdmitCandidate(request any)
+	// RejectedCandidate is called after Raft has rejected a vote request. It may read the WAL.
+	RejectedCandidate(*raft.RequestVoteRequest)
 }
 
 // Log is the replica's Raft log, as implemented by raftlog.Store.
@@ -273,7 +275,13 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 		respond(nil, errBusy)
 		return
 	}
-	go t.forwardResponse(answers, respond)
+
+	go func() {
+		response := t.forwardResponse(answers, respond)
+		if vote, ok := response.(*raft.RequestVoteResponse); ok && !vote.Granted {
+			t.replica.RejectedCandidate(toRaft.Command.(*raft.RequestVoteRequest))
+		}
+	}()
 }
 
 // wellFormed reports whether a request can have been built by a leader whose log did not change meanwhile.

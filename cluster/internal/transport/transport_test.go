@@ -103,6 +103,8 @@ func (*fakeReplica) Rebase(*raft.AppendEntriesRequest)      {}
 func (r *fakeReplica) MayVoteFor(end raftlog.Position) bool { return !end.Before(r.floor) }
 func (r *fakeReplica) WaitSynced(index uint64) error        { return r.synced(index) }
 
+func (*fakeReplica) RejectedCandidate(*raft.RequestVoteRequest) {}
+
 func (*fakeReplica) ReserveSpace(*raft.AppendEntriesRequest) (func(), error) { return func() {}, nil }
 
 func (*fakeReplica) CoveredSnapshot(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
