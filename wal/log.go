@@ -369,6 +369,7 @@ func (l *Log) put(buf []byte) error {
 		return err
 	}
 	took := time.Since(start)
+	l.noteProgress()
 	l.opts.Failpoint("wal-after-sync")
 	l.stMu.Lock()
 	err := eachRecord(buf[batchHeader:], func(r *record) error { return l.st.absorb(r, l.seq, l.off) })
@@ -394,6 +395,7 @@ func (l *Log) nextSegment() error {
 	if err := errors.Join(l.f.Sync(), l.f.Close()); err != nil {
 		return err
 	}
+	l.noteProgress()
 	l.f = nil
 	return l.roll(l.seq + 1)
 }
@@ -415,13 +417,18 @@ func (l *Log) roll(seq uint64) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
+	l.noteProgress()
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
+	l.noteProgress()
+
 	l.seq, l.off = seq, segmentHeader
 	if err := l.noteNewest(l.seq); err != nil {
 		return err
 	}
+	l.noteProgress()
+
 	if l.oldest == 0 {
 		l.oldest = seq
 	}
@@ -559,8 +566,16 @@ func (l *Log) Batch() uint64 {
 // an hour, and that is no disk that hangs.
 func (l *Log) beginWriting() { l.writing.Store(int64(max(1, time.Since(l.opened)))) }
 
-// Writing returns for how long the write and fsync under way have lasted, or the removal of
-// a segment, which all writers wait for; 0 if there is none. A disk that hangs shows here first.
+// noteProgress restarts the measurement of Writing after an fsync. A new segment requires seven of them in a row, and
+// a disk that completes each is slow, but does not hang.
+func (l *Log) noteProgress() {
+	if l.writing.Load() != 0 {
+		l.beginWriting()
+	}
+}
+
+// Writing returns how long the current step of a write or of the removal of a segment has lasted, or 0 if there is
+// none. All writers wait for that step, so a disk that hangs shows here first.
 func (l *Log) Writing() time.Duration {
 	began := l.writing.Load()
 	if began == 0 {

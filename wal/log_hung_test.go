@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -64,6 +67,30 @@ func TestWritingWhileDropping(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWritingRestartsWhileStartingASegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fsync = 300 * time.Millisecond
+		var l *Log
+		var longest time.Duration
+		slow := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+			if l != nil && (op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir) {
+				time.Sleep(fsync)
+				longest = max(longest, l.Writing())
+			}
+			return nil
+		})
+		l, err := Open("log", &Options{SegmentSize: 4096, FS: slow})
+		require.NoError(t, err)
+
+		for i := range uint64(3) {
+			require.NoError(t, l.Append([]Entry{{Stream: 1, Index: i + 1, Data: make([]byte, 3000)}}))
+		}
+		require.Equal(t, 3, l.Stats().Segments)
+		require.Equal(t, 2*fsync, longest, "replacing the file that records the newest segment is one step")
+		require.NoError(t, l.Close())
+	})
 }
 
 // TestWritingByNoClock: how long a write lasts is measured from when the log was opened. By the

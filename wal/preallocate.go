@@ -47,6 +47,8 @@ func (l *Log) extendFor(end int64) error {
 	if err != nil || !extended {
 		return err
 	}
+
+	defer l.noteProgress()
 	return l.f.Sync()
 }
 
