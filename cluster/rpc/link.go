@@ -116,8 +116,11 @@ func (l *Link) Run(ctx context.Context) {
 		} else if !refused {
 			l.gone = false
 		}
-		if failures++; time.Since(began) > maxWait {
-			failures = 1
+
+		// The first attempt after a lasting connection is immediate, because its refusal starts the elections.
+		failures++
+		if time.Since(began) > maxWait {
+			failures = 0
 		}
 		l.o.Logger.Log(ctx, l.levelOf(err), "cluster: connection closed", "peer", l.to, "err", oneLine(err))
 		clock.Sleep(ctx, clock.Real{}, clock.Backoff(minWait, maxWait, failures))
