@@ -53,6 +53,7 @@ type group struct {
 	floor        atomic.Pointer[raftlog.Position] // see group_votes.go; nil if there is none
 	stuckCount   int                              // how often in a row unstick saw a candidate with a leader; its own
 	turn         chan struct{}                    // capacity 1; see takeTurn
+	transferring atomic.Bool                      // the leadership is being transferred, so writes are not proposed
 	handing      struct {
 		sync.Mutex
 		not time.Time // before it leadership is not handed over
@@ -92,8 +93,8 @@ func (g *group) start(first *raft.Configuration, joining bool) error {
 	c := raft.DefaultConfig()
 	c.LocalID = g.node.raftID
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = o.Heartbeat, o.Heartbeat, o.Heartbeat
-	// This timer wakes an idle leader, and announceCommits is faster. It is not longer, because a follower that returns
-	// to an idle group can wait this long for its missing entries.
+	// This timer wakes an idle leader, and announceCommits is faster. It is not longer, because a follower that restarts
+	// before the leader's next request can wait this long for the commit index.
 	c.CommitTimeout = 4 * o.Heartbeat
 	c.BatchApplyCh = true
 	c.NoSnapshotRestoreOnStart = true
@@ -179,6 +180,21 @@ func (g *group) CoveredSnapshot(req *raft.InstallSnapshotRequest) *raft.InstallS
 	return &raft.InstallSnapshotResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: g.raft.CurrentTerm(), Success: true}
 }
 
+// MayAwaitFollower implements transport.Replica. A leadership transfer requires that requests end; see transfer.
+func (g *group) MayAwaitFollower(id raft.ServerID, term uint64) bool {
+	r := g.started.Load()
+	if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || !g.has(id) {
+		return false
+	}
+
+	g.handing.Lock()
+	defer g.handing.Unlock()
+	return !time.Now().Before(g.handing.not)
+}
+
+// ResumeReplication proposes an empty entry. In an idle group, Raft would otherwise wait for its CommitTimeout.
+func (g *group) ResumeReplication() { g.raft.Apply(g.join(nil, nil), applyWait) }
+
 // unstickCandidate helps a candidate that believes to have a leader. A heartbeat, which is
 // handled beside Raft's main goroutine, can set the leader just after that one has cleared
 // it to stand for election. Nothing clears it again: the candidate, if its log is not the
@@ -223,6 +239,10 @@ func (g *group) transfer(to raft.Server) error {
 		return errTransferred
 	}
 
+	g.transferring.Store(true)
+	defer g.transferring.Store(false)
+	g.awaitOwnEntries()
+
 	if err := until(g, g.raft.LeadershipTransferToServer(to.ID, to.Address)).Error(); err != nil {
 		return raftError(err)
 	}
@@ -231,6 +251,21 @@ func (g *group) transfer(to raft.Server) error {
 	defer g.handing.Unlock()
 	g.handing.not = time.Time{}
 	return nil
+}
+
+// awaitOwnEntries waits until the leader's entries are synced, or its disk counts as stalled. Raft abandons a transfer after
+// the election timeout, and sees the successor's progress only after that sync, so it could not leave a slow disk.
+func (g *group) awaitOwnEntries() {
+	synced := make(chan struct{})
+	go func() {
+		defer close(synced)
+		_ = g.store.WaitSynced(math.MaxUint64) // A failure stops the node.
+	}()
+
+	select {
+	case <-synced:
+	case <-time.After(2 * stallDrop): // for the fsync in progress, and the next one
+	}
 }
 
 // CommitIndexInTerm returns an index that covers all entries that were acknowledged before the call, as far as the

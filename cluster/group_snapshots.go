@@ -58,7 +58,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta(&at, len(data)), &offered{Reader: bytes.NewReader(data), release: release}, nil
+	return meta(&at, len(data)), &offered{Reader: bytes.NewReader(data), release: sync.OnceFunc(release)}, nil
 }
 
 // received is a snapshot from the leader.
@@ -76,7 +76,7 @@ type offered struct {
 	release func()
 }
 
-// Close implements io.Closer.
+// Close implements io.Closer. It is idempotent.
 func (o *offered) Close() error { o.release(); return nil }
 
 // Create implements raft.SnapshotStore. A received snapshot has its own terms; see fsm.Restore.

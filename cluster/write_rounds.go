@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/strandline-db/strandline/cluster/internal/rounds"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -135,6 +137,11 @@ func (r *round) propose() {
 	}
 	rpc.Expect(links)
 	for g, e := range r.entries {
+		if g.transferring.Load() {
+			e.fail(raftError(raft.ErrLeadershipTransferInProgress))
+			continue
+		}
+
 		// Raft keeps an entry in memory until it is committed, so it gets none that g.inFlight cannot track.
 		if len(g.inFlight) == cap(g.inFlight) {
 			e.fail(fmt.Errorf("%w: %s already has %d entries in flight", model.ErrOverloaded, g.name(), maxEntriesInFlight))

@@ -236,12 +236,12 @@ func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 	toRaft := raft.RPC{Command: req, RespChan: answers}
 	now := t.host.now()
 	handle, follows := t.heartbeatHandler.Load(), t.replica.Follows(req.Term)
-	if handle == nil || !isHeartbeat(req) || !follows && !t.queue(toRaft) {
+	if handle == nil || !isHeartbeat(req) || !follows && !t.inbox.add(toRaft) {
 		respond(nil, errBusy)
 		return
 	}
 	finish := func() {
-		a, ok := t.forwardResponse(answers, func(b []byte, err error) {
+		a, ok := forwardResponse(t.ctx, answers, func(b []byte, err error) {
 			if err == nil {
 				b = wire.PutEcho(b, now)
 			}

@@ -132,6 +132,7 @@ func TestIdleChecksWaitForTick(t *testing.T) {
 				r := <-follower.Consumer()
 				previous = append(previous, r.Command.(*raft.AppendEntriesRequest).PrevLogEntry)
 				r.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+				synctest.Wait()
 			}
 			return previous
 		}

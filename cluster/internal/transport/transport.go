@@ -3,6 +3,7 @@ package transport
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -46,6 +47,11 @@ type Replica interface {
 	AnnounceCommit(index uint64, to raft.ServerAddress)
 	// Throttle returns how long to pause after entries of a total size were sent to a node.
 	Throttle(to string, entries []*raft.Log, size int, took time.Duration) time.Duration
+	// MayAwaitFollower reports whether a request to a follower may keep waiting for its unreachable node. It must be
+	// false once the replica has stopped replicating to that follower in the term.
+	MayAwaitFollower(id raft.ServerID, term uint64) bool
+	// ResumeReplication makes Raft send its next request to each follower immediately.
+	ResumeReplication()
 	// RejectDiverged fails if a leader's request conflicts with an applied entry.
 	RejectDiverged(request any) error
 	// ReserveSpace fails if there is no disk space for the entries of a request. Otherwise, release must be called
@@ -84,7 +90,7 @@ type Transport struct {
 	group            uint64
 	replica          Replica
 	log              Log
-	rpcs             chan raft.RPC
+	inbox            *inbox
 	heartbeatHandler atomic.Pointer[func(raft.RPC)]
 	followers        followers
 	fresh            freshness
@@ -93,7 +99,7 @@ type Transport struct {
 
 // New returns the transport of a replica. Pending requests fail when ctx ends.
 func New(ctx context.Context, host Host, group uint64, r Replica, log Log) *Transport {
-	return &Transport{ctx: ctx, host: host, group: group, replica: r, log: log, rpcs: make(chan raft.RPC, rpcQueue)}
+	return &Transport{ctx: ctx, host: host, group: group, replica: r, log: log, inbox: newInbox(ctx)}
 }
 
 var (
@@ -102,7 +108,7 @@ var (
 )
 
 // Consumer implements raft.Transport.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.inbox.rpcs }
 
 // LocalAddr implements raft.Transport.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.host.Peers.Self()) }
@@ -129,7 +135,10 @@ func (t *Transport) call(target raft.ServerAddress, wait time.Duration, k rpc.Ki
 // AppendEntries implements raft.Transport. It removes the entries that do not fit into one message from args, which
 // Raft reads afterwards.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) && !t.replica.Stalled() {
+	if isHeartbeat(args) && t.replica.Stalled() {
+		return ErrStalled
+	}
+	if isHeartbeat(args) {
 		return t.sendHeartbeat(id, target, args, resp)
 	}
 	t.followers.noteCommit(target, args.LeaderCommitIndex)
@@ -138,6 +147,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	began := time.Now()
 	d, err := t.call(target, AppendWait+time.Duration(size/minBytesPerSecond)*time.Second, rpc.KindAppend, wire.PutAppendRequest(wire.ForMember(id), args))
 	if err != nil {
+		args.Entries = nil // They must not stay in memory during an outage.
+		t.awaitFollower(id, target, args.Term)
 		return err
 	}
 	d.AppendResponse(resp)
@@ -191,7 +202,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 }
 
 // InstallSnapshot implements raft.Transport. The data is only a manifest. The follower fetches the blocks before it
-// responds, so there is no timeout.
+// responds, so there is no timeout. If data is an io.Closer, its Close must be idempotent.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	body, err := io.ReadAll(data)
 	if err != nil {
@@ -199,6 +210,10 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	}
 	b, err := t.host.Peers.Link(string(target)).Call(t.ctx, rpc.KindInstall, t.group, wire.PutInstall(wire.ForMember(id), args, body))
 	if err != nil {
+		if snapshot, ok := data.(io.Closer); ok {
+			err = errors.Join(err, snapshot.Close()) // Its blocks must not be pinned during an outage.
+		}
+		t.awaitFollower(id, target, args.Term)
 		return err
 	}
 	d := wire.Decode(b)
@@ -227,18 +242,8 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 	toRaft := raft.RPC{RespChan: answers}
 	switch m.Kind {
 	case rpc.KindAppend, rpc.KindAnnounce:
-		req := d.AppendRequest()
-		if !wellFormed(req) {
-			respond(nil, errMixed)
-			return
-		}
-		if err := t.replica.RejectDiverged(req); err != nil {
-			respond(nil, err)
-			return
-		}
-		t.log.Rebase(req)
-		respond = t.reserveSpace(req, respond)
-		toRaft.Command = req
+		t.receiveAppend(d, respond)
+		return
 	case rpc.KindHeartbeat:
 		t.receiveHeartbeat(d, respond)
 		return
@@ -271,17 +276,40 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 	if m.Kind == rpc.KindVote || m.Kind == rpc.KindPreVote {
 		t.replica.AdmitCandidate(toRaft.Command)
 	}
-	if !t.queue(toRaft) {
+	if !t.inbox.add(toRaft) {
 		respond(nil, errBusy)
 		return
 	}
 
 	go func() {
-		response := t.forwardResponse(answers, respond)
+		response := forwardResponse(t.ctx, answers, respond)
 		if vote, ok := response.(*raft.RequestVoteResponse); ok && !vote.Granted {
 			t.replica.RejectedCandidate(toRaft.Command.(*raft.RequestVoteRequest))
 		}
 	}()
+}
+
+// receiveAppend handles a request with log entries or a commit index.
+func (t *Transport) receiveAppend(d *wire.Decoder, respond func([]byte, error)) {
+	req := d.AppendRequest()
+	if err := d.End(); err != nil {
+		respond(nil, err)
+		return
+	}
+	if !wellFormed(req) {
+		respond(nil, errMixed)
+		return
+	}
+	if err := t.replica.RejectDiverged(req); err != nil {
+		respond(nil, err)
+		return
+	}
+
+	t.log.Rebase(req)
+	respond = t.reserveSpace(req, respond)
+	if !t.inbox.addAppend(req, respond) {
+		respond(nil, errBusy)
+	}
 }
 
 // wellFormed reports whether a request can have been built by a leader whose log did not change meanwhile.
@@ -299,23 +327,13 @@ func wellFormed(r *raft.AppendEntriesRequest) bool {
 	return term <= r.Term
 }
 
-// queue passes a request to Raft's main goroutine. It returns false if the queue is full.
-func (t *Transport) queue(toRaft raft.RPC) bool {
-	select {
-	case t.rpcs <- toRaft:
-		return true
-	default:
-		return false
-	}
-}
-
 // forwardResponse waits for Raft's response and sends it. After a shutdown Raft never responds, so an error is sent
 // instead. The peer would otherwise wait indefinitely, because other groups keep the connection alive.
-func (t *Transport) forwardResponse(answers <-chan raft.RPCResponse, respond func([]byte, error)) any {
+func forwardResponse(ctx context.Context, answers <-chan raft.RPCResponse, respond func([]byte, error)) any {
 	var a raft.RPCResponse
 	select {
 	case a = <-answers:
-	case <-t.ctx.Done():
+	case <-ctx.Done():
 		respond(nil, wire.ErrNoReplica)
 		return nil
 	}
@@ -351,7 +369,7 @@ func (t *Transport) rejectsVote(command any) bool {
 func (t *Transport) Campaign() {
 	toRaft := raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
 		ID: []byte(t.host.ID), Addr: []byte(t.host.Peers.Self())}}, RespChan: make(chan raft.RPCResponse, 1)}
-	_ = t.queue(toRaft) // if Raft is busy, the heartbeat timeout starts the election
+	_ = t.inbox.add(toRaft) // if Raft is busy, the heartbeat timeout starts the election
 }
 
 // Announce notifies a follower that an entry is committed. This node must have created the entry as the leader. The

@@ -28,7 +28,7 @@ func TestEndedGroupAnswers(t *testing.T) {
 		answers := make(chan error, 1)
 		x.Receive(&rpc.Message{Kind: rpc.KindInstall, Data: wire.PutInstall(wire.ForMember("me"), &raft.InstallSnapshotRequest{}, nil)},
 			func(_ []byte, err error) { answers <- err })
-		<-x.rpcs // Raft has it, and is shut down
+		<-x.Consumer() // Raft has it, and is shut down
 		cancel()
 		if err := <-answers; !errors.Is(err, wire.ErrNoReplica) {
 			t.Error(err)
@@ -78,7 +78,7 @@ func TestMixedAppends(t *testing.T) {
 		x := newTransport(t.Context(), &fakeReplica{})
 		var refused error
 		x.Receive(&rpc.Message{Kind: rpc.KindAppend, Data: wire.PutAppendRequest(wire.ForMember("me"), &c.req)}, func(_ []byte, err error) { refused = err })
-		if took := len(x.rpcs) == 1; took != c.want || took != (refused == nil) {
+		if took := len(x.Consumer()) == 1; took != c.want || took != (refused == nil) {
 			t.Errorf("%s: taken %t, %v", c.why, took, refused)
 		}
 	}
