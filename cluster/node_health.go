@@ -39,6 +39,7 @@ func newHealthMonitor(n *Node) *health.Monitor {
 		Self:      n.name,
 		Members:   func() []string { return n.clusterMap.Holders(wire.MetaGroup) },
 		Local:     n.localHealth,
+		Fsyncs:    n.fsyncs,
 		Probe:     n.probeHealth,
 		Heartbeat: n.opts.Heartbeat,
 		Now:       n.replicas.Now,
@@ -90,6 +91,12 @@ func (n *Node) localHealth() health.Report {
 		r.Conditions = conditions.get()
 	}
 	return r
+}
+
+// fsyncs implements health.Options.Fsyncs.
+func (n *Node) fsyncs() (count int64, total time.Duration) {
+	stats := n.replicas.Log().Stats()
+	return stats.Fsyncs, stats.SyncTime
 }
 
 // probeHealth implements health.Options.Probe.

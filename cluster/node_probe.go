@@ -20,6 +20,7 @@ import (
 type probedProcess struct {
 	life    uint64
 	cluster string // the ID that both nodes had
+	version byte   // the newest that both nodes support
 }
 
 // probe exchanges the current state with another member.
@@ -42,16 +43,19 @@ func (n *Node) probe(ctx context.Context, name string, request probe.Request) (p
 
 // probeCompact sends a compact probe to a known process. ok is false if the node's process is unknown or has changed.
 func (n *Node) probeCompact(ctx context.Context, name string, request probe.Request) (_ probe.Response, ok bool, _ error) {
-	process, known := n.probed.Load(name)
+	stored, known := n.probed.Load(name)
 	if !known {
 		return probe.Response{}, false, nil
 	}
+	process := stored.(probedProcess)
+
+	request.Version = process.version
 	b, err := n.peers.Link(name).Call(ctx, rpc.KindHello, 0, request.Encode())
 	if err != nil {
 		return probe.Response{}, false, err
 	}
 	response, err := probe.DecodeResponse(b)
-	if err != nil || process != (probedProcess{response.Health.Life, n.identity.get().Cluster}) {
+	if err != nil || process.life != response.Health.Life || process.cluster != n.identity.get().Cluster {
 		n.probed.Delete(name)
 		return probe.Response{}, false, nil
 	}
@@ -71,11 +75,22 @@ func (n *Node) probeWithHello(ctx context.Context, name string, request probe.Re
 	if hello.Name != name || hello.Cluster != n.identity.get().Cluster || hello.Health == nil {
 		return probe.Response{}, ErrIdentity
 	}
-	if hello.ProbeVersion >= probe.Version {
-		n.probed.Store(name, probedProcess{hello.Health.Life, hello.Cluster})
+	if hello.ProbeVersion >= probe.MinVersion {
+		version := byte(min(hello.ProbeVersion, probe.Version))
+		n.probed.Store(name, probedProcess{life: hello.Health.Life, cluster: hello.Cluster, version: version})
 	}
 	return probe.Response{Health: *hello.Health, Now: hello.Now, Settings: hello.Settings, FreeSeriesBytes: hello.FreeSeriesBytes,
 		HistoryFull: hello.HistoryFull, Retention: &hello.Retention}, nil
+}
+
+// anyPeerIgnoresDisks reports whether a member is known to run version 0.7.0, whose health records omit slow disks.
+func (n *Node) anyPeerIgnoresDisks() bool {
+	for _, process := range n.probed.Range {
+		if process.(probedProcess).version < probe.VersionFsync {
+			return true
+		}
+	}
+	return false
 }
 
 // probeNow sends a probe in addition to the periodic ones.
@@ -129,6 +144,7 @@ func (n *Node) answerCompactProbe(from string, request probe.Request) ([]byte, e
 	n.health.Receive(from, request.Health)
 	response := probe.Response{Health: n.health.Report(), Now: n.replicas.Now().UnixMilli(), Settings: n.settings.Report(n.name).Revision,
 		FreeSeriesBytes: n.seriesMemory.localFree(), HistoryFull: n.seriesMemory.localHistoryFull()}
+	response.Version = request.Version
 	if request.Retention {
 		response.Retention = n.replicas.RetentionReport()
 	}

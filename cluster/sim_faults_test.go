@@ -155,6 +155,15 @@ func (s *sim) slowDisk(name string) func() {
 	return func() { r.slow.CompareAndSwap(int64(400*time.Millisecond), int64(time.Millisecond)) }
 }
 
+// lastingSlowDisk slows a disk for long enough that the leaderships of its node move.
+func (s *sim) lastingSlowDisk(name string) func() {
+	r := s.run(name)
+	r.delay.Store(int64(time.Duration(100+s.variants.IntN(700)) * time.Millisecond))
+	s.step(13 * time.Second)
+	s.counts["lasting slow disk"]++
+	return func() { r.delay.Store(0) }
+}
+
 func (s *sim) slowNet(name string) func() {
 	return s.net.Degrade(simnet.Quality{Jitter: 150 * time.Millisecond, Lossy: true}, s.links(name, true, true)...)
 }
@@ -259,6 +268,9 @@ func (s *sim) schedule() {
 		if mend := s.putBack(s.names()[s.copies.IntN(len(s.peers))]); mend != nil {
 			mends = append(mends, mend)
 		}
+	}
+	if s.variants.IntN(8) == 0 {
+		mends = append(mends, s.lastingSlowDisk(s.names()[s.variants.IntN(len(s.peers))]))
 	}
 	for range simFaults {
 		kind := simFaultKinds[s.rng.IntN(len(simFaultKinds))]

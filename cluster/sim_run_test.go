@@ -106,6 +106,7 @@ type simRun struct {
 	cancel context.CancelFunc
 	ctx    context.Context
 	slow   atomic.Int64 // at most, a sync of the log takes, in nanoseconds
+	delay  atomic.Int64 // added to each sync of the log, in nanoseconds
 	hang   atomic.Pointer[chan struct{}]
 	rng    struct {
 		sync.Mutex
@@ -122,7 +123,7 @@ func (r *simRun) sync(op vfs.Op) error {
 	}
 	if d := r.slow.Load(); d > 0 {
 		r.rng.Lock()
-		d = r.rng.Int64N(d)
+		d = r.rng.Int64N(d) + r.delay.Load()
 		r.rng.Unlock()
 		select {
 		case <-time.After(time.Duration(d)):

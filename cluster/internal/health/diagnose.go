@@ -46,6 +46,7 @@ func diagnose(s snapshot) map[string]Record {
 	d.findFailingLinks()
 	d.findUnstable(running)
 	d.findSlow(running)
+	d.findSlowDisks(running)
 	d.findWrongClocks(running)
 	d.findFullDisks(running)
 	d.copyConditions(running)

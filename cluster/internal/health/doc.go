@@ -7,7 +7,7 @@
 //
 // The decision has three steps, each a pure function with scenarios in testdata:
 //
-//  1. diagnose attributes the symptoms in a snapshot of the reports to nodes and causes (diagnose.go, clock.go).
+//  1. diagnose attributes the symptoms in a snapshot of the reports to nodes and causes (diagnose.go, clock.go, fsync.go).
 //  2. confirm applies hysteresis: a cause must persist before it counts, and be absent for a while before it
 //     is cleared (hysteresis.go).
 //  3. Record.Penalty ranks a node for one Duty (duty.go). A duty goes to the candidates with the lowest penalty,

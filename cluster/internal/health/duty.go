@@ -1,5 +1,7 @@
 package health
 
+import "slices"
+
 // Duty is a responsibility that only healthy nodes should have.
 type Duty uint8
 
@@ -18,6 +20,7 @@ const (
 //
 //   - A third node relays the requests of a single failing link.
 //   - A slow or unstable node loses its work only if it misses the renewal of its lease.
+//   - A write waits for the disks of the leader and of a quorum, but not for that of the node that has received it.
 //   - A node with a wrong clock uses Monitor.Time. It only avoids the metadata leadership, which a node of the
 //     previous release would otherwise receive and return indefinitely.
 //   - A node is assigned only the targets and groups that it has discovered and can reach.
@@ -25,9 +28,9 @@ func (d Duty) obstacles() []Cause {
 	causes := []Cause{CauseDown, CauseIsolated, CauseOutbound, CauseInbound}
 	switch d {
 	case DutyLead:
-		return append(causes, CauseDisk, CauseUnstable, causeDistant, CauseLink)
+		return append(causes, CauseDisk, CauseUnstable, CauseSlowDisk, causeSlowerDisk, causeDistant, CauseLink)
 	case DutyCoordinate:
-		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseLink, causeDistant)
+		return append(causes, CauseDisk, CauseClock, CauseUnstable, CauseSlowDisk, causeSlowerDisk, CauseLink, causeDistant)
 	case DutyRules:
 		return append(causes, CauseAlertmanager, CauseDisk)
 	}
@@ -39,6 +42,8 @@ func (r Record) impairs(d Duty, cause Cause) bool {
 	switch {
 	case cause == causeDistant:
 		return r.distant || r.Has(CauseSlow)
+	case cause == causeSlowerDisk:
+		return r.slowerDisk
 	case cause == CauseDisk && r.keepsWriting:
 		return d != DutyServe && d != DutyScrape
 	}
@@ -49,6 +54,9 @@ func (r Record) impairs(d Duty, cause Cause) bool {
 // only a minority of the nodes has space. They could not serve all clients and targets, and the node would replicate
 // their samples anyway.
 func KeepsWriting(r Record) bool { return r.keepsWriting }
+
+// HasSlowerDisk reports whether a node should not lead because of the fsync time of its disk.
+func HasSlowerDisk(r Record) bool { return r.slowerDisk }
 
 // Penalty ranks a node for a duty. It is 0 if nothing impairs the duty. One cause outweighs all less severe ones together.
 func (r Record) Penalty(d Duty) int {
@@ -80,7 +88,7 @@ func (r Record) Obstacle(d Duty) (Problem, bool) {
 // Neither does being down: whether that costs a quorum depends on the placement of the replicas.
 func (r Record) BlocksRestartOf(other Record) (Problem, bool) {
 	for _, p := range r.Problems {
-		harmless := p.Cause == CauseDown || p.Cause == CauseSlow || p.Cause == CauseClock || p.Cause == CauseTargets
+		harmless := slices.Contains([]Cause{CauseDown, CauseSlow, CauseSlowDisk, CauseClock, CauseTargets}, p.Cause)
 		if !harmless && !other.Has(p.Cause) {
 			return p, true
 		}

@@ -20,8 +20,10 @@ func (c Cause) delays() (onset, recovery time.Duration) {
 		return time.Second, 10 * time.Second
 	case CauseLink, CauseAlertmanager, CauseTargets:
 		return 5 * time.Second, 10 * time.Second
-	case CauseSlow, causeDistant:
+	case CauseSlow, causeDistant, CauseSlowDisk:
 		return 5 * time.Second, 20 * time.Second
+	case causeSlowerDisk:
+		return 5 * time.Second, 2 * time.Minute
 	case CauseUnstable:
 		return time.Second, 10 * time.Second
 	case CauseDiscovery:
@@ -77,9 +79,12 @@ func confirm(previous history, diagnosed map[string]Record, now time.Time) (hist
 			continue
 		}
 		r := records[key.node]
-		if key.cause == causeDistant {
+		switch key.cause {
+		case causeDistant:
 			r.distant = true
-		} else {
+		case causeSlowerDisk:
+			r.slowerDisk = true
+		default:
 			r.Problems = append(r.Problems, Problem{Cause: key.cause, Detail: f.detail, Since: f.first.UTC()})
 			slices.SortFunc(r.Problems, func(a, b Problem) int { return cmp.Compare(a.Cause, b.Cause) })
 		}

@@ -28,8 +28,10 @@ type Options struct {
 	Self string
 	// Members returns the names of all nodes.
 	Members func() []string
-	// Local returns this node's report without its links. It must not block.
+	// Local returns this node's report without its links and its fsync time. It must not block.
 	Local func() Report
+	// Fsyncs returns the number and the total duration of the WAL's fsyncs so far. It must not block.
+	Fsyncs func() (count int64, total time.Duration)
 	// Probe sends this node's report to another node, and returns that node's report and time of day. It must time out.
 	Probe func(ctx context.Context, node string, r Report) (Report, time.Time, error)
 	// Heartbeat is how long a node can fail to respond before it loses its leaderships.
@@ -52,6 +54,7 @@ type Monitor struct {
 		interval time.Duration
 		peers    map[string]*peer
 		records  map[string]Record
+		fsync    FsyncTime
 	}
 }
 
@@ -68,7 +71,9 @@ func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	var findings history
+	var fsyncs fsyncWindow
 	for first := true; ; first = false {
+		m.measureFsyncs(&fsyncs)
 		interval := m.setMembers(m.o.Members())
 		report := m.Report()
 		for _, node := range m.claimProbes() {
@@ -87,6 +92,16 @@ func (m *Monitor) Run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// measureFsyncs adds the fsyncs since the previous call to a window, and updates the time that this node reports.
+func (m *Monitor) measureFsyncs(w *fsyncWindow) {
+	count, total := m.o.Fsyncs()
+	fsync := w.observe(count, total, time.Now())
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.fsync = fsync
 }
 
 // Probed returns a channel that is closed when Run has probed each node once. Until then, Time cannot detect a wrong clock.
@@ -165,6 +180,7 @@ func (m *Monitor) Report() Report {
 	r.Recent = now.Sub(m.created) < outageWindow
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	r.Fsync = m.mu.fsync
 	r.Links = make(map[string]Link, len(m.mu.peers))
 	for node, p := range m.mu.peers {
 		if link, known := p.link(now); known {

@@ -23,6 +23,7 @@ func withMonitor(t *testing.T, test func(m *Monitor, offset *atomic.Int64, n2Fai
 		m := NewMonitor(Options{
 			Self:    "n1",
 			Members: func() []string { return []string{"n1", "n2", "n3"} },
+			Fsyncs:  func() (int64, time.Duration) { return 0, 0 },
 			Local:   func() Report { return Report{Life: 1} },
 			Probe: func(_ context.Context, node string, _ Report) (Report, time.Time, error) {
 				if node == "n2" && n2Fails.Load() {
@@ -100,6 +101,7 @@ func TestClockIsKnownAfterTheFirstProbes(t *testing.T) {
 		m := NewMonitor(Options{
 			Self:    "n1",
 			Members: func() []string { return []string{"n1", "n2", "n3"} },
+			Fsyncs:  func() (int64, time.Duration) { return 0, 0 },
 			Local:   func() Report { return Report{} },
 			Probe: func(context.Context, string, Report) (Report, time.Time, error) {
 				time.Sleep(time.Millisecond)

@@ -46,6 +46,7 @@ func randomFaults(rng *rand.Rand, names []string) (commands []string) {
 		choices := []string{
 			"stop " + a, "block " + link, "block " + link, fmt.Sprint("flap ", rng.IntN(9), " ", link), "flap 3 " + link,
 			fmt.Sprintf("delay %s %dms", a, rng.IntN(500)), fmt.Sprintf("clock %s %ds", a, rng.IntN(13)-6), "report " + condition + " " + a,
+			fmt.Sprintf("fsync %dms %[1]dms %s", 1+rng.IntN(500), a),
 		}
 		commands = append(commands, choices[rng.IntN(len(choices))])
 	}
@@ -86,7 +87,7 @@ func TestNamesDoNotAffectBlame(t *testing.T) {
 			}
 		}
 	}
-	require.Len(t, seen, 12, "the faults must produce every cause, but produce %v", slices.Sorted(maps.Keys(seen)))
+	require.Len(t, seen, 13, "the faults must produce every cause, but produce %v", slices.Sorted(maps.Keys(seen)))
 }
 
 // sharedFaults returns faults that affect all nodes, to a similar degree.
@@ -98,6 +99,7 @@ func sharedFaults(rng *rand.Rand, names []string) (commands []string) {
 		func(node string) string { return fmt.Sprintf("flap %d *>%s", outages+rng.IntN(outages+2), node) },
 		func(node string) string { return fmt.Sprintf("delay %s %dms", node, delay+rng.IntN(delay)) },
 		func(node string) string { return fmt.Sprintf("clock %s %dms", node, 1000*offset+rng.IntN(2000)) },
+		func(node string) string { return fmt.Sprintf("fsync %dms %[1]dms %s", delay+rng.IntN(2*delay), node) },
 		func(node string) string { return "report alertmanager " + node },
 		func(node string) string { return "report discovery " + node },
 		func(node string) string { return "report targets " + node },

@@ -15,6 +15,8 @@ type Report struct {
 	Recent bool `json:"recent,omitempty"`
 	// SpareBytes is the free disk space above min-free-bytes. It is nil if free space is not checked.
 	SpareBytes *int64 `json:"spareBytes,omitempty"`
+	// Fsync is zero for a node of version 0.7.0.
+	Fsync FsyncTime `json:"fsync,omitzero"`
 	Conditions
 	// Links omits the nodes about which there is not enough evidence yet.
 	Links map[string]Link `json:"links,omitempty"`
@@ -53,6 +55,7 @@ const (
 	CauseSlow         Cause = "slow"         // its round-trip time is far above that of the others
 	CauseClock        Cause = "clock"        // its clock differs from the median
 	CauseDisk         Cause = "disk"         // its disk is nearly full
+	CauseSlowDisk     Cause = "slow-disk"    // its fsync time is far above that of the others
 	CauseAlertmanager Cause = "alertmanager" // see Conditions
 	CauseDiscovery    Cause = "discovery"    // see Conditions
 	CauseTargets      Cause = "targets"      // see Conditions
@@ -61,6 +64,11 @@ const (
 // causeDistant means that a node is so far from the others that it should not lead. That can be intended, so
 // it is not reported as a problem.
 const causeDistant Cause = "distant"
+
+// causeSlowerDisk means that a node should not lead, because its disk is slower than the others or recently was. It is
+// not reported either. It begins at a lower threshold than CauseSlowDisk and lasts longer, so that leadership does not
+// return between two episodes, and a brief episode still raises no alert.
+const causeSlowerDisk Cause = "slower-disk"
 
 // Problem is a reason why a node is unhealthy.
 type Problem struct {
@@ -85,6 +93,7 @@ type Record struct {
 	Legacy bool `json:"legacy,omitempty"`
 
 	distant      bool // see causeDistant
+	slowerDisk   bool // see causeSlowerDisk
 	keepsWriting bool // see KeepsWriting
 }
 

@@ -98,6 +98,12 @@ func (w *world) run(command string, args []string) []string {
 		}
 	case "delay": // NODE DURATION: adds to the round trips from and to the node
 		w.faults.delays[args[0]] = w.duration(args[1])
+	case "fsync": // LOW HIGH NODE...: the quartiles of the fsync time
+		for _, node := range args[2:] {
+			r := w.faults.local[node]
+			r.Fsync = FsyncTime{Low: w.duration(args[0]), High: w.duration(args[1])}
+			w.faults.local[node] = r
+		}
 	case "clock": // NODE OFFSET
 		w.faults.clocks[args[0]] = w.duration(args[1])
 	case "report": // CONDITION NODE...

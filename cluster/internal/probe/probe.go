@@ -11,17 +11,23 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// Version is the first byte of each message. No JSON text starts with it.
-const Version = 1
+// The version is the first byte of each message. No JSON text starts with it.
+const (
+	MinVersion   = 1 // that of release 0.7.0
+	VersionFsync = 2 // adds health.Report.Fsync
+	Version      = VersionFsync
+)
 
 // Request is a probe.
 type Request struct {
+	Version   byte          // at most the newest that the receiver accepts
 	Health    health.Report // of the sender
 	Retention bool          // requests Response.Retention
 }
 
 // Response is the state of a node when it received a probe.
 type Response struct {
+	Version  byte // that of the request
 	Health   health.Report
 	Now      int64  // its clock, in Unix milliseconds
 	Settings uint64 // the revision of its settings; 0 if it has none
@@ -35,19 +41,19 @@ type Response struct {
 
 // Encode returns the message for a request.
 func (r *Request) Encode() []byte {
-	return wire.PutBool(putHealth([]byte{Version}, &r.Health), r.Retention)
+	return wire.PutBool(putHealth([]byte{r.Version}, &r.Health, r.Version), r.Retention)
 }
 
 // DecodeRequest returns rpc.ErrMessage unless b is the result of Request.Encode.
 func DecodeRequest(b []byte) (Request, error) {
-	d := newDecoder(b)
-	r := Request{Health: decodeHealth(d), Retention: d.Bool()}
+	d, version := newDecoder(b)
+	r := Request{Version: version, Health: decodeHealth(d, version), Retention: d.Bool()}
 	return r, d.End()
 }
 
 // Encode returns the message for a response.
 func (r *Response) Encode() ([]byte, error) {
-	b := putHealth([]byte{Version}, &r.Health)
+	b := putHealth([]byte{r.Version}, &r.Health, r.Version)
 	b = binary.AppendVarint(b, r.Now)
 	b = wire.PutUvarints(b, r.Settings)
 	b = putOptional(b, r.FreeSeriesBytes)
@@ -61,23 +67,25 @@ func (r *Response) Encode() ([]byte, error) {
 
 // DecodeResponse returns rpc.ErrMessage unless b is the result of Response.Encode.
 func DecodeResponse(b []byte) (Response, error) {
-	d := newDecoder(b)
-	r := Response{Health: decodeHealth(d), Now: d.Varint(), Settings: d.Uvarint(), FreeSeriesBytes: decodeOptional(d), HistoryFull: d.Bool()}
+	d, version := newDecoder(b)
+	r := Response{Version: version, Health: decodeHealth(d, version), Now: d.Varint(), Settings: d.Uvarint(),
+		FreeSeriesBytes: decodeOptional(d), HistoryFull: d.Bool()}
 	if retention := d.Bytes(); len(retention) > 0 && json.Unmarshal(retention, &r.Retention) != nil {
 		return Response{}, rpc.ErrMessage
 	}
 	return r, d.End()
 }
 
-func newDecoder(b []byte) *wire.Decoder {
-	d := wire.Decode(b)
-	if d.Byte() != Version {
+func newDecoder(b []byte) (d *wire.Decoder, version byte) {
+	d = wire.Decode(b)
+	version = d.Byte()
+	if version < MinVersion || version > Version {
 		d.Fail()
 	}
-	return d
+	return d, version
 }
 
-func putHealth(b []byte, r *health.Report) []byte {
+func putHealth(b []byte, r *health.Report, version byte) []byte {
 	b = wire.PutUvarints(b, r.Life)
 	b = putFlags(b, r.Starting, r.DiskFull, r.WrongClock, r.DiskCritical, r.Discovering, r.Recent)
 	b = putOptional(b, r.SpareBytes)
@@ -91,10 +99,15 @@ func putHealth(b []byte, r *health.Report) []byte {
 		b = binary.AppendVarint(b, int64(link.Outages))
 		b = binary.AppendVarint(b, int64(link.RoundTrip))
 	}
+
+	if version >= VersionFsync {
+		b = binary.AppendVarint(b, int64(r.Fsync.Low))
+		b = binary.AppendVarint(b, int64(r.Fsync.High))
+	}
 	return b
 }
 
-func decodeHealth(d *wire.Decoder) (r health.Report) {
+func decodeHealth(d *wire.Decoder, version byte) (r health.Report) {
 	r.Life = d.Uvarint()
 	decodeFlags(d, &r.Starting, &r.DiskFull, &r.WrongClock, &r.DiskCritical, &r.Discovering, &r.Recent)
 	r.SpareBytes = decodeOptional(d)
@@ -109,6 +122,11 @@ func decodeHealth(d *wire.Decoder) (r health.Report) {
 		link.Outages = int(d.Varint())
 		link.RoundTrip = time.Duration(d.Varint())
 		r.Links[node] = link
+	}
+
+	if version >= VersionFsync {
+		r.Fsync.Low = time.Duration(d.Varint())
+		r.Fsync.High = time.Duration(d.Varint())
 	}
 	return r
 }
