@@ -183,7 +183,7 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.StringVar(&o.binary, "strandline", "bin/strandline", "path of the Strandline binary")
 	fs.StringVar(&o.work, "work", os.TempDir(), "directory for request bodies and server data")
 	fs.StringVar(&o.serveArgs, "serve-args", "", "additional space-separated arguments for strandline serve")
-	fs.StringVar(&o.only, "only", "", "run only one measurement: load, idle, latency, failover, catchup or sick")
+	fs.StringVar(&o.only, "only", "", "run only one measurement: load, idle, latency, failover, loaded-failover, downtime, slow-disk, catchup or sick")
 	fs.StringVar(&o.sickFaults, "sick-faults", "inbound,outbound,mute,deaf,alertmanager,delay,pauses", "comma-separated faults of the sick node")
 	fs.IntVar(&o.kills, "kills", 50, "number of times to kill a node")
 	fs.IntVar(&o.shards, "shards", 15, "number of shards; there is one more Raft group, for metadata")
@@ -214,13 +214,13 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	if o.only == "sick" {
 		return measureSickNode(ctx, &o, path, dir)
 	}
+	if o.only != "" && o.only != "load" {
+		return onlyOne(ctx, &o, o.only, path, dir)
+	}
 	bodies := filepath.Join(dir, "bodies")
 	if _, err := workload.Fleet(bodies, workload.FleetOptions{Series: o.series, Scrapes: o.scrapes, Lanes: o.senders,
 		End: time.Now().Add(-time.Minute).Truncate(10 * time.Second)}); err != nil {
 		return err
-	}
-	if o.only != "" && o.only != "load" {
-		return onlyOne(ctx, &o, path, dir)
 	}
 	single, err := singleCPU(ctx, &o, path, filepath.Join(dir, "single"), bodies)
 	if err != nil {
@@ -228,6 +228,11 @@ func clusterBench(ctx context.Context, out *report, args []string) (err error) {
 	}
 	if err := compareGroups(ctx, &o, path, dir, bodies, single); err != nil || o.only != "" {
 		return err
+	}
+	for _, name := range []string{"loaded-failover", "downtime", "slow-disk"} {
+		if err := onlyOne(ctx, &o, name, path, filepath.Join(dir, name)); err != nil {
+			return err
+		}
 	}
 	if err := catchUp(ctx, &o, path, filepath.Join(dir, "catchup")); err != nil {
 		return err
@@ -318,12 +323,13 @@ func compareGroups(ctx context.Context, o *clusterOptions, path, dir, bodies str
 }
 
 // onlyOne measures one thing on a new cluster.
-func onlyOne(ctx context.Context, o *clusterOptions, path, dir string) (err error) {
+func onlyOne(ctx context.Context, o *clusterOptions, name, path, dir string) (err error) {
 	measure, ok := map[string]func(*trio, context.Context) error{
 		"idle": (*trio).idleCPU, "latency": (*trio).latency, "failover": (*trio).failover,
-	}[o.only]
+		"loaded-failover": underLoad((*trio).loadedFailover), "downtime": underLoad((*trio).downtime), "slow-disk": underLoad((*trio).slowDisk),
+	}[name]
 	if !ok {
-		return fmt.Errorf("invalid --only %s: use load, idle, latency, failover, catchup or sick", o.only)
+		return fmt.Errorf("invalid --only %s: use load, idle, latency, failover, loaded-failover, downtime, slow-disk, catchup or sick", name)
 	}
 	c, err := newTrio(ctx, o, path, dir, o.shards)
 	if err != nil {
