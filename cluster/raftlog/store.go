@@ -50,6 +50,8 @@ type Store struct {
 	// History is of the log's end.
 	History History
 	reading atomic.Bool // GetLog notes what it reads in History
+	// pendingVote has the term of a vote until Set receives the candidate. Only Raft's main goroutine uses it.
+	pendingVote []wal.Value
 }
 
 // New returns the store of one group.
@@ -214,22 +216,29 @@ func (s *Store) deleteRange(first, last uint64) error {
 	return s.o.Log.TruncateBack(s.o.Stream, first)
 }
 
-// Set implements raft.StableStore. What is there already is not written again. A heartbeat that
-// meets a follower about to stand for election sets the term that it has. That must not take as
-// long as the disk does, while the main goroutine sets the next term.
+// Set implements raft.StableStore.
+//
+// Raft stores a vote in two calls, first the term and then the candidate, and only the second one writes. That saves an
+// fsync in each election. A crash also cannot combine the term with an earlier candidate, to which Raft would grant
+// the vote again without checking its log.
 func (s *Store) Set(key, val []byte) error {
-	if v, ok := s.o.Log.Value(s.o.Stream, string(key)); ok && bytes.Equal(v, val) {
+	value := wal.Value{Key: string(key), Val: bytes.Clone(val)}
+	switch value.Key {
+	case keyLastVoteTerm:
+		s.pendingVote = []wal.Value{value}
+		return nil
+	case keyLastVoteCand:
+		vote := append(s.pendingVote, value)
+		s.pendingVote = nil
+		return s.check(s.o.Log.SetValues(s.o.Stream, vote...))
+	}
+
+	// A heartbeat sets the current term again if it arrives just before an election. It must not wait for the disk
+	// while the main goroutine sets the next term.
+	if stored, ok := s.o.Log.Value(s.o.Stream, value.Key); ok && bytes.Equal(stored, val) {
 		return nil
 	}
-	vals := []wal.Value{{Key: string(key), Val: val}}
-	if string(key) == keyLastVoteTerm {
-		// Raft names the candidate in a second step. After a crash between the two, the candidate
-		// of an earlier term must not stand there: it would get its vote again. Raft would take it
-		// for a vote that was given, and not look whether the candidate's log lacks what is
-		// committed.
-		vals = append(vals, wal.Value{Key: keyLastVoteCand, Val: []byte(nobody)})
-	}
-	return s.check(s.o.Log.SetValues(s.o.Stream, vals...))
+	return s.check(s.o.Log.SetValues(s.o.Stream, value))
 }
 
 // Get implements raft.StableStore.

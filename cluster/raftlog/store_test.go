@@ -152,9 +152,8 @@ func TestSameTerms(t *testing.T) {
 	}
 }
 
-// TestVoteCrash: after a crash between the term of a vote and the name of the candidate the
-// vote is nobody's, least of all that of the candidate of an earlier term: Raft gives a vote
-// that it finds again without a look at the candidate's log.
+// A crash between the term and the candidate of a vote must not attribute the new term to the earlier candidate, because
+// Raft grants a stored vote again without checking the candidate's log.
 func TestVoteCrash(t *testing.T) {
 	disk := vfs.NewMem()
 	log, err := wal.Open("log", &wal.Options{FS: disk})
@@ -181,12 +180,18 @@ func TestVoteCrash(t *testing.T) {
 	}
 	defer after.Close()
 	term, err := New(&Options{Log: after, Stream: 1}).GetUint64([]byte(keyLastVoteTerm))
-	if cand, _ := after.Value(1, keyLastVoteCand); err != nil || term != 7 || string(cand) == "n1" || len(cand) == 0 {
+	if cand, _ := after.Value(1, keyLastVoteCand); err != nil || term != 5 || string(cand) != "n1" {
 		t.Errorf("the vote of term %d is that of %q, %v", term, cand, err)
 	}
-	vote(7, "n2")
-	if cand, _ := log.Value(1, keyLastVoteCand); string(cand) != "n2" {
-		t.Errorf("the vote is that of %q", cand)
+
+	fsyncs := log.Stats().Fsyncs
+	vote(8, "n1")
+	term, err = s.GetUint64([]byte(keyLastVoteTerm))
+	if cand, _ := log.Value(1, keyLastVoteCand); err != nil || term != 8 || string(cand) != "n1" {
+		t.Errorf("the vote of term %d is that of %q, %v", term, cand, err)
+	}
+	if n := log.Stats().Fsyncs - fsyncs; n != 1 {
+		t.Errorf("a vote has required %d fsyncs", n)
 	}
 	if err := log.Close(); err != nil {
 		t.Error(err)
