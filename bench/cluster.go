@@ -427,19 +427,11 @@ func writePauses(ctx context.Context, nodes []*peers.Process, shards, kills int)
 		if err := nodes[victim].Kill(); err != nil {
 			return nil, err
 		}
-		begin := time.Now()
-		for {
-			rctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-			status, err := load.Post(rctx, http.DefaultClient, contact, body)
-			cancel()
-			if err == nil && status/100 == 2 {
-				break
-			}
-			if ctx.Err() != nil || time.Since(begin) > time.Minute {
-				return nil, fmt.Errorf("no write succeeded within a minute of kill %d: status %d: %w", k, status, err)
-			}
+		pause, err := awaitWrite(ctx, contact, body)
+		if err != nil {
+			return nil, fmt.Errorf("kill %d: %w", k, err)
 		}
-		pauses = append(pauses, time.Since(begin))
+		pauses = append(pauses, pause)
 		nodes[victim], err = peers.Start(ctx, nodes[victim].Spec, nodes[victim].Dir)
 		if err != nil {
 			return nil, err
@@ -447,4 +439,20 @@ func writePauses(ctx context.Context, nodes []*peers.Process, shards, kills int)
 	}
 	slices.Sort(pauses)
 	return pauses, nil
+}
+
+// awaitWrite sends a write until it succeeds, and returns how long that took.
+func awaitWrite(ctx context.Context, base string, body []byte) (time.Duration, error) {
+	begin := time.Now()
+	for {
+		rctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		status, err := load.Post(rctx, http.DefaultClient, base, body)
+		cancel()
+		if err == nil && status/100 == 2 {
+			return time.Since(begin), nil
+		}
+		if ctx.Err() != nil || time.Since(begin) > time.Minute {
+			return 0, fmt.Errorf("no write succeeded within a minute: status %d: %w", status, err)
+		}
+	}
 }

@@ -134,36 +134,51 @@ func (c *trio) restart(ctx context.Context, i int) error {
 	return err
 }
 
-// loadedFailover reports the slowest write after the node that leads the most groups is killed.
+// loadedFailover kills the node that leads the most groups. It reports the time until another node has stored a write to
+// all shards, and the slowest write of the load, which includes the wait for its round and for the backlog.
 func (c *trio) loadedFailover(ctx context.Context, l *steadyLoad) error {
-	var pauses []time.Duration
-	for range c.o.kills {
+	body, err := small(7, lightSeries)
+	if err != nil || c.o.kills == 0 {
+		return err
+	}
+
+	pauses := make([]time.Duration, c.o.kills)
+	slowest := make([]time.Duration, c.o.kills)
+	for k := range c.o.kills {
 		victim, err := c.busiestLeader(ctx)
 		if err != nil {
 			return err
 		}
-		latencies, err := l.run(ctx, c, victim, func() error {
+		latencies, err := l.run(ctx, c, victim, func() (err error) {
 			time.Sleep(400*time.Millisecond + rand.N(steadyInterval))
-			err := c.nodes[victim].Kill()
-			time.Sleep(500 * time.Millisecond)
+			if err := c.nodes[victim].Kill(); err != nil {
+				return err
+			}
+			pauses[k], err = awaitWrite(ctx, c.nodes[otherNodes(victim)[k%2]].Base, body)
+			time.Sleep(300 * time.Millisecond)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		pauses = append(pauses, slices.Max(latencies))
+		slowest[k] = slices.Max(latencies)
 
 		if err := c.restart(ctx, victim); err != nil {
 			return err
 		}
 	}
 
-	slices.Sort(pauses)
-	if n := len(pauses); n > 0 {
-		c.o.out.result(fmt.Sprintf("Write pause under load after SIGKILL of the node that leads the most of %d groups, %d runs", c.shard+1, n),
-			"p50 %v, p90 %v, worst %v (target: 200 ms)", ms(pauses[n/2]), ms(pauses[n*9/10]), ms(pauses[n-1]))
-	}
+	event := fmt.Sprintf("under load after SIGKILL of the node that leads the most of %d groups, %d runs", c.shard+1, c.o.kills)
+	c.o.out.result("Write pause "+event, "%s (target: 200 ms)", summarizeDurations(pauses))
+	c.o.out.result("Slowest write "+event, "%s", summarizeDurations(slowest))
 	return nil
+}
+
+// summarizeDurations requires at least one duration.
+func summarizeDurations(durations []time.Duration) string {
+	sorted := slices.Sorted(slices.Values(durations))
+	n := len(sorted)
+	return fmt.Sprintf("p50 %v, p90 %v, worst %v", ms(sorted[n/2]), ms(sorted[n*9/10]), ms(sorted[n-1]))
 }
 
 // downtime reports how long each node needs to become ready after it was down.
