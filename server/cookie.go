@@ -24,8 +24,10 @@ const (
 	maxSessionCookies = 4
 )
 
-// validCookiePath matches the values that browsers accept for the Path attribute.
-var validCookiePath = regexp.MustCompile(`^/[!-:<-~]{0,999}$`)
+// validCookiePath matches the values that browsers accept for the Path attribute, up to maxCookiePath bytes.
+var validCookiePath = regexp.MustCompile(`^/[!-:<-~]*$`)
+
+const maxCookiePath = 1000
 
 // cookieOf returns the name of the session cookie. Browsers ignore ports, so each server or cluster on a host
 // needs its own name. The name is different for HTTPS, because a response over HTTP cannot replace a secure cookie.
@@ -72,7 +74,7 @@ func (s *Server) sessionCookieFor(ctx *fasthttp.RequestCtx) (c sessionCookie, ok
 	default:
 		c.path = "/"
 	}
-	return c, validCookiePath.MatchString(c.path)
+	return c, len(c.path) <= maxCookiePath && validCookiePath.MatchString(c.path)
 }
 
 // set stores a session token in the browser, or removes it if life is negative.

@@ -31,10 +31,10 @@ type Page struct {
 	files map[string]*file // by path
 }
 
-// file is a file as it is embedded, and compressed once somebody asks for it.
+// file is an embedded file. It is copied and compressed on first use, so that a server without visitors needs no memory for it.
 type file struct {
 	kind, cache string
-	plain       []byte
+	plain       func() []byte
 	packed      func() []byte
 }
 
@@ -45,11 +45,11 @@ func New() (*Page, error) {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		b, err := dist.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		f := &file{kind: kindOf(path.Ext(name)), cache: "no-cache", plain: b, packed: sync.OnceValue(func() []byte { return pack(b) })}
+		plain := sync.OnceValue(func() []byte {
+			b, _ := dist.ReadFile(name) // Reading an embedded file that exists cannot fail.
+			return b
+		})
+		f := &file{kind: kindOf(path.Ext(name)), cache: "no-cache", plain: plain, packed: sync.OnceValue(func() []byte { return pack(plain()) })}
 		if strings.HasPrefix(name, "dist/assets/") {
 			f.cache = forever
 		}
@@ -69,7 +69,7 @@ func New() (*Page, error) {
 		return nil, fs.ErrNotExist
 	}
 	delete(p.files, "/index.html")
-	p.index = string(index.plain)
+	p.index = string(index.plain())
 	return p, nil
 }
 
@@ -133,7 +133,7 @@ func (p *Page) Handle(ctx *fasthttp.RequestCtx) bool {
 			h.Set("Content-Encoding", "gzip")
 			ctx.Response.SetBodyRaw(f.packed())
 		} else {
-			ctx.Response.SetBodyRaw(f.plain)
+			ctx.Response.SetBodyRaw(f.plain())
 		}
 	}
 	h.Set("X-Content-Type-Options", "nosniff")
