@@ -58,6 +58,7 @@ func (s *services) features() (first, early, last []feature) {
 		dashboardFeature{},
 		&s.rules,
 		liveFeature{},
+		manualFeature{},
 		// Its reload starts the scrapes and the rules, so the limits, the remote write destinations and the defaults
 		// of rules must be in effect. It stops before the rules, which it configures.
 		&s.collection,

@@ -71,7 +71,6 @@ func (c *Core) features() []Feature {
 		&c.SLO,
 		&c.silences,
 		&c.Live,
-		manualFeature{},
 	}
 	return slices.Concat(c.ext.First, longestRunning, c.ext.Early, main, c.ext.Last)
 }

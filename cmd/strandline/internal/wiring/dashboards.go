@@ -1,8 +1,9 @@
 package wiring
 
 import (
+	"fmt"
+
 	"github.com/strandline-db/strandline/server/dashboards"
-	"github.com/strandline-db/strandline/server/dashboards/grafana"
 )
 
 // dashboardFeature stores dashboards, and serves those of dashboard files.
@@ -12,10 +13,20 @@ type dashboardFeature struct {
 }
 
 func (f *dashboardFeature) Start(c *Core) (err error) {
-	o := &dashboards.Options{Store: c.documents(), Import: grafana.Convert, Export: grafana.Export}
+	o := &dashboards.Options{Store: c.documents(), Import: rejectImport, Export: rejectExport}
 	if o.Shipped, err = hostDashboards(c.o.Files); err != nil {
 		return err
 	}
 	f.Service, err = dashboards.New(extend(c.ext.Dashboards, o))
 	return err
+}
+
+// errNoGrafana is the result of a conversion unless Extensions.Dashboards supplies the converter, which is large.
+var errNoGrafana = fmt.Errorf("%w: this program cannot convert Grafana dashboards; use `strandline dashboard import` or `strandline dashboard export`",
+	dashboards.ErrBadDashboard)
+
+func rejectImport([]byte) (*dashboards.Imported, error) { return nil, errNoGrafana }
+
+func rejectExport(string, *dashboards.Dashboard) ([]byte, []dashboards.Note, error) {
+	return nil, nil, errNoGrafana
 }

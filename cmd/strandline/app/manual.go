@@ -1,4 +1,4 @@
-package wiring
+package app
 
 import (
 	"github.com/valyala/fasthttp"
@@ -11,7 +11,7 @@ import (
 )
 
 // manualFeature serves all pages of the manual to the web UI.
-type manualFeature struct{ FeatureDefaults }
+type manualFeature struct{ featureDefaults }
 
 type manualPage struct {
 	Name  string `json:"name"`
