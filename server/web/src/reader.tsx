@@ -2,6 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, useAddress } from './address'
 import { Markdown } from './dashboards/markdown'
+import { useVariant } from './embedded'
 import { groupsOf, manualLink, readManual, type ManualPage } from './manual'
 import { Page } from './page'
 import { errorMessage } from './server'
@@ -19,6 +20,7 @@ export function Reader(): JSX.Element {
   const p = useAddress().searchParams
   const [pages, set] = useState<ManualPage[]>([])
   const [error, fail] = useState('')
+  const { full, embedded } = useVariant()
   const name = p.get('page') ?? ''
   const page = pages.find(x => x.name === name)
   useEffect(() => {
@@ -40,7 +42,8 @@ export function Reader(): JSX.Element {
     }, (e: unknown) => fail(errorMessage(e)))
   }, [name, pages])
   return <Page>
-    {error !== '' && <p class="error" role="alert">{error}</p>}
+    {embedded && <p>This embedded server does not include the manual. To read it, run <code>strandline manual {name}</code>.</p>}
+    {full && error !== '' && <p class="error" role="alert">{error}</p>}
     <div class="manual">
       <nav aria-label="Manual pages">{groupsOf(pages).map(group => <div key={group.title} role="group" aria-label={group.title}>
         <b>{group.title}</b>

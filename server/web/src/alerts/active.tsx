@@ -3,6 +3,7 @@ import { useMemo } from 'preact/hooks'
 import { base } from '../address'
 import { serverNow } from '../clock'
 import { exactProps } from '../copy'
+import { useVariant } from '../embedded'
 import { detailed, duration, plural, short, time } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
@@ -66,6 +67,7 @@ const countHeld = (alerts: Alert[]): number => alerts.filter(a => a.hold !== nul
 
 /** Lists firing and pending alerts, and alerts that resolved within the time range. */
 export function Active({ view, show, silences }: { view: View, show: Show, silences: Polled<Silences> }): JSX.Element {
+  const { full } = useVariant()
   const polled = usePolled<Groups>('rules', { type: 'alert' }, view.end === null ? 5000 : 0)
   const groups: Group[] = polled.data?.groups ?? []
   const rules = useMemo(() => alerting(groups), [polled.data])
@@ -121,7 +123,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     {history.error}
     {managers.map(m => m.error !== undefined && !m.unreachable && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
     {managers.some(m => m.alertsOmitted) && <p class="note warning">Some silences match too many alerts, so these alerts are not marked as silenced here. The silences still apply.</p>}
-    {silences.data && managers.length === 0 && [...rules.values()].flat().some(({ rule }) => !rule.webhook) && <p class="note warning">No Alertmanager is configured, so alerts cannot be silenced, and those without a webhook notify nobody. Add one to the <code>alertmanagers</code> setting.</p>}
+    {full && silences.data && managers.length === 0 && [...rules.values()].flat().some(({ rule }) => !rule.webhook) && <p class="note warning">No Alertmanager is configured, so alerts cannot be silenced, and those without a webhook notify nobody. Add one to the <code>alertmanagers</code> setting.</p>}
     {all.length > 0 && <div class="filters">
       <input type="search" aria-label="Search alerts" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
       <Choice label="State" of={[...counts(found), ...offersHeld ? [held] : [], ...managers.length > 0 ? [{ name: 'silenced', count: silenced.size }] : []]} chosen={view.state} choose={state => show({ state })} />

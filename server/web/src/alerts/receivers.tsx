@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { base } from '../address'
+import { useVariant } from '../embedded'
 import { plural } from '../format'
 import { manualLink } from '../manual'
 import type { Group, Rule } from './rules'
@@ -8,10 +9,16 @@ import type { Group, Rule } from './rules'
 export const webhookRemedy = (group: Group): string => group.stored?.kind === 'groups' ? 'Edit the rule to add a webhook' : ''
 
 /** Warns about an alerting rule that has neither a webhook nor an Alertmanager. */
-export const NobodyNotified = ({ remedy }: { remedy: string }): JSX.Element => <p class="warning unnotified">
-  <b>Nobody will be notified</b> when this alert fires, because no Alertmanager is configured{remedy && ' and the rule has no webhook'}.{' '}
-  {remedy ? `${remedy}, or add` : 'Add'} an Alertmanager to the <code>alertmanagers</code> setting. <a href={base + manualLink('rules', 'notifications')}>Learn more</a>
-</p>
+export function NobodyNotified({ remedy }: { remedy: string }): JSX.Element | null {
+  const { full, embedded, callsProgram } = useVariant()
+  if (callsProgram) return <p class="note">The program that embeds this server is notified when this alert fires.</p>
+  if (embedded) return <p class="warning unnotified"><b>Nobody will be notified</b> when this alert fires. {remedy ? `${remedy}, or set` : 'Set'} <code>Options.OnAlert</code> in the program.</p>
+  if (!full) return null
+  return <p class="warning unnotified">
+    <b>Nobody will be notified</b> when this alert fires, because no Alertmanager is configured{remedy && ' and the rule has no webhook'}.{' '}
+    {remedy ? `${remedy}, or add` : 'Add'} an Alertmanager to the <code>alertmanagers</code> setting. <a href={base + manualLink('rules', 'notifications')}>Learn more</a>
+  </p>
+}
 
 /** Shows the webhook of a rule, and why its notifications are not delivered. */
 export function WebhookStatus({ of: { target, queuedMessages = 0, lastError } }: { of: NonNullable<Rule['webhook']> }): JSX.Element {

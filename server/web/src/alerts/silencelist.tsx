@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { useVariant } from '../embedded'
 import { serverNow } from '../clock'
 import { time } from '../format'
 import { PollStatus, type Polled } from '../polled'
@@ -9,6 +10,7 @@ import { matcherFields, matcherHelp, matcherText, parseMatchers, parsePeriod, ty
 
 /** Lists active and planned silences, and lets an editor create or expire one. */
 export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
+  const { full, embedded } = useVariant()
   const session = useSession()
   const [error, fail] = useState('')
   const managers = silences.data?.alertmanagers ?? []
@@ -30,7 +32,8 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
   return <>
     <PollStatus on={silences} />
     {managers.map(m => m.error !== undefined && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
-    {silences.data && managers.length === 0 && <p>No Alertmanager is configured. Add one to the <code>alertmanagers</code> setting.</p>}
+    {embedded && <p>Silences require an Alertmanager, which this embedded server cannot use.</p>}
+    {full && silences.data && managers.length === 0 && <p>No Alertmanager is configured. Add one to the <code>alertmanagers</code> setting.</p>}
     {managers.length > 0 && session.may('editor') && <form class="subscribe" aria-label="New silence" onSubmit={submit}>
       <label class="long">Matchers <input name="labels" required autocomplete="off" autocapitalize="off" placeholder={'job=node instance=~"db-.*"'} /></label>
       <label>From <input name="from" defaultValue="now" required /></label>

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { go, useAddress, type Way } from '../address'
+import { useVariant } from '../embedded'
 import { plural, time } from '../format'
 import { Page } from '../page'
 import { ago } from '../parts'
@@ -43,6 +44,7 @@ export function Cluster(): JSX.Element {
 function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
   const { settings, runtime, status, pair, storesMetrics, health, found, checked } = useOverview(useSilences())
   const version = useVersion()
+  const { full } = useVariant()
   const me = settings.data?.['cluster-node'] ?? ''
   const backup = backupSummary(health.objectStore)
   return <Page>
@@ -55,7 +57,7 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     </p>}
     {pair && <Standby status={pair} />}
     {backup !== '' && <p class="note">{backup}</p>}
-    {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} standby={isStandby(pair)} />}
+    {full && settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={storesMetrics} standby={isStandby(pair)} />}
     {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
@@ -63,12 +65,12 @@ function ServerStatus({ address, show, top }: { address: URL, show: Show, top: J
     {settings.data && <RemoteWrite node={me} stores={storesMetrics} />}
     <ActiveQueries />
     <Budget />
-    <Jobs />
+    {full && <Jobs />}
     {status.data && <Shards status={status.data} />}
     {top}
-    <Usage />
+    {full && <Usage />}
     <Quotas quotas={health.quotas} />
-    {settings.data && <Retention retention={settings.data['retention'] ?? ''} />}
-    {settings.data && <LimitsAndSettings settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}
+    {full && settings.data && <Retention retention={settings.data['retention'] ?? ''} />}
+    {full && settings.data && <LimitsAndSettings settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}
   </Page>
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { base } from '../address'
 import type { Silences } from '../alerts/silences'
 import { serverNow } from '../clock'
+import { useVariant } from '../embedded'
 import { usePolled, type Polled } from '../polled'
 import { number } from '../result'
 import type { TargetList } from '../targets/model'
@@ -53,7 +54,8 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const runtime = usePolled<Runtime>('status/runtimeinfo', {}, minute / 4)
   const me = settings.data?.['cluster-node'] ?? ''
   const status = usePolled<Status>(me === '' ? '' : 'cluster/status')
-  const pair = usePolled<StandbyStatus>('status/standby')
+  const { full: hasStandby, embedded } = useVariant()
+  const pair = usePolled<StandbyStatus>(hasStandby ? 'status/standby' : '')
   const storedQuery = isStandby(pair.data) ? '' : 'query' // The metrics that a standby stores are those of its primary.
   const names = [...Object.values(gauges), ...failureCounters]
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
@@ -93,7 +95,7 @@ export function useOverview(silences: Polled<Silences>): Overview {
     full: byNode(usePolled<Vector>(storedQuery, { query: full }, minute)),
     reloaded: runtime.data?.reloadConfigSuccess ?? true,
   }
-  const checks = [settings, runtime, own, pair, silences, targets, ...isStandby(pair.data) ? [] : [now, before]]
+  const checks = [settings, runtime, own, ...embedded ? [] : [pair], silences, targets, ...isStandby(pair.data) ? [] : [now, before]]
   const found = problems(health, status.data)
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })

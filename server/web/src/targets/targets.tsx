@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo } from 'preact/hooks'
 import { base, go, useAddress, type Way } from '../address'
+import { useVariant } from '../embedded'
 import { plural, short } from '../format'
 import { manualLink } from '../manual'
 import { Page } from '../page'
@@ -19,16 +20,18 @@ const slowRefresh = 30_000 // ms; pools and dropped targets rarely change
 export function Targets(): JSX.Element {
   useEffect(() => { document.title = 'Targets – Strandline' }, [])
   const { scoped } = useSession()
+  const { full, embedded } = useVariant()
   const names = usePolled<{ scrapePools: string[] }>('scrape_pools', {}, slowRefresh)
   const active = usePolled<TargetList>('targets', { state: 'active' })
   const dropped = usePolled<TargetList>(scoped ? '' : 'targets', { state: 'dropped' }, slowRefresh)
-  const objects = usePolled<KubernetesObject[]>(scoped ? '' : 'kubernetes/objects').data ?? []
+  const objects = usePolled<KubernetesObject[]>(full && !scoped ? 'kubernetes/objects' : '').data ?? []
   const pools = useMemo(() => poolsOf(names.data?.scrapePools ?? [], active.data?.activeTargets ?? [], dropped.data), [names.data, active.data, dropped.data])
   return <Page>
     <PollStatus on={[active, names, dropped].find(p => p.error !== '') ?? active} />
     {objects.length > 0 && <Objects objects={objects} />}
     {active.data && pools.length > 0 && <List pools={pools} />}
-    {active.data && names.data && pools.length === 0 && objects.length === 0 && (scoped ? <p>No scrape targets are in your scope.</p> : <NotConfigured />)}
+    {embedded && <p>This embedded server scrapes no targets. It stores the metrics of its program, and accepts remote write.</p>}
+    {full && active.data && names.data && pools.length === 0 && objects.length === 0 && (scoped ? <p>No scrape targets are in your scope.</p> : <NotConfigured />)}
   </Page>
 }
 
