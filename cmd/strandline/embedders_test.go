@@ -15,7 +15,7 @@ import (
 func TestEmbeddersGainNoDependencies(t *testing.T) {
 	const file = "testdata/embedder-modules.txt"
 	allowed := strings.Split(read(t, file), "\n")
-	for _, pkg := range []string{"engine", "query", "cluster", "server"} {
+	for _, pkg := range []string{"engine", "query", "cluster", "server", "cmd/strandline/embedded"} {
 		modules := goList(t, "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", "-deps", "./"+pkg)
 		slices.Sort(modules)
 		for _, name := range slices.Compact(modules) {
@@ -32,6 +32,7 @@ func TestDocumentationQuotesTheExample(t *testing.T) {
 		{"../../README.md", "## Embedding", "example/main.go"},
 		{"manual/embedding.md", "# Embedding in a Go program", "example/main.go"},
 		{"manual/embedding.md", "## Unit tests", "example/query_test.go"},
+		{"manual/embedding.md", "## Writing and querying", "embedded/example_test.go"},
 	} {
 		_, section, _ := strings.Cut(read(t, c.page), c.heading+"\n")
 		_, code, _ := strings.Cut(section, "```go\n")

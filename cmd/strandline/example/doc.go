@@ -4,5 +4,6 @@
 //	PASSWORD=secret go run ./cmd/strandline/example
 //
 // Open http://127.0.0.1:8080/metrics/ui/dashboards?id=service and sign in. Requests to /hello appear in the graph, and
-// a request to /fail fires the alert. The directory imports no internal package, so it can be copied into another module.
+// a request to /fail fires the alert, which calls notify. The directory imports no internal package, so it can be copied
+// into another module.
 package main

@@ -17,8 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/strandline-db/strandline/cmd/strandline/app"
-	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/cmd/strandline/embedded"
 )
 
 //go:embed rules dashboards
@@ -43,11 +42,11 @@ func run(ctx context.Context, addr, password string) error {
 	mux.Handle("/", newService())
 	requireSignIn := newSignIn(password)
 
-	settings := map[string]string{"data": "./data", "self-scrape-interval": "1s"}
-	metrics, err := app.Start(ctx, app.Config{
-		Settings: func() (*config.Config, error) { return config.Load(nil, settings) },
-		Gatherer: prometheus.DefaultGatherer,
-		Files:    files, // an embed.FS with rules/*.yml and dashboards/*.yml
+	metrics, err := embedded.Open("./data", &embedded.Options{
+		Gatherer:       prometheus.DefaultGatherer,
+		GatherInterval: time.Second,
+		Files:          files,  // an embed.FS with rules/*.yml and dashboards/*.yml
+		OnAlert:        notify, // called when an alert fires or resolves
 	})
 	if err != nil {
 		return err
@@ -66,6 +65,12 @@ func run(ctx context.Context, addr, password string) error {
 		return err
 	}
 	return metrics.Close()
+}
+
+// notify stands for the way in which a real service reaches a person, such as an email or a chat message.
+func notify(_ context.Context, a embedded.Alert) error {
+	log.Printf("alert %s (firing: %t): %s", a.Name, a.Firing, a.Annotations["summary"])
+	return nil
 }
 
 // newService returns the service's own routes, which are instrumented as in any Prometheus client.

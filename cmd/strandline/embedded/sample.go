@@ -1,0 +1,57 @@
+package embedded
+
+import (
+	"strings"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// Labels distinguish the series of a metric. A label with an empty value is the same as no label.
+type Labels map[string]string
+
+// Sample is the value of a series at one time.
+type Sample struct {
+	// Name is the metric name. It is empty in the results of functions and operators that remove it, such as rate.
+	Name   string
+	Labels Labels
+	// Time has a resolution of one millisecond. Write uses the current time if it is zero.
+	Time  time.Time
+	Value float64
+}
+
+// Series has the values of one series, in the order of time.
+type Series struct {
+	Name   string // see Sample.Name
+	Labels Labels
+	Points []Point
+}
+
+// Point is one value of a [Series].
+type Point struct {
+	Time  time.Time
+	Value float64
+}
+
+// copyLabels returns the value of nameLabel and all other labels, in memory that ls does not share.
+func copyLabels(ls labels.Labels, nameLabel string) (name string, others Labels) {
+	others = make(Labels, ls.Len())
+	ls.Range(func(l labels.Label) {
+		if l.Name == nameLabel {
+			name = strings.Clone(l.Value)
+			return
+		}
+		others[strings.Clone(l.Name)] = strings.Clone(l.Value)
+	})
+	return name, others
+}
+
+// seriesLabels returns the labels of a sample, including its metric name.
+func (s *Sample) seriesLabels() labels.Labels {
+	b := labels.NewBuilder(labels.EmptyLabels())
+	for name, value := range s.Labels {
+		b.Set(name, value)
+	}
+	return b.Set(commonmodel.MetricNameLabel, s.Name).Labels()
+}

@@ -1,0 +1,164 @@
+package embedded
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/dash"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// clusterIdentityFile exists in the data directory of a cluster node. Package cluster, which defines it, is too large to import.
+const clusterIdentityFile = "CLUSTER"
+
+// start runs the steps of package wiring. If it fails, nothing is left running.
+func (db *DB) start(dir string, o *Options) error {
+	dir, err := resolveDirectory(dir)
+	if err != nil {
+		return err
+	}
+	groups, err := loadRules(o)
+	if err != nil {
+		return err
+	}
+
+	db.log = slog.New(server.LogHandler(o.Logger.Handler()))
+	external, _ := o.externalURL() // It is validated.
+	db.core = wiring.New(coreOptions(dir, o, db.log), db.extensions(external))
+	if err := db.core.NewServer(&server.Options{ExternalURL: external, MaxBody: maxBodyBytes}); err != nil {
+		return err
+	}
+
+	starting := db.core.StartEngine(&engine.Options{
+		Retention: o.Retention, RetentionBytes: o.MaxBytes,
+		Shards: shards, SegmentBytes: segmentBytes, MaxOpenFiles: maxOpenFiles, ScrubRate: scrubRate,
+		MaxSeries: maxSeries, SeriesBytes: memoryShare(), HeadBytes: headBytes, IndexCacheBytes: cacheBytes,
+		OnFailure: func(err error) { db.failed <- err },
+	})
+	storage, err := starting.Wait()
+	if err != nil {
+		return err
+	}
+	if err := db.core.StartIngest(starting, &ingest.Options{MaxBodyBytes: maxBodyBytes}); err != nil {
+		return errors.Join(err, storage.Close())
+	}
+
+	if o.OnAlert != nil {
+		db.notifier = startNotifier(o.OnAlert, db.log)
+	}
+	if err := db.startFeatures(starting, storage); err != nil {
+		defer db.notifier.close()
+		return errors.Join(err, db.core.ShutdownServer(), db.core.Close())
+	}
+	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: ruleInterval})
+	db.core.Rules.Catalog.SetConfigured(groups)
+	db.core.ServeInProcess()
+	return nil
+}
+
+// startFeatures passes the storage to the Core, even if it fails.
+func (db *DB) startFeatures(starting *engine.Starting, storage *engine.DB) error {
+	err := db.core.StartQueries(storage, storage.Reader(), &query.Options{SubqueryStep: ruleInterval, CacheBytes: cacheBytes})
+	if err != nil {
+		return err
+	}
+	db.core.Ingest.SetRelabeling(nil, cacheBytes)
+	if err := db.core.MountWrites(starting); err != nil {
+		return err
+	}
+	if err := db.core.Start(); err != nil {
+		return err
+	}
+	return db.core.Mount()
+}
+
+// resolveDirectory returns the absolute path of a data directory, so that a later os.Chdir has no effect.
+func resolveDirectory(dir string) (string, error) {
+	if dir == "" {
+		return "", errors.New("the path of the data directory is empty")
+	}
+	if _, err := os.Stat(filepath.Join(dir, clusterIdentityFile)); err == nil {
+		return "", fmt.Errorf("data directory %s: %w", dir, errClusterDirectory)
+	}
+	return filepath.Abs(dir)
+}
+
+// loadRules returns the groups of Options.Files. If somebody can be notified, it adds the built-in alerts that need no
+// stored metrics.
+func loadRules(o *Options) ([]rules.GroupSpec, error) {
+	p := query.NewParser(&query.Options{})
+	defaults := rules.Defaults{Interval: ruleInterval}
+	groups, err := wiring.LoadRules(o.Files, p, defaults)
+	if err != nil || o.OnAlert == nil {
+		return groups, err
+	}
+
+	builtIn, err := rules.Own(p, defaults)
+	needsStoredMetrics := func(g rules.GroupSpec) bool { return g.Name != condition.LocalGroupName }
+	return append(groups, slices.DeleteFunc(builtIn, needsStoredMetrics)...), err
+}
+
+func coreOptions(dir string, o *Options, log *slog.Logger) wiring.Options {
+	reads := budget.New(budget.Options{Bytes: memoryShare(), Logger: log})
+	return wiring.Options{
+		Dir: dir, Version: version(), Files: o.Files, Gatherer: o.Gatherer, ScrapeInterval: o.GatherInterval,
+		Lookback: lookback, QueryTimeout: queryTimeout, ReplicaLabel: replicaLabel, BodyBytes: bodyBytes,
+		ExternalLabels:  labels.EmptyLabels,
+		OutageTolerance: outageTolerance, GracePeriod: gracePeriod, RepairWindow: repairWindow,
+		Log: log, Registry: prometheus.NewRegistry(), Clock: clock.Real{},
+		Budget: reads, Jobs: budget.NewJobs(budget.JobOptions{Reads: reads, Logger: log}),
+	}
+}
+
+func (db *DB) extensions(external *url.URL) wiring.Extensions {
+	return wiring.Extensions{
+		API:    func(o *api.Options) { o.Flags = db.flags },
+		Values: func(o *dash.Options) { o.CacheBytes = cacheBytes },
+		Live:   func(o *wiring.LiveOptions) { o.Server.Compression = true },
+		Rules: func(o *rules.Options) error {
+			o.ExternalURL = external
+			o.StateBytes = memoryShare() / 2
+			if db.notifier != nil {
+				o.Notifier = db.notifier
+			}
+			return nil
+		},
+		Catalog: func(o *rules.CatalogOptions) {
+			if db.notifier != nil {
+				o.Alertmanagers = nil // Otherwise, saving an alert warns that nobody will be notified.
+			}
+		},
+	}
+}
+
+// flags returns the response of /api/v1/status/flags. The web UI hides the features of the server if embedded is set.
+func (db *DB) flags() map[string]string {
+	retention := db.core.DB.Retention()
+	return map[string]string{
+		"embedded":             "true",
+		"on-alert":             strconv.FormatBool(db.notifier != nil),
+		"self-scrape-interval": "0s",
+		"retention":            commonmodel.Duration(max(0, retention.Retention)).String(),
+		"retention-bytes":      strconv.FormatInt(max(0, retention.Bytes), 10),
+		"max-series":           strconv.Itoa(db.core.DB.MaxSeries()),
+	}
+}
