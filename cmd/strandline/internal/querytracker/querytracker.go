@@ -47,19 +47,32 @@ func Open(path string, log *slog.Logger) (*Tracker, error) {
 			log.Warn("query was running when the server crashed or was killed", "kind", f[0], "client", f[1], "rule", f[2], "since", f[3], "range", f[4], "query", f[5])
 		}
 	}
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close() // the mapping stays valid
 	t := &Tracker{path: path}
-	if _, err = file.Write(make([]byte, slots*slotBytes)); err == nil { // unlike Truncate, this allocates the disk space
-		t.mu.data, err = syscall.Mmap(int(file.Fd()), 0, slots*slotBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	if err := fill(file); err != nil {
+		return nil, err
 	}
+	t.mu.data, err = syscall.Mmap(int(file.Fd()), 0, slots*slotBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	if err != nil {
 		return nil, err
 	}
 	return t, nil
+}
+
+// fill writes the free slots, which unlike Truncate allocates their disk space. After one large write, Linux would cache
+// the file as a single unit, and write all of it to the disk whenever a slot has changed.
+func fill(file *os.File) error {
+	free := make([]byte, slotBytes)
+	for range slots {
+		if _, err := file.Write(free); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Track records a query until done is called. It omits the query if all slots are in use.
