@@ -102,7 +102,8 @@ func (n *Node) FeedReader() model.Reader { return n.reads.FeedReader() }
 func (n *Node) readsOptions() reads.Options {
 	return reads.Options{
 		Map: n.clusterMap, Locator: n.shards, Freshness: n.readIndex, Liveness: n.liveness, Peers: n.peers, Replicas: n.replicas,
-		Life: n.life, Now: n.ageClock.Now, Heartbeat: n.opts.Heartbeat, LivenessTimeout: n.opts.livenessTimeout(), CommitTimeout: n.opts.CommitTimeout,
+		Healthy: func(name string) bool { return n.Penalty(name, DutyServe) == 0 },
+		Life:    n.life, Now: n.ageClock.Now, Heartbeat: n.opts.Heartbeat, LivenessTimeout: n.opts.livenessTimeout(), CommitTimeout: n.opts.CommitTimeout,
 		Budget: n.opts.Budget, Fragments: n.metrics.worked, Logger: n.opts.Logger,
 	}
 }

@@ -35,9 +35,10 @@ func everything() *model.SelectRequest {
 // fakeCluster has real engines but no Raft: a write is applied directly to each replica that is not isolated.
 // It implements Map and Liveness.
 type fakeCluster struct {
-	t     *testing.T
-	m     placement.Map
-	nodes map[string]*fakeNode
+	t         *testing.T
+	m         placement.Map
+	nodes     map[string]*fakeNode
+	unhealthy string // the name of a node, or empty
 }
 
 // newFakeCluster starts the nodes n1 to n4. Each argument lists the replicas of one shard.
@@ -64,7 +65,8 @@ func newFakeCluster(t *testing.T, shards ...string) *fakeCluster {
 		})
 		n.db, c.nodes[name] = db, n
 		n.svc = New(t.Context(), Options{Map: c, Locator: n, Freshness: n, Liveness: c, Peers: pool, Replicas: n.replicas, Life: uint64(i + 1), Now: time.Now,
-			Logger: slog.New(slog.DiscardHandler), Heartbeat: time.Second, LivenessTimeout: 2 * time.Second, CommitTimeout: 5 * time.Second})
+			Healthy: func(name string) bool { return name != c.unhealthy },
+			Logger:  slog.New(slog.DiscardHandler), Heartbeat: time.Second, LivenessTimeout: 2 * time.Second, CommitTimeout: 5 * time.Second})
 	}
 	// Reads prefer connected nodes, so the choice of a replica would otherwise depend on which link is established first.
 	for _, n := range c.nodes {

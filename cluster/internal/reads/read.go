@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -185,9 +186,9 @@ func (p *Read) Fail(name string, of []int) {
 // Assign chooses a node for each shard. orphans are the shards without one. The first matching rule applies:
 //
 //  1. The node that Sync chose.
-//  2. The result of preferredReplicas, if that node is reachable.
-//  3. Another reachable node: preferably one in this node's zone, and then the one that has the most shards, so that
-//     few nodes are queried.
+//  2. The result of preferredReplicas, if that node is reachable and healthy.
+//  3. Another reachable node: preferably a healthy one, then one in this node's zone, and then the one that has the most
+//     shards, so that few nodes are queried.
 //  4. A node that is disconnected or silent.
 //
 // After Relax, unresponsive nodes are skipped.
@@ -202,20 +203,21 @@ func (p *Read) Assign(shards []int) (byNode map[string][]int, orphans []int) {
 			score[name]++
 		}
 	}
+
+	ranks := map[string]int{}
 	for name := range score {
 		if p.mu.failed[name] || name == p.svc.name || p.mu.relaxed && p.svc.opts.Liveness.Unresponsive(name) {
 			delete(score, name)
-		} else if p.svc.opts.Peers.Reachable(name) {
-			score[name] += len(m.Shards)
-			if m.SameZone(p.svc.name, name) {
-				score[name] += len(m.Shards)
-			}
+			continue
 		}
+		ranks[name] = p.svc.rank(m, name)
+		score[name] += ranks[name] * len(m.Shards)
 	}
+
 	byNode = map[string][]int{}
 	for _, s := range shards {
 		best := p.mu.at[s].Node
-		if reachable := score[preferred[s]] > len(m.Shards); best == "" && reachable {
+		if best == "" && ranks[preferred[s]] >= rankHealthy {
 			best = preferred[s]
 		}
 		if best == "" {
@@ -232,6 +234,30 @@ func (p *Read) Assign(shards []int) (byNode map[string][]int, orphans []int) {
 		byNode[best] = append(byNode[best], s)
 	}
 	return byNode, orphans
+}
+
+// The ranks of a node as the source of a read. One in the reader's zone has the next higher number.
+const (
+	rankUnreachable = 0
+	rankUnhealthy   = 1
+	rankHealthy     = 3
+)
+
+// rank returns the suitability of a node for reads. An unhealthy node can respond although it cannot reach the leaders,
+// and each read would then wait for it to give up.
+func (svc *Service) rank(m *placement.Map, name string) int {
+	if !svc.opts.Peers.Reachable(name) {
+		return rankUnreachable
+	}
+
+	rank := rankUnhealthy
+	if svc.opts.Healthy(name) {
+		rank = rankHealthy
+	}
+	if m.SameZone(svc.name, name) {
+		rank++
+	}
+	return rank
 }
 
 // run calls here for the local shards, and at for each node with remote ones. A node that Sync did not choose must

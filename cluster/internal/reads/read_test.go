@@ -50,6 +50,19 @@ func TestReadSurvivesLossOfAnotherShard(t *testing.T) {
 	})
 }
 
+func TestReadAvoidsUnhealthyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, "n1 n2", "n1")
+		assign := func(unhealthy string) map[string][]int {
+			c.unhealthy = unhealthy
+			byNode, _ := c.nodes["n4"].svc.NewRead(Wanted{}).Assign([]int{0, 1})
+			return byNode
+		}
+		require.Equal(t, map[string][]int{"n1": {0, 1}}, assign("n2"))
+		require.Equal(t, map[string][]int{"n1": {1}, "n2": {0}}, assign("n1"))
+	})
+}
+
 func TestRuleReserveOfHandles(t *testing.T) {
 	handles, id := newHandles("selections", 8, func(int) {}), uint64(1)
 	for i, ctx := range []context.Context{t.Context(), rpc.WithRule(t.Context())} {

@@ -83,6 +83,7 @@ type Options struct {
 	Locator   Locator
 	Freshness Freshness
 	Liveness  Liveness
+	Healthy   func(name string) bool // reports whether a node is fit to serve clients
 	Peers     *peers.Pool
 	Replicas  *engine.Replicas
 	Life      uint64             // random ID of this process; see Source
