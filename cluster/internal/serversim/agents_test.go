@@ -12,7 +12,7 @@ const (
 	healthyCluster = "us"
 	lateCluster    = "ap" // always late by lateLag; none of its conditions ever holds
 
-	hostCount = 2 // per cluster
+	hostCount = 3 // per cluster
 	podCount  = 2 // per cluster
 
 	// agentLag is the time from a scrape until an agent sends it. It is the default batch_send_deadline of Prometheus.
@@ -38,8 +38,8 @@ func newKubeCluster(rng *rand.Rand, start time.Time, name string) kubeCluster {
 	episodes := func(pause, episode func() time.Duration) signal {
 		return newSignal(start.Add(between(rng, 0, warmUp)), pause, episode)
 	}
-	gauge := func() signal { return episodes(minutes(rng, 2, 6), minutes(rng, 3, 16)) }
-	counter := func() signal { return episodes(minutes(rng, 4, 8), minutes(rng, 2, 14)) }
+	gauge := func() signal { return episodes(minutes(rng, 2, 6), minutes(rng, 6, 14)) }
+	counter := func() signal { return episodes(minutes(rng, 4, 8), minutes(rng, 5, 12)) }
 
 	c := kubeCluster{name: name, lag: agentLag}
 	for i := range c.hosts {
@@ -55,7 +55,7 @@ func newKubeCluster(rng *rand.Rand, start time.Time, name string) kubeCluster {
 	c.hosts[0].rejecting = counter()
 	c.hosts[1].timingOut = counter()
 	if name == healthyCluster {
-		c.hosts[0].draining = episodes(minutes(rng, 2, 4), minutes(rng, 2, 6))
+		c.hosts[0].draining = episodes(minutes(rng, 2, 4), minutes(rng, 4, 7))
 	}
 	return c
 }

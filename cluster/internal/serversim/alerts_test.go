@@ -124,10 +124,22 @@ func (j *judge) allowed(want referenceAlert) (s signal) {
 		earliest := start.Add(max(0, want.forDuration-elapsed))
 		if earliest.Before(episode.to) {
 			s = append(s, period{earliest, heldUntil})
+			s = append(s, j.revivals(period{episode.to, heldUntil})...)
 		}
 		elapsed += episode.duration()
 	}
 	return s.without(j.expired)
+}
+
+// revivals returns the periods in which an isolated node can restore an alert that has resolved during a period. It learns of
+// a resolution only from Alertmanager, and only when it renews the alert.
+func (j *judge) revivals(resolution period) (s signal) {
+	for _, restart := range j.restarts {
+		if resolution.overlaps(period{restart.Add(-renewInterval), restart.Add(renewInterval)}) {
+			s = append(s, period{restart, restart.Add(time.Minute + resendTime)})
+		}
+	}
+	return s
 }
 
 // required returns the periods in which the alert must fire.

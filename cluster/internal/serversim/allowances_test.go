@@ -21,8 +21,12 @@ const (
 	takeoverTime = 30 * time.Second
 	// recoveryTime is the time after an outage by which the timer of a new alert must have started.
 	recoveryTime = time.Minute
+	// trialWait is how long a group that has just started waits after a backlog, such as that of a sender that has timed out.
+	trialWait = 30 * time.Second
 	// resendTime is the time until every firing alert is sent again.
 	resendTime = time.Minute + maxDelay
+	// renewInterval is the time between the renewals of an isolated node.
+	renewInterval = 30 * time.Second
 
 	// silenceTail is the time for which a target remains silent after it has caught up.
 	silenceTail = 30 * time.Second
@@ -129,6 +133,11 @@ func (j *judge) allowServerFault(s *scene, in input) {
 	for _, p := range s.disturbances() {
 		delayed := stall{period: p.extended(recoveryTime - takeoverTime - j.delay)}
 		gap := shift{p, rateRange}
+		if in.source == scrapes { // A timer stands still from the last scrape on.
+			delayed.from = p.from.Add(-interval)
+		} else if s.fault.impact == promotion {
+			delayed.period = delayed.extended(trialWait)
+		}
 		if s.fault.impact == takeover {
 			delayed = stall{period: p, limit: takeoverTime}
 			gap.limit = takeoverTime
@@ -141,8 +150,9 @@ func (j *judge) allowServerFault(s *scene, in input) {
 		}
 	}
 
-	// A target that moves can miss one scrape; see scrapeMissedInMove.
-	if in.source == scrapes && s.fault.impact == 0 {
+	// A target that moves can miss one scrape; see scrapeMissedInMove. A group that moves can miss one sample, because a node
+	// that has just started does not know how long to wait for it.
+	if s.fault.impact == 0 {
 		j.moves = append(j.moves, shift{period{s.began, s.ended.Add(takeoverTime)}, interval})
 	}
 	if s.fault.blocksHandover {
@@ -154,9 +164,13 @@ func (j *judge) allowServerFault(s *scene, in input) {
 		j.restarts = append(j.restarts, s.healed)
 		j.outdated = append(j.outdated, period{s.healed, s.healed.Add(resendTime)})
 	}
-	// A promoted standby can lack the latest resolutions.
+
+	// A promoted side can lack the latest resolutions. If the other side is still running, those are of the last moments.
 	if s.fault.impact == promotion {
 		j.outdated = append(j.outdated, period{s.injected, s.injected.Add(recoveryTime)})
+	}
+	if s.fault.promotes {
+		j.outdated = append(j.outdated, period{s.began, s.injected.Add(interval)}, period{s.healed, s.ended})
 	}
 }
 
@@ -197,7 +211,7 @@ func (j *judge) allowAgentPause(s *scene, in input) {
 		delayed.period = delayed.extended(interval + in.refillTime())
 		delayed.limit += in.refillTime()
 		if in.ranged {
-			j.gaps = append(j.gaps, shift{delayed.period, rateRange})
+			j.gaps = append(j.gaps, shift{pause.extended(in.refillTime()), rateRange})
 		}
 		if in.extrapolated { // Fewer samples can make the rate reach its threshold earlier.
 			j.lead = interval

@@ -53,6 +53,9 @@ type deployment struct {
 	standby *server
 	starts  []time.Time // when a server has become ready or was promoted
 
+	// rulesFile is relative to the working directory. Its path determines the slots of the groups, so it depends only on the seed.
+	rulesFile string
+
 	services     *simnet.Process
 	client       *http.Client
 	targets      *targetServer
@@ -73,6 +76,7 @@ func deploy(t *testing.T, rng *rand.Rand, tr *truth, rules, dir, logs string) *d
 	d.client = &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return d.services.Dial(ctx, "", addr) },
 	}}
+	d.rulesFile = fmt.Sprintf("rules-%x.yml", rng.Uint32())
 	d.targets = newTargetServer(tr)
 	d.alertmanager = newAlertmanager(createLog(t, logs, "alertmanager"))
 	d.configure(rules, dir, logs)
@@ -92,12 +96,10 @@ func createLog(t *testing.T, dir, name string) io.Writer {
 	return log
 }
 
-func rulesFile(dir string) string { return filepath.Join(dir, "rules.yml") }
-
 // configure writes the configuration files, and creates the servers. Their intervals and timeouts have the defaults.
 func (d *deployment) configure(rules, dir, logs string) {
-	prometheusFile := filepath.Join(dir, "prometheus.yml")
-	require.NoError(d.t, os.WriteFile(rulesFile(dir), []byte(rules), 0o600))
+	const prometheusFile = "prometheus.yml"
+	require.NoError(d.t, os.WriteFile(d.rulesFile, []byte(rules), 0o600))
 	require.NoError(d.t, os.WriteFile(prometheusFile, fmt.Appendf(nil, `
 global: {scrape_interval: %v, evaluation_interval: %[1]v}
 rule_files: [%q]
@@ -105,7 +107,7 @@ scrape_configs:
 - {job_name: services, http_sd_configs: [{url: "http://%s/discovery"}]}
 alerting:
   alertmanagers: [{static_configs: [{targets: [%q]}]}]
-`, interval, rulesFile(dir), targetsAddr, alertmanagerAddr), 0o600))
+`, interval, d.rulesFile, targetsAddr, alertmanagerAddr), 0o600))
 
 	newServer := func(name, host string) *server {
 		return &server{name: name, host: host, log: createLog(d.t, logs, name), dirs: filepath.Join(dir, name), settings: map[string]string{

@@ -54,6 +54,8 @@ type fault struct {
 	losesAlerts bool
 	// blocksHandover is set if the victims keep their rule groups, but cannot pass their state to each other.
 	blocksHandover bool
+	// promotes is set if the standby is promoted, and the cluster again at the time of the healing.
+	promotes bool
 }
 
 // page describes a built-in alert.
@@ -78,6 +80,7 @@ func faults() []fault {
 	noPrimary := []page{{name: "StrandlinePrimaryUnreachable"}}
 	behind := []page{{name: "StrandlineRemoteWriteBehind"}} // from a promoted standby, while the former primary is unreachable
 	held := []page{heldPage()}
+	anyHeld := []page{{name: heldPage().name}} // from a partitioned primary, which no sender reaches
 	unhealthy := func(cause string) []page { return []page{{name: "StrandlineNodeUnhealthy", cause: cause}} }
 	return []fault{
 		{name: "kill", inject: killNodes, victims: 1, minDuration: lasting, impact: takeover, pages: down},
@@ -100,9 +103,9 @@ func faults() []fault {
 		{name: "two-nodes", inject: killNodes, victims: 2, minDuration: lasting, impact: outage, pages: slices.Concat(down, noLeader), mayPage: noPrimary},
 		{name: "no-quorum", inject: killNodes, victims: nodeCount - 1, minDuration: 3 * time.Minute, impact: outage, pages: noLeader, mayPage: noPrimary},
 		{name: "blackout", inject: killNodes, victims: nodeCount, minDuration: 45 * time.Second, impact: outage, mayPage: down},
-		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover},
-		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: slices.Concat(down, behind)},
-		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: behind},
+		{name: "switchover", inject: switchOver, minDuration: lasting, impact: takeover, promotes: true},
+		{name: "failover", inject: failOver, victims: nodeCount, minDuration: promoted, impact: promotion, mayPage: slices.Concat(down, behind), promotes: true},
+		{name: "site-partition", inject: partitionSite, minDuration: promoted, impact: promotion, mayPage: slices.Concat(behind, anyHeld), promotes: true},
 	}
 }
 

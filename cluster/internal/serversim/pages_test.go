@@ -50,9 +50,15 @@ func pageOf(a *alertHistory) page {
 	return page{name: a.labels.Get("alertname"), cause: a.labels.Get("cause"), sender: a.labels.Get("sender")}
 }
 
+// matches reports whether an alert is the expected one. An expectation without a sender accepts any.
+func (p page) matches(expected page) bool {
+	expected.sender = cmp.Or(expected.sender, p.sender)
+	return p == expected
+}
+
 // explains reports whether a scene can cause a built-in alert during a period. wait is the "for" of the alert.
 func (s *scene) explains(a *alertHistory, active period, wait time.Duration) bool {
-	if !slices.Contains(slices.Concat(s.fault.pages, s.fault.mayPage), pageOf(a)) {
+	if !slices.ContainsFunc(slices.Concat(s.fault.pages, s.fault.mayPage), pageOf(a).matches) {
 		return false
 	}
 	if node := blamed(a); node != "" && !slices.Contains(s.victims, node) {

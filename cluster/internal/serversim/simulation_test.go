@@ -116,22 +116,25 @@ func simulate(t *testing.T, seed uint64) {
 	checkSamples(t, h)
 }
 
-// inBubble calls f in virtual time, with directories for the data and the logs. A process can call it only once.
+// inBubble calls f in virtual time, with directories for the data and the logs. The former becomes the working directory.
+// A process can call it only once.
 func inBubble(t *testing.T, f func(t *testing.T, dir, logs string)) {
 	// This starts the goroutine that updates the Date header. It never ends, so it must be outside the bubble.
 	new(fasthttp.ResponseHeader).Header()
 
 	dir := memoryDir(t)
 	logs := t.ArtifactDir()
+	t.Chdir(dir)
 	synctest.Test(t, func(t *testing.T) { f(t, dir, logs) })
 }
 
 // play runs the deployment through the faults of a seed.
 func play(t *testing.T, seed uint64, dir, logs string) *history {
-	h := &history{start: time.Now(), rulesFile: rulesFile(dir)}
+	h := &history{start: time.Now()}
 	h.truth = newTruth(rand.New(rand.NewPCG(seed, 1)), h.start)
 	d := deploy(t, rand.New(rand.NewPCG(seed, 2)), h.truth, userRules(), dir, logs)
 	defer d.shutDown()
+	h.rulesFile = d.rulesFile
 	d.startSenders(rand.New(rand.NewPCG(seed, 4)), h.truth)
 
 	schedule := newSchedule(rand.New(rand.NewPCG(seed, 3)), seed)

@@ -53,7 +53,7 @@ type target struct{ saturated, erring, down signal }
 type queue struct{ full, dropping signal }
 
 // newTruth returns a random system. Each alert that fires does so for about two minutes or more, which exceeds the
-// allowances for a takeover.
+// allowances for a takeover. Most fire for more than four, so that they also outlast a usual outage or pause.
 func newTruth(rng *rand.Rand, start time.Time) *truth {
 	episodes := func(pause, episode func() time.Duration) signal {
 		return newSignal(start.Add(warmUp+pause()), pause, episode)
@@ -70,15 +70,15 @@ func newTruth(rng *rand.Rand, start time.Time) *truth {
 	tr := &truth{start: start}
 	for i := range tr.targets {
 		if i%groupCount == 0 {
-			tr.targets[i].down = episodes(minutes(rng, 4, 8), minutes(rng, 3, 8))
+			tr.targets[i].down = episodes(minutes(rng, 4, 6), minutes(rng, 5, 9))
 			continue
 		}
 		tr.targets[i].saturated = episodes(pause, spikeOrEpisode)
-		tr.targets[i].erring = episodes(minutes(rng, 4, 8), minutes(rng, 2, 8))
+		tr.targets[i].erring = episodes(minutes(rng, 4, 6), minutes(rng, 4, 8))
 	}
 	for i := range tr.queues {
-		tr.queues[i].full = episodes(minutes(rng, 2, 6), minutes(rng, 3, 8))
-		tr.queues[i].dropping = episodes(minutes(rng, 4, 8), minutes(rng, 2, 8))
+		tr.queues[i].full = episodes(minutes(rng, 2, 4), minutes(rng, 5, 9))
+		tr.queues[i].dropping = episodes(minutes(rng, 4, 6), minutes(rng, 4, 8))
 	}
 	tr.clusters = []kubeCluster{
 		newKubeCluster(rng, start, pausingCluster),
