@@ -141,7 +141,8 @@ type reach struct {
 func (r *reach) from(toStart, seconds float64) float64 {
 	factor := 1.0
 	if r.sampled != 0 {
-		factor = (r.sampled + toStart + r.toEnd) / r.sampled
+		// The conversion keeps a product that the caller passes from being fused with the sum.
+		factor = (r.sampled + float64(toStart) + r.toEnd) / r.sampled
 	}
 	if seconds != 0 {
 		factor /= seconds

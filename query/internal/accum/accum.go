@@ -60,7 +60,9 @@ func AddColumn(totals, compensations, vals []float64) (overflowed bool) {
 // AddFinite is the branch-free form of Sum.Add for inner loops (Knuth, TAOCP 4.2.2, theorem B). Its
 // results are the same if both are finite. Otherwise the caller must repeat the step with Sum.Add.
 func AddFinite(v, total, compensation float64) (float64, float64) {
-	// The conversions prevent the compiler from fusing operations, which would change the rounding.
+	// The conversions prevent the compiler from fusing operations, which would change the rounding. That includes a
+	// product that the caller passes as v.
+	v = float64(v)
 	t := float64(total + v)
 	b := float64(t - total)
 	return t, compensation + float64(float64(total-float64(t-b))+float64(v-b))

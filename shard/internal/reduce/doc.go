@@ -5,4 +5,6 @@
 // windows. A [Reducer] receives decoded samples, rollups and chunk statistics in time order, and
 // emits about two entries per cell. Its output therefore depends on the number of steps rather than
 // on the length of the series. A Reducer is not safe for concurrent use.
+//
+// A product is converted to float64 before it is added, so that arm64 does not fuse the two and round differently.
 package reduce

@@ -148,7 +148,8 @@ func (r *Reducer) runSums(s *rollup.Series, i int, buckets []rollup.Bucket) []fl
 				if s.T[i] > recent {
 					part = 1
 				}
-				v, b.Excess[part] = v*float64(s.N[i])+b.Excess[part], 0
+				v = float64(v*float64(s.N[i])) + b.Excess[part]
+				b.Excess[part] = 0
 			}
 			r.sums = append(r.sums, v)
 		}

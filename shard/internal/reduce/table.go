@@ -93,7 +93,7 @@ func (s *tableScan) aggregateOf(row int) float64 {
 	case s.extremes != nil:
 		return s.extremes[row]
 	case s.excess != nil:
-		return s.values[row]*float64(s.counts[row]) + float64(s.excess[row])
+		return float64(s.values[row]*float64(s.counts[row])) + float64(s.excess[row])
 	}
 	return 0
 }
@@ -194,7 +194,7 @@ func (s *tableScan) tail(row int, age int64) (first rollup.Role, count int64, x 
 		case model.NeedMax:
 			x = t.Values(rollup.RecentMax)[row]
 		case model.NeedSum:
-			x = s.values[row]*float64(count) + float64(t.Ints(rollup.RecentExcess)[row])
+			x = float64(s.values[row]*float64(count)) + float64(t.Ints(rollup.RecentExcess)[row])
 		}
 		return rollup.RecentFirst, count, x
 	}

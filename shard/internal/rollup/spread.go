@@ -196,9 +196,11 @@ func (s *Spreader) distribute(iv *Interval, excess, stored float64, whole bool) 
 	target, capacity, floor := excess, 0.0, 0.0 // sums of offsets, and of the lower bounds
 	for _, p := range s.spans {
 		n := float64(len(p.v))
-		target, capacity, floor = target-n*(p.lo-p.base), capacity+n*(p.hi-p.lo), floor+n*p.lo
+		target -= float64(n * (p.lo - p.base))
+		capacity += float64(n * (p.hi - p.lo))
+		floor += float64(n * p.lo)
 		for i := range p.v {
-			p.v[i] = p.from - p.lo + (p.to-p.from)*p.position(i)
+			p.v[i] = p.from - p.lo + float64((p.to-p.from)*p.position(i))
 		}
 	}
 	if target = min(target, capacity); !(target > 0) {
@@ -259,7 +261,7 @@ func (s *Spreader) flatten(missing, target, capacity float64) {
 	}
 	for _, p := range s.spans {
 		for i, v := range p.v {
-			p.v[i] = target/n + fit*fit*fit*fit*(v-sum/n)
+			p.v[i] = target/n + float64(fit*fit*fit*fit*(v-sum/n))
 		}
 	}
 }
@@ -321,7 +323,7 @@ func (x *stepSearch) solve(spans []span, rest float64) bool {
 	share := int(max(0, min(math.Round(rest/heights), float64(n))))
 	for d := 0; d <= 2*n && x.tries > 0 && (d == 0 || heights > height); d++ {
 		k := share + (d+1)/2*(1-d%2*2) // share, share-1, share+1, ...
-		if x.tries--; k < 0 || k > n || !x.solve(spans[1:], rest-float64(k)*height) {
+		if x.tries--; k < 0 || k > n || !x.solve(spans[1:], rest-float64(float64(k)*height)) {
 			continue
 		}
 		if !x.low {
@@ -351,7 +353,7 @@ func (s *Spreader) bend(missing float64) float64 {
 	for _, p := range s.spans {
 		for i := range p.v {
 			x := p.position(i)
-			most += (p.hi - p.lo) * x * (1 - x)
+			most += float64((p.hi - p.lo) * x * (1 - x))
 		}
 	}
 	if most == 0 {
@@ -362,13 +364,13 @@ func (s *Spreader) bend(missing float64) float64 {
 		height := curvature * (p.hi - p.lo)
 		for i := range p.v {
 			x := p.position(i)
-			p.v[i] += height * x * (1 - x)
+			p.v[i] += float64(height * x * (1 - x))
 		}
 	}
 	if math.Abs(missing) <= most {
 		return 0
 	}
-	return missing - curvature*most
+	return missing - float64(curvature*most)
 }
 
 // stretch adds missing to the sum by moving all values the same fraction of the way to a bound.
@@ -386,7 +388,7 @@ func (s *Spreader) stretch(missing, target, capacity float64) {
 			fraction = 1
 		}
 		for i, v := range p.v {
-			p.v[i] = v + fraction*(bound-v)
+			p.v[i] = v + float64(fraction*(bound-v))
 		}
 	}
 }
