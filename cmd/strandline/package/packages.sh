@@ -28,6 +28,5 @@ for binary in "$DIST"/strandline-linux-*; do
 	for packager in deb rpm; do
 		go run "$NFPM" package --config cmd/strandline/package/nfpm.yaml --packager $packager --target $DIST
 	done
-	go run ./cmd/strandline/package/image --binary "$binary" --arch $ARCH \
-		--tag "strandline:$1" --created "$SOURCE_DATE_EPOCH" --out $DIST/strandline-image-$ARCH.tar
 done
+go run ./cmd/strandline/package/image --dist "$DIST" --tag "strandline:$1" --created "$SOURCE_DATE_EPOCH"

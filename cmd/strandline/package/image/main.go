@@ -1,5 +1,9 @@
-// Command image writes the container image of a release: the server's binary and what it needs of
-// a system, without a base image. `docker load` takes the file.
+// Command image writes the container images of a release, which contain the server's binary and no base image:
+//
+//	image --dist DIR --tag strandline:1.2.3 --created SECONDS
+//
+// For each binary strandline-linux-ARCH in DIR, it writes strandline-image-ARCH.tar for `docker load`. It also writes
+// strandline-image.oci.tar, which has one image index for all architectures.
 package main
 
 import (
@@ -7,6 +11,8 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -28,11 +34,9 @@ const user = 65532
 
 func main() {
 	o := &options{}
-	flag.StringVar(&o.binary, "binary", "", "static binary for Linux")
-	flag.StringVar(&o.arch, "arch", "", "architecture of the binary, as a GOARCH value")
+	flag.StringVar(&o.dist, "dist", "", "directory that has the static binaries for Linux, and receives the images")
 	flag.StringVar(&o.tag, "tag", "", "name and tag of the image, such as strandline:v1.2.3")
 	flag.Int64Var(&o.created, "created", 0, "timestamp of all files, in Unix seconds")
-	flag.StringVar(&o.out, "out", "", "file to write")
 	flag.Parse()
 	if err := o.write(); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
@@ -41,8 +45,8 @@ func main() {
 }
 
 type options struct {
-	binary, arch, tag, out string
-	created                int64
+	dist, tag string
+	created   int64
 }
 
 func (o *options) write() error {
@@ -50,19 +54,36 @@ func (o *options) write() error {
 	if err != nil {
 		return err
 	}
-	binary, err := os.ReadFile(o.binary)
+	prefix := filepath.Join(o.dist, "strandline-linux-")
+	binaries, err := filepath.Glob(prefix + "*")
 	if err != nil {
 		return err
 	}
-	img, err := o.image(binary)
-	if err != nil {
-		return err
+	if len(binaries) == 0 {
+		return fmt.Errorf("no file matches %s*", prefix)
 	}
-	return tarball.WriteToFile(o.out, tag, img)
+
+	var images []v1.Image
+	for _, file := range binaries {
+		binary, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		arch := strings.TrimPrefix(file, prefix)
+		img, err := o.image(binary, arch)
+		if err != nil {
+			return err
+		}
+		if err := tarball.WriteToFile(filepath.Join(o.dist, "strandline-image-"+arch+".tar"), tag, img); err != nil {
+			return err
+		}
+		images = append(images, img)
+	}
+	return writeIndex(filepath.Join(o.dist, "strandline-image.oci.tar"), tag, images, time.Unix(o.created, 0))
 }
 
 // image returns the image of two layers: what seldom changes, and the binary.
-func (o *options) image(binary []byte) (v1.Image, error) {
+func (o *options) image(binary []byte, arch string) (v1.Image, error) {
 	created := time.Unix(o.created, 0).UTC()
 	img := v1.Image(empty.Image)
 	for _, files := range [][]file{system(), {{path: binaryPath, mode: 0o755, content: binary}}} {
@@ -75,21 +96,23 @@ func (o *options) image(binary []byte) (v1.Image, error) {
 			return nil, err
 		}
 	}
-	config, err := o.config(img, created)
+	config, err := imageConfig(img, arch, created)
 	if err != nil {
 		return nil, err
 	}
 	return mutate.ConfigFile(img, config)
 }
 
-// config says how the image is run, in addition to its layers.
-func (o *options) config(img v1.Image, created time.Time) (*v1.ConfigFile, error) {
+// imageConfig returns the configuration of img, with its platform and the way to run it.
+func imageConfig(img v1.Image, arch string, created time.Time) (*v1.ConfigFile, error) {
 	c, err := img.ConfigFile()
 	if err != nil {
 		return nil, err
 	}
 	c = c.DeepCopy()
-	c.OS, c.Architecture, c.Created = "linux", o.arch, v1.Time{Time: created}
+	c.OS = "linux"
+	c.Architecture = arch
+	c.Created = v1.Time{Time: created}
 	c.Config = v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", user),
 		Env:          []string{"PATH=/usr/bin"},

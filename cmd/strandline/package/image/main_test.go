@@ -1,44 +1,69 @@
 package main
 
 import (
-	"bytes"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
+	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
+	"github.com/stretchr/testify/require"
 )
 
-func TestImageIsReproducibleAndWhole(t *testing.T) {
+// writeImages returns a directory with the images of two binaries.
+func writeImages(t *testing.T) string {
 	dir := t.TempDir()
-	binary := filepath.Join(dir, "binary")
-	if err := os.WriteFile(binary, []byte("the server"), 0o600); err != nil {
-		t.Fatal(err)
+	for _, arch := range []string{"amd64", "arm64"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "strandline-linux-"+arch), []byte("the server for "+arch), 0o600))
 	}
-	var written [2][]byte
-	for i, name := range []string{"a.tar", "b.tar"} {
-		o := &options{binary: binary, arch: "arm64", tag: "strandline:v1", created: 1e9, out: filepath.Join(dir, name)}
-		if err := o.write(); err != nil {
-			t.Fatal(err)
-		}
-		var err error
-		if written[i], err = os.ReadFile(o.out); err != nil {
-			t.Fatal(err)
-		}
+	o := &options{dist: dir, tag: "strandline:v1", created: 1e9}
+	require.NoError(t, o.write())
+	return dir
+}
+
+func TestImagesAreReproducible(t *testing.T) {
+	first, second := writeImages(t), writeImages(t)
+	for _, name := range []string{"strandline-image-amd64.tar", "strandline-image-arm64.tar", "strandline-image.oci.tar"} {
+		a, err := os.ReadFile(filepath.Join(first, name))
+		require.NoError(t, err)
+		b, err := os.ReadFile(filepath.Join(second, name))
+		require.NoError(t, err)
+		require.Equal(t, a, b, name)
 	}
-	if !bytes.Equal(written[0], written[1]) {
-		t.Error("the same binary gives two images")
-	}
-	img, err := tarball.ImageFromPath(filepath.Join(dir, "a.tar"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := validate.Image(img); err != nil {
-		t.Error(err)
-	}
-	file, err := img.ConfigFile()
-	if err != nil || file.Architecture != "arm64" || file.Config.User != "65532:65532" {
-		t.Errorf("%v %+v", err, file)
+}
+
+func TestIndexHasTheImageOfEachArchitecture(t *testing.T) {
+	dir, extracted := writeImages(t), t.TempDir()
+	output, err := exec.Command("tar", "-xf", filepath.Join(dir, "strandline-image.oci.tar"), "-C", extracted).CombinedOutput()
+	require.NoError(t, err, "%s", output)
+
+	root, err := layout.ImageIndexFromPath(extracted)
+	require.NoError(t, err)
+	require.NoError(t, validate.Index(root))
+	entries, err := root.IndexManifest()
+	require.NoError(t, err)
+	require.Len(t, entries.Manifests, 1)
+	require.Equal(t, "docker.io/library/strandline:v1", entries.Manifests[0].Annotations["io.containerd.image.name"])
+
+	index, err := root.ImageIndex(entries.Manifests[0].Digest)
+	require.NoError(t, err)
+	list, err := index.IndexManifest()
+	require.NoError(t, err)
+	require.Len(t, list.Manifests, 2)
+
+	for i, arch := range []string{"amd64", "arm64"} {
+		img, err := tarball.ImageFromPath(filepath.Join(dir, "strandline-image-"+arch+".tar"), nil)
+		require.NoError(t, err)
+		config, err := img.ConfigFile()
+		require.NoError(t, err)
+		require.Equal(t, arch, config.Architecture)
+		require.Equal(t, "65532:65532", config.Config.User)
+
+		digest, err := img.Digest()
+		require.NoError(t, err)
+		require.Equal(t, digest, list.Manifests[i].Digest)
+		require.Equal(t, "linux/"+arch, list.Manifests[i].Platform.String())
 	}
 }
