@@ -1,0 +1,94 @@
+package wiring
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// openCore returns a Core whose next step is Start.
+func openCore(t *testing.T, e Extensions) *Core {
+	t.Helper()
+	reads := budget.New(budget.Options{})
+	c := New(Options{Dir: t.TempDir(), Lookback: time.Minute, QueryTimeout: time.Minute, BodyBytes: 256 << 20,
+		ExternalLabels: labels.EmptyLabels, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Registry: prometheus.NewRegistry(),
+		Clock: clock.Real{}, Budget: reads, Jobs: budget.NewJobs(budget.JobOptions{Reads: reads})}, e)
+	require.NoError(t, c.NewServer(&server.Options{}))
+
+	starting := c.StartEngine(&engine.Options{Shards: 1})
+	require.NoError(t, c.StartIngest(starting, &ingest.Options{}))
+	require.NoError(t, c.MountWrites(starting))
+	db, err := starting.Wait()
+	require.NoError(t, err)
+	require.NoError(t, c.StartQueries(db, db.Reader(), &query.Options{}))
+	return c
+}
+
+// recordingFeature appends each step of its life cycle to a list.
+type recordingFeature struct {
+	FeatureDefaults
+	name     string
+	steps    *[]string
+	startErr error
+}
+
+func (f recordingFeature) record(step string) error {
+	*f.steps = append(*f.steps, step+" "+f.name)
+	return nil
+}
+
+func (f recordingFeature) Start(*Core) error { return errors.Join(f.record("start"), f.startErr) }
+func (f recordingFeature) Drain() error      { return f.record("drain") }
+func (f recordingFeature) Stop() error       { return f.record("stop") }
+
+func (f recordingFeature) StartTasks(*Core) func() {
+	_ = f.record("run")
+	return func() { _ = f.record("cancel") }
+}
+
+func TestOrderOfExtensions(t *testing.T) {
+	var steps []string
+	var apiLog *slog.Logger
+	c := openCore(t, Extensions{
+		Early: []Feature{recordingFeature{name: "early", steps: &steps}},
+		Last:  []Feature{recordingFeature{name: "last", steps: &steps}},
+		API: func(o *api.Options) {
+			steps = append(steps, "start API")
+			apiLog = o.Logger
+		},
+		TasksStopped: func() { steps = append(steps, "tasks stopped") },
+	})
+	require.NoError(t, c.Start())
+	require.NoError(t, c.Shutdown())
+
+	require.Same(t, c.o.Log, apiLog, "the API writes to the server log")
+	require.Equal(t, []string{
+		"start early", "start API", "start last", "run early", "run last",
+		"cancel last", "cancel early", "tasks stopped", "drain last", "drain early", "stop last", "stop early",
+	}, steps)
+}
+
+func TestCloseStopsOnlyTheFeaturesThatHaveStarted(t *testing.T) {
+	var steps []string
+	cause := errors.New("invalid")
+	c := openCore(t, Extensions{
+		First: []Feature{recordingFeature{name: "first", steps: &steps}},
+		Last:  []Feature{recordingFeature{name: "last", steps: &steps, startErr: cause}},
+	})
+	require.ErrorIs(t, c.Start(), cause)
+	require.NoError(t, errors.Join(c.ShutdownServer(), c.Close()))
+	require.Equal(t, []string{"start first", "start last", "drain first", "stop first"}, steps)
+}
