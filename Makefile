@@ -147,7 +147,7 @@ setup: ## install Prometheus and three S3 servers for the tests; as root, also i
 	@$(MAKE) $(QUEUE) setup-packages setup-servers
 
 # Each program, followed by its Debian package if that has another name.
-PROGRAMS := prometheus-node-exporter prometheus-alertmanager chromium nginx:nginx-light haproxy vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount gcc:build-essential
+PROGRAMS := prometheus-node-exporter prometheus-alertmanager chromium nginx:nginx-light haproxy vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount gcc:build-essential qemu-aarch64:qemu-user
 MISSING_PACKAGES = for p in $(PROGRAMS); do command -v $${p%:*} >/dev/null || echo $${p\#*:}; done
 
 setup-packages:
@@ -288,7 +288,7 @@ lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
 # Without its own limit, test-long runs one package at a time, and takes over the job slot of each lane that ends.
 lane/long: LANE_FLAGS := TEST_JOBS=
-lane/others: TARGETS := test-kubernetes test-aged test-peers test-race
+lane/others: TARGETS := test-kubernetes test-aged test-peers test-race test-arm64
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
@@ -298,7 +298,7 @@ lane/%:
 		echo "$$target $$result in $${SECONDS}s"; \
 	done; exit $$status
 
-test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, long and race tests; installs their tools
+test-integration: setup $(TESTTIER) ## run the browser, peer, fault, rehearsal, upgrade, aged-store, Kubernetes, arm64, long and race tests; installs their tools
 	@$(call compile,invariants,./...)
 	@$(MAKE) $(QUEUE) test-binary $(RELEASES)
 	@status=0; $(MAKE) --no-print-directory lane/rehearsal || status=1; \
@@ -366,6 +366,24 @@ test-kubernetes: setup setup-kubernetes $(TESTTIER) $(CACHE)/released/$(RELEASED
 
 test-long: ## run the tests that need only Go but are too slow for make test, and all seeds of the cluster simulations
 	@$(MAKE) --no-print-directory test TIER=long
+
+# archtest exchanges data directories with its own build for this machine.
+ARCHTEST := cmd/strandline/internal/archtest
+test-arm64/$(ARCHTEST): ARM64_ARGS := -other $(CACHE)/archtest
+# Emulation is about 20 times slower. `make test-arm64 ARM64_EXPRESSIONS=4000` compares as many as test-long.
+ARM64_EXPRESSIONS := 600
+test-arm64/query/exec: ARM64_ARGS := -expressions $(ARM64_EXPRESSIONS)
+
+.PHONY: test-arm64
+test-arm64: $(TESTTIER) ## run the codec, rollup, replica hash and differential tests for arm64; requires linux/amd64 and qemu-user
+	@command -v qemu-aarch64 >/dev/null || $(MAKE) --no-print-directory setup-packages PROGRAMS=qemu-aarch64:qemu-user
+	@if ! command -v qemu-aarch64 >/dev/null || [ "$$(go env GOHOSTARCH)" != amd64 ]; then \
+		echo "Skipped the arm64 tests: they require linux/amd64 and qemu-user"; $(FAIL_IN_CI); exit; fi; \
+	$(LAZY_GC) $(GO_TEST) -c -o $(CACHE)/archtest ./$(ARCHTEST); \
+	$(MAKE) --no-print-directory --keep-going $(addprefix test-arm64/,$(call find-packages,arm64))
+
+test-arm64/%:
+	@skip=$$(cd $* && $(TESTTIER) arm64); GOARCH=arm64 $(LAZY_GC) $(GO_TEST) -exec qemu-aarch64 -skip "$$skip" ./$* $(ARM64_ARGS)
 
 RACE := CGO_ENABLED=1 $(LAZY_GC)
 # The race detector can crash when two threads run timers of the same synctest bubble (go.dev/issue/78156),

@@ -108,6 +108,7 @@ func TestReplicasWithAndWithoutDenseBlocks(t *testing.T) {
 	check()
 }
 
+//tier:basic,arm64
 func TestShortSeriesHaveNoRollups(t *testing.T) {
 	for _, test := range []struct {
 		interval, end int64

@@ -44,6 +44,8 @@ func samplePayload() []byte {
 }
 
 // TestGolden keeps version 1 of the manifest and of payloads readable.
+//
+//tier:basic,arm64
 func TestGolden(t *testing.T) {
 	manifest, err := encodeManifest(sampleManifest())
 	if err != nil {

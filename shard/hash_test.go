@@ -19,6 +19,8 @@ import (
 
 // TestHashOfExemplars: a replica of an earlier version, which has the last exemplar of each time
 // alone, does not differ from those that have all.
+//
+//tier:basic,arm64
 func TestHashOfExemplars(t *testing.T) {
 	key := model.AppendKey(nil, labels.FromStrings("__name__", "m"))
 	hash := func(es ...model.Exemplar) uint64 {

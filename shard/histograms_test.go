@@ -248,7 +248,7 @@ func blockBytes(r *pairReplica) (n int64) {
 // Blocks with plain chunks are readable with and without their rollup files. Compaction converts
 // them, after which aligned queries use rollups.
 //
-//tier:long
+//tier:long,arm64
 func TestHistogramConversionAndRollups(t *testing.T) {
 	w := newHistogramWorld(t, 1, 2000, 2000)
 	for _, g := range w.generators {
@@ -361,6 +361,7 @@ func goldenRollupChunk() *block.ChunkMeta {
 	return &block.ChunkMeta{MaxT: 239 * histogramInterval, Count: 240}
 }
 
+//tier:basic,arm64
 func TestHistogramRollupGolden(t *testing.T) {
 	var rb histogramRollupBuilder
 	var samples []model.HistogramSample

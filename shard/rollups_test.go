@@ -173,7 +173,7 @@ func TestReadWindowsMatchesRead(t *testing.T) {
 
 // The senders write in short episodes, which leaves open buckets, and chunks that end near the edges of buckets.
 //
-//tier:long
+//tier:long,arm64
 func TestReadWindowsMatchesReadInOpenBuckets(t *testing.T) {
 	for seed := range uint64(4) {
 		w, r := newDaysWorld(t, seed)
@@ -218,6 +218,8 @@ func hourly() model.Windows {
 }
 
 // A rollup file that is missing, corrupt or from another block changes no result and is rebuilt.
+//
+//tier:basic,arm64
 func TestBadRollupsAreRebuilt(t *testing.T) {
 	w, r := newDaysWorld(t, 1)
 	w.writeKinds("a", 0, 4*dayMillis)

@@ -131,6 +131,7 @@ func TestAbandoningAnAdoptedSeal(t *testing.T) {
 	}
 }
 
+//tier:basic,arm64
 func TestHashSealDetectsDivergence(t *testing.T) {
 	w := newFullWindow(t, 2)
 	w.log = append(w.log, nil)
@@ -147,6 +148,7 @@ func TestHashSealDetectsDivergence(t *testing.T) {
 	}
 }
 
+//tier:basic,arm64
 func TestReplicaHashCoversLateSamples(t *testing.T) {
 	w := newFullWindow(t, 1)
 	w.tierAll()

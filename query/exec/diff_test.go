@@ -29,7 +29,7 @@ var expressions = flag.Int("expressions", 4000, "how many random expressions to 
 
 // TestAgainstPrometheus compares random expressions over random data with Prometheus' engine.
 //
-//tier:long
+//tier:long,arm64
 func TestAgainstPrometheus(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	const perStore = 200

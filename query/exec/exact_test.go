@@ -10,6 +10,8 @@ import (
 
 // TestExactTotals compares sums and means from totals with those that are added up window by
 // window, bit by bit, where the values are at the edges of what totals can hold.
+//
+//tier:basic,arm64
 func TestExactTotals(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	used, refused := 0, 0

@@ -22,7 +22,7 @@ import (
 // TestHistogramsAgainstPrometheus compares random expressions over native histograms with the Prometheus
 // engine. The samples are in a plain model.Reader, or in the blocks and the head of the storage engine.
 //
-//tier:long
+//tier:long,arm64
 func TestHistogramsAgainstPrometheus(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	const perStore = 100

@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+//tier:basic,arm64
 func TestSelectQuantile(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {

@@ -76,6 +76,8 @@ func FuzzDecodeBlobs(f *testing.F) {
 
 // FuzzRoundTrip takes 16 bytes a sample: a timestamp's distance and a value. The first
 // byte says what becomes of them, so that all encodings are within reach.
+//
+//tier:basic,arm64
 func FuzzRoundTrip(f *testing.F) {
 	for _, s := range samples() {
 		for how := range byte(8) {

@@ -88,6 +88,7 @@ func samples() []sample {
 	return slices.Concat(out, []sample{xs, starts, even, rate, blobs}, histogramSamples())
 }
 
+//tier:basic,arm64
 func TestGolden(t *testing.T) {
 	encodings, transforms := map[byte]bool{}, map[byte]bool{}
 	for _, s := range samples() {

@@ -206,6 +206,7 @@ func TestDecoderRejectsOversizedHistograms(t *testing.T) {
 	}
 }
 
+//tier:basic,arm64
 func TestEntropyRoundTrip(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var e entropyEncoder
@@ -253,6 +254,8 @@ func TestHistogramBitFlips(t *testing.T) {
 }
 
 // FuzzHistograms encodes any blobs, which are separated by two newlines.
+//
+//tier:basic,arm64
 func FuzzHistograms(f *testing.F) {
 	for _, s := range histogramSamples() {
 		f.Add(bytes.Join(s.blobs[:12], []byte("\n\n")), byte(s.effort))

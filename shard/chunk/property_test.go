@@ -32,6 +32,7 @@ func anyInts() *rapid.Generator[[]int64] {
 	})
 }
 
+//tier:basic,arm64
 func TestEveryTransformIsReversible(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		xs := anyInts().Draw(t, "column")
@@ -117,6 +118,7 @@ func TestPositions(t *testing.T) {
 	})
 }
 
+//tier:basic,arm64
 func TestPackEveryWidth(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for width := range uint(65) {
@@ -141,6 +143,7 @@ func TestPackEveryWidth(t *testing.T) {
 	}
 }
 
+//tier:basic,arm64
 func TestDecimalOf(t *testing.T) {
 	for _, c := range []struct {
 		v   float64

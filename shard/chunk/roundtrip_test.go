@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+//tier:basic,arm64
 func TestRoundTripOfEveryShape(t *testing.T) {
 	var e Encoder
 	var d Decoder

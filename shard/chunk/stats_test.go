@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+//tier:basic,arm64
 func TestStatsOf(t *testing.T) {
 	nan, inf := math.NaN(), math.Inf(1)
 	for _, c := range []struct {
@@ -40,6 +41,7 @@ func sameStats(a, b Stats) bool {
 		same(a.Min, b.Min) && same(a.Max, b.Max) && same(a.First, b.First) && same(a.Last, b.Last)
 }
 
+//tier:basic,arm64
 func TestStatsRoundTrip(t *testing.T) {
 	for i, col := range columns() {
 		for _, n := range []int{1, 2, 40, 240} {
