@@ -202,7 +202,7 @@ func (p pieces) Read(b []byte) (int, error) { return p.text.Read(b[:1+p.random.I
 
 func (pieces) SetReadDeadline(time.Time) error { return nil }
 
-// BenchmarkIdleConnections tells what a connection costs that has had a long URL, or none.
+// BenchmarkIdleConnections reports the memory of an idle connection, with and without an earlier long URL.
 func BenchmarkIdleConnections(b *testing.B) {
 	for _, n := range []int{0, 1 << 19} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

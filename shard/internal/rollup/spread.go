@@ -323,7 +323,8 @@ func (x *stepSearch) solve(spans []span, rest float64) bool {
 	share := int(max(0, min(math.Round(rest/heights), float64(n))))
 	for d := 0; d <= 2*n && x.tries > 0 && (d == 0 || heights > height); d++ {
 		k := share + (d+1)/2*(1-d%2*2) // share, share-1, share+1, ...
-		if x.tries--; k < 0 || k > n || !x.solve(spans[1:], rest-float64(float64(k)*height)) {
+		x.tries--
+		if k < 0 || k > n || !x.solve(spans[1:], rest-float64(float64(k)*height)) {
 			continue
 		}
 		if !x.low {
