@@ -66,9 +66,7 @@ func (a *API) restrict(request context.Context, reports []groupReport, warnings 
 		}
 		for _, list := range lists {
 			markUnsilenceable(silences, list)
-			if v != Visible {
-				a.hideSenders(list)
-			}
+			a.hideSenders(reads, list)
 		}
 
 		if len(visible)+len(r.Alerts) > 0 {
@@ -88,8 +86,9 @@ func restrictAlerts(s *scope.Scope, list []alertJSON) []alertJSON {
 	})
 }
 
-// hideSenders removes HeldBy unless the alert has the same labels. The sender can be that of series outside the scope.
-func (a *API) hideSenders(list []alertJSON) {
+// hideSenders removes HeldBy unless the alert has the same labels, or the scope has all series with them. Even a team's own rule
+// can depend on series outside the scope, through a recording rule of the operator.
+func (a *API) hideSenders(s *scope.Scope, list []alertJSON) {
 	for i := range list {
 		alert := &list[i]
 		if alert.HeldBy == "" || alert.HeldBy == evidence.Self {
@@ -97,9 +96,9 @@ func (a *API) hideSenders(list []alertJSON) {
 		}
 
 		sender, err := a.parser.ParseMetric(alert.HeldBy)
-		isVisible := err == nil
-		sender.Range(func(l labels.Label) { isVisible = isVisible && alert.Labels.Get(l.Name) == l.Value })
-		if !isVisible {
+		isShared := true
+		sender.Range(func(l labels.Label) { isShared = isShared && alert.Labels.Get(l.Name) == l.Value })
+		if err != nil || !isShared && !s.Covers(sender.Map()) {
 			alert.HeldBy = ""
 		}
 	}
