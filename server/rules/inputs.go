@@ -2,6 +2,7 @@ package rules
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,48 +47,71 @@ func (g *group) dependencies(ctx context.Context, s *Spec, ts time.Time) []*inpu
 	groups := g.allGroups()
 	recorders := func(d *inputs.Dependency) []inputs.Evaluation {
 		selected := sync.OnceValues(func() ([]labels.Labels, error) { return g.selectRecent(ctx, s, d) })
-
-		var list []inputs.Evaluation
-		for i := range groups {
-			for k := range groups[i].Rules {
-				if e, ok := g.o.recorderOf(d, &groups[i], &groups[i].Rules[k], selected); ok {
-					list = append(list, e)
-				}
-			}
-		}
-		return list
+		return confirmRecorders(d, g.o.recordersOf(d, groups), selected)
 	}
 	return inputs.Resolve(g.spec.evaluation(s, ts, auth.AccessIn(ctx)), recorders)
 }
 
-// recorderOf returns the latest evaluation of a rule, if a dependency reads its results. If the rule has another scope, the
-// selected series must show that, so that a team cannot affect a group merely by the names of its rules.
-func (o *Options) recorderOf(d *inputs.Dependency, g *GroupSpec, s *Spec, selected func() ([]labels.Labels, error)) (_ inputs.Evaluation, ok bool) {
-	if !s.mayRecord(d.Matchers) {
-		return inputs.Evaluation{}, false
-	}
-	owner, err := o.accessOf(g.Origin)
-	if err != nil { // The group is suspended.
-		return inputs.Evaluation{}, false
-	}
+// recorder is the latest evaluation of a recording rule.
+type recorder struct {
+	inputs.Evaluation
+	access *auth.Access
+}
 
-	access := g.confine(owner).For(s.Query)
-	e := g.evaluation(s, Slot(g.File, g.Name, g.Interval, d.At.Add(g.Offset)), access)
-	if e.Reads.String() == d.Reads.String() {
-		return e, true
-	}
+// recordersOf returns the recording rules whose names and labels match the selector of a dependency.
+func (o *Options) recordersOf(d *inputs.Dependency, groups []GroupSpec) (list []recorder) {
+	for i := range groups {
+		g := &groups[i]
+		for k := range g.Rules {
+			s := &g.Rules[k]
+			if !s.mayRecord(d.Matchers) {
+				continue
+			}
+			owner, err := o.accessOf(g.Origin)
+			if err != nil { // The group is suspended.
+				break
+			}
 
-	series, err := selected()
-	if err != nil { // The series that both rules can read are the likely input.
-		e.Reads = e.Reads.Narrow(d.Reads)
-		return e, true
-	}
-	for _, ls := range series {
-		if access.Owns.Matches(ls) {
-			e.Results = append(e.Results, ls)
+			access := g.confine(owner).For(s.Query)
+			slot := Slot(g.File, g.Name, g.Interval, d.At.Add(g.Offset))
+			list = append(list, recorder{g.evaluation(s, slot, access), access})
 		}
 	}
-	return e, len(e.Results) > 0
+	return list
+}
+
+// confirmRecorders returns those recorders whose results a dependency reads. If one has another scope, the selected series must
+// show that, so that a team cannot affect a group merely by the names of its rules.
+func confirmRecorders(d *inputs.Dependency, recorders []recorder, selected func() ([]labels.Labels, error)) (list []inputs.Evaluation) {
+	for _, r := range recorders {
+		if r.Reads.String() == d.Reads.String() {
+			list = append(list, r.Evaluation)
+			continue
+		}
+
+		series, err := selected()
+		for _, ls := range series {
+			if r.access.Owns.Matches(ls) && d.Includes(ls) {
+				r.Results = append(r.Results, ls)
+			}
+		}
+
+		// Unless the rule is known to be the author, only the input that both rules can read counts.
+		if err != nil || slices.ContainsFunc(recorders, r.mayBeShadowedBy) {
+			r.Reads = r.Reads.Narrow(d.Reads)
+		}
+		if err != nil || len(r.Results) > 0 {
+			list = append(list, r.Evaluation)
+		}
+	}
+	return list
+}
+
+// mayBeShadowedBy reports whether a rule with a narrower scope can have recorded one of the Results. The operator owns the
+// series of all teams.
+func (r *recorder) mayBeShadowedBy(other recorder) bool {
+	isNarrower := r.access.Scope.Contains(other.access.Scope) && !other.access.Scope.Contains(r.access.Scope)
+	return isNarrower && slices.ContainsFunc(r.Results, other.access.Owns.Matches)
 }
 
 // selectRecent returns the series of a dependency that have had samples within the longest time for which an alert is held.

@@ -492,3 +492,60 @@ func TestHoldThroughRecordingRuleWithAnotherScope(t *testing.T) {
 		})
 	}
 }
+
+//tier:long
+func TestOtherOwnerDoesNotAffectAHold(t *testing.T) {
+	const (
+		rate       = `sum(rate(errors_total[1m]))`
+		alertOnAll = `{alert: Errors, expr: 'r > 0.9', labels: {instance: '{{ $labels.cluster }}'}}`
+	)
+	record := func(name, expr string) string { return fmt.Sprintf(`{record: %s, expr: '%s'}`, name, expr) }
+	manyRecords := strings.Repeat(record("r", "sum(nothing)")+",", 300) + record("r", rate)
+
+	// The agent a pauses, and b recovers. The rules of the teams a and b are confined to their agent's cluster.
+	for _, c := range []struct {
+		name           string
+		operator, a, b string
+		want           []string
+	}{
+		{name: "the operator records the same name", operator: record("r", rate), b: record("r", rate) + "," + alertOnAll},
+		{name: "a team reads a result of the operator", want: []string{"Errors a"},
+			operator: record("byCluster", `sum by (cluster) (rate(errors_total[1m]))`) + "," + alertOnAll,
+			a:        record("r", `sum(byCluster)`), b: record("r", rate)},
+		{name: "a team has many rules of a name", want: []string{"Errors a"},
+			operator: alertOnAll, a: record("r", rate), b: manyRecords},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withRepair(t, 0, func(p *process) {
+				file := func(rules string) string { return `groups: [{name: g, rules: [` + rules + `]}]` }
+				operator, err := Parse("f.yml", []byte(file(c.operator)), p.engine.Parser(), Defaults{Interval: agentInterval})
+				require.NoError(p.t, err)
+				p.m.Set(slices.Concat(operator,
+					confinedGroups(p, file(c.b), labels.Label{Name: "cluster", Value: "b"}),
+					confinedGroups(p, file(c.a), labels.Label{Name: "cluster", Value: "a"})))
+
+				paused := &agent{cluster: "a", faulty: true}
+				healthy := &agent{cluster: "b", faulty: true}
+				p.runAgents(2*time.Minute, p.m, paused, healthy)
+				require.Contains(p.t, p.firing(), "Errors b")
+
+				paused.cut = true
+				p.runAgents(3*time.Minute, p.m, paused, healthy)
+				healthy.faulty = false
+				p.runAgents(4*time.Minute, p.m, paused, healthy)
+				require.ElementsMatch(p.t, c.want, p.firing())
+			})
+		})
+	}
+}
+
+func TestScopeSeesOnlyItsOwnSenders(t *testing.T) {
+	inBubble(t, func(p *process) {
+		shop, err := scope.Parse([]string{`{namespace="shop"}`})
+		require.NoError(p.t, err)
+		alerts := []alertJSON{{HeldBy: `{agent="a", namespace="shop"}`}, {HeldBy: `{agent="b", namespace="bank"}`}, {HeldBy: `{agent="c"}`}}
+
+		NewAPI(p.m, p.engine.Parser(), nil).hideSenders(shop, alerts)
+		require.Equal(p.t, []alertJSON{{HeldBy: `{agent="a", namespace="shop"}`}, {}, {}}, alerts)
+	})
+}

@@ -27,6 +27,11 @@ const (
 func (c *Check) scan(ctx context.Context, alerts []Subject) *findings {
 	f := &findings{table: c.monitor.o.Targets(), byKey: map[*inputs.Dependency]map[uint64]*missing{}}
 	for _, d := range c.Dependencies() {
+		isAffected := func(s Subject) bool { return slices.ContainsFunc(inputs.Variants(s.Labels), d.Affects) }
+		if alerts != nil && !slices.ContainsFunc(alerts, isAffected) {
+			continue
+		}
+
 		narrowed, from, ok := c.affectedSeries(f.table, d)
 		if !ok {
 			continue

@@ -6,12 +6,31 @@ import "github.com/prometheus/prometheus/model/labels"
 // the other rule, so only these series show which input can reach which alert.
 type crossing struct {
 	results []labels.Labels
-	// inputs accepts the series that can affect one of the results, and alerts the alerts that one of them can affect.
-	inputs, alerts filter
+	inputs  filter // accepts the series that can affect one of the results
+	alerts  filter // accepts the alerts that one of the results can affect
+	// previous is the preceding crossing on the way from the alerts, or nil.
+	previous *crossing
+	// owner identifies the scope behind the first crossing.
+	owner string
 }
 
-func newCrossing(results []labels.Labels, reader Binding) *crossing {
-	return &crossing{results: results, inputs: filter{binding: allLabels()}, alerts: newFilter(results, reader)}
+// newCrossing returns the crossing from a dependency to a recording rule that has Results.
+func newCrossing(reader *Dependency, recorder Evaluation) *crossing {
+	c := &crossing{results: recorder.Results, previous: reader.crossing, owner: reader.ownerOf(recorder)}
+	c.inputs.binding = allLabels()
+	c.alerts = newFilter(c.results, reader.Binding)
+	return c
+}
+
+// ownerOf identifies the scope that is responsible for the dependency on a recording rule. It is empty for that of the alerts.
+func (d *Dependency) ownerOf(recorder Evaluation) string {
+	switch {
+	case d.crossing != nil:
+		return d.crossing.owner
+	case recorder.Results != nil:
+		return "scope " + recorder.Reads.String()
+	}
+	return ""
 }
 
 // following returns the crossing for a selector that has a binding to the inputs of c. It returns nil if c is nil.
@@ -50,5 +69,10 @@ func (d *Dependency) Includes(series labels.Labels) bool {
 
 // Affects reports whether the dependency can affect an alert, which is one of its Variants.
 func (d *Dependency) Affects(alert labels.Labels) bool {
-	return d.crossing == nil || d.crossing.alerts.accepts(alert)
+	for c := d.crossing; c != nil; c = c.previous {
+		if !c.alerts.accepts(alert) {
+			return false
+		}
+	}
+	return true
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// maxFollowedRules limits the recording rules whose inputs count as those of one rule.
-const maxFollowedRules = 64
+// maxFollowedRules limits the recording rules whose inputs count as those of one rule. It applies to each owner separately, so
+// that the rules of one team cannot displace those of another.
+const maxFollowedRules = 256
 
 // Evaluation is one evaluation of a rule.
 type Evaluation struct {
@@ -51,15 +52,15 @@ type Dependency struct {
 
 // Resolve returns the distinct selectors on which an evaluation depends.
 func Resolve(e Evaluation, recorders Recorders) []*Dependency {
-	r := resolver{recorders: recorders, known: map[string]bool{}}
+	r := resolver{recorders: recorders, followed: map[string]int{}, known: map[string]bool{}}
 	r.addRule(e, &Dependency{Binding: allLabels()})
 	return r.list
 }
 
 type resolver struct {
 	recorders Recorders
-	followed  int
-	path      []string // the queries that are being added
+	followed  map[string]int // by Dependency.ownerOf
+	path      []string       // the queries that are being added
 	known     map[string]bool
 	list      []*Dependency
 }
@@ -71,7 +72,7 @@ func (r *resolver) addRule(e Evaluation, reader *Dependency) {
 
 	crossing := reader.crossing
 	if e.Results != nil {
-		crossing = newCrossing(e.Results, reader.Binding)
+		crossing = newCrossing(reader, e)
 	}
 
 	for _, s := range Parse(e.Query) {
@@ -110,8 +111,8 @@ func (r *resolver) addRecorders(d *Dependency) {
 	for _, e := range r.recorders(d) {
 		d.Recorded = true
 		isCycle := slices.Contains(r.path, e.Query)
-		if !isCycle && r.followed < maxFollowedRules {
-			r.followed++
+		if owner := d.ownerOf(e); !isCycle && r.followed[owner] < maxFollowedRules {
+			r.followed[owner]++
 			r.addRule(e, d)
 		}
 	}

@@ -83,6 +83,7 @@ func (t *Table) Silent(q Query) (addresses []Address, earliest time.Time) {
 //
 // A series has the address of its target, but honor_labels lets it replace the other labels. Those of kube-state-metrics
 // have the namespace and the pod that they describe. So its target is the one with which it has the most labels in common.
+// A target whose labels it has without exception takes precedence, so that the up of another team cannot displace that one.
 func (t *Table) targetsOf(series labels.Labels) []*Target {
 	list := t.byAddress[AddressOf(series)]
 	if len(list) <= 1 {
@@ -155,6 +156,9 @@ func similarityOf(target, series labels.Labels) (s similarity) {
 }
 
 func (s similarity) less(other similarity) bool {
+	if isExact := s.different == 0; isExact != (other.different == 0) {
+		return !isExact
+	}
 	return s.equal < other.equal || s.equal == other.equal && s.different > other.different
 }
 

@@ -58,8 +58,16 @@ type world struct {
 
 func epoch() time.Time { return time.Unix(1e9, 0) }
 
+func defaultLabels() labels.Labels { return labels.FromStrings("job", "j") }
+
 // newWorld starts a Tracker at a time.
 func newWorld(start time.Duration, targets ...simulatedTarget) *world {
+	for i := range targets {
+		if targets[i].labels.IsEmpty() {
+			targets[i].labels = defaultLabels()
+		}
+	}
+
 	w := &world{clock: clock.NewManual(epoch().Add(start)), targets: targets}
 	w.tracker = New(Options{Select: w.selectUp, Grace: grace, Clock: w.clock, Logger: slog.New(slog.DiscardHandler)})
 	return w
@@ -132,7 +140,7 @@ func TestSilence(t *testing.T) {
 		for range c.want {
 			table := w.runUntil(w.now() + 30*time.Second)
 			q := Query{At: w.clock.Now().Add(-c.delay), Range: inputs.Range{Length: c.window}, Delay: c.delay}
-			switch status := table.StatusOf(labels.EmptyLabels(), q); {
+			switch status := table.StatusOf(defaultLabels(), q); {
 			case status.Silent == nil:
 				got.WriteByte('.')
 			case status.Silence.Kind == Due:
@@ -155,15 +163,19 @@ func TestTargetOfASeries(t *testing.T) {
 		simulatedTarget{labels: parse("cluster a job node instance n"), deliver: dead},
 		simulatedTarget{labels: parse("cluster b job ksm instance k namespace monitoring"), deliver: lateBy(0)},
 		simulatedTarget{labels: parse("job node instance n"), deliver: lateBy(0)},
+		simulatedTarget{labels: parse("job node instance n device sda mode ro team other"), deliver: lateBy(0)},
+		simulatedTarget{labels: parse("team other"), deliver: dead},
 		simulatedTarget{labels: parse("cluster b job db instance d pod old"), deliver: dead},
 		simulatedTarget{labels: parse("cluster b job db instance d pod new"), deliver: lateBy(0)},
 	)
 	table := w.runUntil(3 * time.Minute)
 
 	for series, want := range map[string]string{
-		"cluster a job ksm instance k namespace shop":   `{cluster="a"}`,
-		"cluster b job ksm instance k namespace shop":   "",
-		"cluster a job node instance n":                 `{cluster="a"}`,
+		"cluster a job ksm instance k namespace shop":      `{cluster="a"}`,
+		"cluster b job ksm instance k namespace shop":      "",
+		"cluster a job node instance n":                    `{cluster="a"}`,
+		"cluster a job node instance n device sda mode ro": `{cluster="a"}`,
+		"cluster b":                                     "",
 		"job node instance n":                           "",
 		"cluster a job pushed instance p":               "",
 		"cluster b job db instance d pod old":           `{pod="old"}`,
@@ -179,10 +191,10 @@ func TestTargetOfASeries(t *testing.T) {
 }
 
 func TestSenderIsNamedAfterAGapInAllTargets(t *testing.T) {
-	dead := labels.FromStrings("cluster", "a", "namespace", "shop")
+	dead := labels.FromStrings("cluster", "a", "job", "j", "namespace", "shop")
 	w := newWorld(0,
 		simulatedTarget{labels: dead, deliver: paused(time.Minute, never, never)},
-		simulatedTarget{labels: labels.FromStrings("cluster", "b", "namespace", "shop"), deliver: paused(2*time.Minute, 3*time.Minute, never)},
+		simulatedTarget{labels: labels.FromStrings("cluster", "b", "job", "j", "namespace", "shop"), deliver: paused(2*time.Minute, 3*time.Minute, never)},
 	)
 	table := w.runUntil(4 * time.Minute)
 	require.Equal(t, `{cluster="a"}`, table.Sender(table.StatusOf(dead, Query{At: w.clock.Now()}).Silent, dead).String())
@@ -193,5 +205,5 @@ func TestFailedReadKeepsThePreviousTable(t *testing.T) {
 	before := w.runUntil(2 * time.Minute)
 	w.err = errors.New("no quorum")
 	require.Same(t, before, w.runUntil(3*time.Minute))
-	require.NotNil(t, before.StatusOf(labels.EmptyLabels(), Query{At: w.clock.Now()}).Silent)
+	require.NotNil(t, before.StatusOf(defaultLabels(), Query{At: w.clock.Now()}).Silent)
 }

@@ -128,6 +128,9 @@ func (t *Tracker) read(ctx context.Context, now time.Time) (*Table, error) {
 		if len(byHash) >= maxTargets {
 			return fmt.Errorf("there are more than %d targets", maxTargets)
 		}
+		if AddressOf(s.Labels()) == (Address{}) { // It would be the target of every aggregated series.
+			return nil
+		}
 		timeline, err := timelines.Read(s)
 		if err != nil || timeline.Last.IsZero() {
 			return err
