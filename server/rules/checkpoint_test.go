@@ -322,3 +322,41 @@ func TestAlertWithoutDataKeepsItsState(t *testing.T) {
 		require.Equal(t, want, alerts.state(), "minute %d", minute)
 	}
 }
+
+// With an interval of a minute, an alert is sent every two minutes, and is valid for four.
+func TestAlertOutlastsTheDowntimeOfAStandaloneServer(t *testing.T) {
+	const file = `groups: [{name: g, interval: 1m, rules: [{alert: Down, expr: 'up == 0'}]}]`
+	for stop := 3 * time.Minute; stop < 5*time.Minute; stop += 20 * time.Second {
+		inBubble(t, func(p *process) {
+			p.set(file)
+			p.until(stop, "a=0")
+			p.m.Close()
+			p.until(stop+170*time.Second, "a=0")
+
+			p.open()
+			p.set(file)
+			p.until(stop+6*time.Minute, "a=0")
+			require.Equal(p.t, []string{"Down a"}, p.firing())
+		})
+	}
+}
+
+func TestGroupWaitsForSendersImmediatelyAfterARestart(t *testing.T) {
+	const file = `groups: [{name: g, interval: 1m, rules: [{record: r, expr: 'sum(up)'}]}]`
+	withRepair(t, 0, func(p *process) {
+		p.set(file)
+		p.until(time.Minute, "a=1")
+		p.m.Close()
+
+		slot := Slot("f.yml", "g", time.Minute, p.start.Add(4*time.Minute))
+		p.until(slot.Sub(p.start) - 500*time.Millisecond)
+		p.open()
+		p.set(file)
+		p.until(slot.Sub(p.start) + 15*time.Second)
+
+		g := p.m.list()[0]
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		require.GreaterOrEqual(p.t, g.mu.at.Sub(slot), 9*time.Second)
+	})
+}

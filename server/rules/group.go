@@ -140,6 +140,8 @@ func (g *group) run(ctx context.Context) {
 	g.mu.Unlock()
 	if g.o.Cluster != nil {
 		g.announce()
+	} else {
+		g.extend()
 	}
 
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {

@@ -158,6 +158,7 @@ func (m *Manager) control() {
 		m.arrange(m.o.leads(), m.o.StandbyRules())
 		select {
 		case <-m.ctx.Done():
+			m.extendAlerts()
 			m.arrange(false, nil)
 			return
 		case <-m.changed:

@@ -44,6 +44,15 @@ func (g *group) announce() {
 	}
 }
 
+// extend calls notification.Sender.Extend for all rules except watchdogs, which must expire while the server is down.
+func (g *group) extend() {
+	for _, r := range g.rules {
+		if r.isRenewable() && !r.spec.constant {
+			g.sender.Extend(notifyingRule{g, r}, g.source())
+		}
+	}
+}
+
 // isRenewable reports whether the rule has alerts that must not expire.
 func (r *rule) isRenewable() bool { return r.alerts != nil && !r.outcome().invalid }
 

@@ -27,6 +27,16 @@ func (m *Manager) renew() {
 	}
 }
 
+// extendAlerts lets the alerts of a standalone server that stops outlast its restart. In a cluster, another node continues them.
+func (m *Manager) extendAlerts() {
+	if m.o.Cluster != nil || !m.o.leads() {
+		return
+	}
+	for _, g := range m.list() {
+		g.extend()
+	}
+}
+
 // renewUnassigned renews the alerts of all groups, which possibly no node evaluates. The replicated records have the
 // alerts of other nodes. The state of the groups that this node has evaluated is more complete than their records.
 func (m *Manager) renewUnassigned() {

@@ -76,9 +76,12 @@ func (g *group) awaitSlot(ctx context.Context) bool {
 }
 
 func (g *group) waitConditions(now time.Time) schedule.Conditions {
-	c := schedule.Conditions{InputWait: g.inputWait(), RestartedAt: g.o.Outages.log().RestartedAt()}
-	if outages := g.o.Outages.history(); !outages.Ongoing() {
-		c.RecoveredAt = outages.RecoveredAt(now)
+	outages := g.o.Outages.history()
+	c := schedule.Conditions{InputWait: g.inputWait(), RecoveredAt: outages.RecoveredAt(now), RestartedAt: g.o.Outages.log().RestartedAt()}
+
+	// The downtime of the process counts as ongoing until the first check of the storage, but senders can reconnect from its start.
+	if outages.Ongoing() && c.RecoveredAt.After(c.RestartedAt) {
+		c.RecoveredAt = c.RestartedAt
 	}
 	return c
 }

@@ -102,6 +102,14 @@ func (s *Sender) Renew(r Rule, source alertmanager.Source, isOwner bool) {
 	})
 }
 
+// Extend resends the firing alerts that have not been sent within the resend delay. A standalone server calls it when it stops
+// and starts, because nothing renews its alerts in between, and it may crash again before the first renewal.
+func (s *Sender) Extend(r Rule, source alertmanager.Source) {
+	s.resend(r, source, true, func(e *alertstate.Entry, now time.Time) bool {
+		return e.State == alertstate.Firing && now.Sub(e.LastSentAt) > s.ResendDelay
+	})
+}
+
 // Announce resends the firing and resolved alerts after a takeover, because the previous owner may have been unable to
 // deliver them, and has withdrawn them from its queue. A restored resolution is omitted, because the alert may have fired again.
 func (s *Sender) Announce(r Rule, source alertmanager.Source) {

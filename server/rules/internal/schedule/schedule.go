@@ -55,7 +55,7 @@ func (s Slots) First(previous Position, inputWait time.Duration, now time.Time) 
 // Conditions determine how long a group waits after a slot.
 type Conditions struct {
 	InputWait   time.Duration // that covers the lag of its input
-	RecoveredAt time.Time     // the end of the last outage; zero if there was none, or if it continues
+	RecoveredAt time.Time     // since when senders can reconnect after the last outage; zero if there was none
 	RestartedAt time.Time     // the start of the process; zero unless that was during an outage
 }
 
