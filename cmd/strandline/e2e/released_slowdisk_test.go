@@ -35,7 +35,9 @@ func TestReleasedSlowDisk(t *testing.T) {
 	awaitClusterStatus(t, c.nodes[1], "the slow disk", func(s *cluster.Status) bool { return s.Nodes[0].Health.Has("slow-disk") })
 	awaitClusterStatus(t, slow, "the end of its leaderships", func(s *cluster.Status) bool { return len(ledGroups(s)) == 0 })
 
-	// A node transfers a group for balance every second, once its destination has been steady for 10 seconds.
+	// A node transfers a group for balance every second, once its destination has caught up and has been steady for
+	// 10 seconds.
+	last := stop()
 	for range 150 {
 		var status cluster.Status
 		require.NoError(t, getJSON(t.Context(), slow.base+"/api/v1/cluster/status", &status))
@@ -44,7 +46,7 @@ func TestReleasedSlowDisk(t *testing.T) {
 	}
 
 	strace.signal(syscall.SIGTERM)
-	l.check(t, c.nodes[2].base, first, stop()+1)
+	l.check(t, c.nodes[2].base, first, last+1)
 }
 
 // ledGroups returns the groups that the responding node leads.
