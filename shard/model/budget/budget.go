@@ -62,6 +62,9 @@ type Budget struct {
 	opts     Options
 	capacity atomic.Int64          // written under mu
 	pause    atomic.Pointer[pause] // nil if there is none
+	starved  atomic.Int32          // reservations that wait for memory; written under mu
+	// softLimit is the usage beyond which no worker is started. Reservations can exceed it.
+	softLimit atomic.Int64
 
 	mu       sync.Mutex
 	usable   int64 // the part of capacity that can be reserved now
@@ -76,6 +79,8 @@ type Budget struct {
 	rulePeak int64     // see TakeRulePeak
 	logged   time.Time // of the last eviction in the log
 	borrower *account  // the last read that has received a loan; nil after it is closed
+	// workerBytes is the sum of all grants to workers; see grant.go.
+	workerBytes int64
 	// contending has the restartable reads that have waited for memory, or are running after a restart.
 	contending map[*account]struct{}
 }
@@ -107,6 +112,7 @@ func New(o Options) *Budget {
 	b := &Budget{opts: o, usable: o.Bytes, lastID: rand.Uint64N(1 << 62), accounts: map[*account]struct{}{}, clients: map[clientKey]*client{},
 		contending: map[*account]struct{}{}}
 	b.capacity.Store(o.Bytes)
+	b.softLimit.Store(unlimited)
 	return b
 }
 

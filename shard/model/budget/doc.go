@@ -26,6 +26,12 @@
 //
 // Garbage is not charged. If it accumulates, Budget.Pause and Jobs.Pause stop the work that produces it.
 //
+// # Workers
+//
+// Work that uses several CPU cores must run through Workers. One worker always runs, and each further one only while
+// the budget has spare memory for it (see grant.go). The memory of a read or a job is therefore bounded on any host.
+// For the same reason, large buffers are reused through a Pool, and not through a sync.Pool.
+//
 // # Slots
 //
 // Each Class has its own slots and queue. A free slot goes to the client with the fewest running

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,9 @@ import (
 
 	"github.com/strandline-db/strandline/wal/clock"
 )
+
+// jobsClient is the client of the reads of all jobs.
+const jobsClient = "jobs"
 
 // JobOptions configure a registry of jobs. A zero field selects the default.
 type JobOptions struct {
@@ -27,12 +29,11 @@ type JobOptions struct {
 // Jobs is the registry through which all jobs of a process run. It is safe for concurrent use. Run,
 // Used, Status and Totals accept a nil *Jobs, which runs every job immediately and records nothing.
 type Jobs struct {
-	opts     JobOptions
-	memory   *Budget // has no limit; for the jobs with a bounded working set
-	slots    [lanes]slot
-	writer   slot                      // for block rewrites and seals together, while memory is scarce
-	capacity atomic.Int64              // see SetCapacity
-	crashes  atomic.Pointer[crashFile] // nil without TrackCrashes
+	opts    JobOptions
+	memory  *Budget // has only a soft limit; for the jobs with a bounded working set
+	slots   [lanes]slot
+	writer  slot                      // for block rewrites and seals together, while memory is scarce
+	crashes atomic.Pointer[crashFile] // nil without TrackCrashes
 
 	mu struct {
 		sync.Mutex
@@ -47,7 +48,6 @@ func NewJobs(o JobOptions) *Jobs {
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.Real{})
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	js := &Jobs{opts: o, memory: New(Options{Clock: o.Clock}), writer: make(slot, 1)}
-	js.capacity.Store(math.MaxInt64)
 	for l := noLane + 1; l < lanes; l++ {
 		js.slots[l] = make(slot, 1)
 	}
@@ -116,7 +116,7 @@ func (js *Jobs) begin(ctx context.Context, key jobKey) (context.Context, *Job) {
 		j.hasSlot = parent.hasSlot
 	}
 	ctx = context.WithValue(ctx, jobContextKey{}, j)
-	req := Request{Client: "jobs", What: key.kind.String()}
+	req := Request{Client: jobsClient, What: key.kind.String()}
 	if key.kind.traits().reads && js.opts.Reads != nil {
 		ctx, j.read = js.opts.Reads.Hold(ctx, req)
 	} else {

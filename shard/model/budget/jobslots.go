@@ -14,12 +14,14 @@ type slot chan struct{}
 
 // SetCapacity sets the memory that is available for the jobs that Used covers, in bytes. It determines
 // how many jobs start, and never interrupts one. The default is no limit.
-func (js *Jobs) SetCapacity(bytes int64) { js.capacity.Store(bytes) }
+func (js *Jobs) SetCapacity(bytes int64) { js.memory.softLimit.Store(bytes) }
 
 // FitsFlushes reports whether the capacity allows n concurrent flushes in addition to the other jobs.
 // headBytes is the total size of their heads.
+//
+// Deprecated: Use Jobs.NewWorkers, which starts as many workers as fit.
 func (js *Jobs) FitsFlushes(n int, headBytes int64) bool {
-	return concurrentWritersBytes+int64(n-1)*writerBytes+headBytes <= js.capacity.Load()
+	return concurrentWritersBytes+int64(n-1)*writerBytes+headBytes <= js.memory.softLimit.Load()
 }
 
 // Busy reports whether a block rewrite, a seal or a hash is in progress.
@@ -45,7 +47,7 @@ func (j *Job) acquireSlots(ctx context.Context) error {
 	if lane == hashLane {
 		return nil
 	}
-	if j.jobs.capacity.Load() < concurrentWritersBytes {
+	if j.jobs.memory.softLimit.Load() < concurrentWritersBytes {
 		return j.acquire(ctx, j.jobs.writer, "memory")
 	}
 	select {

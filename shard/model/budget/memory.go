@@ -55,12 +55,14 @@ func (b *Budget) grow(ctx context.Context, a *account) error {
 	}
 	a.starved++
 	a.client.starved++
+	b.starved.Add(1)
 	if a.restartable {
 		b.contending[a] = struct{}{}
 	}
 	defer func() {
 		a.starved--
 		a.client.starved--
+		b.starved.Add(-1)
 		b.dispatchAll()
 	}()
 	for tick := 0; tick < evictionTicks; {
@@ -169,7 +171,7 @@ func (b *Budget) entitled(a *account) int64 {
 // grant takes n bytes from the budget, or returns them if n is negative.
 func (b *Budget) grant(a *account, n int64) {
 	a.granted.Add(n)
-	a.peak = max(a.peak, a.granted.Load())
+	a.peak = max(a.peak, a.granted.Load()-a.workerBytes)
 	a.client.bytes += n
 	b.bytes[a.Class] += n
 	if n >= 0 {

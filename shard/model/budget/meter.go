@@ -8,7 +8,10 @@ const meterStep = 32 << 10
 // Meter charges a read for many small allocations, and remembers their sum so that they can be
 // released together. It is not safe for concurrent use. The zero value has no limits.
 type Meter struct {
-	Read           *Read
+	Read *Read
+	// Worker is set if the memory belongs to one of Workers. It must not change while the meter has a charge.
+	Worker *Worker
+
 	used, reserved int64
 }
 
@@ -32,11 +35,26 @@ func (m *Meter) GrowTo(n int) error {
 
 // Flush reserves all bytes that have been added.
 func (m *Meter) Flush() error {
-	err := m.Read.Reserve(m.used - m.reserved)
+	err := m.reserve(m.used - m.reserved)
 	if err == nil {
 		m.reserved = m.used
 	}
 	m.used = m.reserved
+	return err
+}
+
+func (m *Meter) reserve(n int64) error {
+	if n <= 0 {
+		return nil
+	}
+	if err := m.Worker.charge(n); err != nil {
+		return err
+	}
+
+	err := m.Read.Reserve(n)
+	if err != nil {
+		m.Worker.release(n)
+	}
 	return err
 }
 
@@ -46,6 +64,7 @@ func (m *Meter) Bytes() int64 { return m.used }
 // ReleaseTo releases all but n bytes.
 func (m *Meter) ReleaseTo(n int64) {
 	m.Read.Release(m.reserved - n)
+	m.Worker.release(m.reserved - n)
 	m.used, m.reserved = min(m.used, n), min(m.reserved, n)
 }
 

@@ -27,11 +27,13 @@ type account struct {
 	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
 	parts   int
-	peak    int64 // of granted
+	peak    int64 // of granted, excluding workerBytes
 	starved int   // reservations that wait for memory
 	evicted error // the cause, if the read was canceled to free its memory
 	state   State
 	yielded time.Time // when the state became Sending
+
+	workerBytes int64 // granted to the workers of all parts
 
 	restartable, restarted bool // see Read.AllowRestart
 	timedOut               bool // while it waited for memory
@@ -53,7 +55,10 @@ type Read struct {
 
 	moving  sync.Once
 	moveErr error
-	slot    *ticket // guarded by Budget.mu
+
+	// These are guarded by Budget.mu.
+	slot        *ticket
+	workerBytes int64 // see grant.go
 }
 
 // closedBytes is so far below zero that late calls leave Read.bytes negative.
@@ -199,6 +204,7 @@ func (r *Read) Close() {
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	r.releaseSlot()
+	r.addWorkerBytes(-r.workerBytes)
 	if a.parts--; a.parts == 0 {
 		a.budget.close(a)
 	}
