@@ -49,6 +49,8 @@ func (x *selected) visibility() (keeps, deletes) {
 
 // seriesReader holds the buffers of one read.
 type seriesReader struct {
+	large *largeReader // nil for a small reader; see readerPool
+
 	ctx      context.Context // of block reads; nil means that they cannot be canceled
 	dec      chunk.Decoder
 	m        merger
@@ -67,7 +69,7 @@ type seriesReader struct {
 
 	memory budget.Meter // for the decoded samples, until the read returns
 
-	times, fewTimes chunk.SharedTimes // for dec; the latter for series with up to fewChunks chunks
+	times, fewTimes chunk.SharedTimes // for dec; the latter for series with up to fewChunks chunks, and in a small reader
 
 	estimates     bool // gather replaces downsampled intervals with samples
 	onlyExemplars bool // readBlock skips all other chunks
@@ -79,12 +81,19 @@ const fewChunks = 8
 
 // reader returns buffers for one read, which ends with release.
 func (sel *Selection) reader(dst *model.Columns) *seriesReader {
-	r, _ := sel.q.readers.Get().(*seriesReader)
-	if r == nil {
-		r = &seriesReader{fewTimes: chunk.SharedTimes{Small: true}, estimates: true}
+	ctx := cmp.Or(dst.Context, context.Background())
+	worker := budget.WorkerOf(ctx)
+
+	r := sel.q.readers.get(sel.memory.Read, worker)
+	r.ctx = ctx
+	r.fill = dst.Fill
+	r.memory = budget.Meter{Read: sel.memory.Read, Worker: worker}
+	r.dec.Decoded = 0
+	r.dec.Shared = &r.fewTimes
+	if r.large != nil {
+		r.dec.Shared = &r.times
 	}
-	r.dec.Shared, r.memory.Read = &r.times, sel.memory.Read
-	if r.ctx, r.dec.Decoded, r.fill = cmp.Or(dst.Context, context.Background()), 0, dst.Fill; sel.omitted != nil {
+	if sel.omitted != nil {
 		r.omit = sel.omit
 	}
 	return r
@@ -93,8 +102,12 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 	dst.Bytes += r.dec.Decoded
 	r.memory.ReleaseTo(0)
-	r.ctx, r.omit, r.plan, r.memory.Read = nil, nil, nil, nil
-	sel.q.readers.Put(r)
+
+	r.ctx = nil
+	r.omit = nil
+	r.plan = nil
+	r.memory = budget.Meter{}
+	sel.q.readers.put(r)
 }
 
 // block returns the reader of a block for this read.

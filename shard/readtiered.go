@@ -92,6 +92,8 @@ func (p *planner) list(ctx context.Context, kind readKind, add func(*block.Reade
 	dst := &model.Columns{Context: ctx, Fill: kind.fill}
 	s := p.sel.reader(dst)
 	defer p.sel.release(s, dst)
+	s.memory.Worker = nil // It must not be suspended, because the other workers wait for the list.
+
 	for _, senders := range p.groups(kind.label) {
 		if ctx.Err() != nil {
 			return

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -25,9 +24,9 @@ type querier struct {
 	opts   *Options
 	head   *head
 	blocks *blockSet
-	// readers contains *seriesReader buffers. It is not part of Selection, because a sync.Pool
-	// keeps the enclosing struct alive for several garbage collections.
-	readers     sync.Pool
+	// readers is not part of Selection, because a sync.Pool keeps the enclosing struct alive for several
+	// garbage collections.
+	readers     readerPool
 	batches     headBatches
 	deleteCache atomic.Pointer[deleteCache]
 

@@ -2,6 +2,7 @@ package block
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -91,9 +92,13 @@ func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
 	return c.OpenIn(context.Background(), c.Local(fsys), path)
 }
 
+// maxDecoders limits the concurrent calls of DecodeAll, each of which permanently retains its buffers and its last input.
+const maxDecoders = 16
+
 // newDecoder returns a decoder for DecodeAll. It starts no goroutines, so it need not be closed.
 func newDecoder() (*zstd.Decoder, error) {
-	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true))
+	concurrency := min(runtime.GOMAXPROCS(0), maxDecoders)
+	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(concurrency), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true))
 }
 
 // newID returns the number under which the contents of one file are cached.
