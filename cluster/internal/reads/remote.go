@@ -47,6 +47,7 @@ type remoteSelection struct {
 	inFlight  chan struct{} // holds a token while a request for samples is in flight
 	objects   bool          // reads use mode ReadObjects; guarded by inFlight
 	maxCached int           // guarded by inFlight
+	largest   int           // bytes of the largest decoded series; guarded by inFlight
 	cacheSize int           // the limit of mu.bytes
 	mu        struct {
 		sync.Mutex
@@ -242,12 +243,13 @@ func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 
 func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill) error {
 	r := s.r
-	select {
-	case r.inFlight <- struct{}{}:
-		defer func() { <-r.inFlight }()
-	case <-r.ctx.Done():
-		return context.Cause(r.ctx)
+	grant := budget.Meter{Worker: budget.WorkerOf(cmp.Or(dst.Context, r.ctx))}
+	defer grant.ReleaseTo(0)
+	if err := r.beginRead(&grant); err != nil {
+		return err
 	}
+	defer r.endRead(dst)
+
 	if b := r.take(seriesRead{s.piece, s.i, w, fill}); b != nil {
 		d := wire.Decode(b)
 		d.Page(dst, w)
@@ -272,6 +274,37 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 			return r.cache(answer, seriesRead{s.piece, s.i + 1, w, fill})
 		}
 	}
+}
+
+// beginRead takes r.inFlight, once the worker of grant may use the memory of the largest series so far. The caller charges
+// a series only after it has been decoded, so every worker could otherwise hold one before the first is suspended.
+func (r *remoteSelection) beginRead(grant *budget.Meter) error {
+	for {
+		select {
+		case r.inFlight <- struct{}{}:
+		case <-r.ctx.Done():
+			return context.Cause(r.ctx)
+		}
+		largest := r.largest
+		if int64(largest) <= grant.Bytes() {
+			return nil
+		}
+
+		<-r.inFlight // A suspended worker must not block the others.
+		if err := grant.GrowTo(largest); err != nil {
+			return err
+		}
+	}
+}
+
+// endRead records the size of a series, and releases r.inFlight.
+func (r *remoteSelection) endRead(series *model.Columns) {
+	size := 8 * (len(series.T) + len(series.V) + len(series.ST))
+	if n := len(series.Hist); n > 0 {
+		size += n * series.Hist[n-1].Size()
+	}
+	r.largest = max(r.largest, size)
+	<-r.inFlight
 }
 
 // chargeCache charges for a response that is about to be added to the cache. The caller must hold r.inFlight.

@@ -8,14 +8,19 @@ import (
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // asked is the other end of a link.
@@ -135,4 +140,37 @@ func TestRemoteLimit(t *testing.T) {
 	if err := <-ended; !errors.Is(err, model.ErrLimit) {
 		t.Error(err)
 	}
+}
+
+// Callers charge a remote series only after it has been read.
+func TestWorkersWithoutMemoryDoNotReadRemoteSeries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const cores, samples = 64, 100_000
+		series := &model.Columns{T: make([]int64, samples), V: make([]float64, samples)}
+		page, _, _ := wire.PutColumns(nil, series, wire.Offset{}, math.MaxInt32)
+		r := newRemoteSelection(remoteCursor{}, cores, model.Stream{})
+		r.ctx = t.Context()
+		for i := range cores {
+			r.mu.pages[seriesRead{series: i, fill: series.Fill.Source()}] = page
+		}
+
+		ctx, read := budget.New(budget.Options{Bytes: 64 << 20}).Hold(t.Context(), budget.Request{})
+		defer read.Close()
+		workers := budget.NewWorkers(read, budget.WorkerOptions{Max: cores, Bytes: 1})
+		var decoded atomic.Int64
+		_, err := workers.Run(cores, func(w *budget.Worker, i int) error {
+			dst := &model.Columns{Context: w.Context(ctx)}
+			if err := (&remoteSeries{r: r, i: i}).Read(dst); err != nil {
+				return err
+			}
+			assert.LessOrEqual(t, decoded.Add(1), int64(8), "series in memory")
+			defer decoded.Add(-1)
+
+			memory := budget.Meter{Read: read, Worker: w}
+			defer memory.ReleaseTo(0)
+			defer time.Sleep(time.Second)
+			return memory.Add(16 * len(dst.T))
+		})
+		require.NoError(t, err)
+	})
 }
