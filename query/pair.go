@@ -5,12 +5,12 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
@@ -29,7 +29,7 @@ var (
 
 // pairShared is what readers of the same pairs share.
 type pairShared struct {
-	pool              sync.Pool // *pairScratch
+	pool              budget.Pool[pairScratch]
 	dropped, switches atomic.Uint64
 }
 
@@ -43,7 +43,7 @@ type pairScratch struct {
 // label. A merged series lacks that label, and package pair chooses its samples. A request that has
 // a matcher on the label sees the series as they are stored.
 func NewPairReader(r model.Reader, label string) *PairReader {
-	return &PairReader{r, label, &pairShared{pool: sync.Pool{New: func() any { return &pairScratch{} }}}}
+	return &PairReader{r, label, &pairShared{pool: budget.Pool[pairScratch]{New: func() *pairScratch { return &pairScratch{} }}}}
 }
 
 // Dropped returns the number of samples that reads decoded but omitted in favor of another
@@ -344,7 +344,7 @@ func (s *pairSeries) Key() []byte { return s.key }
 
 // Read implements model.Series.
 func (s *pairSeries) Read(dst *model.Columns) error {
-	x := s.p.shared.pool.Get().(*pairScratch)
+	x := s.p.shared.pool.Get()
 	defer s.p.shared.pool.Put(x)
 	for len(x.parts) < len(s.of) {
 		x.parts = append(x.parts, &model.Columns{})

@@ -124,7 +124,7 @@ func (a *aggregation) add(ctx context.Context, batch []series) error {
 func (a *aggregation) divide(ctx context.Context, batch []series, work int, fn func(from, to int) error) error {
 	from, to := spanOf(batch)
 	parts := max(1, min(a.ev.workers, to-from, work/foldedAtOnce))
-	return parallel(ctx, a.ev.workers, parts, func(_, part int) error {
+	return a.ev.parallel(ctx, parts, func(part int) error {
 		return fn(from+(to-from)*part/parts, from+(to-from)*(part+1)/parts)
 	})
 }

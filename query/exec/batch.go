@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"runtime"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -18,6 +20,8 @@ const (
 	// windows, per worker if the steps of a series are divided among workers.
 	minDividedSteps = 64
 	minDividedWork  = 1 << 14
+	// kernelBytes is an upper estimate for the scratch memory of a kernel per sample.
+	kernelBytes = 3 * valueBytes
 	// yieldWork is about 100 microseconds of work, in samples and steps, and seriesWork is the fixed work
 	// for a series.
 	yieldWork, seriesWork = 1 << 13, 64
@@ -62,74 +66,67 @@ func (r *reading) locate(s *series, at when, width int64) {
 // read loads the samples of a series and locates its windows, and finished is called when its values are
 // complete. They are valid until the next call.
 //
-// Each worker takes whole series. If there are few series and divisible is set, the workers divide the
-// steps instead.
-func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible bool, all []series,
+// Each worker takes whole series. If there are few series and divisible is set, it also divides their steps
+// among the remaining CPU cores.
+func (t *team) compute(ctx context.Context, divisible bool, all []series,
 	read func(r *reading, i int) error, finished func(*reading, *series)) (n int, err error) {
-	for _, r := range workers {
-		r.arena, r.computed, r.load = r.arena[:0], 0, 0
-		r.memory.Read, r.results.Read = ev.read, ev.read
-		r.results.ReleaseTo(0)
-	}
-	if err := ev.chargeNotes(); err != nil { // those of the previous batch
+	t.beginBatch()
+	if err := t.ev.chargeNotes(); err != nil { // those of the previous batch
 		return 0, err
 	}
-	if divisible && len(workers) >= 2*len(all) {
-		return len(all), ev.computeDivided(ctx, workers, all, read, finished)
+
+	share := max(batchPoints/len(t.readings), batchPoints/16)
+	maxParts := 1
+	if divisible {
+		maxParts = len(t.readings) / len(all)
 	}
-	share := max(batchPoints/len(workers), batchPoints/16)
-	err = parallel(ctx, len(workers), len(all), func(worker, i int) (err error) {
-		r, s := workers[worker], &all[i]
-		if err = cmp.Or(read(r, i), r.charge()); err == nil && s.to() > r.win.from {
-			if err = r.kernel.run(ctx, &r.win, s.vals[r.win.from-s.from:]); err == nil {
-				finished(r, s)
-			}
-		}
-		if err != nil {
+	return runTasks(ctx, t.workers, len(all), func(w *budget.Worker, i int) error {
+		r, s := t.readingOf(ctx, w), &all[i]
+		if err := cmp.Or(read(r, i), r.charge()); err != nil {
 			return err
 		}
-		ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
-		if r.computed, r.load = r.computed+1, r.load+len(s.vals); s.hists != nil {
+		if s.to() > r.win.from {
+			if err := t.runKernel(ctx, r, s.vals[r.win.from-s.from:], maxParts); err != nil {
+				return err
+			}
+			finished(r, s)
+		}
+
+		t.ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
+		r.load += len(s.vals)
+		if s.hists != nil {
 			r.load += (histogramPoints - 1) * len(s.vals)
 		}
 		if r.load >= share {
-			return errStop
+			t.workers.Stop()
 		}
 		return nil
 	})
-	for _, r := range workers {
-		n += r.computed
-	}
-	return n, err
 }
 
-func (ev *evaluation) computeDivided(ctx context.Context, workers []*reading, all []series,
-	read func(r *reading, i int) error, finished func(*reading, *series)) error {
-	if err := parallel(ctx, len(workers), len(all), func(_, i int) error { return cmp.Or(read(workers[i], i), workers[i].charge()) }); err != nil {
-		return err
+// runKernel computes the windows of r. If they are enough work, it divides them into up to maxParts concurrent parts.
+func (t *team) runKernel(ctx context.Context, r *reading, out []float64, maxParts int) error {
+	if maxParts <= 1 {
+		return r.kernel.run(ctx, &r.win, out)
 	}
-	parts := 1
-	for i := range all {
-		if steps, w := len(all[i].vals), &workers[i].win; steps > 0 {
-			work := steps * int(1+w.hi[steps/2]-w.lo[steps/2])
-			parts = max(parts, min(len(workers)/len(all), steps/minDividedSteps, work/minDividedWork))
-		}
+
+	steps := len(out)
+	windowSamples := int(1 + r.win.hi[steps/2] - r.win.lo[steps/2])
+	parts := min(maxParts, steps/minDividedSteps, steps*windowSamples/minDividedWork)
+	if parts <= 1 {
+		return r.kernel.run(ctx, &r.win, out)
 	}
-	err := parallel(ctx, len(workers), parts*len(all), func(worker, k int) error {
-		s, w, part := &all[k/parts], &workers[k/parts].win, k%parts
-		from, to := len(s.vals)*part/parts, len(s.vals)*(part+1)/parts
-		if from == to {
-			return nil
+
+	partSamples := len(r.win.t)/parts + windowSamples
+	workers := budget.NewWorkers(t.ev.read, budget.WorkerOptions{Max: parts, Bytes: int64(partSamples) * kernelBytes})
+	defer workers.Close()
+	_, err := runTasks(ctx, workers, parts, func(w *budget.Worker, part int) error {
+		k := r.kernel
+		if w.Index() > 0 {
+			k = t.kernel()
 		}
-		if parts > 1 {
-			w = w.steps(from, to)
-		}
-		return workers[worker].kernel.run(ctx, w, s.vals[from:to])
+		from, to := steps*part/parts, steps*(part+1)/parts
+		return k.run(ctx, r.win.steps(from, to), out[from:to])
 	})
-	for i := range all {
-		if len(all[i].vals) > 0 {
-			finished(workers[i], &all[i])
-		}
-	}
 	return err
 }

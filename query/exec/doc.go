@@ -56,6 +56,7 @@
 // An evaluation charges the budget.Read of its context for the buffers of its workers, for the current
 // batches, for its annotations and for everything that its nodes retain. A failed charge is an error,
 // never a fallback. retained.go rejects a query early if the values that it must retain cannot fit.
+// A node starts a further worker only if the budget has spare memory for it (team.go).
 // Lists and tables with an entry per series are reused across queries (pool.go).
 //
 // # Files
@@ -78,7 +79,7 @@
 //     rangeselector.go evaluates a query such as x[1h] with the Prometheus engine, one piece at a time.
 //   - trace.go measures each node if a trace is requested.
 //
-// Run is safe for concurrent use. No goroutine outlives a call.
+// Run is safe for concurrent use. No work continues after a call has returned.
 //
 // This package is not meant for embedders.
 package exec

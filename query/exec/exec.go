@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"sort"
 	"sync"
-	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -48,7 +47,8 @@ type Query struct {
 	// more fails with promql.ErrTooManySamples, or with ErrUnsupported if it holds mostly steps without
 	// a value. Zero means no limit.
 	MaxSamples int64
-	// Workers is how many goroutines evaluate at a time. 0: one a processor.
+	// Workers is the maximum number of goroutines that evaluate concurrently. Fewer do if the budget has no spare
+	// memory for them. Default: one per CPU core.
 	Workers int
 	// SubqueryStep is the step of a subquery that names none, in milliseconds.
 	SubqueryStep int64
@@ -95,7 +95,8 @@ type Result struct {
 type evaluation struct {
 	q         *Query
 	fallbacks fallback.Set
-	workers   int
+	cores     int // GOMAXPROCS
+	workers   int // the maximum number
 	selectors []*selection
 	// exhaustive turns off narrowing and sharing, so that every selector reads all of its series.
 	exhaustive   bool
@@ -313,7 +314,9 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	if err != nil {
 		return nil, err
 	}
-	ev.workers, ev.tally = cmp.Or(q.Workers, runtime.GOMAXPROCS(0)), newTally(q, g)
+	ev.cores = runtime.GOMAXPROCS(0)
+	ev.workers = cmp.Or(q.Workers, ev.cores)
+	ev.tally = newTally(q, g)
 	root, err := ev.buildFor(expr, g, usage{hints: true})
 	if err != nil {
 		return nil, err
@@ -481,40 +484,4 @@ func done(ctx context.Context) error {
 	default:
 		return promql.ErrQueryCanceled("expression evaluation")
 	}
-}
-
-// errStop makes parallel stop without an error.
-var errStop = errors.New("stop")
-
-// parallel calls fn for 0 to n-1 on up to the given number of goroutines, which are numbered from 0. After an
-// error, or when the context is done, it starts no further calls. The calls that it has started are
-// always those for the lowest numbers.
-func parallel(ctx context.Context, workers, n int, fn func(worker, i int) error) error {
-	var next atomic.Int64
-	errs := make([]error, max(1, min(workers, n)))
-	work := func(w int) {
-		var err error
-		defer func() {
-			next.Store(int64(n))
-			if err = recovered(recover(), err); err != errStop {
-				errs[w] = err
-			}
-		}()
-		for err == nil {
-			i := int(next.Add(1)) - 1
-			if i >= n {
-				return
-			}
-			if err = done(ctx); err == nil {
-				err = fn(w, i)
-			}
-		}
-	}
-	var wg sync.WaitGroup
-	for w := 1; w < len(errs); w++ {
-		wg.Go(func() { work(w) })
-	}
-	work(0)
-	wg.Wait()
-	return cmp.Or(errs...)
 }

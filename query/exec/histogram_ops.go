@@ -61,7 +61,7 @@ func (a *aggregation) finishHistograms(ctx context.Context) error {
 	if !slices.ContainsFunc(a.accs, func(acc accumulator) bool { return acc.hists != nil }) {
 		return nil
 	}
-	return parallel(ctx, a.ev.workers, len(a.accs), func(_, k int) error {
+	return a.ev.parallel(ctx, len(a.accs), func(k int) error {
 		group, acc := &a.groups.list[k], &a.accs[k]
 		if acc.hists == nil {
 			return nil
@@ -189,7 +189,7 @@ func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, par
 	if fn == nil {
 		fn = prometheusHistogramFunc(e)
 	}
-	return parallel(ctx, ev.workers, len(batch), func(_, k int) error {
+	return ev.parallel(ctx, len(batch), func(k int) error {
 		s, args := &batch[k], make([]float64, len(params))
 		if s.hists == nil {
 			return nil

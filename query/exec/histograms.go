@@ -122,8 +122,8 @@ func withoutHistograms(n node) node {
 
 // endBatch records the size of the histograms that workers have computed for a batch, and lets them
 // reuse that memory for the next one.
-func (ev *evaluation) endBatch(workers []*reading, held *atomic.Int64) {
-	for _, r := range workers {
+func (ev *evaluation) endBatch(t *team, held *atomic.Int64) {
+	for r := range t.each {
 		r.scratch.used = 0
 	}
 	ev.peak = max(ev.peak, ev.held+held.Swap(0))

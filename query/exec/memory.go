@@ -1,21 +1,25 @@
 package exec
 
 import (
-	"sync"
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // keptSamples is the most samples for which a reading is kept, so that one long series does
 // not stay in memory for ever: 16 MiB of times and values.
 const keptSamples = 1 << 20
 
+// unusedSamples is the capacity that the readings of all CPU cores can keep beyond the need of their last queries.
+const unusedSamples = 2 * keptSamples
+
 // Memory keeps what queries worked in for the next ones. The zero value is ready, and safe for
 // concurrent use.
 type Memory struct {
-	readings    sync.Pool // *reading
+	readings    budget.Pool[reading]
 	pools       pools
 	evaluations atomic.Int64 // in progress
 }
@@ -30,7 +34,7 @@ func (m *Memory) poolsOrNew() *pools {
 
 func (m *Memory) reading() *reading {
 	if m != nil {
-		if r, ok := m.readings.Get().(*reading); ok {
+		if r := m.readings.Get(); r != nil {
 			return r
 		}
 	}
@@ -51,32 +55,37 @@ func (r *reading) size() int {
 // capacity that another query needed.
 func (r *reading) charge() error {
 	w := &r.win
-	steps := 2*len(r.arena) + len(w.hi) + 2*len(r.samples) + len(w.before) + len(w.located)
-	return r.memory.GrowTo(footprint.Columns(&r.cols) + valueBytes*(steps+8*len(r.hists.T)+len(r.hists.Buckets)))
+	steps := len(w.hi) + 2*len(r.samples) + len(w.before) + len(w.located)
+	return r.memory.GrowTo(footprint.Columns(&r.cols) + r.arenaBytes() + valueBytes*(steps+8*len(r.hists.T)+len(r.hists.Buckets)))
 }
 
-// releaseWorkers ends the charges of workers that have finished.
-func releaseWorkers(workers []*reading) {
-	for _, r := range workers {
-		r.memory.ReleaseTo(0)
-		r.results.ReleaseTo(0)
-		r.memory.Read, r.results.Read = nil, nil
-	}
-}
+// arenaBytes returns the charge for the values of the current batch, including the capacity that appending them adds.
+func (r *reading) arenaBytes() int { return 2 * valueBytes * len(r.arena) }
 
-// keep returns the memory of a selector's workers to the pool. It must not be used afterwards.
-func (m *Memory) keep(workers []*reading) {
+// keep returns a reading to the pool. It must not be used afterwards. usedBytes is what the query was charged for it.
+//
+// The pool can have a reading for each CPU core. If small queries kept the buffers of large ones alive, all would grow to the maximum.
+func (m *Memory) keep(r *reading, usedBytes int64, cores int) {
 	if m == nil {
 		return
 	}
-	for _, r := range workers {
-		if r.size() <= keptSamples {
-			r.cols.Reset()
-			r.cols.Context = nil
-			r.cols.Drain = nil
-			r.kernel = nil
-			r.win = windows{lo: r.win.lo, hi: r.win.hi, located: r.win.located, before: r.win.before, exact: r.win.exact}
-			m.readings.Put(r)
-		}
+	size := r.size()
+	unused := int64(size) - 2*usedBytes/footprint.Point
+	if size > keptSamples || unused > unusedSamples/int64(cores) {
+		return
 	}
+
+	r.cols.Reset()
+	r.cols.Context = nil
+	r.cols.Drain = nil
+	r.hists.Fields = model.AllHistogramFields
+	r.kernel = nil
+	r.arena = r.arena[:0]
+	r.load = 0
+	r.samples = nil
+	r.read = nil
+	r.memory = budget.Meter{}
+	r.results = budget.Meter{}
+	r.win = windows{lo: r.win.lo, hi: r.win.hi, located: r.win.located, before: r.win.before[:0], exact: r.win.exact}
+	m.readings.Put(r)
 }

@@ -2,7 +2,8 @@ package exec
 
 import (
 	"math/bits"
-	"sync"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // A pool keeps slices whose capacity is a power of two in this range. Smaller ones are cheap to allocate, and
@@ -14,11 +15,11 @@ const (
 
 // pool reuses slices across queries. It is safe for concurrent use. A nil pool allocates every slice.
 type pool[T any] struct {
-	bySize [maxPooledBits - minPooledBits + 1]sync.Pool // of *[]T, zeroed
+	bySize [maxPooledBits - minPooledBits + 1]budget.Pool[[]T] // zeroed
 }
 
 // class returns the pool for a capacity, or nil if there is none.
-func (p *pool[T]) class(capacity int) *sync.Pool {
+func (p *pool[T]) class(capacity int) *budget.Pool[[]T] {
 	if p == nil || bits.OnesCount(uint(capacity)) != 1 {
 		return nil
 	}
@@ -31,7 +32,7 @@ func (p *pool[T]) class(capacity int) *sync.Pool {
 // get returns an empty slice with the given capacity.
 func (p *pool[T]) get(capacity int) []T {
 	if class := p.class(capacity); class != nil {
-		if s, ok := class.Get().(*[]T); ok {
+		if s := class.Get(); s != nil {
 			return *s
 		}
 	}

@@ -32,8 +32,8 @@ func (s *selector) checkRetained(ctx context.Context) error {
 		})
 	}
 	// The read equals that of the workers, so that it shares their downloads and cached responses.
-	r := &reading{kernel: s.kernel(), windows: s.workers[0].windows}
-	r.cols = model.Columns{Context: ctx, Fill: s.workers[0].cols.Fill, Histograms: &r.hists}
+	r := &reading{kernel: s.kernel(), cols: model.Columns{Context: ctx}}
+	s.prepareColumns(r)
 	return read.Check(footprint.Project(len(list), func(i int) (bytes int) {
 		r.cols.Reset()
 		s.requestStarts(r, &series{src: list[i]})

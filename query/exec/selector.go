@@ -83,7 +83,7 @@ type selector struct {
 	checked  int // pieces that checkRetained has seen
 	started  bool
 	returned bool // any series
-	workers  []*reading
+	team     *team
 	out      []series
 }
 
@@ -92,11 +92,11 @@ type reading struct {
 	cols   model.Columns
 	win    windows
 	kernel kernel
-	// arena has the values of the series that the worker has computed for the current batch, computed is
-	// their number, and load is their size in points.
-	arena          []float64
-	computed, load int
-	work           int // since the last yield
+	// arena has the values of the series that the worker has computed for the current batch, and load is
+	// their size in points.
+	arena []float64
+	load  int
+	work  int // since the last yield
 	// samples and read have an element per step if the tally counts per step, and otherwise one.
 	samples, read []int64
 	// lastSamples and lastRead are those of the previous series, if counted is set.
@@ -193,7 +193,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 		} else if !more {
 			break
 		}
-		if s.workers == nil {
+		if s.team == nil {
 			s.begin(ctx)
 		}
 		if s.checked < s.sel.pieces {
@@ -207,8 +207,8 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			s.out = s.ev.pools.series.get(1 << bits.Len(uint(size-1)))
 		}
 		s.out = s.out[:size]
-		n, err := s.ev.compute(ctx, s.workers, !s.long(), s.out, s.read, s.count)
-		s.ev.endBatch(s.workers, &s.held)
+		n, err := s.team.compute(ctx, !s.long(), s.out, s.read, s.count)
+		s.ev.endBatch(s.team, &s.held)
 		if s.report(); err != nil {
 			return nil, err
 		}
@@ -217,10 +217,10 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			return out, err
 		}
 	}
-	releaseWorkers(s.workers)
-	s.ev.q.Memory.keep(s.workers)
+	s.team.close()
 	s.ev.pools.series.put(s.out)
-	s.workers, s.out = nil, nil
+	s.team = nil
+	s.out = nil
 	return nil, s.checkAnnotations()
 }
 
@@ -245,32 +245,44 @@ func (s *selector) small() bool {
 
 // begin sets up the workers.
 func (s *selector) begin(ctx context.Context) {
-	m, counts := s.ev.q.Memory, 1
-	if s.sel.tally.StepTrackingEnabled() {
-		counts = s.when.n
-	}
-	workers := s.ev.workers
+	size := s.ev.workers
 	if s.small() {
-		workers = 1
+		size = 1
 	}
-	s.workers, s.recorder = make([]*reading, workers), downsampled.RecorderOf(ctx)
-	for i := range s.workers {
-		r := m.reading()
-		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
-		r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
-		r.metadata = deltas.Lookup{}
-		r.cols.Fill, r.cols.Histograms, r.hists.Fields = downsampled.Fill(s.function), &r.hists, s.fields
-		if r.cols.Context = ctx; s.long() {
-			r.cols.Drain = func() error { return s.drain(ctx, r) }
+	s.recorder = downsampled.RecorderOf(ctx)
+	s.team = s.ev.newTeam(size, s.kernel, s.prepare)
+}
+
+// prepare sets up the reading of a worker.
+func (s *selector) prepare(r *reading) {
+	if r.samples == nil {
+		counts := 1
+		if s.sel.tally.StepTrackingEnabled() {
+			counts = s.when.n
 		}
-		s.workers[i] = r
+		r.samples = make([]int64, counts)
+		r.read = make([]int64, counts)
 	}
+
+	s.prepareColumns(r)
+	r.metadata = deltas.Lookup{}
+	if s.long() {
+		r.cols.Drain = func() error { return s.drain(r.cols.Context, r) }
+	}
+}
+
+// prepareColumns specifies what the storage must return.
+func (s *selector) prepareColumns(r *reading) {
+	r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
+	r.cols.Fill = downsampled.Fill(s.function)
+	r.cols.Histograms = &r.hists
+	r.hists.Fields = s.fields
 }
 
 // report adds the counts of the workers to the tally. It is called after each batch, so that the
 // statistics of a canceled query are correct.
 func (s *selector) report() {
-	for _, r := range s.workers {
+	for r := range s.team.each {
 		for i, n := range r.samples {
 			s.sel.tally.IncrementSamplesAtStep(i, n)
 			s.sel.tally.IncrementSamplesReadAtStep(i, r.read[i])

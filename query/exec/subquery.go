@@ -61,8 +61,8 @@ type subquery struct {
 	histograms *histogramFunction
 	held       atomic.Int64 // size of the histograms in the current batch
 
-	workers []*reading
-	rest    []series // of the last batch of from
+	team *team
+	rest []series // of the last batch of from
 }
 
 func (q *subquery) traits() traits {
@@ -75,17 +75,18 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 	for {
 		if len(q.rest) == 0 {
 			if q.rest, err = q.from.next(ctx); err != nil || len(q.rest) == 0 {
-				releaseWorkers(q.workers)
-				q.workers = nil
+				q.team.close()
+				q.team = nil
 				return nil, err
 			}
 		}
-		for len(q.workers) < q.ev.workers {
-			q.workers = append(q.workers, &reading{kernel: q.kernel()})
+		if q.team == nil {
+			q.team = q.ev.newTeam(q.ev.workers, q.kernel, nil)
 		}
 		read := func(r *reading, i int) error { return q.read(ctx, r, &q.rest[i]) }
-		n, err := q.ev.compute(ctx, q.workers, true, q.rest, read, func(*reading, *series) {})
-		if q.ev.endBatch(q.workers, &q.held); err != nil {
+		n, err := q.team.compute(ctx, true, q.rest, read, func(*reading, *series) {})
+		q.ev.endBatch(q.team, &q.held)
+		if err != nil {
 			return nil, err
 		}
 		batch := withValues(q.rest[:n])

@@ -152,8 +152,8 @@ func (q *Querier) recycle() {
 }
 
 func (q *Querier) newIterator() *iterator {
-	cols, ok := q.source.pool.Get().(*model.Columns)
-	if !ok {
+	cols := q.source.pool.Get()
+	if cols == nil {
 		cols = &model.Columns{}
 	}
 	it := &iterator{q: q, cols: cols}

@@ -2,7 +2,6 @@ package promstorage
 
 import (
 	"context"
-	"sync"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
@@ -12,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Limits restrict what one querier may read. 0 means no limit.
@@ -25,7 +25,7 @@ type Storage struct {
 	Reader model.Reader
 	Limits Limits
 
-	pool sync.Pool // of *model.Columns
+	pool budget.Pool[model.Columns]
 }
 
 // Access specifies how a query reads. The zero value reads only real samples, without a limit.
