@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxProbedSeries limits the number of series that probeHistory reads.
@@ -33,7 +34,7 @@ func (s *search) probeHistory(ctx context.Context, r model.Reader) error {
 		return err
 	}
 	defer model.CloseStreams(streams)
-	l := s.loaders[0]
+	l := &loader{columns: newColumns(ctx), memory: budget.Meter{Read: s.read}}
 	probed := 0
 	err = streams[0].EachPiece(ctx, req, func(piece []model.Series) error {
 		for _, series := range piece {

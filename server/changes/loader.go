@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
-	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -20,7 +17,7 @@ type loadedSeries struct {
 	isEstimated bool // some samples were downsampled
 }
 
-// loader reads series and converts them to signals. Each goroutine of a search has one.
+// loader reads series and converts them to signals. Each worker of a search has one.
 type loader struct {
 	catalog    *catalog
 	identifier identifier
@@ -33,30 +30,66 @@ type loader struct {
 	kind metricType
 }
 
-// loadAll sets dst[i] to the result for series[i], with one goroutine per loader.
-func loadAll(ctx context.Context, loaders []*loader, series []model.Series, dst []loadedSeries) error {
-	group, ctx := errgroup.WithContext(ctx)
-	var claimed atomic.Int64
-	for _, l := range loaders {
-		group.Go(func() (err error) {
-			defer func() {
-				if p := recover(); p != nil { // The server recovers only the goroutine of the request.
-					err = fmt.Errorf("panic while reading a series: %v\n%s", p, debug.Stack())
-				}
-			}()
-			for ctx.Err() == nil {
-				i := int(claimed.Add(1)) - 1
-				if i >= len(series) {
-					return nil
-				}
-				if err := l.load(series[i], &dst[i]); err != nil {
-					return err
-				}
+// loaders load series in parallel.
+type loaders struct {
+	grid     *grid
+	catalog  *catalog
+	workers  *budget.Workers
+	byWorker []*loader // nil until the worker has had a task, and after its buffers have been discarded
+}
+
+func newLoaders(read *budget.Read, g *grid, metrics *catalog, maxWorkers int) *loaders {
+	ls := &loaders{grid: g, catalog: metrics, byWorker: make([]*loader, maxWorkers)}
+	ls.workers = budget.NewWorkers(read, budget.WorkerOptions{Max: maxWorkers, Discard: ls.discard})
+	return ls
+}
+
+// loadAll sets dst[i] to the result for series[i].
+func (ls *loaders) loadAll(ctx context.Context, series []model.Series, dst []loadedSeries) error {
+	_, err := ls.workers.Run(len(series), func(w *budget.Worker, i int) (err error) {
+		defer func() {
+			if p := recover(); p != nil { // The server recovers only the goroutine of the request.
+				err = fmt.Errorf("panic while reading a series: %v\n%s", p, debug.Stack())
 			}
+		}()
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
-		})
+		}
+		return ls.of(ctx, w).load(series[i], &dst[i])
+	})
+	return err
+}
+
+// of returns the loader of a worker.
+func (ls *loaders) of(ctx context.Context, w *budget.Worker) *loader {
+	if ls.byWorker[w.Index()] == nil {
+		ls.byWorker[w.Index()] = &loader{
+			catalog:   ls.catalog,
+			converter: converter{grid: ls.grid},
+			columns:   newColumns(w.Context(ctx)),
+			memory:    budget.Meter{Read: budget.Of(ctx), Worker: w},
+		}
 	}
-	return group.Wait()
+	return ls.byWorker[w.Index()]
+}
+
+func (ls *loaders) discard(index int) {
+	if l := ls.byWorker[index]; l != nil {
+		l.memory.ReleaseTo(0)
+		ls.byWorker[index] = nil
+	}
+}
+
+// close frees the buffers of all workers.
+func (ls *loaders) close() {
+	for index := range ls.byWorker {
+		ls.discard(index)
+	}
+	ls.workers.Close()
+}
+
+func newColumns(ctx context.Context) model.Columns {
+	return model.Columns{Context: ctx, Fill: model.FillSpread}
 }
 
 func (l *loader) load(series model.Series, dst *loadedSeries) error {

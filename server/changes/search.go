@@ -26,7 +26,7 @@ const (
 type search struct {
 	grid    *grid
 	read    *budget.Read
-	loaders []*loader
+	loaders *loaders
 	ranking ranking
 	pods    podTracker
 
@@ -50,24 +50,16 @@ type heldCounts struct {
 
 func newSearch(ctx context.Context, g *grid, metrics *catalog, workers int, isPerSeries bool) *search {
 	read := budget.Of(ctx)
-	s := &search{
+	return &search{
 		grid:      g,
 		read:      read,
+		loaders:   newLoaders(read, g, metrics, workers),
 		ranking:   ranking{best: map[string]*finding{}, isPerSeries: isPerSeries, memory: budget.Meter{Read: read}},
 		pods:      podTracker{grid: g, pods: map[uint64]*podState{}, memory: budget.Meter{Read: read}},
 		open:      map[string]*metricScan{},
 		counts:    map[string]*heldCounts{},
 		firstStep: maxSteps,
 	}
-	for range workers {
-		s.loaders = append(s.loaders, &loader{
-			catalog:   metrics,
-			converter: converter{grid: g},
-			columns:   model.Columns{Context: ctx, Fill: model.FillSpread},
-			memory:    budget.Meter{Read: read},
-		})
-	}
-	return s
 }
 
 // run performs the search. Its read is charged until it is closed.
@@ -86,6 +78,7 @@ func (s *search) scan(ctx context.Context, r model.Reader, matchers []*labels.Ma
 	if err := s.read.Reserve(batchSize * int64(unsafe.Sizeof(loadedSeries{}))); err != nil {
 		return err
 	}
+	defer s.loaders.close()
 	loaded := make([]loadedSeries, batchSize)
 	req := &model.SelectRequest{MinT: s.grid.start, MaxT: s.grid.end() - 1, Matchers: matchers, MaxSeries: maxSeries}
 	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{req}, "")
@@ -95,7 +88,7 @@ func (s *search) scan(ctx context.Context, r model.Reader, matchers []*labels.Ma
 	defer model.CloseStreams(streams)
 	err = streams[0].EachPiece(ctx, req, func(piece []model.Series) error {
 		for batch := range slices.Chunk(piece, batchSize) {
-			if err := loadAll(ctx, s.loaders, batch, loaded); err != nil {
+			if err := s.loaders.loadAll(ctx, batch, loaded); err != nil {
 				return err
 			}
 			for i := range batch {
