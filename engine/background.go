@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -98,7 +97,7 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	due := db.dueShards(now, flushed)
 	for len(due) > 0 {
 		n := db.concurrentFlushes(due)
-		err := inParallel(ctx, max(1, cap(db.flushing)/2), 0, n, func(ctx context.Context, k int) error {
+		err := inParallel(ctx, db.flushWorkers(due[:n], cap(db.flushing)/2), 0, n, func(ctx context.Context, k int) error {
 			return db.tryFlush(ctx, due[k], now, &flushed[due[k]])
 		})
 		if err != nil {
@@ -131,20 +130,30 @@ func (db *DB) flushFreesSpace(s *shard.Shard) bool {
 	return purged || deleted && db.disk.ReadOnly()
 }
 
-// concurrentFlushes returns how many of the first due shards have the memory and the disk space to be flushed
-// concurrently. It is at least 1.
+// concurrentFlushes returns how many of the first due shards have the disk space to be flushed concurrently. It is
+// at least 1.
 func (db *DB) concurrentFlushes(due []int) int {
-	if db.opts.MemoryShort != nil && db.opts.MemoryShort() {
-		return 1
-	}
 	var bytes int64
 	for n, i := range due {
 		bytes += db.shards()[i].FlushBytes()
-		if n > 0 && (!db.opts.Jobs.FitsFlushes(n+1, bytes) || !db.disk.CanFlush(bytes)) {
+		if n > 0 && !db.disk.CanFlush(bytes) {
 			return n
 		}
 	}
 	return len(due)
+}
+
+// flushWorkers returns the workers that flush some shards on at most the given number of CPU cores.
+func (db *DB) flushWorkers(shards []int, cores int) *budget.Workers {
+	if db.opts.MemoryShort != nil && db.opts.MemoryShort() {
+		cores = 1
+	}
+
+	var largest int64
+	for _, i := range shards {
+		largest = max(largest, db.shards()[i].FlushBytes())
+	}
+	return db.opts.Jobs.NewWorkers(budget.WorkerOptions{Max: cores, Bytes: largest})
 }
 
 // tryFlush flushes a shard and sets flushed to now, unless the shard is busy, unavailable or lacks disk space.
@@ -239,16 +248,15 @@ func appendDrop(ops []Op, i int, idle []uint32) []Op {
 	return ops
 }
 
-// Flush writes the head to blocks, one shard per CPU core, and truncates the WAL. After ErrNoSpace,
-// the remaining samples are still in the WAL.
+// Flush writes the head to blocks, and truncates the WAL. It uses all CPU cores if there is memory for that. After
+// ErrNoSpace, the remaining samples are still in the WAL.
 func (db *DB) Flush(ctx context.Context) (err error) {
 	ctx, end, err := db.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end(&err)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(cap(db.flushing))
+
 	// The fullest first: the cores end together, and old segments of the log go meanwhile.
 	shards := db.shards()
 	order, samples := make([]int, len(shards)), make([]int64, len(shards))
@@ -256,15 +264,10 @@ func (db *DB) Flush(ctx context.Context) (err error) {
 		order[i], samples[i] = i, s.Stats().HeadSamples
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(samples[b], samples[a]) })
-	for _, i := range order {
-		g.Go(func() error {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			return db.flushShard(ctx, i)
-		})
-	}
-	return g.Wait()
+
+	return inParallel(ctx, db.flushWorkers(order, cap(db.flushing)), 0, len(order), func(ctx context.Context, k int) error {
+		return db.flushShard(ctx, order[k])
+	})
 }
 
 func (db *DB) flushShard(ctx context.Context, i int) error {

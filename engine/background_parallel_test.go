@@ -3,9 +3,12 @@ package engine
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,16 +50,35 @@ func TestConcurrentFlushesFitInMemory(t *testing.T) {
 		want     int
 	}{
 		"ample":        {capacity: 1 << 30, want: 4},
-		"limited":      {capacity: 121 << 20, want: 3},
+		"limited":      {capacity: 200 << 20, want: 3},
 		"none":         {capacity: 0, want: 1},
 		"heap is full": {capacity: 1 << 30, short: true, want: 1},
 	} {
-		t.Run(name, func(t *testing.T) {
-			f := newFlushFixture(t, nil)
-			f.DB.opts.Jobs.SetCapacity(c.capacity)
-			f.DB.opts.MemoryShort = func() bool { return c.short }
-			require.Equal(t, c.want, f.concurrentFlushes([]int{0, 1, 2, 3}))
-			requireAllShardsFlush(t, f)
-		})
+		for caller, flush := range map[string]func(*testing.T, *fixture){
+			"background": requireAllShardsFlush,
+			"Flush":      func(t *testing.T, f *fixture) { assert.NoError(t, f.Flush(t.Context())) },
+		} {
+			t.Run(name+"/"+caller, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var started atomic.Int64
+					proceed := make(chan struct{})
+					f := newFlushFixture(t, func(name string) {
+						if name == "flush-start" {
+							started.Add(1)
+							<-proceed
+						}
+					})
+					f.DB.opts.Jobs.SetCapacity(c.capacity)
+					f.DB.opts.MemoryShort = func() bool { return c.short }
+
+					go func() {
+						synctest.Wait()
+						assert.EqualValues(t, c.want, started.Load())
+						close(proceed)
+					}()
+					flush(t, f)
+				})
+			})
+		}
 	}
 }

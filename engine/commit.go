@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -447,8 +448,10 @@ func (l *localLog) applyBatch(b *logBatch) error {
 // applyEntries applies the entries of a large batch in parallel. Batches grow while the pipeline is full, so
 // it uses more cores when one cannot keep up.
 func (l *localLog) applyEntries(b *logBatch) error {
-	if workers := b.size() / bytesPerApplier; workers > 1 {
-		return inParallel(context.Background(), min(workers, runtime.GOMAXPROCS(0)), 0, len(b.entries), func(_ context.Context, i int) error {
+	if n := b.size() / bytesPerApplier; n > 1 {
+		// The writes have reserved their memory, so the workers need no grants.
+		workers := budget.NewWorkers(nil, budget.WorkerOptions{Max: min(n, runtime.GOMAXPROCS(0))})
+		return inParallel(context.Background(), workers, 0, len(b.entries), func(_ context.Context, i int) error {
 			return l.applyEntry(b, i)
 		})
 	}

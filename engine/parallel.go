@@ -3,13 +3,17 @@ package engine
 import (
 	"context"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // parallelAfter is the duration of the remaining work above which it pays to wake other threads.
 const parallelAfter = 200 * time.Microsecond
+
+// shardSearchBytes is the typical memory of a search in one shard, apart from its result: a few index pages and postings.
+const shardSearchBytes = 1 << 20
 
 // each calls fn with the index of each shard in the part, and returns the first error. Unless parallel
 // is set, it starts goroutines only if the calls so far suggest that the others will exceed parallelAfter.
@@ -17,7 +21,8 @@ func (p *part) each(ctx context.Context, parallel bool, fn func(context.Context,
 	start := time.Now()
 	for i := range p.shards {
 		if parallel || isWorthParallel(time.Since(start), i, len(p.shards)-i) {
-			return inParallel(ctx, runtime.GOMAXPROCS(0), i, len(p.shards), fn)
+			workers := budget.NewWorkers(budget.Of(ctx), budget.WorkerOptions{Max: runtime.GOMAXPROCS(0), Bytes: shardSearchBytes})
+			return inParallel(ctx, workers, i, len(p.shards), fn)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -35,41 +40,25 @@ func isWorthParallel(elapsed time.Duration, done, remaining int) bool {
 	return done > 0 && remaining > 1 && elapsed*time.Duration(remaining) > parallelAfter*time.Duration(done+1)
 }
 
-// inParallel calls fn for the indexes in [from, to), and returns the first error, which cancels the other calls. The
-// calling goroutine is one of the workers, and does not wait for a goroutine that starts too late to get an index.
-func inParallel(ctx context.Context, workers, from, to int, fn func(context.Context, int) error) error {
+// inParallel calls fn for the indexes in [from, to), and closes the workers. It returns the first error, which cancels
+// the other calls.
+func inParallel(ctx context.Context, workers *budget.Workers, from, to int, fn func(context.Context, int) error) error {
+	defer workers.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var (
-		next    atomic.Int64
-		pending sync.WaitGroup
-		failed  atomic.Pointer[error]
-	)
-	next.Store(int64(from))
-	pending.Add(to - from)
-	call := func(i int) {
-		defer pending.Done()
+
+	var first atomic.Pointer[error]
+	_, err := workers.Run(to-from, func(_ *budget.Worker, i int) error {
 		err := context.Cause(ctx)
 		if err == nil {
-			err = fn(ctx, i)
+			err = fn(ctx, from+i)
 		}
-		if err != nil {
-			failed.CompareAndSwap(nil, new(err))
-			cancel(err)
+		if err == nil {
+			return nil
 		}
-	}
-	work := func() {
-		for i := int(next.Add(1)) - 1; i < to; i = int(next.Add(1)) - 1 {
-			call(i)
-		}
-	}
-	for range min(workers, to-from) - 1 {
-		go work()
-	}
-	work()
-	pending.Wait()
-	if err := failed.Load(); err != nil {
-		return *err
-	}
-	return nil
+		first.CompareAndSwap(nil, new(err)) // The canceled calls may return before this one.
+		cancel(err)
+		return *first.Load()
+	})
+	return err
 }

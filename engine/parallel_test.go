@@ -8,7 +8,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
+
+func fourWorkers() *budget.Workers { return budget.NewWorkers(nil, budget.WorkerOptions{Max: 4}) }
 
 func TestSmallReadsStayOnOneGoroutine(t *testing.T) {
 	require.False(t, isWorthParallel(time.Second, 0, 8), "nothing has been measured yet")
@@ -20,7 +24,7 @@ func TestSmallReadsStayOnOneGoroutine(t *testing.T) {
 
 func TestInParallel(t *testing.T) {
 	var calls [8]atomic.Int64
-	require.NoError(t, inParallel(t.Context(), 4, 2, len(calls), func(_ context.Context, i int) error {
+	require.NoError(t, inParallel(t.Context(), fourWorkers(), 2, len(calls), func(_ context.Context, i int) error {
 		calls[i].Add(1)
 		return nil
 	}))
@@ -30,7 +34,7 @@ func TestInParallel(t *testing.T) {
 
 	failure := errors.New("failure")
 	var running atomic.Int64
-	err := inParallel(t.Context(), 4, 0, 8, func(ctx context.Context, i int) error {
+	err := inParallel(t.Context(), fourWorkers(), 0, 8, func(ctx context.Context, i int) error {
 		running.Add(1)
 		defer running.Add(-1)
 		if i == 0 {
@@ -44,5 +48,5 @@ func TestInParallel(t *testing.T) {
 
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(failure)
-	require.Same(t, failure, inParallel(ctx, 4, 0, 8, func(context.Context, int) error { return nil }), "skipped calls are not a success")
+	require.Same(t, failure, inParallel(ctx, fourWorkers(), 0, 8, func(context.Context, int) error { return nil }), "skipped calls are not a success")
 }
