@@ -1,9 +1,8 @@
 package cluster
 
 import (
-	"sync"
-
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxReusedBuffer is the capacity in bytes above which an opBuffer is not reused.
@@ -26,12 +25,12 @@ func (b *opBuffer) reset() { b.bytes = b.bytes[:0] }
 
 // opBuffers is a pool of buffers. The zero value is ready, and safe for concurrent use.
 type opBuffers struct {
-	pool sync.Pool
+	pool budget.Pool[opBuffer]
 }
 
 // get returns an empty buffer.
 func (p *opBuffers) get() *opBuffer {
-	if b, ok := p.pool.Get().(*opBuffer); ok {
+	if b := p.pool.Get(); b != nil {
 		return b
 	}
 	return &opBuffer{}

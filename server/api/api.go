@@ -45,8 +45,8 @@ type API struct {
 	deletes deleteShares
 	watcher *socket.Watcher
 
-	encoders    sync.Pool // *encoder
-	compressors sync.Pool // *compressor; a new one clears more memory than most responses use
+	encoders    budget.Pool[encoder]
+	compressors budget.Pool[compressor] // a new one clears more memory than most responses use
 }
 
 // New returns an API over r and q. The options are completed in place; options

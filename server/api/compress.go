@@ -36,8 +36,8 @@ func (a *API) mayCompress(rc *fasthttp.RequestCtx) bool {
 // compress adds a piece to the compressed response of e.
 func (a *API) compress(e *encoder, piece []byte) {
 	if e.compressor == nil {
-		c, ok := a.compressors.Get().(*compressor)
-		if !ok {
+		c := a.compressors.Get()
+		if c == nil {
 			c = &compressor{}
 			c.gzip, _ = gzip.NewWriterLevel(c, gzip.BestSpeed) // the level is valid
 		}

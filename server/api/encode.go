@@ -64,8 +64,8 @@ type encoder struct {
 }
 
 func (a *API) newEncoder(read *budget.Read) *encoder {
-	e, ok := a.encoders.Get().(*encoder)
-	if !ok {
+	e := a.encoders.Get()
+	if e == nil {
 		e = &encoder{max: a.opts.MaxResponseBytes}
 	}
 	e.buf, e.memory = e.buf[:0], budget.Meter{Read: read}

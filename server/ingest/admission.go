@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -23,6 +22,9 @@ const (
 	requestOverhead = 64 << 10
 	// seriesBodyBytes is the typical size of a series in a compressed body.
 	seriesBodyBytes = 32
+	// minRequests is the number of writes that are admitted regardless of their size. Large ones are decoded in parts or
+	// reserve their memory, and must not keep all others waiting.
+	minRequests = 32
 )
 
 // admission makes a burst of writes wait before they are decoded. It admits them by their estimated memory, so that many small
@@ -38,8 +40,6 @@ func newAdmission(o *Options, inFlight prometheus.Gauge) *admission {
 		return &admission{capacity: semaphore.NewWeighted(int64(o.MaxConcurrent)), maxWeight: 1, inFlight: inFlight}
 	}
 	memory := max(minRequestMemory, cmp.Or(o.MemoryBytes, 8*int64(o.MaxBodyBytes))/2) // The bodies of queries use the same memory.
-	// Large requests are decoded in parts or reserve their memory, and must not keep all others waiting.
-	minRequests := int64(max(32, 8*runtime.GOMAXPROCS(0)))
 	return &admission{capacity: semaphore.NewWeighted(memory), maxWeight: memory / minRequests, inFlight: inFlight}
 }
 

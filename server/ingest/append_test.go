@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"runtime"
 	"testing"
 	"time"
 
@@ -108,21 +107,21 @@ func TestWritesAreAdmittedBySize(t *testing.T) {
 			}
 		}
 	}
-	large := max(32, 8*runtime.GOMAXPROCS(0))
+	const large = 32
 	require.Equal(t, large, admitted(32<<20))
-	require.Equal(t, max(large, 512), admitted(2<<10))
+	require.Equal(t, 512, admitted(2<<10))
 
 	var compressed bytes.Buffer
 	z := gzip.NewWriter(&compressed)
 	_, err := z.Write(make([]byte, 60<<10))
 	require.NoError(t, err)
 	require.NoError(t, z.Close())
-	require.Equal(t, max(large, 64), admitted(admittedBytes(compressed.Bytes())))
+	require.Equal(t, 64, admitted(admittedBytes(compressed.Bytes())))
 
 	encoder, err := zstd.NewWriter(nil)
 	require.NoError(t, err)
 	defer encoder.Close()
 	frame := encoder.EncodeAll(make([]byte, 60<<10), nil)
-	require.Equal(t, max(large, 64), admitted(admittedBytes(frame)))
+	require.Equal(t, 64, admitted(admittedBytes(frame)))
 	require.Equal(t, large, admitted(admittedBytes(frame[:4])), "without a declared size")
 }

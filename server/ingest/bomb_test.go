@@ -64,7 +64,7 @@ func TestDecoderOfLargeBodyIsDiscarded(t *testing.T) {
 	h, err := New(&store{}, nil)
 	require.NoError(t, err)
 	var used *decoder
-	h.decoders.New = func() any {
+	h.decoders.New = func() *decoder {
 		used = newDecoder()
 		return used
 	}

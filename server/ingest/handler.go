@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
+	readbudget "github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // headerApplied tells where in the logs a write lies: a read that sends it back, at any
@@ -67,7 +68,7 @@ type Handler struct {
 	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
 	dropper    *relabeler.Relabeler // has only the drops; see WithDrops
-	decoders   sync.Pool
+	decoders   readbudget.Pool[decoder]
 	bodies     bodypool.Pool // decompressed
 	admission  *admission
 	failures   *rejectlog.Logger
@@ -123,7 +124,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	h.senders = newSenders(h.o.Logger)
 	h.admission = newAdmission(&h.o, h.metrics.inFlight)
 	h.failures = rejectlog.New(h.o.Logger)
-	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
+	h.decoders.New = func() *decoder { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil
 }
 
@@ -265,7 +266,7 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 	if err := r.Reserve(int64(n)); err != nil {
 		return res, err
 	}
-	d := h.decoders.Get().(*decoder)
+	d := h.decoders.Get()
 	d.memory = &r.budget
 	defer h.release(d)
 	if n > keepBytes {

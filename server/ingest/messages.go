@@ -44,7 +44,7 @@ func (h *Handler) WriteMessages(ctx context.Context, write func(*MessageWriter) 
 		return nil, err
 	}
 	defer leave()
-	w := &MessageWriter{store: h.newRequest(ctx, nil), pending: h.decoders.Get().(*decoder)}
+	w := &MessageWriter{store: h.newRequest(ctx, nil), pending: h.decoders.Get()}
 	defer h.release(w.pending)
 	// A merged batch is small. If it competed for memory with the message that fills it, a retry could never succeed.
 	w.store.budget.pool = semaphore.NewWeighted(math.MaxInt64)

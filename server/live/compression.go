@@ -66,8 +66,8 @@ type packer struct {
 // pack returns a message as RFC 7692, 7.2.1 wants it: in whole blocks, without the four bytes that
 // end them. Nothing in it refers to what was sent before, so it may follow on other blocks.
 func (s *Server) pack(message []byte) []byte {
-	p, ok := s.packers.Get().(*packer)
-	if !ok {
+	p := s.packers.Get()
+	if p == nil {
 		p = &packer{}
 		p.flate, _ = flate.NewWriter(&p.out, flate.BestSpeed) // the level is valid
 	}

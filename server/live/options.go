@@ -35,7 +35,7 @@ type Options struct {
 	// Compression permits permessage-deflate to clients that ask for it.
 	Compression bool
 	// Writers is how many connections are written to at a time. Default: twice the CPUs,
-	// at least 4.
+	// from 4 to 16, because each may use a megabyte for compression.
 	Writers int
 	// Sync waits until this node has applied what the token says. Nil: it has.
 	Sync func(context.Context, model.Applied) error
@@ -61,7 +61,7 @@ func (o *Options) EnsureDefaults() *Options {
 	o.Heartbeat = cmp.Or(o.Heartbeat, 5*time.Second)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, 10*time.Second)
 	o.SyncTimeout = cmp.Or(o.SyncTimeout, 10*time.Second)
-	o.Writers = cmp.Or(o.Writers, max(4, 2*runtime.GOMAXPROCS(0)))
+	o.Writers = cmp.Or(o.Writers, min(max(4, 2*runtime.GOMAXPROCS(0)), 16))
 	if o.Access == nil {
 		o.Access = func(*fasthttp.RequestCtx) func() bool { return func() bool { return true } }
 	}

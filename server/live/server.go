@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -52,7 +53,7 @@ type Server struct {
 	freeMessages chan struct{} // see conn.beginMessage
 
 	buffers, frames       sync.Pool
-	packers               sync.Pool // of *packer
+	packers               budget.Pool[packer]
 	writers, own, readers sync.WaitGroup
 	mu                    struct {
 		sync.Mutex

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/prometheus/config"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/internal/otlphttp"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Path is the path of the OTLP endpoint, as in Prometheus.
@@ -26,14 +26,14 @@ type Handler struct {
 	schema     *jsonMessage
 	config     atomic.Pointer[configuration]
 	merged     atomic.Pointer[mergeReport] // the latest one
-	workspaces sync.Pool
+	workspaces budget.Pool[workspace]
 }
 
 // New returns a Handler that stores through in. The given resource attributes become labels of all
 // series of their resource; the others become labels of target_info.
 func New(in *ingest.Handler, attributes []string) *Handler {
 	h := &Handler{in: in, seed: maphash.MakeSeed(), schema: newRequestSchema()}
-	h.workspaces.New = func() any { return newWorkspace() }
+	h.workspaces.New = newWorkspace
 	c := config.DefaultOTLPConfig
 	c.PromoteResourceAttributes = attributes
 	h.Configure(c)

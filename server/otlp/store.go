@@ -28,7 +28,7 @@ func newWorkspace() *workspace {
 }
 
 func (h *Handler) acquire(r *ingest.Request, s *settings, defaultTS int64) *workspace {
-	w := h.workspaces.Get().(*workspace)
+	w := h.workspaces.Get()
 	w.meter = meter{reserve: r.Reserve}
 	w.decoder.meter = &w.meter
 	w.decoder.settings = s

@@ -141,7 +141,7 @@ func (q *Quotas) accountLocked(c *Caller) *account {
 	if a == nil {
 		q.evictLocked(now)
 		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()}, history: &activeSeries{seed: maphash.MakeSeed()},
-			writes: make(chan struct{}, maxWrites()), paused: make(chan struct{}, maxPaused)}
+			writes: make(chan struct{}, maxWrites), paused: make(chan struct{}, maxPaused)}
 		q.mu.by[c.ID] = a
 	}
 	a.Caller, a.lastUsed = *c, now

@@ -2,7 +2,6 @@ package quota
 
 import (
 	"math/rand/v2"
-	"runtime"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -31,9 +30,9 @@ func Pause(rc *fasthttp.RequestCtx) {
 	}
 }
 
-// maxWrites is how many writes are in work at a time of a caller whose samples are limited: a quarter of
-// what package ingest takes.
-func maxWrites() int { return max(8, 2*runtime.GOMAXPROCS(0)) }
+// maxWrites is the number of concurrent writes of a client whose samples are limited. It is a quarter of the
+// large writes that package ingest admits.
+const maxWrites = 8
 
 // Turn waits until a write whose body has come may be worked on; then end must be called. Samples are
 // paid for afterwards, so that without turns one caller could take every place for writes before it is

@@ -33,7 +33,7 @@ func TestTurn(t *testing.T) {
 		q, clk := newQuotas(t)
 		rc := requestOf(q, Limits{Samples: 1})
 		var end func()
-		for range maxWrites() {
+		for range maxWrites {
 			end, _ = Turn(rc)
 		}
 		told := make(chan string, 2)

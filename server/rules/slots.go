@@ -11,6 +11,8 @@ import (
 const (
 	// minPartySlots is the minimum number of concurrent queries for the rules of one owner. Some wait for other nodes.
 	minPartySlots = 4
+	// maxPartySlots applies on a large host, where further queries would only fill the queue of all reads.
+	maxPartySlots = 16
 	// quickRule is the maximum duration of a quick evaluation.
 	quickRule = time.Second
 )
@@ -20,7 +22,7 @@ const (
 type ruleSlots struct{ quick, other fair.Slots }
 
 func newRuleSlots() *ruleSlots {
-	n := max(minPartySlots, runtime.GOMAXPROCS(0))
+	n := min(max(minPartySlots, runtime.GOMAXPROCS(0)), maxPartySlots)
 	return &ruleSlots{quick: fair.Slots{PerParty: n}, other: fair.Slots{PerParty: n}}
 }
 

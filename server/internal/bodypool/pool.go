@@ -2,7 +2,8 @@ package bodypool
 
 import (
 	"math/bits"
-	"sync"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Buffers of at most MinSize bytes are not pooled. Idle buffers of more than MaxSize bytes are reused only until the
@@ -25,7 +26,7 @@ type Buffer struct {
 // Pool reuses the buffers of request bodies, which would be most of a server's garbage. It has four size classes
 // per power of two, so a buffer is at most a quarter larger than the memory that is charged for it.
 type Pool struct {
-	classes   [4 * (maxPooledShift - minPooledShift)]sync.Pool // of *Buffer
+	classes   [4 * (maxPooledShift - minPooledShift)]budget.Pool[Buffer]
 	transient weakPool
 }
 
@@ -45,7 +46,7 @@ func (p *Pool) Get(size int) *Buffer {
 		return p.GetTransient(size)
 	}
 	class, capacity := sizeClass(size)
-	if buffer, ok := p.classes[class].Get().(*Buffer); ok {
+	if buffer := p.classes[class].Get(); buffer != nil {
 		return buffer
 	}
 	return &Buffer{Bytes: make([]byte, 0, capacity)}

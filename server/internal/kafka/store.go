@@ -20,6 +20,9 @@ import (
 const (
 	// taskBytes is the size of record values from which further partitions go to another task.
 	taskBytes = 256 << 10
+	// maxTasks is the maximum number of concurrent tasks. Each counts as a large write, and they must leave most of
+	// the memory for writes to HTTP requests.
+	maxTasks = 8
 	// minRetryDelay doubles after each failed attempt to store records, up to maxRetryDelay.
 	minRetryDelay = 50 * time.Millisecond
 	maxRetryDelay = 2 * time.Second
@@ -59,7 +62,7 @@ func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo
 	tasks, start := split(fetches), time.Now()
 	for attempt := 1; ; attempt++ {
 		var workers errgroup.Group
-		workers.SetLimit(2 * runtime.GOMAXPROCS(0)) // Each spends part of its time waiting for the disk.
+		workers.SetLimit(min(2*runtime.GOMAXPROCS(0), maxTasks)) // Each spends part of its time waiting for the disk.
 		for i, t := range tasks {
 			workers.Go(func() error {
 				if err := c.store(ctx, t, postponed); err != nil {

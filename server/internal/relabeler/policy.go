@@ -119,7 +119,7 @@ func (p *Policy) Work() int64 {
 // Enforce applies a policy to b. Metadata has no labels, so it is rejected only if the scope excludes the metric's
 // name. The caller must release the Change.
 func (r *Relabeler) Enforce(p *Policy, b *model.Batch) Change {
-	j := r.jobs.Get().(*job)
+	j := r.jobs.Get()
 	out := &j.out
 	*out = model.Batch{Series: out.Series, Metadata: out.Metadata, T: b.T, V: b.V, ST: b.ST, Hist: b.Hist, Exemplars: b.Exemplars}
 	p.kept = false

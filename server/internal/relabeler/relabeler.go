@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -28,7 +29,7 @@ type Relabeler struct {
 	log   *slog.Logger
 	clock clock.Clock
 	rules atomic.Pointer[ruleSet] // nil if there are no rules and no drops
-	jobs  sync.Pool
+	jobs  budget.Pool[job]
 	mu    struct {
 		sync.Mutex
 		configs    []*relabel.Config
@@ -67,7 +68,7 @@ func New(log *slog.Logger, reg prometheus.Registerer) (*Relabeler, error) {
 		collisions: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_collisions_total",
 			Help: "Total number of new series that had the same labels as another recent series after relabeling."}),
 	}
-	r.jobs.New = func() any { return &job{} }
+	r.jobs.New = func() *job { return &job{} }
 	if reg == nil {
 		return r, nil
 	}
@@ -186,7 +187,7 @@ func (r *Relabeler) Relabel(ctx context.Context, b *model.Batch, reserve func(to
 	if s == nil {
 		return Change{Batch: b}, nil
 	}
-	j := r.jobs.Get().(*job)
+	j := r.jobs.Get()
 	if err := j.resolve(ctx, s, b, reserve, r.clock.Now()); err != nil {
 		r.release(j)
 		return Change{}, err

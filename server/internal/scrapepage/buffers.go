@@ -2,7 +2,8 @@ package scrapepage
 
 import (
 	"math/bits"
-	"sync"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // sizeClass identifies the buffers for fewer than 4^class samples.
@@ -12,11 +13,11 @@ func classOf(samples int) sizeClass { return sizeClass(bits.Len32(uint32(samples
 
 // sizedPool reuses buffers only for scrapes of a similar size. Hundreds of small scrapes can wait for the same write, and each
 // would otherwise hold the buffers of a large one.
-type sizedPool[T any] [17]sync.Pool
+type sizedPool[T any] [17]budget.Pool[T]
 
 // get returns a pooled or a zero value.
 func (p *sizedPool[T]) get(class sizeClass) *T {
-	if v, ok := p[class].Get().(*T); ok {
+	if v := p[class].Get(); v != nil {
 		return v
 	}
 	return new(T)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -53,7 +54,7 @@ func (t *term) awaitRound(interval, elapsed time.Duration) (merge bool) {
 
 // merger combines the batches that arrive within the same mergePeriod. The zero value is ready, and safe for concurrent use.
 type merger struct {
-	buffers sync.Pool // of *model.Batch
+	buffers budget.Pool[model.Batch]
 
 	mu struct {
 		sync.Mutex
@@ -120,8 +121,8 @@ func (m *merger) write(ctx context.Context, to ingest.Appender, batches []*model
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	merged, ok := m.buffers.Get().(*model.Batch)
-	if !ok {
+	merged := m.buffers.Get()
+	if merged == nil {
 		merged = &model.Batch{}
 	}
 	for _, b := range batches {

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/client"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Protocol is a version of remote write.
@@ -137,8 +137,8 @@ func (r *Result) Add(x Result) {
 // Sender sends batches to one receiver.
 type Sender struct {
 	o        Options
-	encoders sync.Pool
-	requests sync.Pool
+	encoders budget.Pool[Encoder]
+	requests budget.Pool[request]
 	lackedV2 atomic.Pointer[time.Time] // when the receiver last failed to understand 2.0
 }
 
@@ -146,8 +146,8 @@ type Sender struct {
 func NewSender(o Options) *Sender {
 	o.EnsureDefaults()
 	s := &Sender{o: o}
-	s.encoders.New = func() any { return &Encoder{describe: o.Describe, metadata: map[string][]byte{}} }
-	s.requests.New = func() any { return new(request) }
+	s.encoders.New = func() *Encoder { return &Encoder{describe: o.Describe, metadata: map[string][]byte{}} }
+	s.requests.New = func() *request { return new(request) }
 	return s
 }
 
@@ -207,7 +207,7 @@ type exchange func(*request) (*response, error)
 
 // sendParts sends the series of whole in requests of at most limit samples.
 func (s *Sender) sendParts(whole *request, limit int, send exchange) error {
-	scratch := s.requests.Get().(*request)
+	scratch := s.requests.Get()
 	defer s.requests.Put(scratch)
 	for r := range scratch.split(whole, limit) {
 		if err := s.sendOrHalve(r, send); err != nil {
@@ -279,7 +279,7 @@ func (s *Sender) negotiate(ctx context.Context, r *request) (*response, Protocol
 }
 
 func (s *Sender) encodeAndPost(ctx context.Context, f format, encode func(*Encoder) ([]byte, error)) (*response, error) {
-	e := s.encoders.Get().(*Encoder)
+	e := s.encoders.Get()
 	body, err := encode(e)
 	s.encoders.Put(e)
 	if err != nil {
