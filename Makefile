@@ -49,7 +49,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null)) -t
 
 .PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick
 .PHONY: test test-binary test-selected test-queue test-others test-repeat
-.PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-headroom test-long test-race test-kubernetes test-simulation
+.PHONY: test-integration test-faults test-rehearsal test-browser test-peers test-released test-aged test-cores test-headroom test-long test-race test-kubernetes test-simulation
 .PHONY: check go-check web-check workflow-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-day bench-months bench-aging bench-kubernetes bench-histograms bench-scrape bench-scrape-small bench-objects bench-cluster bench-scaling bench-zones bench-split bench-live bench-import bench-files bench-write-path bench-forward bench-copy bench-otlp peers figures microbench
 
@@ -197,7 +197,7 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 # The tests of these targets share one binary of the server. Otherwise, each test process would link its own.
 TEST_BINARY := $(CACHE)/strandline-invariants
 BINARY_TESTS := test/$(E2E) test/cmd/strandline test-faults test-rehearsal test-browser test-peers test-released test-aged \
-	test-headroom test-kubernetes
+	test-cores test-headroom test-kubernetes
 $(BINARY_TESTS): test-binary
 $(BINARY_TESTS): export STRANDLINE_BINARY ?= $(TEST_BINARY)
 
@@ -288,7 +288,7 @@ lane/end-to-end: TARGETS := test-faults test-browser test-released
 lane/long: TARGETS := test-long
 # Without its own limit, test-long runs one package at a time, and takes over the job slot of each lane that ends.
 lane/long: LANE_FLAGS := TEST_JOBS=
-lane/others: TARGETS := test-kubernetes test-aged test-peers test-race test-arm64
+lane/others: TARGETS := test-kubernetes test-aged test-cores test-peers test-race test-arm64
 
 # A failure does not stop the lane. Each target reports its duration, which shows whether the lanes are balanced.
 lane/%:
@@ -330,6 +330,10 @@ test-released: setup $(TESTTIER) $(RELEASES) ## test mixed clusters with the lat
 
 test-aged: $(TESTTIER) ## run every job on a store with years of churn, under a memory limit
 	$(GO_TEST) $(call packages,aged) $(call tier,aged)
+
+# Only the tests and their servers get the variable. The go command would run 64 compilers.
+test-cores: $(TESTTIER) ## run the memory and overload tests as on a host with 64 CPU cores
+	$(GO_TEST) -p 1 -exec 'env GOMAXPROCS=64 $(TESTTIER) cores' $(call packages,cores)
 
 # Each of these tests keeps a core busy.
 test-headroom: $(TESTTIER) $(RELEASES) ## compare reads and jobs under a memory limit with earlier releases; not part of test-integration

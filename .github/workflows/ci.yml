@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-faults, test-rehearsal, test-long, test-race, test-browser, test-peers, test-released, test-aged, test-headroom, test-simulation, test-kubernetes, test-arm64]
+        target: [check, test, test-faults, test-rehearsal, test-long, test-race, test-browser, test-peers, test-released, test-aged, test-cores, test-headroom, test-simulation, test-kubernetes, test-arm64]
     runs-on: ubuntu-latest
     # `make setup` installs Debian packages only as root. The fault, rehearsal and Kubernetes tests use namespaces and mounts.
     container:

@@ -59,7 +59,7 @@ func TestLimitsOfSeries(t *testing.T) {
 
 // TestSeriesFloodUnderMemoryLimit sends 40 MB of labels to a server whose series may use 8 MB.
 //
-//tier:long
+//tier:long,cores
 func TestSeriesFloodUnderMemoryLimit(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "64MiB")
 	p := start(t, t.TempDir(), "--self-scrape-interval=0")

@@ -15,7 +15,7 @@ import (
 // TestHeapGuardCancelsRunawayQuery sends a query that uses far more memory than it is charged for: in the Prometheus
 // engine, it copies a native histogram to every step of every float series.
 //
-//tier:faults
+//tier:faults,cores
 func TestHeapGuardCancelsRunawayQuery(t *testing.T) {
 	if race {
 		t.Skip("the race detector multiplies memory use")

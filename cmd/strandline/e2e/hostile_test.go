@@ -55,6 +55,8 @@ func hostileBodies(t *testing.T) []hostile {
 }
 
 // TestHostileBodies is fault 17: every one is answered 4xx, and memory grows by less than 64 MiB.
+//
+//tier:faults,cores
 func TestHostileBodies(t *testing.T) {
 	t.Parallel()
 	for how, serve := range servers() {

@@ -44,7 +44,7 @@ const (
 // read the response. The server must stay within the limit, and must keep accepting writes, evaluating
 // rules and serving another client.
 //
-//tier:faults,soak
+//tier:faults,cores,soak
 func TestMemoryLimit(t *testing.T) {
 	if race {
 		t.Skip("the race detector multiplies memory use")

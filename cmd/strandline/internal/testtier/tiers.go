@@ -15,7 +15,7 @@ import (
 const (
 	directive   = "//tier:"
 	defaultTier = "basic"
-	knownTiers  = "basic long race faults browser peers released aged headroom simulation rehearsal kubernetes arm64 soak"
+	knownTiers  = "basic long race faults browser peers released aged cores headroom simulation rehearsal kubernetes arm64 soak"
 	// notBasic is the build constraint of a file that `make test` does not compile.
 	notBasic = "!basic"
 )
