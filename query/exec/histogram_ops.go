@@ -73,7 +73,8 @@ func (a *aggregation) finishHistograms(ctx context.Context) error {
 			notes.addSum(sum)
 			*h = *sum.Result(divisor(sum, a.e.Op == parser.AVG), a.mode)
 		}
-		if acc.hists = nil; notes != 0 {
+		acc.hists = nil
+		if notes != 0 {
 			a.ev.note(notes.annotations("", a.e.Expr.PositionRange()))
 		}
 		return nil

@@ -90,7 +90,8 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 			return nil, err
 		}
 		batch := withValues(q.rest[:n])
-		if q.rest = q.rest[n:]; len(batch) > 0 {
+		q.rest = q.rest[n:]
+		if len(batch) > 0 {
 			return batch, nil
 		}
 	}

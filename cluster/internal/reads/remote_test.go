@@ -142,7 +142,7 @@ func TestRemoteLimit(t *testing.T) {
 	}
 }
 
-// Callers charge a remote series only after it has been read.
+// The callers charge a remote series only after it has been read.
 func TestWorkersWithoutMemoryDoNotReadRemoteSeries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const cores, samples = 64, 100_000

@@ -205,7 +205,8 @@ func (r *Read) Close() {
 	defer a.budget.mu.Unlock()
 	r.releaseSlot()
 	r.addWorkerBytes(-r.workerBytes)
-	if a.parts--; a.parts == 0 {
+	a.parts--
+	if a.parts == 0 {
 		a.budget.close(a)
 	}
 }
