@@ -169,6 +169,9 @@ func (r *windowReader) read(w *model.Windows) error {
 	if err := r.listAll(w); err != nil {
 		return err
 	}
+	if err := r.allocateAll(w); err != nil {
+		return err
+	}
 	if err := r.readDownsampled(); err != nil {
 		return err
 	}
@@ -188,6 +191,31 @@ func (r *windowReader) read(w *model.Windows) error {
 		return err
 	}
 	return r.reducer.Finish()
+}
+
+// allocateAll charges for the result and allocates it, if it will have all samples of many chunks. Growing the columns
+// would leave several times their size as garbage, and a worker that must wait for memory would already hold some.
+func (r *windowReader) allocateAll(w *model.Windows) error {
+	hasGaps := w.Count > 1 && w.Step > w.Width
+	returnsAll := w.Need == model.NeedAll && !hasGaps && r.dst.Drain == nil
+	if !returnsAll || len(r.senders) > 1 || len(r.order) <= fewChunks {
+		return nil
+	}
+
+	samples := 0
+	for _, ref := range r.order {
+		samples += r.s.metas[ref.meta].Count
+	}
+	if err := r.s.memory.GrowTo(floatBytes * samples); err != nil {
+		return err
+	}
+
+	if samples > cap(r.dst.T) {
+		samples += samples / 16 // for the head, and for the next series
+		r.dst.T = slices.Grow(r.dst.T, samples)
+		r.dst.V = slices.Grow(r.dst.V, samples)
+	}
+	return nil
 }
 
 // widen returns the time range in which the samples of other senders affect those of a time range, or are affected by them.

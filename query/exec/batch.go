@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"runtime"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -12,6 +13,8 @@ const (
 	// batchPoints is the approximate number of points in a batch of series. It bounds the memory of a
 	// query that aggregates many series.
 	batchPoints = 1 << 17
+	// minWorkerPoints is the number of points per worker below which batches are enlarged.
+	minWorkerPoints = batchPoints / 16
 	// batchBytes is the approximate memory that a node allocates for the labels and values of a batch.
 	batchBytes = 2 * batchPoints * valueBytes
 	// histogramPoints is the number of points that a native histogram counts for in a batch.
@@ -75,7 +78,11 @@ func (t *team) compute(ctx context.Context, divisible bool, all []series,
 		return 0, err
 	}
 
-	share := max(batchPoints/len(t.readings), batchPoints/16)
+	// Workers may be denied or start late, so one can compute as much as it would on two cores.
+	maxPerWorker := batchPoints / min(len(t.readings), 2)
+	maxTotal := int64(max(batchPoints, len(t.readings)*minWorkerPoints))
+	var total atomic.Int64
+
 	maxParts := 1
 	if divisible {
 		maxParts = len(t.readings) / len(all)
@@ -93,11 +100,12 @@ func (t *team) compute(ctx context.Context, divisible bool, all []series,
 		}
 
 		t.ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
-		r.load += len(s.vals)
+		points := len(s.vals)
 		if s.hists != nil {
-			r.load += (histogramPoints - 1) * len(s.vals)
+			points *= histogramPoints
 		}
-		if r.load >= share {
+		r.load += points
+		if total.Add(int64(points)) >= maxTotal || r.load >= maxPerWorker {
 			t.workers.Stop()
 		}
 		return nil

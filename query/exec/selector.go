@@ -250,7 +250,7 @@ func (s *selector) begin(ctx context.Context) {
 		size = 1
 	}
 	s.recorder = downsampled.RecorderOf(ctx)
-	s.team = s.ev.newTeam(size, s.kernel, s.prepare)
+	s.team = s.ev.newTeam(size, s.when.n, s.kernel, s.prepare)
 }
 
 // prepare sets up the reading of a worker.

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -81,7 +82,7 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 			}
 		}
 		if q.team == nil {
-			q.team = q.ev.newTeam(q.ev.workers, q.kernel, nil)
+			q.team = q.ev.newTeam(q.ev.workers, q.inner.n+q.when.n, q.kernel, nil)
 		}
 		read := func(r *reading, i int) error { return q.read(ctx, r, &q.rest[i]) }
 		n, err := q.team.compute(ctx, true, q.rest, read, func(*reading, *series) {})
@@ -103,6 +104,8 @@ func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 	w.src, w.hists, w.computed = s, nil, false
 	if s.hists == nil {
 		c.Reset()
+		c.T = slices.Grow(c.T, len(s.vals))
+		c.V = slices.Grow(c.V, len(s.vals))
 		for i, v := range s.vals {
 			if !isAbsent(v) {
 				c.T, c.V = append(c.T, q.inner.at(s.from+i)), append(c.V, v)

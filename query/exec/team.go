@@ -6,6 +6,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
+// stepBytes is the memory of a worker per step of a series: its value or sample, and its window.
+const stepBytes = 3 * valueBytes
+
 // team has the workers of one node, and their scratch memory.
 type team struct {
 	ev      *evaluation
@@ -16,10 +19,11 @@ type team struct {
 	readings []*reading // by the index of the worker; nil until that has had a task
 }
 
-// newTeam returns a team of at most size workers.
-func (ev *evaluation) newTeam(size int, newKernel func() kernel, prepare func(*reading)) *team {
+// newTeam returns a team of at most size workers, each of which computes series of up to the given number of steps. Their
+// values are allocated before they are charged, so a worker needs a grant for them from the start.
+func (ev *evaluation) newTeam(size, steps int, newKernel func() kernel, prepare func(*reading)) *team {
 	t := &team{ev: ev, kernel: newKernel, prepare: prepare, readings: make([]*reading, size)}
-	t.workers = budget.NewWorkers(ev.read, budget.WorkerOptions{Max: size, Discard: t.discard})
+	t.workers = budget.NewWorkers(ev.read, budget.WorkerOptions{Max: size, Bytes: int64(steps) * stepBytes, Discard: t.discard})
 	return t
 }
 

@@ -156,7 +156,7 @@ func TestWorkersWithoutMemoryDoNotReadRemoteSeries(t *testing.T) {
 
 		ctx, read := budget.New(budget.Options{Bytes: 64 << 20}).Hold(t.Context(), budget.Request{})
 		defer read.Close()
-		workers := budget.NewWorkers(read, budget.WorkerOptions{Max: cores, Bytes: 1})
+		workers := budget.NewWorkers(read, budget.WorkerOptions{Max: cores})
 		var decoded atomic.Int64
 		_, err := workers.Run(cores, func(w *budget.Worker, i int) error {
 			dst := &model.Columns{Context: w.Context(ctx)}

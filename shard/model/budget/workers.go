@@ -13,10 +13,10 @@ const minWorkerBytes = 512 << 10
 type WorkerOptions struct {
 	// Max is the maximum number of workers. Default: 1.
 	Max int
-	// Bytes is the memory of one worker, if the caller knows it. Otherwise, it is measured through Meter.Worker.
+	// Bytes is the memory of one worker, as far as the caller knows it. The rest is measured through Meter.Worker.
 	Bytes int64
 	// Discard frees the buffers that the worker with an index retains between tasks, and releases their charges. It
-	// is called only while that worker has no task, and must not block. It is optional.
+	// is called only while that worker has no task, and must not block. It is required if tasks charge their worker.
 	Discard func(index int)
 }
 
@@ -83,7 +83,7 @@ func NewWorkers(read *Read, o WorkerOptions) *Workers {
 
 	ws.lead = ws.worker(0)
 	ws.lead.isLead = true
-	ws.lead.recruits = read != nil && o.Bytes == 0
+	ws.lead.recruits = read != nil && o.Discard != nil
 	return ws
 }
 
