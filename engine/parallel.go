@@ -6,6 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -15,13 +18,33 @@ const parallelAfter = 200 * time.Microsecond
 // shardSearchBytes is the typical memory of a search in one shard, apart from its result: a few index pages and postings.
 const shardSearchBytes = 1 << 20
 
+// forRequests returns a part whose workers have memory for the matchers of the requests. Each concurrent use of a
+// regular expression needs about as much memory as its compiled program.
+func (p *part) forRequests(reqs ...*model.SelectRequest) *part {
+	var largest int64
+	for _, req := range reqs {
+		for _, m := range req.Matchers {
+			if m.Type == labels.MatchRegexp || m.Type == labels.MatchNotRegexp {
+				largest = max(largest, budget.RegexpBytes(m.Value))
+			}
+		}
+	}
+	if largest == 0 {
+		return p
+	}
+
+	sized := *p
+	sized.regexpBytes = largest
+	return &sized
+}
+
 // each calls fn with the index of each shard in the part, and returns the first error. Unless parallel
 // is set, it starts goroutines only if the calls so far suggest that the others will exceed parallelAfter.
 func (p *part) each(ctx context.Context, parallel bool, fn func(context.Context, int) error) error {
 	start := time.Now()
 	for i := range p.shards {
 		if parallel || isWorthParallel(time.Since(start), i, len(p.shards)-i) {
-			workers := budget.NewWorkers(budget.Of(ctx), budget.WorkerOptions{Max: runtime.GOMAXPROCS(0), Bytes: shardSearchBytes})
+			workers := budget.NewWorkers(budget.Of(ctx), budget.WorkerOptions{Max: runtime.GOMAXPROCS(0), Bytes: shardSearchBytes + p.regexpBytes})
 			return inParallel(ctx, workers, i, len(p.shards), fn)
 		}
 		if ctx.Err() != nil {

@@ -25,6 +25,8 @@ type part struct {
 	db     *DB
 	shards []*shard.Shard
 	layout model.Layout // that the reader expects; zero if it accepts any
+	// regexpBytes is the memory that each concurrent search of a shard needs to run regular expressions; see forRequests.
+	regexpBytes int64
 }
 
 // PairLabel implements model.Placed.
@@ -125,6 +127,7 @@ func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Chan
 
 // fill finds the series of all selections, and closes the selections if it fails.
 func (p *part) fill(ctx context.Context, parts [][]*shard.Selection, reqs []*model.SelectRequest) error {
+	p = p.forRequests(reqs...)
 	ctx, read := p.db.opts.Budget.Ensure(ctx)
 	defer read.Close()
 	matches, err := p.find(ctx, parts, len(reqs))
@@ -234,12 +237,12 @@ func (p *part) hold() []shard.Held {
 
 // LabelNames implements model.Reader.
 func (p *part) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
-	return p.lookUp(ctx, shard.LookUpNames(orAll(req)))
+	return p.forRequests(orAll(req)).lookUp(ctx, shard.LookUpNames(orAll(req)))
 }
 
 // LabelValues implements model.Reader.
 func (p *part) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
-	return p.lookUp(ctx, shard.LookUpValues(name, orAll(req)))
+	return p.forRequests(orAll(req)).lookUp(ctx, shard.LookUpValues(name, orAll(req)))
 }
 
 // lookUp searches the first shard before the others, which then skip most names or values.
@@ -259,7 +262,7 @@ func (p *part) lookUp(ctx context.Context, lookup *shard.LabelLookup) ([]string,
 func (p *part) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
 	ctx, read := p.db.opts.Budget.Ensure(ctx)
 	defer read.Close()
-	parts, err := fanOut(ctx, p, func(ctx context.Context, i int) (found []model.SeriesExemplars, err error) {
+	parts, err := fanOut(ctx, p.forRequests(orAll(req)), func(ctx context.Context, i int) (found []model.SeriesExemplars, err error) {
 		err = p.readVerified(i, func(s *shard.Shard) (err error) {
 			found, err = s.Exemplars(ctx, orAll(req))
 			return err

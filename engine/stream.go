@@ -57,6 +57,7 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 		absent[k].together = together != "" && lack(together)
 		absent[k].types = len(req.Narrowed) > 0 && lack(commonmodel.MetricTypeLabel) && lack(commonmodel.MetricUnitLabel)
 	}
+	p = p.forRequests(reqs...)
 	matches, err := p.find(ctx, parts, len(reqs))
 	if err != nil {
 		return nil, err

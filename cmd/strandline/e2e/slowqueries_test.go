@@ -16,8 +16,6 @@ import (
 
 // TestSlowQueriesEnd runs twenty queries that would take minutes. Half of them end because their
 // clients disconnect, and the others at their timeout. TestMemoryLimit checks memory use.
-//
-//tier:faults,cores
 func TestSlowQueriesEnd(t *testing.T) {
 	const queries = 20
 	s := serve(t, t.TempDir(), "--query-timeout=10m")
