@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -15,6 +16,16 @@ type registrar struct {
 	storage    *storage
 	shards     *localShards
 	clusterMap *clusterMap
+
+	seriesCapacity atomic.Int64 // see Node.SetSeriesCapacity
+}
+
+// SetSeriesCapacity replaces Options.SeriesCapacity, for a node whose memory limit has changed. It does nothing unless
+// both values are positive. The series limit of the cluster follows within a few seconds.
+func (n *Node) SetSeriesCapacity(series int) {
+	if series > 0 && n.opts.SeriesCapacity > 0 {
+		n.registrar.seriesCapacity.Store(int64(series))
+	}
 }
 
 // run keeps the record up to date, until the node closes.
@@ -77,6 +88,6 @@ func putTopology(c *model.RecordChange, m *placement.Map, name string, t placeme
 func (r *registrar) registration(m *placement.Map) (was, now placement.NodeRecord, same bool) {
 	was = m.Nodes[r.opts.Name]
 	now = placement.NodeRecord{Name: r.opts.Name, Incarnation: r.storage.identity.get().Incarnation, Address: r.opts.Advertise, HTTP: r.opts.HTTP, State: was.State,
-		Level: r.storage.replicas.Level(), SeriesCapacity: r.opts.SeriesCapacity, Rev: was.Rev}
+		Level: r.storage.replicas.Level(), SeriesCapacity: int(r.seriesCapacity.Load()), Rev: was.Rev}
 	return was, now, was == now && mover.SameTopology(m.Topology[r.opts.Name], r.opts.topology())
 }

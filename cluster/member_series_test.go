@@ -57,6 +57,10 @@ func TestSeriesLimitFollowsCluster(t *testing.T) {
 		capacities["n2"] = 3000
 		c.start("n2")
 		awaitLimit(1200)
+		c.nodes["n3"].node.SetSeriesCapacity(300)
+		awaitLimit(400)
+		c.nodes["n3"].node.SetSeriesCapacity(900)
+		awaitLimit(1200)
 
 		c.stop("n1")
 		capacities["n1"] = 0

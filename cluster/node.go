@@ -231,6 +231,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.runner = &groupRunner{ctx: n.ctx, wg: &n.wg, opts: &n.opts, storage: n.storage, groups: &n.groups, repairs: n.metrics.repairs, startStopToken: make(chan struct{}, 1),
 		newGroup: func(id uint64) *group { return newGroup(n, id, n.storage.machine(id), r.Log()) }}
 	n.registrar = &registrar{ctx: n.ctx, opts: &n.opts, storage: n.storage, shards: n.shards, clusterMap: n.clusterMap}
+	n.registrar.seriesCapacity.Store(int64(n.opts.SeriesCapacity))
 	n.reconciler = &reconciler{ctx: n.ctx, wg: &n.wg, opts: &n.opts, raftID: n.raftID, storage: n.storage, groups: &n.groups, shards: n.shards,
 		runner: n.runner, registrar: n.registrar, clusterMap: n.clusterMap, membership: n.membership, peers: n.peers}
 

@@ -141,11 +141,12 @@ func newDB(dir string, o Options) *DB {
 	db.calls, db.endCalls = context.WithCancel(context.Background())
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger,
 		ClaimSpace: db.claimSpace, Stop: db.fail, AddShard: db.addShard})
-	db.limiter = &limiter.Limiter{SeriesBytes: o.SeriesBytes, Shards: db.set, Holds: db.caps.holds, Symbols: &db.symbols}
+	db.limiter = &limiter.Limiter{Shards: db.set, Holds: db.caps.holds, Symbols: &db.symbols}
+	db.limiter.SeriesBytes.Store(o.SeriesBytes)
 	if o.InitialSeriesBytes > 0 && o.SeriesBytes > 0 {
 		db.limiter.LimitBytes(o.InitialSeriesBytes, o.InitialSeriesBytes/2)
 	}
-	db.reserves = &limiter.Reserves{SeriesBytes: o.SeriesBytes, UsedBytes: func() int64 { return db.limiter.Usage().Bytes }, Expiry: 2 * o.IdleAfter}
+	db.reserves = &limiter.Reserves{SeriesBytes: db.limiter.SeriesBytes.Load, UsedBytes: func() int64 { return db.limiter.Usage().Bytes }, Expiry: 2 * o.IdleAfter}
 	db.setMaxSeries(o.MaxSeries)
 	db.splitter = db.newSplitter()
 	db.initEncodings()

@@ -116,11 +116,14 @@ func WithoutNewSeries(op []byte) []byte {
 	return shard.WithMaxSeries(op, knownSeriesOnly)
 }
 
+// SetMaxSeries is DB.SetMaxSeries.
+func (r *Replicas) SetMaxSeries(limit int) { r.db.SetMaxSeries(limit) }
+
 // SetMaxSeries replaces Options.MaxSeries with a positive limit. Active series remain active.
-func (r *Replicas) SetMaxSeries(limit int) {
-	if limit != r.db.MaxSeries() {
-		r.db.setMaxSeries(limit)
-		r.db.opts.Logger.Info("series limit changed", "max_series", limit)
+func (db *DB) SetMaxSeries(limit int) {
+	if limit != db.MaxSeries() {
+		db.setMaxSeries(limit)
+		db.opts.Logger.Info("series limit changed", "max_series", limit)
 	}
 }
 

@@ -34,6 +34,14 @@ func (db *DB) MemoryUsage() MemoryUsage {
 	}
 }
 
+// SetSeriesBytes replaces Options.SeriesBytes, for a process whose memory limit has changed. It does nothing unless both
+// values are positive. A limit from LimitSeriesBytes stays in effect until the next call of that method.
+func (db *DB) SetSeriesBytes(bytes int64) {
+	if bytes > 0 && db.opts.SeriesBytes > 0 {
+		db.limiter.SeriesBytes.Store(bytes)
+	}
+}
+
 // LimitSeriesBytes sets the memory for series to at most Options.SeriesBytes, and that for their newest samples, for
 // a process in which other components need the rest. Active series remain active, and a model.Reserve keeps its size.
 func (db *DB) LimitSeriesBytes(series, samples int64) { db.limiter.LimitBytes(series, samples) }

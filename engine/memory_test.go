@@ -207,3 +207,13 @@ func TestCrashesAdmitNoMoreSeries(t *testing.T) {
 		})
 	}
 }
+
+func TestSetSeriesBytesRaisesTheLimit(t *testing.T) {
+	f := newFixture(t, Options{SeriesBytes: 1 << 20})
+	f.LimitSeriesBytes(8<<20, 1<<20)
+	require.EqualValues(t, 1<<20, f.limiter.MaxBytes())
+
+	f.SetSeriesBytes(4 << 20)
+	f.LimitSeriesBytes(8<<20, 1<<20)
+	require.EqualValues(t, 4<<20, f.limiter.MaxBytes())
+}

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"runtime/debug"
 	"strconv"
 
 	"github.com/alecthomas/units"
@@ -14,7 +13,7 @@ import (
 // reportedSettings returns the settings in effect for the API, without secrets.
 func (e *environment) reportedSettings(store *storage) *config.Config {
 	c := e.reloads.current().Redacted()
-	values := derivedValues(c, debug.SetMemoryLimit(-1), maxOpenFiles(), store.db.MaxSeries())
+	values := derivedValues(c, e.initialLimit, maxOpenFiles(), store.db.MaxSeries())
 	values["kafka-group"] = store.kafkaGroup()
 	return c.WithValues(values)
 }

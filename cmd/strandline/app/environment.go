@@ -33,6 +33,8 @@ type environment struct {
 	pool    *mempool.Pool   // set together with budget
 	reloads *reloadStatus
 	health  health
+	// initialLimit is the Go memory limit at startup. It is set together with budget.
+	initialLimit int64
 	// certificates receives each certificate file once it has been loaded.
 	certificates *certificateWatch
 	// accessCompared is set once this node has compared its access settings with those of the other nodes.

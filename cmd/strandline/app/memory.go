@@ -81,11 +81,12 @@ func (m *memoryBounds) limited() bool { return m.limit < math.MaxInt64 }
 
 func (m *memoryBounds) poolSizes() mempool.Sizes { return mempool.Sizes{Limit: m.limit, Head: m.head} }
 
-// memory returns the bounds under the memory limit in effect.
-func (e *environment) memory() memoryBounds { return boundMemory(e.cfg, debug.SetMemoryLimit(-1)) }
+// memory returns the bounds under the memory limit at startup. See resizeMemory for later changes.
+func (e *environment) memory() memoryBounds { return boundMemory(e.cfg, e.initialLimit) }
 
 // createPool creates the budget of all reads and the memory pool. The memory limit must have been set.
 func (e *environment) createPool() {
+	e.initialLimit = debug.SetMemoryLimit(-1)
 	m := e.memory()
 	o := budget.Options{Logger: e.log, Slots: e.cfg.QueryMaxConcurrent}
 	if m.limited() {
@@ -101,12 +102,20 @@ func (e *environment) createPool() {
 type memoryFeature struct{ featureDefaults }
 
 func (memoryFeature) startTasks(s *services) (stop func()) {
-	m, db := s.env.memory(), s.store.db
+	m := s.env.memory()
 	if !m.limited() {
 		return func() {}
 	}
+
+	s.env.pool.Attach(s.poolConsumers(m))
+	return wiring.Background(s.env.pool.Run, s.env.saveReserve, s.followMemoryLimit)
+}
+
+// poolConsumers returns the components that share the memory pool, with their bounds.
+func (s *services) poolConsumers(m memoryBounds) *mempool.Consumers {
+	db := s.store.db
 	scrapes := s.collector.Memory()
-	s.env.pool.Attach(&mempool.Consumers{
+	return &mempool.Consumers{
 		Series: func() mempool.SeriesUsage {
 			u := db.MemoryUsage()
 			return mempool.SeriesUsage{Count: u.Count, Series: u.Series, Samples: u.Samples, LargestFlush: u.LargestRewrite}
@@ -124,11 +133,6 @@ func (memoryFeature) startTasks(s *services) (stop func()) {
 			{Name: "query_cache", Max: m.queryCache, Used: func() int64 { return s.Query.CacheStats().Bytes }, SetLimit: s.Query.LimitCacheBytes},
 			{Name: "dashboard_cache", Max: m.dashboardCache, Used: s.Values.CacheBytes, SetLimit: s.Values.LimitCacheBytes},
 		},
-	})
-	stopPool, stopSaving := wiring.Background(s.env.pool.Run), wiring.Background(s.env.saveReserve)
-	return func() {
-		stopSaving()
-		stopPool()
 	}
 }
 

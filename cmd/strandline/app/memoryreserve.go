@@ -70,8 +70,9 @@ func (e *environment) saveReserve(ctx context.Context) {
 	saved := savedReserve{LimitBytes: e.memory().limit}
 	step := saved.LimitBytes / reserveSteps
 	for clock.Sleep(ctx, clock.Real{}, saveReserveInterval) {
-		current := savedReserve{LimitBytes: saved.LimitBytes, ReservedBytes: e.pool.Reserved()}
-		if change := current.ReservedBytes - saved.ReservedBytes; -step < change && change < step {
+		current := savedReserve{LimitBytes: e.pool.Limit(), ReservedBytes: e.pool.Reserved()}
+		change := current.ReservedBytes - saved.ReservedBytes
+		if -step < change && change < step && current.LimitBytes == saved.LimitBytes {
 			continue
 		}
 		if err := writeReserve(vfs.OS{}, e.reservePath(), current); err != nil {

@@ -28,15 +28,15 @@ func (l *Limiter) HistoryFull() bool {
 	switch {
 	case used < minHistoryBytes:
 		return false
-	case l.SeriesBytes <= 0:
+	case l.SeriesBytes.Load() <= 0:
 		return used >= unlimitedHistoryBytes
 	}
-	return used >= max(l.SeriesBytes/historyDivisor, l.FreeBytes()/historyFreeDivisor)
+	return used >= max(l.SeriesBytes.Load()/historyDivisor, l.FreeBytes()/historyFreeDivisor)
 }
 
 // withoutHistory subtracts the historical series from the memory of all series. It subtracts only as much as HistoryFull
 // and the requests in flight can explain, because a leader of an older version does not limit them.
 func (l *Limiter) withoutHistory(bytes int64) int64 {
-	exempt := min(l.HistoryBytes(), l.SeriesBytes/historyFreeDivisor+4*minHistoryBytes)
+	exempt := min(l.HistoryBytes(), l.SeriesBytes.Load()/historyFreeDivisor+4*minHistoryBytes)
 	return max(0, bytes-exempt)
 }

@@ -58,7 +58,7 @@ type Shards interface {
 // Limiter decides which new series a write may create. The exported fields must be set before its first use.
 type Limiter struct {
 	MaxSeries   atomic.Int64 // see engine.DB.MaxSeries; only reported, because Apply enforces it
-	SeriesBytes int64        // see engine.Options, and LimitBytes
+	SeriesBytes atomic.Int64 // see engine.Options, and LimitBytes
 	Shards      Shards
 	Holds       func(shard int) bool // whether the replica is complete
 	Symbols     *shard.Symbols
@@ -293,7 +293,7 @@ func (l *Limiter) Uses() (out []LimitUse) {
 		}
 		out = append(out, LimitUse{Setting: "max-series", Series: series, Limit: limit})
 	}
-	if l.SeriesBytes > 0 {
+	if l.SeriesBytes.Load() > 0 {
 		out = append(out, l.memoryUse())
 	}
 	if !l.on.Load() {

@@ -75,11 +75,11 @@ func (l *Limiter) Charge(delta int64) { l.charged.Add(delta) }
 // LimitBytes sets the memory for series to a value between 1 and SeriesBytes, and that for their newest samples.
 func (l *Limiter) LimitBytes(series, samples int64) {
 	l.samples.Store(max(1, samples))
-	l.lowered.Store(min(max(1, series), l.SeriesBytes))
+	l.lowered.Store(min(max(1, series), l.SeriesBytes.Load()))
 }
 
 // MaxBytes returns the memory for series that is in effect, or 0 if there is no limit.
-func (l *Limiter) MaxBytes() int64 { return cmp.Or(l.lowered.Load(), l.SeriesBytes) }
+func (l *Limiter) MaxBytes() int64 { return cmp.Or(l.lowered.Load(), l.SeriesBytes.Load()) }
 
 // FreeBytes returns the memory that is left for new series. SeriesBytes must be set.
 func (l *Limiter) FreeBytes() int64 {
@@ -88,7 +88,7 @@ func (l *Limiter) FreeBytes() int64 {
 
 // FreeRatio returns the fraction of MaxBytes that is left for new series, or 1 if there is no limit.
 func (l *Limiter) FreeRatio() float64 {
-	if l.SeriesBytes <= 0 {
+	if l.SeriesBytes.Load() <= 0 {
 		return 1
 	}
 	return float64(max(0, l.FreeBytes())) / float64(l.MaxBytes())
@@ -105,10 +105,10 @@ func (l *Limiter) SampleBytes() (bytes int64) {
 // ExcessSampleBytes returns the memory of the samples in the head that does not fit in the share of the
 // series. Unlike HeadBytes, it counts the newest samples of each series, which are large for histograms.
 func (l *Limiter) ExcessSampleBytes() int64 {
-	if l.SeriesBytes <= 0 {
+	if l.SeriesBytes.Load() <= 0 {
 		return 0
 	}
-	excess := l.SampleBytes() - cmp.Or(l.samples.Load(), l.SeriesBytes/2)
+	excess := l.SampleBytes() - cmp.Or(l.samples.Load(), l.SeriesBytes.Load()/2)
 	if excess <= 0 {
 		return 0
 	}
@@ -118,7 +118,7 @@ func (l *Limiter) ExcessSampleBytes() int64 {
 // RejectOverMemory adds the new series that do not fit in memory to rejected, by position in the
 // batch. Concurrent writes do not reserve memory, so they can exceed the limit by their own size.
 func (l *Limiter) RejectOverMemory(ops []shard.Op, rejected map[int]error) map[int]error {
-	if l.SeriesBytes <= 0 {
+	if l.SeriesBytes.Load() <= 0 {
 		return rejected
 	}
 	var cost int64
@@ -186,7 +186,7 @@ const (
 
 // UsageStep returns the maximum difference between the current and the recorded usage.
 func (l *Limiter) UsageStep() Usage {
-	return Usage{l.MaxSeries.Load() / int64(len(l.Shards.All())) / usageSteps, l.SeriesBytes / usageSteps}
+	return Usage{l.MaxSeries.Load() / int64(len(l.Shards.All())) / usageSteps, l.SeriesBytes.Load() / usageSteps}
 }
 
 // WAL is the part of a wal.Log that stores the Usage.
@@ -212,7 +212,7 @@ func (l *Limiter) RecordUsage(log WAL, u Usage) error {
 	defer l.recording.Store(false)
 	old, step := RecordedUsage(log), l.UsageStep()
 	differs := func(a, b, step int64) bool { return max(a-b, b-a) > step }
-	if !(l.MaxSeries.Load() > 0 && differs(u.Fullest, old.Fullest, step.Fullest)) && !(l.SeriesBytes > 0 && differs(u.Bytes, old.Bytes, step.Bytes)) {
+	if !(l.MaxSeries.Load() > 0 && differs(u.Fullest, old.Fullest, step.Fullest)) && !(l.SeriesBytes.Load() > 0 && differs(u.Bytes, old.Bytes, step.Bytes)) {
 		return nil
 	}
 	return log.SetValue(usageStream, usageKey, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Fullest)), uint64(u.Bytes)))

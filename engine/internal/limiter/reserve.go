@@ -24,7 +24,7 @@ const (
 // Reserves admits a bounded number of series beyond the limits. The exported fields must be set before its first use.
 // It is safe for concurrent use.
 type Reserves struct {
-	SeriesBytes int64         // see engine.Options
+	SeriesBytes func() int64  // see engine.Options
 	UsedBytes   func() int64  // Usage.Bytes
 	Expiry      time.Duration // without a write, after which a series has been evicted
 
@@ -103,7 +103,7 @@ func (r *Reserves) chargeLocked(reserve model.Reserve, bytes int64) {
 // applies to the tenants of a team.
 func (r *Reserves) Admit(reserve model.Reserve, keys [][]byte, now time.Time) (admitted []bool) {
 	admitted = make([]bool, len(keys))
-	if r.SeriesBytes > 0 && r.UsedBytes() >= r.ceiling(reserve) {
+	if r.SeriesBytes() > 0 && r.UsedBytes() >= r.ceiling(reserve) {
 		return admitted
 	}
 	r.mu.Lock()
@@ -133,15 +133,15 @@ func (r *Reserves) Admit(reserve model.Reserve, keys [][]byte, now time.Time) (a
 }
 
 func (r *Reserves) poolBytes() int64 {
-	return max(r.SeriesBytes/reservePoolDivisor, minReservePoolBytes)
+	return max(r.SeriesBytes()/reservePoolDivisor, minReservePoolBytes)
 }
 
 // ceiling returns the memory of all series at which a reserve admits no more. It bounds the series that this process
 // has not counted, because they were admitted before a restart or by another node. Teams reach it before the operator.
 func (r *Reserves) ceiling(reserve model.Reserve) int64 {
-	margin := max(r.SeriesBytes/4, 2*r.poolBytes())
+	margin := max(r.SeriesBytes()/4, 2*r.poolBytes())
 	if reserve.Untrusted {
-		return r.SeriesBytes + margin
+		return r.SeriesBytes() + margin
 	}
-	return r.SeriesBytes + 2*margin
+	return r.SeriesBytes() + 2*margin
 }

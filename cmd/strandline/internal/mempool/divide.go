@@ -13,7 +13,7 @@ func realReadBytes(n int64) int64 { return n + n/4 }
 // reservableBytes is the inverse of realReadBytes.
 func reservableBytes(n int64) int64 { return n / 5 * 4 }
 
-// Sizes are the fixed parameters of a pool, in bytes.
+// Sizes are the parameters of a pool, in bytes.
 type Sizes struct {
 	Limit int64 // the Go memory limit
 	Head  int64 // head-bytes

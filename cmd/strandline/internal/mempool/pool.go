@@ -57,7 +57,7 @@ type Consumers struct {
 
 // Pool is safe for concurrent use.
 type Pool struct {
-	sizes       Sizes
+	sizes       atomic.Pointer[Sizes] // written under mu
 	reads       *budget.Budget
 	clock       clock.Clock
 	readHeap    func() Heap
@@ -80,16 +80,26 @@ type Pool struct {
 
 // New returns a pool that sets the capacity of reads. It changes no limit until Attach is called.
 func New(s Sizes, reads *budget.Budget) *Pool {
-	return &Pool{sizes: s, reads: reads, clock: clock.Real{}, readHeap: ReadHeap, freeGarbage: debug.FreeOSMemory}
+	p := &Pool{reads: reads, clock: clock.Real{}, readHeap: ReadHeap, freeGarbage: debug.FreeOSMemory}
+	p.sizes.Store(&s)
+	return p
 }
 
 // Attach adds the consumers and sets their limits. It must be called once, before Run.
-func (p *Pool) Attach(c *Consumers) {
+func (p *Pool) Attach(c *Consumers) { p.Resize(*p.sizes.Load(), c) }
+
+// Resize replaces the sizes, and sets the limits accordingly. Only the bounds of the consumers may differ from those
+// that were passed to Attach.
+func (p *Pool) Resize(s Sizes, c *Consumers) {
 	p.mu.Lock()
+	p.sizes.Store(&s)
 	p.mu.consumers = c
 	p.mu.Unlock()
 	p.balance()
 }
+
+// Limit returns Sizes.Limit.
+func (p *Pool) Limit() int64 { return p.sizes.Load().Limit }
 
 // Run adjusts the limits and throttles reads and jobs until ctx is canceled.
 func (p *Pool) Run(ctx context.Context) {
@@ -132,12 +142,13 @@ func (p *Pool) balance() (fits bool) {
 	if c == nil {
 		return true
 	}
+	sizes := p.sizes.Load()
 	heap := p.readHeap()
 	u := usage{SeriesUsage: c.Series(), state: measure(c.State), caches: measure(c.Caches), writes: c.Writes(), reads: p.reads.Used()}
 	u.jobs = c.Jobs.Used()
 	jobsOnHeap := u.jobs
 	if c.Jobs.Busy() { // Memory that a job fails to reserve must not be taken from series.
-		jobsOnHeap = max(jobsOnHeap, min(p.sizes.jobFloor(), maxUnreservedJobBytes))
+		jobsOnHeap = max(jobsOnHeap, min(sizes.jobFloor(), maxUnreservedJobBytes))
 	}
 	u.recentJobs = p.mu.jobs.observe(heap.Cycles, jobsOnHeap)
 	p.mu.unreported.observe(p.clock.Now(), heap, &u)
@@ -145,20 +156,20 @@ func (p *Pool) balance() (fits bool) {
 	degraded := c.Degraded != nil && c.Degraded()
 	u.demand = p.mu.history.observe(p.clock.Now(), sumUsed(u.state), p.reads.TakeRulePeak(), degraded)
 
-	l := p.sizes.divide(u)
-	if overfull(heap, p.sizes.Limit) {
-		l.caches = p.sizes.divideCaches(u.caches, 0)
+	l := sizes.divide(u)
+	if overfull(heap, sizes.Limit) {
+		l.caches = sizes.divideCaches(u.caches, 0)
 	}
 	setLimits(c.Caches, l.caches)
 	setLimits(c.State, l.state)
 	c.SetSeriesLimit(l.series, l.samples)
 	c.Jobs.SetCapacity(l.jobs)
 	p.reads.SetCapacity(l.reads, l.usableReads)
-	if p.mu.guard.due(heap, &u, p.sizes.Limit) && p.reads.CancelLargest(urgent(heap, &u, p.sizes.Limit)) {
+	if p.mu.guard.due(heap, &u, sizes.Limit) && p.reads.CancelLargest(urgent(heap, &u, sizes.Limit)) {
 		p.mu.guard.canceled(heap)
 		p.mu.canceled++
 	}
-	p.quiet.Store(u.reads+u.writes+u.jobs == 0 && p.sizes.Limit-heap.InUse >= max(quietHeadroom, p.sizes.Limit/2))
+	p.quiet.Store(u.reads+u.writes+u.jobs == 0 && sizes.Limit-heap.InUse >= max(quietHeadroom, sizes.Limit/2))
 	p.mu.usage = u
 	p.mu.limits = l
 	return u.reads <= l.usableReads
@@ -204,10 +215,11 @@ func (p *Pool) spareBytes() (free, idle int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	u := &p.mu.usage
-	lendable := p.sizes.Limit - realReadBytes(p.sizes.ReadFloor()) - p.sizes.cacheFloor()
+	sizes := p.sizes.Load()
+	lendable := sizes.Limit - realReadBytes(sizes.ReadFloor()) - sizes.cacheFloor()
 	measured := p.readHeap().Live - u.reads - sumUsed(u.caches)
 	return lendable - max(u.held()+u.jobs, measured), lendable - u.held()
 }
 
 // Short reports whether the live heap exceeded the capacity of the pool at the last garbage collection.
-func (p *Pool) Short() bool { return p.readHeap().Live > p.sizes.capacity() }
+func (p *Pool) Short() bool { return p.readHeap().Live > p.sizes.Load().capacity() }

@@ -157,7 +157,7 @@ func TestJobsTakeMemoryFromReadsButNotFromSeries(t *testing.T) {
 
 		f.series = seriesOf(600_000)
 		f.balance()
-		require.Equal(t, f.sizes.jobFloor(), f.jobs.capacity, "the memory for jobs in a full pool")
+		require.Equal(t, f.sizes.Load().jobFloor(), f.jobs.capacity, "the memory for jobs in a full pool")
 	})
 }
 
@@ -232,7 +232,7 @@ func TestFullHeapCancelsTheLargestRead(t *testing.T) {
 
 		f.collect(420 * mib)
 		require.ErrorIs(t, context.Cause(large), model.ErrOverloaded)
-		require.Equal(t, f.sizes.cacheFloor(), f.cacheLimit)
+		require.Equal(t, f.sizes.Load().cacheFloor(), f.cacheLimit)
 		f.collect(420 * mib)
 		require.NoError(t, medium.Err(), "this collection may have begun before the cancellation")
 
@@ -292,7 +292,7 @@ func TestMeasurementInterval(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture(t)
-			f.sizes.Limit = c.limit
+			f.sizes.Load().Limit = c.limit
 			f.writes = c.writes
 			f.jobs.used = c.jobs
 			f.collect(c.heap)
@@ -304,4 +304,22 @@ func TestMeasurementInterval(t *testing.T) {
 			require.Equal(t, busyInterval, f.interval(), name)
 		})
 	}
+}
+
+func TestResize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		initialSeries, initialReads := f.seriesLimit, f.reads.Capacity()
+
+		f.Resize(container(2048*mib), f.mu.consumers)
+		require.Greater(t, f.seriesLimit, 4*initialSeries)
+		ctx, read := f.reads.Hold(t.Context(), budget.Request{})
+		defer read.Close()
+		require.NoError(t, read.Reserve(600*mib))
+
+		f.Resize(container(512*mib), f.mu.consumers)
+		require.Equal(t, initialSeries, f.seriesLimit)
+		require.Equal(t, initialReads, f.reads.Capacity())
+		require.ErrorIs(t, context.Cause(ctx), model.ErrOverloaded, "the read no longer fits")
+	})
 }

@@ -91,5 +91,5 @@ func (p *Pool) Restore(reserved int64) (seriesBytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.history.restored = reserved
-	return p.sizes.divide(usage{demand: p.mu.history.demand}).series
+	return p.sizes.Load().divide(usage{demand: p.mu.history.demand}).series
 }

@@ -99,7 +99,7 @@ func TestRulesKeepTheirMemoryInAFloodOfSeries(t *testing.T) {
 
 				require.NoError(t, evaluate(req, 68*mib))
 				f.fill()
-				f.series.Samples += f.sizes.chunkBytes() - mib
+				f.series.Samples += f.sizes.Load().chunkBytes() - mib
 				f.balance()
 				require.NoError(t, evaluate(req, 68*mib), "the rule after a flood of series")
 			})

@@ -38,7 +38,7 @@ func (t *throttle) resumed(before, after Heap, d time.Duration) {
 // pauseIfDue pauses reads and jobs for a complete garbage collection, if one is due. It must not be called concurrently.
 func (p *Pool) pauseIfDue(ctx context.Context, jobs Jobs) {
 	before := p.readHeap()
-	due := p.throttle.observe(before, p.sizes.Limit)
+	due := p.throttle.observe(before, p.Limit())
 	if !due || p.reads.Used()+jobs.Used() == 0 {
 		return
 	}

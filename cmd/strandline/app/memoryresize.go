@@ -1,0 +1,79 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"runtime/debug"
+	"time"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// memoryLimitInterval is the interval at which the server checks whether its container has been resized.
+const memoryLimitInterval = time.Second
+
+// followMemoryLimit applies changes of the memory limit until ctx is canceled. An embedded server follows the
+// Go memory limit, which its host sets.
+func (s *services) followMemoryLimit(ctx context.Context) {
+	env := s.env
+	applied := env.initialLimit
+	for clock.Sleep(ctx, clock.Real{}, clock.UntilMultiple(time.Now(), memoryLimitInterval)) {
+		if env.host.OwnsProcess {
+			refreshMemoryLimit(env.cfg.AutoMemLimitRatio, memlimit.FromCgroup, env.log)
+		}
+
+		limit := debug.SetMemoryLimit(-1)
+		if limit == applied || limit == math.MaxInt64 { // A running pool requires a limit.
+			continue
+		}
+		s.resizeMemory(limit)
+		env.log.Info("memory limit changed; the maximum sizes of buffers and scrapes change at the next restart",
+			"GOMEMLIMIT", limit, "previous", applied)
+		applied = limit
+	}
+}
+
+// refreshMemoryLimit is like limitMemory for a running process. It keeps the limit if that of the container cannot
+// be read, because the memory of the machine could be far too much.
+func refreshMemoryLimit(ratio float64, container memlimit.Provider, log *slog.Logger) {
+	if ratio <= 0 {
+		return
+	}
+
+	available := func() (uint64, error) {
+		bytes, err := container()
+		if errors.Is(err, memlimit.ErrNoLimit) {
+			return memlimit.FromSystem()
+		}
+		return bytes, err
+	}
+	_, err := memlimit.Set(memlimit.WithRatio(ratio), memlimit.WithProvider(available))
+
+	hasNoContainer := errors.Is(err, memlimit.ErrNoCgroup) || errors.Is(err, memlimit.ErrCgroupsNotSupported)
+	if err != nil && !hasNoContainer {
+		log.Debug("failed to read the memory limit of the container", "err", err)
+	}
+}
+
+// resizeMemory adjusts the memory pool and the series limits to a memory limit.
+func (s *services) resizeMemory(limit int64) {
+	env := s.env
+	m := boundMemory(env.cfg, limit)
+	m.head = env.memory().head // The engine keeps it.
+	s.store.db.SetSeriesBytes(m.poolSizes().MaxSeriesBytes())
+
+	// No cache or state can exceed the size with which it was created.
+	env.pool.Resize(m.poolSizes(), s.poolConsumers(boundMemory(env.cfg, min(limit, env.initialLimit))))
+
+	switch {
+	case !env.cfg.MaxSeriesAuto:
+	case s.store.cluster != nil:
+		s.store.cluster.SetSeriesCapacity(m.maxSeries)
+	default:
+		s.store.db.SetMaxSeries(m.maxSeries)
+	}
+}
