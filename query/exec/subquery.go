@@ -101,7 +101,10 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 // read makes samples of the values of a series.
 func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 	w, c := &r.win, &r.cols
-	w.src, w.hists, w.computed = s, nil, false
+	w.src = s
+	w.hists = nil
+	w.computed = false
+
 	if s.hists == nil {
 		c.Reset()
 		c.T = slices.Grow(c.T, len(s.vals))
