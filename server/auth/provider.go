@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -39,8 +40,17 @@ type Provider struct {
 type provider struct {
 	Provider
 	endpoint openid.Endpoint
-	client   *openid.Provider
+	client   providerClient
 	mappings []mapping
+}
+
+// providerClient is an *openid.Provider. The interface lets the linker omit the libraries for OpenID Connect from a
+// program that never calls New, such as one that uses package embedded.
+type providerClient interface {
+	AuthURL(f *openid.Flow) (string, error)
+	Exchange(ctx context.Context, f *openid.Flow, code, optional, required string) (*openid.Claims, error)
+	Verify(jwt string, audiences []string) (*openid.Claims, error)
+	CollectMetrics(ch chan<- prometheus.Metric)
 }
 
 func (a *Authenticator) addProvider(config Provider, o *Options) (err error) {
@@ -95,15 +105,15 @@ func (a *Authenticator) jwt(text string) (Identity, error) {
 	if cached {
 		return a.unexpired(id)
 	}
-	token, err := openid.Parse(text)
+	issuer, err := openid.Issuer(text)
 	if err != nil {
 		return Identity{}, ErrDenied
 	}
-	p := a.providers[token.Issuer]
+	p := a.providers[issuer]
 	if p == nil || len(p.Audiences) == 0 {
-		return Identity{}, fmt.Errorf("%w: bearer JWTs of the issuer %.100q are not accepted", ErrDenied, token.Issuer)
+		return Identity{}, fmt.Errorf("%w: bearer JWTs of the issuer %.100q are not accepted", ErrDenied, issuer)
 	}
-	claims, err := p.client.Verify(token, p.Audiences)
+	claims, err := p.client.Verify(text, p.Audiences)
 	if err != nil {
 		return Identity{}, providerError(err)
 	}

@@ -66,11 +66,7 @@ func (p *Provider) Exchange(ctx context.Context, f *Flow, code, optional, requir
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	text, _ := tokens.Extra("id_token").(string)
-	token, err := Parse(text)
-	if err != nil {
-		return nil, fmt.Errorf("invalid ID token: %w", err)
-	}
-	c, err := p.Verify(token, []string{f.ClientID})
+	c, err := p.Verify(text, []string{f.ClientID})
 	if err != nil {
 		return nil, err
 	}

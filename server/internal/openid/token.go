@@ -3,6 +3,7 @@ package openid
 import (
 	"context"
 	"crypto"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,27 +18,39 @@ import (
 // keyDelay is how long after its first use a key may still be unpublished. It includes clock skew.
 const keyDelay = time.Minute
 
-// JWT is a token that has been parsed but not verified.
-type JWT struct {
-	Issuer    string
+// Issuer returns the issuer that a JWT claims to have. It verifies nothing.
+func Issuer(text string) (string, error) {
+	parts := strings.SplitN(text, ".", 4)
+	if len(parts) != 3 {
+		return "", errors.New("a JWT must have three parts")
+	}
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err != nil {
+		return "", err
+	}
+
+	var claims struct{ Iss string }
+	err = json.Unmarshal(payload, &claims)
+	return claims.Iss, err
+}
+
+// jwt is a token that has been parsed but not verified.
+type jwt struct {
 	issuedAt  time.Time
 	text      string
 	signature *jose.JSONWebSignature
 }
 
-// Parse parses a JWT. It rejects unsigned tokens and symmetric algorithms.
-func Parse(text string) (*JWT, error) {
+// parse parses a JWT. It rejects unsigned tokens and symmetric algorithms.
+func parse(text string) (*jwt, error) {
 	signature, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{
 		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA})
 	if err != nil {
 		return nil, err
 	}
-	var claims struct {
-		Iss string
-		Iat float64
-	}
+	var claims struct{ Iat float64 }
 	err = json.Unmarshal(signature.UnsafePayloadWithoutVerification(), &claims)
-	return &JWT{claims.Iss, time.Unix(int64(claims.Iat), 0), text, signature}, err
+	return &jwt{time.Unix(int64(claims.Iat), 0), text, signature}, err
 }
 
 // Claims are the contents of a verified token.
@@ -99,7 +112,11 @@ func stringsAt(object map[string]any, name string) (list []string) {
 
 // Verify checks the signature, issuer and validity period of a token, and that it is for one of the audiences.
 // Any error other than ErrUnavailable means that the token is invalid.
-func (p *Provider) Verify(t *JWT, audiences []string) (*Claims, error) {
+func (p *Provider) Verify(text string, audiences []string) (*Claims, error) {
+	t, err := parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("invalid token: %w", err)
+	}
 	key, err := p.signingKey(t)
 	if err != nil {
 		return nil, err
@@ -118,7 +135,7 @@ func (p *Provider) Verify(t *JWT, audiences []string) (*Claims, error) {
 
 // signingKey returns the key that has signed t. An unknown key proves that a token is invalid only if the
 // provider would have published it by the time of the last fetch. Writers drop their data after a 401.
-func (p *Provider) signingKey(t *JWT) (any, error) {
+func (p *Provider) signingKey(t *jwt) (any, error) {
 	cached := p.current()
 	if key := cached.signingKey(t); key != nil {
 		return key, nil
@@ -135,7 +152,7 @@ func (p *Provider) signingKey(t *JWT) (any, error) {
 	return nil, errors.New("the token is not signed with a current key of its issuer")
 }
 
-func (s *state) signingKey(t *JWT) any {
+func (s *state) signingKey(t *jwt) any {
 	id := t.signature.Signatures[0].Header.KeyID
 	for _, key := range s.keys {
 		if id == "" || id == key.KeyID {

@@ -20,13 +20,7 @@ func FuzzJWT(f *testing.F) {
 	now, key := time.Unix(1000, 0), ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	p := &Provider{issuer: issuer, clock: clock.NewManual(now)} // Its keys stay fresh, so it sends no requests.
 	p.state.Store(&state{keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "k"}}, fetched: now, attempted: now})
-	verify := func(text string) (*Claims, error) {
-		token, err := Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		return p.Verify(token, []string{"a"})
-	}
+	verify := func(text string) (*Claims, error) { return p.Verify(text, []string{"a"}) }
 	c, err := verify(oidctest.SignIDToken(key, "k", oidc.EdDSA, valid))
 	require.NoError(f, err)
 	require.Equal(f, []string{"x"}, c.Strings("a.b.c"))
@@ -35,7 +29,14 @@ func FuzzJWT(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text, claim string) {
 		_, err := verify(text)
 		require.Error(t, err)
-		if c, err := verify(oidctest.SignIDToken(key, "k", oidc.EdDSA, text)); err == nil {
+		_, _ = Issuer(text)
+
+		token := oidctest.SignIDToken(key, "k", oidc.EdDSA, text)
+		if c, err := verify(token); err == nil {
+			claimed, err := Issuer(token)
+			require.NoError(t, err)
+			require.Equal(t, issuer, claimed)
+
 			var signed struct{ Iss string }
 			require.NoError(t, json.Unmarshal([]byte(text), &signed))
 			require.Equal(t, issuer, signed.Iss)
