@@ -10,6 +10,7 @@ import { Colours } from './colours'
 import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
 import { VariableNames } from './editorprops'
+import { useVariant } from './embedded'
 import { Events, useEvents } from './events'
 import { captionOf } from './eventsource'
 import { Exemplars, type Overlay } from './exemplars'
@@ -39,8 +40,18 @@ const examples = [
   ['Target health', 'up'],
   ['CPU usage', 'rate(process_cpu_seconds_total[1m])'],
   ['Memory usage', 'process_resident_memory_bytes'],
+] as const
+
+/** These examples need the server's own metrics, which an embedded server does not store. */
+const serverExamples = [
   ['Requests per second by route', 'sum by (route) (rate(strandline_http_request_duration_seconds_count[1m]))'],
 ] as const
+
+function Examples({ run }: { run: (query: string) => void }): JSX.Element {
+  const { embedded } = useVariant()
+  const shown = embedded ? examples : [...examples, ...serverExamples]
+  return <ul>{shown.map(([what, query]) => <li key={query}><button onClick={() => run(query)}>{what} <code>{query}</code></button></li>)}</ul>
+}
 
 const rememberAfter = 5000 // ms until a query that ran without Enter is added to the history
 
@@ -158,7 +169,7 @@ function Contents(): JSX.Element {
     }} />}
     {empty && <section class="start">
       <p>Type a PromQL query and press Enter. The graph updates automatically. Or start with an example:</p>
-      <ul>{examples.map(([what, query]) => <li key={query}><button onClick={() => show({ ...view, queries: [query] })}>{what} <code>{query}</code></button></li>)}</ul>
+      <Examples run={query => show({ ...view, queries: [query] })} />
     </section>}
     {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}

@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { serverNow } from '../clock'
 import { download } from '../download'
+import { useVariant } from '../embedded'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { pausedAt, putSpan, type Span } from '../span'
@@ -13,6 +14,7 @@ import { pathOf } from './owner'
 /** Offers a link to the current view of a dashboard, and the dashboard as a file. staleSince returns 0 while the data is current. */
 export function Share({ id, team, span, staleSince }: { id: string, team: string, span: Span, staleSince: () => number }): JSX.Element {
   const { server } = useSession()
+  const { embedded } = useVariant()
   const [error, fail] = useState('')
   const save = (format: string, name: string): void => {
     fail('')
@@ -21,7 +23,7 @@ export function Share({ id, team, span, staleSince }: { id: string, team: string
   return <Menu stays text="Share">{() => <>
     <ShareLink span={span} staleSince={staleSince} />
     <button onClick={() => save('yaml', `${id}.yaml`)}>Export YAML</button>
-    <button onClick={() => save('grafana', `${id}.json`)}>Export for Grafana</button>
+    {!embedded && <button onClick={() => save('grafana', `${id}.json`)}>Export for Grafana</button>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
   </>}</Menu>
 }

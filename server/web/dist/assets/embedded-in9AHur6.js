@@ -1,1 +1,0 @@
-import{S as e,Zt as t}from"./index-pGxJ9h6O.js";function n(){let{scoped:n}=t(),{data:r,error:i}=e(n?``:`status/flags`,{},0),a=r?.embedded===`true`;return{full:(n||r!==null||i!==``)&&!a,embedded:a,callsProgram:r?.[`on-alert`]===`true`}}export{n as t};

@@ -1,1 +1,0 @@
-import{_r as e,vr as t}from"./index-pGxJ9h6O.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
