@@ -21,6 +21,8 @@ type Options struct {
 	Folder string // with files; empty: there is none
 	// Shipped has additional built-in dashboards in its root directory. New reads them, and fails if one is invalid. It is optional.
 	Shipped fs.FS
+	// OmitServerDashboards omits the built-in dashboards about Strandline itself, for a server whose metrics are not stored.
+	OmitServerDashboards bool
 	// Import converts a dashboard of another product. Its errors wrap ErrBadDashboard. Required.
 	Import func([]byte) (*Imported, error)
 	// Export writes a dashboard, with its id, for another product. Its errors wrap ErrBadDashboard.
@@ -77,6 +79,9 @@ func New(o *Options) (*Service, error) {
 	}
 	if err := s.addShipped(builtIn); err != nil {
 		return nil, err
+	}
+	if o.OmitServerDashboards {
+		s.shipped = slices.DeleteFunc(s.shipped, func(e entry) bool { return slices.Contains(e.Tags, "strandline") })
 	}
 	if o.Shipped != nil {
 		if err := s.addShipped(o.Shipped); err != nil {
