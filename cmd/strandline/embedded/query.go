@@ -44,11 +44,19 @@ func (db *DB) Query(ctx context.Context, expr string, at time.Time) ([]Sample, e
 	return nil, fmt.Errorf("the result of %s is a %s, not a number", expr, result.Value.Type())
 }
 
-// QueryRange evaluates a PromQL expression at each step from start to end, as a graph does. See Query for native histograms.
+// QueryRange evaluates a PromQL expression at each step from start to end, as a graph does. A zero end means now.
+// See Query for native histograms.
 func (db *DB) QueryRange(ctx context.Context, expr string, start, end time.Time, step time.Duration) ([]Series, error) {
 	if err := db.checkOpen(); err != nil {
 		return nil, err
 	}
+	if end.IsZero() {
+		end = time.Now()
+	}
+	if start.IsZero() || end.Before(start) {
+		return nil, fmt.Errorf("the range from %v to %v is invalid; set a start that is not after the end", start, end)
+	}
+
 	result, err := db.core.Query.Range(ctx, expr, start, end, step, query.QueryOptions{Client: client})
 	if err != nil {
 		return nil, err
