@@ -7,20 +7,19 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/condition"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/wiring"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dash"
+	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -36,7 +35,7 @@ func (db *DB) start(dir string, o *Options) error {
 	if err != nil {
 		return err
 	}
-	groups, err := loadRules(o)
+	groups, objectives, err := loadRules(o)
 	if err != nil {
 		return err
 	}
@@ -71,6 +70,7 @@ func (db *DB) start(dir string, o *Options) error {
 	}
 	db.core.Rules.Catalog.SetDefaults(db.core.Query.Parser(), rules.Defaults{Interval: ruleInterval})
 	db.core.Rules.Catalog.SetConfigured(groups)
+	db.core.SLO.Set(objectives)
 	db.core.ServeInProcess()
 	return nil
 }
@@ -102,21 +102,6 @@ func resolveDirectory(dir string) (string, error) {
 	return filepath.Abs(dir)
 }
 
-// loadRules returns the groups of Options.Files. If somebody can be notified, it adds the built-in alerts that need no
-// stored metrics.
-func loadRules(o *Options) ([]rules.GroupSpec, error) {
-	p := query.NewParser(&query.Options{})
-	defaults := rules.Defaults{Interval: ruleInterval}
-	groups, err := wiring.LoadRules(o.Files, p, defaults)
-	if err != nil || o.OnAlert == nil {
-		return groups, err
-	}
-
-	builtIn, err := rules.Own(p, defaults)
-	needsStoredMetrics := func(g rules.GroupSpec) bool { return g.Name != condition.LocalGroupName }
-	return append(groups, slices.DeleteFunc(builtIn, needsStoredMetrics)...), err
-}
-
 func coreOptions(dir string, o *Options, log *slog.Logger) wiring.Options {
 	reads := budget.New(budget.Options{Bytes: memoryShare(), Logger: log})
 	return wiring.Options{
@@ -131,9 +116,10 @@ func coreOptions(dir string, o *Options, log *slog.Logger) wiring.Options {
 
 func (db *DB) extensions(external *url.URL) wiring.Extensions {
 	return wiring.Extensions{
-		API:    func(o *api.Options) { o.Flags = db.flags },
-		Values: func(o *dash.Options) { o.CacheBytes = cacheBytes },
-		Live:   func(o *wiring.LiveOptions) { o.Server.Compression = true },
+		API:        func(o *api.Options) { o.Flags = db.flags },
+		Values:     func(o *dash.Options) { o.CacheBytes = cacheBytes },
+		Dashboards: func(o *dashboards.Options) { o.OmitServerDashboards = true },
+		Live:       func(o *wiring.LiveOptions) { o.Server.Compression = true },
 		Rules: func(o *rules.Options) error {
 			o.ExternalURL = external
 			o.StateBytes = memoryShare() / 2

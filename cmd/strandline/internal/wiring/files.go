@@ -18,7 +18,8 @@ const (
 	dashboardsDir = "dashboards"
 )
 
-var errNoFiles = errors.New("the Files option has neither a rules nor a dashboards directory at its root; use fs.Sub to select their parent directory")
+// ErrNoFiles is the error of LoadRules if Options.Files has neither directory.
+var ErrNoFiles = errors.New("the Files option has neither a rules nor a dashboards directory at its root; use fs.Sub to select their parent directory")
 
 // hasDir reports whether files, which may be nil, has a directory. Other errors are left to the caller that reads it.
 func hasDir(files fs.FS, name string) bool {
@@ -33,7 +34,7 @@ func hasDir(files fs.FS, name string) bool {
 func LoadRules(files fs.FS, p parser.Parser, defaults rules.Defaults) (groups []rules.GroupSpec, _ error) {
 	if !hasDir(files, rulesDir) {
 		if files != nil && !hasDir(files, dashboardsDir) {
-			return nil, errNoFiles
+			return nil, ErrNoFiles
 		}
 		return nil, nil
 	}
