@@ -3,8 +3,10 @@ package embedded
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +35,7 @@ const (
 	// A failed call is repeated after minRetryDelay, which doubles up to maxRetryDelay.
 	minRetryDelay = time.Second
 	maxRetryDelay = time.Minute
-	// closeGrace is how long Close lets the pending calls run.
+	// closeGrace is how long Close lets the pending calls run, and then how long it waits for a canceled one.
 	closeGrace = 2 * time.Second
 	// rememberResolved is how long a resolved alert is kept after it was last sent, in order to ignore repetitions.
 	rememberResolved = 20 * time.Minute
@@ -193,9 +195,7 @@ func (n *notifier) deliver(ctx context.Context, t *trackedAlert) {
 	a.Labels = maps.Clone(a.Labels) // A call that fails must not affect its repetition.
 	a.Annotations = maps.Clone(a.Annotations)
 
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := n.call(ctx, a)
+	err := n.callWithTimeout(ctx, a)
 	if err != nil {
 		n.log.Warn("OnAlert has failed, and will be called again", "alert", a.Name, "firing", a.Firing, "err", err)
 	}
@@ -211,7 +211,41 @@ func (n *notifier) deliver(ctx context.Context, t *trackedAlert) {
 	t.retryDelay = 0
 }
 
-// close makes the calls that are due, for up to closeGrace, and waits for the last one. n may be nil.
+// callWithTimeout makes one call. It turns a panic into an error, because the host cannot recover on this goroutine.
+func (n *notifier) callWithTimeout(ctx context.Context, a Alert) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	stuck := time.AfterFunc(callTimeout+closeGrace, func() {
+		n.log.Error("OnAlert has not returned although its context has expired; all further alerts wait for it", "alert", a.Name)
+	})
+	defer stuck.Stop()
+	return n.call(ctx, a)
+}
+
+// reportFailure queues the last alert of a DB whose storage has failed. n may be nil.
+func (n *notifier) reportFailure(cause error) {
+	if n == nil {
+		return
+	}
+	now := time.Now()
+	n.Send([]alertmanager.Alert{{
+		Labels: labels.FromStrings(labels.AlertName, "StrandlineStorageFailed", "severity", "critical"),
+		Annotations: labels.FromStrings(
+			"summary", "The database has failed, and stores no samples and sends no alerts: "+cause.Error(),
+			"description", "Check the disk, and restart the program."),
+		StartsAt: now,
+		EndsAt:   now.Add(retryResolved), // It must not expire while the DB is closing.
+	}})
+}
+
+// close makes the calls that are due, for up to closeGrace. It does not wait indefinitely for the last one, which may
+// ignore its context or be waiting for DB.Close. n may be nil.
 func (n *notifier) close() {
 	if n == nil {
 		return
@@ -221,5 +255,9 @@ func (n *notifier) close() {
 	defer timer.Stop()
 
 	close(n.closing)
-	<-n.done
+	select {
+	case <-n.done:
+	case <-time.After(2 * closeGrace):
+		n.log.Warn("closing the database although OnAlert has not returned")
+	}
 }

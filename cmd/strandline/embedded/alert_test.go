@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/fstest"
@@ -59,6 +60,7 @@ func TestRuleCallsOnAlert(t *testing.T) {
 	_, groups := request(t, db, "GET", "/api/v1/rules", "")
 	require.Contains(t, groups, "StrandlineReadOnly")
 	require.NotContains(t, groups, "StrandlineMetricsMissing", "it needs stored metrics")
+	require.NotContains(t, groups, "StrandlineKafkaUnreachable", "it cannot fire")
 }
 
 // receiver records the successful calls of a notifier. It must be used in a synctest bubble.
@@ -155,5 +157,38 @@ func TestCloseCancelsABlockedCall(t *testing.T) {
 		n.Send([]alertmanager.Alert{{Labels: labels.FromStrings(labels.AlertName, "A")}})
 		n.close()
 		require.ErrorIs(t, cause, context.Canceled)
+	})
+}
+
+func TestPanicInOnAlertIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		n := startNotifier(func(context.Context, Alert) error {
+			calls++
+			if calls == 1 {
+				panic("a bug in the host")
+			}
+			return nil
+		}, slog.New(slog.DiscardHandler))
+		n.Send([]alertmanager.Alert{{Labels: labels.FromStrings(labels.AlertName, "A")}})
+		time.Sleep(maxRetryDelay)
+		n.close()
+		require.Equal(t, 2, calls)
+	})
+}
+
+func TestStuckCallIsLoggedAndDoesNotBlockClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		closed := make(chan struct{})
+		n := startNotifier(func(context.Context, Alert) error {
+			<-closed // as in a call of DB.Close
+			return nil
+		}, slog.New(slog.NewTextHandler(&log, nil)))
+		n.Send([]alertmanager.Alert{{Labels: labels.FromStrings(labels.AlertName, "A")}})
+		time.Sleep(2 * callTimeout)
+		n.close()
+		require.Contains(t, log.String(), "all further alerts wait for it")
+		close(closed)
 	})
 }

@@ -59,6 +59,7 @@ func (db *DB) run() {
 	}
 
 	db.log.Error("the database has failed, and stores no samples and evaluates no rules until it is opened again", "err", cause)
+	db.notifier.reportFailure(cause)
 	db.requestClose()
 	db.err = errors.Join(fmt.Errorf("the database has failed: %w", cause), db.core.ShutdownServer(), db.core.Close())
 }
@@ -72,8 +73,8 @@ func (db *DB) run() {
 func (db *DB) Handler(prefix string) http.Handler { return db.core.Handler(prefix) }
 
 // Wait blocks until the DB is closed, and returns the same error as Close. A DB closes itself if a write to its disk
-// fails, and then sends no more alerts. A long-running program should therefore call Wait in a goroutine, and exit or
-// call Open again if it returns an error.
+// fails, and its last alert is then StrandlineStorageFailed. A long-running program should therefore call Wait in a
+// goroutine, and exit or call Open again if it returns an error.
 func (db *DB) Wait() error {
 	<-db.closed
 	return db.err

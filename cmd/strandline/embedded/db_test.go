@@ -91,6 +91,20 @@ func TestSamplesSurviveClose(t *testing.T) {
 	require.Equal(t, []Series{{Name: "temperature", Labels: kitchen, Points: []Point{{start, 20}, {end, 22}}}}, series)
 }
 
+func TestBoundsOfQueryRange(t *testing.T) {
+	db := open(t, t.TempDir(), Options{})
+	start := time.Now().Add(-90 * time.Minute)
+	series, err := db.QueryRange(t.Context(), "vector(1)", start, time.Time{}, time.Hour)
+	require.NoError(t, err)
+	require.Len(t, series, 1)
+	require.Len(t, series[0].Points, 2, "a zero end means now")
+
+	for _, invalid := range []time.Time{{}, start.Add(time.Hour)} {
+		_, err = db.QueryRange(t.Context(), "vector(1)", invalid, start, time.Hour)
+		require.ErrorContains(t, err, "set a start")
+	}
+}
+
 func TestWriteStoresTheValidSamples(t *testing.T) {
 	db := open(t, t.TempDir(), Options{Retention: time.Hour})
 	for want, invalid := range map[string]Sample{
@@ -123,11 +137,17 @@ func TestClosedDB(t *testing.T) {
 
 func TestStorageFailureClosesTheDB(t *testing.T) {
 	dir := t.TempDir()
-	db := open(t, dir, Options{})
+	alerts := map[string]Alert{}
+	db := open(t, dir, Options{OnAlert: func(_ context.Context, a Alert) error {
+		alerts[a.Name] = a
+		return nil
+	}})
 	require.NoError(t, db.Write(t.Context(), Sample{Name: "a"}))
 	cause := errors.New("disk is gone")
 	db.failed <- cause
 	require.ErrorIs(t, db.Wait(), cause)
+	require.True(t, alerts["StrandlineStorageFailed"].Firing)
+	require.Contains(t, alerts["StrandlineStorageFailed"].Annotations["summary"], cause.Error())
 	require.ErrorIs(t, db.Write(t.Context(), Sample{Name: "a"}), ErrClosed)
 	awaitResult(t, open(t, dir, Options{}), "a")
 }
@@ -233,6 +253,10 @@ func TestHandler(t *testing.T) {
 		require.Equal(t, http.StatusOK, status, target)
 		require.Contains(t, text, want, target)
 	}
+
+	_, dashboards := request(t, db, http.MethodGet, "/api/v1/dashboards", "")
+	require.Contains(t, dashboards, "Go process")
+	require.NotContains(t, dashboards, "Strandline", "their metrics are not stored")
 }
 
 // TestNoRouteNeedsAnExtension finds a handler that depends on an option which only package app sets.

@@ -23,14 +23,14 @@ type Options struct {
 	// GatherInterval is the time between two calls of Gatherer. Default: 15 seconds.
 	GatherInterval time.Duration
 
-	// Files has Prometheus rule files in the directory rules, and dashboards in the directory dashboards. It is usually
-	// an embed.FS. Users can add rules, SLOs and dashboards in the web UI.
+	// Files has Prometheus rule files in the directory rules, dashboards in the directory dashboards, and SLOs in the
+	// file slo.yml. It is usually an embed.FS. Users can add more of each in the web UI.
 	Files fs.FS
 	// OnAlert is called when an alert starts firing and when it resolves. That includes the built-in alerts about
-	// Strandline itself, such as a full disk. After a restart, it is called again for the alerts that still fire.
+	// Strandline itself, such as a full disk. Within about a minute of a restart, it is called again for the alerts that still fire.
 	//
-	// The calls are sequential. A call that returns an error is repeated later. OnAlert must return when ctx is
-	// canceled, and must not call Close or Wait.
+	// The calls are sequential, and can begin before Open returns. A call that returns an error or panics is repeated
+	// later. OnAlert must return when ctx is canceled, after one minute or by Close.
 	OnAlert func(ctx context.Context, a Alert) error
 	// ExternalURL is the URL at which browsers reach [DB.Handler], such as https://example.com/metrics/ui. It is needed
 	// for Alert.URL, and behind a proxy that changes the Host header.
@@ -41,7 +41,7 @@ type Options struct {
 	Retention time.Duration
 	// MaxBytes is the maximum size of the stored samples, above which the oldest are deleted. The WAL, which holds
 	// up to two hours of samples, needs additional space. Negative: no limit. Default: the value that the directory was
-	// last opened with, or no limit.
+	// last opened with, or no limit. Messages call this limit retention-bytes.
 	MaxBytes int64
 
 	// Logger receives the log. Default: warnings and errors are written to standard error.
