@@ -152,10 +152,11 @@ func (w *windows) steps(from, to int) *windows {
 	lo, hi := w.lo[from], w.hi[to-1] // both only go forward
 	part := &windows{t: w.t[lo:hi], v: w.v[lo:hi], width: w.width, src: w.src, from: w.from + from, hists: w.hists, skipped: w.skipped + int(lo), computed: w.computed}
 	part.when = w.when.part(from, to)
+	part.starts = w.starts
+	part.metric = w.metric
+	part.declared = w.declared
 	if len(w.st) > 0 {
 		part.st = w.st[lo:hi]
-		part.starts = w.starts
-		part.metric = w.metric
 	}
 	if len(w.before) > 0 {
 		part.before = w.before[lo : hi+1]

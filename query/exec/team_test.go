@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/temporality"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -74,5 +76,55 @@ func TestResultDoesNotDependOnWorkers(t *testing.T) {
 		for _, bytes := range []int64{8 << 20, 32 << 20, 1 << 30} {
 			require.Equal(t, want, evaluate(expr, steps, 64, bytes), "%s in %d MiB", expr, bytes>>20)
 		}
+	}
+}
+
+// TestDeltasDoNotDependOnWorkers reads metrics whose metadata determines the result or its warning. Several workers
+// divide the steps of a single series.
+func TestDeltasDoNotDependOnWorkers(t *testing.T) {
+	const samples, interval = 3000, 15_000
+	end := time.Unix(1_700_000_000, 0)
+	db, err := engine.Open("data", &engine.Options{ReadTemporality: true, FS: vfs.NewMem(), Clock: clock.NewManual(end), Shards: 1, MinFreeBytes: -1})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+
+	metrics := map[string]bool{"with_starts_total": true, "without_starts_total": false}
+	for metric, hasStarts := range metrics {
+		b := &model.Batch{
+			Metadata: []model.Metadata{{Metric: metric, Type: temporality.DeltaType}},
+			Series:   []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", metric)), To: samples}},
+		}
+		for i := range int64(samples) {
+			at := end.UnixMilli() - (samples-i)*interval
+			b.T = append(b.T, at)
+			b.V = append(b.V, float64(1+i%3))
+			if hasStarts {
+				b.ST = append(b.ST, at-interval/2)
+			}
+		}
+		_, err := db.Append(t.Context(), b)
+		require.NoError(t, err)
+	}
+
+	e, err := query.New(db.Reader(), &query.Options{})
+	require.NoError(t, err)
+	evaluate := func(expr string, workers int) (value string, warnings []string) {
+		ctx := query.Allowance{Workers: workers}.Context(t.Context())
+		res, err := e.Range(ctx, expr, end.Add(-12*time.Hour), end, 15*time.Second, query.QueryOptions{})
+		require.NoError(t, err)
+		defer res.Close()
+
+		warnings, _ = res.Warnings.AsStrings(expr, 0, 0)
+		return res.Value.String(), warnings
+	}
+
+	for metric, hasStarts := range metrics {
+		expr := "increase(" + metric + "[2h])"
+		wantValue, wantWarnings := evaluate(expr, 1)
+		require.Equal(t, hasStarts, len(wantWarnings) == 0, "%s has the warnings %q", expr, wantWarnings)
+
+		value, warnings := evaluate(expr, 64)
+		assert.Equal(t, wantValue, value, expr)
+		assert.Equal(t, wantWarnings, warnings, expr)
 	}
 }
