@@ -19,7 +19,7 @@ const parallelAfter = 200 * time.Microsecond
 const shardSearchBytes = 1 << 20
 
 // forRequests returns a part whose workers have memory for the matchers of the requests. Each concurrent use of a
-// regular expression needs about as much memory as its compiled program.
+// regular expression can need about as much memory as its compiled program.
 func (p *part) forRequests(reqs ...*model.SelectRequest) *part {
 	var largest int64
 	for _, req := range reqs {
