@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -192,7 +193,7 @@ func (f *faults) err() error {
 	if len(f.list) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(f.list, func(a, b fault) int { return a.line - b.line })
+	sort.SliceStable(f.list, func(i, j int) bool { return f.list[i].line < f.list[j].line })
 	var text strings.Builder
 	shown := min(len(f.list), maxFaults)
 	for _, x := range f.list[:shown] {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/strandline-db/strandline/server/internal/relabeler"
@@ -48,7 +49,9 @@ func (h *Handlers) checkDrop(ctx context.Context, d Drop, existing relabeler.Dro
 	}
 	checks = append(checks, indirect...)
 	order := []string{outcomeFails, outcomeEmpty, outcomeSeries, outcomeValues, outcomeLabels, outcomeIndirect, outcomeUnchecked, outcomeUnchanged}
-	slices.SortStableFunc(checks, func(a, b dropCheck) int { return slices.Index(order, a.Outcome) - slices.Index(order, b.Outcome) })
+	sort.SliceStable(checks, func(i, j int) bool {
+		return slices.Index(order, checks[i].Outcome) < slices.Index(order, checks[j].Outcome)
+	})
 	return checks, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -83,7 +84,7 @@ func (h *Handlers) metricCosts(ctx context.Context, params routing.Params) (any,
 		unused := m.Use == "unused" || withSelectable && m.Use == "selectable"
 		return onlyUnused && !unused || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(name, w) })
 	})
-	slices.SortStableFunc(list.Metrics, func(x, y metricCost) int { return cmp.Compare(cost(y.Cost), cost(x.Cost)) })
+	sort.SliceStable(list.Metrics, func(i, j int) bool { return cost(list.Metrics[i].Cost) > cost(list.Metrics[j].Cost) })
 	if limit > 0 && len(list.Metrics) > limit {
 		list.Metrics = list.Metrics[:limit]
 		warnings = slices.Insert(warnings, 0, routing.TruncatedWarning)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -80,7 +81,7 @@ func (h *Handlers) metricUsage(ctx context.Context, params routing.Params) (any,
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(list.Metrics, func(x, y metricUsage) int { return x.last.Compare(y.last) })
+	sort.SliceStable(list.Metrics, func(i, j int) bool { return list.Metrics[i].last.Before(list.Metrics[j].last) })
 	if limit > 0 && len(list.Metrics) > limit {
 		list.Metrics = list.Metrics[:limit]
 		warnings = slices.Insert(warnings, 0, routing.TruncatedWarning)
