@@ -71,7 +71,6 @@ type Config struct {
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
 	MaxSeriesAuto                                             bool // MaxSeries is an upper bound, to be lowered to fit the memory limit
-	MinFreeAuto                                               bool // MinFreeBytes is an upper bound, to be lowered for a small file system
 	ShardsAuto                                                bool // Shards is a lower bound, to be raised for a large cluster
 
 	OTLP *promconfig.OTLPConfig // nil if it is not set; see OTLPTranslation

@@ -48,10 +48,19 @@ func shards(c *Config, s string) error {
 	return count(func(c *Config) *int { return &c.Shards }, 1, 1024)(c, s)
 }
 
+// maxAutoMinFreeBytes is the value of min-free-bytes: auto on a large file system.
+const maxAutoMinFreeBytes = 256 << 20
+
 func minFreeBytes(c *Config, s string) error {
-	c.MinFreeAuto = s == "auto"
-	if c.MinFreeAuto {
-		s = "256MiB"
+	if s == "auto" {
+		c.MinFreeBytes = maxAutoMinFreeBytes
+		return nil
 	}
 	return size(func(c *Config) *int64 { return &c.MinFreeBytes }, 0)(c, s)
+}
+
+// AdaptsMinFreeBytes reports whether MinFreeBytes must be lowered for a small file system. That is the case if min-free-bytes
+// is auto, and the caller has not changed the field.
+func (c *Config) AdaptsMinFreeBytes() bool {
+	return c.values["min-free-bytes"] == "auto" && c.MinFreeBytes == maxAutoMinFreeBytes
 }

@@ -55,7 +55,7 @@ func engineOptions(env *environment) *engine.Options {
 		LongRunning:    !env.host.embedded,
 		ReplicateEarly: true,
 	}
-	if c.MinFreeAuto {
+	if c.AdaptsMinFreeBytes() {
 		o.MinFreeBytes = 0
 	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {

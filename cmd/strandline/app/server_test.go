@@ -253,6 +253,20 @@ func TestOnlyEmbeddedServerCanBeShortLived(t *testing.T) {
 	}
 }
 
+func TestProgramCanChangeMinFreeBytes(t *testing.T) {
+	cfg, err := config.Load(nil, nil)
+	require.NoError(t, err)
+	minFreeBytes := func() int64 {
+		host := Config{Log: io.Discard}
+		host.ensureDefaults()
+		return engineOptions(newEnvironment(cfg, host)).MinFreeBytes
+	}
+	require.Zero(t, minFreeBytes(), "the engine chooses the default")
+
+	cfg.MinFreeBytes = 1 << 30
+	require.EqualValues(t, 1<<30, minFreeBytes())
+}
+
 func TestHandlerStreams(t *testing.T) {
 	s := startEmbedded(t, embeddedConfig(t, t.TempDir()))
 	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
