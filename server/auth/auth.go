@@ -101,7 +101,7 @@ type Options struct {
 	// provider. The defaults are SessionLife, which is also the maximum, and 8 hours.
 	SessionLength, ProviderSessionLength time.Duration
 	// Previous is the Authenticator that is being replaced, if any. The keys of its providers are kept, so
-	// that JWTs stay valid across a reload while a provider is down.
+	// that JWTs stay valid across a reload while a provider is down. So are the times at which its tokens were used.
 	Previous *Authenticator
 	Logger   *slog.Logger // nil: discard
 }
@@ -173,11 +173,14 @@ const (
 type Authenticator struct {
 	users    map[string]User
 	nobody   User // whose hash stands in for that of an unknown user
-	tokens   map[[sha256.Size]byte]Token
+	tokens   map[[sha256.Size]byte]*tokenUse
 	known    map[entry]Identity
 	teams    map[string]*team    // by ID, including the empty one
 	claims   map[string][]string // see SharedSelectors
 	operator *Access
+
+	tokenList     []*tokenUse // in the order of Options.Tokens
+	removedTokens []*tokenUse // by earlier reloads, the latest first
 
 	teamIDs      map[string]string // by the name and the ID of each team in Options.Teams
 	removedTeams map[string]bool   // by ID
@@ -206,7 +209,7 @@ type Authenticator struct {
 // entry, but never its hash. It is an error if a team or a credential loses the scope that it has in Options.Previous;
 // see Team.Everything.
 func New(o *Options) (*Authenticator, error) {
-	a := &Authenticator{users: map[string]User{}, tokens: map[[sha256.Size]byte]Token{}, known: map[entry]Identity{}, clock: o.Clock}
+	a := &Authenticator{users: map[string]User{}, tokens: map[[sha256.Size]byte]*tokenUse{}, known: map[entry]Identity{}, clock: o.Clock}
 	if a.clock == nil {
 		a.clock = clock.Real{}
 	}
@@ -241,7 +244,7 @@ func New(o *Options) (*Authenticator, error) {
 			errs = append(errs, fmt.Errorf("%w: token %q", ErrBadOptions, t.Name))
 			continue
 		}
-		a.tokens[[sha256.Size]byte(sum)] = t
+		a.addToken(t, [sha256.Size]byte(sum), o.Previous)
 		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, everything: t.Everything, entry: t.entry()}
 		if !t.Expires.IsZero() {
 			id.expires = max(1, t.Expires.Unix())
@@ -268,6 +271,7 @@ func New(o *Options) (*Authenticator, error) {
 		return nil, err
 	}
 	a.inheritStoredOwners(o.Previous)
+	a.rememberRemovedTokens(o.Previous)
 	return a, nil
 }
 
@@ -303,12 +307,15 @@ func known(r Role) bool { return r == Read || r == Write || r == Editor || r == 
 // ErrGuessed, ErrNoMapping or ErrUnavailable. The schemes are Basic, Bearer and InfluxDB's Token, which
 // contains a token, a JWT or name:password. Tokens are compared by their hash, so the time taken reveals
 // nothing about them. For a JWT, it may wait a few seconds for the provider.
+//
+// With an error, the identity can have a name for logs and metrics: that of a user whose password is wrong, or of a token
+// that has expired or was removed. Do not reveal it to the caller.
 func (a *Authenticator) Identify(header string) (Identity, error) {
 	scheme, cred, _ := strings.Cut(header, " ")
 	switch influx := strings.EqualFold(scheme, "Token"); {
 	case influx || strings.EqualFold(scheme, "Bearer"):
-		if t, ok := a.tokens[sha256.Sum256([]byte(cred))]; ok {
-			return a.unexpired(a.known[t.entry()])
+		if id, known, err := a.identifyToken(cred); known {
+			return id, err
 		}
 		if influx && strings.Contains(cred, ":") {
 			return a.password([]byte(cred))
@@ -333,24 +340,28 @@ func (a *Authenticator) password(raw []byte) (Identity, error) {
 	id, good := a.mu.good[sum]
 	_, bad := a.mu.bad[sum]
 	a.mu.Unlock()
-	switch {
-	case good:
+	if good {
 		return id, nil
-	case bad:
-		return Identity{}, ErrDenied
 	}
+
 	name, pass, _ := strings.Cut(string(raw), ":")
-	if !a.guesses[a.keyed([]byte(name))[0]].AllowN(a.clock.Now(), 1) {
-		return Identity{}, ErrGuessed
-	}
 	u, ok := a.users[name]
+	denied := Identity{Name: u.Name}
+	if bad {
+		return denied, ErrDenied
+	}
+	if !a.guesses[a.keyed([]byte(name))[0]].AllowN(a.clock.Now(), 1) {
+		return denied, ErrGuessed
+	}
+
 	if !ok {
 		u = a.nobody // about as slow as a wrong password, so that time does not tell who exists
 	}
 	if bcrypt.CompareHashAndPassword([]byte(u.Hash), []byte(pass)) != nil || !ok {
 		remember(a, a.mu.bad, sum, struct{}{})
-		return Identity{}, ErrDenied
+		return denied, ErrDenied
 	}
+
 	id = a.known[u.entry()]
 	remember(a, a.mu.good, sum, id)
 	return id, nil

@@ -161,10 +161,14 @@ func (a *Authenticator) CollectMetrics(ch chan<- prometheus.Metric) {
 	for _, p := range a.providers {
 		p.client.CollectMetrics(ch)
 	}
+	a.collectTokenUse(ch)
 }
 
 // DescribeMetrics sends the descriptions of the metrics of any Authenticator.
-func DescribeMetrics(ch chan<- *prometheus.Desc) { openid.DescribeMetrics(ch) }
+func DescribeMetrics(ch chan<- *prometheus.Desc) {
+	openid.DescribeMetrics(ch)
+	ch <- lastUsedDesc()
+}
 
 // providerError wraps an error of the package openid in ErrDenied, unless it is ErrUnavailable.
 func providerError(err error) error {
