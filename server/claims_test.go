@@ -77,7 +77,7 @@ func TestProviderMetrics(t *testing.T) {
 	p := newFakeProvider(t)
 	s := p.node()
 	registry := prometheus.NewRegistry()
-	require.NoError(t, registry.Register(providerMetrics{&s.auth}))
+	require.NoError(t, registry.Register(authMetrics{&s.auth}))
 	expect := func(endpoint, want, after string) {
 		t.Helper()
 		families, err := registry.Gather()

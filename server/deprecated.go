@@ -98,7 +98,7 @@ func additionalRoute(path string) *routing.Route {
 	r := &routing.Route{Group: groupOther, Role: auth.Admin, Admission: routing.QueuedByHandler, NoRestart: true}
 	switch {
 	case strings.HasPrefix(path, otlpPrefix), strings.HasPrefix(path, "/api/v1/import/"):
-		r.Group = "write"
+		r.Group = groupWrite
 		r.Role = auth.Write
 	case strings.HasPrefix(path, "/api/v1/admin/"):
 		r.Group = "admin"

@@ -25,6 +25,7 @@ const (
 	groupLive   = "live"   // responses continue until the client disconnects
 	groupHealth = "health" // exempt from the Host check
 	groupPage   = "page"
+	groupWrite  = "write" // ingestion
 	groupOther  = "other" // not in the route table
 )
 

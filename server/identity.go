@@ -54,7 +54,8 @@ func clientCertificate(c net.Conn) *x509.Certificate {
 func checkRole(id auth.Identity, err error, need auth.Role) *rejection {
 	switch {
 	case errors.Is(err, auth.ErrGuessed), errors.Is(err, auth.ErrUnavailable): // Remote write senders drop their data on 4xx.
-		return &rejection{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error()}
+		return &rejection{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error(), name: id.Name,
+			guessed: errors.Is(err, auth.ErrGuessed)}
 	case errors.Is(err, auth.ErrNoMapping), errors.Is(err, auth.ErrNotMember):
 		return &rejection{code: fasthttp.StatusForbidden, kind: "forbidden", text: err.Error(), name: id.Name}
 	case err != nil:

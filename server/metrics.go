@@ -19,16 +19,16 @@ type metrics struct {
 	seconds  *prometheus.HistogramVec
 }
 
-// providerMetrics collects the metrics of the OpenID Connect providers that are in effect.
-type providerMetrics struct {
+// authMetrics collects the metrics of the tokens and the OpenID Connect providers that are in effect.
+type authMetrics struct {
 	current *atomic.Pointer[auth.Authenticator]
 }
 
-func (providerMetrics) Describe(ch chan<- *prometheus.Desc) { auth.DescribeMetrics(ch) }
+func (authMetrics) Describe(ch chan<- *prometheus.Desc) { auth.DescribeMetrics(ch) }
 
-func (m providerMetrics) Collect(ch chan<- prometheus.Metric) { m.current.Load().CollectMetrics(ch) }
+func (m authMetrics) Collect(ch chan<- prometheus.Metric) { m.current.Load().CollectMetrics(ch) }
 
-func newMetrics(reg prometheus.Registerer, b *budget.Budget, providers providerMetrics) (*metrics, error) {
+func newMetrics(reg prometheus.Registerer, b *budget.Budget, features ...prometheus.Collector) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "strandline_http_requests_total", Help: "Total number of HTTP requests, by route and status code."}, []string{"route", "code"}),
@@ -43,7 +43,12 @@ func newMetrics(reg prometheus.Registerer, b *budget.Budget, providers providerM
 	if reg == nil {
 		return m, nil
 	}
-	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds), reg.Register(newReadMetrics(b)), reg.Register(providers))
+
+	var errs []error
+	for _, c := range append(features, m.requests, m.limited, m.seconds, newReadMetrics(b)) {
+		errs = append(errs, reg.Register(c))
+	}
+	return m, errors.Join(errs...)
 }
 
 func (m *metrics) observe(route string, code int, d time.Duration) {

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 )
 
 // rejection is the reason why a request is not served, and the response to it.
@@ -18,11 +19,16 @@ type rejection struct {
 	code       int
 	kind, text string
 	name       string // of the caller, if it is known
+	guessed    bool   // the password was not checked, because too many were tried
 }
 
 // reject responds to a request that is not allowed, and records it in the audit log.
 func (s *Server) reject(rc *fasthttp.RequestCtx, path string, why *rejection) {
 	s.auditDenial(rc, path, why)
+	if why.guessed {
+		writeoutcome.Set(rc, writeoutcome.Unauthorized) // The status is 503, but the server has not failed.
+	}
+
 	httpjson.Error(rc, why.code, why.kind, why.text)
 	switch {
 	case why.code == fasthttp.StatusUnauthorized && !fromScript(&rc.Request.Header):
@@ -46,6 +52,7 @@ func rejectOverQuota(rc *fasthttp.RequestCtx, r *routing.Route, limit string) {
 	code := fasthttp.StatusTooManyRequests
 	if r.Role == auth.Write {
 		code = fasthttp.StatusServiceUnavailable
+		writeoutcome.Set(rc, writeoutcome.Quota)
 	}
 	httpjson.Error(rc, code, "unavailable", "this user or token has exceeded its "+limit+" quota; retry later")
 	rc.Response.Header.Set("Retry-After", "1")

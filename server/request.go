@@ -108,6 +108,9 @@ func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r *routing.Rou
 func (s *Server) serve(rc *fasthttp.RequestCtx, path string, m routing.Match) {
 	r := m.Route
 	id, why := s.authorize(&rc.Request.Header, rc.Conn(), r)
+	if r.Role == auth.Write {
+		rc.SetUserValue(credentialKey{}, id.Name)
+	}
 	if why != nil && why.code == fasthttp.StatusUnauthorized && s.mounted.Load() == nil {
 		s.respondStarting(rc) // Sessions are unknown until the storage is open.
 		return
@@ -171,6 +174,7 @@ func countsAsRead(r *routing.Route) bool { return r.Role == auth.Read && r.Group
 
 // finish completes every response, whichever stage has written it.
 func (s *Server) finish(rc *fasthttp.RequestCtx, r *routing.Route, requestID string) {
+	s.recordWrite(rc, r)
 	s.logRejectedWrite(rc, r)
 	if r.Finish != nil {
 		r.Finish(rc)

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/server/web"
@@ -51,6 +52,7 @@ type Server struct {
 	table       *routing.Table                             // of routes
 	ownHandlers map[*routing.Route]fasthttp.RequestHandler // of the routes in routes.go
 
+	writes         *writeoutcome.Recorder
 	rejectedWrites *rejectlog.Logger
 	slowBodies     *semaphore.Weighted // see Options.SlowBodyBytes
 	ignored        ignoredTenants
@@ -70,11 +72,12 @@ func New(o *Options) (*Server, error) {
 	if s.o.Budget.Status().Capacity == math.MaxInt64 {
 		s.parsing = semaphore.NewWeighted(parseMemory)
 	}
+	s.writes = writeoutcome.New()
 	s.rejectedWrites = rejectlog.New(s.o.Logger)
 	s.slowBodies = semaphore.NewWeighted(s.o.SlowBodyBytes)
 	s.longHeads = &longHeads{memory: s.o.Memory, reserve: s.o.WriteReserve}
 	var err error
-	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget, providerMetrics{&s.auth}); err != nil {
+	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget, authMetrics{&s.auth}, s.writes); err != nil {
 		return nil, err
 	}
 	s.conns = &connLimiter{limit: s.o.MaxConns, log: s.o.Logger, closed: s.metrics.limited, warnings: rate.Sometimes{Interval: time.Minute}}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -98,6 +99,7 @@ func (s *Server) admitTenant(rc *fasthttp.RequestCtx) (done func(samples int), o
 	}
 	done, over := s.quotas.Begin(s.quotas.Tenant(tenant), false)
 	if over != "" {
+		writeoutcome.Set(rc, writeoutcome.Quota)
 		httpjson.Error(rc, fasthttp.StatusServiceUnavailable, "unavailable", fmt.Sprintf("tenant %q has exceeded its %s in tenant-limits; retry later", tenant, over))
 		rc.Response.Header.Set("Retry-After", "1")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/server/internal/bodypool"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/internal/reqtrace"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/shard/model"
@@ -107,7 +108,20 @@ func (h *Handler) serveAdmitted(rc *fasthttp.RequestCtx, isText bool, handle fun
 			rc.Response.Header.SetBytesV(headerApplied, r.applied.Append(nil))
 		}
 	}()
-	return handle(r)
+
+	err = handle(r)
+	if r.isPartial(err) {
+		writeoutcome.Set(rc, writeoutcome.Partial)
+	}
+	return err
+}
+
+// isPartial reports whether a request that has ended with err was decoded, but lost some or all of its series or lines.
+func (r *Request) isPartial(err error) bool {
+	if err == nil {
+		return r.rejected > 0 // OTLP reports a partial success with 200.
+	}
+	return statusOf(err) == fasthttp.StatusBadRequest && (errors.Is(err, errRefused) || r.rejected > 0 || r.stored > 0)
 }
 
 // newRequest returns a request of the client that ctx describes. body is compressed, and may be nil.

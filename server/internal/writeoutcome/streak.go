@@ -1,0 +1,49 @@
+package writeoutcome
+
+import "time"
+
+const (
+	// period is the time within which several rejections count as one.
+	period = 10 * time.Second
+	// reportAfter is the number of periods with rejections after which a sender is reported.
+	reportAfter = 10
+
+	// A streak ends after quietFactor times the mean interval between its periods, within these bounds. A load balancer
+	// spreads the requests of a sender over the nodes, so the intervals vary.
+	quietFactor = 5
+	minQuiet    = 2 * time.Minute
+	maxQuiet    = 15 * time.Minute
+)
+
+// streak is a sequence of requests of one sender that had the same outcome. The sender's other requests do not end it,
+// because several programs can share a credential name and an address.
+type streak struct {
+	first, last time.Time // the beginnings of the first and the latest period
+	periods     int
+	requests    int
+	userAgent   string // of the latest request
+}
+
+// add records a request. It starts a new streak if the previous one has ended.
+func (s *streak) add(now time.Time, userAgent string) {
+	if s.hasEnded(now) {
+		*s = streak{first: now}
+	}
+
+	if s.periods == 0 || now.Sub(s.last) >= period {
+		s.periods++
+		s.last = now
+	}
+	s.requests++
+	s.userAgent = userAgent
+}
+
+// hasEnded reports whether the sender has been quiet for much longer than usual. The zero value has ended.
+func (s *streak) hasEnded(now time.Time) bool {
+	quiet := maxQuiet
+	if s.periods > 1 {
+		meanInterval := s.last.Sub(s.first) / time.Duration(s.periods-1)
+		quiet = min(max(quietFactor*meanInterval, minQuiet), maxQuiet)
+	}
+	return now.Sub(s.last) > quiet
+}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/routing"
+	"github.com/strandline-db/strandline/server/internal/writeoutcome"
+)
+
+// credentialKey is the user value of a write that holds the name of its user or token, even if that was rejected.
+type credentialKey struct{}
+
+// recordWrite counts the outcome of a request if it is a write. A remote write request is one even at a wrong URL, or
+// after a redirect has changed its method.
+func (s *Server) recordWrite(rc *fasthttp.RequestCtx, r *routing.Route) {
+	isRemoteWrite := writeoutcome.IsRemoteWrite(&rc.Request.Header)
+	credential, _ := rc.UserValue(credentialKey{}).(string)
+
+	// The remaining routes with the role write serve a standby or a forwarding server, which have their own alerts.
+	switch {
+	case r.Group == groupWrite && (isRemoteWrite || rc.IsPost() || rc.IsPut()):
+		s.writes.Record(rc, credential, writeoutcome.Of(rc))
+	case r.Role != auth.Write && isRemoteWrite:
+		s.writes.Record(rc, credential, writeoutcome.WrongURL)
+	}
+}
+
+// RejectedSenders describes the senders whose writes keep being rejected: those that lose whole requests, those that lose
+// some series, and those that must retry because of a quota. It is safe for concurrent use.
+func (s *Server) RejectedSenders() (whole, partial, throttled []api.Notification) {
+	for _, sender := range s.writes.Senders() {
+		n := api.Notification{Text: sender.String(), Date: sender.Since().UTC(), Active: true}
+		switch sender.Outcome() {
+		case writeoutcome.Partial:
+			partial = append(partial, n)
+		case writeoutcome.Quota:
+			throttled = append(throttled, n)
+		default:
+			whole = append(whole, n)
+		}
+	}
+	return whole, partial, throttled
+}
