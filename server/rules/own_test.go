@@ -42,8 +42,12 @@ const sound = `load 1m
 	strandline_log_fsync_seconds_total{instance="a"} 0+6x360
 	strandline_certificate_expiry_timestamp_seconds{instance="a",file="f"} 5e6x360
 	strandline_token_expiry_timestamp_seconds{instance="a",name="t"} 5e6x360
-	strandline_ingest_requests_total{instance="a",protocol="v1",code="204"} 0+600x360
-	strandline_ingest_requests_total{instance="a",protocol="v1",code="503"} 0+6x360
+	strandline_write_requests_total{instance="a",credential="p",outcome="stored"} 0+600x360
+	strandline_write_requests_total{instance="a",credential="p",outcome="unavailable"} 0+6x360
+	strandline_write_requests_total{instance="a",credential="p",outcome="quota"} 0+6x360
+	strandline_write_requests_total{instance="a",outcome="unauthorized"} 0+600x360
+	strandline_write_sender_rejected_seconds{instance="a",credential="p",address="192.0.2.1",outcome="quota"} 0+60x360
+	strandline_write_sender_rejected_seconds{instance="a",credential="p",address="192.0.2.1",outcome="partial"} 0+60x360
 	strandline_ingest_refused_series_total{instance="a",reason="too_old"} 7x360
 	strandline_series_limit_used_ratio{instance="a"} 0.7x360
 	strandline_scrape_memory_used_ratio{instance="a"} 0.5x350 0.75x9
@@ -98,9 +102,13 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineCertificateEnds":   `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
 		"StrandlineTokenExpires":      `strandline_token_expiry_timestamp_seconds{instance="c",name="t"} 1e6x360`,
 		"StrandlineOIDCProviderFails": "strandline_oidc_requests_total{instance=\"c\"} 0+6x360\n\tstrandline_oidc_request_failures_total{instance=\"c\"} 0+6x360",
-		"StrandlineWritesFail":        `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
-		"StrandlineSamplesRefused":    `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
-		"StrandlineSeriesLimitNear":   `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
+		"StrandlineWritesFail":        `strandline_write_requests_total{instance="c",outcome="unavailable"} 0+60x360`,
+		"StrandlineSenderRejected": `strandline_write_sender_rejected_seconds{instance="c",address="192.0.2.1",outcome="too_large"} 0+60x360
+	strandline_write_sender_rejected_seconds{instance="d",address="192.0.2.1",outcome="too_large"} 0+60x360`,
+		"StrandlineSenderThrottled": `strandline_write_sender_rejected_seconds{instance="c",credential="p",address="192.0.2.1",outcome="quota"} 0+60x360
+	strandline_write_requests_total{instance="c",credential="p",outcome="quota"} 0+60x360`,
+		"StrandlineSamplesRefused":  `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
+		"StrandlineSeriesLimitNear": `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
 		"StrandlineScrapeMemoryLow": `strandline_scrape_memory_used_ratio{job="three",instance="c"} 0.6x360
 	strandline_scrape_memory_used_ratio{job="three",instance="d"} 0.6x360
 	strandline_scrape_memory_used_ratio{job="three",instance="e"} 0.6x360`,

@@ -32,6 +32,8 @@ func (f *nodeFeature) Problems() []condition.Problem {
 	_, loaded := f.env.reloads.last()
 	db := f.store.db
 	stats := db.Stats()
+	rejected, partlyRejected, throttled := f.server.RejectedSenders()
+
 	return slices.Concat(
 		configurationProblems(f.env),
 		tokenProblems(f.env.reloads.current().Tokens, time.Now()),
@@ -40,6 +42,9 @@ func (f *nodeFeature) Problems() []condition.Problem {
 		backupProblems(db.ObjectStatus()),
 		teamProblems(f.server.Authenticator(), loaded),
 		condition.TenantHeaderIgnored.From(f.server.Notifications()),
+		condition.SenderRejected.From(rejected),
+		condition.SamplesRefused.From(partlyRejected),
+		condition.SenderThrottled.From(throttled),
 		f.front.otlpProblems(),
 		settingProblems(f.store),
 	)

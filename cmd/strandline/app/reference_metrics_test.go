@@ -38,6 +38,8 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	kinds["strandline_discovery_failing"] = "gauge"                    // absent while discovery works
 	kinds["strandline_rule_alerts_held"] = "gauge"                     // absent while no sender is silent
 	kinds["strandline_job_progress_ratio"] = "gauge"                   // absent while no job is running
+	kinds["strandline_write_sender_rejected_seconds"] = "gauge"        // absent while no sender is rejected
+	kinds["strandline_token_last_used_timestamp_seconds"] = "gauge"    // absent without tokens
 	kinds["strandline_certificate_expiry_timestamp_seconds"] = "gauge" // absent without TLS
 	for _, name := range []string{"strandline_memory_pool_used_bytes", "strandline_memory_pool_limit_bytes"} {
 		kinds[name] = "gauge" // absent without a memory limit

@@ -52,6 +52,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"RemoteWriteIncomplete": renameFailingDestination, "RemoteWriteMixesMetrics": forwardOwnMetrics,
 		"PrimaryUnreachable": killPrimary, "StandbyStopped": omitSettingOfStandby, "StandbyDiffers": changeSettingOfStandby,
 		"StandbyIncomplete": rejectSamplesOnStandby, "AlertsHeld": pauseSender,
+		"SenderRejected": sendTooMuchAtOnce, "SenderThrottled": exceedTenantLimit,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -178,6 +179,30 @@ func sendFromFuture(t *testing.T, d *drill) {
 	defer keepSending(t, s, time.Hour)()
 	d.fires(t)
 	require.Regexp(t, `rejected samples of a series.*err=.*series=.*ledger`, string(s.wrote()))
+}
+
+func sendTooMuchAtOnce(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir(), "--max-body-bytes=1KiB")
+	body, _ := newLedger().request(0, 1000, time.Now().UnixMilli())
+	defer repeat(t, func(ctx context.Context) { _, _, _ = post(ctx, http.DefaultClient, s.base, v1, body) })()
+	d.fires(t)
+}
+
+func exceedTenantLimit(t *testing.T, d *drill) {
+	config := filepath.Join(t.TempDir(), "strandline.yml")
+	write(t, config, "tenant-label: tenant\ntenant-limits: [{tenant: shop, max-samples: 1}]\n")
+	s := d.single(t, t.TempDir(), "--config", config)
+	defer repeat(t, func(ctx context.Context) {
+		body, _ := newLedger().request(0, 100, time.Now().UnixMilli())
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.base+"/api/v1/write", bytes.NewReader(body))
+		req.Header.Set("Content-Type", "application/x-protobuf")
+		req.Header.Set("Content-Encoding", "snappy")
+		req.Header.Set("X-Scope-OrgID", "shop")
+		if res, err := http.DefaultClient.Do(req); err == nil {
+			_ = res.Body.Close()
+		}
+	})()
+	d.fires(t)
 }
 
 // sendSeries writes one sample to so many series of a writer.

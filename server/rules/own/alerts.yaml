@@ -120,7 +120,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "{{ or $labels.node $labels.instance }} is rejecting samples, and senders will not retry them."
-      description: "The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual errors`."
+      description: "The reason label of strandline_ingest_refused_series_total shows why, the notifications in the web UI name the sender, and the server log lists affected series. See `strandline manual errors`."
   - alert: StrandlineScrapeMemoryLow
     expr: >-
       sum by (job) (strandline_scrape_memory_used_ratio)
@@ -487,6 +487,23 @@ groups:
     annotations:
       summary: "{{ or $labels.node $labels.instance }} cannot scrape or store some targets (reason: {{ $labels.reason }}), so their alerts can neither fire nor resolve."
       description: "The Targets page of the web UI shows the error of each target. If the reason is memory, raise the memory limit or scrape-memory-bytes, or add nodes. See `strandline manual scraping`."
+  - alert: StrandlineSenderRejected
+    expr: >-
+      max without (instance, node) (strandline_write_sender_rejected_seconds{outcome!~"partial|quota"})
+    labels: {severity: critical}
+    annotations:
+      summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} are rejected ({{ $labels.outcome }}), and their samples are lost."
+      description: "The notifications in the web UI show the sender's User-Agent, and the server log shows the error. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`."
+  - alert: StrandlineSenderThrottled
+    expr: >-
+      max without (instance, node) (strandline_write_sender_rejected_seconds{outcome="quota"}
+      and ignoring (address, outcome) (sum without (outcome) (rate(strandline_write_requests_total{outcome="quota"}[2m]))
+      > 0.05 * sum without (outcome) (rate(strandline_write_requests_total[2m]))))
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The writes of {{ or $labels.address \"several addresses\" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }} keep exceeding a quota, so their samples are late."
+      description: "The limit label of strandline_quota_refused_total shows which quota. Raise it or send less. Senders buffer the samples and retry for a limited time."
   - alert: StrandlineSettingsNotRead
     expr: >-
       strandline_config_last_reload_successful == 0
@@ -553,8 +570,8 @@ groups:
       description: "The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access."
   - alert: StrandlineWritesFail
     expr: >-
-      sum without (code, protocol) (rate(strandline_ingest_requests_total{code=~"5.."}[5m]))
-      > 0.05 * sum without (code, protocol) (rate(strandline_ingest_requests_total[5m]))
+      sum without (credential, outcome) (rate(strandline_write_requests_total{outcome=~"unavailable|failed"}[5m]))
+      > 0.05 * sum without (credential, outcome) (rate(strandline_write_requests_total{outcome=~"stored|partial|unavailable|failed"}[5m]))
       unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
       or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)
     for: 10m

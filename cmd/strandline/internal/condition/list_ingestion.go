@@ -2,18 +2,41 @@ package condition
 
 import "time"
 
+// senderTemplate names a sender by the labels of strandline_write_sender_rejected_seconds.
+const senderTemplate = `{{ or $labels.address "several addresses" }} with {{ with $labels.credential }}the credential {{ . }}{{ else }}no known credential{{ end }}`
+
 // Conditions of writes and Kafka.
 var (
 	WritesFail = declare(Condition{
 		name:     "StrandlineWritesFail",
 		severity: critical,
-		expr: `sum without (code, protocol) (rate(strandline_ingest_requests_total{code=~"5.."}[5m]))
-			> 0.05 * sum without (code, protocol) (rate(strandline_ingest_requests_total[5m]))
+		expr: `sum without (credential, outcome) (rate(strandline_write_requests_total{outcome=~"unavailable|failed"}[5m]))
+			> 0.05 * sum without (credential, outcome) (rate(strandline_write_requests_total{outcome=~"stored|partial|unavailable|failed"}[5m]))
 			unless on (instance, node) (strandline_read_only == 1 or min_over_time(strandline_cluster_groups_without_leader[1m]) > 0
 			or count by (instance, node) (strandline_cluster_node_unhealthy{cause=~"down|disk"}) > 1)`,
 		wait:    10 * time.Minute,
 		summary: "More than 5% of write requests to {{ or $labels.node $labels.instance }} are failing.",
 		remedy:  "Check the server log for the cause. Senders buffer the samples and retry for a limited time.",
+	})
+
+	SenderRejected = declare(Condition{
+		name:     "StrandlineSenderRejected",
+		severity: critical,
+		expr:     `max without (instance, node) (strandline_write_sender_rejected_seconds{outcome!~"partial|quota"})`,
+		summary:  "The writes of " + senderTemplate + " are rejected ({{ $labels.outcome }}), and their samples are lost.",
+		remedy:   "The notifications in the web UI show the sender's User-Agent, and the server log shows the error. Correct the sender, or add its token again if it was missed in a rotation. See `strandline manual ingestion`.",
+	})
+
+	SenderThrottled = declare(Condition{
+		name:     "StrandlineSenderThrottled",
+		severity: warning,
+		expr: `max without (instance, node) (strandline_write_sender_rejected_seconds{outcome="quota"}
+			and ignoring (address, outcome) (sum without (outcome) (rate(strandline_write_requests_total{outcome="quota"}[2m]))
+			> 0.05 * sum without (outcome) (rate(strandline_write_requests_total[2m]))))`,
+		wait:        5 * time.Minute,
+		primaryOnly: true,
+		summary:     "The writes of " + senderTemplate + " keep exceeding a quota, so their samples are late.",
+		remedy:      "The limit label of strandline_quota_refused_total shows which quota. Raise it or send less. Senders buffer the samples and retry for a limited time.",
 	})
 
 	SamplesRefused = declare(Condition{
@@ -24,7 +47,7 @@ var (
 		wait:        15 * time.Minute,
 		primaryOnly: true,
 		summary:     "{{ or $labels.node $labels.instance }} is rejecting samples, and senders will not retry them.",
-		remedy:      "The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual errors`.",
+		remedy:      "The reason label of strandline_ingest_refused_series_total shows why, the notifications in the web UI name the sender, and the server log lists affected series. See `strandline manual errors`.",
 	})
 
 	SeriesLimitNear = declare(Condition{
