@@ -107,6 +107,8 @@ func (d *deployment) writeConfiguration() {
 		config += fmt.Sprintf(user, team+senderSuffix, hash, "write", team)
 	}
 	config += teams
+	config += fmt.Sprintf("tokens:\n- {name: %s, file: %q, role: write, team: %s}\n", rotatedName, d.tokenFile(), shopTeam)
+	d.setTokens(oldToken)
 	for _, setting := range [][2]string{
 		{"external-url", d.ingress.externalURL},
 		{"min-free-bytes", fmt.Sprint(rehearsalMinFreeBytes)},

@@ -69,6 +69,7 @@ func rehearsalFaults() []rehearsalFault {
 		{name: "clock-17s-ahead", inject: wrongClock(17 * time.Second), joins: partitions, slot: "clock"},
 		{name: "alertmanager", inject: (*scene).blockAlertmanager, joins: []string{"link"}},
 		{name: "delay", inject: (*scene).delayNode, joins: []string{"link"}},
+		{name: "missed-rotation", inject: (*scene).missRotation, joins: []string{"link"}, routine: true},
 	}
 }
 
