@@ -93,7 +93,7 @@ func TestRestoreFollowsRecordPolicies(t *testing.T) {
 	}
 	require.NoError(t, f.ChangeRecords(t.Context(), change))
 	backups := t.TempDir()
-	_, err := f.Backup(t.Context(), "b", &BackupOptions{Dir: backups})
+	b, err := f.Backup(t.Context(), "b", &BackupOptions{Dir: backups})
 	require.NoError(t, err)
 	dir := t.TempDir()
 	_, err = Restore(t.Context(), vfs.OS{}, path.Join(backups, "b"), dir)
@@ -105,6 +105,7 @@ func TestRestoreFollowsRecordPolicies(t *testing.T) {
 	for key, want := range isKept {
 		require.Equal(t, want, restored.Record(key).Rev != 0, key)
 	}
+	require.Equal(t, b.Made.UnixMilli(), restoredTable.Get(restored, restoredKey).Value)
 }
 
 // TestBackupAndRestore: what is restored is what there was when the backup began, to the
@@ -159,7 +160,8 @@ func lives(t *testing.T, fsys vfs.FS, dir string, l *ledger) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if got := db.Records(""); len(got) != 3 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 2 || got[1].Key != retention.PolicyKey || got[2].Key != retention.SuspendedKey {
+	if got := db.Records(""); len(got) != 4 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 2 ||
+		got[1].Key != restoredKey || got[2].Key != retention.PolicyKey || got[3].Key != retention.SuspendedKey {
 		t.Fatalf("records %+v", got)
 	}
 	if got, err := db.Metadata(t.Context(), "m"); err != nil || len(got) != 1 || got[0].Help != "h" {

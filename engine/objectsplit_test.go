@@ -39,6 +39,7 @@ func (h *history) restoreLatest(store objstore.Store) *RestoredPoint {
 	db, err := Open("restored", memOptions(fsys))
 	h.must(err)
 	defer db.Close()
+	require.Equal(h.t, p.Time.UnixMilli(), restoredTable.Get(db, restoredKey).Value)
 	got, err := contentsOf(db)
 	h.must(err)
 	// A point is recorded half a second after its change.

@@ -158,7 +158,7 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string, node Re
 		return err
 	}
 	prepareImage(image)
-	if err := errors.Join(restoreMeta(fsys, dir, image), fsys.Remove(path.Join(dir, datadir.ImageName))); err != nil {
+	if err := errors.Join(restoreMeta(fsys, dir, image, b.Made.UnixMilli()), fsys.Remove(path.Join(dir, datadir.ImageName))); err != nil {
 		return err
 	}
 	for d := range dirs {
@@ -186,8 +186,20 @@ func prepareImage(image *MetaImage) *MetaImage {
 	return image
 }
 
+// restoredKey is the record that marks a store as restored. See FORMAT.md.
+const restoredKey = "objects/restored"
+
+var restoredTable = recordtable.JSON[int64](restoredKey)
+
 // restoreMeta creates the metadata store from a prepared image, and the empty WAL directory that Check expects.
-func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
+// point is the time of the restored data in Unix milliseconds, or 0 if it is unknown.
+func restoreMeta(fsys vfs.FS, dir string, image *MetaImage, point int64) error {
+	restored, err := restoredTable.Put(restoredKey, point)
+	if err != nil {
+		return err
+	}
+	image.Records = append(image.Records, model.Record{Key: restored.Key, Value: restored.Value, Rev: image.Rev})
+
 	m, err := metastore.Open(fsys, dir)
 	if err != nil {
 		return err

@@ -69,7 +69,9 @@ type objectTarget struct {
 func (t *objectTarget) Shards(count int) []int { return selectShards(t.node, count) }
 
 // WriteMeta implements restore.Target.
-func (t *objectTarget) WriteMeta(m *bucket.Meta) error { return restoreMeta(t.fs, t.dir, imageOf(m)) }
+func (t *objectTarget) WriteMeta(m *bucket.Meta, point int64) error {
+	return restoreMeta(t.fs, t.dir, imageOf(m), point)
+}
 
 // Finish implements restore.Target.
 func (t *objectTarget) Finish(r *restore.Result) (err error) {

@@ -238,7 +238,8 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		if r.Key != retention.PolicyKey && r.Key != retention.SuspendedKey && (db.replicator == nil || recordtable.IsBackedUp(r.Key)) {
+		isOwn := r.Key == retention.PolicyKey || r.Key == retention.SuspendedKey || r.Key == restoredKey
+		if !isOwn && (db.replicator == nil || recordtable.IsBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}

@@ -118,7 +118,7 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if len(result.Windows) == 0 {
 		return nil, errors.Join(append([]error{fmt.Errorf("%w that can be read", ErrNoTier)}, result.Skipped...)...)
 	}
-	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, prepareImage(image)), set.WriteFormat(set.Layout(), level)); err != nil {
+	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, prepareImage(image), 0), set.WriteFormat(set.Layout(), level)); err != nil {
 		return nil, err
 	}
 	return result, datadir.EndRestore(o.FS, dir)

@@ -38,8 +38,8 @@ type Options struct {
 type Target interface {
 	// Shards returns the shards to restore, out of count.
 	Shards(count int) []int
-	// WriteMeta creates the directory's metadata store.
-	WriteMeta(*bucket.Meta) error
+	// WriteMeta creates the directory's metadata store. point is the restored time, in Unix milliseconds.
+	WriteMeta(m *bucket.Meta, point int64) error
 	// Finish is the last step before the directory can be opened.
 	Finish(*Result) error
 }
@@ -292,7 +292,7 @@ func (r *attempt) build(ctx context.Context, d *downloader) error {
 		}
 		r.opts.Failpoint("restore-after-shard")
 	}
-	if err := errors.Join(fsys.SyncDir(path.Join(r.dir, "shards")), r.dest.WriteMeta(r.image)); err != nil {
+	if err := errors.Join(fsys.SyncDir(path.Join(r.dir, "shards")), r.dest.WriteMeta(r.image, r.plan.Point)); err != nil {
 		return err
 	}
 	return r.format.Write(fsys, r.dir)

@@ -18,6 +18,7 @@ var tables = []declaration{
 	{"retention/downsampled", backedUp, notRestored, notMirrored}, // The nodes that have such data write it again.
 	{"retention/size-cutoff", backedUp, notRestored, notMirrored},
 	{"retention/size-limit-suspended", backedUp, notRestored, notMirrored}, // A restore writes a new one.
+	{"objects/restored", notBackedUp, notRestored, notMirrored},            // Likewise.
 
 	// The object store. A restored store must not claim the objects of the original.
 	{"objects/state", notBackedUp, notRestored, notMirrored},
