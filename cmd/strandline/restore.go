@@ -119,6 +119,7 @@ evaluate rules, send alerts, call webhooks or use the object store, even with th
   strandline serve %s --isolated
 
 To replace the original, omit --isolated. If a node exceeds retention-bytes, the limit is suspended and deletes nothing.
+If the original has a standby, first read "Restoring one side" in "strandline manual standby".
 `, flags)
 }
 

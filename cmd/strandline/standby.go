@@ -30,7 +30,9 @@ func newPromote() *cobra.Command {
 		Short: "Make a standby the primary",
 		Long: `Make a standby the primary. It starts to scrape, evaluate rules and accept writes.
 The command prints the time until which its data is complete.
-The former primary becomes the standby as soon as either side reaches the other.`,
+The former primary becomes the standby as soon as either side reaches the other.
+
+After one side of a pair was restored from a backup, the command selects the side to keep.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			response, err := f.Change(cmd.Context(), standby.PromotePath, url.Values{"force": {strconv.FormatBool(force)}})
@@ -44,7 +46,7 @@ The former primary becomes the standby as soon as either side reaches the other.
 		},
 	}
 	f.clusterFlags(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "promote the standby even if it was more than a minute behind its primary")
+	cmd.Flags().BoolVar(&force, "force", false, "promote this side even if it was more than a minute behind its primary, or was restored from a backup")
 	return cmd
 }
 
@@ -80,9 +82,12 @@ func writePromotion(w io.Writer, data json.RawMessage, now time.Time) error {
 	isConfirmed := s.PeerRole != "" && s.PeerRole != standby.Primary
 	if s.CompleteUntil != nil {
 		text += fmt.Sprintf("Its data is complete until %s (%v ago). ", s.CompleteUntil.Format(time.RFC3339), max(now.Sub(*s.CompleteUntil), 0).Round(time.Second))
-		if isConfirmed {
+		switch {
+		case s.Diverged:
+			text += "The other side delivers no samples, because the two sides cannot be merged.\n"
+		case isConfirmed:
 			text += "The former primary now delivers the rest.\n"
-		} else {
+		default:
 			text += "Any samples that the former primary accepted later are missing until it returns with its data.\n"
 		}
 	}

@@ -448,7 +448,7 @@ func TestStandbyGetsDeletionMadeWithoutTheSetting(t *testing.T) {
 }
 
 //tier:long
-func TestStandbyRejectsRestoredPrimary(t *testing.T) {
+func TestStandbyRejectsAnotherStoreWithData(t *testing.T) {
 	t.Parallel()
 	p := newStandbyPair(t)
 	a := p.first.start()
@@ -457,9 +457,9 @@ func TestStandbyRejectsRestoredPrimary(t *testing.T) {
 	require.NoError(t, a.stop())
 	b.must(http.StatusOK, "POST", standby.PromotePath+"?force=true", "")
 
-	// Like a restored store, this one has samples, but no peer.
+	// This store has samples, but no peer.
 	p.partition(true)
-	a.flags["data"] = filepath.Join(a.flags["data"], "restored")
+	a.flags["data"] = filepath.Join(a.flags["data"], "other")
 	a.start()
 	a.write("deleted 1")
 	p.partition(false)

@@ -42,9 +42,15 @@ func (s *Service) interruption(v *view, last *contact) *condition.Condition {
 	return nil
 }
 
-// isPrimaryReplaced reports whether another store responds in place of this standby's primary, as after a restart with an empty
-// data directory. That store has none of the stored rules, so their alerts are about to expire.
+// isPrimaryReplaced reports whether another store responds in place of this standby's primary, as after a restore or a restart
+// with an empty data directory. That store has stopped working, or lacks the stored rules, so their alerts are about to expire.
 func isPrimaryReplaced(v *view, last *contact) bool {
-	other := last.peer.ID
-	return last.err == nil && v.role == Standby && v.Peer != "" && other != "" && other != v.ID && other != v.Peer
+	other := last.peer.identity
+	isPairedStandby := last.err == nil && v.role == Standby && v.Peer != ""
+	if !isPairedStandby || other.isKeptPrimary() {
+		return false
+	}
+
+	isOtherStore := other.ID != "" && other.ID != v.ID && other.ID != v.Peer
+	return isOtherStore || other.RolledBack && other.Role != Primary
 }

@@ -27,17 +27,15 @@ const (
 	errBacklogBusy = unavailableError("the primary is still storing other parts of the backlog; retry later")
 	// errRolledBack rejects data while either side is RolledBack.
 	errRolledBack = unavailableError("one side of the standby pair has returned to an earlier state; run `strandline standby` on either side")
+	// errDiverged replaces ErrStandby on a side that must not simply be promoted.
+	errDiverged = unavailableError("this side of the standby pair is read-only, because its data differs from that of the other side, as after a restore; " +
+		"run `strandline standby` on either side for the remedy")
 )
 
 // setupError is a failure of a request that the settings of the pair have caused. It does not mean that the peer is down.
 type setupError struct{ error }
 
 func (e setupError) Unwrap() error { return e.error }
-
-// keepOneSide is the remedy for two stores that must not be merged.
-const keepOneSide = "run `strandline promote --force` on the side that you want to keep, " +
-	"transfer the samples that only the other has accepted with `strandline import --from URL --start TIME`, " +
-	"and then give the other an empty data directory"
 
 // otherPrimaryProblem precedes the name of a standby whose URL no longer leads to its peer.
 const otherPrimaryProblem = "the standby has the data of another primary, and may have the only copy, so do not empty it; " +
@@ -55,7 +53,7 @@ var (
 	errNotEmpty = errors.New("this new standby already has samples; give it an empty data directory, or run `strandline promote --force` if it should be the primary")
 	// errReplacesPeer prevents the pairing of a store with data, such as a restored one, in place of the other side's peer.
 	errReplacesPeer = errors.New("this store already has data, but the other side was paired with a different store, so merging them could bring back deleted data; " +
-		keepOneSide)
+		"run `strandline standby` on either side for the remedy")
 	// errPeerUnconfirmed holds back samples while the last response at the peer's URL came from another store.
 	errPeerUnconfirmed = errors.New("the two sides of the standby pair are not paired yet; if this persists, run `strandline standby` on both sides")
 	// errBadState means that the role record cannot be decoded. The server then acts as a standby.

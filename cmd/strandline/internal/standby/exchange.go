@@ -34,6 +34,10 @@ type report struct {
 	BasicSettings map[string]string `json:"settings,omitempty"`
 	// AcceptsLost means that this node supports message.Lost, which release 0.6.0 ignores.
 	AcceptsLost bool `json:"acceptsLost,omitempty"`
+	// CompleteUntil is received.Until of a standby. It is nil for other roles, and for releases before 0.8.0.
+	CompleteUntil *int64 `json:"completeUntil,omitempty"`
+	// ReachesPeer means that the store at this side's URL is its peer, and responds.
+	ReachesPeer bool `json:"reachesPeer,omitempty"`
 }
 
 func (r *report) check() error {
@@ -79,6 +83,7 @@ type contact struct {
 	err  error     // of the last request, or of recording its result
 
 	settings sharedSettings // of the peer; without a digest if the values are outdated
+	received received       // before that response, which can come from a store that has replaced the primary
 
 	failures     int  // consecutive requests that have failed
 	othersActive bool // another node of this side has already waited for the peer
@@ -103,6 +108,13 @@ func (s *Service) report() report {
 		Gaps:      progress.Gaps,
 		Delivered: forward.ReadDelivered(s.o.DB),
 	}
+
+	last := s.contact.Load()
+	var completeUntil *int64
+	if v.role == Standby {
+		completeUntil = new(latestReceived(v, last).Until)
+	}
+
 	return report{
 		identity:      v.identity,
 		Revision:      v.rev,
@@ -112,6 +124,8 @@ func (s *Service) report() report {
 		Retention:     retentionRulesOf(s.o.DB.Retention()),
 		BasicSettings: s.basicSettings(),
 		AcceptsLost:   true,
+		CompleteUntil: completeUntil,
+		ReachesPeer:   last.failures == 0 && v.isPairedWith(last.peer.identity),
 	}
 }
 
@@ -126,7 +140,10 @@ func (s *Service) poll(ctx context.Context) {
 		next.failures++
 	} else {
 		next = contact{peer: peer, at: time.Now(), settings: previous.settings.updatedBy(peer.Settings)}
-		err = s.checkPairing(limited, peer.identity)
+		if v := s.view.Load(); v.role == Standby {
+			next.received = latestReceived(v, &previous)
+		}
+		err = s.checkPairing(limited, &peer)
 	}
 	if err == nil {
 		err = s.detectRollback(limited, &peer)
@@ -149,11 +166,11 @@ func (s *Service) poll(ctx context.Context) {
 }
 
 // checkPairing returns an error if the data of this store prevents its first pairing.
-func (s *Service) checkPairing(ctx context.Context, other identity) error {
+func (s *Service) checkPairing(ctx context.Context, other *report) error {
 	v := s.refresh()
 	switch {
-	case v.wouldReplacePeerOf(other):
-		return s.checkReplacement(ctx, other)
+	case v.wouldReplacePeerOf(other.identity):
+		return s.checkReplacement(ctx, v, other)
 	case v.Role == Standby && v.Dialed == "": // Its cursors would skip its samples, so the peer would lack them even after a promotion.
 		return s.checkEmpty(ctx)
 	}
@@ -161,11 +178,15 @@ func (s *Service) checkPairing(ctx context.Context, other identity) error {
 }
 
 // checkReplacement rejects a store with data in place of the peer of another side, which may have deleted that data.
-func (s *Service) checkReplacement(ctx context.Context, other identity) error {
-	if err := s.checkEmpty(ctx); !hasDocuments(s.o.DB.AllRecords()) && !errors.Is(err, errNotEmpty) {
-		return err
+func (s *Service) checkReplacement(ctx context.Context, v *view, other *report) error {
+	if v.restoredTo == nil && !hasDocuments(s.o.DB.AllRecords()) {
+		if err := s.checkEmpty(ctx); !errors.Is(err, errNotEmpty) {
+			return err
+		}
 	}
-	return errors.Join(errReplacesPeer, s.update(ctx, func(own state) state { return own.afterRejectedPairing(other) }))
+
+	err := s.update(ctx, func(own state) state { return own.afterRejectedPairing(other, v.restoredTo) })
+	return errors.Join(errReplacesPeer, err)
 }
 
 // checkEmpty returns errNotEmpty if this side has samples.

@@ -14,7 +14,8 @@ import (
 const maxPromotedLag = time.Minute
 
 // Promote makes this side the primary. It does not need the other side. Unless force is set, it fails if this side was
-// far behind when the primary last responded, or has been rolled back.
+// far behind when the primary last responded, or has diverged from it. With force, it also makes a restored primary the
+// side to keep, so that the other side does not stop it later.
 func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 	if err := s.Sync(ctx); err != nil {
 		return nil, err
@@ -25,22 +26,32 @@ func (s *Service) Promote(ctx context.Context, force bool) (*Status, error) {
 	var completeUntil *time.Time
 	err := s.retry(ctx, func(v *view) error {
 		last := s.contact.Load()
-		hasRival := v.isPairedWith(last.peer.identity) && last.peer.Role == Primary && last.peer.Term >= v.Term
+		other := last.peer.identity
+		sharesRoles := v.isPairedWith(other) || areDiverged(v.identity, other)
+		hasRival := sharesRoles && other.Role == Primary && other.Term >= v.Term
+		decides := force && v.isUndecided()
 		switch {
 		case s.peer == nil && v.rev == 0:
 			return &query.Error{Kind: query.BadData, Err: errNotConfigured}
-		case v.role == Primary && !hasRival:
+		case v.role == Primary && !hasRival && !decides:
 			return nil
-		case v.RolledBack && !force:
-			return &query.Error{Kind: query.Conflict, Err: errors.New("this side" + rollbackProblem + "; use --force to promote it anyway")}
+		case v.hasDiverged() && !force:
+			text := "this side" + v.divergenceCause() + "; run `strandline standby` for the remedy, or use --force to keep this side instead of the other"
+			return &query.Error{Kind: query.Conflict, Err: errors.New(text)}
 		}
+
 		if err := checkPromotion(v.role, latestReceived(v, last)); err != nil && !force {
 			return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("%w; wait until `strandline standby` shows a small lag, or use --force if the primary is lost", err)}
 		}
 		if until := latestReceived(v, last).Until; until != 0 && v.role == Standby && !v.RolledBack {
 			completeUntil = new(time.UnixMilli(until).UTC())
 		}
-		next := v.afterMessage(last.peer.identity).promoted()
+
+		next := v.afterMessage(other)
+		if sharesRoles {
+			next.Term = max(next.Term, other.Term)
+		}
+		next = next.promoted()
 		next.PromotedAt = s.o.Now().UnixMilli()
 		next.OmittedUntil = 0
 		return s.save(ctx, v, next, model.RecordChange{})
@@ -73,8 +84,12 @@ func checkPromotion(role Role, r received) error {
 
 // latestReceived returns the last progress that the primary has reported to this node or to the leader.
 func latestReceived(v *view, last *contact) received {
-	if v.isPairedWith(last.peer.identity) && last.peer.Role == Primary && last.peer.Sent.At > v.received.At {
+	latest := v.received
+	if last.received.At > latest.At {
+		latest = last.received
+	}
+	if v.isPairedWith(last.peer.identity) && last.peer.Role == Primary && last.peer.Sent.At > latest.At {
 		return last.peer.Sent
 	}
-	return v.received
+	return latest
 }

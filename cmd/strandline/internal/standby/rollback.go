@@ -41,9 +41,7 @@ func (s *Service) detectRollback(ctx context.Context, other *report) error {
 		if !v.isBehind(other) {
 			return nil
 		}
-		next := v.state
-		next.RolledBack = true
-		return s.save(ctx, v, next, model.RecordChange{})
+		return s.save(ctx, v, v.rolledBack(), model.RecordChange{})
 	})
 }
 

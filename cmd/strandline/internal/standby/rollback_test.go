@@ -79,7 +79,7 @@ func TestRolledBackSideExchangesNoData(t *testing.T) {
 			require.Equal(t, role == Standby, p.standby.report().RolledBack)
 			require.ErrorIs(t, p.standby.report().accepts(p.primary.report().identity), errRolledBack)
 			require.True(t, side.Forwarding().HoldsPeer)
-			require.True(t, p.primary.Active())
+			require.Equal(t, role == Standby, p.primary.Active(), "only its own rollback stops the primary")
 		})
 	}
 }

@@ -161,10 +161,16 @@ func (s *Service) WhileActive(ctx context.Context, task func(context.Context)) {
 	}
 }
 
-// CheckWrite returns ErrStandby unless this side accepts the writes and changes of clients.
+// CheckWrite returns an error unless this side accepts the writes and changes of clients.
 func (s *Service) CheckWrite() error {
-	if s.view.Load().role != Primary {
+	v := s.view.Load()
+	switch {
+	case v.role != Primary && (v.hasDiverged() || v.isUndecided()):
+		return errDiverged
+	case v.role != Primary:
 		return ErrStandby
+	case v.isWaiting && (v.isUndecided() || v.wouldReplacePeerOf(s.contact.Load().peer.identity)):
+		return ErrStarting // Unlike those of a former primary, the samples could not be merged later.
 	}
 	return nil
 }

@@ -26,6 +26,10 @@ type identity struct {
 	PeerLacksDeletions bool `json:"peerLacksDeletions,omitempty"`
 	// RolledBack means that this store has lost changes that Peer has seen, as after the restore of a disk snapshot.
 	RolledBack bool `json:"rolledBack,omitempty"`
+	// Rejected is the ID of a side that has had another peer, and with which this store cannot pair because it has data.
+	Rejected string `json:"rejected,omitempty"`
+	// Kept means that this store is preferred to a side from which it diverges, because it was promoted or has newer data.
+	Kept bool `json:"kept,omitempty"`
 }
 
 // state is the replicated state of one side. Times are in Unix milliseconds.
@@ -77,6 +81,9 @@ func (s state) afterResponse(other identity) state {
 	if other.ID != "" && other.ID != s.ID && (s.Peer == "" || s.Role == Primary) {
 		s.Dialed = other.ID
 	}
+	if s.Role == Primary && other.hasRejected(s.identity) && other.outranks(s.identity) {
+		s.Role = Demoted
+	}
 	return s.afterMessage(other)
 }
 
@@ -88,6 +95,8 @@ func (s state) afterMessage(other identity) state {
 		s.PeerDeletions = 0
 		s.PeerLacksDeletions = false
 		s.RolledBack = false
+		s.Rejected = ""
+		s.Kept = false
 	}
 	if !s.isPairedWith(other) {
 		return s
@@ -99,11 +108,12 @@ func (s state) afterMessage(other identity) state {
 	return s
 }
 
-// afterRejectedPairing returns the state of a store that must not replace the peer of another side. It stops working if
-// that side was promoted and has found it at its URL, because both would otherwise remain primaries.
-func (s state) afterRejectedPairing(other identity) state {
-	if s.wouldReplacePeerOf(other) && other.outranks(s.identity) && other.Dialed == s.ID {
-		s.Role = Standby
+// rolledBack returns the state of a store that has lost changes. A primary stops working, because its peer has them.
+func (s state) rolledBack() state {
+	s.RolledBack = true
+	s.Kept = false
+	if s.Role == Primary {
+		s.Role = Demoted
 	}
 	return s
 }
@@ -113,5 +123,6 @@ func (s state) promoted() state {
 	s.Role = Primary
 	s.Term++
 	s.Sealed = false
+	s.Kept = s.Peer == "" || s.RolledBack
 	return s
 }

@@ -27,6 +27,8 @@ type Status struct {
 	// LagSeconds is the age of the oldest samples that the standby may lack. It is nil if that is unknown.
 	LagSeconds *float64 `json:"lagSeconds,omitempty"`
 	Problems   []string `json:"problems"`
+	// Diverged means that the data of the two sides cannot be merged, as after a restore. Problems has the remedy.
+	Diverged bool `json:"diverged,omitempty"`
 	// CompleteUntil is the time up to which this side had received the writes of the former primary, apart from any gaps
 	// in Problems. Only a promotion sets it, and only if that time is known.
 	CompleteUntil *time.Time `json:"completeUntil,omitempty"`
@@ -46,6 +48,7 @@ func (s *Service) Status() *Status {
 	status.PeerURL = s.peer.url.String()
 	if last.failures == 0 {
 		status.PeerRole = last.peer.Role
+		status.Diverged = areDiverged(v.identity, last.peer.identity)
 	}
 	until := latestReceived(v, last).Until
 	if v.role == Primary {
@@ -95,6 +98,7 @@ func (s *Service) problems(v *view, last *contact) (problems []problem) {
 // linkProblem returns why no data flows between the two sides, or "".
 func (s *Service) linkProblem(v *view, last *contact) string {
 	other := last.peer.identity
+	divergence := divergenceProblem(v, last)
 	switch {
 	case v.err != nil:
 		return v.err.Error()
@@ -102,8 +106,8 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return "this store is a standby, but neither standby-at nor standby-of is set; restore the setting, or run `strandline promote`"
 	case s.peer == nil:
 		return ""
-	case v.RolledBack:
-		return "this side" + rollbackProblem + "; synchronization has stopped; " + keepOneSide
+	case divergence != "":
+		return divergence
 	case last.mayBeDown() && v.role == Standby && v.Peer != "":
 		return fmt.Sprintf("the primary is unreachable: %.500s; if it is down, nothing is scraped and no alert fires until you run `strandline promote` on this side",
 			api.Redact(last.err.Error()))
@@ -119,8 +123,6 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 		return otherPrimaryProblem + "the other side"
 	case !v.isPairedWith(other) || !other.isPairedWith(v.identity):
 		return "the two sides are not paired yet; each must reach the other at its standby-at or standby-of; if this persists, run `strandline standby` on the other side"
-	case other.RolledBack:
-		return "the other side" + rollbackProblem + "; synchronization has stopped; " + keepOneSide
 	case v.Role == other.Role && v.Term == other.Term:
 		return fmt.Sprintf("both sides have the role %s; run `strandline promote` on the one that should be the primary", v.Role)
 	}
@@ -130,7 +132,7 @@ func (s *Service) linkProblem(v *view, last *contact) string {
 func (s *Service) registerMetrics() {
 	isStandby := prometheus.GaugeOpts{Name: "strandline_standby", Help: "Whether this server is a standby, or a former primary that is becoming one."}
 	s.o.Registerer.MustRegister(prometheus.NewGaugeFunc(isStandby, func() float64 {
-		if s.CheckWrite() != nil {
+		if s.view.Load().role != Primary {
 			return 1
 		}
 		return 0

@@ -41,8 +41,9 @@ type view struct {
 	queue      queuePosition
 	received   received
 	checkpoint checkpoint // for the current peer
+	restoredTo *int64     // see loadRestorePoint
 
-	role      Role // also reflects a demotion that could not be recorded yet
+	role      Role // also reflects a change that could not be recorded yet
 	isWaiting bool // for the first response of the peer
 }
 
@@ -116,9 +117,14 @@ func (s *Service) refresh() *view {
 		initial = Standby
 	}
 	v := loadView(s.o.DB.Records(viewPrefix), initial)
+	v.restoredTo = loadRestorePoint(s.o.DB)
+
 	previous := s.view.Load()
 	last := s.contact.Load()
 	v.role = v.afterMessage(last.peer.identity).Role
+	if v.restoredTo != nil { // A restored cluster can accept writes before it has recorded its role.
+		v.role = v.afterMessage(last.peer.identity).afterRejectedPairing(&last.peer, v.restoredTo).Role
+	}
 	mayWait := s.peer != nil && v.role == Primary && (previous == nil || previous.isWaiting)
 	v.isWaiting = mayWait && time.Since(s.started) < patience(v, last)
 	if previous != nil {
